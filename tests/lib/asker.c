@@ -5,13 +5,7 @@
 #include "tests/lib/asker.h"
 #include "server/clients/client.h"
 #include "server/zk/zk.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/lib/test.h"
 
 struct client_conn *asker_come(struct replica_fixture *fixture, size_t at)
 {

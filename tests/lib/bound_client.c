@@ -4,17 +4,11 @@
  */
 #include "tests/lib/bound_client.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
+#include "tests/lib/test.h"
 
 struct bound bound;
 

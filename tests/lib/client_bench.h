@@ -4,22 +4,13 @@
  */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/logging.h"
 #include "fs/client/client_internal.h"
 #include "tests/lib/fake_replica.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 #define BENCH_FAKES     3
 #define BENCH_CALLS_MAX 512u

@@ -4,13 +4,7 @@
  */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
+#include "tests/lib/test.h"
 
 /* Under qemu-user a program cannot execute itself, become a subreaper or make a pid namespace, and
  * /proc shows the emulator's name. */

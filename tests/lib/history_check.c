@@ -4,13 +4,8 @@
  */
 #include "tests/lib/history_check.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "server/tree/tree_internal.h"
+#include "tests/lib/test.h"
 
 static bool has_prefix(const struct omap_entry *row, const struct row_key *key)
 {

@@ -6,11 +6,7 @@
 #include "tests/lib/locks.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/clock.h"
 #include "fs/mount/files/publish.h"
@@ -19,6 +15,7 @@
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/ops/ops.h"
+#include "tests/lib/test.h"
 
 struct locks_fixture locks;
 

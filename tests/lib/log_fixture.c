@@ -4,13 +4,7 @@
  */
 #include "tests/lib/log_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/lib/test.h"
 
 void log_fixture_init(struct log_fixture *fixture, uint64_t seed, size_t segment_bytes)
 {

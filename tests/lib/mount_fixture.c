@@ -4,18 +4,14 @@
  */
 #include "tests/lib/mount_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <string.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/clock.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/modules.h"
+#include "tests/lib/test.h"
 
 static struct mount_fixture *current;
 

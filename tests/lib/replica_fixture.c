@@ -4,19 +4,12 @@
  */
 #include "tests/lib/replica_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/logging.h"
 #include "common/version.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 static struct replica_fixture *the_fixture; /* for kv callbacks, whose context is the map */
 

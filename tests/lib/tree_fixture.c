@@ -4,18 +4,12 @@
  */
 #include "tests/lib/tree_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "fs/client/request.h"
 #include "tests/lib/history_check.h"
 #include "tests/lib/kv_memory.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 uint64_t fixture_random(uint64_t *state)
 {

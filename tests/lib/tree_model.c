@@ -4,14 +4,8 @@
  */
 #include "tests/lib/tree_model.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
+#include "tests/lib/test.h"
 
 #define NONE SIZE_MAX
 

@@ -3,19 +3,10 @@
  * How long an ensemble is without a leader after the leader was killed: its connections break, a
  * hop of a message takes up to a millisecond, a sync of the disk up to five.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/test.h"
 
 #define SEEDS      100u
 #define SYNC_MS    5u
@@ -121,24 +112,12 @@ static void check_failover(size_t nodes)
     assert_true(ms[SEEDS * 95 / 100] <= P95_MAX);
 }
 
-static void a_killed_leader_is_replaced_within_100_ms_among_three(void **state)
+TEST(a_killed_leader_is_replaced_within_100_ms_among_three)
 {
-    (void)state;
     check_failover(3);
 }
 
-static void a_killed_leader_is_replaced_within_100_ms_among_five(void **state)
+TEST(a_killed_leader_is_replaced_within_100_ms_among_five)
 {
-    (void)state;
     check_failover(5);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_killed_leader_is_replaced_within_100_ms_among_three),
-        cmocka_unit_test(a_killed_leader_is_replaced_within_100_ms_among_five),
-    };
-
-    return cmocka_run_group_tests_name("raft failover", tests, NULL, NULL);
 }

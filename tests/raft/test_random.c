@@ -7,21 +7,12 @@
  *
  * RAFT_SEED=n runs one seed and prints its trace, RAFT_SEEDS=n that many.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "common/check.h"
 #include "common/parse.h"
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/test.h"
 
 #define SEEDS        300u
 #define STEPS        10000u
@@ -398,7 +389,7 @@ static uint64_t number_of(const char *variable, uint64_t otherwise)
 
 static struct run run;
 
-static void the_rules_of_raft_hold_in_random_runs(void **state)
+TEST(the_rules_of_raft_hold_in_random_runs)
 {
     uint64_t seeds = number_of("RAFT_SEEDS", SEEDS);
     uint64_t only = number_of("RAFT_SEED", UINT64_MAX);
@@ -407,7 +398,6 @@ static void the_rules_of_raft_hold_in_random_runs(void **state)
     uint64_t changes = 0;
     uint64_t snapshots = 0;
 
-    (void)state;
     for (uint64_t seed = 0; seed < seeds; seed++) {
         if (only != UINT64_MAX && seed != only) {
             continue;
@@ -436,9 +426,8 @@ static void the_rules_of_raft_hold_in_random_runs(void **state)
             committed, reads, changes, snapshots);
 }
 
-static void the_same_events_have_the_same_effects(void **state)
+TEST(the_same_events_have_the_same_effects)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 8; seed++) {
         struct buffer first = {0};
         run_seed(&run, seed, true /* traced */);
@@ -451,14 +440,4 @@ static void the_same_events_have_the_same_effects(void **state)
         ensemble_free(run.e);
         buffer_done(&first);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_rules_of_raft_hold_in_random_runs),
-        cmocka_unit_test(the_same_events_have_the_same_effects),
-    };
-
-    return cmocka_run_group_tests_name("raft random", tests, NULL, NULL);
 }

@@ -21,21 +21,12 @@
  *     fetch on|none|hold    old entries are read, are not there, are not read
  *     status ID             role, term, indexes, peers
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <dirent.h>
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "common/parse.h"
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/test.h"
 
 #define FOLDER       "tests/raft"
 #define SCRIPTS_MAX  64u
@@ -45,7 +36,6 @@
 #define PATH_BYTES   512u
 
 static char names[SCRIPTS_MAX][PATH_BYTES];
-static struct CMUnitTest tests[SCRIPTS_MAX];
 
 struct words {
     size_t count;
@@ -365,11 +355,12 @@ int main(void)
         return 1;
     }
     for (size_t i = 0; i < count; i++) {
-        tests[i] = (struct CMUnitTest){
+        const struct CMUnitTest test = {
             .name = names[i],
             .test_func = script_has_the_expected_trace,
             .initial_state = names[i],
         };
+        test_register(test, __LINE__);
     }
-    return _cmocka_run_group_tests("raft scripts", tests, count, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

@@ -5,13 +5,8 @@
  */
 #include "server/ensemble/agreed_time.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "common/logging.h"
+#include "tests/lib/test.h"
 
 #define S     INT64_C(1000000000)
 #define MS    INT64_C(1000000)
@@ -61,12 +56,11 @@ static int64_t ahead_after(struct world *world, uint64_t ms)
     return ahead(world);
 }
 
-static void wrong_clock_of_the_leader_changes_no_date(void **state)
+TEST(wrong_clock_of_the_leader_changes_no_date)
 {
     static const int64_t wrong[] = {2 * DAY, -2 * DAY, 60 * S, INT64_MAX / 2, -TODAY};
     struct world world;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         world_init(&world, 3);
         assert_int_equal(ahead(&world), 0);
@@ -82,11 +76,10 @@ static void wrong_clock_of_the_leader_changes_no_date(void **state)
     }
 }
 
-static void a_replica_uses_its_own_clock_if_the_clocks_are_only_seconds_apart(void **state)
+TEST(a_replica_uses_its_own_clock_if_the_clocks_are_only_seconds_apart)
 {
     struct world world;
 
-    (void)state;
     world_init(&world, 3);
     world.ahead_ns[1] = 3 * S;
     world.ahead_ns[2] = -4 * S;
@@ -96,11 +89,10 @@ static void a_replica_uses_its_own_clock_if_the_clocks_are_only_seconds_apart(vo
     assert_int_equal(ahead_after(&world, 10), -1 * S - 1);
 }
 
-static void without_a_majority_time_goes_on_from_the_last_agreed_date(void **state)
+TEST(without_a_majority_time_goes_on_from_the_last_agreed_date)
 {
     struct world world;
 
-    (void)state;
     world_init(&world, 3);
     assert_int_equal(ahead(&world), 0);
     world.is_away[3] = true;
@@ -114,11 +106,10 @@ static void without_a_majority_time_goes_on_from_the_last_agreed_date(void **sta
     assert_int_equal(ahead_after(&world, 50), 2 * DAY);
 }
 
-static void after_a_start_the_earliest_clock_later_than_the_log_is_the_guess(void **state)
+TEST(after_a_start_the_earliest_clock_later_than_the_log_is_the_guess)
 {
     struct world world;
 
-    (void)state;
     world_init(&world, 3);
     world.is_away[3] = true;
     world.last_ns = true_ns(&world) - 3600 * S;
@@ -134,11 +125,10 @@ static void after_a_start_the_earliest_clock_later_than_the_log_is_the_guess(voi
     assert_int_equal(ahead(&world), 0);
 }
 
-static void a_single_replica_uses_its_own_clock(void **state)
+TEST(a_single_replica_uses_its_own_clock)
 {
     struct world world;
 
-    (void)state;
     world_init(&world, 1);
     world.ahead_ns[1] = 2 * DAY;
     assert_int_equal(ahead(&world), 2 * DAY);
@@ -147,11 +137,10 @@ static void a_single_replica_uses_its_own_clock(void **state)
 }
 
 /* Learners, strangers and replicas that were silent for long do not count. */
-static void only_voters_that_are_up_count(void **state)
+TEST(only_voters_that_are_up_count)
 {
     struct world world;
 
-    (void)state;
     world_init(&world, 5);
     world.members.member[3].voter = false;
     world.members.member[4].voter = false;
@@ -169,15 +158,6 @@ static void only_voters_that_are_up_count(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(wrong_clock_of_the_leader_changes_no_date),
-        cmocka_unit_test(a_replica_uses_its_own_clock_if_the_clocks_are_only_seconds_apart),
-        cmocka_unit_test(without_a_majority_time_goes_on_from_the_last_agreed_date),
-        cmocka_unit_test(after_a_start_the_earliest_clock_later_than_the_log_is_the_guess),
-        cmocka_unit_test(a_single_replica_uses_its_own_clock),
-        cmocka_unit_test(only_voters_that_are_up_count),
-    };
-
     logging_set_level(LOG_LEVEL_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

@@ -7,15 +7,6 @@
  * the messages of the others. Its tree is empty, so its own digest is OWN at every index; any other number is a
  * differing digest.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/logging.h"
 #include "common/version.h"
 #include "server/base/state.h"
@@ -23,6 +14,7 @@
 #include "server/replica.h"
 #include "tests/lib/kv_memory.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 #define OTHER        77u
 #define ANOTHER      78u
@@ -126,11 +118,8 @@ static struct replica *make_replica(struct fixture *fixture, size_t count, size_
 }
 
 /* Makes `count` members, of which the first `voters` vote. All have met and know all feature levels. */
-static struct fixture *fixture_of(void **state, size_t count, size_t voters)
+static void start(struct fixture *fixture, size_t count, size_t voters)
 {
-    struct fixture *fixture = calloc(1, sizeof *fixture);
-
-    assert_non_null(fixture);
     logging_set_level(LOG_LEVEL_ERROR);
     fixture->rows = omap_new();
     assert_non_null(fixture->rows);
@@ -141,8 +130,12 @@ static struct fixture *fixture_of(void **state, size_t count, size_t voters)
     for (uint64_t id = 2; id <= count; id++) {
         meet(fixture, id, FEATURE_LEVEL_MAX);
     }
-    *state = fixture;
-    return fixture;
+}
+
+static int setup(void **state)
+{
+    *state = calloc(1, sizeof(struct fixture));
+    return *state != NULL ? 0 : -1;
 }
 
 static int teardown(void **state)
@@ -154,6 +147,8 @@ static int teardown(void **state)
     free(fixture);
     return 0;
 }
+
+FIXTURE(struct fixture, setup, teardown);
 
 static void apply(struct fixture *fixture, uint64_t index)
 {
@@ -182,9 +177,9 @@ static enum peer_alarm alarm_of(struct fixture *fixture, uint64_t id)
 
 /* ---- digests: the verdict ---- */
 
-static void a_replica_that_differs_from_the_majority_stops(void **state)
+TEST_F(a_replica_that_differs_from_the_majority_stops)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 2, DIGEST_EVERY, OTHER);
@@ -195,9 +190,9 @@ static void a_replica_that_differs_from_the_majority_stops(void **state)
     assert_int_equal(fixture->diverged, DIGEST_EVERY);
 }
 
-static void a_replica_that_reaches_the_entry_after_the_majority_stops_there(void **state)
+TEST_F(a_replica_that_reaches_the_entry_after_the_majority_stops_there)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     tell(fixture, 2, DIGEST_EVERY, OTHER);
     tell(fixture, 3, DIGEST_EVERY, OTHER);
@@ -207,9 +202,9 @@ static void a_replica_that_reaches_the_entry_after_the_majority_stops_there(void
     assert_true(fixture->fail_count > 0);
 }
 
-static void replicas_that_agree_say_nothing(void **state)
+TEST_F(replicas_that_agree_say_nothing)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     tell(fixture, 2, DIGEST_EVERY, fixture->own);
     apply(fixture, DIGEST_EVERY);
@@ -219,9 +214,9 @@ static void replicas_that_agree_say_nothing(void **state)
     assert_int_equal(alarm_of(fixture, 3), PEER_AGREES);
 }
 
-static void digests_of_different_entries_are_not_compared(void **state)
+TEST_F(digests_of_different_entries_are_not_compared)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 2, 2u * DIGEST_EVERY, OTHER);
@@ -233,9 +228,9 @@ static void digests_of_different_entries_are_not_compared(void **state)
     assert_int_equal(alarm_of(fixture, 2), PEER_AGREES);
 }
 
-static void neither_of_two_differing_replicas_stops(void **state)
+TEST_F(neither_of_two_differing_replicas_stops)
 {
-    struct fixture *fixture = fixture_of(state, 2, 2);
+    start(fixture, 2, 2);
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 2, DIGEST_EVERY, OTHER);
@@ -243,9 +238,9 @@ static void neither_of_two_differing_replicas_stops(void **state)
     assert_int_equal(alarm_of(fixture, 2), PEER_DIFFERS);
 }
 
-static void none_of_three_differing_replicas_stops(void **state)
+TEST_F(none_of_three_differing_replicas_stops)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 2, DIGEST_EVERY, OTHER);
@@ -255,9 +250,9 @@ static void none_of_three_differing_replicas_stops(void **state)
     assert_int_equal(alarm_of(fixture, 3), PEER_DIFFERS);
 }
 
-static void two_of_four_replicas_are_no_majority(void **state)
+TEST_F(two_of_four_replicas_are_no_majority)
 {
-    struct fixture *fixture = fixture_of(state, 4, 4);
+    start(fixture, 4, 4);
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 2, DIGEST_EVERY, OTHER);
@@ -267,9 +262,9 @@ static void two_of_four_replicas_are_no_majority(void **state)
     assert_true(fixture->fail_count > 0);
 }
 
-static void the_differing_replica_is_named_when_it_reports_last(void **state)
+TEST_F(the_differing_replica_is_named_when_it_reports_last)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 3, DIGEST_EVERY, fixture->own);
@@ -280,9 +275,9 @@ static void the_differing_replica_is_named_when_it_reports_last(void **state)
 }
 
 /* No verdict is possible before the third replica reports; after that the verdict must come. */
-static void the_differing_replica_is_named_when_it_reports_first(void **state)
+TEST_F(the_differing_replica_is_named_when_it_reports_first)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 2, DIGEST_EVERY, OTHER);
@@ -292,9 +287,9 @@ static void the_differing_replica_is_named_when_it_reports_first(void **state)
     assert_int_equal(fixture->fail_count, 0);
 }
 
-static void a_learner_that_differs_makes_no_majority(void **state)
+TEST_F(a_learner_that_differs_makes_no_majority)
 {
-    struct fixture *fixture = fixture_of(state, 4, 2);
+    start(fixture, 4, 2);
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 3, DIGEST_EVERY, OTHER);
@@ -305,9 +300,9 @@ static void a_learner_that_differs_makes_no_majority(void **state)
     assert_int_equal(alarm_of(fixture, 4), PEER_DIVERGED);
 }
 
-static void the_digest_of_a_replica_that_is_no_member_is_ignored(void **state)
+TEST_F(the_digest_of_a_replica_that_is_no_member_is_ignored)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     apply(fixture, DIGEST_EVERY);
     meet_as(fixture, 2, 999, FEATURE_LEVEL_MAX);
@@ -318,9 +313,9 @@ static void the_digest_of_a_replica_that_is_no_member_is_ignored(void **state)
 }
 
 /* A digest belongs to the incarnation that reported it. */
-static void digests_of_an_earlier_incarnation_are_forgotten(void **state)
+TEST_F(digests_of_an_earlier_incarnation_are_forgotten)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 2, DIGEST_EVERY, OTHER);
@@ -330,9 +325,9 @@ static void digests_of_an_earlier_incarnation_are_forgotten(void **state)
     assert_int_equal(fixture->fail_count, 0);
 }
 
-static void a_reconnect_keeps_the_reported_digests(void **state)
+TEST_F(a_reconnect_keeps_the_reported_digests)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 2, DIGEST_EVERY, OTHER);
@@ -341,9 +336,9 @@ static void a_reconnect_keeps_the_reported_digests(void **state)
     assert_true(fixture->fail_count > 0);
 }
 
-static void impossible_digests_are_malformed(void **state)
+TEST_F(impossible_digests_are_malformed)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
     uint64_t index[DIGEST_NOTES + 1];
     uint64_t digest[DIGEST_NOTES + 1];
 
@@ -360,9 +355,9 @@ static void impossible_digests_are_malformed(void **state)
 }
 
 /* Index 0 marks an empty slot of the ring: a reported digest for it would differ from our empty one. */
-static void a_digest_of_entry_0_is_malformed_and_no_verdict(void **state)
+TEST_F(a_digest_of_entry_0_is_malformed_and_no_verdict)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
     uint64_t index = 0;
     uint64_t digest = OTHER;
 
@@ -398,9 +393,9 @@ static void pass(struct fixture *fixture, uint64_t ms)
     agreement_turn(fixture->replica);
 }
 
-static void a_digest_is_sent_once_to_each_other_replica(void **state)
+TEST_F(a_digest_is_sent_once_to_each_other_replica)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     apply(fixture, DIGEST_EVERY);
     pass(fixture, TIME_TO_TELL);
@@ -418,9 +413,9 @@ static void a_digest_is_sent_once_to_each_other_replica(void **state)
 
 /* ---- levels ---- */
 
-static void the_common_level_is_the_lowest_level_of_any_member(void **state)
+TEST_F(the_common_level_is_the_lowest_level_of_any_member)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     assert_int_equal(agreement_common_level(fixture->replica), FEATURE_LEVEL_MAX);
     meet(fixture, 2, FEATURE_BASE);
@@ -431,42 +426,42 @@ static void the_common_level_is_the_lowest_level_of_any_member(void **state)
     assert_int_equal(agreement_common_level(fixture->replica), FEATURE_BASE);
 }
 
-static void a_replica_that_reports_no_level_knows_only_the_first(void **state)
+TEST_F(a_replica_that_reports_no_level_knows_only_the_first)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     meet(fixture, 3, 0);
     assert_true(agreement_common_level(fixture->replica) <= FEATURE_BASE);
 }
 
-static void a_learner_holds_the_level_back_too(void **state)
+TEST_F(a_learner_holds_the_level_back_too)
 {
-    struct fixture *fixture = fixture_of(state, 4, 3);
+    start(fixture, 4, 3);
 
     meet(fixture, 4, FEATURE_BASE);
     assert_int_equal(agreement_common_level(fixture->replica), FEATURE_BASE);
 }
 
-static void a_member_that_has_never_connected_holds_the_level_back(void **state)
+TEST_F(a_member_that_has_never_connected_holds_the_level_back)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     peers_find(fixture->replica->peers, 3)->known = false;
     assert_int_equal(agreement_common_level(fixture->replica), 0);
 }
 
-static void a_stranger_under_the_id_of_a_member_does_not_speak_for_it(void **state)
+TEST_F(a_stranger_under_the_id_of_a_member_does_not_speak_for_it)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
 
     meet_as(fixture, 3, 999, FEATURE_LEVEL_MAX);
     assert_int_equal(agreement_common_level(fixture->replica), 0);
 }
 
 /* A host with a copied configuration, for example, would otherwise push the member out. */
-static void a_second_connection_does_not_replace_a_connected_member(void **state)
+TEST_F(a_second_connection_does_not_replace_a_connected_member)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
     const struct replica_hello hello = {.id = 3, .incarnation = 999};
     const char *why = NULL;
 
@@ -478,9 +473,9 @@ static void a_second_connection_does_not_replace_a_connected_member(void **state
     assert_int_equal(replica_peer_hello(fixture->replica, &hello, &why), ERR_OK);
 }
 
-static void a_replica_that_does_not_know_the_level_of_its_tree_does_not_start(void **state)
+TEST_F(a_replica_that_does_not_know_the_level_of_its_tree_does_not_start)
 {
-    struct fixture *fixture = fixture_of(state, 3, 3);
+    start(fixture, 3, 3);
     struct log_state log_state = {.first_index = 1, .last_index = 1, .last_term = 1};
 
     raise_tree(fixture, FEATURE_FILES);
@@ -490,36 +485,4 @@ static void a_replica_that_does_not_know_the_level_of_its_tree_does_not_start(vo
     fixture->replica = make_replica(fixture, 3, 3, FEATURE_BASE);
     assert_non_null(fixture->replica);
     assert_int_equal(replica_start(fixture->replica, &log_state, 0), ERR_UNSUPPORTED);
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_replica_that_differs_from_the_majority_stops),
-        TEST(a_replica_that_reaches_the_entry_after_the_majority_stops_there),
-        TEST(replicas_that_agree_say_nothing),
-        TEST(digests_of_different_entries_are_not_compared),
-        TEST(neither_of_two_differing_replicas_stops),
-        TEST(none_of_three_differing_replicas_stops),
-        TEST(two_of_four_replicas_are_no_majority),
-        TEST(the_differing_replica_is_named_when_it_reports_last),
-        TEST(the_differing_replica_is_named_when_it_reports_first),
-        TEST(a_learner_that_differs_makes_no_majority),
-        TEST(the_digest_of_a_replica_that_is_no_member_is_ignored),
-        TEST(digests_of_an_earlier_incarnation_are_forgotten),
-        TEST(a_reconnect_keeps_the_reported_digests),
-        TEST(impossible_digests_are_malformed),
-        TEST(a_digest_of_entry_0_is_malformed_and_no_verdict),
-        TEST(a_digest_is_sent_once_to_each_other_replica),
-        TEST(the_common_level_is_the_lowest_level_of_any_member),
-        TEST(a_replica_that_reports_no_level_knows_only_the_first),
-        TEST(a_learner_holds_the_level_back_too),
-        TEST(a_member_that_has_never_connected_holds_the_level_back),
-        TEST(a_stranger_under_the_id_of_a_member_does_not_speak_for_it),
-        TEST(a_second_connection_does_not_replace_a_connected_member),
-        TEST(a_replica_that_does_not_know_the_level_of_its_tree_does_not_start),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,16 +8,11 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/limits.h"
 #include "tests/lib/store_fixture.h"
+#include "tests/lib/test.h"
 
 int __wrap_sync_file_range(int fd, off_t offset, off_t len, unsigned flags);
 
@@ -68,32 +63,30 @@ static bool save(const struct store_fixture *fixture, int errno_value, enum err 
     return unlink(path) == 0;
 }
 
-static void lost_bytes_fail_the_snapshot(void **state)
+FIXTURE(struct store_fixture, NULL, NULL);
+
+TEST_F(lost_bytes_fail_the_snapshot)
 {
     enum err err = ERR_OK;
 
-    assert_false(save(*state, EIO, &err));
+    assert_false(save(fixture, EIO, &err));
     assert_int_equal(err, ERR_IO);
-    assert_false(save(*state, ENOSPC, &err));
+    assert_false(save(fixture, ENOSPC, &err));
     assert_int_equal(err, ERR_NO_SPACE);
 }
 
-static void a_file_system_that_cannot_write_ahead_is_fine(void **state)
+TEST_F(a_file_system_that_cannot_write_ahead_is_fine)
 {
     static const int harmless[] = {0, ESPIPE, EINVAL, ENOSYS};
 
     for (size_t i = 0; i < sizeof harmless / sizeof *harmless; i++) {
         enum err err = ERR_IO;
-        assert_true(save(*state, harmless[i], &err));
+        assert_true(save(fixture, harmless[i], &err));
         assert_int_equal(err, ERR_OK);
     }
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lost_bytes_fail_the_snapshot),
-        cmocka_unit_test(a_file_system_that_cannot_write_ahead_is_fine),
-    };
-    return cmocka_run_group_tests(tests, setup, teardown);
+    return test_run_all(setup, teardown);
 }

@@ -8,10 +8,10 @@
 
 #include "common/clock.h"
 #include "tests/lib/client_bench.h"
+#include "tests/lib/test.h"
 
-static void bad_server_lists_are_refused_with_a_sentence(void **state)
+TEST(bad_server_lists_are_refused_with_a_sentence)
 {
-    (void)state;
     static const char *const bad[] = {"", "a,,b", "unix:relative", "host:0", "host:99999", "a b"};
     uv_loop_t loop;
     assert_int_equal(0, uv_loop_init(&loop));
@@ -27,9 +27,8 @@ static void bad_server_lists_are_refused_with_a_sentence(void **state)
     assert_int_equal(0, uv_loop_close(&loop));
 }
 
-static void reasons_are_given_in_the_words_of_the_user(void **state)
+TEST(reasons_are_given_in_the_words_of_the_user)
 {
-    (void)state;
     struct server server = {.address = NULL};
     server_note(&server, uv_strerror(UV_EAI_NONAME));
     assert_string_equal("unknown host", server.reason);
@@ -41,9 +40,8 @@ static void reasons_are_given_in_the_words_of_the_user(void **state)
     assert_string_equal("connection refused", server.reason);
 }
 
-static void the_error_says_why_each_server_cannot_be_used(void **state)
+TEST(the_error_says_why_each_server_cannot_be_used)
 {
-    (void)state;
     struct bench *bench = bench_new(3);
     struct client_timers timers = bench_timers;
     struct buffer text = {0};
@@ -66,9 +64,8 @@ static void the_error_says_why_each_server_cannot_be_used(void **state)
     bench_free(bench);
 }
 
-static void replicas_that_refuse_a_client_are_retried_slowly(void **state)
+TEST(replicas_that_refuse_a_client_are_retried_slowly)
 {
-    (void)state;
     struct bench *bench = bench_new(2);
     struct client_timers timers = bench_timers;
     struct buffer text = {0};
@@ -95,9 +92,8 @@ static void replicas_that_refuse_a_client_are_retried_slowly(void **state)
     bench_free(bench);
 }
 
-static void replicas_that_do_not_answer_get_more_time_each_time(void **state)
+TEST(replicas_that_do_not_answer_get_more_time_each_time)
 {
-    (void)state;
     struct bench *bench = bench_new(2);
     struct client_timers timers = bench_timers;
     timers.connect_ms = 20;
@@ -127,9 +123,8 @@ static uint16_t make_dead_port(int fds[2])
     return ntohs(address.sin_port);
 }
 
-static void hosts_that_do_not_answer_get_no_more_time_than_at_first(void **state)
+TEST(hosts_that_do_not_answer_get_no_more_time_than_at_first)
 {
-    (void)state;
     struct bench *bench = bench_new(0);
     struct client_timers timers = bench_timers;
     struct buffer error = {0};
@@ -148,9 +143,8 @@ static void hosts_that_do_not_answer_get_no_more_time_than_at_first(void **state
     (void)close(fds[1]);
 }
 
-static void a_session_is_opened_and_its_status_is_reported(void **state)
+TEST(a_session_is_opened_and_its_status_is_reported)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct client_status status;
     client_status(bench->client, &status);
@@ -164,9 +158,8 @@ static void a_session_is_opened_and_its_status_is_reported(void **state)
     bench_free(bench);
 }
 
-static void lost_connection_is_followed_by_an_attach_to_the_same_session(void **state)
+TEST(lost_connection_is_followed_by_an_attach_to_the_same_session)
 {
-    (void)state;
     struct bench *bench = bench_attached(2);
     struct client_status status;
     fake_break(&bench->fake[0]);
@@ -180,9 +173,8 @@ static void lost_connection_is_followed_by_an_attach_to_the_same_session(void **
     bench_free(bench);
 }
 
-static void the_client_leaves_a_replica_that_does_not_answer_the_hello(void **state)
+TEST(the_client_leaves_a_replica_that_does_not_answer_the_hello)
 {
-    (void)state;
     struct bench *bench = bench_new(2);
     struct client_timers timers = bench_timers;
     timers.connect_ms = 300;
@@ -194,9 +186,8 @@ static void the_client_leaves_a_replica_that_does_not_answer_the_hello(void **st
     bench_free(bench);
 }
 
-static void the_client_leaves_a_silent_replica_after_the_pong_limit(void **state)
+TEST(the_client_leaves_a_silent_replica_after_the_pong_limit)
 {
-    (void)state;
     struct bench *bench = bench_new(2);
     struct client_timers timers = bench_timers;
     timers.pong_limit_ms = 500;
@@ -213,9 +204,8 @@ static void the_client_leaves_a_silent_replica_after_the_pong_limit(void **state
 
 /* The replica may be overloaded by thousands of new clients. Clients that leave it would only slow the others down
  * too. */
-static void replica_that_answers_late_is_kept_if_no_other_one_answers_sooner(void **state)
+TEST(replica_that_answers_late_is_kept_if_no_other_one_answers_sooner)
 {
-    (void)state;
     struct bench *bench = bench_new(2);
     struct client_timers timers = bench_timers;
     timers.pong_limit_ms = 500;
@@ -237,9 +227,8 @@ static void replica_that_answers_late_is_kept_if_no_other_one_answers_sooner(voi
     bench_free(bench);
 }
 
-static void the_client_leaves_a_silent_replica_before_the_session_expires(void **state)
+TEST(the_client_leaves_a_silent_replica_before_the_session_expires)
 {
-    (void)state;
     struct bench *bench = bench_new(2);
     struct client_timers timers = bench_timers;
     timers.pong_limit_ms = BENCH_LIMIT_MS; /* as if the replica had become slow */
@@ -253,9 +242,8 @@ static void the_client_leaves_a_silent_replica_before_the_session_expires(void *
     bench_free(bench);
 }
 
-static void client_without_calls_pings_as_seldom_as_the_replica_asks(void **state)
+TEST(client_without_calls_pings_as_seldom_as_the_replica_asks)
 {
-    (void)state;
     struct bench *bench = bench_new(1);
     bench->fake[0].ping_ms = BENCH_LIMIT_MS;
     bench->fake[0].timeout_ms = 1200; /* the client pings at least six times per timeout */
@@ -268,9 +256,8 @@ static void client_without_calls_pings_as_seldom_as_the_replica_asks(void **stat
     bench_free(bench);
 }
 
-static void mounts_spread_over_the_servers_but_begin_with_one_of_their_host(void **state)
+TEST(mounts_spread_over_the_servers_but_begin_with_one_of_their_host)
 {
-    (void)state;
     struct servers servers;
     struct buffer error = {0};
     size_t first[3] = {0};
@@ -296,9 +283,8 @@ static void mounts_spread_over_the_servers_but_begin_with_one_of_their_host(void
     buffer_done(&error);
 }
 
-static void the_client_leaves_a_replica_that_sends_garbage(void **state)
+TEST(the_client_leaves_a_replica_that_sends_garbage)
 {
-    (void)state;
     struct bench *bench = bench_attached(2);
     fake_bytes(&bench->fake[0], "this is no frame at all.", 24);
     RUN_UNTIL(bench, bench->states[CLIENT_READY] == 2);
@@ -306,9 +292,8 @@ static void the_client_leaves_a_replica_that_sends_garbage(void **state)
     bench_free(bench);
 }
 
-static void an_expired_session_is_reported_and_a_new_one_is_opened(void **state)
+TEST(an_expired_session_is_reported_and_a_new_one_is_opened)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     bench->fake[0].answering = false;
     struct bench_call *sent = bench_write(bench, 0);
@@ -337,9 +322,8 @@ static void an_expired_session_is_reported_and_a_new_one_is_opened(void **state)
     bench_free(bench);
 }
 
-static void answer_that_the_session_expired_ends_all_writes(void **state)
+TEST(answer_that_the_session_expired_ends_all_writes)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     bench->fake[0].answering = false;
     struct bench_call *first = bench_write(bench, 0);
@@ -357,9 +341,8 @@ static void answer_that_the_session_expired_ends_all_writes(void **state)
     bench_free(bench);
 }
 
-static void after_a_restore_nothing_is_written_until_the_promises_are_reclaimed(void **state)
+TEST(after_a_restore_nothing_is_written_until_the_promises_are_reclaimed)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     bench->fake[0].open_err = ERR_SESSION_EXPIRED;
     bench->fake[0].restored = true;
@@ -384,9 +367,8 @@ static void after_a_restore_nothing_is_written_until_the_promises_are_reclaimed(
     bench_free(bench);
 }
 
-static void moved_session_is_attached_again_and_the_write_repeated(void **state)
+TEST(moved_session_is_attached_again_and_the_write_repeated)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     bench->fake[0].answering = false;
     struct bench_call *write = bench_write(bench, 0);
@@ -401,9 +383,8 @@ static void moved_session_is_attached_again_and_the_write_repeated(void **state)
     bench_free(bench);
 }
 
-static void lease_grows_only_with_confirmed_pings_and_is_revived_by_an_attach(void **state)
+TEST(lease_grows_only_with_confirmed_pings_and_is_revived_by_an_attach)
 {
-    (void)state;
     struct bench *bench = bench_new(1);
     struct client_status status;
     bench->fake[0].timeout_ms = 2000; /* Lease: 1500 ms. */
@@ -428,9 +409,8 @@ static void lease_grows_only_with_confirmed_pings_and_is_revived_by_an_attach(vo
     bench_free(bench);
 }
 
-static void session_of_a_process_that_is_gone_is_ended_by_its_key(void **state)
+TEST(session_of_a_process_that_is_gone_is_ended_by_its_key)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct client_key key;
     client_get_key(bench->client, &key);
@@ -452,9 +432,8 @@ static void session_of_a_process_that_is_gone_is_ended_by_its_key(void **state)
     bench_free(bench);
 }
 
-static void resuming_a_session_that_is_gone_reports_the_loss(void **state)
+TEST(resuming_a_session_that_is_gone_reports_the_loss)
 {
-    (void)state;
     struct bench *bench = bench_new(1);
     const struct client_key key = {.session = 9, .password = "0123456789abcde"};
     bench->fake[0].open_err = ERR_SESSION_EXPIRED;
@@ -464,9 +443,8 @@ static void resuming_a_session_that_is_gone_reports_the_loss(void **state)
     bench_free(bench);
 }
 
-static void the_end_of_the_lease_is_reported(void **state)
+TEST(the_end_of_the_lease_is_reported)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct client_status status;
     uint64_t now_ms = clock_boottime_ms();
@@ -476,9 +454,8 @@ static void the_end_of_the_lease_is_reported(void **state)
     bench_free(bench);
 }
 
-static void reads_go_on_without_a_leader_and_grant_nothing(void **state)
+TEST(reads_go_on_without_a_leader_and_grant_nothing)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct client_status status;
     bench->fake[0].leader = 0;
@@ -506,9 +483,8 @@ static void reads_go_on_without_a_leader_and_grant_nothing(void **state)
     bench_free(bench);
 }
 
-static void client_moves_to_a_replica_that_knows_a_leader(void **state)
+TEST(client_moves_to_a_replica_that_knows_a_leader)
 {
-    (void)state;
     struct bench *bench = bench_attached(3);
     bench->fake[0].leader = 0;
     bench->fake[1].leader = 0;
@@ -518,9 +494,8 @@ static void client_moves_to_a_replica_that_knows_a_leader(void **state)
     bench_free(bench);
 }
 
-static void a_replica_of_another_ensemble_is_skipped(void **state)
+TEST(a_replica_of_another_ensemble_is_skipped)
 {
-    (void)state;
     struct bench *bench = bench_attached(3);
     bench->fake[1].ensemble = 2;
     fake_break(&bench->fake[0]);
@@ -531,9 +506,8 @@ static void a_replica_of_another_ensemble_is_skipped(void **state)
     bench_free(bench);
 }
 
-static void leader_of_another_ensemble_does_not_take_the_client_over(void **state)
+TEST(leader_of_another_ensemble_does_not_take_the_client_over)
 {
-    (void)state;
     struct bench *bench = bench_attached(3);
     bench->fake[1].ensemble = 2;
     bench->fake[0].leader = 0;
@@ -547,9 +521,8 @@ static void leader_of_another_ensemble_does_not_take_the_client_over(void **stat
     bench_free(bench);
 }
 
-static void replica_that_knows_no_leader_keeps_the_attach_waiting(void **state)
+TEST(replica_that_knows_no_leader_keeps_the_attach_waiting)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     bench->fake[0].open_err = ERR_NO_LEADER;
     fake_break(&bench->fake[0]);
@@ -562,9 +535,8 @@ static void replica_that_knows_no_leader_keeps_the_attach_waiting(void **state)
 }
 
 /* The replica may have been restored to older data, so it must check against the client's earlier knowledge. */
-static void marks_are_learned_only_while_attached(void **state)
+TEST(marks_are_learned_only_while_attached)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     bench->fake[0].mark = 5;
     RUN_UNTIL(bench, bench->client->mark == 5);
@@ -581,9 +553,8 @@ static void marks_are_learned_only_while_attached(void **state)
     bench_free(bench);
 }
 
-static void events_are_delivered_in_order_and_advance_zxid_seen(void **state)
+TEST(events_are_delivered_in_order_and_advance_zxid_seen)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     fake_event(&bench->fake[0], 900, 1);
     fake_event(&bench->fake[0], 901, 2);
@@ -598,9 +569,8 @@ static void events_are_delivered_in_order_and_advance_zxid_seen(void **state)
     bench_free(bench);
 }
 
-static void the_forgets_of_a_turn_are_sent_in_one_message(void **state)
+TEST(the_forgets_of_a_turn_are_sent_in_one_message)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     for (uint64_t ino = 1; ino <= 5; ino++) {
         client_forget(bench->client, ino, 3);
@@ -610,9 +580,8 @@ static void the_forgets_of_a_turn_are_sent_in_one_message(void **state)
     bench_free(bench);
 }
 
-static void forgets_do_not_outlive_their_connection(void **state)
+TEST(forgets_do_not_outlive_their_connection)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     fake_break(&bench->fake[0]);
     RUN_UNTIL(bench, bench->states[CLIENT_CONNECTING] == 1);
@@ -624,9 +593,8 @@ static void forgets_do_not_outlive_their_connection(void **state)
     bench_free(bench);
 }
 
-static void reclaim_ends_when_all_its_parts_are_answered(void **state)
+TEST(reclaim_ends_when_all_its_parts_are_answered)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     size_t count = NODES_PER_MESSAGE * 5 + 1;
     struct client_promise *promises = calloc(count, sizeof *promises);
@@ -648,9 +616,8 @@ static void reclaim_ends_when_all_its_parts_are_answered(void **state)
     bench_free(bench);
 }
 
-static void reclaim_ends_with_the_connection(void **state)
+TEST(reclaim_ends_with_the_connection)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct client_promise promise = {.ino = 4, .zxid = 2};
     assert_int_equal(ERR_OK, client_reclaim(bench->client, &promise, 1, bench_reclaimed, bench));
@@ -663,9 +630,8 @@ static void reclaim_ends_with_the_connection(void **state)
     bench_free(bench);
 }
 
-static void close_ends_the_session_and_all_calls(void **state)
+TEST(close_ends_the_session_and_all_calls)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     bench->fake[0].answering = false;
     struct bench_call *write = bench_write(bench, 0);
@@ -683,9 +649,8 @@ static void close_ends_the_session_and_all_calls(void **state)
     bench_free(bench);
 }
 
-static void close_does_not_wait_for_a_silent_replica(void **state)
+TEST(close_does_not_wait_for_a_silent_replica)
 {
-    (void)state;
     struct bench *bench = bench_new(1);
     struct client_timers timers = bench_timers;
     timers.close_ms = 30;
@@ -697,9 +662,8 @@ static void close_does_not_wait_for_a_silent_replica(void **state)
     bench_free(bench);
 }
 
-static void close_works_while_connecting(void **state)
+TEST(close_works_while_connecting)
 {
-    (void)state;
     struct bench *bench = bench_new(1);
     bench->fake[0].mute = true;
     bench_client(bench, true, NULL);
@@ -707,48 +671,4 @@ static void close_works_while_connecting(void **state)
     client_close(bench->client, bench_closed, bench);
     RUN_UNTIL(bench, bench->closed);
     bench_free(bench);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(bad_server_lists_are_refused_with_a_sentence),
-        cmocka_unit_test(reasons_are_given_in_the_words_of_the_user),
-        cmocka_unit_test(the_error_says_why_each_server_cannot_be_used),
-        cmocka_unit_test(replicas_that_refuse_a_client_are_retried_slowly),
-        cmocka_unit_test(replicas_that_do_not_answer_get_more_time_each_time),
-        cmocka_unit_test(hosts_that_do_not_answer_get_no_more_time_than_at_first),
-        cmocka_unit_test(a_session_is_opened_and_its_status_is_reported),
-        cmocka_unit_test(lost_connection_is_followed_by_an_attach_to_the_same_session),
-        cmocka_unit_test(the_client_leaves_a_replica_that_does_not_answer_the_hello),
-        cmocka_unit_test(the_client_leaves_a_silent_replica_after_the_pong_limit),
-        cmocka_unit_test(the_client_leaves_a_silent_replica_before_the_session_expires),
-        cmocka_unit_test(replica_that_answers_late_is_kept_if_no_other_one_answers_sooner),
-        cmocka_unit_test(client_without_calls_pings_as_seldom_as_the_replica_asks),
-        cmocka_unit_test(mounts_spread_over_the_servers_but_begin_with_one_of_their_host),
-        cmocka_unit_test(the_client_leaves_a_replica_that_sends_garbage),
-        cmocka_unit_test(an_expired_session_is_reported_and_a_new_one_is_opened),
-        cmocka_unit_test(answer_that_the_session_expired_ends_all_writes),
-        cmocka_unit_test(after_a_restore_nothing_is_written_until_the_promises_are_reclaimed),
-        cmocka_unit_test(moved_session_is_attached_again_and_the_write_repeated),
-        cmocka_unit_test(lease_grows_only_with_confirmed_pings_and_is_revived_by_an_attach),
-        cmocka_unit_test(session_of_a_process_that_is_gone_is_ended_by_its_key),
-        cmocka_unit_test(resuming_a_session_that_is_gone_reports_the_loss),
-        cmocka_unit_test(the_end_of_the_lease_is_reported),
-        cmocka_unit_test(reads_go_on_without_a_leader_and_grant_nothing),
-        cmocka_unit_test(client_moves_to_a_replica_that_knows_a_leader),
-        cmocka_unit_test(a_replica_of_another_ensemble_is_skipped),
-        cmocka_unit_test(leader_of_another_ensemble_does_not_take_the_client_over),
-        cmocka_unit_test(replica_that_knows_no_leader_keeps_the_attach_waiting),
-        cmocka_unit_test(marks_are_learned_only_while_attached),
-        cmocka_unit_test(events_are_delivered_in_order_and_advance_zxid_seen),
-        cmocka_unit_test(the_forgets_of_a_turn_are_sent_in_one_message),
-        cmocka_unit_test(forgets_do_not_outlive_their_connection),
-        cmocka_unit_test(reclaim_ends_when_all_its_parts_are_answered),
-        cmocka_unit_test(reclaim_ends_with_the_connection),
-        cmocka_unit_test(close_ends_the_session_and_all_calls),
-        cmocka_unit_test(close_does_not_wait_for_a_silent_replica),
-        cmocka_unit_test(close_works_while_connecting),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,6 +5,7 @@
 #include "tests/lib/client_bench.h"
 
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 static const struct fake_request *last_request(const struct fake_replica *fake)
 {
@@ -12,9 +13,8 @@ static const struct fake_request *last_request(const struct fake_replica *fake)
     return &fake->request[fake->request_count - 1];
 }
 
-static void writes_are_numbered_from_one_and_answered(void **state)
+TEST(writes_are_numbered_from_one_and_answered)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct bench_call *first = bench_write(bench, 0);
     struct bench_call *second = bench_write(bench, 0);
@@ -29,9 +29,8 @@ static void writes_are_numbered_from_one_and_answered(void **state)
     bench_free(bench);
 }
 
-static void calls_made_before_there_is_a_replica_wait(void **state)
+TEST(calls_made_before_there_is_a_replica_wait)
 {
-    (void)state;
     struct bench *bench = bench_new(1);
     bench_client(bench, true, NULL);
     struct bench_call *write = bench_write(bench, 0);
@@ -43,9 +42,8 @@ static void calls_made_before_there_is_a_replica_wait(void **state)
     bench_free(bench);
 }
 
-static void unanswered_writes_are_resent_in_order_with_their_numbers(void **state)
+TEST(unanswered_writes_are_resent_in_order_with_their_numbers)
 {
-    (void)state;
     struct bench *bench = bench_attached(2);
     struct fake_replica *second = &bench->fake[1];
     struct bench_call *write[4];
@@ -70,9 +68,8 @@ static void unanswered_writes_are_resent_in_order_with_their_numbers(void **stat
     bench_free(bench);
 }
 
-static void answer_that_comes_twice_counts_once(void **state)
+TEST(answer_that_comes_twice_counts_once)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     bench->fake[0].answering = false;
     struct bench_call *write = bench_write(bench, 0);
@@ -91,9 +88,8 @@ static void answer_that_comes_twice_counts_once(void **state)
     bench_free(bench);
 }
 
-static void window_holds_writes_back_until_the_oldest_is_answered(void **state)
+TEST(window_holds_writes_back_until_the_oldest_is_answered)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct fake_replica *fake = &bench->fake[0];
     fake->answering = false;
@@ -118,9 +114,8 @@ static void window_holds_writes_back_until_the_oldest_is_answered(void **state)
     bench_free(bench);
 }
 
-static void a_waiting_write_fails_without_a_leader_and_later_ones_fail_at_once(void **state)
+TEST(a_waiting_write_fails_without_a_leader_and_later_ones_fail_at_once)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct fake_replica *fake = &bench->fake[0];
     fake->leader = 0;
@@ -146,9 +141,8 @@ static void a_waiting_write_fails_without_a_leader_and_later_ones_fail_at_once(v
     bench_free(bench);
 }
 
-static void write_without_any_replica_fails_with_no_leader(void **state)
+TEST(write_without_any_replica_fails_with_no_leader)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     bench->client->timers.cancel_ms = 30;
     uv_close((uv_handle_t *)&bench->fake[0].listener, NULL);
@@ -169,9 +163,8 @@ static void write_without_any_replica_fails_with_no_leader(void **state)
     bench_free(bench);
 }
 
-static void sent_write_is_given_up_by_a_cancel_with_a_new_number(void **state)
+TEST(sent_write_is_given_up_by_a_cancel_with_a_new_number)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct fake_replica *fake = &bench->fake[0];
     fake->answering = false;
@@ -199,9 +192,8 @@ static void sent_write_is_given_up_by_a_cancel_with_a_new_number(void **state)
     bench_free(bench);
 }
 
-static void given_up_write_that_was_applied_ends_with_its_own_answer(void **state)
+TEST(given_up_write_that_was_applied_ends_with_its_own_answer)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct fake_replica *fake = &bench->fake[0];
     fake->answering = false;
@@ -214,9 +206,8 @@ static void given_up_write_that_was_applied_ends_with_its_own_answer(void **stat
     bench_free(bench);
 }
 
-static void cancel_without_an_answer_is_a_timeout_and_is_delivered_later(void **state)
+TEST(cancel_without_an_answer_is_a_timeout_and_is_delivered_later)
 {
-    (void)state;
     struct bench *bench = bench_new(1);
     struct fake_replica *fake = &bench->fake[0];
     struct client_timers timers = bench_timers;
@@ -248,9 +239,8 @@ static void cancel_without_an_answer_is_a_timeout_and_is_delivered_later(void **
     bench_free(bench);
 }
 
-static void a_cancel_is_sent_even_when_no_write_may_be_sent(void **state)
+TEST(a_cancel_is_sent_even_when_no_write_may_be_sent)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct fake_replica *fake = &bench->fake[0];
     fake->answering = false;
@@ -268,9 +258,8 @@ static void a_cancel_is_sent_even_when_no_write_may_be_sent(void **state)
     bench_free(bench);
 }
 
-static void a_write_that_was_reported_as_failed_is_undone_when_its_answer_comes_late(void **state)
+TEST(a_write_that_was_reported_as_failed_is_undone_when_its_answer_comes_late)
 {
-    (void)state;
     struct bench *bench = bench_new(1);
     struct fake_replica *fake = &bench->fake[0];
     struct client_timers timers = bench_timers;
@@ -303,9 +292,8 @@ static void a_write_that_was_reported_as_failed_is_undone_when_its_answer_comes_
     bench_free(bench);
 }
 
-static void a_cancelled_call_ends_according_to_its_progress(void **state)
+TEST(a_cancelled_call_ends_according_to_its_progress)
 {
-    (void)state;
     struct bench *bench = bench_attached(1);
     struct fake_replica *fake = &bench->fake[0];
     fake->answering = false;
@@ -335,9 +323,8 @@ static void a_cancelled_call_ends_according_to_its_progress(void **state)
     bench_free(bench);
 }
 
-static void resent_read_carries_the_newest_zxid(void **state)
+TEST(resent_read_carries_the_newest_zxid)
 {
-    (void)state;
     struct bench *bench = bench_attached(2);
     bench->fake[0].answering = false;
     struct bench_call *read = bench_read(bench, 0);
@@ -350,9 +337,8 @@ static void resent_read_carries_the_newest_zxid(void **state)
     bench_free(bench);
 }
 
-static void an_old_replica_gets_no_request_that_it_would_not_understand(void **state)
+TEST(an_old_replica_gets_no_request_that_it_would_not_understand)
 {
-    (void)state;
     struct call_options options = {.done = bench_done};
     enum err err = ERR_OK;
     struct bench *bench = bench_new(1);
@@ -374,9 +360,8 @@ static void an_old_replica_gets_no_request_that_it_would_not_understand(void **s
 }
 
 /* Replicas are upgraded one by one, so the next one may be older than the one before. */
-static void an_old_replica_gets_no_waiting_request_that_it_would_not_understand(void **state)
+TEST(an_old_replica_gets_no_waiting_request_that_it_would_not_understand)
 {
-    (void)state;
     struct bench *bench = bench_attached(2);
     struct fake_replica *old = &bench->fake[1];
     bench->fake[0].answering = false;
@@ -407,9 +392,8 @@ static void an_old_replica_gets_no_waiting_request_that_it_would_not_understand(
     bench_free(bench);
 }
 
-static void client_without_a_session_reads_and_may_not_write(void **state)
+TEST(client_without_a_session_reads_and_may_not_write)
 {
-    (void)state;
     struct bench *bench = bench_new(1);
     bench->fake[0].leader = 0;
     bench_client(bench, false, NULL);
@@ -436,9 +420,8 @@ static uint64_t next_random(uint64_t *seed)
 }
 
 /* Over many broken connections each number is used for only one call, in order, and each call ends once. */
-static void numbers_stay_bound_to_their_calls_over_random_breaks(void **state)
+TEST(numbers_stay_bound_to_their_calls_over_random_breaks)
 {
-    (void)state;
     uint64_t seed = (uint64_t)getpid() * 2654435761u + 1;
     const char *given = getenv("SEED");
     if (given != NULL) {
@@ -477,29 +460,4 @@ static void numbers_stay_bound_to_their_calls_over_random_breaks(void **state)
         assert_true(call_of[s] != 0); /* No gaps. */
     }
     bench_free(bench);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(writes_are_numbered_from_one_and_answered),
-        cmocka_unit_test(calls_made_before_there_is_a_replica_wait),
-        cmocka_unit_test(unanswered_writes_are_resent_in_order_with_their_numbers),
-        cmocka_unit_test(answer_that_comes_twice_counts_once),
-        cmocka_unit_test(window_holds_writes_back_until_the_oldest_is_answered),
-        cmocka_unit_test(a_waiting_write_fails_without_a_leader_and_later_ones_fail_at_once),
-        cmocka_unit_test(write_without_any_replica_fails_with_no_leader),
-        cmocka_unit_test(sent_write_is_given_up_by_a_cancel_with_a_new_number),
-        cmocka_unit_test(given_up_write_that_was_applied_ends_with_its_own_answer),
-        cmocka_unit_test(cancel_without_an_answer_is_a_timeout_and_is_delivered_later),
-        cmocka_unit_test(a_cancel_is_sent_even_when_no_write_may_be_sent),
-        cmocka_unit_test(a_write_that_was_reported_as_failed_is_undone_when_its_answer_comes_late),
-        cmocka_unit_test(a_cancelled_call_ends_according_to_its_progress),
-        cmocka_unit_test(resent_read_carries_the_newest_zxid),
-        cmocka_unit_test(an_old_replica_gets_no_request_that_it_would_not_understand),
-        cmocka_unit_test(an_old_replica_gets_no_waiting_request_that_it_would_not_understand),
-        cmocka_unit_test(client_without_a_session_reads_and_may_not_write),
-        cmocka_unit_test(numbers_stay_bound_to_their_calls_over_random_breaks),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,6 +6,7 @@
 
 #include "fs/client/watch.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 /* The changes that one watch has received. */
 struct seen {
@@ -127,9 +128,8 @@ static struct bench *bench_watching(int fakes, struct seen *seen, bool has_since
     return bench;
 }
 
-static void bad_paths_are_refused_at_once(void **state)
+TEST(bad_paths_are_refused_at_once)
 {
-    (void)state;
     struct bench *bench = bench_new(1);
     bench_client(bench, false, NULL);
     struct client_watch_options options = {.path = "a", .path_len = 1};
@@ -139,9 +139,8 @@ static void bad_paths_are_refused_at_once(void **state)
     bench_free(bench);
 }
 
-static void no_changes_are_requested_before_the_owner_is_ready(void **state)
+TEST(no_changes_are_requested_before_the_owner_is_ready)
 {
-    (void)state;
     struct seen seen = {0};
     struct bench *bench = bench_watching(1, &seen, false, 0);
     assert_false(bench->fake[0].watch_has_since);
@@ -167,9 +166,8 @@ static void no_changes_are_requested_before_the_owner_is_ready(void **state)
     bench_free(bench);
 }
 
-static void the_stream_resumes_at_its_position_on_the_next_replica(void **state)
+TEST(the_stream_resumes_at_its_position_on_the_next_replica)
 {
-    (void)state;
     struct seen seen = {0};
     struct bench *bench = bench_watching(2, &seen, false, 0);
     send_told(&bench->fake[0], 40);
@@ -189,9 +187,8 @@ static void the_stream_resumes_at_its_position_on_the_next_replica(void **state)
     bench_free(bench);
 }
 
-static void a_stream_that_breaks_in_the_middle_of_an_entry_resumes_there(void **state)
+TEST(a_stream_that_breaks_in_the_middle_of_an_entry_resumes_there)
 {
-    (void)state;
     struct seen seen = {0};
     struct bench *bench = bench_watching(3, &seen, true, 40);
     assert_true(bench->fake[0].watch_has_since);
@@ -215,9 +212,8 @@ static void a_stream_that_breaks_in_the_middle_of_an_entry_resumes_there(void **
     bench_free(bench);
 }
 
-static void a_gap_is_reported_and_the_stream_continues_after_it(void **state)
+TEST(a_gap_is_reported_and_the_stream_continues_after_it)
 {
-    (void)state;
     struct seen seen = {0};
     struct bench *bench = bench_watching(2, &seen, true, 10);
     client_watch_more(seen.watch);
@@ -235,9 +231,8 @@ static void a_gap_is_reported_and_the_stream_continues_after_it(void **state)
     bench_free(bench);
 }
 
-static void reads_wait_for_the_state_that_the_stream_has_reported(void **state)
+TEST(reads_wait_for_the_state_that_the_stream_has_reported)
 {
-    (void)state;
     struct seen seen = {0};
     struct bench *bench = bench_watching(1, &seen, true, 4000);
     /* Reads do not wait for a position that the owner gave: the ensemble may never reach it. */
@@ -258,9 +253,8 @@ static void reads_wait_for_the_state_that_the_stream_has_reported(void **state)
     bench_free(bench);
 }
 
-static void a_watch_may_be_ended_by_its_own_callback(void **state)
+TEST(a_watch_may_be_ended_by_its_own_callback)
 {
-    (void)state;
     struct seen seen = {.end_in_changes = true};
     struct seen other = {0};
     struct bench *bench = bench_watching(1, &seen, true, 1);
@@ -278,9 +272,8 @@ static void a_watch_may_be_ended_by_its_own_callback(void **state)
     bench_free(bench);
 }
 
-static void an_unrequested_batch_breaks_the_connection(void **state)
+TEST(an_unrequested_batch_breaks_the_connection)
 {
-    (void)state;
     struct seen seen = {0};
     struct bench *bench = bench_watching(2, &seen, true, 1);
     send_changes(&bench->fake[0], 2, 1, 1, 2);
@@ -290,9 +283,8 @@ static void an_unrequested_batch_breaks_the_connection(void **state)
     bench_free(bench);
 }
 
-static void a_refused_watch_is_reported_and_not_retried(void **state)
+TEST(a_refused_watch_is_reported_and_not_retried)
 {
-    (void)state;
     struct seen seen = {0};
     struct bench *bench = bench_watching(2, &seen, false, 0);
     send_end(&bench->fake[0], ERR_LIMIT);
@@ -305,9 +297,8 @@ static void a_refused_watch_is_reported_and_not_retried(void **state)
     bench_free(bench);
 }
 
-static void a_replica_that_knows_no_watches_is_not_asked(void **state)
+TEST(a_replica_that_knows_no_watches_is_not_asked)
 {
-    (void)state;
     struct seen seen = {0};
     struct bench *bench = bench_new(1);
     bench->fake[0].old = true;
@@ -318,21 +309,4 @@ static void a_replica_that_knows_no_watches_is_not_asked(void **state)
     assert_int_equal(0, bench->fake[0].watches);
     client_watch_end(seen.watch);
     bench_free(bench);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(bad_paths_are_refused_at_once),
-        cmocka_unit_test(no_changes_are_requested_before_the_owner_is_ready),
-        cmocka_unit_test(the_stream_resumes_at_its_position_on_the_next_replica),
-        cmocka_unit_test(a_stream_that_breaks_in_the_middle_of_an_entry_resumes_there),
-        cmocka_unit_test(a_gap_is_reported_and_the_stream_continues_after_it),
-        cmocka_unit_test(reads_wait_for_the_state_that_the_stream_has_reported),
-        cmocka_unit_test(a_watch_may_be_ended_by_its_own_callback),
-        cmocka_unit_test(an_unrequested_batch_breaks_the_connection),
-        cmocka_unit_test(a_refused_watch_is_reported_and_not_retried),
-        cmocka_unit_test(a_replica_that_knows_no_watches_is_not_asked),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

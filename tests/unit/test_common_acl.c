@@ -2,16 +2,9 @@
  *
  * ACLs: bytes and text.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/acl.h"
 #include "common/limits.h"
+#include "tests/lib/test.h"
 
 #define DIGEST "digest:jan:lK75jTNcA+U9vtVEw5vB51mj/w4=:cdrwa"
 
@@ -34,16 +27,15 @@ static void assert_comes_back(const char *text)
     buffer_done(&shown);
 }
 
-static void text_comes_back_as_it_was_set(void **state)
+TEST(text_comes_back_as_it_was_set)
 {
-    (void)state;
     assert_comes_back("world:anyone:cdrwa");
     assert_comes_back("world:anyone:");
     assert_comes_back("world:anyone:r," DIGEST);
     assert_comes_back("ip:10.1.0.0/16:cr,ip:fe80::1:w,ip:::1/64:a");
 }
 
-static void bad_text_is_refused(void **state)
+TEST(bad_text_is_refused)
 {
     static const char *const bad[] = {
         "",
@@ -62,7 +54,6 @@ static void bad_text_is_refused(void **state)
         "world:anyone:r world:anyone:w",
     };
     struct buffer list = {0};
-    (void)state;
 
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         assert_int_equal(parse(bad[i], &list), ERR_ACL_INVALID);
@@ -70,11 +61,10 @@ static void bad_text_is_refused(void **state)
     buffer_done(&list);
 }
 
-static void too_many_lines_are_refused(void **state)
+TEST(too_many_lines_are_refused)
 {
     struct buffer text = {0};
     struct buffer list = {0};
-    (void)state;
 
     for (size_t i = 0; i < ACL_LINES_MAX; i++) {
         assert_int_equal(buffer_printf(&text, "%sworld:anyone:r", i == 0 ? "" : ","), ERR_OK);
@@ -86,10 +76,9 @@ static void too_many_lines_are_refused(void **state)
     buffer_done(&list);
 }
 
-static void only_an_empty_acl_or_all_rights_for_anyone_is_open(void **state)
+TEST(only_an_empty_acl_or_all_rights_for_anyone_is_open)
 {
     struct buffer list = {0};
-    (void)state;
 
     assert_true(acl_is_open(NULL, 0));
     assert_int_equal(parse("world:anyone:cdrwa", &list), ERR_OK);
@@ -102,10 +91,9 @@ static void only_an_empty_acl_or_all_rights_for_anyone_is_open(void **state)
 }
 
 /* Tries every prefix of a list, in a block of exactly that length so that sanitizers see overreads. */
-static void a_truncated_list_is_not_read_beyond_its_end(void **state)
+TEST(a_truncated_list_is_not_read_beyond_its_end)
 {
     struct buffer list = {0};
-    (void)state;
 
     assert_int_equal(parse("world:anyone:r," DIGEST ",ip:10.1.0.0/16:cr", &list), ERR_OK);
     size_t valid = 0;
@@ -129,9 +117,8 @@ static bool is_in(const char *address, const char *network)
     return acl_is_in_network(&who, &line);
 }
 
-static void networks_have_their_addresses(void **state)
+TEST(networks_have_their_addresses)
 {
-    (void)state;
     assert_true(is_in("10.1.2.3", "10.1.2.3"));
     assert_true(is_in("10.1.2.3", "10.1.0.0/16"));
     assert_true(is_in("10.1.2.3", "10.1.2.0/23"));
@@ -139,17 +126,4 @@ static void networks_have_their_addresses(void **state)
     assert_false(is_in("10.1.2.3", "10.1.0.0/23"));
     assert_false(is_in("10.1.2.3", "::/0"));
     assert_true(is_in("fe80::1", "fe80::/10"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(text_comes_back_as_it_was_set),
-        cmocka_unit_test(bad_text_is_refused),
-        cmocka_unit_test(too_many_lines_are_refused),
-        cmocka_unit_test(only_an_empty_acl_or_all_rights_for_anyone_is_open),
-        cmocka_unit_test(a_truncated_list_is_not_read_beyond_its_end),
-        cmocka_unit_test(networks_have_their_addresses),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

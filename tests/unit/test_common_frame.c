@@ -4,14 +4,8 @@
  */
 #include "common/frame.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
+#include "tests/lib/test.h"
 
 static const char message[] = "the message";
 static const char raw[] = "raw bytes";
@@ -43,12 +37,11 @@ static enum frame_state parse_copy(const uint8_t *bytes, size_t len)
     return state;
 }
 
-static void frame_comes_back_whole(void **state)
+TEST(frame_comes_back_whole)
 {
     struct buffer buffer = {0};
     struct frame frame = {0};
 
-    (void)state;
     append_frame(&buffer, strlen(message), strlen(raw));
     assert_int_equal(frame_parse(buffer.data, buffer.len, &frame), FRAME_WHOLE);
     assert_int_equal(frame.message_len, strlen(message));
@@ -60,12 +53,11 @@ static void frame_comes_back_whole(void **state)
     buffer_done(&buffer);
 }
 
-static void consecutive_frames_come_back_one_by_one(void **state)
+TEST(consecutive_frames_come_back_one_by_one)
 {
     struct buffer buffer = {0};
     struct frame frame = {0};
 
-    (void)state;
     append_frame(&buffer, 3, 0);
     append_frame(&buffer, 0, 0);
     append_frame(&buffer, 4, 5);
@@ -84,11 +76,10 @@ static void consecutive_frames_come_back_one_by_one(void **state)
     buffer_done(&buffer);
 }
 
-static void frame_cut_anywhere_is_partial(void **state)
+TEST(frame_cut_anywhere_is_partial)
 {
     struct buffer buffer = {0};
 
-    (void)state;
     append_frame(&buffer, strlen(message), strlen(raw));
     for (size_t len = 0; len < buffer.len; len++) {
         assert_int_equal(parse_copy(buffer.data, len), FRAME_PARTIAL);
@@ -97,11 +88,10 @@ static void frame_cut_anywhere_is_partial(void **state)
     buffer_done(&buffer);
 }
 
-static void frame_with_any_bit_flipped_is_never_whole(void **state)
+TEST(frame_with_any_bit_flipped_is_never_whole)
 {
     struct buffer buffer = {0};
 
-    (void)state;
     append_frame(&buffer, strlen(message), strlen(raw));
     for (size_t bit = 0; bit < buffer.len * 8; bit++) {
         buffer.data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
@@ -113,11 +103,10 @@ static void frame_with_any_bit_flipped_is_never_whole(void **state)
     buffer_done(&buffer);
 }
 
-static void flipped_bit_outside_the_lengths_is_malformed(void **state)
+TEST(flipped_bit_outside_the_lengths_is_malformed)
 {
     struct buffer buffer = {0};
 
-    (void)state;
     append_frame(&buffer, strlen(message), strlen(raw));
     for (size_t bit = 0; bit < buffer.len * 8; bit++) {
         if (bit / 8 >= 4 && bit / 8 < 12) {
@@ -130,11 +119,10 @@ static void flipped_bit_outside_the_lengths_is_malformed(void **state)
     buffer_done(&buffer);
 }
 
-static void bytes_moved_from_message_to_raw_are_refused(void **state)
+TEST(bytes_moved_from_message_to_raw_are_refused)
 {
     struct buffer buffer = {0};
 
-    (void)state;
     append_frame(&buffer, strlen(message), strlen(raw));
     put_be32(buffer.data + 4, (uint32_t)strlen(message) - 1);
     put_be32(buffer.data + 8, (uint32_t)strlen(raw) + 1);
@@ -142,11 +130,10 @@ static void bytes_moved_from_message_to_raw_are_refused(void **state)
     buffer_done(&buffer);
 }
 
-static void wrong_magic_is_reported_at_its_first_byte(void **state)
+TEST(wrong_magic_is_reported_at_its_first_byte)
 {
     static const uint8_t first_bytes[] = {0x00, 'a', 'z', 'G', 0x16, 0xd0, 0xff};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(first_bytes); i++) {
         assert_int_equal(parse_copy(first_bytes + i, 1), FRAME_MALFORMED);
     }
@@ -155,7 +142,7 @@ static void wrong_magic_is_reported_at_its_first_byte(void **state)
     assert_int_equal(parse_copy((const uint8_t *)"\xd1QF\x02", 4), FRAME_MALFORMED);
 }
 
-static void forbidden_lengths_are_reported_before_the_body_arrives(void **state)
+TEST(forbidden_lengths_are_reported_before_the_body_arrives)
 {
     static const struct {
         uint32_t message_len;
@@ -175,7 +162,6 @@ static void forbidden_lengths_are_reported_before_the_body_arrives(void **state)
          FRAME_MALFORMED},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         uint8_t header[12] = {0xd1, 'Q', 'F', 1};
 
@@ -185,14 +171,13 @@ static void forbidden_lengths_are_reported_before_the_body_arrives(void **state)
     }
 }
 
-static void largest_frame_comes_back_and_one_more_byte_is_refused(void **state)
+TEST(largest_frame_comes_back_and_one_more_byte_is_refused)
 {
     size_t body_len = FRAME_BYTES_MAX - FRAME_HEADER_BYTES;
     struct buffer buffer = {0};
     struct frame frame = {0};
     size_t start = 0;
 
-    (void)state;
     assert_int_equal(buffer_append(&buffer, "kept", 4), ERR_OK);
     assert_int_equal(frame_begin(&buffer, &start), ERR_OK);
     assert_int_equal(start, 4);
@@ -210,13 +195,12 @@ static void largest_frame_comes_back_and_one_more_byte_is_refused(void **state)
     buffer_done(&buffer);
 }
 
-static void too_many_raw_bytes_are_refused_and_cut_away(void **state)
+TEST(too_many_raw_bytes_are_refused_and_cut_away)
 {
     size_t raw_len = FRAME_RAW_BYTES_MAX + 1;
     struct buffer buffer = {0};
     size_t start = 0;
 
-    (void)state;
     assert_int_equal(frame_begin(&buffer, &start), ERR_OK);
     assert_non_null(buffer_reserve(&buffer, raw_len));
     memset(buffer.data + buffer.len, 'r', raw_len);
@@ -226,34 +210,14 @@ static void too_many_raw_bytes_are_refused_and_cut_away(void **state)
     buffer_done(&buffer);
 }
 
-static void begin_in_a_full_buffer_changes_nothing(void **state)
+TEST(begin_in_a_full_buffer_changes_nothing)
 {
     struct buffer buffer = {.max = FRAME_HEADER_BYTES};
     size_t start = 77;
 
-    (void)state;
     assert_int_equal(buffer_append(&buffer, "x", 1), ERR_OK);
     assert_int_equal(frame_begin(&buffer, &start), ERR_TOO_BIG);
     assert_int_equal(start, 77);
     assert_int_equal(buffer.len, 1);
     buffer_done(&buffer);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(frame_comes_back_whole),
-        cmocka_unit_test(consecutive_frames_come_back_one_by_one),
-        cmocka_unit_test(frame_cut_anywhere_is_partial),
-        cmocka_unit_test(frame_with_any_bit_flipped_is_never_whole),
-        cmocka_unit_test(flipped_bit_outside_the_lengths_is_malformed),
-        cmocka_unit_test(bytes_moved_from_message_to_raw_are_refused),
-        cmocka_unit_test(wrong_magic_is_reported_at_its_first_byte),
-        cmocka_unit_test(forbidden_lengths_are_reported_before_the_body_arrives),
-        cmocka_unit_test(largest_frame_comes_back_and_one_more_byte_is_refused),
-        cmocka_unit_test(too_many_raw_bytes_are_refused_and_cut_away),
-        cmocka_unit_test(begin_in_a_full_buffer_changes_nothing),
-    };
-
-    return cmocka_run_group_tests_name("common_frame", tests, NULL, NULL);
 }

@@ -7,21 +7,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <regex.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/refusal.h"
+#include "tests/lib/test.h"
 
 /* stderr, led into a pipe while a test looks at it. */
 struct capture {
@@ -63,12 +56,11 @@ static void assert_matches(const char *text, const char *pattern)
     regfree(&regex);
 }
 
-static void line_has_time_level_module_event_and_pairs(void **state)
+TEST(line_has_time_level_module_event_and_pairs)
 {
     struct capture capture;
     char text[4096];
 
-    (void)state;
     capture_open(&capture);
     log_info("replica", "leader_change", "term=%d leader=%d", 7, 2);
     capture_close(&capture, text, sizeof(text));
@@ -76,24 +68,22 @@ static void line_has_time_level_module_event_and_pairs(void **state)
                          "level=info at=replica event=leader_change term=7 leader=2\n$");
 }
 
-static void a_line_without_pairs_ends_after_the_event(void **state)
+TEST(a_line_without_pairs_ends_after_the_event)
 {
     struct capture capture;
     char text[4096];
 
-    (void)state;
     capture_open(&capture);
     log_error("log", "torn", "");
     capture_close(&capture, text, sizeof(text));
     assert_matches(text, " level=error at=log event=torn\n$");
 }
 
-static void less_important_levels_are_off_until_asked_for(void **state)
+TEST(less_important_levels_are_off_until_asked_for)
 {
     struct capture capture;
     char text[4096];
 
-    (void)state;
     capture_open(&capture);
     log_debug("test", "hidden", "a=%d", 1);
     logging_set_level(LOG_LEVEL_DEBUG);
@@ -105,12 +95,11 @@ static void less_important_levels_are_off_until_asked_for(void **state)
     assert_matches(text, "^ts=[^ ]* level=debug at=test event=shown a=1\n$");
 }
 
-static void control_characters_in_values_cannot_forge_a_line(void **state)
+TEST(control_characters_in_values_cannot_forge_a_line)
 {
     struct capture capture;
     char text[4096];
 
-    (void)state;
     capture_open(&capture);
     log_info("test", "value", "name=\"%s\"", "a\nts=now level=error\x1b[2J\x7f\r\xc3\xa4");
     capture_close(&capture, text, sizeof(text));
@@ -118,13 +107,12 @@ static void control_characters_in_values_cannot_forge_a_line(void **state)
     assert_ptr_equal(strchr(text, '\n'), text + strlen(text) - 1);
 }
 
-static void overlong_line_is_cut_and_still_one_line(void **state)
+TEST(overlong_line_is_cut_and_still_one_line)
 {
     struct capture capture;
     char text[8192];
     char value[5000];
 
-    (void)state;
     memset(value, 'v', sizeof(value) - 1);
     value[sizeof(value) - 1] = '\0';
     capture_open(&capture);
@@ -134,12 +122,11 @@ static void overlong_line_is_cut_and_still_one_line(void **state)
     assert_string_equal(text + strlen(text) - 5, "v...\n");
 }
 
-static void logging_keeps_errno(void **state)
+TEST(logging_keeps_errno)
 {
     struct capture capture;
     char text[4096];
 
-    (void)state;
     capture_open(&capture);
     errno = ENOENT;
     log_info("test", "errno", "a=%d", 1);
@@ -147,14 +134,13 @@ static void logging_keeps_errno(void **state)
     capture_close(&capture, text, sizeof(text));
 }
 
-static void failed_check_shows_place_and_values_and_aborts(void **state)
+TEST(failed_check_shows_place_and_values_and_aborts)
 {
     struct capture capture;
     char text[4096];
     int status = 0;
     pid_t child = 0;
 
-    (void)state;
     capture_open(&capture);
     child = fork();
     assert_true(child >= 0);
@@ -173,12 +159,11 @@ static void failed_check_shows_place_and_values_and_aborts(void **state)
                          "a=5 b=7\n(qemu: .*)?$");
 }
 
-static void clocks_do_not_run_backwards(void **state)
+TEST(clocks_do_not_run_backwards)
 {
     uint64_t monotonic_ms = clock_monotonic_ms();
     uint64_t boottime_ms = clock_boottime_ms();
 
-    (void)state;
     for (int i = 0; i < 1000; i++) {
         uint64_t monotonic_now_ms = clock_monotonic_ms();
         uint64_t boottime_now_ms = clock_boottime_ms();
@@ -202,13 +187,12 @@ static size_t lines_of(const char *text)
     return count;
 }
 
-static void repeated_refusals_of_one_client_make_one_line(void **state)
+TEST(repeated_refusals_of_one_client_make_one_line)
 {
     struct capture capture;
     char text[65536];
     char reason[32];
 
-    (void)state;
     capture_open(&capture);
     for (int port = 1000; port < 2000; port++) {
         char address[32];
@@ -232,21 +216,4 @@ static void repeated_refusals_of_one_client_make_one_line(void **state)
     }
     capture_close(&capture, text, sizeof(text));
     assert_int_equal(lines_of(text), 61);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(line_has_time_level_module_event_and_pairs),
-        cmocka_unit_test(a_line_without_pairs_ends_after_the_event),
-        cmocka_unit_test(less_important_levels_are_off_until_asked_for),
-        cmocka_unit_test(control_characters_in_values_cannot_forge_a_line),
-        cmocka_unit_test(overlong_line_is_cut_and_still_one_line),
-        cmocka_unit_test(logging_keeps_errno),
-        cmocka_unit_test(failed_check_shows_place_and_values_and_aborts),
-        cmocka_unit_test(clocks_do_not_run_backwards),
-        cmocka_unit_test(repeated_refusals_of_one_client_make_one_line),
-    };
-
-    return cmocka_run_group_tests_name("common_logging", tests, NULL, NULL);
 }

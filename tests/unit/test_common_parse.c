@@ -3,20 +3,14 @@
  * Tests of common/parse.
  */
 #include "common/parse.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/lib/test.h"
 
 #define ROWS(array) (sizeof(array) / sizeof((array)[0]))
 
-static void numbers_within_the_range_are_taken(void **state)
+TEST(numbers_within_the_range_are_taken)
 {
     uint64_t value = 0;
 
-    (void)state;
     assert_int_equal(parse_u64("0", 0, 10, &value), ERR_OK);
     assert_true(value == 0);
     assert_int_equal(parse_u64("10", 0, 10, &value), ERR_OK);
@@ -27,13 +21,12 @@ static void numbers_within_the_range_are_taken(void **state)
     assert_true(value == UINT64_MAX);
 }
 
-static void numbers_outside_the_range_change_nothing(void **state)
+TEST(numbers_outside_the_range_change_nothing)
 {
     static const char *const bad[] = {"4", "11", "18446744073709551616",
                                       "99999999999999999999999999999999999999999"};
     uint64_t value = 77;
 
-    (void)state;
     for (size_t i = 0; i < ROWS(bad); i++) {
         assert_int_equal(parse_u64(bad[i], 5, 10, &value), ERR_INVALID);
     }
@@ -43,25 +36,23 @@ static void numbers_outside_the_range_change_nothing(void **state)
     assert_true(value == 77);
 }
 
-static void text_that_is_not_wholly_a_number_is_refused(void **state)
+TEST(text_that_is_not_wholly_a_number_is_refused)
 {
     static const char *const bad[] = {"",    " 1",  "1 ", "+1", "-1", "0x10", "1k",
                                       "1.0", "1\n", "a",  "/",  ":",  "\xb2", "١"};
     uint64_t value = 77;
 
-    (void)state;
     for (size_t i = 0; i < ROWS(bad); i++) {
         assert_int_equal(parse_u64(bad[i], 0, UINT64_MAX, &value), ERR_INVALID);
     }
     assert_true(value == 77);
 }
 
-static void modes_are_octal_up_to_07777(void **state)
+TEST(modes_are_octal_up_to_07777)
 {
     static const char *const bad[] = {"", "8", "0x1ff", "10000", "-1", "rwx", "0o755"};
     uint32_t mode = 0;
 
-    (void)state;
     assert_int_equal(parse_mode("755", &mode), ERR_OK);
     assert_int_equal(mode, 0755);
     assert_int_equal(parse_mode("0644", &mode), ERR_OK);
@@ -77,7 +68,7 @@ static void modes_are_octal_up_to_07777(void **state)
     assert_int_equal(mode, 77);
 }
 
-static void addresses_are_split_into_host_and_port(void **state)
+TEST(addresses_are_split_into_host_and_port)
 {
     static const struct {
         const char *text;
@@ -94,7 +85,6 @@ static void addresses_are_split_into_host_and_port(void **state)
         {"unix:/a:b c", "/a:b c", 0},
     };
 
-    (void)state;
     for (size_t i = 0; i < ROWS(rows); i++) {
         char host[64] = "";
         uint16_t port = 7;
@@ -105,7 +95,7 @@ static void addresses_are_split_into_host_and_port(void **state)
     }
 }
 
-static void bad_addresses_change_nothing(void **state)
+TEST(bad_addresses_change_nothing)
 {
     static const char *const bad[] = {
         "",          ":2181",    "host:",       "host:0",  "host:65536",    "host:x",
@@ -116,7 +106,6 @@ static void bad_addresses_change_nothing(void **state)
     char host[64] = "before";
     uint16_t port = 7;
 
-    (void)state;
     for (size_t i = 0; i < ROWS(bad); i++) {
         assert_int_equal(parse_address(bad[i], 99, host, sizeof(host), &port), ERR_INVALID);
     }
@@ -124,12 +113,11 @@ static void bad_addresses_change_nothing(void **state)
     assert_int_equal(port, 7);
 }
 
-static void host_must_fit_with_its_nul(void **state)
+TEST(host_must_fit_with_its_nul)
 {
     char host[5] = "";
     uint16_t port = 7;
 
-    (void)state;
     assert_int_equal(parse_address("abcd:1", 99, host, sizeof(host), &port), ERR_OK);
     assert_string_equal(host, "abcd");
     assert_int_equal(parse_address("abcde:1", 99, host, sizeof(host), &port), ERR_INVALID);
@@ -137,9 +125,8 @@ static void host_must_fit_with_its_nul(void **state)
     assert_string_equal(host, "abcd");
 }
 
-static void bytes_take_a_suffix_and_keep_their_bounds(void **state)
+TEST(bytes_take_a_suffix_and_keep_their_bounds)
 {
-    (void)state;
     uint64_t value = 5;
     assert_int_equal(parse_bytes("4096", 0, 1u << 20, &value), ERR_OK);
     assert_int_equal(value, 4096);
@@ -162,20 +149,4 @@ static void bytes_take_a_suffix_and_keep_their_bounds(void **state)
     }
     assert_int_equal(parse_bytes("1K", 1025, UINT64_MAX, &value), ERR_INVALID);
     assert_int_equal(value, 1ull << 31);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(numbers_within_the_range_are_taken),
-        cmocka_unit_test(numbers_outside_the_range_change_nothing),
-        cmocka_unit_test(text_that_is_not_wholly_a_number_is_refused),
-        cmocka_unit_test(modes_are_octal_up_to_07777),
-        cmocka_unit_test(addresses_are_split_into_host_and_port),
-        cmocka_unit_test(bad_addresses_change_nothing),
-        cmocka_unit_test(host_must_fit_with_its_nul),
-        cmocka_unit_test(bytes_take_a_suffix_and_keep_their_bounds),
-    };
-
-    return cmocka_run_group_tests_name("common_parse", tests, NULL, NULL);
 }

@@ -4,13 +4,8 @@
  */
 #include "common/path.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
+#include "tests/lib/test.h"
 
 #define ROWS(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -19,11 +14,10 @@ static enum err check_name(const char *name)
     return path_name_check((const uint8_t *)name, strlen(name), NAME_BYTES_MAX);
 }
 
-static void names_are_any_bytes_but_slash_and_nul(void **state)
+TEST(names_are_any_bytes_but_slash_and_nul)
 {
     uint8_t byte = 0;
 
-    (void)state;
     for (unsigned value = 0; value < 256; value++) {
         enum err expected = value == 0 || value == '/' || value == '.' ? ERR_BAD_NAME : ERR_OK;
 
@@ -35,9 +29,8 @@ static void names_are_any_bytes_but_slash_and_nul(void **state)
     assert_int_equal(check_name(""), ERR_BAD_NAME);
 }
 
-static void dot_and_dot_dot_are_no_names_but_longer_ones_are(void **state)
+TEST(dot_and_dot_dot_are_no_names_but_longer_ones_are)
 {
-    (void)state;
     assert_int_equal(check_name("."), ERR_BAD_NAME);
     assert_int_equal(check_name(".."), ERR_BAD_NAME);
     assert_int_equal(check_name("..."), ERR_OK);
@@ -46,23 +39,21 @@ static void dot_and_dot_dot_are_no_names_but_longer_ones_are(void **state)
     assert_int_equal(check_name("a."), ERR_OK);
 }
 
-static void names_end_at_their_limit(void **state)
+TEST(names_end_at_their_limit)
 {
     uint8_t name[NAME_BYTES_MAX + 1];
 
-    (void)state;
     memset(name, 'n', sizeof(name));
     assert_int_equal(path_name_check(name, NAME_BYTES_MAX, NAME_BYTES_MAX), ERR_OK);
     assert_int_equal(path_name_check(name, NAME_BYTES_MAX + 1, NAME_BYTES_MAX), ERR_NAME_TOO_LONG);
 }
 
-static void paths_are_checked_name_by_name(void **state)
+TEST(paths_are_checked_name_by_name)
 {
     static const char *const good[] = {"/", "/a", "/a/b", "/a/.b/..c", "/ /\n"};
     static const char *const bad[] = {"",     "a",   "a/b",  "//",    "/a/", "/a//b",
                                       "/./a", "/..", "/a/.", "/a/..", "//a", "./a"};
 
-    (void)state;
     for (size_t i = 0; i < ROWS(good); i++) {
         assert_int_equal(path_check(good[i], strlen(good[i]), NAME_BYTES_MAX), ERR_OK);
     }
@@ -72,11 +63,10 @@ static void paths_are_checked_name_by_name(void **state)
     assert_int_equal(path_check("/a\0b", 4, NAME_BYTES_MAX), ERR_BAD_NAME);
 }
 
-static void paths_end_at_their_limits(void **state)
+TEST(paths_end_at_their_limits)
 {
     char path[PATH_BYTES_MAX + 1];
 
-    (void)state;
     for (size_t i = 0; i < sizeof(path); i++) {
         path[i] = i % 128 == 0 ? '/' : 'p';
     }
@@ -88,7 +78,7 @@ static void paths_end_at_their_limits(void **state)
     assert_int_equal(path_check(path, 2 + NAME_BYTES_OLD, NAME_BYTES_OLD), ERR_NAME_TOO_LONG);
 }
 
-static void walking_gives_each_name_once_and_in_order(void **state)
+TEST(walking_gives_each_name_once_and_in_order)
 {
     static const char path[] = "/a/bc/def";
     static const char *const names[] = {"a", "bc", "def"};
@@ -96,7 +86,6 @@ static void walking_gives_each_name_once_and_in_order(void **state)
     const char *name = NULL;
     size_t name_len = 0;
 
-    (void)state;
     for (size_t i = 0; i < ROWS(names); i++) {
         assert_true(path_next(path, strlen(path), &offset, &name, &name_len));
         assert_int_equal(name_len, strlen(names[i]));
@@ -106,17 +95,16 @@ static void walking_gives_each_name_once_and_in_order(void **state)
     assert_false(path_next(path, strlen(path), &offset, &name, &name_len));
 }
 
-static void root_has_no_names(void **state)
+TEST(root_has_no_names)
 {
     size_t offset = 0;
     const char *name = NULL;
     size_t name_len = 0;
 
-    (void)state;
     assert_false(path_next("/", 1, &offset, &name, &name_len));
 }
 
-static void path_splits_into_parent_and_name(void **state)
+TEST(path_splits_into_parent_and_name)
 {
     static const struct {
         const char *path;
@@ -128,7 +116,6 @@ static void path_splits_into_parent_and_name(void **state)
         {"/long/er/path", 8, "path"},
     };
 
-    (void)state;
     for (size_t i = 0; i < ROWS(rows); i++) {
         size_t parent_len = 0;
         const char *name = NULL;
@@ -139,20 +126,4 @@ static void path_splits_into_parent_and_name(void **state)
         assert_int_equal(name_len, strlen(rows[i].name));
         assert_memory_equal(name, rows[i].name, name_len);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(names_are_any_bytes_but_slash_and_nul),
-        cmocka_unit_test(dot_and_dot_dot_are_no_names_but_longer_ones_are),
-        cmocka_unit_test(names_end_at_their_limit),
-        cmocka_unit_test(paths_are_checked_name_by_name),
-        cmocka_unit_test(paths_end_at_their_limits),
-        cmocka_unit_test(walking_gives_each_name_once_and_in_order),
-        cmocka_unit_test(root_has_no_names),
-        cmocka_unit_test(path_splits_into_parent_and_name),
-    };
-
-    return cmocka_run_group_tests_name("common_path", tests, NULL, NULL);
 }

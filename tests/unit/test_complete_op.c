@@ -4,16 +4,10 @@
  */
 #include "server/native/complete_op.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 static uint8_t default_bytes[] = "default";
 static uint8_t own_bytes[] = "own";
@@ -39,12 +33,11 @@ static Wire__Op op_of_create(Wire__CreateOp *create)
     return op;
 }
 
-static void a_new_node_gets_the_default_acl_unless_it_has_one(void **state)
+TEST(a_new_node_gets_the_default_acl_unless_it_has_one)
 {
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     Wire__Op op = op_of_create(&create);
     struct complete_op with;
-    (void)state;
 
     assert_int_equal(complete_op_init(&with, &op, &with_acl), ERR_OK);
     assert_bytes(&with.op.create->acl, "default");
@@ -56,22 +49,20 @@ static void a_new_node_gets_the_default_acl_unless_it_has_one(void **state)
     complete_op_done(&with);
 }
 
-static void without_a_default_nothing_is_filled_in(void **state)
+TEST(without_a_default_nothing_is_filled_in)
 {
     Wire__Op op = op_of_create(CREATE_OP());
     struct complete_op with;
-    (void)state;
 
     assert_int_equal(complete_op_init(&with, &op, &plain), ERR_OK);
     assert_bytes(&with.op.create->acl, "");
     complete_op_done(&with);
 }
 
-static void a_setattr_is_completed_only_if_it_sets_an_acl(void **state)
+TEST(a_setattr_is_completed_only_if_it_sets_an_acl)
 {
     Wire__SetattrOp setattr = WIRE__SETATTR_OP__INIT;
     struct complete_op with;
-    (void)state;
 
     Wire__Op *op = OP(SETATTR, setattr, &setattr);
     setattr.set_mode = true;
@@ -85,14 +76,13 @@ static void a_setattr_is_completed_only_if_it_sets_an_acl(void **state)
     complete_op_done(&with);
 }
 
-static void parts_of_a_transaction_are_completed_too(void **state)
+TEST(parts_of_a_transaction_are_completed_too)
 {
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
     Wire__Part parts[2] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1]};
     struct complete_op with;
-    (void)state;
 
     parts[0].body_case = WIRE__PART__BODY_REMOVE;
     parts[0].remove = &remove;
@@ -107,13 +97,12 @@ static void parts_of_a_transaction_are_completed_too(void **state)
     assert_bytes(&create.acl, "");
 }
 
-static void parts_of_a_transaction_have_no_more_rights_than_the_client(void **state)
+TEST(parts_of_a_transaction_have_no_more_rights_than_the_client)
 {
     Wire__Part parts[2] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1]};
     struct op_context context = plain;
     struct complete_op with;
-    (void)state;
 
     Wire__WriteOp *claimed =
         WRITE_OP(.bytes_max = FILE_BYTES_LIMIT, .keeps_face = true, .fence = 7);
@@ -142,7 +131,7 @@ static void parts_of_a_transaction_have_no_more_rights_than_the_client(void **st
     complete_op_done(&with);
 }
 
-static void only_an_admin_may_name_the_key_that_made_a_node(void **state)
+TEST(only_an_admin_may_name_the_key_that_made_a_node)
 {
     static const char holder[] =
         "host 1 mkdir\0key 0123"; /* a zero and eight bytes after the text */
@@ -151,7 +140,6 @@ static void only_an_admin_may_name_the_key_that_made_a_node(void **state)
     struct op_context context = plain;
     struct complete_op with;
 
-    (void)state;
     create.holder = wire_bytes(holder, sizeof holder - 1);
     assert_int_equal(complete_op_init(&with, &op, &context), ERR_OK);
     assert_bytes(&with.op.create->holder, "host 1 mkdir");
@@ -165,27 +153,12 @@ static void only_an_admin_may_name_the_key_that_made_a_node(void **state)
     }
 }
 
-static void a_transaction_cannot_hide_its_parts_in_a_stage(void **state)
+TEST(a_transaction_cannot_hide_its_parts_in_a_stage)
 {
     struct complete_op with;
-    (void)state;
 
     Wire__Op *op =
         OP(MULTI, multi, WIRE(MultiOp, multi_op, .stage = 1, .stage_parts = 1, .part_count = 1));
     assert_int_equal(complete_op_init(&with, op, &plain), ERR_UNSUPPORTED);
     complete_op_done(&with);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_new_node_gets_the_default_acl_unless_it_has_one),
-        cmocka_unit_test(without_a_default_nothing_is_filled_in),
-        cmocka_unit_test(a_setattr_is_completed_only_if_it_sets_an_acl),
-        cmocka_unit_test(parts_of_a_transaction_are_completed_too),
-        cmocka_unit_test(parts_of_a_transaction_have_no_more_rights_than_the_client),
-        cmocka_unit_test(only_an_admin_may_name_the_key_that_made_a_node),
-        cmocka_unit_test(a_transaction_cannot_hide_its_parts_in_a_stage),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

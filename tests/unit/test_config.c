@@ -4,20 +4,13 @@
  */
 #include "server/host/config.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/limits.h"
 #include "common/version.h"
 #include "tests/lib/files.h"
+#include "tests/lib/test.h"
 
 #define EXAMPLE_FILE   "packaging/quorumd.conf.example"
 #define TEXT_BYTES     4096u
@@ -75,6 +68,8 @@ static int teardown(void **state)
     free(fixture);
     return 0;
 }
+
+FIXTURE(struct fixture, setup, teardown);
 
 static enum err read_bytes(struct fixture *fixture, const void *bytes, size_t len)
 {
@@ -135,9 +130,8 @@ static void expect_refusals(struct fixture *fixture, const struct refusal *refus
 
 /* ---- good files ---- */
 
-static void the_default_is_a_single_replica_on_the_loopback(void **state)
+TEST_F(the_default_is_a_single_replica_on_the_loopback)
 {
-    struct fixture *fixture = *state;
     const struct config *config = &fixture->config;
 
     config_default(&fixture->config);
@@ -153,9 +147,8 @@ static void the_default_is_a_single_replica_on_the_loopback(void **state)
     assert_true(config->members.member[0].voter);
 }
 
-static void the_smallest_file_takes_the_defaults(void **state)
+TEST_F(the_smallest_file_takes_the_defaults)
 {
-    struct fixture *fixture = *state;
     const struct config *config = &fixture->config;
 
     expect_good(fixture, HEAD MEMBERS);
@@ -179,9 +172,8 @@ static void the_smallest_file_takes_the_defaults(void **state)
     assert_string_equal(config->members.member[0].address, "127.0.0.1:2888");
 }
 
-static void every_key_is_read(void **state)
+TEST_F(every_key_is_read)
 {
-    struct fixture *fixture = *state;
     const struct config *config = &fixture->config;
 
     expect_good(fixture, "# a comment\n; another\n\n"
@@ -228,10 +220,8 @@ static void every_key_is_read(void **state)
     assert_string_equal(config->zookeeper.default_acl, "world:anyone:r,ip:10.0.0.0/8:cdrwa");
 }
 
-static void a_size_may_have_a_unit(void **state)
+TEST_F(a_size_may_have_a_unit)
 {
-    struct fixture *fixture = *state;
-
     expect_good(fixture, HEAD "file_bytes_max = 2048K\n" MEMBERS);
     assert_int_equal(fixture->config.file_bytes_max, 2 * MIB);
     expect_good(fixture, HEAD "file_bytes_max = 1048577\n" MEMBERS);
@@ -240,12 +230,11 @@ static void a_size_may_have_a_unit(void **state)
     assert_int_equal(fixture->config.cache_bytes_max, 2048 * (uint64_t)MIB);
 }
 
-static void a_size_out_of_bounds_is_refused(void **state)
+TEST_F(a_size_out_of_bounds_is_refused)
 {
     static const char wrong[] = "must be a size from 1M to 64M";
     static const char *const values[] = {
         "1023K", "65M", "M", "-1M", "1.5M", "99999999999M", "123456789012345678901234567890"};
-    struct fixture *fixture = *state;
 
     for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
         char text[TEXT_BYTES];
@@ -257,9 +246,8 @@ static void a_size_out_of_bounds_is_refused(void **state)
     }
 }
 
-static void members_are_sorted_voters_of_no_incarnation(void **state)
+TEST_F(members_are_sorted_voters_of_no_incarnation)
 {
-    struct fixture *fixture = *state;
     const struct raft_members *members = &fixture->config.members;
     static const char *const addresses[] = {"[fd00::1]:1", "b.example:2", "c.example:2888"};
 
@@ -276,18 +264,15 @@ static void members_are_sorted_voters_of_no_incarnation(void **state)
     assert_int_equal(fixture->config.peer_listen.port, 1);
 }
 
-static void indents_and_a_missing_last_newline_mean_nothing(void **state)
+TEST_F(indents_and_a_missing_last_newline_mean_nothing)
 {
-    struct fixture *fixture = *state;
-
     expect_good(fixture, "id = 1\n  data = /d\n\t[members]\n   1 = 127.0.0.1:1");
     assert_string_equal(fixture->config.data, "/d");
     assert_int_equal(fixture->config.members.count, 1);
 }
 
-static void the_example_is_valid_except_for_its_key(void **state)
+TEST_F(the_example_is_valid_except_for_its_key)
 {
-    struct fixture *fixture = *state;
     static const char key_line[] = "\nkey_file = /etc/quorumfs/peer.key";
     char text[TEXT_BYTES] = "";
     char good[TEXT_BYTES * 2];
@@ -337,7 +322,7 @@ static void expect_same(struct fixture *fixture, const void *bytes, size_t len)
     expect_plain(fixture);
 }
 
-static void quotes_comments_capitals_and_blanks_mean_the_same(void **state)
+TEST_F(quotes_comments_capitals_and_blanks_mean_the_same)
 {
     static const char *const texts[] = {
         "id = 2 # two\ndata = /var/lib/\xC3\xA9t\xC3\xA9 # tree\nlog_level = WARN ; few\n"
@@ -351,11 +336,11 @@ static void quotes_comments_capitals_and_blanks_mean_the_same(void **state)
     };
 
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        expect_same(*state, texts[i], strlen(texts[i]));
+        expect_same(fixture, texts[i], strlen(texts[i]));
     }
 }
 
-static void byte_order_marks_and_line_ends_make_no_difference(void **state)
+TEST_F(byte_order_marks_and_line_ends_make_no_difference)
 {
     static const char *const ends[] = {"\n", "\r\n", "\r"};
     char text[TEXT_BYTES];
@@ -366,8 +351,8 @@ static void byte_order_marks_and_line_ends_make_no_difference(void **state)
             len += (size_t)snprintf(text + len, sizeof(text) - len, "%.*s", *at == '\n' ? 2 : 1,
                                     *at == '\n' ? ends[i] : at);
         }
-        expect_same(*state, text, len);
-        expect_same(*state, text + 3, len - 3);
+        expect_same(fixture, text, len);
+        expect_same(fixture, text + 3, len - 3);
     }
 }
 
@@ -390,38 +375,34 @@ static size_t as_utf16(const char *text, uint8_t *to, bool big_endian, bool has_
     return len;
 }
 
-static void a_file_in_utf_16_means_the_same(void **state)
+TEST_F(a_file_in_utf_16_means_the_same)
 {
     uint8_t bytes[TEXT_BYTES];
 
     for (int form = 0; form < 4; form++) {
         size_t len = as_utf16(plain, bytes, (form & 1) != 0, (form & 2) != 0);
-        expect_same(*state, bytes, len);
+        expect_same(fixture, bytes, len);
     }
 }
 
-static void half_a_character_of_utf_16_is_reported_with_its_line(void **state)
+TEST_F(half_a_character_of_utf_16_is_reported_with_its_line)
 {
-    struct fixture *fixture = *state;
     static const uint8_t bytes[] = {0xFF, 0xFE, 'i', 0, '\n', 0, 0x01, 0xD8, 'x', 0};
 
     assert_int_equal(read_bytes(fixture, bytes, sizeof(bytes)), ERR_CONFIG);
     expect_sentence(fixture, 2, "this is not valid UTF-16: save the file as UTF-8");
 }
 
-static void a_path_in_quotes_may_contain_comment_characters(void **state)
+TEST_F(a_path_in_quotes_may_contain_comment_characters)
 {
-    struct fixture *fixture = *state;
-
     expect_good(fixture, "id = 1\ndata = \"/q # a ; b\" ; c\nsocket = /run/a#b;c\n" MEMBERS);
     assert_string_equal(fixture->config.data, "/q # a ; b");
     assert_string_equal(fixture->config.socket, "/run/a#b;c");
 }
 
 /* Older programs made a folder of this name: its replica must not start with an empty folder. */
-static void a_folder_whose_name_holds_the_comment_stays_in_use(void **state)
+TEST_F(a_folder_whose_name_holds_the_comment_stays_in_use)
 {
-    struct fixture *fixture = *state;
     char text[TEXT_BYTES];
     char folder[SENTENCE_BYTES];
 
@@ -437,7 +418,7 @@ static void a_folder_whose_name_holds_the_comment_stays_in_use(void **state)
 
 /* ---- bad lines ---- */
 
-static void a_malformed_line_is_refused(void **state)
+TEST_F(a_malformed_line_is_refused)
 {
     static const struct refusal refusals[] = {
         {"id = 1\nnonsense\n", 2, "expected KEY = VALUE or [SECTION]"},
@@ -452,10 +433,10 @@ static void a_malformed_line_is_refused(void **state)
         {HEAD " = 1\n", 3, " = 1: unknown key"},
     };
 
-    EXPECT_REFUSALS(*state, refusals);
+    EXPECT_REFUSALS(fixture, refusals);
 }
 
-static void the_first_error_of_a_file_is_reported(void **state)
+TEST_F(the_first_error_of_a_file_is_reported)
 {
     static const struct refusal refusals[] = {
         {"id = 1\nnonsense\nid = x\n[foo]\n", 2, "expected KEY = VALUE or [SECTION]"},
@@ -463,12 +444,11 @@ static void the_first_error_of_a_file_is_reported(void **state)
         {"[foo]\nnonsense\nid = x\n", 1, "unknown section [foo]"},
     };
 
-    EXPECT_REFUSALS(*state, refusals);
+    EXPECT_REFUSALS(fixture, refusals);
 }
 
-static void a_path_that_is_too_long_is_refused_not_cut(void **state)
+TEST_F(a_path_that_is_too_long_is_refused_not_cut)
 {
-    struct fixture *fixture = *state;
     char text[TEXT_BYTES] = "data = /";
     size_t end = strlen("data = ") + CONFIG_PATH_BYTES - 1;
 
@@ -482,19 +462,16 @@ static void a_path_that_is_too_long_is_refused_not_cut(void **state)
     assert_non_null(strstr((const char *)fixture->error.data, "d: too long"));
 }
 
-static void a_zero_byte_is_refused(void **state)
+TEST_F(a_zero_byte_is_refused)
 {
-    struct fixture *fixture = *state;
     static const char text[] = "id = 1\nda\0ta = /d\n";
 
     assert_int_equal(read_bytes(fixture, text, sizeof(text) - 1), ERR_CONFIG);
     expect_sentence(fixture, 2, "found a zero byte: this is not a text file");
 }
 
-static void an_unreadable_file_is_reported(void **state)
+TEST_F(an_unreadable_file_is_reported)
 {
-    struct fixture *fixture = *state;
-
     assert_int_equal(config_read(fixture->path, &fixture->config, &fixture->error), ERR_CONFIG);
     expect_sentence(fixture, 0, "cannot be read: No such file or directory");
     assert_int_equal(mkdir(fixture->path, 0700), 0);
@@ -505,7 +482,7 @@ static void an_unreadable_file_is_reported(void **state)
 
 /* ---- bad values ---- */
 
-static void a_repeated_key_is_refused(void **state)
+TEST_F(a_repeated_key_is_refused)
 {
     static const struct refusal refusals[] = {
         {"id = 1\nid = 1\n", 2, "id = 1: this key is given twice"},
@@ -521,10 +498,10 @@ static void a_repeated_key_is_refused(void **state)
          "election_max_ms = 2: this key is given twice"},
     };
 
-    EXPECT_REFUSALS(*state, refusals);
+    EXPECT_REFUSALS(fixture, refusals);
 }
 
-static void a_bad_number_is_refused(void **state)
+TEST_F(a_bad_number_is_refused)
 {
     static const struct refusal refusals[] = {
         {"id = 0\n", 1, "id = 0: must be a number from 1 to 65535"},
@@ -549,10 +526,10 @@ static void a_bad_number_is_refused(void **state)
         {"zk_reconfig_enabled = yes\n", 1, "zk_reconfig_enabled = yes: must be true or false"},
     };
 
-    EXPECT_REFUSALS(*state, refusals);
+    EXPECT_REFUSALS(fixture, refusals);
 }
 
-static void a_feature_level_that_is_not_known_is_refused(void **state)
+TEST_F(a_feature_level_that_is_not_known_is_refused)
 {
     const unsigned levels[] = {0, FEATURE_LEVEL_MAX + 1};
     char text[SENTENCE_BYTES / 2];
@@ -562,12 +539,12 @@ static void a_feature_level_that_is_not_known_is_refused(void **state)
         (void)snprintf(text, sizeof(text), "feature_level = %u", levels[i]);
         (void)snprintf(sentence, sizeof(sentence), "%s: must be a number from 1 to %u", text,
                        FEATURE_LEVEL_MAX);
-        assert_int_equal(read_text(*state, text), ERR_CONFIG);
-        expect_sentence(*state, 1, sentence);
+        assert_int_equal(read_text(fixture, text), ERR_CONFIG);
+        expect_sentence(fixture, 1, sentence);
     }
 }
 
-static void a_bad_path_or_level_is_refused(void **state)
+TEST_F(a_bad_path_or_level_is_refused)
 {
     static const struct refusal refusals[] = {
         {"data =\n", 1, "data = : a path is needed"},
@@ -575,7 +552,6 @@ static void a_bad_path_or_level_is_refused(void **state)
         {"key_file =\n", 1, "key_file = : a path is needed"},
         {"log_level = loud\n", 1, "log_level = loud: must be error, warn, info or debug"},
     };
-    struct fixture *fixture = *state;
     char text[SENTENCE_BYTES / 2] = "socket = /";
     char sentence[SENTENCE_BYTES];
 
@@ -586,7 +562,7 @@ static void a_bad_path_or_level_is_refused(void **state)
     expect_sentence(fixture, 1, sentence);
 }
 
-static void a_bad_address_is_refused(void **state)
+TEST_F(a_bad_address_is_refused)
 {
     static const struct refusal refusals[] = {
         {"plain = yes\n", 1, "plain = yes: must be loopback or everywhere"},
@@ -606,10 +582,10 @@ static void a_bad_address_is_refused(void **state)
          "advertise = unix:/run/q: must be HOST, HOST:PORT or [IPV6]:PORT"},
     };
 
-    EXPECT_REFUSALS(*state, refusals);
+    EXPECT_REFUSALS(fixture, refusals);
 }
 
-static void a_bad_member_is_refused(void **state)
+TEST_F(a_bad_member_is_refused)
 {
     static const struct refusal refusals[] = {
         {"[members]\none = a\n", 2, "one = a: a member's id must be a number from 1 to 65535"},
@@ -624,12 +600,12 @@ static void a_bad_member_is_refused(void **state)
          18, "17 = a: too many members"},
     };
 
-    EXPECT_REFUSALS(*state, refusals);
+    EXPECT_REFUSALS(fixture, refusals);
 }
 
 /* ---- errors of the whole file ---- */
 
-static void a_missing_setting_is_reported(void **state)
+TEST_F(a_missing_setting_is_reported)
 {
     static const struct refusal refusals[] = {
         {"", 0, "id is missing"},
@@ -645,10 +621,10 @@ static void a_missing_setting_is_reported(void **state)
          "key_file is missing: replicas need a shared key"},
     };
 
-    EXPECT_REFUSALS(*state, refusals);
+    EXPECT_REFUSALS(fixture, refusals);
 }
 
-static void an_address_that_is_used_twice_is_refused(void **state)
+TEST_F(an_address_that_is_used_twice_is_refused)
 {
     static const struct refusal refusals[] = {
         {HEAD "key_file = $\n" MEMBERS "2 = b\n3 = 127.0.0.1\n", 0,
@@ -657,10 +633,10 @@ static void an_address_that_is_used_twice_is_refused(void **state)
          "listen and peer_listen have the same address 127.0.0.1, port 2888"},
     };
 
-    EXPECT_REFUSALS(*state, refusals);
+    EXPECT_REFUSALS(fixture, refusals);
 }
 
-static void timers_must_fit_together(void **state)
+TEST_F(timers_must_fit_together)
 {
     static const struct refusal refusals[] = {
         {HEAD "heartbeat_ms = 101\n" MEMBERS, 0,
@@ -670,7 +646,6 @@ static void timers_must_fit_together(void **state)
         {HEAD "zk_timeout_ms_min = 40001\n" MEMBERS, 0,
          "zk_timeout_ms_max = 40000: must be at least zk_timeout_ms_min = 40001"},
     };
-    struct fixture *fixture = *state;
 
     EXPECT_REFUSALS(fixture, refusals);
     expect_good(fixture, HEAD "heartbeat_ms = 100\nelection_max_ms = 301\n" MEMBERS);
@@ -687,29 +662,24 @@ static void expect_key_refused(struct fixture *fixture, const char *why)
     expect_sentence(fixture, 0, sentence);
 }
 
-static void a_key_file_that_is_missing_or_no_file_is_refused(void **state)
+TEST_F(a_key_file_that_is_missing_or_no_file_is_refused)
 {
-    struct fixture *fixture = *state;
-
     assert_int_equal(unlink(fixture->key), 0);
     expect_key_refused(fixture, "No such file or directory");
     assert_int_equal(mkfifo(fixture->key, 0600), 0);
     expect_key_refused(fixture, "not a file");
 }
 
-static void a_key_file_open_to_others_is_refused(void **state)
+TEST_F(a_key_file_open_to_others_is_refused)
 {
-    struct fixture *fixture = *state;
-
     write_key(fixture, 32, 0640);
     expect_key_refused(fixture, "mode 0640 lets other users access it: run chmod 600");
     write_key(fixture, 32, 0604);
     expect_key_refused(fixture, "mode 0604 lets other users access it: run chmod 600");
 }
 
-static void a_key_must_have_16_to_1024_bytes(void **state)
+TEST_F(a_key_must_have_16_to_1024_bytes)
 {
-    struct fixture *fixture = *state;
     char text[TEXT_BYTES];
 
     write_key(fixture, 15, 0600);
@@ -727,7 +697,7 @@ static void a_key_must_have_16_to_1024_bytes(void **state)
     assert_int_equal(fixture->config.old_key_len, 1024);
 }
 
-static void clients_are_told_the_address_that_most_can_reach(void **state)
+TEST_F(clients_are_told_the_address_that_most_can_reach)
 {
     static const struct {
         const char *lines;
@@ -741,7 +711,6 @@ static void clients_are_told_the_address_that_most_can_reach(void **state)
         {"listen = 127.0.0.1:3181\nadvertise = 192.0.2.1\n", "192.0.2.1:3181"},
         {"advertise = [2001:db8::1]\n", "[2001:db8::1]:2181"},
     };
-    struct fixture *fixture = *state;
     char text[TEXT_BYTES];
     char at[64];
 
@@ -753,45 +722,4 @@ static void clients_are_told_the_address_that_most_can_reach(void **state)
     }
     config_clients_at(&fixture->config, at, strlen(at)); /* no room for the final NUL */
     assert_string_equal(at, "");
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_default_is_a_single_replica_on_the_loopback),
-        TEST(the_smallest_file_takes_the_defaults),
-        TEST(every_key_is_read),
-        TEST(a_size_may_have_a_unit),
-        TEST(a_size_out_of_bounds_is_refused),
-        TEST(members_are_sorted_voters_of_no_incarnation),
-        TEST(indents_and_a_missing_last_newline_mean_nothing),
-        TEST(the_example_is_valid_except_for_its_key),
-        TEST(quotes_comments_capitals_and_blanks_mean_the_same),
-        TEST(byte_order_marks_and_line_ends_make_no_difference),
-        TEST(a_file_in_utf_16_means_the_same),
-        TEST(half_a_character_of_utf_16_is_reported_with_its_line),
-        TEST(a_path_in_quotes_may_contain_comment_characters),
-        TEST(a_folder_whose_name_holds_the_comment_stays_in_use),
-        TEST(a_malformed_line_is_refused),
-        TEST(the_first_error_of_a_file_is_reported),
-        TEST(a_path_that_is_too_long_is_refused_not_cut),
-        TEST(a_zero_byte_is_refused),
-        TEST(an_unreadable_file_is_reported),
-        TEST(a_repeated_key_is_refused),
-        TEST(a_bad_number_is_refused),
-        TEST(a_feature_level_that_is_not_known_is_refused),
-        TEST(a_bad_path_or_level_is_refused),
-        TEST(a_bad_address_is_refused),
-        TEST(a_bad_member_is_refused),
-        TEST(a_missing_setting_is_reported),
-        TEST(an_address_that_is_used_twice_is_refused),
-        TEST(timers_must_fit_together),
-        TEST(a_key_file_that_is_missing_or_no_file_is_refused),
-        TEST(a_key_file_open_to_others_is_refused),
-        TEST(a_key_must_have_16_to_1024_bytes),
-        TEST(clients_are_told_the_address_that_most_can_reach),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,19 +2,11 @@
  *
  * Tests of clients whose key is bound to a directory: the changes that they learn of, and the removal of a key.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
 #include "tests/lib/bound_client.h"
+#include "tests/lib/test.h"
 
 /* The bound client looks up every node inside, so that it holds promises for them. */
 static void look_around(void)
@@ -43,11 +35,12 @@ static void write_to(const char *path)
     assert_int_equal(bound_ask_root(REQUEST_WRITE(AT(path), .append = wire_bytes("x", 1))), ERR_OK);
 }
 
+FIXTURE(void, bound_setup, bound_teardown);
+
 /* ---- events ---- */
 
-static void changes_inside_are_reported(void **state)
+TEST_F(changes_inside_are_reported)
 {
-    (void)state;
     look_around();
     write_to("/in/file");
     assert_int_equal(bound_ask_root(REQUEST_SETATTR(AT("/in"), .set_mode = true, .mode = 0700)),
@@ -60,9 +53,8 @@ static void changes_inside_are_reported(void **state)
     expect_event(2, WIRE__EVENT_KIND__EVENT_RENAMED, bound.ino[IN_FILE], bound.ino[IN_DIR]);
 }
 
-static void a_node_that_moves_out_is_reported_as_removed_and_never_again(void **state)
+TEST_F(a_node_that_moves_out_is_reported_as_removed_and_never_again)
 {
-    (void)state;
     look_around();
     assert_int_equal(bound_ask_root(REQUEST_RENAME(AT("/in/file"), .to = AT("/" OUT_MARK "/a"))),
                      ERR_OK);
@@ -74,9 +66,8 @@ static void a_node_that_moves_out_is_reported_as_removed_and_never_again(void **
     assert_int_equal(bound_ask(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_STALE);
 }
 
-static void a_node_that_moves_in_is_reported_as_created(void **state)
+TEST_F(a_node_that_moves_in_is_reported_as_created)
 {
-    (void)state;
     look_around();
     bound.ino[OUT_FILE] = UINT64_MAX; /* The file is no longer outside. */
     assert_int_equal(
@@ -86,9 +77,8 @@ static void a_node_that_moves_in_is_reported_as_created(void **state)
     assert_int_equal(bound.events[1].kind, WIRE__EVENT_KIND__EVENT_CREATED);
 }
 
-static void an_exchange_across_the_border_reports_a_removal_and_a_creation(void **state)
+TEST_F(an_exchange_across_the_border_reports_a_removal_and_a_creation)
 {
-    (void)state;
     look_around();
     uint64_t comes = bound.ino[OUT_FILE];
     bound.ino[OUT_FILE] = UINT64_MAX;
@@ -101,11 +91,10 @@ static void an_exchange_across_the_border_reports_a_removal_and_a_creation(void 
 }
 
 /* The file changes under both names, and is reported under the name inside. */
-static void a_file_with_a_name_outside_is_reported_only_under_its_name_inside(void **state)
+TEST_F(a_file_with_a_name_outside_is_reported_only_under_its_name_inside)
 {
     const uint64_t ino = bound.ino[IN_FILE];
 
-    (void)state;
     look_around();
     assert_int_equal(bound_ask_root(REQUEST_LINK(AT("/in/file"), .to = AT("/" OUT_MARK "/a"))),
                      ERR_OK);
@@ -135,9 +124,8 @@ static void a_file_with_a_name_outside_is_reported_only_under_its_name_inside(vo
 }
 
 /* A directory moves out with its contents. The client hears once that its knowledge of them is void. */
-static void promises_are_withdrawn_for_nodes_that_move_out_with_their_directory(void **state)
+TEST_F(promises_are_withdrawn_for_nodes_that_move_out_with_their_directory)
 {
-    (void)state;
     assert_int_equal(bound_ask_root(REQUEST_CREATE(AT("/in/dir/deep"),
                                                    .kind = WIRE__KIND__KIND_FILE, .mode = 0644)),
                      ERR_OK);
@@ -156,12 +144,11 @@ static void promises_are_withdrawn_for_nodes_that_move_out_with_their_directory(
 
 /* ---- reclaim ---- */
 
-static void a_reclaim_reports_nodes_outside_as_gone(void **state)
+TEST_F(a_reclaim_reports_nodes_outside_as_gone)
 {
     Wire__Reclaim__One rows[NODES];
     Wire__Reclaim__One *ones[NODES];
 
-    (void)state;
     for (size_t i = 0; i < NODES; i++) {
         wire__reclaim__one__init(&rows[i]);
         rows[i].ino = bound.ino[i];
@@ -201,9 +188,8 @@ static void expect_changes(const char *text)
     buffer_clear(&bound.changes);
 }
 
-static void nothing_outside_can_be_watched(void **state)
+TEST_F(nothing_outside_can_be_watched)
 {
-    (void)state;
     watch("/");
     assert_int_equal(bound.watch_err, ERR_ACCESS);
     watch("/" OUT_MARK);
@@ -212,9 +198,8 @@ static void nothing_outside_can_be_watched(void **state)
     assert_int_equal(bound.watch_err, ERR_ACCESS);
 }
 
-static void a_stream_reports_nodes_that_cross_the_border(void **state)
+TEST_F(a_stream_reports_nodes_that_cross_the_border)
 {
-    (void)state;
     watch("/in");
     assert_int_equal(bound.watch_err, ERR_OK);
     write_to("/in/file");
@@ -237,9 +222,8 @@ static void a_stream_reports_nodes_that_cross_the_border(void **state)
 
 /* ---- lists ---- */
 
-static void a_bound_client_sees_the_sessions_of_its_key_alone(void **state)
+TEST_F(a_bound_client_sees_the_sessions_of_its_key_alone)
 {
-    (void)state;
     assert_int_equal(bound_ask(REQUEST_SESSIONS(0)), ERR_OK);
     assert_int_equal(bound.conn->session_count, 1);
     assert_int_equal(bound.conn->first_session, bound.conn->session);
@@ -248,9 +232,8 @@ static void a_bound_client_sees_the_sessions_of_its_key_alone(void **state)
 }
 
 /* A quota above the directory limits the client, so the client learns the remaining space and nothing else. */
-static void a_quota_above_the_directory_shows_only_its_remaining_space(void **state)
+TEST_F(a_quota_above_the_directory_shows_only_its_remaining_space)
 {
-    (void)state;
     assert_int_equal(bound_ask_root(REQUEST_QUOTA(AT("/"), .set_nodes = true, .nodes_max = 100)),
                      ERR_OK);
     assert_int_equal(bound_ask_root(REQUEST_STATFS(AT("/in"))), ERR_OK);
@@ -268,12 +251,11 @@ static enum err remove_key(void)
     return bound_ask_root(REQUEST_KEY(wire_bytes("web", 3), .remove = true));
 }
 
-static void a_removed_key_ends_connections_and_sessions(void **state)
+TEST_F(a_removed_key_ends_connections_and_sessions)
 {
     struct client_origin origin;
     struct tree_session session;
 
-    (void)state;
     assert_int_equal(
         bound_ask(REQUEST_CREATE(AT("/in/own"), .kind = WIRE__KIND__KIND_FILE, .ephemeral = true)),
         ERR_OK);
@@ -287,12 +269,11 @@ static void a_removed_key_ends_connections_and_sessions(void **state)
 }
 
 /* A command that was in flight when the key was removed is refused, because it follows the removal in the log. */
-static void a_command_after_the_removal_of_its_key_is_refused(void **state)
+TEST_F(a_command_after_the_removal_of_its_key_is_refused)
 {
     Wire__Request *remove = REQUEST_KEY(wire_bytes("web", 3), .remove = true);
     Wire__Request *write = REQUEST_WRITE(AT("/in/file"), .append = wire_bytes("late", 4));
 
-    (void)state;
     remove->sequence = ++bound.root_sequence;
     write->sequence = ++bound.sequence;
     write->call = 77;
@@ -305,13 +286,12 @@ static void a_command_after_the_removal_of_its_key_is_refused(void **state)
 }
 
 /* A host can change its key without losing its session. */
-static void a_session_goes_on_with_another_key(void **state)
+TEST_F(a_session_goes_on_with_another_key)
 {
     struct client_origin origin = {.address = "host"};
     struct client_conn *newer = &bound.fixture->conn[2];
     struct tree_session session;
 
-    (void)state;
     assert_int_equal(bound_add_key("new", "/in", false), ERR_OK);
     assert_true(client_origin_of_key(bound.fixture->replica, "new", &origin));
     replica_fixture_connect_as(bound.fixture, newer, &origin);
@@ -323,26 +303,4 @@ static void a_session_goes_on_with_another_key(void **state)
     assert_false(newer->closed);
     assert_true(tree_session_get(bound.fixture->replica->tree, newer->session, &session));
     assert_int_equal(session.key, origin.key);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, bound_setup, bound_teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(changes_inside_are_reported),
-        TEST(a_node_that_moves_out_is_reported_as_removed_and_never_again),
-        TEST(a_node_that_moves_in_is_reported_as_created),
-        TEST(an_exchange_across_the_border_reports_a_removal_and_a_creation),
-        TEST(a_file_with_a_name_outside_is_reported_only_under_its_name_inside),
-        TEST(promises_are_withdrawn_for_nodes_that_move_out_with_their_directory),
-        TEST(a_reclaim_reports_nodes_outside_as_gone),
-        TEST(nothing_outside_can_be_watched),
-        TEST(a_stream_reports_nodes_that_cross_the_border),
-        TEST(a_bound_client_sees_the_sessions_of_its_key_alone),
-        TEST(a_quota_above_the_directory_shows_only_its_remaining_space),
-        TEST(a_removed_key_ends_connections_and_sessions),
-        TEST(a_command_after_the_removal_of_its_key_is_refused),
-        TEST(a_session_goes_on_with_another_key),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,20 +3,14 @@
  * Tests that queued requests cost a replica linear time: the queue is not searched from the start for each request,
  * and a turn does not visit all waiting requests.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 #include "common/version.h"
 #include "server/clients/client.h"
 #include "server/native/watch.h"
 #include "tests/lib/asker.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 #define FEW   1000u
 #define MANY  (16u * FEW)
@@ -28,6 +22,8 @@ static int setup(void **state)
     return replica_fixture_begin(state,
                                  (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
 }
+
+FIXTURE(struct replica_fixture, setup, replica_fixture_teardown);
 
 static uint64_t processor_ns(void)
 {
@@ -86,10 +82,8 @@ static void sync_all(struct replica_fixture *fixture, size_t count)
     assert_int_equal(conn->answer_count - before, count);
 }
 
-static void syncs_take_linear_time(void **state)
+TEST_F(syncs_take_linear_time)
 {
-    struct replica_fixture *fixture = *state;
-
     (void)replica_fixture_attached(fixture);
     expect_proportion(fixture, sync_all);
 }
@@ -107,9 +101,8 @@ static void turn_beside_many(struct replica_fixture *fixture, size_t count)
     }
 }
 
-static void reads_that_wait_for_an_entry_do_not_slow_turns_down(void **state)
+TEST_F(reads_that_wait_for_an_entry_do_not_slow_turns_down)
 {
-    struct replica_fixture *fixture = *state;
     double few = 0;
     double many = 0;
 
@@ -121,9 +114,8 @@ static void reads_that_wait_for_an_entry_do_not_slow_turns_down(void **state)
     assert_true(many < 4 * few);
 }
 
-static void reads_that_wait_for_the_disk_are_visited_in_batches(void **state)
+TEST_F(reads_that_wait_for_the_disk_are_visited_in_batches)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     size_t before = conn->answer_count;
 
@@ -141,9 +133,8 @@ static void reads_that_wait_for_the_disk_are_visited_in_batches(void **state)
     assert_int_equal(conn->answer_count - before, FEW);
 }
 
-static void only_one_read_of_a_slow_client_is_visited(void **state)
+TEST_F(only_one_read_of_a_slow_client_is_visited)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     size_t before = conn->answer_count;
 
@@ -183,9 +174,9 @@ static void promise_all(struct replica_fixture *fixture, size_t count)
     free(watchers);
 }
 
-static void mounts_that_cache_one_node_take_linear_time(void **state)
+TEST_F(mounts_that_cache_one_node_take_linear_time)
 {
-    expect_proportion(*state, promise_all);
+    expect_proportion(fixture, promise_all);
 }
 
 static void watch(struct replica_fixture *fixture, struct client_conn *conn)
@@ -215,15 +206,13 @@ static void watch_all(struct replica_fixture *fixture, size_t count)
     free(conns);
 }
 
-static void clients_that_watch_files_take_linear_time(void **state)
+TEST_F(clients_that_watch_files_take_linear_time)
 {
-    expect_proportion(*state, watch_all);
+    expect_proportion(fixture, watch_all);
 }
 
-static void clients_whose_rows_are_on_the_disk_are_visited_in_batches(void **state)
+TEST_F(clients_whose_rows_are_on_the_disk_are_visited_in_batches)
 {
-    struct replica_fixture *fixture = *state;
-
     replica_fixture_pass_time(fixture, 1500); /* The leader checks the level once a second. */
     for (size_t i = 0; i < CONNS_MAX; i++) {
         (void)asker_attached_at(fixture, i);
@@ -241,19 +230,4 @@ static void clients_whose_rows_are_on_the_disk_are_visited_in_batches(void **sta
     for (size_t i = 0; i < CONNS_MAX; i++) {
         assert_int_not_equal(fixture->conn[i].bytes.len, 0);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
-        TEST(syncs_take_linear_time),
-        TEST(reads_that_wait_for_an_entry_do_not_slow_turns_down),
-        TEST(reads_that_wait_for_the_disk_are_visited_in_batches),
-        TEST(only_one_read_of_a_slow_client_is_visited),
-        TEST(mounts_that_cache_one_node_take_linear_time),
-        TEST(clients_that_watch_files_take_linear_time),
-        TEST(clients_whose_rows_are_on_the_disk_are_visited_in_batches),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,18 +2,10 @@
  *
  * Tests of quorumctl without an ensemble: usage, help, paths and the format of values.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "fs/ctl/ctl.h"
+#include "tests/lib/test.h"
 
 #define OUTPUT_BYTES  65536u
 #define ARGUMENTS_MAX 8
@@ -200,9 +192,8 @@ static const char *const wrong_lines[] = {
     "--server unix:relative create /a",
 };
 
-static void wrong_usage_exits_with_2_and_a_hint(void **state)
+TEST(wrong_usage_exits_with_2_and_a_hint)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof wrong_lines / sizeof wrong_lines[0]; i++) {
         assert_int_equal(2, ctl(wrong_lines[i]));
         assert_int_equal(0, strncmp(output, "quorumctl: ", 11));
@@ -210,9 +201,8 @@ static void wrong_usage_exits_with_2_and_a_hint(void **state)
     }
 }
 
-static void help_fits_80_columns_and_names_every_command(void **state)
+TEST(help_fits_80_columns_and_names_every_command)
 {
-    (void)state;
     assert_int_equal(0, ctl("--help"));
     for (size_t i = 0; i < COMMANDS; i++) {
         assert_non_null(strstr(output, commands[i]->name));
@@ -246,9 +236,8 @@ static bool help_begins_a_line_with(const struct ctl_option *option)
     return at != NULL && (at[strlen(without)] != ' ') == option->has_value;
 }
 
-static void options_appear_in_help_and_man_page(void **state)
+TEST(options_appear_in_help_and_man_page)
 {
-    (void)state;
     char *man = read_man_page();
     size_t seen = 0;
 
@@ -273,9 +262,8 @@ static void options_appear_in_help_and_man_page(void **state)
     free(man);
 }
 
-static void an_unreachable_ensemble_is_reported_as_having_changed_nothing(void **state)
+TEST(an_unreachable_ensemble_is_reported_as_having_changed_nothing)
 {
-    (void)state;
     assert_int_equal(1, ctl("--server unix:/nonexistent/sock --timeout 1 create /a b"));
     assert_string_equal(output, "quorumctl: create /a: no replica answers and nothing was changed: "
                                 "unix:/nonexistent/sock: no such socket (NO_LEADER)\n");
@@ -286,9 +274,8 @@ static void an_unreachable_ensemble_is_reported_as_having_changed_nothing(void *
     assert_non_null(strstr(output, "no quorumfs is mounted"));
 }
 
-static void a_failure_before_the_program_runs_exits_with_125(void **state)
+TEST(a_failure_before_the_program_runs_exits_with_125)
 {
-    (void)state;
     static const char *const lines[] = {
         "--mount /proc lock /a -- true",
         "lock relative/path -- true",
@@ -303,9 +290,8 @@ static void a_failure_before_the_program_runs_exits_with_125(void **state)
 }
 
 /* Each exit status must appear in the help of the command and in the man page. */
-static void exit_codes_appear_in_help_and_man_page(void **state)
+TEST(exit_codes_appear_in_help_and_man_page)
 {
-    (void)state;
     static const char *const commands_that_run[] = {"lock", "run", "elect"};
     static const char *const codes[] = {"122", "123", "125", "126", "127"};
     char *man = read_man_page();
@@ -325,9 +311,8 @@ static void exit_codes_appear_in_help_and_man_page(void **state)
     free(man);
 }
 
-static void paths_are_cleaned_and_bad_ones_refused(void **state)
+TEST(paths_are_cleaned_and_bad_ones_refused)
 {
-    (void)state;
     static const struct {
         const char *from, *to;
     } good[] = {{"/", "/"},           {"/a", "/a"},      {"/a/", "/a"},      {"//a///b", "/a/b"},
@@ -349,9 +334,8 @@ static void paths_are_cleaned_and_bad_ones_refused(void **state)
     buffer_done(&path);
 }
 
-static void a_path_outside_any_mount_is_a_path_in_the_tree(void **state)
+TEST(a_path_outside_any_mount_is_a_path_in_the_tree)
 {
-    (void)state;
     struct ctl ctl = {.servers = "default"};
     struct buffer path = {0};
 
@@ -362,9 +346,8 @@ static void a_path_outside_any_mount_is_a_path_in_the_tree(void **state)
     buffer_done(&path);
 }
 
-static void unprintable_bytes_of_names_are_escaped(void **state)
+TEST(unprintable_bytes_of_names_are_escaped)
 {
-    (void)state;
     static const struct {
         const char *name;
         size_t len;
@@ -389,9 +372,8 @@ static void unprintable_bytes_of_names_are_escaped(void **state)
     }
 }
 
-static void json_keeps_bytes_that_are_no_text(void **state)
+TEST(json_keeps_bytes_that_are_no_text)
 {
-    (void)state;
     json_t *object = json_object();
     ctl_json_bytes(object, "name", "text", 4);
     ctl_json_bytes(object, "data", "\xff\x00\x10", 3);
@@ -405,9 +387,8 @@ static void json_keeps_bytes_that_are_no_text(void **state)
     json_decref(object);
 }
 
-static void modes_and_times_look_as_ls_shows_them(void **state)
+TEST(modes_and_times_look_as_ls_shows_them)
 {
-    (void)state;
     char text[40];
     Wire__Attr *attr = WIRE(Attr, attr, .kind = WIRE__KIND__KIND_DIR, .mode = 01755);
     ctl_mode_text(attr, text);
@@ -420,22 +401,4 @@ static void modes_and_times_look_as_ls_shows_them(void **state)
     assert_string_equal("1970-01-01 00:00:00.000000000 UTC", text);
     ctl_time_text(-1, text);
     assert_string_equal("1969-12-31 23:59:59.999999999 UTC", text);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(wrong_usage_exits_with_2_and_a_hint),
-        cmocka_unit_test(help_fits_80_columns_and_names_every_command),
-        cmocka_unit_test(options_appear_in_help_and_man_page),
-        cmocka_unit_test(an_unreachable_ensemble_is_reported_as_having_changed_nothing),
-        cmocka_unit_test(a_failure_before_the_program_runs_exits_with_125),
-        cmocka_unit_test(exit_codes_appear_in_help_and_man_page),
-        cmocka_unit_test(paths_are_cleaned_and_bad_ones_refused),
-        cmocka_unit_test(a_path_outside_any_mount_is_a_path_in_the_tree),
-        cmocka_unit_test(unprintable_bytes_of_names_are_escaped),
-        cmocka_unit_test(json_keeps_bytes_that_are_no_text),
-        cmocka_unit_test(modes_and_times_look_as_ls_shows_them),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

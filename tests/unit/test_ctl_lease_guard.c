@@ -3,14 +3,8 @@
  * Tests of how long a program that needs a session may run (fs/ctl/lease_guard.h). With a timeout of 16 s the lease
  * lasts 12 s, the program has 2 s to end by itself, the launcher kills it 1 s later, and the session lasts 1 s more.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "fs/ctl/lease_guard.h"
+#include "tests/lib/test.h"
 
 #define TIMEOUT_MS 16000u
 #define LEASE_MS   12000u /* three quarters of the timeout */
@@ -37,18 +31,18 @@ static int begin(void **state)
     return 0;
 }
 
-static void the_guard_is_firm_as_long_as_the_lease_is_renewed(void **state)
+FIXTURE(void, begin, NULL);
+
+TEST_F(the_guard_is_firm_as_long_as_the_lease_is_renewed)
 {
-    (void)state;
     for (uint64_t now_ms = BEGIN_MS; now_ms < 100u * TIMEOUT_MS; now_ms += LEASE_MS / 2) {
         assert_int_equal(LEASE_VALID, look_at(now_ms, now_ms + LEASE_MS));
         assert_int_equal(now_ms + LEASE_MS + 3000u, lease_guard_launcher_kills_ms(&guard));
     }
 }
 
-static void the_program_has_an_eighth_of_the_timeout_to_end_after_the_lease(void **state)
+TEST_F(the_program_has_an_eighth_of_the_timeout_to_end_after_the_lease)
 {
-    (void)state;
     uint64_t until_ms = BEGIN_MS + LEASE_MS;
 
     assert_int_equal(LEASE_VALID, look_at(until_ms - 1, until_ms));
@@ -57,26 +51,23 @@ static void the_program_has_an_eighth_of_the_timeout_to_end_after_the_lease(void
     assert_int_equal(LEASE_LOST, look_at(until_ms + 2000u, until_ms));
 }
 
-static void the_program_is_killed_before_the_ensemble_can_end_the_session(void **state)
+TEST_F(the_program_is_killed_before_the_ensemble_can_end_the_session)
 {
-    (void)state;
     uint64_t session_ends_ms = BEGIN_MS + TIMEOUT_MS; /* counted from the touch of the lease */
 
     assert_in_range(lease_guard_launcher_kills_ms(&guard), BEGIN_MS + LEASE_MS + 2001u,
                     session_ends_ms - 1);
 }
 
-static void a_lease_that_was_revived_between_two_checks_is_firm(void **state)
+TEST_F(a_lease_that_was_revived_between_two_checks_is_firm)
 {
-    (void)state;
     uint64_t now_ms = BEGIN_MS + LEASE_MS + 500u;
 
     assert_int_equal(LEASE_VALID, look_at(now_ms, now_ms + LEASE_MS));
 }
 
-static void a_request_to_end_is_never_taken_back(void **state)
+TEST_F(a_request_to_end_is_never_taken_back)
 {
-    (void)state;
     uint64_t until_ms = BEGIN_MS + LEASE_MS;
 
     assert_int_equal(LEASE_ENDED, look_at(until_ms, until_ms));
@@ -85,9 +76,8 @@ static void a_request_to_end_is_never_taken_back(void **state)
     assert_int_equal(LEASE_LOST, look_at(until_ms + 2001u, until_ms + 9000u + LEASE_MS));
 }
 
-static void lost_session_is_gone_at_once_and_for_good(void **state)
+TEST_F(lost_session_is_gone_at_once_and_for_good)
 {
-    (void)state;
     struct lease_guard_input seen = seen_at(BEGIN_MS + 1, BEGIN_MS + LEASE_MS);
 
     seen.lost = true;
@@ -95,15 +85,13 @@ static void lost_session_is_gone_at_once_and_for_good(void **state)
     assert_int_equal(LEASE_LOST, look_at(BEGIN_MS + 2, BEGIN_MS + 2 + LEASE_MS));
 }
 
-static void a_program_that_slept_beyond_the_lease_is_ended_at_once(void **state)
+TEST_F(a_program_that_slept_beyond_the_lease_is_ended_at_once)
 {
-    (void)state;
     assert_int_equal(LEASE_LOST, look_at(BEGIN_MS + 10u * TIMEOUT_MS, BEGIN_MS + LEASE_MS));
 }
 
-static void no_program_starts_without_a_lease(void **state)
+TEST_F(no_program_starts_without_a_lease)
 {
-    (void)state;
     const struct lease_guard_input late = seen_at(BEGIN_MS + LEASE_MS, BEGIN_MS + LEASE_MS);
 
     lease_guard_begin(&guard, TIMEOUT_MS, &late);
@@ -111,31 +99,12 @@ static void no_program_starts_without_a_lease(void **state)
 }
 
 /* Even with the smallest timeout, the steps come in time and in order. */
-static void a_short_timeout_has_room_for_each_step(void **state)
+TEST(a_short_timeout_has_room_for_each_step)
 {
-    (void)state;
     const struct lease_guard_input seen = seen_at(BEGIN_MS, BEGIN_MS + 750u);
 
     lease_guard_begin(&guard, 1000u, &seen);
     assert_int_equal(LEASE_ENDED, look_at(BEGIN_MS + 750u, BEGIN_MS + 750u));
     assert_int_equal(LEASE_LOST, look_at(BEGIN_MS + 875u, BEGIN_MS + 750u));
     assert_int_equal(BEGIN_MS + 937u, lease_guard_launcher_kills_ms(&guard));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(the_guard_is_firm_as_long_as_the_lease_is_renewed, begin),
-        cmocka_unit_test_setup(the_program_has_an_eighth_of_the_timeout_to_end_after_the_lease,
-                               begin),
-        cmocka_unit_test_setup(the_program_is_killed_before_the_ensemble_can_end_the_session,
-                               begin),
-        cmocka_unit_test_setup(a_lease_that_was_revived_between_two_checks_is_firm, begin),
-        cmocka_unit_test_setup(a_request_to_end_is_never_taken_back, begin),
-        cmocka_unit_test_setup(lost_session_is_gone_at_once_and_for_good, begin),
-        cmocka_unit_test_setup(a_program_that_slept_beyond_the_lease_is_ended_at_once, begin),
-        cmocka_unit_test_setup(no_program_starts_without_a_lease, begin),
-        cmocka_unit_test(a_short_timeout_has_room_for_each_step),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

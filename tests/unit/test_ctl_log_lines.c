@@ -3,13 +3,7 @@
  * Tests of fs/ctl/log_lines: which changes become one line. tests/mount/history_programs.bats has real programs.
  */
 #include "fs/ctl/log_lines.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/lib/test.h"
 
 #define CHANGES_MAX 16u
 
@@ -25,6 +19,8 @@ static int reset(void **state)
     writer = "web1 0 vim";
     return 0;
 }
+
+FIXTURE(void, reset, NULL);
 
 static Wire__LoggedChange *add(Wire__EventKind kind, const char *path, uint64_t bytes)
 {
@@ -79,9 +75,8 @@ static void expect(const char *scope, const char *wanted)
     free(lines);
 }
 
-static void a_temporary_file_that_is_written_in_parts_is_one_save(void **state)
+TEST_F(a_temporary_file_that_is_written_in_parts_is_one_save)
 {
-    (void)state;
     CREATE("/tmp");
     WRITE("/tmp", 5);
     WRITE("/tmp", 9);
@@ -90,9 +85,8 @@ static void a_temporary_file_that_is_written_in_parts_is_one_save(void **state)
     expect("/", "5 replaced /f;");
 }
 
-static void a_backup_is_named_until_it_is_removed(void **state)
+TEST_F(a_backup_is_named_until_it_is_removed)
 {
-    (void)state;
     move("/f", "/f~", /* replaces */ false);
     CREATE("/f");
     WRITE("/f", 5);
@@ -102,9 +96,8 @@ static void a_backup_is_named_until_it_is_removed(void **state)
     expect("/", "3 replaced /f;");
 }
 
-static void each_version_of_a_file_has_a_line(void **state)
+TEST_F(each_version_of_a_file_has_a_line)
 {
-    (void)state;
     WRITE("/f", 0);
     WRITE("/f", 5);
     WRITE("/f", 6);
@@ -112,9 +105,8 @@ static void each_version_of_a_file_has_a_line(void **state)
     expect("/", "2 changed /f;3 changed /f;4 removed /f;");
 }
 
-static void another_writer_or_a_pause_ends_a_line(void **state)
+TEST_F(another_writer_or_a_pause_ends_a_line)
 {
-    (void)state;
     CREATE("/f");
     writer = "web2 0 vim";
     WRITE("/f", 5);
@@ -126,9 +118,8 @@ static void another_writer_or_a_pause_ends_a_line(void **state)
     expect("/", "1 created /f;2 changed /f;3 rights /f;4 removed /g;5 created /g;");
 }
 
-static void a_file_that_came_and_went_is_hidden_only_beside_a_save(void **state)
+TEST_F(a_file_that_came_and_went_is_hidden_only_beside_a_save)
 {
-    (void)state;
     CREATE("/4913");
     REMOVE("/4913");
     expect("/", "2 temporary /4913;");
@@ -137,26 +128,11 @@ static void a_file_that_came_and_went_is_hidden_only_beside_a_save(void **state)
     expect("/", "3 changed /f;");
 }
 
-static void runs_of_quorumctl_are_joined_only_within_an_entry(void **state)
+TEST_F(runs_of_quorumctl_are_joined_only_within_an_entry)
 {
-    (void)state;
     writer = "web1 0 quorumctl";
     REMOVE("/f");
     CREATE("/f");
     WRITE("/f", 5)->zxid = 2;
     expect("/", "1 removed /f;2 created /f;");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(a_temporary_file_that_is_written_in_parts_is_one_save, reset),
-        cmocka_unit_test_setup(a_backup_is_named_until_it_is_removed, reset),
-        cmocka_unit_test_setup(each_version_of_a_file_has_a_line, reset),
-        cmocka_unit_test_setup(another_writer_or_a_pause_ends_a_line, reset),
-        cmocka_unit_test_setup(a_file_that_came_and_went_is_hidden_only_beside_a_save, reset),
-        cmocka_unit_test_setup(runs_of_quorumctl_are_joined_only_within_an_entry, reset),
-    };
-
-    return cmocka_run_group_tests_name("ctl_log_lines", tests, NULL, NULL);
 }

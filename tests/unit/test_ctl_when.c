@@ -3,12 +3,7 @@
  * Tests of fs/ctl/when: moments and durations as people write them.
  */
 #include "fs/ctl/when.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
+#include "tests/lib/test.h"
 
 #define ROWS(array) (sizeof(array) / sizeof((array)[0]))
 #define NS_PER_S    INT64_C(1000000000)
@@ -35,18 +30,17 @@ static int64_t ns_of(const char *text, int64_t now_s)
     return when.time_ns;
 }
 
-static void a_number_is_a_zxid(void **state)
+TEST(a_number_is_a_zxid)
 {
     struct when when;
 
-    (void)state;
     assert_int_equal(when_parse(" 1800\r\n", NOON * NS_PER_S, &when), ERR_OK);
     assert_true(when.zxid == 1800 && when.time_ns == 0);
     assert_int_equal(when_parse("18446744073709551615", NOON * NS_PER_S, &when), ERR_OK);
     assert_true(when.zxid == UINT64_MAX);
 }
 
-static void each_form_names_its_time(void **state)
+TEST(each_form_names_its_time)
 {
     static const struct {
         const char *text;
@@ -72,7 +66,6 @@ static void each_form_names_its_time(void **state)
         {"2024-02-29", INT64_C(1709164800)},
     };
 
-    (void)state;
     use_zone("UTC");
     for (size_t i = 0; i < ROWS(rows); i++) {
         assert_int_equal(ns_of(rows[i].text, NOON), rows[i].seconds * NS_PER_S);
@@ -81,9 +74,8 @@ static void each_form_names_its_time(void **state)
                      NOON * NS_PER_S + 123456789);
 }
 
-static void times_without_a_zone_are_local(void **state)
+TEST(times_without_a_zone_are_local)
 {
-    (void)state;
     use_zone(BERLIN);
     assert_false(when_is_utc());
     assert_int_equal(ns_of("12:30", NOON), (NOON - HOUR / 2) * NS_PER_S);
@@ -96,15 +88,14 @@ static void times_without_a_zone_are_local(void **state)
     assert_string_equal(when_format(SUMMER * NS_PER_S).text, "2026-03-29 01:00:00 UTC");
 }
 
-static void distant_dates_stay_in_their_direction(void **state)
+TEST(distant_dates_stay_in_their_direction)
 {
-    (void)state;
     assert_int_equal(ns_of("0000-01-01", NOON), 1);
     assert_int_equal(ns_of("36500d", NOON), 1);
     assert_true(ns_of("9999-12-31 23:59:59.9", NOON) > INT64_MAX - 2 * NS_PER_S);
 }
 
-static void other_texts_are_refused(void **state)
+TEST(other_texts_are_refused)
 {
     static const char *const bad[] = {"",
                                       " ",
@@ -146,7 +137,6 @@ static void other_texts_are_refused(void **state)
                                       "\xd9\xa1"};
     struct when when = {.zxid = 77};
 
-    (void)state;
     for (size_t i = 0; i < ROWS(bad); i++) {
         if (when_parse(bad[i], NOON * NS_PER_S, &when) != ERR_INVALID) {
             fail_msg("'%s' is accepted", bad[i]);
@@ -155,7 +145,7 @@ static void other_texts_are_refused(void **state)
     assert_true(when.zxid == 77 && when.time_ns == 0);
 }
 
-static void durations_need_a_unit_and_are_shown_exactly(void **state)
+TEST(durations_need_a_unit_and_are_shown_exactly)
 {
     static const char *const rows[][2] = {{"1s", "1 second"},
                                           {"90m", "90 minutes"},
@@ -164,7 +154,6 @@ static void durations_need_a_unit_and_are_shown_exactly(void **state)
                                           {"2w", "14 days"}};
     uint64_t ms = 0;
 
-    (void)state;
     for (size_t i = 0; i < ROWS(rows); i++) {
         assert_int_equal(when_parse_duration(rows[i][0], &ms), ERR_OK);
         assert_string_equal(when_format_duration(ms).text, rows[i][1]);
@@ -173,18 +162,4 @@ static void durations_need_a_unit_and_are_shown_exactly(void **state)
     assert_string_equal(when_format_duration(1500).text, "1500 ms");
     assert_int_equal(when_parse_duration("30", &ms), ERR_INVALID);
     assert_int_equal(when_parse_duration("3d ago", &ms), ERR_INVALID);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_number_is_a_zxid),
-        cmocka_unit_test(each_form_names_its_time),
-        cmocka_unit_test(times_without_a_zone_are_local),
-        cmocka_unit_test(distant_dates_stay_in_their_direction),
-        cmocka_unit_test(other_texts_are_refused),
-        cmocka_unit_test(durations_need_a_unit_and_are_shown_exactly),
-    };
-
-    return cmocka_run_group_tests_name("ctl_when", tests, NULL, NULL);
 }

@@ -3,33 +3,25 @@
  * The verdict of health.c over reports that real replicas of this release do not send, and over long times.
  * The replica under test is number 1 of five; its core does not run, and the test says that member 2 leads.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/logging.h"
 #include "common/text.h"
 #include "server/ensemble/health.h"
 #include "server/ensemble/reports.h"
 #include "server/replica.h"
 #include "tests/lib/kv_memory.h"
+#include "tests/lib/test.h"
 
 #define COUNT    5u
 #define BEGIN_MS 1000u
 #define BEGIN_S  INT64_C(1798011960) /* 2026-12-23 07:46:00 UTC */
 #define GIB      (UINT64_C(1024) * MIB)
 
-static struct fixture {
+static struct world {
     struct omap *rows;
     struct replica *replica;
     bool is_cut[COUNT + 1];
     struct health health;
-} fixture;
+} world;
 
 static void send_peer(void *context, uint64_t replica, const Wire__PeerMessage *message)
 {
@@ -47,7 +39,7 @@ static void dial(void *context, const struct raft_members *members)
 static bool is_connected(void *context, uint64_t replica)
 {
     (void)context;
-    return !fixture.is_cut[replica];
+    return !world.is_cut[replica];
 }
 
 static void disk_space(void *context, uint64_t *out_total, uint64_t *out_free)
@@ -59,7 +51,7 @@ static void disk_space(void *context, uint64_t *out_total, uint64_t *out_free)
 
 static enum err report(uint64_t from, Wire__Report *body)
 {
-    return replica_peer_message(fixture.replica, from,
+    return replica_peer_message(world.replica, from,
                                 WIRE(PeerMessage, peer_message,
                                      .body_case = WIRE__PEER_MESSAGE__BODY_REPORT, .report = body));
 }
@@ -74,15 +66,15 @@ static void report_disk(uint64_t from, uint64_t total_bytes, uint64_t free_bytes
 /* Runs a turn this many seconds after the start, with a report from the leader. */
 static void turn_at(uint64_t seconds)
 {
-    (void)replica_turn(fixture.replica, BEGIN_MS + seconds * 1000,
+    (void)replica_turn(world.replica, BEGIN_MS + seconds * 1000,
                        (BEGIN_S + (int64_t)seconds) * 1000000000);
     report_disk(2, GIB, GIB);
 }
 
 static const char *summary(void)
 {
-    health_evaluate(fixture.replica, &fixture.health);
-    return fixture.health.summary;
+    health_evaluate(world.replica, &world.health);
+    return world.health.summary;
 }
 
 static void begin(bool is_formed)
@@ -101,69 +93,66 @@ static void begin(bool is_formed)
                        id == COUNT ? 3888u : 2888u);
     }
     options.identity.founders = options.configured;
-    fixture = (struct fixture){.rows = omap_new()};
-    struct kv kv = kv_memory(fixture.rows);
-    fixture.replica = replica_new(&options, &env, &kv, BEGIN_MS);
-    assert_non_null(fixture.replica);
-    fixture.replica->leader = is_formed ? 2 : 0;
-    fixture.replica->serving = is_formed;
+    world = (struct world){.rows = omap_new()};
+    struct kv kv = kv_memory(world.rows);
+    world.replica = replica_new(&options, &env, &kv, BEGIN_MS);
+    assert_non_null(world.replica);
+    world.replica->leader = is_formed ? 2 : 0;
+    world.replica->serving = is_formed;
     turn_at(0);
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    replica_free(fixture.replica);
-    omap_free(fixture.rows);
+    replica_free(world.replica);
+    omap_free(world.rows);
     return 0;
 }
 
-static void a_member_of_an_older_release_has_no_figures_and_may_be_silent(void **state)
-{
-    (void)state;
+FIXTURE(void, NULL, teardown);
 
+TEST_F(a_member_of_an_older_release_has_no_figures_and_may_be_silent)
+{
     begin(/* is_formed */ true);
     turn_at(60);
     assert_string_equal(summary(), "works");
-    assert_null(fixture.health.member[2].version);
-    assert_false(fixture.health.member[2].has_clock);
+    assert_null(world.health.member[2].version);
+    assert_false(world.health.member[2].has_clock);
     assert_int_equal(report(3, WIRE(Report, report, .low = true)), ERR_OK);
     assert_string_equal(summary(), "at risk: the disk of member 3 is nearly full");
 }
 
-static void a_member_that_goes_back_to_an_older_release_may_be_silent_again(void **state)
+TEST_F(a_member_that_goes_back_to_an_older_release_may_be_silent_again)
 {
-    (void)state;
     begin(/* is_formed */ true);
     report_disk(3, GIB, GIB);
     turn_at(60);
     assert_non_null(strstr(summary(), "member 3 has been unreachable"));
-    replica_peer_closed(fixture.replica, 3);
+    replica_peer_closed(world.replica, 3);
     turn_at(61);
     assert_string_equal(summary(), "works");
 }
 
-static void the_summary_counts_spare_voters_and_names_the_day_of_an_old_failure(void **state)
+TEST_F(the_summary_counts_spare_voters_and_names_the_day_of_an_old_failure)
 {
-    (void)state;
     begin(/* is_formed */ true);
-    fixture.is_cut[3] = true;
+    world.is_cut[3] = true;
     turn_at(120);
     assert_string_equal(
         summary(), "at risk: member 3 has been unreachable since 07:46 UTC: 1 more voter may fail");
     turn_at(86400);
-    fixture.is_cut[4] = true;
+    world.is_cut[4] = true;
     assert_string_equal(
         summary(),
         "at risk: member 3 has been unreachable since 2026-12-23 07:46 UTC; member 4 has been "
         "unreachable since 07:46 UTC: one more failure stops all changes");
 }
 
-static void a_member_that_only_the_leader_misses_is_unreachable(void **state)
+TEST_F(a_member_that_only_the_leader_misses_is_unreachable)
 {
     Wire__Progress row = WIRE__PROGRESS__INIT;
     Wire__Progress *rows[MEMBERS_MAX + 1] = {&row};
-    (void)state;
 
     begin(/* is_formed */ true);
     turn_at(600);
@@ -182,13 +171,12 @@ static void a_member_that_only_the_leader_misses_is_unreachable(void **state)
     assert_int_equal(report(2, body), ERR_MALFORMED);
 }
 
-static void a_disk_is_a_risk_below_a_tenth_within_bounds(void **state)
+TEST_F(a_disk_is_a_risk_below_a_tenth_within_bounds)
 {
     static const struct {
         uint64_t total_bytes;
         uint64_t enough_bytes;
     } disks[] = {{100 * MIB, 32 * MIB}, {1000 * MIB, 100 * MIB}, {4000 * GIB, GIB}};
-    (void)state;
 
     begin(/* is_formed */ true);
     for (size_t i = 0; i < sizeof disks / sizeof disks[0]; i++) {
@@ -199,10 +187,9 @@ static void a_disk_is_a_risk_below_a_tenth_within_bounds(void **state)
     }
 }
 
-static void a_version_cannot_break_out_of_a_label(void **state)
+TEST_F(a_version_cannot_break_out_of_a_label)
 {
     char text[200];
-    (void)state;
 
     begin(/* is_formed */ true);
     memset(text, 'x', sizeof text);
@@ -210,22 +197,20 @@ static void a_version_cannot_break_out_of_a_label(void **state)
     Wire__Report *body = WIRE(Report, report, .version = wire_bytes(text, sizeof text));
     assert_int_equal(report(3, body), ERR_OK);
     (void)summary();
-    assert_memory_equal(fixture.health.member[2].version, "1?????x", 7);
-    assert_int_equal(strlen(fixture.health.member[2].version), VERSION_BYTES - 1);
+    assert_memory_equal(world.health.member[2].version, "1?????x", 7);
+    assert_int_equal(strlen(world.health.member[2].version), VERSION_BYTES - 1);
 }
 
-static void the_first_start_names_hosts_and_unusual_ports(void **state)
+TEST_F(the_first_start_names_hosts_and_unusual_ports)
 {
-    (void)state;
     begin(/* is_formed */ false);
-    fixture.is_cut[3] = true;
-    fixture.is_cut[5] = true;
+    world.is_cut[3] = true;
+    world.is_cut[5] = true;
     assert_non_null(strstr(summary(), "waits for host3, host5:3888;"));
 }
 
-static void figures_are_rounded_for_people(void **state)
+TEST(figures_are_rounded_for_people)
 {
-    (void)state;
     assert_string_equal(text_of_bytes(0).text, "0 KiB");
     assert_string_equal(text_of_bytes(20000000).text, "19 MiB");
     assert_string_equal(text_of_bytes(3 * GIB / 2).text, "1.5 GiB");
@@ -233,21 +218,4 @@ static void figures_are_rounded_for_people(void **state)
     assert_string_equal(text_of_ms(0).text, "0 ms");
     assert_string_equal(text_of_ms(3599990).text, "60 min");
     assert_string_equal(text_of_ms(UINT64_C(365) * 86400000).text, "365 days");
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_member_of_an_older_release_has_no_figures_and_may_be_silent),
-        TEST(a_member_that_goes_back_to_an_older_release_may_be_silent_again),
-        TEST(the_summary_counts_spare_voters_and_names_the_day_of_an_old_failure),
-        TEST(a_member_that_only_the_leader_misses_is_unreachable),
-        TEST(a_disk_is_a_risk_below_a_tenth_within_bounds),
-        TEST(a_version_cannot_break_out_of_a_label),
-        TEST(the_first_start_names_hosts_and_unusual_ports),
-        cmocka_unit_test(figures_are_rounded_for_people),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,17 +3,12 @@
  * Tests of common/histogram.
  */
 #include "common/histogram.h"
+#include "tests/lib/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
-
-static void a_time_counts_in_the_first_bucket_that_holds_it(void **state)
+TEST(a_time_counts_in_the_first_bucket_that_holds_it)
 {
     struct histogram histogram = {.total_us = 0};
 
-    (void)state;
     histogram_add(&histogram, 0);
     histogram_add(&histogram, 100);
     histogram_add(&histogram, 101);
@@ -25,11 +20,10 @@ static void a_time_counts_in_the_first_bucket_that_holds_it(void **state)
     assert_int_equal(histogram.total_us, UINT64_C(3600000201));
 }
 
-static void a_quantile_is_the_bound_of_the_bucket_where_it_lies(void **state)
+TEST(a_quantile_is_the_bound_of_the_bucket_where_it_lies)
 {
     struct histogram histogram = {.total_us = 0};
 
-    (void)state;
     assert_int_equal(histogram_quantile_us(&histogram, 0.99), 0);
     for (unsigned i = 0; i < 99; i++) {
         histogram_add(&histogram, 150);
@@ -40,14 +34,13 @@ static void a_quantile_is_the_bound_of_the_bucket_where_it_lies(void **state)
     assert_int_equal(histogram_quantile_us(&histogram, 1), 6400);
 }
 
-static void the_difference_of_two_copies_has_the_times_between_them(void **state)
+TEST(the_difference_of_two_copies_has_the_times_between_them)
 {
     struct histogram histogram = {.total_us = 0};
     struct histogram before = {.total_us = 0};
     struct histogram since = {.total_us = 0};
     struct histogram both = {.total_us = 0};
 
-    (void)state;
     histogram_add(&histogram, 50);
     before = histogram;
     histogram_add(&histogram, 50);
@@ -58,15 +51,4 @@ static void the_difference_of_two_copies_has_the_times_between_them(void **state
     histogram_join(&both, &before);
     histogram_join(&both, &since);
     assert_memory_equal(&both, &histogram, sizeof(both));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_time_counts_in_the_first_bucket_that_holds_it),
-        cmocka_unit_test(a_quantile_is_the_bound_of_the_bucket_where_it_lies),
-        cmocka_unit_test(the_difference_of_two_copies_has_the_times_between_them),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

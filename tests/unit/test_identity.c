@@ -7,18 +7,11 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "tests/lib/files.h"
+#include "tests/lib/test.h"
 
 #define ID          7u
 #define INCARNATION 0xFEDCBA9876543210u
@@ -74,6 +67,8 @@ static int teardown(void **state)
     free(fixture);
     return 0;
 }
+
+FIXTURE(struct fixture, setup, teardown);
 
 static size_t read_file(const char *path, char *to)
 {
@@ -147,9 +142,8 @@ static void expect_same(const struct replica_identity *a, const struct replica_i
 
 /* ---- the lock ---- */
 
-static void the_folder_is_made_for_its_owner_only(void **state)
+TEST_F(the_folder_is_made_for_its_owner_only)
 {
-    struct fixture *fixture = *state;
     struct stat attr;
 
     assert_int_equal(stat(fixture->data, &attr), 0);
@@ -160,9 +154,8 @@ static void the_folder_is_made_for_its_owner_only(void **state)
     assert_int_equal(attr.st_mode & 07777, 0600);
 }
 
-static void a_folder_is_locked_only_once(void **state)
+TEST_F(a_folder_is_locked_only_once)
 {
-    struct fixture *fixture = *state;
     int second = -1;
 
     assert_int_equal(identity_lock(fixture->data, &second, &fixture->error), ERR_BUSY);
@@ -172,16 +165,13 @@ static void a_folder_is_locked_only_once(void **state)
     assert_int_equal(identity_lock(fixture->data, &fixture->lock_fd, &fixture->error), ERR_OK);
 }
 
-static void the_lock_is_not_inherited_by_programs(void **state)
+TEST_F(the_lock_is_not_inherited_by_programs)
 {
-    struct fixture *fixture = *state;
-
     assert_int_equal(fcntl(fixture->lock_fd, F_GETFD) & FD_CLOEXEC, FD_CLOEXEC);
 }
 
-static void parents_are_not_made(void **state)
+TEST_F(parents_are_not_made)
 {
-    struct fixture *fixture = *state;
     int fd = -1;
     char deep[PATH_BYTES];
 
@@ -190,9 +180,8 @@ static void parents_are_not_made(void **state)
     expect_sentence(fixture, "cannot make %s: No such file or directory", deep);
 }
 
-static void a_file_in_place_of_the_folder_is_refused(void **state)
+TEST_F(a_file_in_place_of_the_folder_is_refused)
 {
-    struct fixture *fixture = *state;
     int fd = -1;
     char inside[PATH_BYTES];
 
@@ -204,9 +193,8 @@ static void a_file_in_place_of_the_folder_is_refused(void **state)
 
 /* ---- a new folder ---- */
 
-static void an_empty_folder_gets_an_identity_that_stays(void **state)
+TEST_F(an_empty_folder_gets_an_identity_that_stays)
 {
-    struct fixture *fixture = *state;
     struct replica_identity identity;
 
     assert_int_equal(open_it(fixture, &identity), ERR_OK);
@@ -218,9 +206,8 @@ static void an_empty_folder_gets_an_identity_that_stays(void **state)
     assert_int_equal(fixture->error.len, 0);
 }
 
-static void files_without_an_identity_are_refused(void **state)
+TEST_F(files_without_an_identity_are_refused)
 {
-    struct fixture *fixture = *state;
     static const char *const folders[] = {"log", "store"};
     struct replica_identity identity;
     char name[32];
@@ -240,9 +227,8 @@ static void files_without_an_identity_are_refused(void **state)
     assert_int_equal(open_it(fixture, &identity), ERR_OK); /* empty folders are fine */
 }
 
-static void an_unreadable_log_is_not_taken_for_empty(void **state)
+TEST_F(an_unreadable_log_is_not_taken_for_empty)
 {
-    struct fixture *fixture = *state;
     struct replica_identity identity;
 
     assert_int_equal(rmdir(path_of(fixture, "log")), 0);
@@ -254,9 +240,8 @@ static void an_unreadable_log_is_not_taken_for_empty(void **state)
 
 /* ---- saving ---- */
 
-static void a_formed_identity_comes_back_whole(void **state)
+TEST_F(a_formed_identity_comes_back_whole)
 {
-    struct fixture *fixture = *state;
     struct replica_identity identity;
     struct replica_identity back;
 
@@ -267,9 +252,8 @@ static void a_formed_identity_comes_back_whole(void **state)
     assert_int_not_equal(access(path_of(fixture, "identity.new"), F_OK), 0);
 }
 
-static void a_kill_before_the_first_rename_leaves_an_empty_folder(void **state)
+TEST_F(a_kill_before_the_first_rename_leaves_an_empty_folder)
 {
-    struct fixture *fixture = *state;
     struct replica_identity identity;
 
     test_file_write(path_of(fixture, "identity.new"), "quorumfs-iden", 13);
@@ -278,9 +262,8 @@ static void a_kill_before_the_first_rename_leaves_an_empty_folder(void **state)
     assert_int_equal(identity.incarnation, INCARNATION);
 }
 
-static void a_kill_before_a_later_rename_leaves_the_old_identity(void **state)
+TEST_F(a_kill_before_a_later_rename_leaves_the_old_identity)
 {
-    struct fixture *fixture = *state;
     struct replica_identity formed;
     struct replica_identity back;
     char bytes[FILE_BYTES];
@@ -301,9 +284,8 @@ static void a_kill_before_a_later_rename_leaves_the_old_identity(void **state)
     expect_same(&formed, &back);
 }
 
-static void a_failed_save_leaves_the_old_identity(void **state)
+TEST_F(a_failed_save_leaves_the_old_identity)
 {
-    struct fixture *fixture = *state;
     struct replica_identity formed;
     struct replica_identity back;
 
@@ -357,18 +339,16 @@ static void expect_all_damage_found(struct fixture *fixture)
     expect_damaged(fixture);
 }
 
-static void every_damage_of_a_new_identity_is_found(void **state)
+TEST_F(every_damage_of_a_new_identity_is_found)
 {
-    struct fixture *fixture = *state;
     struct replica_identity identity;
 
     assert_int_equal(open_it(fixture, &identity), ERR_OK);
     expect_all_damage_found(fixture);
 }
 
-static void every_damage_of_a_formed_identity_is_found(void **state)
+TEST_F(every_damage_of_a_formed_identity_is_found)
 {
-    struct fixture *fixture = *state;
     struct replica_identity identity;
 
     fill(&identity);
@@ -378,36 +358,11 @@ static void every_damage_of_a_formed_identity_is_found(void **state)
     expect_all_damage_found(fixture);
 }
 
-static void the_identity_of_another_replica_is_refused(void **state)
+TEST_F(the_identity_of_another_replica_is_refused)
 {
-    struct fixture *fixture = *state;
     struct replica_identity identity;
 
     assert_int_equal(open_it(fixture, &identity), ERR_OK);
     assert_int_equal(identity_open(fixture->data, 8, 1, &identity, &fixture->error), ERR_CONFIG);
     expect_sentence(fixture, "%s belongs to replica 7, not to 8", path_of(fixture, "identity"));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_folder_is_made_for_its_owner_only),
-        TEST(a_folder_is_locked_only_once),
-        TEST(the_lock_is_not_inherited_by_programs),
-        TEST(parents_are_not_made),
-        TEST(a_file_in_place_of_the_folder_is_refused),
-        TEST(an_empty_folder_gets_an_identity_that_stays),
-        TEST(files_without_an_identity_are_refused),
-        TEST(an_unreadable_log_is_not_taken_for_empty),
-        TEST(a_formed_identity_comes_back_whole),
-        TEST(a_kill_before_the_first_rename_leaves_an_empty_folder),
-        TEST(a_kill_before_a_later_rename_leaves_the_old_identity),
-        TEST(a_failed_save_leaves_the_old_identity),
-        TEST(every_damage_of_a_new_identity_is_found),
-        TEST(every_damage_of_a_formed_identity_is_found),
-        TEST(the_identity_of_another_replica_is_refused),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

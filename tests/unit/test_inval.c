@@ -8,13 +8,9 @@
 
 #include <errno.h>
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
 
 #include "fs/mount/tasks/task.h" /* includes libfuse */
+#include "tests/lib/test.h"
 
 #define UNKNOWN 4u /* The kernel does not know this inode. */
 #define SLOW    6u /* The kernel answers slowly, and does not know this inode either. */
@@ -110,9 +106,10 @@ static int teardown(void **state)
     return 0;
 }
 
-static void an_inode_that_the_kernel_does_not_know_yet_is_retried(void **state)
+FIXTURE(void, setup, teardown);
+
+TEST_F(an_inode_that_the_kernel_does_not_know_yet_is_retried)
 {
-    (void)state;
     assert_int_equal(inval_inode(inval, UNKNOWN, false), ERR_OK);
     assert_true(inval_inode_waits(inval, UNKNOWN));
     assert_false(inval_inode_waits(inval, SLOW));
@@ -122,9 +119,8 @@ static void an_inode_that_the_kernel_does_not_know_yet_is_retried(void **state)
 }
 
 /* The invalidation was tried once, and its retry waits for the slow invalidation. */
-static void a_forgotten_node_that_is_to_be_tried_again_holds_nothing_back(void **state)
+TEST_F(a_forgotten_node_that_is_to_be_tried_again_holds_nothing_back)
 {
-    (void)state;
     assert_int_equal(inval_inode(inval, UNKNOWN, false), ERR_OK);
     wait_for_attempt(UNKNOWN);
     assert_int_equal(inval_inode(inval, SLOW, false), ERR_OK);
@@ -138,9 +134,8 @@ static void a_forgotten_node_that_is_to_be_tried_again_holds_nothing_back(void *
     assert_int_equal(attempts_of(UNKNOWN), before);
 }
 
-static void a_forgotten_node_that_waits_for_its_turn_is_not_tried(void **state)
+TEST_F(a_forgotten_node_that_waits_for_its_turn_is_not_tried)
 {
-    (void)state;
     assert_int_equal(inval_inode(inval, SLOW, false), ERR_OK);
     wait_for_attempt(SLOW);
     assert_int_equal(inval_inode(inval, UNKNOWN, false), ERR_OK);
@@ -150,9 +145,8 @@ static void a_forgotten_node_that_waits_for_its_turn_is_not_tried(void **state)
     assert_int_equal(attempts_of(UNKNOWN), 0);
 }
 
-static void a_node_that_is_forgotten_while_it_is_tried_is_not_tried_again(void **state)
+TEST_F(a_node_that_is_forgotten_while_it_is_tried_is_not_tried_again)
 {
-    (void)state;
     assert_int_equal(inval_inode(inval, SLOW, false), ERR_OK);
     wait_for_attempt(SLOW);
     inval_inode_forget(inval, SLOW);
@@ -163,9 +157,8 @@ static void a_node_that_is_forgotten_while_it_is_tried_is_not_tried_again(void *
 }
 
 /* The callback runs now and then while the slow invalidation lasts, so that the caller can measure it. */
-static void a_slow_invalidation_is_noticed(void **state)
+TEST_F(a_slow_invalidation_is_noticed)
 {
-    (void)state;
     uint64_t nodeid = 0;
     assert_int_equal(inval_running_ms(inval, &nodeid), 0);
     assert_int_equal(inval_inode(inval, SLOW, false), ERR_OK);
@@ -180,18 +173,4 @@ static void a_slow_invalidation_is_noticed(void **state)
     let_slow_go();
     run_until_done(1);
     assert_int_equal(inval_running_ms(inval, &nodeid), 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(an_inode_that_the_kernel_does_not_know_yet_is_retried),
-        TEST(a_forgotten_node_that_is_to_be_tried_again_holds_nothing_back),
-        TEST(a_forgotten_node_that_waits_for_its_turn_is_not_tried),
-        TEST(a_node_that_is_forgotten_while_it_is_tried_is_not_tried_again),
-        TEST(a_slow_invalidation_is_noticed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,18 +4,11 @@
  */
 #include "common/key_file.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "common/parse.h"
+#include "tests/lib/test.h"
 
 #define SECRET "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHv8="
 
@@ -57,6 +50,8 @@ static int teardown(void **state)
     return 0;
 }
 
+FIXTURE(struct fixture, setup, teardown);
+
 static enum err read_bytes(struct fixture *fixture, const void *bytes, size_t len)
 {
     FILE *file = fopen(fixture->path, "we");
@@ -82,7 +77,7 @@ static void expect_key(struct fixture *fixture, const void *bytes, size_t len)
     assert_memory_equal(fixture->secret, secret, sizeof secret);
 }
 
-static void a_written_key_is_read_back(void **state)
+TEST_F(a_written_key_is_read_back)
 {
     uint8_t secret[KEY_SECRET_BYTES];
     struct buffer text = {0};
@@ -91,11 +86,11 @@ static void a_written_key_is_read_back(void **state)
     assert_int_equal(key_file_write("web1", secret, &text), ERR_OK);
     assert_string_equal((const char *)text.data,
                         "# quorumfs key web1\nname = web1\nsecret = " SECRET "\n");
-    expect_key(*state, text.data, text.len);
+    expect_key(fixture, text.data, text.len);
     buffer_done(&text);
 }
 
-static void a_key_is_the_same_however_people_save_its_file(void **state)
+TEST_F(a_key_is_the_same_however_people_save_its_file)
 {
     static const char *const texts[] = {
         "\xEF\xBB\xBFname = web1\r\nsecret = " SECRET "\r\n",
@@ -107,16 +102,16 @@ static void a_key_is_the_same_however_people_save_its_file(void **state)
     size_t len = 2;
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        expect_key(*state, texts[i], strlen(texts[i]));
+        expect_key(fixture, texts[i], strlen(texts[i]));
     }
     for (const char *at = "name = web1\r\nsecret = " SECRET "\r\n"; *at != '\0'; at++) {
         wide[len] = (uint8_t)*at;
         len += 2;
     }
-    expect_key(*state, wide, len);
+    expect_key(fixture, wide, len);
 }
 
-static void a_damaged_file_is_refused_without_showing_the_secret(void **state)
+TEST_F(a_damaged_file_is_refused_without_showing_the_secret)
 {
     static const struct {
         const char *text;
@@ -143,7 +138,6 @@ static void a_damaged_file_is_refused_without_showing_the_secret(void **state)
         {"[web1]\n", 1, "a key file cannot have sections"},
         {"path = /config\n", 1, "expected 'name' or 'secret'"},
     };
-    struct fixture *fixture = *state;
 
     for (size_t i = 0; i < sizeof refusals / sizeof refusals[0]; i++) {
         char wanted[256];
@@ -159,10 +153,9 @@ static void a_damaged_file_is_refused_without_showing_the_secret(void **state)
     }
 }
 
-static void a_file_that_others_can_open_is_refused(void **state)
+TEST_F(a_file_that_others_can_open_is_refused)
 {
     static const mode_t modes[] = {0644, 0640, 0604, 0620};
-    struct fixture *fixture = *state;
     char wanted[256];
 
     for (size_t i = 0; i < sizeof modes / sizeof modes[0]; i++) {
@@ -175,9 +168,8 @@ static void a_file_that_others_can_open_is_refused(void **state)
     }
 }
 
-static void an_unreadable_file_is_reported(void **state)
+TEST_F(an_unreadable_file_is_reported)
 {
-    struct fixture *fixture = *state;
     char wanted[256];
 
     assert_int_equal(key_file_read("/nowhere/key", fixture->name, fixture->secret, &fixture->error),
@@ -191,11 +183,10 @@ static void an_unreadable_file_is_reported(void **state)
     assert_string_equal((const char *)fixture->error.data, wanted);
 }
 
-static void names_of_keys_are_one_word(void **state)
+TEST(names_of_keys_are_one_word)
 {
     char longest[KEY_NAME_BYTES_MAX + 1];
 
-    (void)state;
     memset(longest, 'a', sizeof longest);
     assert_true(parse_is_key_name(longest, KEY_NAME_BYTES_MAX));
     assert_false(parse_is_key_name(longest, KEY_NAME_BYTES_MAX + 1));
@@ -205,20 +196,4 @@ static void names_of_keys_are_one_word(void **state)
     assert_false(parse_is_key_name("a b", 3));
     assert_false(parse_is_key_name("a/b", 3));
     assert_false(parse_is_key_name("\xC3\xA9", 2));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_written_key_is_read_back),
-        TEST(a_key_is_the_same_however_people_save_its_file),
-        TEST(a_damaged_file_is_refused_without_showing_the_secret),
-        TEST(a_file_that_others_can_open_is_refused),
-        TEST(an_unreadable_file_is_reported),
-        cmocka_unit_test(names_of_keys_are_one_word),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

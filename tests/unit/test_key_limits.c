@@ -2,19 +2,11 @@
  *
  * Tests of the users that a host may act for with its key. ZooKeeper clients cannot bypass the limits of a key.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/zk/zk.h"
 #include "tests/lib/bound_client.h"
+#include "tests/lib/test.h"
 
 /* From now on the client has a key for the whole tree that may not act as root. */
 static void become_host_without_root(void)
@@ -40,14 +32,15 @@ static enum err ask_as(Wire__Identity *identity, Wire__Request *request)
     return bound_ask(request);
 }
 
-static void root_of_a_host_with_a_limited_key_counts_as_nobody(void **state)
+FIXTURE(void, bound_setup, bound_teardown);
+
+TEST_F(root_of_a_host_with_a_limited_key_counts_as_nobody)
 {
     Wire__Identity *const nobody[] = {WIRE(Identity, identity, .trusted = true), NULL};
     struct node_attr attr;
     const struct tree_address own = {.path = (const uint8_t *)"/in/own", .path_len = 7};
     const struct tree_identity trusted = {.trusted = true};
 
-    (void)state;
     assert_int_equal(
         bound_ask_root(REQUEST_SETATTR(AT("/in/file"), .set_mode = true, .mode = 0600)), ERR_OK);
     assert_int_equal(bound_ask_root(REQUEST_SETATTR(AT("/in"), .set_mode = true, .mode = 0777)),
@@ -76,7 +69,7 @@ static void expect_access(Wire__Identity *who, enum err expected)
                      expected);
 }
 
-static void users_of_a_host_with_a_limited_key_are_checked_against_the_modes(void **state)
+TEST_F(users_of_a_host_with_a_limited_key_are_checked_against_the_modes)
 {
     uint32_t groups[] = {7, 0};
     Wire__Identity *const owner = WIRE(Identity, identity, .uid = 1000, .gid = 1000);
@@ -84,7 +77,6 @@ static void users_of_a_host_with_a_limited_key_are_checked_against_the_modes(voi
     Wire__Identity *const member =
         WIRE(Identity, identity, .uid = 1001, .gid = 1001, .groups = groups, .n_groups = 2);
 
-    (void)state;
     assert_int_equal(
         bound_ask_root(REQUEST_SETATTR(AT("/in/file"), .set_mode = true, .mode = 0660,
                                        .set_uid = true, .uid = 1000, .set_gid = true, .gid = 7)),
@@ -112,11 +104,10 @@ static enum err ask_for_word(const struct client_origin *origin)
     return err;
 }
 
-static void a_zookeeper_client_needs_a_key_without_limits(void **state)
+TEST_F(a_zookeeper_client_needs_a_key_without_limits)
 {
     struct client_origin origin = {.address = "host"};
 
-    (void)state;
     assert_true(client_origin_of_key(bound.fixture->replica, "web", &origin));
     assert_int_equal(ask_for_word(&origin), ERR_KEY_LIMITED);
     assert_int_equal(bound_add_key("reader", "/", /* read_only */ true), ERR_OK);
@@ -125,15 +116,4 @@ static void a_zookeeper_client_needs_a_key_without_limits(void **state)
     assert_int_equal(bound_add_key("whole", "/", /* read_only */ false), ERR_OK);
     assert_true(client_origin_of_key(bound.fixture->replica, "whole", &origin));
     assert_int_equal(ask_for_word(&origin), ERR_OK);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, bound_setup, bound_teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(root_of_a_host_with_a_limited_key_counts_as_nobody),
-        TEST(users_of_a_host_with_a_limited_key_are_checked_against_the_modes),
-        TEST(a_zookeeper_client_needs_a_key_without_limits),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

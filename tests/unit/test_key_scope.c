@@ -6,17 +6,9 @@
  * The tables below have a row for each member of the oneofs of wire.proto; a new one without a row fails the
  * test. Each row is a message that succeeds inside, so that the refusal outside means something.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "server/base/state.h"
 #include "tests/lib/bound_client.h"
+#include "tests/lib/test.h"
 
 /* ---- addresses ---- */
 
@@ -169,7 +161,7 @@ static uint64_t changed(enum bound_node node)
     return attr.azxid;
 }
 
-static void no_operation_reaches_out_of_the_directory_of_its_key(void **state)
+static void expect_operations_to_stay_inside(void)
 {
     Wire__Address *file = AT("/in/file");
     Wire__Address *new = AT("/in/new");
@@ -222,7 +214,6 @@ static void no_operation_reaches_out_of_the_directory_of_its_key(void **state)
     uint64_t dir = changed(OUT_DIR);
     uint64_t file_out = changed(OUT_FILE);
 
-    (void)state;
     try_parts(rows, count);
     try_operations(rows, count, /* is_last */ false);
     try_operations(rows, count, /* is_last */ true);
@@ -231,7 +222,20 @@ static void no_operation_reaches_out_of_the_directory_of_its_key(void **state)
     assert_int_equal(bound_ask_root(REQUEST_SYNC()), ERR_OK); /* Root's session was not closed. */
 }
 
-static void no_read_reaches_out_of_the_directory_of_its_key(void **state)
+FIXTURE(void, bound_setup, bound_teardown);
+
+TEST_F(no_operation_reaches_out_of_the_directory_of_its_key)
+{
+    expect_operations_to_stay_inside();
+}
+
+TEST_WITH(no_operation_reaches_out_of_the_directory_of_a_read_only_key, bound_setup_read_only,
+          bound_teardown)
+{
+    expect_operations_to_stay_inside();
+}
+
+static void expect_reads_to_stay_inside(void)
 {
     Wire__Address *file = AT("/in/file");
     struct row rows[] = {
@@ -262,7 +266,6 @@ static void no_read_reaches_out_of_the_directory_of_its_key(void **state)
     size_t count = sizeof rows / sizeof rows[0];
     const ProtobufCMessageDescriptor *type = &wire__request__descriptor;
 
-    (void)state;
     for (unsigned i = 0; i < type->n_fields; i++) {
         bool is_body = (type->fields[i].flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
         if (is_body && type->fields[i].id != WIRE__REQUEST__BODY_OP) {
@@ -274,6 +277,17 @@ static void no_read_reaches_out_of_the_directory_of_its_key(void **state)
     }
 }
 
+TEST_F(no_read_reaches_out_of_the_directory_of_its_key)
+{
+    expect_reads_to_stay_inside();
+}
+
+TEST_WITH(no_read_reaches_out_of_the_directory_of_a_read_only_key, bound_setup_read_only,
+          bound_teardown)
+{
+    expect_reads_to_stay_inside();
+}
+
 /* ---- locks ---- */
 
 static enum err lock(uint64_t ino, Wire__LockType type)
@@ -282,9 +296,8 @@ static enum err lock(uint64_t ino, Wire__LockType type)
                                   .type = type, .end = UINT64_MAX));
 }
 
-static void no_lock_is_taken_or_seen_outside(void **state)
+TEST_F(no_lock_is_taken_or_seen_outside)
 {
-    (void)state;
     assert_int_equal(bound_ask_root(REQUEST_LOCK(bound.ino[OUT_FILE], .owner = 1, .end = UINT64_MAX,
                                                  .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
                                                  .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE)),
@@ -298,9 +311,8 @@ static void no_lock_is_taken_or_seen_outside(void **state)
     }
 }
 
-static void a_lock_can_be_released_wherever_its_node_is_now(void **state)
+TEST_F(a_lock_can_be_released_wherever_its_node_is_now)
 {
-    (void)state;
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ), ERR_OK);
     assert_int_equal(
         bound_ask_root(REQUEST_RENAME(AT("/in/file"), .to = AT("/" OUT_MARK "/moved"))), ERR_OK);
@@ -312,9 +324,8 @@ static void a_lock_can_be_released_wherever_its_node_is_now(void **state)
     assert_int_equal(bound_ask(REQUEST_LOCK_READ(bound.ino[IN_FILE])), ERR_STALE);
 }
 
-static void a_key_that_may_only_read_takes_only_read_locks(void **state)
+TEST_WITH(a_key_that_may_only_read_takes_only_read_locks, bound_setup_read_only, bound_teardown)
 {
-    (void)state;
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_WRITE), ERR_KEY_READ_ONLY);
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ), ERR_OK);
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE), ERR_OK);
@@ -322,11 +333,10 @@ static void a_key_that_may_only_read_takes_only_read_locks(void **state)
 
 /* ---- the directory itself ---- */
 
-static void a_key_cannot_move_its_own_directory(void **state)
+TEST_F(a_key_cannot_move_its_own_directory)
 {
     Wire__Address *const names[] = {AT("/in"), AT_INO(bound.ino[IN_DIR])};
 
-    (void)state;
     assert_int_equal(bound_ask(REQUEST_REMOVE(AT("/in/file"))), ERR_OK);
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(bound_ask(REQUEST_REMOVE(names[i])), ERR_ACCESS);
@@ -344,9 +354,8 @@ static void a_key_cannot_move_its_own_directory(void **state)
     assert_int_equal(bound_ask(REQUEST_SETATTR(AT("/in"), .set_mode = true, .mode = 0755)), ERR_OK);
 }
 
-static void without_its_directory_a_key_sees_nothing(void **state)
+TEST_F(without_its_directory_a_key_sees_nothing)
 {
-    (void)state;
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ), ERR_OK);
     assert_int_equal(bound_ask_root(REQUEST_RENAME(AT("/in"), .to = AT("/" OUT_MARK "/in"))),
                      ERR_OK);
@@ -362,9 +371,8 @@ static void without_its_directory_a_key_sees_nothing(void **state)
     assert_int_equal(bound_ask(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_OK);
 }
 
-static void a_create_is_not_undone_after_its_node_has_moved_outside(void **state)
+TEST_F(a_create_is_not_undone_after_its_node_has_moved_outside)
 {
-    (void)state;
     assert_int_equal(bound_ask(REQUEST_CREATE(AT("/in/new"), .kind = WIRE__KIND__KIND_FILE)),
                      ERR_OK);
     assert_int_equal(bound_ask_root(REQUEST_RENAME(AT("/in/new"), .to = AT("/" OUT_MARK "/new"))),
@@ -373,11 +381,10 @@ static void a_create_is_not_undone_after_its_node_has_moved_outside(void **state
     assert_int_equal(bound_ask_root(REQUEST_LOOKUP(AT("/" OUT_MARK "/new"))), ERR_OK);
 }
 
-static void the_past_of_a_node_does_not_show_its_present_outside(void **state)
+TEST_F(the_past_of_a_node_does_not_show_its_present_outside)
 {
     Wire__Address *then = AT("/in/dir");
 
-    (void)state;
     assert_int_equal(
         bound_ask_root(REQUEST_OP(HISTORY, history, WIRE(HistoryOp, history_op, .at = AT("/")))),
         ERR_OK);
@@ -392,25 +399,4 @@ static void the_past_of_a_node_does_not_show_its_present_outside(void **state)
     assert_int_equal(bound_ask(REQUEST_STATFS(then)), ERR_INVALID);
     assert_int_equal(bound_ask(REQUEST_XATTRS(then)), ERR_OK);
     assert_false(bound.conn->has_quota);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, bound_setup, bound_teardown)
-#define test_read_only(name) \
-    cmocka_unit_test_setup_teardown(name, bound_setup_read_only, bound_teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(no_operation_reaches_out_of_the_directory_of_its_key),
-        test_read_only(no_operation_reaches_out_of_the_directory_of_its_key),
-        TEST(no_read_reaches_out_of_the_directory_of_its_key),
-        test_read_only(no_read_reaches_out_of_the_directory_of_its_key),
-        TEST(no_lock_is_taken_or_seen_outside),
-        TEST(a_lock_can_be_released_wherever_its_node_is_now),
-        test_read_only(a_key_that_may_only_read_takes_only_read_locks),
-        TEST(a_key_cannot_move_its_own_directory),
-        TEST(without_its_directory_a_key_sees_nothing),
-        TEST(a_create_is_not_undone_after_its_node_has_moved_outside),
-        TEST(the_past_of_a_node_does_not_show_its_present_outside),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

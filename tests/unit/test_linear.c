@@ -4,15 +4,9 @@
  * orders.
  */
 #include "tests/lib/linear.h"
+#include "tests/lib/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 #define OPS_MAX 6u
 
@@ -47,9 +41,8 @@ static bool is_good(const struct linear_op *ops, size_t count)
         false, value, begin, end \
     }
 
-static void a_read_returns_the_last_write_or_one_that_overlaps(void **state)
+TEST(a_read_returns_the_last_write_or_one_that_overlaps)
 {
-    (void)state;
     GOOD(WRITE(1, 1, 2), READ(1, 3, 4));
     GOOD(READ(0, 1, 2), WRITE(1, 3, 4));
     GOOD(WRITE(1, 1, 10), READ(0, 2, 3), READ(1, 4, 5));
@@ -57,24 +50,21 @@ static void a_read_returns_the_last_write_or_one_that_overlaps(void **state)
     BAD(WRITE(1, 1, 2), WRITE(2, 3, 4), READ(1, 5, 6));
 }
 
-static void reads_never_go_back(void **state)
+TEST(reads_never_go_back)
 {
-    (void)state;
     BAD(WRITE(1, 1, 10), READ(1, 2, 3), READ(0, 4, 5));
     BAD(WRITE(1, 1, 2), WRITE(2, 3, 20), READ(2, 4, 5), READ(1, 6, 7));
     GOOD(WRITE(1, 1, 2), WRITE(2, 3, 20), READ(2, 4, 7), READ(1, 5, 6));
 }
 
-static void a_read_of_a_future_or_unwritten_value_is_not_linearizable(void **state)
+TEST(a_read_of_a_future_or_unwritten_value_is_not_linearizable)
 {
-    (void)state;
     BAD(READ(1, 1, 2), WRITE(1, 3, 4));
     BAD(READ(7, 1, 2));
 }
 
-static void a_write_of_unknown_outcome_may_have_taken_place_at_any_time(void **state)
+TEST(a_write_of_unknown_outcome_may_have_taken_place_at_any_time)
 {
-    (void)state;
     GOOD(WRITE(1, 1, LINEAR_NEVER), READ(0, 5, 6));
     GOOD(WRITE(1, 1, LINEAR_NEVER), READ(0, 5, 6), READ(1, 7, 8));
     BAD(WRITE(1, 1, LINEAR_NEVER), READ(1, 5, 6), READ(0, 7, 8));
@@ -106,13 +96,12 @@ static bool explain(const struct linear_op *ops, size_t count, unsigned done, ui
     return all_certain; /* the remaining operations need not have taken place */
 }
 
-static void the_checker_agrees_with_trying_all_orders_on_random_histories(void **state)
+TEST(the_checker_agrees_with_trying_all_orders_on_random_histories)
 {
     unsigned seed = (unsigned)time(NULL);
     size_t good = 0;
     size_t bad = 0;
 
-    (void)state;
     print_message("SEED=%u\n", seed);
     srandom(seed);
     for (int round = 0; round < 200000; round++) {
@@ -141,16 +130,4 @@ static void the_checker_agrees_with_trying_all_orders_on_random_histories(void *
         bad += expected ? 0 : 1;
     }
     assert_true(good > 1000 && bad > 1000);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_read_returns_the_last_write_or_one_that_overlaps),
-        cmocka_unit_test(reads_never_go_back),
-        cmocka_unit_test(a_read_of_a_future_or_unwritten_value_is_not_linearizable),
-        cmocka_unit_test(a_write_of_unknown_outcome_may_have_taken_place_at_any_time),
-        cmocka_unit_test(the_checker_agrees_with_trying_all_orders_on_random_histories),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,16 +5,10 @@
  */
 #include <errno.h>
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "common/limits.h"
 #include "tests/lib/log_fixture.h"
+#include "tests/lib/test.h"
 
 #define SEGMENT_BYTES (16u * KIB)
 #define LEN           900u                      /* length of an entry */
@@ -22,7 +16,7 @@
 #define PER_SEGMENT   ((SEGMENT_BYTES - LOG_FIXTURE_FIRST_OFFSET) / GROUP_BYTES)
 #define LAST          (3 * PER_SEGMENT + 4) /* in the fourth segment */
 
-static struct log_fixture fixture;
+static struct log_fixture env;
 
 static uint64_t term_of(uint64_t index)
 {
@@ -37,15 +31,17 @@ static uint64_t first_of_segment(uint64_t number)
 /* Four segments of groups of one entry each. */
 static int setup(void **state)
 {
-    *state = &fixture;
-    log_fixture_init(&fixture, /* seed */ 3, SEGMENT_BYTES);
-    log_fixture_open(&fixture);
+    *state = &env;
+    log_fixture_init(&env, /* seed */ 3, SEGMENT_BYTES);
+    log_fixture_open(&env);
     for (uint64_t i = 1; i <= LAST; i++) {
-        log_fixture_append(&fixture, i, 1, term_of(i), LEN);
+        log_fixture_append(&env, i, 1, term_of(i), LEN);
     }
-    assert_int_equal(log_save_term(fixture.log, 77, 2), ERR_OK);
+    assert_int_equal(log_save_term(env.log, 77, 2), ERR_OK);
     return 0;
 }
+
+FIXTURE(void, setup, log_fixture_teardown);
 
 static bool has_segment(struct log_fixture *at, uint64_t first_index)
 {
@@ -89,76 +85,72 @@ static void check_state(const struct log_state *state, uint64_t first, uint64_t 
 
 /* ---- compact ---- */
 
-static void compaction_removes_whole_segments_of_older_entries(void **state)
+TEST_F(compaction_removes_whole_segments_of_older_entries)
 {
-    (void)state;
-    check_entries(&fixture, 1);
-    assert_int_equal(log_compact(fixture.log, first_of_segment(1) - 1), ERR_OK);
-    check_entries(&fixture, 1);
-    assert_int_equal(log_compact(fixture.log, first_of_segment(1)), ERR_OK);
-    check_entries(&fixture, first_of_segment(1));
-    assert_false(has_segment(&fixture, 1));
-    assert_int_equal(log_compact(fixture.log, first_of_segment(3) - 1), ERR_OK);
-    check_entries(&fixture, first_of_segment(2));
-    assert_int_equal(log_compact(fixture.log, 1), ERR_OK);
-    log_fixture_reopen(&fixture);
-    check_state(&fixture.state, first_of_segment(2), LAST, term_of(first_of_segment(2) - 1),
+    check_entries(&env, 1);
+    assert_int_equal(log_compact(env.log, first_of_segment(1) - 1), ERR_OK);
+    check_entries(&env, 1);
+    assert_int_equal(log_compact(env.log, first_of_segment(1)), ERR_OK);
+    check_entries(&env, first_of_segment(1));
+    assert_false(has_segment(&env, 1));
+    assert_int_equal(log_compact(env.log, first_of_segment(3) - 1), ERR_OK);
+    check_entries(&env, first_of_segment(2));
+    assert_int_equal(log_compact(env.log, 1), ERR_OK);
+    log_fixture_reopen(&env);
+    check_state(&env.state, first_of_segment(2), LAST, term_of(first_of_segment(2) - 1),
                 term_of(LAST));
-    check_entries(&fixture, first_of_segment(2));
-    assert_int_equal(log_compact(fixture.log, LAST), ERR_OK);
-    check_entries(&fixture, first_of_segment(3));
-    log_fixture_append(&fixture, LAST + 1, 1, 99, LEN);
-    log_fixture_reopen(&fixture);
-    log_fixture_check(&fixture, LAST + 1, 99, LEN);
+    check_entries(&env, first_of_segment(2));
+    assert_int_equal(log_compact(env.log, LAST), ERR_OK);
+    check_entries(&env, first_of_segment(3));
+    log_fixture_append(&env, LAST + 1, 1, 99, LEN);
+    log_fixture_reopen(&env);
+    log_fixture_check(&env, LAST + 1, 99, LEN);
 }
 
-static void compaction_of_everything_leaves_an_empty_log_that_takes_appends(void **state)
+TEST_F(compaction_of_everything_leaves_an_empty_log_that_takes_appends)
 {
     uint64_t term = 0;
 
-    (void)state;
-    assert_int_equal(log_compact(fixture.log, LAST + 1), ERR_OK);
-    assert_int_equal(log_term(fixture.log, LAST, &term), ERR_OK);
+    assert_int_equal(log_compact(env.log, LAST + 1), ERR_OK);
+    assert_int_equal(log_term(env.log, LAST, &term), ERR_OK);
     assert_int_equal(term, term_of(LAST));
-    assert_int_equal(log_compact(fixture.log, LAST + 5), ERR_OK);
-    log_fixture_reopen(&fixture);
-    check_state(&fixture.state, LAST + 1, LAST, term_of(LAST), term_of(LAST));
-    assert_int_equal(fixture.state.last_time_ns, (int64_t)LAST * 1000000000);
-    log_fixture_append(&fixture, LAST + 1, 2, 50, LEN);
-    log_fixture_reopen(&fixture);
-    check_state(&fixture.state, LAST + 1, LAST + 2, term_of(LAST), 50);
-    log_fixture_check(&fixture, LAST + 1, 50, LEN);
+    assert_int_equal(log_compact(env.log, LAST + 5), ERR_OK);
+    log_fixture_reopen(&env);
+    check_state(&env.state, LAST + 1, LAST, term_of(LAST), term_of(LAST));
+    assert_int_equal(env.state.last_time_ns, (int64_t)LAST * 1000000000);
+    log_fixture_append(&env, LAST + 1, 2, 50, LEN);
+    log_fixture_reopen(&env);
+    check_state(&env.state, LAST + 1, LAST + 2, term_of(LAST), 50);
+    log_fixture_check(&env, LAST + 1, 50, LEN);
 }
 
-static void entries_after_a_compaction_can_be_truncated(void **state)
+TEST_F(entries_after_a_compaction_can_be_truncated)
 {
     uint64_t first = first_of_segment(2);
 
-    (void)state;
-    assert_int_equal(log_compact(fixture.log, first), ERR_OK);
-    assert_int_equal(log_truncate(fixture.log, first), ERR_OK);
-    log_fixture_reopen(&fixture);
-    check_state(&fixture.state, first, first - 1, term_of(first - 1), term_of(first - 1));
-    log_fixture_append(&fixture, first, 3, 60, LEN);
-    log_fixture_reopen(&fixture);
-    check_state(&fixture.state, first, first + 2, term_of(first - 1), 60);
+    assert_int_equal(log_compact(env.log, first), ERR_OK);
+    assert_int_equal(log_truncate(env.log, first), ERR_OK);
+    log_fixture_reopen(&env);
+    check_state(&env.state, first, first - 1, term_of(first - 1), term_of(first - 1));
+    log_fixture_append(&env, first, 3, 60, LEN);
+    log_fixture_reopen(&env);
+    check_state(&env.state, first, first + 2, term_of(first - 1), 60);
 }
 
-static void a_limit_in_bytes_decides_how_much_to_keep(void **state)
+TEST_F(a_limit_in_bytes_decides_how_much_to_keep)
 {
     uint64_t full = LOG_FIXTURE_FIRST_OFFSET + PER_SEGMENT * GROUP_BYTES;
     uint64_t tail = LOG_FIXTURE_FIRST_OFFSET + 4 * GROUP_BYTES;
 
-    (void)state;
-    assert_int_equal(log_bytes(fixture.log), 3 * full + tail);
-    assert_int_equal(log_index_of_bytes(fixture.log, 0), first_of_segment(3));
-    assert_int_equal(log_index_of_bytes(fixture.log, tail), first_of_segment(3));
-    assert_int_equal(log_index_of_bytes(fixture.log, tail + 1), first_of_segment(2));
-    assert_int_equal(log_index_of_bytes(fixture.log, tail + full), first_of_segment(2));
-    assert_int_equal(log_index_of_bytes(fixture.log, 100 * full), 1);
-    assert_int_equal(log_compact(fixture.log, log_index_of_bytes(fixture.log, full)), ERR_OK);
-    assert_int_equal(log_bytes(fixture.log), full + tail);
-    check_entries(&fixture, first_of_segment(2));
+    assert_int_equal(log_bytes(env.log), 3 * full + tail);
+    assert_int_equal(log_index_of_bytes(env.log, 0), first_of_segment(3));
+    assert_int_equal(log_index_of_bytes(env.log, tail), first_of_segment(3));
+    assert_int_equal(log_index_of_bytes(env.log, tail + 1), first_of_segment(2));
+    assert_int_equal(log_index_of_bytes(env.log, tail + full), first_of_segment(2));
+    assert_int_equal(log_index_of_bytes(env.log, 100 * full), 1);
+    assert_int_equal(log_compact(env.log, log_index_of_bytes(env.log, full)), ERR_OK);
+    assert_int_equal(log_bytes(env.log), full + tail);
+    check_entries(&env, first_of_segment(2));
 }
 
 /* ---- crashes ---- */
@@ -180,7 +172,7 @@ static void crash(struct log_fixture *at, unsigned way)
  * random numbers as the disk; a crash while everything is synced changes only those numbers. */
 static void open_copy(struct log_fixture *copy, uint64_t nth, unsigned draws)
 {
-    log_fixture_copy(copy, &fixture);
+    log_fixture_copy(copy, &env);
     for (unsigned i = 0; i < draws; i++) {
         sim_disk_crash(copy->disk);
     }
@@ -188,13 +180,12 @@ static void open_copy(struct log_fixture *copy, uint64_t nth, unsigned draws)
     sim_disk_fail_at(copy->disk, nth, EIO);
 }
 
-static void crash_at_every_file_call_of_a_compaction_loses_no_later_entry(void **state)
+TEST_F(crash_at_every_file_call_of_a_compaction_loses_no_later_entry)
 {
     static const uint64_t upto[] = {2 * PER_SEGMENT + 3, LAST + 1};
     unsigned failures = 0;
 
-    (void)state;
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     for (size_t i = 0; i < sizeof(upto) / sizeof(upto[0]); i++) {
         enum err err = ERR_IO;
         for (uint64_t nth = 1; err != ERR_OK; nth++) {
@@ -251,13 +242,12 @@ static const uint64_t reset_indexes[] = {10000,       LAST, LAST - 1,       3 * 
                                          PER_SEGMENT, 1,    PER_SEGMENT + 3};
 #define RESET_COUNT (sizeof(reset_indexes) / sizeof(reset_indexes[0]))
 
-static void a_reset_log_begins_after_any_index(void **state)
+TEST_F(a_reset_log_begins_after_any_index)
 {
-    (void)state;
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     for (size_t i = 0; i < RESET_COUNT; i++) {
         struct log_fixture copy;
-        log_fixture_copy(&copy, &fixture);
+        log_fixture_copy(&copy, &env);
         log_fixture_open(&copy);
         log_fixture_check(&copy, LAST, term_of(LAST), LEN); /* opens a reader */
         assert_int_equal(log_reset(copy.log, reset_indexes[i], RESET_TERM), ERR_OK);
@@ -268,22 +258,21 @@ static void a_reset_log_begins_after_any_index(void **state)
     }
 }
 
-static void reset_log_can_be_used_at_once_and_reset_again(void **state)
+TEST_F(reset_log_can_be_used_at_once_and_reset_again)
 {
-    (void)state;
-    assert_int_equal(log_reset(fixture.log, 500, 20), ERR_OK);
-    log_fixture_append(&fixture, 501, 3, 21, LEN);
-    log_fixture_check(&fixture, 503, 21, LEN);
-    assert_int_equal(log_truncate(fixture.log, 501), ERR_OK);
-    log_fixture_append(&fixture, 501, 1, 22, LEN);
-    assert_int_equal(log_reset(fixture.log, 400, 23), ERR_OK);
-    assert_int_equal(log_reset(fixture.log, 400, 24), ERR_OK);
-    log_fixture_append(&fixture, 401, 3, 25, LEN);
-    log_fixture_reopen(&fixture);
-    check_state(&fixture.state, 401, 403, 24, 25);
-    assert_int_equal(log_reset(fixture.log, 0, 0), ERR_OK);
-    log_fixture_reopen(&fixture);
-    check_state(&fixture.state, 1, 0, 0, 0);
+    assert_int_equal(log_reset(env.log, 500, 20), ERR_OK);
+    log_fixture_append(&env, 501, 3, 21, LEN);
+    log_fixture_check(&env, 503, 21, LEN);
+    assert_int_equal(log_truncate(env.log, 501), ERR_OK);
+    log_fixture_append(&env, 501, 1, 22, LEN);
+    assert_int_equal(log_reset(env.log, 400, 23), ERR_OK);
+    assert_int_equal(log_reset(env.log, 400, 24), ERR_OK);
+    log_fixture_append(&env, 401, 3, 25, LEN);
+    log_fixture_reopen(&env);
+    check_state(&env.state, 401, 403, 24, 25);
+    assert_int_equal(log_reset(env.log, 0, 0), ERR_OK);
+    log_fixture_reopen(&env);
+    check_state(&env.state, 1, 0, 0, 0);
 }
 
 /* True if the log is the old one; otherwise it must be the new one. */
@@ -298,12 +287,11 @@ static bool is_old(struct log_fixture *at, uint64_t index)
     return true;
 }
 
-static void crash_at_every_file_call_of_a_reset_leaves_the_old_log_or_the_new(void **state)
+TEST_F(crash_at_every_file_call_of_a_reset_leaves_the_old_log_or_the_new)
 {
     unsigned seen[2] = {0};
 
-    (void)state;
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     for (size_t i = 0; i < RESET_COUNT; i++) {
         enum err err = ERR_IO;
         for (uint64_t nth = 1; err != ERR_OK; nth++) {
@@ -326,13 +314,11 @@ static void crash_at_every_file_call_of_a_reset_leaves_the_old_log_or_the_new(vo
     assert_true(seen[0] > 50 && seen[1] > 50);
 }
 
-static void
-crash_at_every_file_call_of_the_start_after_a_cut_off_reset_changes_nothing(void **state)
+TEST_F(crash_at_every_file_call_of_the_start_after_a_cut_off_reset_changes_nothing)
 {
     unsigned failures = 0;
 
-    (void)state;
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     for (uint64_t nth = 1; nth <= 12; nth++) {
         bool had_failure = true;
         for (uint64_t second = 1; had_failure; second++) {
@@ -359,12 +345,11 @@ crash_at_every_file_call_of_the_start_after_a_cut_off_reset_changes_nothing(void
     assert_true(failures > 200);
 }
 
-static void damaged_header_is_refused_also_beside_a_newer_generation(void **state)
+TEST_F(damaged_header_is_refused_also_beside_a_newer_generation)
 {
     struct log_fixture copy;
 
-    (void)state;
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     /* The new segment is published, the removal of the old ones fails. */
     for (uint64_t nth = 1;; nth++) {
         open_copy(&copy, nth, 0);
@@ -380,24 +365,4 @@ static void damaged_header_is_refused_also_beside_a_newer_generation(void **stat
     assert_int_equal(log_fixture_try_open(&copy), ERR_CORRUPT);
     assert_non_null(strstr((const char *)copy.error.data, "a bad segment header"));
     log_fixture_done(&copy);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, log_fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(compaction_removes_whole_segments_of_older_entries),
-        TEST(compaction_of_everything_leaves_an_empty_log_that_takes_appends),
-        TEST(entries_after_a_compaction_can_be_truncated),
-        TEST(a_limit_in_bytes_decides_how_much_to_keep),
-        TEST(crash_at_every_file_call_of_a_compaction_loses_no_later_entry),
-        TEST(a_reset_log_begins_after_any_index),
-        TEST(reset_log_can_be_used_at_once_and_reset_again),
-        TEST(crash_at_every_file_call_of_a_reset_leaves_the_old_log_or_the_new),
-        TEST(crash_at_every_file_call_of_the_start_after_a_cut_off_reset_changes_nothing),
-        TEST(damaged_header_is_refused_also_beside_a_newer_generation),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,17 +8,11 @@
  */
 #include <errno.h>
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 #include "common/limits.h"
 #include "tests/lib/log_fixture.h"
+#include "tests/lib/test.h"
 
 /* ---- failing allocations ---- */
 
@@ -312,12 +306,11 @@ static void step(struct world *world)
     }
 }
 
-static void random_work_and_crashes_agree_with_a_model(void **state)
+TEST(random_work_and_crashes_agree_with_a_model)
 {
     uint64_t seed = (uint64_t)time(NULL);
     const char *given = getenv("SEED");
 
-    (void)state;
     if (given != NULL) {
         seed = strtoull(given, NULL, 10);
     }
@@ -365,12 +358,11 @@ static enum err some_work(struct log_fixture *fixture)
     return err;
 }
 
-static void each_failing_file_call_is_an_error_and_loses_nothing(void **state)
+TEST(each_failing_file_call_is_an_error_and_loses_nothing)
 {
     uint64_t failures = 0;
     enum err err = ERR_IO;
 
-    (void)state;
     for (uint64_t nth = 1; err != ERR_OK; nth++) {
         struct log_fixture fixture;
         log_fixture_init(&fixture, nth, SEGMENT_BYTES);
@@ -389,11 +381,10 @@ static void each_failing_file_call_is_an_error_and_loses_nothing(void **state)
     assert_true(failures > 100);
 }
 
-static void each_interrupted_file_call_is_made_again(void **state)
+TEST(each_interrupted_file_call_is_made_again)
 {
     uint64_t calls = 0;
 
-    (void)state;
     for (uint64_t nth = 1; nth == 1 || nth <= calls; nth++) {
         struct log_fixture fixture;
         log_fixture_init(&fixture, nth, SEGMENT_BYTES);
@@ -464,12 +455,11 @@ static int spared_sync_folder(void *context, const char *folder)
     return result;
 }
 
-static void each_failing_allocation_is_an_error_and_loses_nothing(void **state)
+TEST(each_failing_allocation_is_an_error_and_loses_nothing)
 {
     uint64_t failures = 0;
     enum err err = ERR_MEMORY;
 
-    (void)state;
     for (uint64_t nth = 1; err != ERR_OK; nth++) {
         struct log_fixture fixture;
         struct raft_entry *entries[64];
@@ -514,16 +504,4 @@ static void each_failing_allocation_is_an_error_and_loses_nothing(void **state)
         log_fixture_done(&fixture);
     }
     assert_true(failures > 10);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(random_work_and_crashes_agree_with_a_model),
-        cmocka_unit_test(each_failing_file_call_is_an_error_and_loses_nothing),
-        cmocka_unit_test(each_interrupted_file_call_is_made_again),
-        cmocka_unit_test(each_failing_allocation_is_an_error_and_loses_nothing),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

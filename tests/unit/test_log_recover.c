@@ -4,37 +4,33 @@
  * silently (docs/consensus.md, "The log on disk").
  */
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <xxhash.h>
-
-#include <cmocka.h>
 
 #include "common/limits.h"
 #include "tests/lib/log_fixture.h"
+#include "tests/lib/test.h"
 
 #define SEGMENT_BYTES (32u * KIB)
 #define LEN           600u                      /* length of an entry */
 #define GROUP_BYTES   (2u * LOG_FIXTURE_SECTOR) /* file space of one such entry */
 
-static struct log_fixture fixture;
+static struct log_fixture env;
 
 static int setup(void **state)
 {
-    *state = &fixture;
-    log_fixture_init(&fixture, /* seed */ 2, SEGMENT_BYTES);
-    log_fixture_open(&fixture);
+    *state = &env;
+    log_fixture_init(&env, /* seed */ 2, SEGMENT_BYTES);
+    log_fixture_open(&env);
     return 0;
 }
+
+FIXTURE(void, setup, log_fixture_teardown);
 
 /* Groups of one entry each, from index 1, all of one term. */
 static void append_groups(size_t count)
 {
     for (uint64_t i = 1; i <= count; i++) {
-        log_fixture_append(&fixture, i, 1, 1, LEN);
+        log_fixture_append(&env, i, 1, 1, LEN);
     }
 }
 
@@ -68,29 +64,27 @@ static void check_recovered(struct log_fixture *at, uint64_t last)
     log_fixture_check(at, last + 1, 1, LEN);
 }
 
-static void cut_at_every_byte_of_the_last_group_leaves_the_groups_before(void **state)
+TEST_F(cut_at_every_byte_of_the_last_group_leaves_the_groups_before)
 {
-    (void)state;
     append_groups(4);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     for (uint64_t len = offset_of(4); len < offset_of(5); len++) {
         struct log_fixture copy;
-        log_fixture_copy(&copy, &fixture);
+        log_fixture_copy(&copy, &env);
         sim_disk_cut(copy.disk, LOG_FIXTURE_SEGMENT, len);
         check_recovered(&copy, 3);
         log_fixture_done(&copy);
     }
 }
 
-static void zeros_from_every_byte_of_the_last_group_leave_the_groups_before(void **state)
+TEST_F(zeros_from_every_byte_of_the_last_group_leave_the_groups_before)
 {
-    (void)state;
     append_groups(4);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     /* The loop stops at the last byte of the data; padding follows. */
     for (uint64_t from = offset_of(4); from < offset_of(4) + 48 + 32 + LEN; from++) {
         struct log_fixture copy;
-        log_fixture_copy(&copy, &fixture);
+        log_fixture_copy(&copy, &env);
         sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT, from, offset_of(5) - from);
         check_recovered(&copy, 3);
         log_fixture_done(&copy);
@@ -109,7 +103,7 @@ static uint64_t append_sparse_group(uint64_t index)
     assert_non_null(entry);
     entry->index = index;
     entry->term = 1;
-    assert_int_equal(log_append(fixture.log, &entry, 1), ERR_OK);
+    assert_int_equal(log_append(env.log, &entry, 1), ERR_OK);
     raft_entry_unref(entry);
     return offset_of(index) + 7 * (uint64_t)LOG_FIXTURE_SECTOR;
 }
@@ -119,49 +113,45 @@ static void check_changed_bits_are_refused(uint64_t from, uint64_t to)
 {
     for (uint64_t at = from; at < to; at++) {
         for (unsigned bit = 0; bit < 8; bit++) {
-            sim_disk_flip(fixture.disk, LOG_FIXTURE_SEGMENT, at, bit);
-            check_refused(&fixture);
-            sim_disk_flip(fixture.disk, LOG_FIXTURE_SEGMENT, at, bit);
+            sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, at, bit);
+            check_refused(&env);
+            sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, at, bit);
         }
     }
 }
 
-static void changed_bit_in_the_last_group_is_refused(void **state)
+TEST_F(changed_bit_in_the_last_group_is_refused)
 {
-    (void)state;
     append_groups(4);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     check_changed_bits_are_refused(offset_of(4), offset_of(5));
 }
 
-static void changed_bit_in_a_last_group_with_zeros_is_refused(void **state)
+TEST_F(changed_bit_in_a_last_group_with_zeros_is_refused)
 {
     uint64_t end = 0;
 
-    (void)state;
     append_groups(1);
     end = append_sparse_group(2);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     check_changed_bits_are_refused(offset_of(2), end);
 }
 
-static void changed_bit_in_a_last_truncation_is_refused(void **state)
+TEST_F(changed_bit_in_a_last_truncation_is_refused)
 {
-    (void)state;
     append_groups(4);
-    assert_int_equal(log_truncate(fixture.log, 3), ERR_OK);
-    log_fixture_close(&fixture);
+    assert_int_equal(log_truncate(env.log, 3), ERR_OK);
+    log_fixture_close(&env);
     check_changed_bits_are_refused(offset_of(5), offset_of(5) + LOG_FIXTURE_SECTOR);
 }
 
-static void a_changed_bit_after_the_last_group_loses_nothing(void **state)
+TEST_F(a_changed_bit_after_the_last_group_loses_nothing)
 {
-    (void)state;
     append_groups(4);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     for (uint64_t at = offset_of(5); at < offset_of(6); at++) {
         struct log_fixture copy;
-        log_fixture_copy(&copy, &fixture);
+        log_fixture_copy(&copy, &env);
         sim_disk_flip(copy.disk, LOG_FIXTURE_SEGMENT, at, (unsigned)(at % 8));
         check_recovered(&copy, 4);
         log_fixture_done(&copy);
@@ -169,19 +159,18 @@ static void a_changed_bit_after_the_last_group_loses_nothing(void **state)
 }
 
 /* Tries every subset of the group's sectors that were not zeros. */
-static void last_group_without_some_of_its_sectors_is_dropped(void **state)
+TEST_F(last_group_without_some_of_its_sectors_is_dropped)
 {
     const unsigned sectors = 7;
     const unsigned zeros =
         1u << 1 | 1u << 2 | 1u << 4 | 1u << 5; /* these were zeros from the start */
 
-    (void)state;
     append_groups(1);
     (void)append_sparse_group(2);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     for (unsigned missing = 1; missing < 1u << sectors; missing++) {
         struct log_fixture copy;
-        log_fixture_copy(&copy, &fixture);
+        log_fixture_copy(&copy, &env);
         for (unsigned i = 0; i < sectors; i++) {
             if ((missing >> i & 1u) != 0) {
                 sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT,
@@ -198,14 +187,13 @@ static void last_group_without_some_of_its_sectors_is_dropped(void **state)
     }
 }
 
-static void changed_bit_at_any_byte_before_the_last_group_is_refused(void **state)
+TEST_F(changed_bit_at_any_byte_before_the_last_group_is_refused)
 {
-    (void)state;
     append_groups(4);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     for (uint64_t at = 0; at < offset_of(4); at++) {
         struct log_fixture copy;
-        log_fixture_copy(&copy, &fixture);
+        log_fixture_copy(&copy, &env);
         sim_disk_flip(copy.disk, LOG_FIXTURE_SEGMENT, at, (unsigned)(at % 8));
         check_refused(&copy);
         /* A refused start changes nothing, so the second is refused too. */
@@ -214,20 +202,19 @@ static void changed_bit_at_any_byte_before_the_last_group_is_refused(void **stat
     }
 }
 
-static void changed_bit_in_the_last_group_of_an_older_segment_is_refused(void **state)
+TEST_F(changed_bit_in_the_last_group_of_an_older_segment_is_refused)
 {
     uint64_t len = 0;
     uint64_t last = (SEGMENT_BYTES - LOG_FIXTURE_FIRST_OFFSET) / GROUP_BYTES;
     char second[64];
 
-    (void)state;
     append_groups(last + 3);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     (void)snprintf(second, sizeof(second), "%s/%020" PRIu64 ".log", LOG_FIXTURE_FOLDER, last + 1);
-    assert_non_null(sim_disk_bytes(fixture.disk, second, &len));
+    assert_non_null(sim_disk_bytes(env.disk, second, &len));
     for (uint64_t at = offset_of(last); at < offset_of(last + 1); at += 11) {
         struct log_fixture copy;
-        log_fixture_copy(&copy, &fixture);
+        log_fixture_copy(&copy, &env);
         sim_disk_flip(copy.disk, LOG_FIXTURE_SEGMENT, at, (unsigned)(at % 8));
         check_refused(&copy);
         log_fixture_done(&copy);
@@ -247,13 +234,13 @@ static void three_segments(uint64_t *second, uint64_t *third)
 /* Rewrites the last group, which has one entry, in the format of older programs, without a trailer. */
 static void make_old(uint64_t index)
 {
-    const struct log_io *io = sim_disk_io(fixture.disk);
+    const struct log_io *io = sim_disk_io(env.disk);
     uint8_t group[GROUP_BYTES];
     uint64_t len = 0;
     uint64_t checksum = 0;
     int fd = -1;
 
-    memcpy(group, sim_disk_bytes(fixture.disk, LOG_FIXTURE_SEGMENT, &len) + offset_of(index),
+    memcpy(group, sim_disk_bytes(env.disk, LOG_FIXTURE_SEGMENT, &len) + offset_of(index),
            sizeof(group));
     group[48 + 29] = 0;
     memset(group + sizeof(group) - 16, 0, 16);
@@ -268,178 +255,168 @@ static void make_old(uint64_t index)
     assert_int_equal(io->close(io->context, fd), 0);
 }
 
-static void a_group_without_a_trailer_is_read_and_checked(void **state)
+TEST_F(a_group_without_a_trailer_is_read_and_checked)
 {
-    (void)state;
     append_groups(4);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     make_old(4);
     for (uint64_t sector = 0; sector < 2; sector++) {
         struct log_fixture copy;
-        log_fixture_copy(&copy, &fixture);
+        log_fixture_copy(&copy, &env);
         sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT, offset_of(4) + sector * LOG_FIXTURE_SECTOR,
                       LOG_FIXTURE_SECTOR);
         check_recovered(&copy, 3);
         log_fixture_done(&copy);
     }
-    sim_disk_flip(fixture.disk, LOG_FIXTURE_SEGMENT, offset_of(4) + 300, 0);
-    check_refused(&fixture);
-    sim_disk_flip(fixture.disk, LOG_FIXTURE_SEGMENT, offset_of(4) + 300, 0);
-    check_recovered(&fixture, 4);
+    sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, offset_of(4) + 300, 0);
+    check_refused(&env);
+    sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, offset_of(4) + 300, 0);
+    check_recovered(&env, 4);
 }
 
-static void damaged_entries_and_all_later_ones_are_dropped_on_request(void **state)
+TEST_F(damaged_entries_and_all_later_ones_are_dropped_on_request)
 {
     uint64_t second = 0;
     uint64_t third = 0;
 
-    (void)state;
     three_segments(&second, &third);
-    log_fixture_close(&fixture);
-    sim_disk_flip(fixture.disk, LOG_FIXTURE_SEGMENT, offset_of(7) + 60, 3);
-    check_refused(&fixture);
-    fixture.give_up_damaged = true;
-    log_fixture_open(&fixture);
-    assert_true(fixture.state.gave_up);
-    log_fixture_close(&fixture);
-    fixture.give_up_damaged = false;
-    check_recovered(&fixture, 6);
+    log_fixture_close(&env);
+    sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, offset_of(7) + 60, 3);
+    check_refused(&env);
+    env.give_up_damaged = true;
+    log_fixture_open(&env);
+    assert_true(env.state.gave_up);
+    log_fixture_close(&env);
+    env.give_up_damaged = false;
+    check_recovered(&env, 6);
 }
 
-static void missing_segment_between_others_is_refused(void **state)
+TEST_F(missing_segment_between_others_is_refused)
 {
-    const struct log_io *io = sim_disk_io(fixture.disk);
+    const struct log_io *io = sim_disk_io(env.disk);
     uint64_t second = 0;
     uint64_t third = 0;
     char path[64];
 
-    (void)state;
     three_segments(&second, &third);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     (void)snprintf(path, sizeof(path), "%s/%020" PRIu64 ".log", LOG_FIXTURE_FOLDER, second);
     assert_int_equal(io->unlink(io->context, path), 0);
-    check_refused(&fixture);
-    assert_non_null(strstr((const char *)fixture.error.data, "gap"));
+    check_refused(&env);
+    assert_non_null(strstr((const char *)env.error.data, "gap"));
 }
 
-static void segment_under_the_name_of_another_is_refused(void **state)
+TEST_F(segment_under_the_name_of_another_is_refused)
 {
-    const struct log_io *io = sim_disk_io(fixture.disk);
+    const struct log_io *io = sim_disk_io(env.disk);
 
-    (void)state;
     append_groups(2);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     assert_int_equal(io->rename(io->context, LOG_FIXTURE_SEGMENT, "/log/00000000000000000007.log"),
                      0);
-    check_refused(&fixture);
+    check_refused(&env);
 }
 
-static void copy_of_a_group_within_a_torn_group_is_no_group(void **state)
+TEST_F(copy_of_a_group_within_a_torn_group_is_no_group)
 {
     uint8_t data[4 * LOG_FIXTURE_SECTOR];
     struct raft_entry *entry = NULL;
     const uint8_t *bytes = NULL;
     uint64_t len = 0;
 
-    (void)state;
     append_groups(2);
     /* This puts the copy at the start of a sector, after the headers of group and entry. */
     memset(data, 1, sizeof(data));
-    bytes = sim_disk_bytes(fixture.disk, LOG_FIXTURE_SEGMENT, &len);
+    bytes = sim_disk_bytes(env.disk, LOG_FIXTURE_SEGMENT, &len);
     memcpy(data + LOG_FIXTURE_SECTOR - 48 - 32, bytes + offset_of(2), GROUP_BYTES);
     entry = raft_entry_new(RAFT_ENTRY_COMMAND, data, sizeof(data));
     assert_non_null(entry);
     entry->index = 3;
     entry->term = 1;
-    assert_int_equal(log_append(fixture.log, &entry, 1), ERR_OK);
+    assert_int_equal(log_append(env.log, &entry, 1), ERR_OK);
     raft_entry_unref(entry);
-    log_fixture_close(&fixture);
-    sim_disk_zero(fixture.disk, LOG_FIXTURE_SEGMENT, offset_of(3), LOG_FIXTURE_SECTOR);
-    check_recovered(&fixture, 2);
+    log_fixture_close(&env);
+    sim_disk_zero(env.disk, LOG_FIXTURE_SEGMENT, offset_of(3), LOG_FIXTURE_SECTOR);
+    check_recovered(&env, 2);
 }
 
-static void torn_truncation_leaves_the_entries(void **state)
+TEST_F(torn_truncation_leaves_the_entries)
 {
-    (void)state;
     append_groups(4);
-    assert_int_equal(log_truncate(fixture.log, 3), ERR_OK);
-    log_fixture_close(&fixture);
-    sim_disk_zero(fixture.disk, LOG_FIXTURE_SEGMENT, offset_of(5), LOG_FIXTURE_SECTOR);
-    check_recovered(&fixture, 4);
+    assert_int_equal(log_truncate(env.log, 3), ERR_OK);
+    log_fixture_close(&env);
+    sim_disk_zero(env.disk, LOG_FIXTURE_SEGMENT, offset_of(5), LOG_FIXTURE_SECTOR);
+    check_recovered(&env, 4);
 }
 
-static void a_changed_truncation_with_a_group_after_it_is_refused(void **state)
+TEST_F(a_changed_truncation_with_a_group_after_it_is_refused)
 {
-    (void)state;
     append_groups(4);
-    assert_int_equal(log_truncate(fixture.log, 3), ERR_OK);
-    log_fixture_append(&fixture, 3, 1, 1, LEN);
-    log_fixture_close(&fixture);
-    sim_disk_flip(fixture.disk, LOG_FIXTURE_SEGMENT, offset_of(5) + 30, 0);
-    check_refused(&fixture);
+    assert_int_equal(log_truncate(env.log, 3), ERR_OK);
+    log_fixture_append(&env, 3, 1, 1, LEN);
+    log_fixture_close(&env);
+    sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, offset_of(5) + 30, 0);
+    check_refused(&env);
 }
 
 /* The seed of the disk decides which sectors a failed sync loses. */
 #define SEEDS 32u
 
-static void entries_shown_after_a_failed_sync_survive_power_loss(void **state)
+TEST_F(entries_shown_after_a_failed_sync_survive_power_loss)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
-        log_fixture_done(&fixture);
-        log_fixture_init(&fixture, seed, SEGMENT_BYTES);
-        log_fixture_open(&fixture);
+        log_fixture_done(&env);
+        log_fixture_init(&env, seed, SEGMENT_BYTES);
+        log_fixture_open(&env);
         append_groups(2);
         /* The sync of the group fails: its pages stay readable and are never written. */
-        sim_disk_fail_at(fixture.disk, 2, /* EIO */ 5);
-        assert_int_equal(log_fixture_try_append(fixture.log, 3, 1, 1, LEN), ERR_IO);
-        log_fixture_close(&fixture);
-        log_fixture_open(&fixture);
+        sim_disk_fail_at(env.disk, 2, /* EIO */ 5);
+        assert_int_equal(log_fixture_try_append(env.log, 3, 1, 1, LEN), ERR_IO);
+        log_fixture_close(&env);
+        log_fixture_open(&env);
         /* The restarted process sees the group, and may vote and acknowledge because of it. */
-        assert_int_equal(fixture.state.last_index, 3);
-        log_fixture_close(&fixture);
-        sim_disk_lose_unsynced(fixture.disk);
-        check_recovered(&fixture, 3);
+        assert_int_equal(env.state.last_index, 3);
+        log_fixture_close(&env);
+        sim_disk_lose_unsynced(env.disk);
+        check_recovered(&env, 3);
     }
 }
 
-static void vote_shown_after_a_failed_sync_survives_power_loss(void **state)
+TEST_F(vote_shown_after_a_failed_sync_survives_power_loss)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
-        log_fixture_done(&fixture);
-        log_fixture_init(&fixture, seed, SEGMENT_BYTES);
-        log_fixture_open(&fixture);
-        assert_int_equal(log_save_term(fixture.log, 4, 1), ERR_OK);
-        sim_disk_fail_at(fixture.disk, 2, /* EIO */ 5);
-        assert_int_equal(log_save_term(fixture.log, 4, 2), ERR_IO);
-        log_fixture_close(&fixture);
-        log_fixture_open(&fixture);
-        assert_int_equal(fixture.state.vote, 2);
-        log_fixture_close(&fixture);
-        sim_disk_lose_unsynced(fixture.disk);
-        log_fixture_open(&fixture);
-        assert_int_equal(fixture.state.vote, 2);
+        log_fixture_done(&env);
+        log_fixture_init(&env, seed, SEGMENT_BYTES);
+        log_fixture_open(&env);
+        assert_int_equal(log_save_term(env.log, 4, 1), ERR_OK);
+        sim_disk_fail_at(env.disk, 2, /* EIO */ 5);
+        assert_int_equal(log_save_term(env.log, 4, 2), ERR_IO);
+        log_fixture_close(&env);
+        log_fixture_open(&env);
+        assert_int_equal(env.state.vote, 2);
+        log_fixture_close(&env);
+        sim_disk_lose_unsynced(env.disk);
+        log_fixture_open(&env);
+        assert_int_equal(env.state.vote, 2);
     }
 }
 
-static void vote_record_torn_at_any_byte_is_the_old_or_the_new_one(void **state)
+TEST_F(vote_record_torn_at_any_byte_is_the_old_or_the_new_one)
 {
     uint8_t before[2 * LOG_FIXTURE_SECTOR];
     uint8_t after[2 * LOG_FIXTURE_SECTOR];
     uint64_t len = 0;
 
-    (void)state;
-    assert_int_equal(log_save_term(fixture.log, 7, 1), ERR_OK);
-    memcpy(before, sim_disk_bytes(fixture.disk, "/log/vote", &len), sizeof(before));
+    assert_int_equal(log_save_term(env.log, 7, 1), ERR_OK);
+    memcpy(before, sim_disk_bytes(env.disk, "/log/vote", &len), sizeof(before));
     assert_int_equal(len, sizeof(before));
-    assert_int_equal(log_save_term(fixture.log, 8, 2), ERR_OK);
-    memcpy(after, sim_disk_bytes(fixture.disk, "/log/vote", &len), sizeof(after));
-    log_fixture_close(&fixture);
+    assert_int_equal(log_save_term(env.log, 8, 2), ERR_OK);
+    memcpy(after, sim_disk_bytes(env.disk, "/log/vote", &len), sizeof(after));
+    log_fixture_close(&env);
     for (size_t cut = 0; cut <= sizeof(before); cut++) {
         for (int reversed = 0; reversed < 2; reversed++) {
             struct log_fixture copy;
-            log_fixture_copy(&copy, &fixture);
+            log_fixture_copy(&copy, &env);
             const struct log_io *io = sim_disk_io(copy.disk);
             int fd = io->open(io->context, "/log/vote", /* O_RDWR */ 2, 0);
             uint8_t *front = reversed != 0 ? before : after;
@@ -459,35 +436,33 @@ static void vote_record_torn_at_any_byte_is_the_old_or_the_new_one(void **state)
 
 /* ---- disks that lose durable data ---- */
 
-static void one_bad_sector_loses_no_vote(void **state)
+TEST_F(one_bad_sector_loses_no_vote)
 {
-    (void)state;
     for (uint64_t term = 7; term < 10; term++) {
-        assert_int_equal(log_save_term(fixture.log, term, term % 3), ERR_OK);
-        log_fixture_close(&fixture);
+        assert_int_equal(log_save_term(env.log, term, term % 3), ERR_OK);
+        log_fixture_close(&env);
         for (uint64_t at = 0; at < 2ul * LOG_FIXTURE_SECTOR; at += 5) {
             struct log_fixture copy;
-            log_fixture_copy(&copy, &fixture);
+            log_fixture_copy(&copy, &env);
             sim_disk_flip(copy.disk, "/log/vote", at, (unsigned)at % 8);
             log_fixture_open(&copy);
             assert_int_equal(copy.state.term, term);
             assert_int_equal(copy.state.vote, term % 3);
             log_fixture_done(&copy);
         }
-        log_fixture_open(&fixture);
+        log_fixture_open(&env);
     }
 }
 
-static void a_vote_file_of_one_slot_has_the_vote(void **state)
+TEST_F(a_vote_file_of_one_slot_has_the_vote)
 {
-    (void)state;
     for (uint64_t term = 7; term < 10; term++) {
-        assert_int_equal(log_save_term(fixture.log, term, term % 3), ERR_OK);
-        log_fixture_close(&fixture);
-        sim_disk_cut(fixture.disk, "/log/vote", LOG_FIXTURE_SECTOR + term);
-        log_fixture_open(&fixture);
-        assert_int_equal(fixture.state.term, term);
-        assert_int_equal(fixture.state.vote, term % 3);
+        assert_int_equal(log_save_term(env.log, term, term % 3), ERR_OK);
+        log_fixture_close(&env);
+        sim_disk_cut(env.disk, "/log/vote", LOG_FIXTURE_SECTOR + term);
+        log_fixture_open(&env);
+        assert_int_equal(env.state.term, term);
+        assert_int_equal(env.state.vote, term % 3);
     }
 }
 
@@ -499,30 +474,29 @@ static void check_vote_is_lost(struct log_fixture *at)
     log_fixture_close(at);
 }
 
-static void a_lost_vote_stays_lost_until_there_is_a_new_one(void **state)
+TEST_F(a_lost_vote_stays_lost_until_there_is_a_new_one)
 {
-    const struct log_io *io = sim_disk_io(fixture.disk);
+    const struct log_io *io = sim_disk_io(env.disk);
 
-    (void)state;
-    assert_int_equal(log_save_term(fixture.log, 7, 1), ERR_OK);
-    log_fixture_close(&fixture);
+    assert_int_equal(log_save_term(env.log, 7, 1), ERR_OK);
+    log_fixture_close(&env);
     for (uint64_t slot = 0; slot < 2; slot++) {
-        sim_disk_flip(fixture.disk, "/log/vote", slot * LOG_FIXTURE_SECTOR + 20, 1);
+        sim_disk_flip(env.disk, "/log/vote", slot * LOG_FIXTURE_SECTOR + 20, 1);
     }
-    check_vote_is_lost(&fixture);
-    check_vote_is_lost(&fixture);
-    sim_disk_zero(fixture.disk, "/log/vote", 0, 2ul * LOG_FIXTURE_SECTOR);
-    check_vote_is_lost(&fixture);
-    sim_disk_cut(fixture.disk, "/log/vote", 0);
-    check_vote_is_lost(&fixture);
+    check_vote_is_lost(&env);
+    check_vote_is_lost(&env);
+    sim_disk_zero(env.disk, "/log/vote", 0, 2ul * LOG_FIXTURE_SECTOR);
+    check_vote_is_lost(&env);
+    sim_disk_cut(env.disk, "/log/vote", 0);
+    check_vote_is_lost(&env);
     assert_int_equal(io->unlink(io->context, "/log/vote"), 0);
-    check_vote_is_lost(&fixture);
-    log_fixture_open(&fixture);
-    assert_int_equal(log_save_term(fixture.log, 8, 2), ERR_OK);
-    log_fixture_reopen(&fixture);
-    assert_false(fixture.state.vote_is_lost);
-    assert_int_equal(fixture.state.term, 8);
-    assert_int_equal(fixture.state.vote, 2);
+    check_vote_is_lost(&env);
+    log_fixture_open(&env);
+    assert_int_equal(log_save_term(env.log, 8, 2), ERR_OK);
+    log_fixture_reopen(&env);
+    assert_false(env.state.vote_is_lost);
+    assert_int_equal(env.state.term, 8);
+    assert_int_equal(env.state.vote, 2);
 }
 
 /* The log must end after `last`, and remember its former end until it has reached it again. */
@@ -540,19 +514,18 @@ static void check_lost(struct log_fixture *at, uint64_t last, uint64_t had)
     assert_int_equal(at->state.lost_index, 0);
 }
 
-static void a_log_without_its_last_groups_remembers_its_former_end(void **state)
+TEST_F(a_log_without_its_last_groups_remembers_its_former_end)
 {
-    (void)state;
     append_groups(5);
-    log_fixture_close(&fixture);
+    log_fixture_close(&env);
     for (uint64_t last = 0; last < 5; last++) {
         struct log_fixture copy;
-        log_fixture_copy(&copy, &fixture);
+        log_fixture_copy(&copy, &env);
         sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT, offset_of(last + 1),
                       offset_of(6) - offset_of(last + 1));
         check_lost(&copy, last, 5);
         log_fixture_done(&copy);
-        log_fixture_copy(&copy, &fixture);
+        log_fixture_copy(&copy, &env);
         sim_disk_cut(copy.disk, LOG_FIXTURE_SEGMENT, offset_of(last + 1));
         check_lost(&copy, last, 5);
         log_fixture_done(&copy);
@@ -564,7 +537,7 @@ static bool loses_members(uint64_t last, uint64_t had)
 {
     struct log_fixture copy;
 
-    log_fixture_copy(&copy, &fixture);
+    log_fixture_copy(&copy, &env);
     sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT, offset_of(last + 1),
                   offset_of(had + 1) - offset_of(last + 1));
     log_fixture_open(&copy);
@@ -575,107 +548,66 @@ static bool loses_members(uint64_t last, uint64_t had)
     return are_lost;
 }
 
-static void a_log_knows_whether_its_lost_entries_changed_the_members(void **state)
+TEST_F(a_log_knows_whether_its_lost_entries_changed_the_members)
 {
     static const uint8_t data[LEN];
     struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_MEMBERS, data, LEN);
 
-    (void)state;
     append_groups(2);
     entry->index = 3;
     entry->term = 1;
-    assert_int_equal(log_append(fixture.log, &entry, 1), ERR_OK);
+    assert_int_equal(log_append(env.log, &entry, 1), ERR_OK);
     raft_entry_unref(entry);
-    log_fixture_append(&fixture, 4, 1, 1, LEN);
-    log_fixture_append(&fixture, 5, 1, 1, LEN);
-    assert_int_equal(log_sync_end(fixture.log), ERR_OK);
-    log_fixture_close(&fixture);
+    log_fixture_append(&env, 4, 1, 1, LEN);
+    log_fixture_append(&env, 5, 1, 1, LEN);
+    assert_int_equal(log_sync_end(env.log), ERR_OK);
+    log_fixture_close(&env);
     for (uint64_t last = 1; last < 5; last++) {
         assert_int_equal(loses_members(last, 5), last < 3);
     }
 }
 
-static void a_log_opens_although_the_second_copy_of_its_end_is_damaged(void **state)
+TEST_F(a_log_opens_although_the_second_copy_of_its_end_is_damaged)
 {
-    (void)state;
     append_groups(3);
     for (uint64_t at = 0; at < LOG_FIXTURE_SECTOR; at += 8) {
-        log_fixture_close(&fixture);
-        sim_disk_flip(fixture.disk, "/log/end", at, 3);
-        log_fixture_open(&fixture);
-        assert_int_equal(fixture.state.last_index, 3 + at / 8);
-        assert_int_equal(fixture.state.lost_index, 0);
-        log_fixture_append(&fixture, 4 + at / 8, 1, 1, LEN);
+        log_fixture_close(&env);
+        sim_disk_flip(env.disk, "/log/end", at, 3);
+        log_fixture_open(&env);
+        assert_int_equal(env.state.last_index, 3 + at / 8);
+        assert_int_equal(env.state.lost_index, 0);
+        log_fixture_append(&env, 4 + at / 8, 1, 1, LEN);
     }
 }
 
-static void the_end_of_lost_entries_that_the_leader_reports_is_durable(void **state)
+TEST_F(the_end_of_lost_entries_that_the_leader_reports_is_durable)
 {
-    (void)state;
     append_groups(3);
-    assert_int_equal(log_save_end(fixture.log, 7, 2), ERR_OK);
-    log_fixture_close(&fixture);
-    sim_disk_lose_unsynced(fixture.disk);
-    log_fixture_open(&fixture);
-    assert_int_equal(fixture.state.lost_index, 7);
-    assert_int_equal(fixture.state.lost_term, 2);
-    assert_true(fixture.state.members_are_lost);
+    assert_int_equal(log_save_end(env.log, 7, 2), ERR_OK);
+    log_fixture_close(&env);
+    sim_disk_lose_unsynced(env.disk);
+    log_fixture_open(&env);
+    assert_int_equal(env.state.lost_index, 7);
+    assert_int_equal(env.state.lost_term, 2);
+    assert_true(env.state.members_are_lost);
     /* A truncation does not end the loss. An entry of a later leader does, because that leader has all committed
      * entries. */
-    assert_int_equal(log_truncate(fixture.log, 2), ERR_OK);
-    log_fixture_reopen(&fixture);
-    assert_int_equal(fixture.state.lost_index, 7);
-    log_fixture_append(&fixture, 2, 1, 3, LEN);
-    log_fixture_close(&fixture);
-    log_fixture_open(&fixture);
-    assert_int_equal(fixture.state.lost_index, 0);
+    assert_int_equal(log_truncate(env.log, 2), ERR_OK);
+    log_fixture_reopen(&env);
+    assert_int_equal(env.state.lost_index, 7);
+    log_fixture_append(&env, 2, 1, 3, LEN);
+    log_fixture_close(&env);
+    log_fixture_open(&env);
+    assert_int_equal(env.state.lost_index, 0);
 }
 
-static void the_reader_reports_damage_that_appears_while_running(void **state)
+TEST_F(the_reader_reports_damage_that_appears_while_running)
 {
     struct raft_entry *entry = NULL;
     size_t count = 0;
 
-    (void)state;
     append_groups(3);
-    sim_disk_flip(fixture.disk, LOG_FIXTURE_SEGMENT, offset_of(2) + 100, 0);
-    assert_int_equal(log_read(fixture.log, 2, 1000, 1, &entry, &count), ERR_CORRUPT);
+    sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, offset_of(2) + 100, 0);
+    assert_int_equal(log_read(env.log, 2, 1000, 1, &entry, &count), ERR_CORRUPT);
     assert_int_equal(count, 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, log_fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(cut_at_every_byte_of_the_last_group_leaves_the_groups_before),
-        TEST(zeros_from_every_byte_of_the_last_group_leave_the_groups_before),
-        TEST(changed_bit_in_the_last_group_is_refused),
-        TEST(changed_bit_in_a_last_group_with_zeros_is_refused),
-        TEST(changed_bit_in_a_last_truncation_is_refused),
-        TEST(a_changed_bit_after_the_last_group_loses_nothing),
-        TEST(last_group_without_some_of_its_sectors_is_dropped),
-        TEST(changed_bit_at_any_byte_before_the_last_group_is_refused),
-        TEST(changed_bit_in_the_last_group_of_an_older_segment_is_refused),
-        TEST(a_group_without_a_trailer_is_read_and_checked),
-        TEST(damaged_entries_and_all_later_ones_are_dropped_on_request),
-        TEST(missing_segment_between_others_is_refused),
-        TEST(segment_under_the_name_of_another_is_refused),
-        TEST(copy_of_a_group_within_a_torn_group_is_no_group),
-        TEST(torn_truncation_leaves_the_entries),
-        TEST(a_changed_truncation_with_a_group_after_it_is_refused),
-        TEST(entries_shown_after_a_failed_sync_survive_power_loss),
-        TEST(vote_shown_after_a_failed_sync_survives_power_loss),
-        TEST(vote_record_torn_at_any_byte_is_the_old_or_the_new_one),
-        TEST(one_bad_sector_loses_no_vote),
-        TEST(a_vote_file_of_one_slot_has_the_vote),
-        TEST(a_lost_vote_stays_lost_until_there_is_a_new_one),
-        TEST(a_log_without_its_last_groups_remembers_its_former_end),
-        TEST(a_log_opens_although_the_second_copy_of_its_end_is_damaged),
-        TEST(a_log_knows_whether_its_lost_entries_changed_the_members),
-        TEST(the_end_of_lost_entries_that_the_leader_reports_is_durable),
-        TEST(the_reader_reports_damage_that_appears_while_running),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,16 +5,10 @@
  */
 #include <errno.h>
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "common/limits.h"
 #include "tests/lib/log_fixture.h"
+#include "tests/lib/test.h"
 
 #define SEGMENT_BYTES (16u * KIB)
 #define RESERVE_BYTES (SEGMENT_BYTES / 4)
@@ -23,15 +17,17 @@
 #define LEN           900u
 #define GROUP_BYTES   (2u * LOG_FIXTURE_SECTOR)
 
-static struct log_fixture fixture;
+static struct log_fixture env;
 
 static int setup(void **state)
 {
-    *state = &fixture;
-    log_fixture_init(&fixture, /* seed */ 4, SEGMENT_BYTES);
-    log_fixture_open(&fixture);
+    *state = &env;
+    log_fixture_init(&env, /* seed */ 4, SEGMENT_BYTES);
+    log_fixture_open(&env);
     return 0;
 }
+
+FIXTURE(void, setup, log_fixture_teardown);
 
 static uint64_t reserve_bytes(struct log_fixture *at)
 {
@@ -71,103 +67,98 @@ static void check_entries(struct log_fixture *at, uint64_t last)
     }
 }
 
-static void new_log_has_a_reserve(void **state)
+TEST_F(new_log_has_a_reserve)
 {
-    (void)state;
-    assert_int_equal(reserve_bytes(&fixture), RESERVE_BYTES);
-    assert_false(is_low(&fixture));
-    log_fixture_reopen(&fixture);
-    assert_int_equal(reserve_bytes(&fixture), RESERVE_BYTES);
-    assert_false(is_low(&fixture));
+    assert_int_equal(reserve_bytes(&env), RESERVE_BYTES);
+    assert_false(is_low(&env));
+    log_fixture_reopen(&env);
+    assert_int_equal(reserve_bytes(&env), RESERVE_BYTES);
+    assert_false(is_low(&env));
 }
 
-static void reserve_takes_entries_when_the_disk_is_full(void **state)
+TEST_F(reserve_takes_entries_when_the_disk_is_full)
 {
     uint64_t index = 1;
 
-    (void)state;
-    sim_disk_set_space(fixture.disk, 4ul * SEGMENT_BYTES);
-    while (reserve_bytes(&fixture) > 0) {
+    sim_disk_set_space(env.disk, 4ul * SEGMENT_BYTES);
+    while (reserve_bytes(&env) > 0) {
         assert_true(index < 1000);
-        log_fixture_append(&fixture, index, 1, 1, LEN);
+        log_fixture_append(&env, index, 1, 1, LEN);
         index++;
     }
-    assert_true(is_low(&fixture));
-    uint64_t end = fill(&fixture, index);
+    assert_true(is_low(&env));
+    uint64_t end = fill(&env, index);
     assert_true(end + 1 - index >= RESERVE_BYTES / GROUP_BYTES);
-    check_entries(&fixture, end - 1);
-    assert_true(is_low(&fixture));
-    log_fixture_reopen(&fixture);
-    check_entries(&fixture, end - 1);
+    check_entries(&env, end - 1);
+    assert_true(is_low(&env));
+    log_fixture_reopen(&env);
+    check_entries(&env, end - 1);
 }
 
-static void entries_that_found_no_space_are_appended_when_there_is_some(void **state)
+TEST_F(entries_that_found_no_space_are_appended_when_there_is_some)
 {
     uint64_t index = 0;
 
-    (void)state;
-    sim_disk_set_space(fixture.disk, 4ul * SEGMENT_BYTES);
-    index = fill(&fixture, 1);
+    sim_disk_set_space(env.disk, 4ul * SEGMENT_BYTES);
+    index = fill(&env, 1);
     for (unsigned i = 0; i < 3; i++) {
-        assert_int_equal(log_fixture_try_append(fixture.log, index, 5, 1, LEN), ERR_NO_SPACE);
+        assert_int_equal(log_fixture_try_append(env.log, index, 5, 1, LEN), ERR_NO_SPACE);
     }
-    check_entries(&fixture, index - 1);
-    sim_disk_set_space(fixture.disk, 0);
-    log_fixture_append(&fixture, index, 1, 1, LEN);
-    log_fixture_append(&fixture, index + 1, 7, 1, LEN);
-    assert_false(is_low(&fixture));
-    assert_int_equal(reserve_bytes(&fixture), RESERVE_BYTES);
-    log_fixture_reopen(&fixture);
-    check_entries(&fixture, index + 7);
+    check_entries(&env, index - 1);
+    sim_disk_set_space(env.disk, 0);
+    log_fixture_append(&env, index, 1, 1, LEN);
+    log_fixture_append(&env, index + 1, 7, 1, LEN);
+    assert_false(is_low(&env));
+    assert_int_equal(reserve_bytes(&env), RESERVE_BYTES);
+    log_fixture_reopen(&env);
+    check_entries(&env, index + 7);
 }
 
-static void compaction_brings_the_reserve_back(void **state)
+TEST_F(compaction_brings_the_reserve_back)
 {
     uint64_t index = 0;
 
-    (void)state;
-    sim_disk_set_space(fixture.disk, 6ul * SEGMENT_BYTES);
-    index = fill(&fixture, 1);
-    assert_int_equal(log_compact(fixture.log, index / 2), ERR_OK);
-    assert_false(is_low(&fixture));
-    assert_true(reserve_bytes(&fixture) > 0);
-    log_fixture_append(&fixture, index, 2, 1, LEN);
-    log_fixture_reopen(&fixture);
-    assert_int_equal(fixture.state.last_index, index + 1);
-    assert_int_equal(log_compact(fixture.log, index + 2), ERR_OK);
-    assert_int_equal(log_last_index(fixture.log), index + 1);
+    sim_disk_set_space(env.disk, 6ul * SEGMENT_BYTES);
+    index = fill(&env, 1);
+    assert_int_equal(log_compact(env.log, index / 2), ERR_OK);
+    assert_false(is_low(&env));
+    assert_true(reserve_bytes(&env) > 0);
+    log_fixture_append(&env, index, 2, 1, LEN);
+    log_fixture_reopen(&env);
+    assert_int_equal(env.state.last_index, index + 1);
+    assert_int_equal(log_compact(env.log, index + 2), ERR_OK);
+    assert_int_equal(log_last_index(env.log), index + 1);
 }
 
-static void truncation_on_a_full_disk_is_done_when_there_is_space(void **state)
+TEST_F(truncation_on_a_full_disk_is_done_when_there_is_space)
 {
     uint64_t index = 0;
     uint64_t term = 0;
 
-    (void)state;
     /* The truncation's group will find no space, because the segment ends where the disk does. */
-    sim_disk_set_space(fixture.disk, 2ul * SEGMENT_BYTES + VOTE_BYTES);
-    index = fill(&fixture, 1);
+    sim_disk_set_space(env.disk, 2ul * SEGMENT_BYTES + VOTE_BYTES);
+    index = fill(&env, 1);
     uint64_t cut = index - 1;
     uint64_t used = 0;
-    sim_disk_set_space(fixture.disk, 1);
-    assert_int_equal(log_truncate(fixture.log, cut), ERR_NO_SPACE);
-    assert_int_equal(log_term(fixture.log, cut, &term), ERR_NO_NODE);
-    assert_int_equal(log_truncate(fixture.log, cut), ERR_NO_SPACE);
-    (void)sim_disk_bytes(fixture.disk, LOG_FIXTURE_SEGMENT, &used);
+    sim_disk_set_space(env.disk, 1);
+    assert_int_equal(log_truncate(env.log, cut), ERR_NO_SPACE);
+    assert_int_equal(log_term(env.log, cut, &term), ERR_NO_NODE);
+    assert_int_equal(log_truncate(env.log, cut), ERR_NO_SPACE);
+    (void)sim_disk_bytes(env.disk, LOG_FIXTURE_SEGMENT, &used);
     assert_true(used > 0);
     /* Until the truncation succeeds, a restart may bring the entry back. */
     struct log_fixture copy;
-    log_fixture_copy(&copy, &fixture);
+    log_fixture_copy(&copy, &env);
     sim_disk_set_space(copy.disk, 0);
     log_fixture_open(&copy);
     check_entries(&copy, cut);
     log_fixture_done(&copy);
-    sim_disk_set_space(fixture.disk, 0);
-    assert_int_equal(log_truncate(fixture.log, cut), ERR_OK);
-    log_fixture_append(&fixture, cut, 1, 9, LEN);
-    log_fixture_reopen(&fixture);
-    assert_int_equal(fixture.state.last_index, cut);
-    log_fixture_check(&fixture, cut, 9, LEN);
+    sim_disk_set_space(env.disk, 0);
+    assert_int_equal(log_truncate(env.log, cut), ERR_OK);
+    log_fixture_append(&env, cut, 1, 9, LEN);
+    log_fixture_reopen(&env);
+    assert_int_equal(env.state.last_index, cut);
+    log_fixture_check(&env, cut, 9, LEN);
 }
 
 /* ---- each call ---- */
@@ -247,9 +238,8 @@ static bool find_no_space_at(uint64_t nth, bool has_reserve, enum err *out_err)
     return is_met;
 }
 
-static void each_call_that_finds_no_space_is_survived_or_ends_the_log(void **state)
+TEST_F(each_call_that_finds_no_space_is_survived_or_ends_the_log)
 {
-    (void)state;
     for (int has_reserve = 0; has_reserve <= 1; has_reserve++) {
         unsigned survived = 0;
         unsigned ended = 0;
@@ -267,49 +257,46 @@ static void each_call_that_finds_no_space_is_survived_or_ends_the_log(void **sta
 
 /* ---- the start ---- */
 
-static void full_disk_does_not_keep_the_log_from_opening(void **state)
+TEST_F(full_disk_does_not_keep_the_log_from_opening)
 {
     uint64_t last = 0;
 
-    (void)state;
-    sim_disk_set_space(fixture.disk, 4ul * SEGMENT_BYTES);
-    last = fill(&fixture, 1) - 1;
-    assert_int_equal(reserve_bytes(&fixture), 0);
-    assert_int_equal(log_save_term(fixture.log, 8, 2), ERR_OK);
+    sim_disk_set_space(env.disk, 4ul * SEGMENT_BYTES);
+    last = fill(&env, 1) - 1;
+    assert_int_equal(reserve_bytes(&env), 0);
+    assert_int_equal(log_save_term(env.log, 8, 2), ERR_OK);
     /* The vote record needs its space twice, the tail none: it is written in place. */
-    sim_disk_set_space(fixture.disk, 4ul * SEGMENT_BYTES + VOTE_BYTES);
+    sim_disk_set_space(env.disk, 4ul * SEGMENT_BYTES + VOTE_BYTES);
     for (unsigned i = 0; i < 3; i++) {
-        log_fixture_reopen(&fixture);
-        assert_int_equal(fixture.state.term, 8);
-        check_entries(&fixture, last);
-        assert_true(is_low(&fixture));
+        log_fixture_reopen(&env);
+        assert_int_equal(env.state.term, 8);
+        check_entries(&env, last);
+        assert_true(is_low(&env));
     }
-    sim_disk_set_space(fixture.disk, 0);
-    log_fixture_append(&fixture, last + 1, 1, 1, LEN);
-    log_fixture_reopen(&fixture);
-    check_entries(&fixture, last + 1);
+    sim_disk_set_space(env.disk, 0);
+    log_fixture_append(&env, last + 1, 1, 1, LEN);
+    log_fixture_reopen(&env);
+    check_entries(&env, last + 1);
 }
 
-static void start_on_a_full_disk_uses_the_reserve(void **state)
+TEST_F(start_on_a_full_disk_uses_the_reserve)
 {
     uint64_t used = 0;
 
-    (void)state;
-    log_fixture_append(&fixture, 1, 3, 1, LEN);
+    log_fixture_append(&env, 1, 3, 1, LEN);
     used = VOTE_BYTES + SEGMENT_BYTES + RESERVE_BYTES;
-    sim_disk_set_space(fixture.disk, used);
-    log_fixture_reopen(&fixture);
-    check_entries(&fixture, 3);
+    sim_disk_set_space(env.disk, used);
+    log_fixture_reopen(&env);
+    check_entries(&env, 3);
     /* The reserve was released, and made again from the remaining space. */
-    assert_in_range(reserve_bytes(&fixture), 1, RESERVE_BYTES - 1);
+    assert_in_range(reserve_bytes(&env), 1, RESERVE_BYTES - 1);
 }
 
 /* The last sync failed, so the group is visible but not durable. The start then has no space for a new tail. */
-static void a_start_in_place_makes_the_visible_entries_durable(void **state)
+TEST_F(a_start_in_place_makes_the_visible_entries_durable)
 {
     unsigned failures = 0;
 
-    (void)state;
     for (uint64_t seed = 0; seed < 16; seed++) {
         bool had_failure = true;
         for (uint64_t nth = 1; had_failure; nth++) {
@@ -345,25 +332,24 @@ static void a_start_in_place_makes_the_visible_entries_durable(void **state)
     assert_true(failures > 100);
 }
 
-static void torn_group_is_dropped_in_place_too(void **state)
+TEST_F(torn_group_is_dropped_in_place_too)
 {
-    (void)state;
-    log_fixture_append(&fixture, 1, 1, 1, LEN);
-    log_fixture_append(&fixture, 2, 1, 1, LEN);
-    log_fixture_close(&fixture);
-    sim_disk_zero(fixture.disk, LOG_FIXTURE_SEGMENT, LOG_FIXTURE_FIRST_OFFSET + GROUP_BYTES,
+    log_fixture_append(&env, 1, 1, 1, LEN);
+    log_fixture_append(&env, 2, 1, 1, LEN);
+    log_fixture_close(&env);
+    sim_disk_zero(env.disk, LOG_FIXTURE_SEGMENT, LOG_FIXTURE_FIRST_OFFSET + GROUP_BYTES,
                   LOG_FIXTURE_SECTOR);
-    sim_disk_set_space(fixture.disk, SEGMENT_BYTES + 2 * VOTE_BYTES);
-    log_fixture_open(&fixture);
-    assert_int_equal(fixture.state.torn_bytes, GROUP_BYTES);
-    check_entries(&fixture, 1);
-    log_fixture_reopen(&fixture);
-    assert_int_equal(fixture.state.torn_bytes, 0);
-    check_entries(&fixture, 1);
-    sim_disk_set_space(fixture.disk, 0);
-    log_fixture_append(&fixture, 2, 1, 1, LEN);
-    log_fixture_reopen(&fixture);
-    check_entries(&fixture, 2);
+    sim_disk_set_space(env.disk, SEGMENT_BYTES + 2 * VOTE_BYTES);
+    log_fixture_open(&env);
+    assert_int_equal(env.state.torn_bytes, GROUP_BYTES);
+    check_entries(&env, 1);
+    log_fixture_reopen(&env);
+    assert_int_equal(env.state.torn_bytes, 0);
+    check_entries(&env, 1);
+    sim_disk_set_space(env.disk, 0);
+    log_fixture_append(&env, 2, 1, 1, LEN);
+    log_fixture_reopen(&env);
+    check_entries(&env, 2);
 }
 
 /* ---- figures ---- */
@@ -392,79 +378,55 @@ static int reserve_nothing(void *context, int fd, off_t offset, off_t len)
     return -1;
 }
 
-static void space_is_low_below_its_bound_and_enough_a_quarter_above(void **state)
+TEST_F(space_is_low_below_its_bound_and_enough_a_quarter_above)
 {
     static struct log_io io;
 
-    (void)state;
-    log_fixture_close(&fixture);
-    io = *sim_disk_io(fixture.disk);
+    log_fixture_close(&env);
+    io = *sim_disk_io(env.disk);
     io.space = tell_space;
-    fixture.io = &io;
+    env.io = &io;
     told_result = 0;
     told_total = 100 * LOG_LOW_SPACE_BYTES;
     told_free = LOG_LOW_SPACE_BYTES;
-    log_fixture_open(&fixture);
-    assert_false(is_low(&fixture));
+    log_fixture_open(&env);
+    assert_false(is_low(&env));
     told_free = LOG_LOW_SPACE_BYTES - 1;
-    assert_true(is_low(&fixture));
-    assert_int_equal(reserve_bytes(&fixture), RESERVE_BYTES); /* for callers that find no space */
+    assert_true(is_low(&env));
+    assert_int_equal(reserve_bytes(&env), RESERVE_BYTES); /* for callers that find no space */
     told_free = LOG_LOW_SPACE_BYTES;
-    assert_true(is_low(&fixture));
+    assert_true(is_low(&env));
     told_free = LOG_LOW_SPACE_BYTES / 4 * 5;
-    assert_false(is_low(&fixture));
+    assert_false(is_low(&env));
     told_free = LOG_LOW_SPACE_BYTES;
-    assert_false(is_low(&fixture));
+    assert_false(is_low(&env));
     /* A small file system has a lower threshold. */
     told_total = 1600 * KIB;
     told_free = 100 * KIB;
-    assert_false(is_low(&fixture));
+    assert_false(is_low(&env));
     told_free = 100 * KIB - 1;
-    assert_true(is_low(&fixture));
+    assert_true(is_low(&env));
     told_result = -1;
     bool low = false;
-    assert_int_equal(log_check_space(fixture.log, &low), ERR_IO);
+    assert_int_equal(log_check_space(env.log, &low), ERR_IO);
     told_result = 0;
 }
 
-static void space_is_not_low_just_because_the_file_system_cannot_reserve(void **state)
+TEST_F(space_is_not_low_just_because_the_file_system_cannot_reserve)
 {
     static struct log_io io;
 
-    (void)state;
-    log_fixture_done(&fixture);
-    log_fixture_init(&fixture, 1, SEGMENT_BYTES);
-    io = *sim_disk_io(fixture.disk);
+    log_fixture_done(&env);
+    log_fixture_init(&env, 1, SEGMENT_BYTES);
+    io = *sim_disk_io(env.disk);
     io.fallocate = reserve_nothing;
-    fixture.io = &io;
-    log_fixture_open(&fixture);
-    assert_false(is_low(&fixture));
+    env.io = &io;
+    log_fixture_open(&env);
+    assert_false(is_low(&env));
     for (uint64_t i = 1; i <= 30; i++) {
-        log_fixture_append(&fixture, i, 1, 1, LEN);
+        log_fixture_append(&env, i, 1, 1, LEN);
     }
-    log_fixture_reopen(&fixture);
-    check_entries(&fixture, 30);
-    assert_false(is_low(&fixture));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, log_fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(new_log_has_a_reserve),
-        TEST(reserve_takes_entries_when_the_disk_is_full),
-        TEST(entries_that_found_no_space_are_appended_when_there_is_some),
-        TEST(compaction_brings_the_reserve_back),
-        TEST(truncation_on_a_full_disk_is_done_when_there_is_space),
-        TEST(each_call_that_finds_no_space_is_survived_or_ends_the_log),
-        TEST(full_disk_does_not_keep_the_log_from_opening),
-        TEST(start_on_a_full_disk_uses_the_reserve),
-        TEST(a_start_in_place_makes_the_visible_entries_durable),
-        TEST(torn_group_is_dropped_in_place_too),
-        TEST(space_is_low_below_its_bound_and_enough_a_quarter_above),
-        TEST(space_is_not_low_just_because_the_file_system_cannot_reserve),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    log_fixture_reopen(&env);
+    check_entries(&env, 30);
+    assert_false(is_low(&env));
 }

@@ -8,23 +8,17 @@
 #include <inttypes.h>
 #include <pthread.h>
 #include <sched.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/clock.h"
 #include "common/limits.h"
 #include "server/log/log_internal.h"
 #include "tests/lib/files.h"
 #include "tests/lib/log_fixture.h"
+#include "tests/lib/test.h"
 
 #define SEGMENT_BYTES (32u * KIB)
 #define LEN           900u
@@ -163,6 +157,8 @@ static int teardown(void **state)
     return 0;
 }
 
+FIXTURE(struct fixture, setup, teardown);
+
 /* Waits for the next report. */
 static void wait_for_news(struct fixture *fixture, struct log_saved *out)
 {
@@ -218,9 +214,8 @@ static void check_entries(struct fixture *fixture, uint64_t first, uint64_t last
     }
 }
 
-static void work_is_reported_when_it_is_durable(void **state)
+TEST_F(work_is_reported_when_it_is_durable)
 {
-    struct fixture *fixture = *state;
     struct log_save save = {.save_term = true, .term = 4, .vote = 2};
     struct log_saved saved;
 
@@ -248,9 +243,8 @@ static void work_is_reported_when_it_is_durable(void **state)
     check_entries(fixture, 41, 42, 5);
 }
 
-static void compaction_is_reported_with_the_new_beginning(void **state)
+TEST_F(compaction_is_reported_with_the_new_beginning)
 {
-    struct fixture *fixture = *state;
     struct log_saved saved;
 
     for (uint64_t i = 1; i <= 100; i++) {
@@ -287,9 +281,8 @@ static void fill(struct fixture *fixture)
     assert_int_equal(log_last_index(fixture->log), 10);
 }
 
-static void full_disk_holds_work_up_until_there_is_space(void **state)
+TEST_F(full_disk_holds_work_up_until_there_is_space)
 {
-    struct fixture *fixture = *state;
     struct log_saved saved;
     struct stat reserve;
     char path[96];
@@ -312,9 +305,8 @@ static void full_disk_holds_work_up_until_there_is_space(void **state)
     check_entries(fixture, 1, 16, 1);
 }
 
-static void compaction_goes_on_while_the_disk_is_full(void **state)
+TEST_F(compaction_goes_on_while_the_disk_is_full)
 {
-    struct fixture *fixture = *state;
     struct log_saved saved;
 
     /* Submit one by one: together the entries would be one group, in one segment. */
@@ -335,10 +327,8 @@ static void compaction_goes_on_while_the_disk_is_full(void **state)
     check_entries(fixture, saved.first_index, 93, 1);
 }
 
-static void stopping_does_not_wait_for_space(void **state)
+TEST_F(stopping_does_not_wait_for_space)
 {
-    struct fixture *fixture = *state;
-
     fill(fixture);
     log_thread_stop(fixture->thread);
     atomic_store(&is_full, false);
@@ -347,9 +337,8 @@ static void stopping_does_not_wait_for_space(void **state)
     assert_int_equal(fixture->state.last_index, 10);
 }
 
-static void a_slow_sync_shows_during_the_sync_and_after_it(void **state)
+TEST_F(a_slow_sync_shows_during_the_sync_and_after_it)
 {
-    struct fixture *fixture = *state;
     struct log_saved saved;
     uint64_t begin_ms = 0;
 
@@ -381,9 +370,8 @@ static void a_slow_sync_shows_during_the_sync_and_after_it(void **state)
     }
 }
 
-static void failed_sync_ends_the_process(void **state)
+TEST_F(failed_sync_ends_the_process)
 {
-    struct fixture *fixture = *state;
     int status = 0;
 
     close_log(fixture);
@@ -403,21 +391,4 @@ static void failed_sync_ends_the_process(void **state)
     assert_true(WIFEXITED(status));
     assert_int_equal(WEXITSTATUS(status), 1);
     open_log(fixture);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(work_is_reported_when_it_is_durable),
-        TEST(compaction_is_reported_with_the_new_beginning),
-        TEST(full_disk_holds_work_up_until_there_is_space),
-        TEST(compaction_goes_on_while_the_disk_is_full),
-        TEST(stopping_does_not_wait_for_space),
-        TEST(a_slow_sync_shows_during_the_sync_and_after_it),
-        TEST(failed_sync_ends_the_process),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

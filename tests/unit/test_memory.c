@@ -2,20 +2,12 @@
  *
  * Tests of reading the memory limits of control groups, from a folder that imitates their files.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-
-#include <cmocka.h>
 
 #include "common/limits.h"
 #include "server/host/memory.h"
 #include "tests/lib/files.h"
+#include "tests/lib/test.h"
 
 #define ROOT "/tmp/quorumfs-memory-XXXXXX"
 
@@ -52,9 +44,10 @@ static int drop(void **state)
     return 0;
 }
 
-static void without_limits_all_memory_counts(void **state)
+FIXTURE(void, make, drop);
+
+TEST_F(without_limits_all_memory_counts)
 {
-    (void)state;
     uint64_t all = memory_limit(root);
 
     assert_true(all >= 64 * MIB);
@@ -64,9 +57,8 @@ static void without_limits_all_memory_counts(void **state)
     assert_true(memory_limit(root) == all);
 }
 
-static void the_smallest_limit_of_all_parent_groups_counts(void **state)
+TEST_F(the_smallest_limit_of_all_parent_groups_counts)
 {
-    (void)state;
     put("/proc/self/cgroup", "0::/machine/one\n");
     put("/sys/fs/cgroup/machine/one/memory.max", "40000000\n");
     assert_int_equal(memory_limit(root), 40000000);
@@ -77,18 +69,16 @@ static void the_smallest_limit_of_all_parent_groups_counts(void **state)
 }
 
 /* A container sees its own group as the root, but may be given the path that the host uses. */
-static void a_container_has_a_limit(void **state)
+TEST_F(a_container_has_a_limit)
 {
-    (void)state;
     put("/proc/self/cgroup", "9:cpu,cpuacct:/\n4:memory:/docker/77\n0::/\n");
     put("/sys/fs/cgroup/memory/memory.limit_in_bytes", "50000000\n");
     assert_int_equal(memory_limit(root), 50000000);
 }
 
 /* Version 1 mounts controllers together in a folder that has all their names; the order is that of the kernel. */
-static void a_hierarchy_of_several_controllers_has_a_limit(void **state)
+TEST_F(a_hierarchy_of_several_controllers_has_a_limit)
 {
-    (void)state;
     put("/proc/self/cgroup", "3:cpu,memory:/db/one\n2:memoryless,io:/\n");
     put("/sys/fs/cgroup/cpu,memory/db/memory.limit_in_bytes", "60000000\n");
     put("/sys/fs/cgroup/memoryless,io/memory.limit_in_bytes", "1\n");
@@ -96,18 +86,4 @@ static void a_hierarchy_of_several_controllers_has_a_limit(void **state)
     put("/proc/self/cgroup", "3:memory,hugetlb:/one\n");
     put("/sys/fs/cgroup/memory/one/memory.limit_in_bytes", "50000000\n");
     assert_int_equal(memory_limit(root), 50000000);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, make, drop)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(without_limits_all_memory_counts),
-        TEST(the_smallest_limit_of_all_parent_groups_counts),
-        TEST(a_container_has_a_limit),
-        TEST(a_hierarchy_of_several_controllers_has_a_limit),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,13 +3,7 @@
  * Tests of fs/mount/ctl_line: lines of `.quorumfs/ctl`, good, bad and cut anywhere.
  */
 #include "fs/mount/own/ctl_line.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/lib/test.h"
 
 static enum err parse_in(const char *root, const char *text, struct ctl_line *out)
 {
@@ -30,9 +24,8 @@ static void expect_text(const struct buffer *buffer, const char *text)
     expect_bytes(buffer, text, strlen(text));
 }
 
-static void lines_are_read(void **state)
+TEST(lines_are_read)
 {
-    (void)state;
     struct ctl_line line;
 
     assert_int_equal(parse_in("/", "create -s -e -d /a/b  two  words ", &line), ERR_OK);
@@ -61,9 +54,8 @@ static void lines_are_read(void **state)
     ctl_line_done(&line);
 }
 
-static void paths_begin_at_the_root_of_the_mount(void **state)
+TEST(paths_begin_at_the_root_of_the_mount)
 {
-    (void)state;
     struct ctl_line line;
 
     assert_int_equal(parse_in("/sub", "delete /x", &line), ERR_OK);
@@ -77,9 +69,8 @@ static void paths_begin_at_the_root_of_the_mount(void **state)
     ctl_line_done(&line);
 }
 
-static void bad_lines_are_refused_with_a_reason(void **state)
+TEST(bad_lines_are_refused_with_a_reason)
 {
-    (void)state;
     static const char *const lines[] = {
         "",
         "-",
@@ -113,9 +104,8 @@ static void bad_lines_are_refused_with_a_reason(void **state)
     }
 }
 
-static void a_line_cut_anywhere_is_read_or_refused(void **state)
+TEST(a_line_cut_anywhere_is_read_or_refused)
 {
-    (void)state;
     const char *text = "create -s -e /a\\x20b\\\\ data\\n\\xff";
     for (size_t len = 0; len <= strlen(text); len++) {
         struct ctl_line line;
@@ -126,9 +116,8 @@ static void a_line_cut_anywhere_is_read_or_refused(void **state)
     }
 }
 
-static void the_root_of_the_mount_neither_comes_nor_goes(void **state)
+TEST(the_root_of_the_mount_neither_comes_nor_goes)
 {
-    (void)state;
     static const struct {
         const char *text;
         enum err err;
@@ -169,9 +158,8 @@ static void the_root_of_the_mount_neither_comes_nor_goes(void **state)
     }
 }
 
-static void messages_carry_the_operations_of_the_lines(void **state)
+TEST(messages_carry_the_operations_of_the_lines)
 {
-    (void)state;
     struct ctl_maker maker = {.uid = 1, .gid = 2};
     struct ctl_line line;
     struct ctl_part part = {.holder = "host 1 sh"};
@@ -202,17 +190,4 @@ static void messages_carry_the_operations_of_the_lines(void **state)
     assert_int_equal(part.link.at->path.len, 6);
     assert_memory_equal(part.link.to->path.data, "/sub/d/y", 8);
     ctl_line_done(&line);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lines_are_read),
-        cmocka_unit_test(paths_begin_at_the_root_of_the_mount),
-        cmocka_unit_test(bad_lines_are_refused_with_a_reason),
-        cmocka_unit_test(a_line_cut_anywhere_is_read_or_refused),
-        cmocka_unit_test(the_root_of_the_mount_neither_comes_nor_goes),
-        cmocka_unit_test(messages_carry_the_operations_of_the_lines),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

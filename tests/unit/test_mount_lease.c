@@ -7,26 +7,23 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/clock.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/locks/owner.h"
 #include "tests/lib/locks.h"
+#include "tests/lib/test.h"
 
 static struct mount *const mount = &locks.fixture.mount;
 
+FIXTURE(void, locks_setup, locks_teardown);
+
 /* ---- the end of the lease ---- */
 
-static void a_waiter_whose_file_has_a_lock_is_told_at_the_end_of_the_lease(void **state)
+TEST_F(a_waiter_whose_file_has_a_lock_is_told_at_the_end_of_the_lease)
 {
-    (void)state;
     locks_begin_lease();
     locks_take_flock();
     locks_ask();
@@ -45,9 +42,8 @@ static void a_waiter_whose_file_has_a_lock_is_told_at_the_end_of_the_lease(void 
     locks_expect_give_back(5);
 }
 
-static void a_lease_that_is_renewed_ends_later(void **state)
+TEST_F(a_lease_that_is_renewed_ends_later)
 {
-    (void)state;
     locks_begin_lease();
     locks_take_flock();
     locks_ask();
@@ -60,9 +56,8 @@ static void a_lease_that_is_renewed_ends_later(void **state)
     locks_answer(4, ERR_CANCELED, false);
 }
 
-static void a_request_that_is_answered_later_leaves_no_lock(void **state)
+TEST_F(a_request_that_is_answered_later_leaves_no_lock)
 {
-    (void)state;
     locks_begin_lease();
     locks_take_flock();
     locks_ask();
@@ -77,9 +72,8 @@ static void a_request_that_is_answered_later_leaves_no_lock(void **state)
     assert_int_equal(locks.fixture.call_count, 5);
 }
 
-static void an_owner_requests_a_lock_again_only_after_releasing_its_old_one(void **state)
+TEST_F(an_owner_requests_a_lock_again_only_after_releasing_its_old_one)
 {
-    (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
     locks_begin_lease();
     locks_take_flock();
@@ -110,9 +104,8 @@ static void wait_ended(struct task *task, enum err err)
     task_fail(task, err);
 }
 
-static void a_publish_is_not_waited_for_after_the_end_of_the_lease(void **state)
+TEST_F(a_publish_is_not_waited_for_after_the_end_of_the_lease)
 {
-    (void)state;
     locks_begin_lease();
     locks_take_lock();
     locks_write_x();
@@ -130,9 +123,8 @@ static void a_publish_is_not_waited_for_after_the_end_of_the_lease(void **state)
     locks_expect_give_back(2);
 }
 
-static void a_dead_file_is_not_read_from_the_page_cache(void **state)
+TEST_F(a_dead_file_is_not_read_from_the_page_cache)
 {
-    (void)state;
     locks_take_lock();
     assert_false(lease_forbids_page_cache(locks.file));
     locks.fixture.status.lease_valid = false;
@@ -142,9 +134,8 @@ static void a_dead_file_is_not_read_from_the_page_cache(void **state)
     assert_true(lease_forbids_page_cache(locks.file));
 }
 
-static void a_file_that_was_refused_a_lock_lives_on(void **state)
+TEST_F(a_file_that_was_refused_a_lock_lives_on)
 {
-    (void)state;
     locks_ask();
     locks_answer(0, ERR_LOCKED, false);
     assert_int_equal(locks.replies[0], EAGAIN);
@@ -156,9 +147,8 @@ static void a_file_that_was_refused_a_lock_lives_on(void **state)
     assert_null(mount->locks->releases); /* There is no lock to release. */
 }
 
-static void a_file_lives_on_if_no_program_was_told_of_its_lock(void **state)
+TEST_F(a_file_lives_on_if_no_program_was_told_of_its_lock)
 {
-    (void)state;
     locks_ask();
     locks_answer(0, ERR_TIMEOUT, false);
     locks.fixture.status.lease_valid = false;
@@ -171,9 +161,8 @@ static void a_file_lives_on_if_no_program_was_told_of_its_lock(void **state)
     locks_expect_give_back(2);
 }
 
-static void a_lost_session_does_not_affect_files_without_locks(void **state)
+TEST_F(a_lost_session_does_not_affect_files_without_locks)
 {
-    (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
     locks_take_flock();
     locks_ask();
@@ -205,16 +194,14 @@ static void look(uint64_t session, bool lease_valid)
     locks_answer(1, ERR_OK, false);
 }
 
-static void a_ticket_that_no_longer_waits_is_granted(void **state)
+TEST_F(a_ticket_that_no_longer_waits_is_granted)
 {
-    (void)state;
     look(LOCKS_SESSION, true);
     assert_int_equal(locks.replies[0], 0);
 }
 
-static void a_waiter_needs_no_lease(void **state)
+TEST_F(a_waiter_needs_no_lease)
 {
-    (void)state;
     look(LOCKS_SESSION, false);
     locks_grant();
     assert_int_equal(locks.replies[0], LOCKS_UNANSWERED);
@@ -230,9 +217,8 @@ static void a_waiter_needs_no_lease(void **state)
     assert_true(lease_is_dead(mount, locks.handle));
 }
 
-static void a_lock_that_is_granted_at_once_waits_for_the_lease_too(void **state)
+TEST_F(a_lock_that_is_granted_at_once_waits_for_the_lease_too)
 {
-    (void)state;
     locks_ask();
     locks.fixture.status.lease_valid = false;
     locks_answer(0, ERR_OK, false);
@@ -244,9 +230,8 @@ static void a_lock_that_is_granted_at_once_waits_for_the_lease_too(void **state)
     assert_int_equal(locks.replies[0], 0);
 }
 
-static void without_a_lease_nothing_is_granted(void **state)
+TEST_F(without_a_lease_nothing_is_granted)
 {
-    (void)state;
     locks_ask_for(locks.handle, (struct lock_wanted){.space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE,
                                                      .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE});
     locks.fixture.status.lease_valid = false;
@@ -258,9 +243,8 @@ static void without_a_lease_nothing_is_granted(void **state)
     assert_false(lease_is_dead(mount, locks.handle)); /* The handle has never held a lock. */
 }
 
-static void a_new_session_does_not_have_the_lock(void **state)
+TEST_F(a_new_session_does_not_have_the_lock)
 {
-    (void)state;
     look(LOCKS_SESSION + 1, true);
     assert_int_equal(locks.replies[0], EIO);
     locks_expect_lock_op(2, WIRE__LOCK_TYPE__LOCK_TYPE_NONE, LOCKS_TICKET);
@@ -286,9 +270,8 @@ static void lose_session(void)
     lease_session_lost(mount);
 }
 
-static void a_write_names_the_lock_of_its_descriptor(void **state)
+TEST_F(a_write_names_the_lock_of_its_descriptor)
 {
-    (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
     locks_write_x();
     assert_int_equal(publish_fence(), 0);
@@ -306,9 +289,8 @@ static void a_write_names_the_lock_of_its_descriptor(void **state)
     handle_close(mount, other);
 }
 
-static void a_lock_on_bytes_covers_all_descriptors_of_its_process(void **state)
+TEST_F(a_lock_on_bytes_covers_all_descriptors_of_its_process)
 {
-    (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
     struct handle *parent = handle_open(mount, locks.file, O_RDWR, getppid());
     locks_take_lock();
@@ -328,9 +310,8 @@ static void a_lock_on_bytes_covers_all_descriptors_of_its_process(void **state)
     handle_close(mount, parent);
 }
 
-static void a_change_by_path_names_the_lock_of_its_process(void **state)
+TEST_F(a_change_by_path_names_the_lock_of_its_process)
 {
-    (void)state;
     assert_int_equal(publish_set_length(mount, locks.file, 0), ERR_OK);
     owner_guard_path(locks.file, getpid());
     assert_int_equal(publish_fence(), 0);
@@ -348,9 +329,8 @@ static void a_change_by_path_names_the_lock_of_its_process(void **state)
     locks_commit(3);
 }
 
-static void a_process_that_lost_a_lock_changes_nothing_by_path_until_it_has_another(void **state)
+TEST_F(a_process_that_lost_a_lock_changes_nothing_by_path_until_it_has_another)
 {
-    (void)state;
     locks_take_lock();
     assert_false(lease_is_lost_to(mount, locks.file, getpid()));
     lose_session();
@@ -369,9 +349,8 @@ static void a_process_that_lost_a_lock_changes_nothing_by_path_until_it_has_anot
     handle_close(mount, anew);
 }
 
-static void a_write_in_the_next_session_names_the_lock_of_the_last_one(void **state)
+TEST_F(a_write_in_the_next_session_names_the_lock_of_the_last_one)
 {
-    (void)state;
     struct handle *closed = handle_open(mount, locks.file, O_RDWR, getpid());
     locks_ask_for(closed, (struct lock_wanted){.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
                                                .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE});
@@ -390,9 +369,8 @@ static void a_write_in_the_next_session_names_the_lock_of_the_last_one(void **st
     assert_int_equal(locks.fixture.call_count, 3); /* The lock has gone with its session. */
 }
 
-static void a_write_after_an_unlock_names_no_lock(void **state)
+TEST_F(a_write_after_an_unlock_names_no_lock)
 {
-    (void)state;
     locks_take_lock();
     publish_require_version(mount, locks.file, locks.handle, 0);
     locks_write_x(); /* A change on condition of a version waits for its writer. */
@@ -407,9 +385,8 @@ static void a_write_after_an_unlock_names_no_lock(void **state)
     locks_commit(2);
 }
 
-static void a_changed_flock_is_not_named_until_it_is_granted(void **state)
+TEST_F(a_changed_flock_is_not_named_until_it_is_granted)
 {
-    (void)state;
     struct lock_wanted wanted = {.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
                                  .type = WIRE__LOCK_TYPE__LOCK_TYPE_READ};
     locks_ask_for(locks.handle, wanted);
@@ -431,9 +408,8 @@ static void a_changed_flock_is_not_named_until_it_is_granted(void **state)
     locks_commit(4);
 }
 
-static void a_refused_lock_is_lost(void **state)
+TEST_F(a_refused_lock_is_lost)
 {
-    (void)state;
     locks_take_flock();
     locks_write_x();
     struct task *task = task_new(locks_request(), locks.file, sizeof *task);
@@ -450,35 +426,4 @@ static void a_refused_lock_is_lost(void **state)
     assert_int_equal(locks.fixture.call_count, 3);
     locks_expect_give_back(2);
     locks_answer(2, ERR_OK, false);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, locks_setup, locks_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_waiter_whose_file_has_a_lock_is_told_at_the_end_of_the_lease),
-        TEST(a_lease_that_is_renewed_ends_later),
-        TEST(a_request_that_is_answered_later_leaves_no_lock),
-        TEST(an_owner_requests_a_lock_again_only_after_releasing_its_old_one),
-        TEST(a_publish_is_not_waited_for_after_the_end_of_the_lease),
-        TEST(a_dead_file_is_not_read_from_the_page_cache),
-        TEST(a_file_that_was_refused_a_lock_lives_on),
-        TEST(a_file_lives_on_if_no_program_was_told_of_its_lock),
-        TEST(a_lost_session_does_not_affect_files_without_locks),
-        TEST(a_ticket_that_no_longer_waits_is_granted),
-        TEST(a_waiter_needs_no_lease),
-        TEST(a_lock_that_is_granted_at_once_waits_for_the_lease_too),
-        TEST(without_a_lease_nothing_is_granted),
-        TEST(a_new_session_does_not_have_the_lock),
-        TEST(a_write_names_the_lock_of_its_descriptor),
-        TEST(a_lock_on_bytes_covers_all_descriptors_of_its_process),
-        TEST(a_change_by_path_names_the_lock_of_its_process),
-        TEST(a_process_that_lost_a_lock_changes_nothing_by_path_until_it_has_another),
-        TEST(a_write_in_the_next_session_names_the_lock_of_the_last_one),
-        TEST(a_write_after_an_unlock_names_no_lock),
-        TEST(a_changed_flock_is_not_named_until_it_is_granted),
-        TEST(a_refused_lock_is_lost),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,14 +8,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish_internal.h"
@@ -23,6 +18,7 @@
 #include "fs/mount/locks/release.h"
 #include "fs/mount/ops/ops.h"
 #include "tests/lib/locks.h"
+#include "tests/lib/test.h"
 
 static struct mount *const mount = &locks.fixture.mount;
 
@@ -33,11 +29,12 @@ static void time_out(void)
     task_fail(mount->tasks->first, ERR_TIMEOUT);
 }
 
+FIXTURE(void, locks_setup, locks_teardown);
+
 /* ---- unlocking ---- */
 
-static void an_unlock_continues_after_its_caller_is_gone(void **state)
+TEST_F(an_unlock_continues_after_its_caller_is_gone)
 {
-    (void)state;
     locks_begin_lease();
     locks_take_lock();
     locks_ask_through(locks.handle, WIRE__LOCK_TYPE__LOCK_TYPE_NONE);
@@ -50,9 +47,8 @@ static void an_unlock_continues_after_its_caller_is_gone(void **state)
     locks_answer(1, ERR_OK, false);
 }
 
-static void an_owner_is_forgotten_when_it_has_nothing(void **state)
+TEST_F(an_owner_is_forgotten_when_it_has_nothing)
 {
-    (void)state;
     locks_take_lock();
     locks_ask_through(locks.handle, WIRE__LOCK_TYPE__LOCK_TYPE_NONE);
     assert_non_null(locks.handle->locks);
@@ -61,9 +57,8 @@ static void an_owner_is_forgotten_when_it_has_nothing(void **state)
     assert_null(locks.handle->locks);
 }
 
-static void an_owner_that_waits_for_a_lock_is_not_forgotten(void **state)
+TEST_F(an_owner_that_waits_for_a_lock_is_not_forgotten)
 {
-    (void)state;
     locks_ask();
     locks_answer(0, ERR_OK, true);
     locks_ask_through(locks.handle, WIRE__LOCK_TYPE__LOCK_TYPE_NONE);
@@ -76,9 +71,8 @@ static void an_owner_that_waits_for_a_lock_is_not_forgotten(void **state)
     locks_expect_give_back(2);
 }
 
-static void an_unlock_that_finds_the_client_full_is_sent_later(void **state)
+TEST_F(an_unlock_that_finds_the_client_full_is_sent_later)
 {
-    (void)state;
     locks_take_lock();
     locks.fixture.call_err = ERR_LIMIT;
     owner_release_handle(locks.handle);
@@ -90,9 +84,8 @@ static void an_unlock_that_finds_the_client_full_is_sent_later(void **state)
     assert_null(mount->locks->releases);
 }
 
-static void without_a_leader_no_program_waits_for_an_unlock(void **state)
+TEST_F(without_a_leader_no_program_waits_for_an_unlock)
 {
-    (void)state;
     locks_take_lock();
     locks.fixture.status.leader = 0;
     mount->no_leader = true;
@@ -103,9 +96,8 @@ static void without_a_leader_no_program_waits_for_an_unlock(void **state)
     assert_null(mount->locks->releases);
 }
 
-static void an_owner_requests_a_lock_again_after_its_unlock_is_done(void **state)
+TEST_F(an_owner_requests_a_lock_again_after_its_unlock_is_done)
 {
-    (void)state;
     locks_take_lock();
     assert_true(owner_release(locks.file, LOCKS_OWNER, NULL));
     locks_expect_give_back(1);
@@ -118,9 +110,8 @@ static void an_owner_requests_a_lock_again_after_its_unlock_is_done(void **state
     assert_int_equal(locks.replies[1], 0);
 }
 
-static void a_lock_granted_after_a_close_by_its_process_is_released(void **state)
+TEST_F(a_lock_granted_after_a_close_by_its_process_is_released)
 {
-    (void)state;
     locks_ask();
     locks_answer(0, ERR_OK, true);
     locks_close_through(locks.handle); /* by another thread */
@@ -132,9 +123,8 @@ static void a_lock_granted_after_a_close_by_its_process_is_released(void **state
     locks_expect_give_back(2);
 }
 
-static void a_lock_that_may_have_been_granted_after_a_close_is_released(void **state)
+TEST_F(a_lock_that_may_have_been_granted_after_a_close_is_released)
 {
-    (void)state;
     locks_ask();
     locks_close_through(locks.handle);
     locks_answer(1, ERR_OK, false);
@@ -143,9 +133,8 @@ static void a_lock_that_may_have_been_granted_after_a_close_is_released(void **s
     locks_expect_give_back(2);
 }
 
-static void an_unlock_that_times_out_waiting_for_a_publish_is_completed_later(void **state)
+TEST_F(an_unlock_that_times_out_waiting_for_a_publish_is_completed_later)
 {
-    (void)state;
     locks_take_lock();
     locks_write_x();
     locks_ask_through(locks.handle, WIRE__LOCK_TYPE__LOCK_TYPE_NONE);
@@ -157,9 +146,8 @@ static void an_unlock_that_times_out_waiting_for_a_publish_is_completed_later(vo
     locks_expect_give_back(2);
 }
 
-static void an_unlock_that_is_done_has_no_deadline(void **state)
+TEST_F(an_unlock_that_is_done_has_no_deadline)
 {
-    (void)state;
     locks_take_lock();
     locks_ask_through(locks.handle, WIRE__LOCK_TYPE__LOCK_TYPE_NONE);
     assert_true(mount->tasks->first->deadline_ms != 0);
@@ -171,9 +159,8 @@ static void an_unlock_that_is_done_has_no_deadline(void **state)
     assert_int_equal(locks.replies[1], 0);
 }
 
-static void the_number_of_an_owner_that_has_ended_may_be_reused(void **state)
+TEST_F(the_number_of_an_owner_that_has_ended_may_be_reused)
 {
-    (void)state;
     locks_take_lock();
     pid_t child = fork();
     if (child == 0) {
@@ -198,9 +185,8 @@ static void the_number_of_an_owner_that_has_ended_may_be_reused(void **state)
     assert_non_null(locks.handle->locks);
 }
 
-static void the_number_of_an_owner_that_could_not_be_watched_may_be_reused(void **state)
+TEST_F(the_number_of_an_owner_that_could_not_be_watched_may_be_reused)
 {
-    (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
     pid_t child = fork();
     if (child == 0) {
@@ -229,9 +215,8 @@ static void the_number_of_an_owner_that_could_not_be_watched_may_be_reused(void 
 
 /* ---- requests about tickets while the client is full ---- */
 
-static void a_waiting_ticket_is_queried_when_the_client_has_room(void **state)
+TEST_F(a_waiting_ticket_is_queried_when_the_client_has_room)
 {
-    (void)state;
     locks_ask();
     locks_answer(0, ERR_OK, true);
     locks.fixture.call_err = ERR_LIMIT;
@@ -244,9 +229,8 @@ static void a_waiting_ticket_is_queried_when_the_client_has_room(void **state)
     assert_int_equal(locks.replies[0], 0);
 }
 
-static void an_interrupted_waiter_cancels_when_the_client_has_room(void **state)
+TEST_F(an_interrupted_waiter_cancels_when_the_client_has_room)
 {
-    (void)state;
     locks_ask();
     locks_answer(0, ERR_OK, true);
     locks.fixture.call_err = ERR_LIMIT;
@@ -262,9 +246,8 @@ static void an_interrupted_waiter_cancels_when_the_client_has_room(void **state)
     assert_int_equal(locks.replies[0], EINTR);
 }
 
-static void an_interrupted_waiter_does_not_wait_for_ever_for_an_answer(void **state)
+TEST_F(an_interrupted_waiter_does_not_wait_for_ever_for_an_answer)
 {
-    (void)state;
     locks.fixture.options.timeo_ms = 1;
     locks_ask();
     locks_answer(0, ERR_OK, true);
@@ -282,9 +265,8 @@ static void an_interrupted_waiter_does_not_wait_for_ever_for_an_answer(void **st
 
 /* ---- FLUSH ---- */
 
-static void a_close_releases_locks_after_the_writes_made_under_them(void **state)
+TEST_F(a_close_releases_locks_after_the_writes_made_under_them)
 {
-    (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
     locks_take_lock();
     locks_write_x();
@@ -301,9 +283,8 @@ static void a_close_releases_locks_after_the_writes_made_under_them(void **state
     handle_close(mount, other);
 }
 
-static void a_close_reports_writes_that_were_lost_before_its_own_publish(void **state)
+TEST_F(a_close_reports_writes_that_were_lost_before_its_own_publish)
 {
-    (void)state;
     locks_write_x();
     assert_true(publish_now(locks.file, NULL));
     locks_write_x(); /* while the publish is in flight */
@@ -315,9 +296,8 @@ static void a_close_reports_writes_that_were_lost_before_its_own_publish(void **
     assert_int_equal(locks.replies[1], 0);
 }
 
-static void without_a_leader_a_close_does_not_wait_for_publishes_of_others(void **state)
+TEST_F(without_a_leader_a_close_does_not_wait_for_publishes_of_others)
 {
-    (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
     locks_take_lock();
     locks_write_x();
@@ -332,9 +312,8 @@ static void without_a_leader_a_close_does_not_wait_for_publishes_of_others(void 
     handle_close(mount, other);
 }
 
-static void a_close_that_times_out_waiting_for_a_publish_releases_locks(void **state)
+TEST_F(a_close_that_times_out_waiting_for_a_publish_releases_locks)
 {
-    (void)state;
     locks_take_lock();
     locks_write_x();
     locks_close_through(locks.handle);
@@ -348,9 +327,8 @@ static void a_close_that_times_out_waiting_for_a_publish_releases_locks(void **s
 
 /* ---- RELEASE ---- */
 
-static void an_unlock_follows_the_writes_made_under_the_lock(void **state)
+TEST_F(an_unlock_follows_the_writes_made_under_the_lock)
 {
-    (void)state;
     locks_take_lock();
     locks_write_x();
     assert_true(publish_now(locks.file, NULL));
@@ -367,9 +345,8 @@ static void an_unlock_follows_the_writes_made_under_the_lock(void **state)
     locks_expect_give_back(3);
 }
 
-static void an_unlock_also_follows_earlier_writes_of_other_programs(void **state)
+TEST_F(an_unlock_also_follows_earlier_writes_of_other_programs)
 {
-    (void)state;
     struct inode *file = fixture_held(&locks.fixture, LOCKS_INO + 1, WIRE__KIND__KIND_FILE, 3);
     locks_take_lock();
     assert_int_equal(publish_write(mount, file, 0, "y", 1), ERR_OK);
@@ -381,9 +358,8 @@ static void an_unlock_also_follows_earlier_writes_of_other_programs(void **state
     locks_expect_give_back(2);
 }
 
-static void an_unlock_does_not_publish_a_conditional_change_of_others(void **state)
+TEST_F(an_unlock_does_not_publish_a_conditional_change_of_others)
 {
-    (void)state;
     struct inode *file = fixture_held(&locks.fixture, LOCKS_INO + 1, WIRE__KIND__KIND_FILE, 3);
     locks_take_lock();
     publish_require_version(mount, file, NULL, 1);
@@ -393,9 +369,8 @@ static void an_unlock_does_not_publish_a_conditional_change_of_others(void **sta
     locks_expect_give_back(1);
 }
 
-static void pages_of_mappings_are_written_back_before_an_unlock(void **state)
+TEST_F(pages_of_mappings_are_written_back_before_an_unlock)
 {
-    (void)state;
     const char page[] = "before";
     locks_take_lock();
     mapped_read(locks.file, 0, page, sizeof page, 4096);
@@ -416,9 +391,8 @@ static void pages_of_mappings_are_written_back_before_an_unlock(void **state)
     assert_int_equal(locks.replies[1], 0);
 }
 
-static void writes_are_published_before_a_lock_is_downgraded(void **state)
+TEST_F(writes_are_published_before_a_lock_is_downgraded)
 {
-    (void)state;
     locks_take_lock();
     locks_write_x();
     locks_ask_through(locks.handle, WIRE__LOCK_TYPE__LOCK_TYPE_READ);
@@ -431,9 +405,8 @@ static void writes_are_published_before_a_lock_is_downgraded(void **state)
     assert_int_equal(locks.replies[1], 0);
 }
 
-static void a_lock_request_after_a_close_by_others_follows_their_unlock(void **state)
+TEST_F(a_lock_request_after_a_close_by_others_follows_their_unlock)
 {
-    (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
     locks_take_flock();
     locks_write_x();
@@ -453,9 +426,8 @@ static void a_lock_request_after_a_close_by_others_follows_their_unlock(void **s
     handle_close(mount, other);
 }
 
-static void a_lock_of_a_lost_session_is_not_given_back_in_another(void **state)
+TEST_F(a_lock_of_a_lost_session_is_not_given_back_in_another)
 {
-    (void)state;
     locks_take_lock();
     locks_write_x();
     owner_release_handle(locks.handle);
@@ -467,9 +439,8 @@ static void a_lock_of_a_lost_session_is_not_given_back_in_another(void **state)
 }
 
 /* The program may write the same bytes again, and then nothing is missing. */
-static void a_failed_synchronous_write_leaves_its_bytes_missing(void **state)
+TEST_F(a_failed_synchronous_write_leaves_its_bytes_missing)
 {
-    (void)state;
     struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locks.handle, .flags = O_RDWR | O_SYNC};
     ops_write(locks_request(), LOCKS_INO << 1, "abc", 3, 100, &fi);
     locks_write_x(); /* while the first write is in flight */
@@ -477,40 +448,4 @@ static void a_failed_synchronous_write_leaves_its_bytes_missing(void **state)
     assert_int_equal(locks.replies[0], EFBIG);
     assert_int_equal(locks.file->publish->pending.refused.offset, 100);
     assert_int_equal(locks.file->publish->pending.refused.bytes, 3);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, locks_setup, locks_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(an_unlock_continues_after_its_caller_is_gone),
-        TEST(an_owner_is_forgotten_when_it_has_nothing),
-        TEST(an_owner_that_waits_for_a_lock_is_not_forgotten),
-        TEST(an_unlock_that_finds_the_client_full_is_sent_later),
-        TEST(without_a_leader_no_program_waits_for_an_unlock),
-        TEST(an_owner_requests_a_lock_again_after_its_unlock_is_done),
-        TEST(a_lock_granted_after_a_close_by_its_process_is_released),
-        TEST(a_lock_that_may_have_been_granted_after_a_close_is_released),
-        TEST(an_unlock_that_times_out_waiting_for_a_publish_is_completed_later),
-        TEST(an_unlock_that_is_done_has_no_deadline),
-        TEST(the_number_of_an_owner_that_has_ended_may_be_reused),
-        TEST(the_number_of_an_owner_that_could_not_be_watched_may_be_reused),
-        TEST(a_waiting_ticket_is_queried_when_the_client_has_room),
-        TEST(an_interrupted_waiter_cancels_when_the_client_has_room),
-        TEST(an_interrupted_waiter_does_not_wait_for_ever_for_an_answer),
-        TEST(a_close_releases_locks_after_the_writes_made_under_them),
-        TEST(a_close_reports_writes_that_were_lost_before_its_own_publish),
-        TEST(without_a_leader_a_close_does_not_wait_for_publishes_of_others),
-        TEST(a_close_that_times_out_waiting_for_a_publish_releases_locks),
-        TEST(an_unlock_follows_the_writes_made_under_the_lock),
-        TEST(an_unlock_also_follows_earlier_writes_of_other_programs),
-        TEST(an_unlock_does_not_publish_a_conditional_change_of_others),
-        TEST(pages_of_mappings_are_written_back_before_an_unlock),
-        TEST(writes_are_published_before_a_lock_is_downgraded),
-        TEST(a_lock_request_after_a_close_by_others_follows_their_unlock),
-        TEST(a_lock_of_a_lost_session_is_not_given_back_in_another),
-        TEST(a_failed_synchronous_write_leaves_its_bytes_missing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,14 +4,10 @@
  */
 #include "fs/mount/base/offload.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "common/clock.h"
+#include "tests/lib/test.h"
 
 struct sum {
     int waits_for; /* a descriptor that is read first; -1: none */
@@ -39,20 +35,18 @@ static void check_sum(uint64_t a, uint64_t b)
     assert_int_equal(sum.sum, a + b);
 }
 
-static void a_job_is_done_by_another_thread(void **state)
+TEST(a_job_is_done_by_another_thread)
 {
-    (void)state;
     for (uint64_t i = 0; i < 1000; i++) {
         check_sum(i, 7);
     }
 }
 
-static void a_job_that_hangs_holds_up_nobody(void **state)
+TEST(a_job_that_hangs_holds_up_nobody)
 {
     int go[2];
     int ended[2];
     char byte = 0;
-    (void)state;
     assert_int_equal(pipe(go), 0);
     assert_int_equal(pipe(ended), 0);
     struct sum sum = {.waits_for = go[0], .asker = ended[1], .a = 1, .b = 1};
@@ -71,10 +65,9 @@ static void a_job_that_hangs_holds_up_nobody(void **state)
 }
 
 /* Each job would take OFFLOAD_MS if the caller waited for a sleeping thread. */
-static void jobs_that_sleep_are_given_up_early(void **state)
+TEST(jobs_that_sleep_are_given_up_early)
 {
     int go[2];
-    (void)state;
     assert_int_equal(pipe(go), 0);
     uint64_t begin_ms = clock_monotonic_ms();
     for (unsigned i = 0; i < 20; i++) {
@@ -83,14 +76,4 @@ static void jobs_that_sleep_are_given_up_early(void **state)
     }
     assert_true(clock_monotonic_ms() - begin_ms < 15 * OFFLOAD_MS);
     (void)close(go[1]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_job_is_done_by_another_thread),
-        cmocka_unit_test(a_job_that_hangs_holds_up_nobody),
-        cmocka_unit_test(jobs_that_sleep_are_given_up_early),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

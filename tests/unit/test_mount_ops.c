@@ -7,15 +7,11 @@
 #include "fs/mount/ops/ops.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/mount/files/mapped.h"
 #include "tests/lib/locks.h"
+#include "tests/lib/test.h"
 
 static struct mount *const mount = &locks.fixture.mount;
 static struct stat replied_attr;
@@ -36,9 +32,10 @@ int fuse_reply_attr(fuse_req_t req, const struct stat *attr, double attr_timeout
     return fuse_reply_err(req, 0);
 }
 
-static void a_committed_exchange_succeeds_even_if_no_further_call_can_start(void **state)
+FIXTURE(void, locks_setup, locks_teardown);
+
+TEST_F(a_committed_exchange_succeeds_even_if_no_further_call_can_start)
 {
-    (void)state;
     (void)fixture_held(&locks.fixture, 1, WIRE__KIND__KIND_DIR, 2);
     ops_rename(locks_request(), FUSE_ROOT_ID, "a", FUSE_ROOT_ID, "b", RENAME_EXCHANGE);
     assert_int_equal(locks.fixture.call[0].op, WIRE__OP__BODY_RENAME);
@@ -48,9 +45,8 @@ static void a_committed_exchange_succeeds_even_if_no_further_call_can_start(void
     assert_int_equal(locks.replies[0], 0);
 }
 
-static void one_setattr_sets_mode_and_length_of_a_removed_file(void **state)
+TEST_F(one_setattr_sets_mode_and_length_of_a_removed_file)
 {
-    (void)state;
     struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locks.handle};
     struct stat wanted = {.st_mode = 0600, .st_size = 7};
     locks.file->gone = true;
@@ -61,9 +57,8 @@ static void one_setattr_sets_mode_and_length_of_a_removed_file(void **state)
     assert_int_equal(replied_attr.st_size, 7);
 }
 
-static void pages_are_tracked_until_the_last_close_after_a_failed_allocation(void **state)
+TEST_F(pages_are_tracked_until_the_last_close_after_a_failed_allocation)
 {
-    (void)state;
     struct inode *file = fixture_held(&locks.fixture, LOCKS_INO + 1, WIRE__KIND__KIND_FILE, 3);
     calloc_fails = true;
     mapped_open(mount, file);
@@ -74,19 +69,4 @@ static void pages_are_tracked_until_the_last_close_after_a_failed_allocation(voi
     assert_true(mapped_write_back_of(mount, file));
     mapped_close(file);
     assert_null(file->mapped);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(
-            a_committed_exchange_succeeds_even_if_no_further_call_can_start, locks_setup,
-            locks_teardown),
-        cmocka_unit_test_setup_teardown(one_setattr_sets_mode_and_length_of_a_removed_file,
-                                        locks_setup, locks_teardown),
-        cmocka_unit_test_setup_teardown(
-            pages_are_tracked_until_the_last_close_after_a_failed_allocation, locks_setup,
-            locks_teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,15 +3,10 @@
  * Tests of fs/mount/mount_options.
  */
 #include "fs/mount/base/mount_options.h"
+#include "tests/lib/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
 #include <sys/mount.h>
 
 /* Parses the words up to a NULL, as a program of this name. */
@@ -33,9 +28,8 @@ static enum err parse(struct mount_options *out, struct buffer *error, bool root
     return parse_as("quorumfs", out, error, root, words);
 }
 
-static void servers_subtree_and_mountpoint_are_split(void **state)
+TEST(servers_subtree_and_mountpoint_are_split)
 {
-    (void)state;
     struct mount_options options;
     struct buffer error = {0};
     const char *const words[] = {"unix:/run/q.sock,host:2182/etc/app/", "/mnt", NULL};
@@ -49,9 +43,8 @@ static void servers_subtree_and_mountpoint_are_split(void **state)
     buffer_done(&error);
 }
 
-static void a_unix_path_has_no_subtree_but_the_option_gives_one(void **state)
+TEST(a_unix_path_has_no_subtree_but_the_option_gives_one)
 {
-    (void)state;
     struct mount_options options;
     struct buffer error = {0};
     const char *const words[] = {"unix:/run/q.sock", "/mnt", "-o", "subtree=/a", NULL};
@@ -63,9 +56,8 @@ static void a_unix_path_has_no_subtree_but_the_option_gives_one(void **state)
     buffer_done(&error);
 }
 
-static void options_set_the_shown_owner_group_and_mode_and_the_size_of_the_cache(void **state)
+TEST(options_set_the_shown_owner_group_and_mode_and_the_size_of_the_cache)
 {
-    (void)state;
     struct mount_options options;
     struct buffer error = {0};
     const char *const words[] = {"h", "/m", "-o", "uid=7,gid=8,umask=027,cache=2M,name=web1", NULL};
@@ -88,9 +80,8 @@ static void options_set_the_shown_owner_group_and_mode_and_the_size_of_the_cache
     buffer_done(&error);
 }
 
-static void a_key_is_shown_by_its_absolute_path_and_taken_from_a_source(void **state)
+TEST(a_key_is_shown_by_its_absolute_path_and_taken_from_a_source)
 {
-    (void)state;
     static const struct {
         const char *source;
         const char *list;
@@ -127,9 +118,8 @@ static void a_key_is_shown_by_its_absolute_path_and_taken_from_a_source(void **s
     buffer_done(&error);
 }
 
-static void options_of_fstab_are_accepted_and_kernel_ones_handed_on(void **state)
+TEST(options_of_fstab_are_accepted_and_kernel_ones_handed_on)
 {
-    (void)state;
     struct mount_options options;
     struct buffer error = {0};
     const char *const words[] = {
@@ -146,9 +136,8 @@ static void options_of_fstab_are_accepted_and_kernel_ones_handed_on(void **state
     buffer_done(&error);
 }
 
-static void the_generic_options_of_fstab_and_mount_are_accepted(void **state)
+TEST(the_generic_options_of_fstab_and_mount_are_accepted)
 {
-    (void)state;
     static const char *const lists[] = {
         "defaults,auto,noauto,user,users,nouser,owner,group,_netdev,nofail",
         "user=me,comment=text,x-systemd.automount,x-systemd.idle-timeout=60,x-gvfs-show",
@@ -168,9 +157,8 @@ static void the_generic_options_of_fstab_and_mount_are_accepted(void **state)
     }
 }
 
-static void a_context_may_have_commas_between_quotes(void **state)
+TEST(a_context_may_have_commas_between_quotes)
 {
-    (void)state;
     struct mount_options options;
     struct buffer error = {0};
     const char *const words[] = {"a", "/m", "-o", "ro,context=\"u:o:t:s0:c1,c2\",noexec", NULL};
@@ -182,9 +170,8 @@ static void a_context_may_have_commas_between_quotes(void **state)
     buffer_done(&error);
 }
 
-static void the_program_takes_the_options_of_a_mount_helper(void **state)
+TEST(the_program_takes_the_options_of_a_mount_helper)
 {
-    (void)state;
     struct mount_options options;
     struct buffer error = {0};
     const char *const words[] = {"a",  "/m",          "-sfnv", "-N", "/proc/1/fd/3",
@@ -200,9 +187,8 @@ static void the_program_takes_the_options_of_a_mount_helper(void **state)
     buffer_done(&error);
 }
 
-static void wrong_command_lines_are_refused_with_a_sentence(void **state)
+TEST(wrong_command_lines_are_refused_with_a_sentence)
 {
-    (void)state;
     static const struct {
         const char *words[6];
         const char *says;
@@ -232,30 +218,12 @@ static void wrong_command_lines_are_refused_with_a_sentence(void **state)
     }
 }
 
-static void help_is_at_most_80_columns_wide(void **state)
+TEST(help_is_at_most_80_columns_wide)
 {
-    (void)state;
     const char *line = mount_options_help;
     while (*line != '\0') {
         size_t len = strcspn(line, "\n");
         assert_true(len <= 80);
         line += len + 1;
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(servers_subtree_and_mountpoint_are_split),
-        cmocka_unit_test(a_unix_path_has_no_subtree_but_the_option_gives_one),
-        cmocka_unit_test(options_set_the_shown_owner_group_and_mode_and_the_size_of_the_cache),
-        cmocka_unit_test(a_key_is_shown_by_its_absolute_path_and_taken_from_a_source),
-        cmocka_unit_test(options_of_fstab_are_accepted_and_kernel_ones_handed_on),
-        cmocka_unit_test(the_generic_options_of_fstab_and_mount_are_accepted),
-        cmocka_unit_test(a_context_may_have_commas_between_quotes),
-        cmocka_unit_test(the_program_takes_the_options_of_a_mount_helper),
-        cmocka_unit_test(wrong_command_lines_are_refused_with_a_sentence),
-        cmocka_unit_test(help_is_at_most_80_columns_wide),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

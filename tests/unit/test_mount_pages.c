@@ -3,13 +3,7 @@
  * Tests of fs/mount/pages: only the bytes that a program has changed are taken from a page that is written back.
  */
 #include "fs/mount/files/pages.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/lib/test.h"
 
 #define PAGE 4096u
 
@@ -43,9 +37,10 @@ static int setup(void **state)
     return 0;
 }
 
-static void bytes_that_no_program_has_changed_are_not_taken(void **state)
+FIXTURE(void, setup, NULL);
+
+TEST_F(bytes_that_no_program_has_changed_are_not_taken)
 {
-    (void)state;
     struct pages pages = {0};
     uint8_t page[2 * PAGE];
     memset(page, 'a', sizeof page);
@@ -65,9 +60,8 @@ static void bytes_that_no_program_has_changed_are_not_taken(void **state)
     pages_done(&pages);
 }
 
-static void an_unknown_page_is_taken_whole(void **state)
+TEST_F(an_unknown_page_is_taken_whole)
 {
-    (void)state;
     struct pages pages = {0};
     uint8_t page[PAGE];
     memset(page, 'a', sizeof page);
@@ -81,9 +75,8 @@ static void an_unknown_page_is_taken_whole(void **state)
     pages_done(&pages);
 }
 
-static void the_kernel_has_zeros_after_the_end_of_the_file(void **state)
+TEST_F(the_kernel_has_zeros_after_the_end_of_the_file)
 {
-    (void)state;
     struct pages pages = {0};
     uint8_t page[PAGE] = "abc";
     pages_given(&pages, 0, page, 3, 2 * PAGE);
@@ -98,9 +91,8 @@ static void the_kernel_has_zeros_after_the_end_of_the_file(void **state)
     pages_done(&pages);
 }
 
-static void a_page_that_was_changed_nearly_everywhere_is_one_run(void **state)
+TEST_F(a_page_that_was_changed_nearly_everywhere_is_one_run)
 {
-    (void)state;
     struct pages pages = {0};
     uint8_t page[PAGE];
     memset(page, 'a', sizeof page);
@@ -115,9 +107,8 @@ static void a_page_that_was_changed_nearly_everywhere_is_one_run(void **state)
     pages_done(&pages);
 }
 
-static void bytes_that_could_not_be_taken_come_again(void **state)
+TEST_F(bytes_that_could_not_be_taken_come_again)
 {
-    (void)state;
     struct pages pages = {0};
     uint8_t page[PAGE] = "abc";
     pages_given(&pages, 0, page, sizeof page, sizeof page);
@@ -132,12 +123,9 @@ static void bytes_that_could_not_be_taken_come_again(void **state)
     pages_done(&pages);
 }
 
-#define TEST(name) cmocka_unit_test_setup(name, setup)
-
 /* The kernel keeps the bytes of write(2) in its pages, so a mapping that restores the earlier bytes makes a change. */
-static void bytes_written_by_write_are_known(void **state)
+TEST_F(bytes_written_by_write_are_known)
 {
-    (void)state;
     struct pages pages = {0};
     uint8_t page[PAGE];
     memset(page, 'a', sizeof page);
@@ -156,17 +144,4 @@ static void bytes_written_by_write_are_known(void **state)
     come_back(&pages, 2 * PAGE, page, PAGE);
     assert_int_equal(runs, 0);
     pages_done(&pages);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(bytes_that_no_program_has_changed_are_not_taken),
-        TEST(an_unknown_page_is_taken_whole),
-        TEST(the_kernel_has_zeros_after_the_end_of_the_file),
-        TEST(a_page_that_was_changed_nearly_everywhere_is_one_run),
-        TEST(bytes_that_could_not_be_taken_come_again),
-        TEST(bytes_written_by_write_are_known),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

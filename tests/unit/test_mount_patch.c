@@ -4,15 +4,8 @@
  */
 #include "fs/mount/files/patch.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
+#include "tests/lib/test.h"
 
 #define MAX 4096u
 
@@ -33,9 +26,8 @@ static struct patch_place place(const char *base)
     return (struct patch_place){.base_bytes = strlen(base), .bytes_max = MAX};
 }
 
-static void an_empty_patch_changes_nothing(void **state)
+TEST(an_empty_patch_changes_nothing)
 {
-    (void)state;
     struct patch patch = {0};
     assert_true(patch_is_empty(&patch));
     assert_true(patch_needs_base(&patch));
@@ -43,9 +35,8 @@ static void an_empty_patch_changes_nothing(void **state)
     patch_done(&patch);
 }
 
-static void a_truncate_to_zero_and_writes_need_no_base(void **state)
+TEST(a_truncate_to_zero_and_writes_need_no_base)
 {
-    (void)state;
     struct patch patch = {0};
     assert_int_equal(patch_truncate(&patch, place("old"), 0), ERR_OK);
     assert_int_equal(patch_write(&patch, place("old"), 0, "new ", 4), ERR_OK);
@@ -56,9 +47,8 @@ static void a_truncate_to_zero_and_writes_need_no_base(void **state)
     patch_done(&patch);
 }
 
-static void an_append_goes_to_the_end_of_whatever_is_there_at_publish(void **state)
+TEST(an_append_goes_to_the_end_of_whatever_is_there_at_publish)
 {
-    (void)state;
     struct patch patch = {0};
     assert_int_equal(patch_append(&patch, place("ab"), "X", 1), ERR_OK);
     assert_int_equal(patch_append(&patch, place("ab"), "Y", 1), ERR_OK);
@@ -68,9 +58,8 @@ static void an_append_goes_to_the_end_of_whatever_is_there_at_publish(void **sta
     patch_done(&patch);
 }
 
-static void a_write_after_an_append_keeps_their_order(void **state)
+TEST(a_write_after_an_append_keeps_their_order)
 {
-    (void)state;
     struct patch patch = {0};
     assert_int_equal(patch_append(&patch, place("ab"), "XYZ", 3), ERR_OK);
     assert_int_equal(patch_write(&patch, place("ab"), 3, "-", 1), ERR_OK);
@@ -78,9 +67,8 @@ static void a_write_after_an_append_keeps_their_order(void **state)
     patch_done(&patch);
 }
 
-static void a_longer_truncate_after_a_shorter_one_fills_with_zeros(void **state)
+TEST(a_longer_truncate_after_a_shorter_one_fills_with_zeros)
 {
-    (void)state;
     struct patch patch = {0};
     struct buffer out = {0};
     assert_int_equal(patch_truncate(&patch, place("abcdef"), 2), ERR_OK);
@@ -92,18 +80,16 @@ static void a_longer_truncate_after_a_shorter_one_fills_with_zeros(void **state)
     patch_done(&patch);
 }
 
-static void a_write_forgets_times_that_were_set_before_it(void **state)
+TEST(a_write_forgets_times_that_were_set_before_it)
 {
-    (void)state;
     struct patch patch = {.set_mtime = true, .mtime_ns = 5};
     assert_int_equal(patch_write(&patch, place(""), 0, "x", 1), ERR_OK);
     assert_false(patch.set_mtime);
     patch_done(&patch);
 }
 
-static void more_than_the_limit_is_refused_and_changes_nothing(void **state)
+TEST(more_than_the_limit_is_refused_and_changes_nothing)
 {
-    (void)state;
     struct patch patch = {0};
     struct patch_place full = {.base_bytes = MAX, .bytes_max = MAX};
     assert_int_equal(patch_write(&patch, full, MAX, "x", 1), ERR_FILE_TOO_BIG);
@@ -115,9 +101,8 @@ static void more_than_the_limit_is_refused_and_changes_nothing(void **state)
     patch_done(&patch);
 }
 
-static void too_many_ranges_are_refused_until_they_are_collapsed(void **state)
+TEST(too_many_ranges_are_refused_until_they_are_collapsed)
 {
-    (void)state;
     struct patch patch = {0};
     struct patch_place wide = {.base_bytes = 0, .bytes_max = MIB};
     for (uint64_t i = 0; i < PATCH_RANGES_MAX; i++) {
@@ -131,9 +116,8 @@ static void too_many_ranges_are_refused_until_they_are_collapsed(void **state)
     patch_done(&patch);
 }
 
-static void an_op_carries_all_ranges_and_times(void **state)
+TEST(an_op_carries_all_ranges_and_times)
 {
-    (void)state;
     struct patch patch = {0};
     Wire__WriteOp op = WIRE__WRITE_OP__INIT;
     assert_int_equal(patch_write(&patch, place(""), 10, "ab", 2), ERR_OK);
@@ -247,9 +231,8 @@ static void check_stage(unsigned *seed, const struct patch *patch, const uint8_t
     patch_done(&again);
 }
 
-static void random_calls_give_the_same_content_as_a_plain_file(void **state)
+TEST(random_calls_give_the_same_content_as_a_plain_file)
 {
-    (void)state;
     unsigned seed = 20240117;
     printf("seed=%u\n", seed);
     for (int round = 0; round < 2000; round++) {
@@ -279,21 +262,4 @@ static void random_calls_give_the_same_content_as_a_plain_file(void **state)
         buffer_done(&out);
         patch_done(&patch);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_empty_patch_changes_nothing),
-        cmocka_unit_test(a_truncate_to_zero_and_writes_need_no_base),
-        cmocka_unit_test(an_append_goes_to_the_end_of_whatever_is_there_at_publish),
-        cmocka_unit_test(a_write_after_an_append_keeps_their_order),
-        cmocka_unit_test(a_longer_truncate_after_a_shorter_one_fills_with_zeros),
-        cmocka_unit_test(a_write_forgets_times_that_were_set_before_it),
-        cmocka_unit_test(more_than_the_limit_is_refused_and_changes_nothing),
-        cmocka_unit_test(too_many_ranges_are_refused_until_they_are_collapsed),
-        cmocka_unit_test(an_op_carries_all_ranges_and_times),
-        cmocka_unit_test(random_calls_give_the_same_content_as_a_plain_file),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

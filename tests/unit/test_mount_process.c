@@ -4,25 +4,19 @@
  */
 #include "fs/mount/base/process.h"
 #include "tests/lib/emulator.h"
+#include "tests/lib/test.h"
 
 #include <fcntl.h>
 #include <grp.h>
 #include <pthread.h>
 #include <sched.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define SKIPPED 77 /* exit status */
 #define NOBODY  65534
@@ -68,6 +62,8 @@ static int teardown(void **state)
     return 0;
 }
 
+FIXTURE(void, NULL, teardown);
+
 static int begin_group(void)
 {
     return setpgid(0, 0);
@@ -112,9 +108,8 @@ static pid_t kin(pid_t tid, enum process_relative kin)
     return tgid;
 }
 
-static void each_relative_is_found(void **state)
+TEST_F(each_relative_is_found)
 {
-    (void)state;
     family_start(begin_group);
     assert_int_equal(kin(family.grandchild, PROCESS_ITSELF), family.grandchild);
     assert_int_equal(kin(family.grandchild, PROCESS_PARENT), family.child);
@@ -123,9 +118,8 @@ static void each_relative_is_found(void **state)
     assert_int_equal(kin(family.child, PROCESS_LEADER), family.child);
 }
 
-static void the_end_of_a_watched_process_is_noticed(void **state)
+TEST_F(the_end_of_a_watched_process_is_noticed)
 {
-    (void)state;
     family_start(begin_group);
     struct process process = process_open_relative(family.grandchild, PROCESS_PARENT);
     assert_int_equal(process.tgid, family.child);
@@ -136,9 +130,8 @@ static void the_end_of_a_watched_process_is_noticed(void **state)
     process_close(&process);
 }
 
-static void a_leader_that_has_ended_is_no_leader(void **state)
+TEST_F(a_leader_that_has_ended_is_no_leader)
 {
-    (void)state;
     family_start(begin_group);
     pid_t leader = family.child;
     child_kill();
@@ -148,10 +141,9 @@ static void a_leader_that_has_ended_is_no_leader(void **state)
     assert_int_not_equal(kin(family.grandchild, PROCESS_PARENT), leader);
 }
 
-static void an_adopting_process_is_no_parent(void **state)
+TEST_F(an_adopting_process_is_no_parent)
 {
     skip_if_emulated();
-    (void)state;
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
     family_start(begin_session);
     assert_int_equal(kin(family.grandchild, PROCESS_PARENT), family.child);
@@ -219,15 +211,13 @@ static pid_t look_as_nobody(pid_t child)
     return is_nobody ? look_for_parent(child) : SKIPPED;
 }
 
-static void process_1_of_a_container_is_a_parent(void **state)
+TEST_F(process_1_of_a_container_is_a_parent)
 {
-    (void)state;
     look_in_container(PROC_HIDES, look_for_parent, 1);
 }
 
-static void a_parent_that_proc_hides_is_unknown(void **state)
+TEST_F(a_parent_that_proc_hides_is_unknown)
 {
-    (void)state;
     look_in_container(PROC_HIDES, look_as_nobody, 0);
 }
 
@@ -241,10 +231,9 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-static void a_thread_is_its_process(void **state)
+TEST_F(a_thread_is_its_process)
 {
     pthread_t thread;
-    (void)state;
     assert_int_equal(pthread_create(&thread, NULL, thread_main, NULL), 0);
     assert_int_equal(pthread_join(thread, NULL), 0);
 }
@@ -267,16 +256,14 @@ static pid_t look_from_thread(pid_t child)
 }
 
 /* In the host's /proc the thread's id, 3, belongs to a kernel thread. */
-static void a_thread_is_not_looked_for_in_the_proc_of_another_namespace(void **state)
+TEST_F(a_thread_is_not_looked_for_in_the_proc_of_another_namespace)
 {
-    (void)state;
     look_in_container(PROC_OF_HOST, look_from_thread, 0);
 }
 
-static void an_invisible_process_is_unknown(void **state)
+TEST_F(an_invisible_process_is_unknown)
 {
     const enum process_relative kins[] = {PROCESS_ITSELF, PROCESS_PARENT, PROCESS_LEADER};
-    (void)state;
     family_start(NULL);
     pid_t gone = family.child;
     child_end();
@@ -286,12 +273,11 @@ static void an_invisible_process_is_unknown(void **state)
     }
 }
 
-static void descriptors_that_write_to_a_file_are_counted(void **state)
+TEST_F(descriptors_that_write_to_a_file_are_counted)
 {
     char path[64];
     struct stat stat;
     FILE *file = tmpfile();
-    (void)state;
     assert_non_null(file);
     assert_int_equal(fstat(fileno(file), &stat), 0);
     assert_int_equal(process_writers(getpid(), stat.st_ino), 1);
@@ -311,35 +297,14 @@ static void descriptors_that_write_to_a_file_are_counted(void **state)
     assert_int_equal(process_writers(getpid(), stat.st_ino), 0);
 }
 
-static void a_description_names_host_number_and_command(void **state)
+TEST_F(a_description_names_host_number_and_command)
 {
     skip_if_emulated();
     char text[PROCESS_TEXT_BYTES];
     char wanted[64];
-    (void)state;
     process_describe(getpid(), "host", text, sizeof text);
     (void)snprintf(wanted, sizeof wanted, "host %d test_", (int)getpid());
     assert_memory_equal(text, wanted, strlen(wanted));
     process_describe(0, "host", text, sizeof text);
     assert_string_equal(text, "host 0 ");
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(each_relative_is_found),
-        TEST(the_end_of_a_watched_process_is_noticed),
-        TEST(a_leader_that_has_ended_is_no_leader),
-        TEST(an_adopting_process_is_no_parent),
-        TEST(process_1_of_a_container_is_a_parent),
-        TEST(a_parent_that_proc_hides_is_unknown),
-        TEST(a_thread_is_its_process),
-        TEST(a_thread_is_not_looked_for_in_the_proc_of_another_namespace),
-        TEST(an_invisible_process_is_unknown),
-        TEST(descriptors_that_write_to_a_file_are_counted),
-        TEST(a_description_names_host_number_and_command),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,23 +6,18 @@
 #include "fs/mount/files/publish.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/writer.h"
 #include "tests/lib/mount_fixture.h"
+#include "tests/lib/test.h"
 
 #define FILE_INO    9u
 #define FILE_NODEID (FILE_INO << 1)
 
-static struct mount_fixture fixture;
+static struct mount_fixture env;
 static struct inode *file;
 
 struct waiting {
@@ -46,12 +41,12 @@ static bool publish(struct waiting *waiting)
 
 static void write_text(uint64_t offset, const char *text)
 {
-    assert_int_equal(publish_write(&fixture.mount, file, offset, text, strlen(text)), ERR_OK);
+    assert_int_equal(publish_write(&env.mount, file, offset, text, strlen(text)), ERR_OK);
 }
 
 static void rewrite(const char *text)
 {
-    assert_int_equal(publish_set_length(&fixture.mount, file, 0), ERR_OK);
+    assert_int_equal(publish_set_length(&env.mount, file, 0), ERR_OK);
     write_text(0, text);
 }
 
@@ -67,7 +62,7 @@ static void commit(size_t index, uint64_t zxid, uint32_t version, size_t len)
     Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, zxid);
     attr.version = version;
     attr.data_bytes = len;
-    fixture_answer(&fixture, index, ERR_OK,
+    fixture_answer(&env, index, ERR_OK,
                    WIRE(Answer, answer, .zxid = zxid, .attr = &attr, .grant = 2));
 }
 
@@ -84,31 +79,32 @@ static void expect_view(const char *text)
 static int setup(void **state)
 {
     (void)state;
-    mount_fixture_open(&fixture);
-    file = fixture_held(&fixture, FILE_INO, WIRE__KIND__KIND_FILE, 3);
+    mount_fixture_open(&env);
+    file = fixture_held(&env, FILE_INO, WIRE__KIND__KIND_FILE, 3);
     file->attr.data_bytes = 3;
-    content_set(&fixture.mount, file, content_new("old", 3, 3));
+    content_set(&env.mount, file, content_new("old", 3, 3));
     return 0;
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    mount_fixture_close(&fixture);
+    mount_fixture_close(&env);
     return 0;
 }
 
-static void a_rewrite_in_pieces_is_one_entry(void **state)
+FIXTURE(void, setup, teardown);
+
+TEST_F(a_rewrite_in_pieces_is_one_entry)
 {
-    (void)state;
     struct waiting waiting;
     rewrite("new ");
     write_text(4, "text");
     expect_view("new text");
-    assert_int_equal(fixture.call_count, 0);
+    assert_int_equal(env.call_count, 0);
     assert_true(publish(&waiting));
-    assert_int_equal(fixture.call_count, 1);
-    const struct fixture_call *call = &fixture.call[0];
+    assert_int_equal(env.call_count, 1);
+    const struct fixture_call *call = &env.call[0];
     assert_int_equal(call->op, WIRE__OP__BODY_WRITE);
     assert_int_equal(call->ino, FILE_INO);
     assert_true(call->truncate);
@@ -123,17 +119,15 @@ static void a_rewrite_in_pieces_is_one_entry(void **state)
     assert_int_equal(file->content->mzxid, 5);
 }
 
-static void a_file_without_changes_has_no_publish_to_wait_for(void **state)
+TEST_F(a_file_without_changes_has_no_publish_to_wait_for)
 {
-    (void)state;
     struct waiting waiting;
     assert_false(publish(&waiting));
     assert_int_equal(waiting.count, 0);
 }
 
-static void writes_during_a_publish_follow_in_an_entry_of_their_own(void **state)
+TEST_F(writes_during_a_publish_follow_in_an_entry_of_their_own)
 {
-    (void)state;
     struct waiting first;
     struct waiting second;
     rewrite("one");
@@ -141,22 +135,21 @@ static void writes_during_a_publish_follow_in_an_entry_of_their_own(void **state
     write_text(3, "two");
     expect_view("onetwo");
     assert_true(publish(&second));
-    assert_int_equal(fixture.call_count, 1); /* in order, one at a time */
+    assert_int_equal(env.call_count, 1); /* in order, one at a time */
     commit(0, 5, 1, 3);
     assert_int_equal(first.count, 1);
     assert_int_equal(second.count, 0);
-    assert_int_equal(fixture.call_count, 2);
-    assert_false(fixture.call[1].truncate);
-    assert_memory_equal(fixture.call[1].range.data, "two", 3);
+    assert_int_equal(env.call_count, 2);
+    assert_false(env.call[1].truncate);
+    assert_memory_equal(env.call[1].range.data, "two", 3);
     expect_view("onetwo");
     commit(1, 6, 2, 6);
     assert_int_equal(second.count, 1);
     assert_null(file->publish);
 }
 
-static void a_file_that_another_host_changed_in_between_is_read_again(void **state)
+TEST_F(a_file_that_another_host_changed_in_between_is_read_again)
 {
-    (void)state;
     struct waiting waiting;
     write_text(0, "O");
     assert_true(publish(&waiting));
@@ -165,127 +158,119 @@ static void a_file_that_another_host_changed_in_between_is_read_again(void **sta
     assert_null(content_current(file));
 }
 
-static void a_failure_is_reported_to_the_waiters_and_the_changes_are_dropped(void **state)
+TEST_F(a_failure_is_reported_to_the_waiters_and_the_changes_are_dropped)
 {
-    (void)state;
     struct waiting waiting;
     rewrite("lost");
     assert_true(publish(&waiting));
-    fixture_answer(&fixture, 0, ERR_NO_LEADER, NULL);
+    fixture_answer(&env, 0, ERR_NO_LEADER, NULL);
     assert_int_equal(waiting.err, ERR_NO_LEADER);
     assert_null(file->publish);
-    assert_int_equal(fixture_count(&fixture, FILE_NODEID, NULL), 1);
+    assert_int_equal(fixture_count(&env, FILE_NODEID, NULL), 1);
     expect_view("old");
-    fixture.status.leader = 0;
-    assert_true(mount_is_without_leader(&fixture.mount));
+    env.status.leader = 0;
+    assert_true(mount_is_without_leader(&env.mount));
 }
 
-static void
-a_publish_without_a_waiter_is_retried_and_its_failure_is_reported_once_later(void **state)
+TEST_F(a_publish_without_a_waiter_is_retried_and_its_failure_is_reported_once_later)
 {
-    (void)state;
-    struct handle *handle = handle_open(&fixture.mount, file, O_WRONLY, 0);
+    struct handle *handle = handle_open(&env.mount, file, O_WRONLY, 0);
     assert_non_null(handle);
     write_through(handle, 0, "new");
     assert_true(publish_now(file, NULL));
-    assert_int_equal(fixture.call[0].options.timeout_ms, 0);
-    fixture_answer(&fixture, 0, ERR_SESSION_EXPIRED, NULL);
+    assert_int_equal(env.call[0].options.timeout_ms, 0);
+    fixture_answer(&env, 0, ERR_SESSION_EXPIRED, NULL);
     assert_int_equal(handle_take_error(handle), ERR_SESSION_EXPIRED);
     assert_int_equal(handle_take_error(handle), ERR_OK);
-    assert_int_equal(fixture.mount.publishes->lost_closes, 0);
-    handle_close(&fixture.mount, handle);
+    assert_int_equal(env.mount.publishes->lost_closes, 0);
+    handle_close(&env.mount, handle);
     rewrite("lost");
     assert_true(publish_now(file, NULL));
-    fixture_answer(&fixture, 1, ERR_SESSION_EXPIRED, NULL);
-    assert_int_equal(fixture.mount.publishes->lost_closes, 1);
+    fixture_answer(&env, 1, ERR_SESSION_EXPIRED, NULL);
+    assert_int_equal(env.mount.publishes->lost_closes, 1);
 }
 
-static void every_writer_of_a_failed_publish_gets_the_error(void **state)
+TEST_F(every_writer_of_a_failed_publish_gets_the_error)
 {
-    (void)state;
     struct waiting waiting;
-    struct handle *one = handle_open(&fixture.mount, file, O_WRONLY, 0);
-    struct handle *two = handle_open(&fixture.mount, file, O_WRONLY, 0);
-    struct handle *idle = handle_open(&fixture.mount, file, O_WRONLY, 0);
+    struct handle *one = handle_open(&env.mount, file, O_WRONLY, 0);
+    struct handle *two = handle_open(&env.mount, file, O_WRONLY, 0);
+    struct handle *idle = handle_open(&env.mount, file, O_WRONLY, 0);
     assert_true(one != NULL && two != NULL && idle != NULL);
     write_through(one, 0, "1");
     write_through(two, 1, "2");
     assert_true(publish(&waiting)); /* either writer, or a third program, may publish */
-    fixture_answer(&fixture, 0, ERR_QUOTA, NULL);
+    fixture_answer(&env, 0, ERR_QUOTA, NULL);
     assert_int_equal(waiting.err, ERR_QUOTA);
     assert_int_equal(handle_take_error(one), ERR_QUOTA);
     assert_int_equal(handle_take_error(two), ERR_QUOTA);
     assert_int_equal(handle_take_error(idle), ERR_OK);
-    handle_close(&fixture.mount, one);
-    handle_close(&fixture.mount, two);
-    handle_close(&fixture.mount, idle);
+    handle_close(&env.mount, one);
+    handle_close(&env.mount, two);
+    handle_close(&env.mount, idle);
 }
 
-static void nothing_is_published_after_the_lost_beginning_of_a_new_file(void **state)
+TEST_F(nothing_is_published_after_the_lost_beginning_of_a_new_file)
 {
-    (void)state;
     struct waiting waiting;
-    struct handle *handle = handle_open(&fixture.mount, file, O_WRONLY, 0);
+    struct handle *handle = handle_open(&env.mount, file, O_WRONLY, 0);
     assert_non_null(handle);
     file->attr.data_bytes = 0;
-    content_set(&fixture.mount, file, content_new("", 0, 3));
+    content_set(&env.mount, file, content_new("", 0, 3));
     write_through(handle, 0, "beginning");
     assert_true(publish(&waiting));
     write_through(handle, 9, "end");
-    fixture_answer(&fixture, 0, ERR_QUOTA, NULL);
+    fixture_answer(&env, 0, ERR_QUOTA, NULL);
     assert_true(publish(&waiting));
     assert_int_equal(waiting.err, ERR_QUOTA);
-    assert_int_equal(fixture.call_count, 1);
+    assert_int_equal(env.call_count, 1);
     expect_view("");
     write_through(handle, 0, "beginning");
     assert_true(publish(&waiting));
     write_through(handle, 9, "end");
-    fixture_answer(&fixture, 1, ERR_QUOTA, NULL);
+    fixture_answer(&env, 1, ERR_QUOTA, NULL);
     write_through(handle, 0, "beginning"); /* once more */
     assert_true(publish(&waiting));
-    assert_memory_equal(fixture.call[2].range.data, "beginningend", 12);
+    assert_memory_equal(env.call[2].range.data, "beginningend", 12);
     commit(2, 5, 1, 12);
     assert_int_equal(waiting.err, ERR_OK);
-    handle_close(&fixture.mount, handle);
+    handle_close(&env.mount, handle);
 }
 
-static void a_change_is_published_as_that_of_the_user_who_opened_the_file(void **state)
+TEST_F(a_change_is_published_as_that_of_the_user_who_opened_the_file)
 {
-    (void)state;
     struct caller *caller = caller_new(1000, 1000);
-    struct handle *handle = handle_open(&fixture.mount, file, O_WRONLY, 0);
+    struct handle *handle = handle_open(&env.mount, file, O_WRONLY, 0);
     assert_non_null(handle);
     handle->caller = caller;
     rewrite("one");
     publish_made_by(file, handle->caller, 0, 0);
     assert_true(publish_now(file, NULL));
-    assert_int_equal(fixture.call[0].uid, 1000);
+    assert_int_equal(env.call[0].uid, 1000);
     write_text(0, "two");
     publish_made_by(file, handle->caller, 0, 0);
-    handle_close(&fixture.mount, handle); /* The change keeps the caller's identity alive. */
+    handle_close(&env.mount, handle); /* The change keeps the caller's identity alive. */
     assert_true(publish_now(file, NULL));
     commit(0, 5, 1, 3);
-    assert_int_equal(fixture.call_count, 2);
-    assert_int_equal(fixture.call[1].uid, 1000);
+    assert_int_equal(env.call_count, 2);
+    assert_int_equal(env.call[1].uid, 1000);
     commit(1, 6, 2, 3);
     assert_null(file->publish);
 }
 
-static void a_removed_file_lives_on_for_programs_that_have_it_open(void **state)
+TEST_F(a_removed_file_lives_on_for_programs_that_have_it_open)
 {
-    (void)state;
     struct waiting waiting;
     rewrite("more than before");
     assert_true(publish(&waiting));
-    fixture_answer(&fixture, 0, ERR_STALE, NULL);
+    fixture_answer(&env, 0, ERR_STALE, NULL);
     assert_int_equal(waiting.err, ERR_OK);
     assert_true(file->gone);
     expect_view("more than before");
 }
 
-static void a_cancelled_waiter_is_not_called(void **state)
+TEST_F(a_cancelled_waiter_is_not_called)
 {
-    (void)state;
     struct waiting first;
     struct waiting second;
     rewrite("one");
@@ -301,23 +286,21 @@ static void a_cancelled_waiter_is_not_called(void **state)
     assert_null(file->publish);
 }
 
-static void an_append_sends_only_its_bytes(void **state)
+TEST_F(an_append_sends_only_its_bytes)
 {
-    (void)state;
     struct waiting waiting;
-    assert_int_equal(publish_append(&fixture.mount, file, "line\n", 5), ERR_OK);
+    assert_int_equal(publish_append(&env.mount, file, "line\n", 5), ERR_OK);
     expect_view("oldline\n");
     assert_true(publish(&waiting));
-    assert_false(fixture.call[0].truncate);
-    assert_int_equal(fixture.call[0].ranges, 0);
-    assert_memory_equal(fixture.call[0].append.data, "line\n", 5);
+    assert_false(env.call[0].truncate);
+    assert_int_equal(env.call[0].ranges, 0);
+    assert_memory_equal(env.call[0].append.data, "line\n", 5);
     commit(0, 5, 1, 8);
     expect_view("oldline\n");
 }
 
-static void times_set_after_the_last_write_win(void **state)
+TEST_F(times_set_after_the_last_write_win)
 {
-    (void)state;
     struct waiting waiting;
     write_text(0, "x");
     assert_true(publish_is_pending(file));
@@ -330,56 +313,52 @@ static void times_set_after_the_last_write_win(void **state)
     commit(0, 5, 1, 3);
 }
 
-static void a_write_beyond_the_limit_is_refused_and_the_content_stays(void **state)
+TEST_F(a_write_beyond_the_limit_is_refused_and_the_content_stays)
 {
-    (void)state;
-    fixture.status.file_bytes_max = 8;
+    env.status.file_bytes_max = 8;
     write_text(0, "12345678");
-    assert_int_equal(publish_write(&fixture.mount, file, 8, "9", 1), ERR_FILE_TOO_BIG);
-    assert_int_equal(publish_append(&fixture.mount, file, "9", 1), ERR_FILE_TOO_BIG);
-    assert_int_equal(publish_set_length(&fixture.mount, file, 9), ERR_FILE_TOO_BIG);
+    assert_int_equal(publish_write(&env.mount, file, 8, "9", 1), ERR_FILE_TOO_BIG);
+    assert_int_equal(publish_append(&env.mount, file, "9", 1), ERR_FILE_TOO_BIG);
+    assert_int_equal(publish_set_length(&env.mount, file, 9), ERR_FILE_TOO_BIG);
     expect_view("12345678");
 }
 
-static void a_refused_first_write_leaves_no_publish_behind(void **state)
+TEST_F(a_refused_first_write_leaves_no_publish_behind)
 {
-    (void)state;
-    fixture.status.file_bytes_max = 3;
-    assert_int_equal(publish_write(&fixture.mount, file, 3, "9", 1), ERR_FILE_TOO_BIG);
+    env.status.file_bytes_max = 3;
+    assert_int_equal(publish_write(&env.mount, file, 3, "9", 1), ERR_FILE_TOO_BIG);
     assert_null(file->publish);
 }
 
-static void bytes_on_top_of_a_new_content_that_failed_do_not_end_up_in_the_old_one(void **state)
+TEST_F(bytes_on_top_of_a_new_content_that_failed_do_not_end_up_in_the_old_one)
 {
-    (void)state;
     struct waiting first;
     struct waiting second;
-    struct handle *handle = handle_open(&fixture.mount, file, O_WRONLY | O_TRUNC, 0);
+    struct handle *handle = handle_open(&env.mount, file, O_WRONLY | O_TRUNC, 0);
     assert_non_null(handle);
     handle->truncated = true;
     rewrite("one");
     assert_true(publish(&first));
     write_text(3, "two");
     assert_true(publish(&second));
-    fixture_answer(&fixture, 0, ERR_QUOTA, NULL);
+    fixture_answer(&env, 0, ERR_QUOTA, NULL);
     assert_int_equal(first.err, ERR_QUOTA);
     assert_int_equal(second.err, ERR_QUOTA);
-    assert_int_equal(fixture.call_count, 1);
+    assert_int_equal(env.call_count, 1);
     assert_null(file->publish);
     expect_view("old");
     assert_int_equal(handle->lost, ERR_QUOTA);
     assert_int_equal(handle_resize(handle, 1), ERR_QUOTA);
     assert_int_equal(handle_resize(handle, 0), ERR_OK);
     assert_int_equal(handle->lost, ERR_OK);
-    handle_close(&fixture.mount, handle);
+    handle_close(&env.mount, handle);
 }
 
-static void a_new_content_of_which_a_part_was_refused_is_not_sent(void **state)
+TEST_F(a_new_content_of_which_a_part_was_refused_is_not_sent)
 {
-    (void)state;
     struct waiting waiting;
-    struct handle *handle = handle_open(&fixture.mount, file, O_WRONLY | O_TRUNC, 0);
-    struct handle *other = handle_open(&fixture.mount, file, O_WRONLY, 0);
+    struct handle *handle = handle_open(&env.mount, file, O_WRONLY | O_TRUNC, 0);
+    struct handle *other = handle_open(&env.mount, file, O_WRONLY, 0);
     assert_non_null(handle);
     assert_non_null(other);
     handle->truncated = true;
@@ -388,20 +367,19 @@ static void a_new_content_of_which_a_part_was_refused_is_not_sent(void **state)
     publish_refuse_write(handle, 3, 5, ERR_FILE_TOO_BIG);
     assert_true(publish(&waiting));
     assert_int_equal(waiting.err, ERR_FILE_TOO_BIG);
-    assert_int_equal(fixture.call_count, 0);
+    assert_int_equal(env.call_count, 0);
     expect_view("old");
-    handle_close(&fixture.mount, other);
-    handle_close(&fixture.mount, handle);
+    handle_close(&env.mount, other);
+    handle_close(&env.mount, handle);
 }
 
-static void a_refused_append_undoes_the_earlier_appends_of_its_program(void **state)
+TEST_F(a_refused_append_undoes_the_earlier_appends_of_its_program)
 {
-    (void)state;
-    struct handle *handle = handle_open(&fixture.mount, file, O_WRONLY | O_APPEND, 0);
-    struct handle *other = handle_open(&fixture.mount, file, O_WRONLY | O_APPEND, 0);
+    struct handle *handle = handle_open(&env.mount, file, O_WRONLY | O_APPEND, 0);
+    struct handle *other = handle_open(&env.mount, file, O_WRONLY | O_APPEND, 0);
     assert_non_null(handle);
     assert_non_null(other);
-    assert_int_equal(publish_append(&fixture.mount, file, "line\n", 5), ERR_OK);
+    assert_int_equal(publish_append(&env.mount, file, "line\n", 5), ERR_OK);
     handle->written = true;
     other->written = true; /* The lines of the two handles cannot be told apart. */
     publish_refuse_write(handle, 8, 5, ERR_FILE_TOO_BIG);
@@ -411,8 +389,8 @@ static void a_refused_append_undoes_the_earlier_appends_of_its_program(void **st
     expect_view("old");
     assert_int_equal(handle_take_error(handle), ERR_FILE_TOO_BIG);
     assert_int_equal(handle->lost, ERR_OK); /* The next line goes to the end, wherever that is. */
-    handle_close(&fixture.mount, other);
-    handle_close(&fixture.mount, handle);
+    handle_close(&env.mount, other);
+    handle_close(&env.mount, handle);
 }
 
 /* ---- more than one entry holds ---- */
@@ -423,31 +401,30 @@ static void write_large(void)
 {
     uint8_t *bytes = calloc(1, LARGE);
     assert_non_null(bytes);
-    fixture.status.file_bytes_max = FILE_BYTES_LIMIT;
-    assert_int_equal(publish_set_length(&fixture.mount, file, 0), ERR_OK);
-    assert_int_equal(publish_write(&fixture.mount, file, 0, bytes, LARGE), ERR_OK);
+    env.status.file_bytes_max = FILE_BYTES_LIMIT;
+    assert_int_equal(publish_set_length(&env.mount, file, 0), ERR_OK);
+    assert_int_equal(publish_write(&env.mount, file, 0, bytes, LARGE), ERR_OK);
     free(bytes);
 }
 
-static void a_large_patch_goes_as_parts_and_then_as_one_entry(void **state)
+TEST_F(a_large_patch_goes_as_parts_and_then_as_one_entry)
 {
-    (void)state;
     struct waiting waiting;
     write_large();
     assert_true(publish(&waiting));
     size_t answered = 0;
-    while (answered < fixture.call_count && fixture.call[answered].op == WIRE__OP__BODY_STAGE) {
-        assert_int_equal(fixture.call[answered].parts, answered);
-        assert_true(fixture.call_count - answered <= 4);
-        fixture_answer(&fixture, answered++, ERR_OK, NULL);
+    while (answered < env.call_count && env.call[answered].op == WIRE__OP__BODY_STAGE) {
+        assert_int_equal(env.call[answered].parts, answered);
+        assert_true(env.call_count - answered <= 4);
+        fixture_answer(&env, answered++, ERR_OK, NULL);
     }
     assert_int_equal(answered, 6);
-    assert_int_equal(fixture.call_count, 7);
-    assert_int_equal(fixture.call[6].op, WIRE__OP__BODY_WRITE);
-    assert_int_equal(fixture.call[6].parts, 6);
-    assert_int_equal(fixture.call[6].stage, fixture.call[0].stage);
-    assert_int_equal(fixture.call[6].ranges, 0);
-    assert_true(fixture.call[6].truncate);
+    assert_int_equal(env.call_count, 7);
+    assert_int_equal(env.call[6].op, WIRE__OP__BODY_WRITE);
+    assert_int_equal(env.call[6].parts, 6);
+    assert_int_equal(env.call[6].stage, env.call[0].stage);
+    assert_int_equal(env.call[6].ranges, 0);
+    assert_true(env.call[6].truncate);
     assert_int_equal(waiting.count, 0);
     commit(6, 30, 1, LARGE);
     assert_int_equal(waiting.count, 1);
@@ -455,38 +432,36 @@ static void a_large_patch_goes_as_parts_and_then_as_one_entry(void **state)
     assert_int_equal(file->content->len, LARGE);
 }
 
-static void a_publish_that_finds_the_client_full_waits_its_turn(void **state)
+TEST_F(a_publish_that_finds_the_client_full_waits_its_turn)
 {
-    (void)state;
     static uint8_t bytes[MIB];
     struct waiting waiting;
     for (uint64_t ino = 20; ino < 40; ino++) {
-        struct inode *inode = fixture_held(&fixture, ino, WIRE__KIND__KIND_FILE, 3);
-        assert_int_equal(publish_write(&fixture.mount, inode, 0, bytes, MIB), ERR_OK);
+        struct inode *inode = fixture_held(&env, ino, WIRE__KIND__KIND_FILE, 3);
+        assert_int_equal(publish_write(&env.mount, inode, 0, bytes, MIB), ERR_OK);
         assert_true(publish_now(inode, NULL));
     }
     write_text(0, "new");
     assert_true(publish(&waiting));
-    assert_int_equal(fixture.call_count, 16);
-    fixture_answer(&fixture, 0, ERR_QUOTA, NULL);
-    assert_int_equal(fixture.call_count, 17);
-    assert_int_equal(fixture.call[16].ino, 36);
+    assert_int_equal(env.call_count, 16);
+    fixture_answer(&env, 0, ERR_QUOTA, NULL);
+    assert_int_equal(env.call_count, 17);
+    assert_int_equal(env.call[16].ino, 36);
     for (size_t i = 1; i < 20; i++) {
-        fixture_answer(&fixture, i, ERR_QUOTA, NULL);
+        fixture_answer(&env, i, ERR_QUOTA, NULL);
     }
-    assert_int_equal(fixture.call_count, 21);
+    assert_int_equal(env.call_count, 21);
     commit(20, 5, 1, 3);
     assert_int_equal(waiting.err, ERR_OK);
 }
 
-static void a_waiting_publish_is_dropped_if_its_file_was_replaced(void **state)
+TEST_F(a_waiting_publish_is_dropped_if_its_file_was_replaced)
 {
-    (void)state;
     static uint8_t bytes[MIB];
     struct waiting waiting;
     for (uint64_t ino = 20; ino < 36; ino++) {
-        struct inode *inode = fixture_held(&fixture, ino, WIRE__KIND__KIND_FILE, 3);
-        assert_int_equal(publish_write(&fixture.mount, inode, 0, bytes, MIB), ERR_OK);
+        struct inode *inode = fixture_held(&env, ino, WIRE__KIND__KIND_FILE, 3);
+        assert_int_equal(publish_write(&env.mount, inode, 0, bytes, MIB), ERR_OK);
         assert_true(publish_now(inode, NULL));
     }
     write_text(0, "sent next");
@@ -496,37 +471,36 @@ static void a_waiting_publish_is_dropped_if_its_file_was_replaced(void **state)
     assert_int_equal(waiting.err, ERR_SESSION_EXPIRED);
     assert_null(file->publish);
     for (size_t i = 0; i < 16; i++) {
-        fixture_answer(&fixture, i, ERR_QUOTA, NULL);
+        fixture_answer(&env, i, ERR_QUOTA, NULL);
     }
-    assert_int_equal(fixture.call_count, 16);
+    assert_int_equal(env.call_count, 16);
 }
 
-static void a_part_that_fails_ends_the_publish_and_drops_the_stage(void **state)
+TEST_F(a_part_that_fails_ends_the_publish_and_drops_the_stage)
 {
-    (void)state;
     struct waiting waiting;
     write_large();
     assert_true(publish(&waiting));
-    assert_int_equal(fixture.call_count, 4);
-    fixture_answer(&fixture, 0, ERR_OK, NULL);
-    fixture_answer(&fixture, 1, ERR_LIMIT, NULL);
+    assert_int_equal(env.call_count, 4);
+    fixture_answer(&env, 0, ERR_OK, NULL);
+    fixture_answer(&env, 1, ERR_LIMIT, NULL);
     for (size_t i = 2; i < 5; i++) {
         assert_int_equal(waiting.count, 0);
-        fixture_answer(&fixture, i, ERR_OK, NULL);
+        fixture_answer(&env, i, ERR_OK, NULL);
     }
     assert_int_equal(waiting.count, 1);
     assert_int_equal(waiting.err, ERR_LIMIT);
-    assert_int_equal(fixture.call_count, 6); /* five parts, and the drop */
-    assert_int_equal(fixture.call[5].op, WIRE__OP__BODY_STAGE);
-    assert_int_equal(fixture.call[5].ranges, 0);
-    fixture_answer(&fixture, 5, ERR_OK, NULL);
+    assert_int_equal(env.call_count, 6); /* five parts, and the drop */
+    assert_int_equal(env.call[5].op, WIRE__OP__BODY_STAGE);
+    assert_int_equal(env.call[5].ranges, 0);
+    fixture_answer(&env, 5, ERR_OK, NULL);
 }
 
 /* ---- on condition of a version ---- */
 
 static struct handle *open_file(int flags)
 {
-    struct handle *handle = handle_open(&fixture.mount, file, flags, 0);
+    struct handle *handle = handle_open(&env.mount, file, flags, 0);
     assert_non_null(handle);
     return handle;
 }
@@ -534,7 +508,7 @@ static struct handle *open_file(int flags)
 /* Begins a write as thread `tid` of the program that opened the handle. */
 static enum err begin(struct handle *handle, pid_t tid)
 {
-    return writer_begin(&fixture.mount, file, handle, tid);
+    return writer_begin(&env.mount, file, handle, tid);
 }
 
 static void rewrite_through(struct handle *handle, const char *text)
@@ -544,38 +518,36 @@ static void rewrite_through(struct handle *handle, const char *text)
     handle->written = true;
 }
 
-static void a_condition_is_used_up_by_the_next_publish(void **state)
+TEST_F(a_condition_is_used_up_by_the_next_publish)
 {
-    (void)state;
     struct waiting waiting;
     struct handle *handle = open_file(O_WRONLY);
-    assert_int_equal(condition_set(&fixture.mount, file, gettid(), 7), ERR_OK);
+    assert_int_equal(condition_set(&env.mount, file, gettid(), 7), ERR_OK);
     assert_int_equal(begin(handle, gettid()), ERR_OK);
     rewrite_through(handle, "one");
     publish_is_whole(handle);
     assert_true(publish(&waiting));
-    assert_true(fixture.call[0].if_version);
-    fixture_answer(&fixture, 0, ERR_BAD_VERSION, NULL);
+    assert_true(env.call[0].if_version);
+    fixture_answer(&env, 0, ERR_BAD_VERSION, NULL);
     assert_int_equal(waiting.err, ERR_BAD_VERSION);
     assert_int_equal(begin(handle, gettid()),
                      ERR_BAD_VERSION); /* This write is a part of the same change. */
-    handle_close(&fixture.mount, handle);
+    handle_close(&env.mount, handle);
     handle = open_file(O_WRONLY);
     assert_int_equal(begin(handle, gettid()), ERR_OK);
     rewrite_through(handle, "two");
     assert_true(publish(&waiting));
-    assert_false(fixture.call[1].if_version);
+    assert_false(env.call[1].if_version);
     commit(1, 30, 1, 3);
     assert_int_equal(waiting.err, ERR_OK);
-    handle_close(&fixture.mount, handle);
+    handle_close(&env.mount, handle);
 }
 
-static void changes_on_a_condition_are_seen_by_their_writer_alone_until_committed(void **state)
+TEST_F(changes_on_a_condition_are_seen_by_their_writer_alone_until_committed)
 {
-    (void)state;
     struct waiting waiting;
     struct handle *handle = open_file(O_RDWR);
-    assert_int_equal(condition_set(&fixture.mount, file, gettid(), 7), ERR_OK);
+    assert_int_equal(condition_set(&env.mount, file, gettid(), 7), ERR_OK);
     assert_int_equal(begin(handle, gettid()), ERR_OK);
     rewrite_through(handle, "longer");
     expect_view("old");
@@ -587,16 +559,15 @@ static void changes_on_a_condition_are_seen_by_their_writer_alone_until_committe
     assert_int_equal(publish_length(file, handle), 6);
     commit(0, 5, 8, 6);
     expect_view("longer");
-    handle_close(&fixture.mount, handle);
+    handle_close(&env.mount, handle);
 }
 
-static void an_unconditional_change_overtakes_a_conditional_one(void **state)
+TEST_F(an_unconditional_change_overtakes_a_conditional_one)
 {
-    (void)state;
     struct waiting waiting;
     struct handle *judged = open_file(O_WRONLY);
     struct handle *other = open_file(O_WRONLY);
-    assert_int_equal(condition_set(&fixture.mount, file, gettid(), 7), ERR_OK);
+    assert_int_equal(condition_set(&env.mount, file, gettid(), 7), ERR_OK);
     assert_int_equal(begin(judged, gettid()), ERR_OK);
     rewrite_through(judged, "judged");
     assert_int_equal(begin(other, 0), ERR_OK);
@@ -604,61 +575,25 @@ static void an_unconditional_change_overtakes_a_conditional_one(void **state)
     rewrite_through(other, "other");
     assert_int_equal(begin(judged, gettid()), ERR_BAD_VERSION);
     assert_true(publish(&waiting));
-    assert_false(fixture.call[0].if_version);
-    assert_memory_equal(fixture.call[0].range.data, "other", 5);
+    assert_false(env.call[0].if_version);
+    assert_memory_equal(env.call[0].range.data, "other", 5);
     commit(0, 5, 8, 5);
-    handle_close(&fixture.mount, judged);
-    handle_close(&fixture.mount, other);
+    handle_close(&env.mount, judged);
+    handle_close(&env.mount, other);
 }
 
-static void a_condition_does_not_hold_for_changes_that_others_have_begun(void **state)
+TEST_F(a_condition_does_not_hold_for_changes_that_others_have_begun)
 {
-    (void)state;
     struct handle *judged = open_file(O_WRONLY);
     struct handle *other = open_file(O_WRONLY);
     assert_int_equal(begin(other, 0), ERR_OK);
     rewrite_through(other, "other");
-    assert_int_equal(condition_set(&fixture.mount, file, gettid(), 7), ERR_OK);
+    assert_int_equal(condition_set(&env.mount, file, gettid(), 7), ERR_OK);
     assert_int_equal(begin(judged, gettid()), ERR_BAD_VERSION);
     expect_view("other");
     assert_true(publish_now(file, NULL));
-    assert_false(fixture.call[0].if_version);
+    assert_false(env.call[0].if_version);
     commit(0, 5, 8, 5);
-    handle_close(&fixture.mount, judged);
-    handle_close(&fixture.mount, other);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_rewrite_in_pieces_is_one_entry),
-        TEST(a_file_without_changes_has_no_publish_to_wait_for),
-        TEST(writes_during_a_publish_follow_in_an_entry_of_their_own),
-        TEST(a_file_that_another_host_changed_in_between_is_read_again),
-        TEST(a_failure_is_reported_to_the_waiters_and_the_changes_are_dropped),
-        TEST(a_publish_without_a_waiter_is_retried_and_its_failure_is_reported_once_later),
-        TEST(every_writer_of_a_failed_publish_gets_the_error),
-        TEST(nothing_is_published_after_the_lost_beginning_of_a_new_file),
-        TEST(a_change_is_published_as_that_of_the_user_who_opened_the_file),
-        TEST(a_removed_file_lives_on_for_programs_that_have_it_open),
-        TEST(a_cancelled_waiter_is_not_called),
-        TEST(an_append_sends_only_its_bytes),
-        TEST(times_set_after_the_last_write_win),
-        TEST(a_write_beyond_the_limit_is_refused_and_the_content_stays),
-        TEST(a_refused_first_write_leaves_no_publish_behind),
-        TEST(bytes_on_top_of_a_new_content_that_failed_do_not_end_up_in_the_old_one),
-        TEST(a_new_content_of_which_a_part_was_refused_is_not_sent),
-        TEST(a_refused_append_undoes_the_earlier_appends_of_its_program),
-        TEST(a_large_patch_goes_as_parts_and_then_as_one_entry),
-        TEST(a_publish_that_finds_the_client_full_waits_its_turn),
-        TEST(a_waiting_publish_is_dropped_if_its_file_was_replaced),
-        TEST(a_part_that_fails_ends_the_publish_and_drops_the_stage),
-        TEST(a_condition_is_used_up_by_the_next_publish),
-        TEST(changes_on_a_condition_are_seen_by_their_writer_alone_until_committed),
-        TEST(an_unconditional_change_overtakes_a_conditional_one),
-        TEST(a_condition_does_not_hold_for_changes_that_others_have_begun),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    handle_close(&env.mount, judged);
+    handle_close(&env.mount, other);
 }

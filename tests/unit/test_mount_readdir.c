@@ -8,23 +8,17 @@
 #include "fs/mount/ops/ops.h"
 
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "tests/lib/mount_fixture.h"
+#include "tests/lib/test.h"
 
 #define CHILDREN    5u
 #define REPLY_SIZE  4096u
 #define FIRST_INO   10u
 #define CALLOCS_MAX 40 /* more than a listing needs */
 
-static struct mount_fixture fixture;
+static struct mount_fixture env;
 static struct inode *root;
 static size_t replied_bytes;
 static int replied_error;
@@ -77,7 +71,7 @@ const struct fuse_ctx *fuse_req_ctx(fuse_req_t req)
 void *fuse_req_userdata(fuse_req_t req)
 {
     (void)req;
-    return &fixture.mount;
+    return &env.mount;
 }
 
 /* ---- a directory ---- */
@@ -86,8 +80,8 @@ static int setup(void **state)
 {
     (void)state;
     callocs_left = -1;
-    mount_fixture_open(&fixture);
-    root = fixture_held(&fixture, 1, WIRE__KIND__KIND_DIR, 1);
+    mount_fixture_open(&env);
+    root = fixture_held(&env, 1, WIRE__KIND__KIND_DIR, 1);
     return 0;
 }
 
@@ -95,9 +89,9 @@ static int setup(void **state)
 static void forget_children(void)
 {
     for (uint64_t ino = FIRST_INO; ino < FIRST_INO + CHILDREN; ino++) {
-        const struct inode *inode = inode_find(&fixture.mount, ino);
+        const struct inode *inode = inode_find(&env.mount, ino);
         if (inode != NULL) {
-            inode_forget(&fixture.mount, ino << 1, inode->nlookup[FACE_FILE]);
+            inode_forget(&env.mount, ino << 1, inode->nlookup[FACE_FILE]);
         }
     }
 }
@@ -107,9 +101,11 @@ static int teardown(void **state)
     (void)state;
     callocs_left = -1;
     forget_children();
-    mount_fixture_close(&fixture);
+    mount_fixture_close(&env);
     return 0;
 }
+
+FIXTURE(void, setup, teardown);
 
 static void answer_all(size_t call)
 {
@@ -127,7 +123,7 @@ static void answer_all(size_t call)
         list[i] = &entries[i];
     }
     fixture_answer(
-        &fixture, call, ERR_OK,
+        &env, call, ERR_OK,
         WIRE(Answer, answer, .entries = list, .n_entries = CHILDREN, .grant = 7, .end = true));
 }
 
@@ -136,16 +132,15 @@ static void list(off_t offset, size_t size)
 {
     replied_bytes = 0;
     replied_error = -1;
-    size_t calls = fixture.call_count;
-    ops_readdirplus((fuse_req_t)(void *)&fixture, FUSE_ROOT_ID, size, offset, NULL);
-    if (fixture.call_count > calls) {
+    size_t calls = env.call_count;
+    ops_readdirplus((fuse_req_t)(void *)&env, FUSE_ROOT_ID, size, offset, NULL);
+    if (env.call_count > calls) {
         answer_all(calls);
     }
 }
 
-static void a_listing_without_memory_for_a_node_fails_and_goes_on_later(void **state)
+TEST_F(a_listing_without_memory_for_a_node_fails_and_goes_on_later)
 {
-    (void)state;
     bool has_failed = false;
     for (long callocs = 0; callocs < CALLOCS_MAX; callocs++) {
         forget_children();
@@ -162,30 +157,16 @@ static void a_listing_without_memory_for_a_node_fails_and_goes_on_later(void **s
     assert_true(replied_bytes > 0);
 }
 
-static void a_reply_without_room_for_an_entry_is_no_end(void **state)
+TEST_F(a_reply_without_room_for_an_entry_is_no_end)
 {
-    (void)state;
     list(2, 16);
     assert_int_equal(replied_bytes, 0);
     assert_int_equal(replied_error, EINVAL);
 }
 
-static void the_listing_ends_after_the_last_entry(void **state)
+TEST_F(the_listing_ends_after_the_last_entry)
 {
-    (void)state;
     list((off_t)(16 + CHILDREN), REPLY_SIZE);
     assert_int_equal(replied_bytes, 0);
     assert_int_equal(replied_error, 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_listing_without_memory_for_a_node_fails_and_goes_on_later),
-        TEST(a_reply_without_room_for_an_entry_is_no_end),
-        TEST(the_listing_ends_after_the_last_entry),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

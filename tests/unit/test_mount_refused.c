@@ -3,16 +3,10 @@
  * Tests of fs/mount/refused: when a new content is whole again.
  */
 #include "fs/mount/files/refused.h"
+#include "tests/lib/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
-static void missing_bytes_can_be_written_in_pieces_from_the_start_on(void **state)
+TEST(missing_bytes_can_be_written_in_pieces_from_the_start_on)
 {
-    (void)state;
     struct refused refused = {0};
     refused_write(&refused, 100, 50, ERR_QUOTA);
     refused_note_write(&refused, 120, 30); /* leaves a hole */
@@ -25,9 +19,8 @@ static void missing_bytes_can_be_written_in_pieces_from_the_start_on(void **stat
     assert_int_equal(refused.err, ERR_OK);
 }
 
-static void several_refused_writes_are_one_missing_part(void **state)
+TEST(several_refused_writes_are_one_missing_part)
 {
-    (void)state;
     struct refused refused = {0};
     refused_write(&refused, 100, 10, ERR_FILE_TOO_BIG);
     refused_write(&refused, 50, 10, ERR_FILE_TOO_BIG);
@@ -37,9 +30,8 @@ static void several_refused_writes_are_one_missing_part(void **state)
     assert_int_equal(refused.err, ERR_OK);
 }
 
-static void a_file_that_ends_before_the_missing_part_does_not_lack_it(void **state)
+TEST(a_file_that_ends_before_the_missing_part_does_not_lack_it)
 {
-    (void)state;
     struct refused refused = {0};
     refused_write(&refused, 100, 10, ERR_FILE_TOO_BIG);
     refused_note_truncate(&refused, 101);
@@ -48,9 +40,8 @@ static void a_file_that_ends_before_the_missing_part_does_not_lack_it(void **sta
     assert_int_equal(refused.err, ERR_OK);
 }
 
-static void a_refused_length_is_forgotten_with_the_next_change(void **state)
+TEST(a_refused_length_is_forgotten_with_the_next_change)
 {
-    (void)state;
     struct refused refused = {0};
     refused_length(&refused, ERR_FILE_TOO_BIG);
     assert_int_equal(refused.err, ERR_FILE_TOO_BIG);
@@ -64,15 +55,4 @@ static void a_refused_length_is_forgotten_with_the_next_change(void **state)
     refused_length(&refused, ERR_FILE_TOO_BIG);
     refused_note_write(&refused, 0, 1);
     assert_int_equal(refused.err, ERR_QUOTA);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(missing_bytes_can_be_written_in_pieces_from_the_start_on),
-        cmocka_unit_test(several_refused_writes_are_one_missing_part),
-        cmocka_unit_test(a_file_that_ends_before_the_missing_part_does_not_lack_it),
-        cmocka_unit_test(a_refused_length_is_forgotten_with_the_next_change),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

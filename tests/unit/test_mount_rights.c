@@ -7,12 +7,7 @@
 
 #include <endian.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <string.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/version.h"
 #include "fs/mount/changes.h"
@@ -21,31 +16,32 @@
 #include "fs/mount/files/shown.h"
 #include "fs/mount/nodes/content.h"
 #include "tests/lib/mount_fixture.h"
+#include "tests/lib/test.h"
 
 #define FILE_INO 9u
 
-static struct mount_fixture fixture;
+static struct mount_fixture env;
 static struct inode *file;
 static struct handle *handle;
 
 /* Makes a file as if this program had just created it with this mode and owner. */
 static void make_file(uint32_t mode, uint32_t uid)
 {
-    file = fixture_held(&fixture, FILE_INO, WIRE__KIND__KIND_FILE, 3);
+    file = fixture_held(&env, FILE_INO, WIRE__KIND__KIND_FILE, 3);
     file->attr.mode = mode;
     file->attr.uid = uid;
     file->attr.gid = uid;
-    content_set(&fixture.mount, file, content_new(NULL, 0, 3));
-    handle = handle_open(&fixture.mount, file, O_CREAT | O_WRONLY, getpid());
+    content_set(&env.mount, file, content_new(NULL, 0, 3));
+    handle = handle_open(&env.mount, file, O_CREAT | O_WRONLY, getpid());
     assert_non_null(handle);
 }
 
 static int setup(void **state)
 {
     (void)state;
-    mount_fixture_open(&fixture);
-    fixture.status.trusted = true;
-    fixture.mount.feature_level = FEATURE_RIGHTS;
+    mount_fixture_open(&env);
+    env.status.trusted = true;
+    env.mount.feature_level = FEATURE_RIGHTS;
     make_file(0600, 0);
     return 0;
 }
@@ -53,26 +49,28 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
-    mount_fixture_close(&fixture);
+    mount_fixture_close(&env);
     return 0;
 }
 
+FIXTURE(void, setup, teardown);
+
 static void write_text(const char *text)
 {
-    assert_int_equal(publish_write(&fixture.mount, file, 0, text, strlen(text)), ERR_OK);
+    assert_int_equal(publish_write(&env.mount, file, 0, text, strlen(text)), ERR_OK);
     handle_note_write(handle, getpid());
 }
 
 static bool wait_with(uint32_t mode, uint32_t uid, uint32_t gid)
 {
     const struct rights rights = {.mode = mode, .uid = uid, .gid = gid};
-    return rights_wait(&fixture.mount, file, getpid(), &rights);
+    return rights_wait(&env.mount, file, getpid(), &rights);
 }
 
 static void expect_shown(uint32_t mode, uint32_t uid, uint32_t gid)
 {
     struct stat stat;
-    shown_stat(&fixture.mount, file, FACE_FILE, &stat);
+    shown_stat(&env.mount, file, FACE_FILE, &stat);
     assert_int_equal(stat.st_mode, S_IFREG | mode);
     assert_int_equal(stat.st_uid, uid);
     assert_int_equal(stat.st_gid, gid);
@@ -86,8 +84,8 @@ static void change_elsewhere(uint32_t mode, uint32_t uid)
     attr.uid = uid;
     attr.aversion++;
     attr.azxid++;
-    changes_event(&fixture.mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_ATTR,
-                                       .ino = FILE_INO, .parent = attr.parent, .attr = &attr));
+    changes_event(&env.mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_ATTR,
+                                   .ino = FILE_INO, .parent = attr.parent, .attr = &attr));
 }
 
 struct waiting {
@@ -109,19 +107,18 @@ static void publish(struct waiting *waiting)
     assert_true(publish_now(file, &waiting->waiter));
 }
 
-static void rights_and_content_are_one_entry(void **state)
+TEST_F(rights_and_content_are_one_entry)
 {
-    (void)state;
     struct waiting waiting;
     write_text("text");
     assert_true(wait_with(0600, 1000, 100));
     assert_true(wait_with(0644, 1000, 100));
     expect_shown(0644, 1000, 100);
-    assert_int_equal(fixture.call_count, 0);
+    assert_int_equal(env.call_count, 0);
     publish(&waiting);
     expect_shown(0644, 1000, 100);
-    assert_int_equal(fixture.call_count, 1);
-    const struct fixture_call *call = &fixture.call[0];
+    assert_int_equal(env.call_count, 1);
+    const struct fixture_call *call = &env.call[0];
     assert_int_equal(call->op, WIRE__OP__BODY_MULTI);
     assert_int_equal(call->ino, FILE_INO);
     assert_memory_equal(call->range.data, "text", 4);
@@ -140,8 +137,7 @@ static void rights_and_content_are_one_entry(void **state)
     attr.version = 1;
     attr.data_bytes = 4;
     write.attr = &attr;
-    fixture_answer(&fixture, 0, ERR_OK,
-                   WIRE(Answer, answer, .zxid = 5, .parts = parts, .n_parts = 2));
+    fixture_answer(&env, 0, ERR_OK, WIRE(Answer, answer, .zxid = 5, .parts = parts, .n_parts = 2));
     assert_int_equal(waiting.err, ERR_OK);
     assert_null(file->publish);
     assert_int_equal(file->content->mzxid, 5); /* known without a read */
@@ -150,14 +146,13 @@ static void rights_and_content_are_one_entry(void **state)
     assert_false(wait_with(0666, 1000, 100)); /* Other hosts can already see content. */
 }
 
-static void a_failure_leaves_the_old_rights_and_no_content(void **state)
+TEST_F(a_failure_leaves_the_old_rights_and_no_content)
 {
-    (void)state;
     struct waiting waiting;
     write_text("text");
     assert_true(wait_with(0644, 1000, 1000));
     publish(&waiting);
-    fixture_answer(&fixture, 0, ERR_QUOTA, NULL);
+    fixture_answer(&env, 0, ERR_QUOTA, NULL);
     assert_int_equal(waiting.err, ERR_QUOTA);
     expect_shown(0600, 0, 0);
     assert_int_equal(publish_length(file, NULL), 0);
@@ -165,7 +160,7 @@ static void a_failure_leaves_the_old_rights_and_no_content(void **state)
 }
 
 /* A program that opens the file on another host meanwhile could later read the content through its descriptor. */
-static void a_change_that_takes_a_right_away_does_not_wait(void **state)
+TEST_F(a_change_that_takes_a_right_away_does_not_wait)
 {
     static const struct {
         uint32_t made_mode, made_uid, mode, uid, gid;
@@ -180,7 +175,6 @@ static void a_change_that_takes_a_right_away_does_not_wait(void **state)
         {0600, 0, 04755, 0, 0, false},         {0600, 0, 02755, 0, 0, false},
         {04600, 0, 0755, 0, 0, false},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         file->attr.mode = cases[i].made_mode;
         file->attr.uid = cases[i].made_uid;
@@ -192,45 +186,41 @@ static void a_change_that_takes_a_right_away_does_not_wait(void **state)
 }
 
 /* The rights in between never take effect: no other host has seen them. */
-static void rights_that_wait_can_be_taken_away_again(void **state)
+TEST_F(rights_that_wait_can_be_taken_away_again)
 {
-    (void)state;
     write_text("text");
     assert_true(wait_with(0666, 0, 0));
     assert_true(wait_with(0600, 0, 0));
     expect_shown(0600, 0, 0);
     assert_true(publish_now(file, NULL));
-    assert_int_equal(fixture.call[0].op, WIRE__OP__BODY_WRITE);
+    assert_int_equal(env.call[0].op, WIRE__OP__BODY_WRITE);
 }
 
-static void rights_that_another_host_has_set_since_are_kept(void **state)
+TEST_F(rights_that_another_host_has_set_since_are_kept)
 {
-    (void)state;
     write_text("text");
     assert_true(wait_with(0644, 0, 0));
     change_elsewhere(0400, 0);
     expect_shown(0400, 0, 0);
     assert_false(rights_are_waiting(file));
     assert_true(publish_now(file, NULL));
-    assert_int_equal(fixture.call[0].op, WIRE__OP__BODY_WRITE);
+    assert_int_equal(env.call[0].op, WIRE__OP__BODY_WRITE);
 }
 
-static void a_mode_is_not_lost_to_a_new_owner(void **state)
+TEST_F(a_mode_is_not_lost_to_a_new_owner)
 {
-    (void)state;
     write_text("text");
     assert_true(wait_with(0644, 0, 0));
     change_elsewhere(0600, 1000);
     expect_shown(0644, 1000, 0);
     assert_true(publish_now(file, NULL));
-    assert_int_equal(fixture.call[0].rights.mode, 0644);
+    assert_int_equal(env.call[0].rights.mode, 0644);
     expect_shown(0644, 1000, 0);
 }
 
 /* The rights are sent first, and a later change sets the old mode again. The content must not undo that change. */
-static void rights_that_went_ahead_do_not_come_with_the_content(void **state)
+TEST_F(rights_that_went_ahead_do_not_come_with_the_content)
 {
-    (void)state;
     struct rights_op op;
     write_text("text");
     assert_true(wait_with(0644, 0, 0));
@@ -241,26 +231,24 @@ static void rights_that_went_ahead_do_not_come_with_the_content(void **state)
     change_elsewhere(0600, 0); /* Changes of this host arrive in the same way. */
     expect_shown(0600, 0, 0);
     assert_true(publish_now(file, NULL));
-    assert_int_equal(fixture.call[0].op, WIRE__OP__BODY_WRITE);
+    assert_int_equal(env.call[0].op, WIRE__OP__BODY_WRITE);
 }
 
-static void rights_that_could_not_go_ahead_wait_again(void **state)
+TEST_F(rights_that_could_not_go_ahead_wait_again)
 {
-    (void)state;
     struct rights_op op;
     write_text("text");
     assert_true(wait_with(0644, 0, 0));
     rights_send_first(file, NULL, &op);
     rights_undo_send_first(file);
     assert_true(publish_now(file, NULL));
-    assert_int_equal(fixture.call[0].rights.mode, 0644);
+    assert_int_equal(env.call[0].rights.mode, 0644);
 }
 
-static void only_the_maker_of_a_new_file_that_has_content_can_let_them_wait(void **state)
+TEST_F(only_the_maker_of_a_new_file_that_has_content_can_let_them_wait)
 {
-    (void)state;
     const struct rights rights = {.mode = 0644};
-    struct mount *mount = &fixture.mount;
+    struct mount *mount = &env.mount;
     assert_false(wait_with(0644, 0, 0)); /* nothing written */
     write_text("text");
     assert_false(rights_wait(mount, file, getppid(), &rights));
@@ -271,10 +259,10 @@ static void only_the_maker_of_a_new_file_that_has_content_can_let_them_wait(void
     struct handle *other = handle_open(mount, file, O_RDONLY, getpid());
     assert_false(wait_with(0644, 0, 0));
     handle_close(mount, other);
-    fixture.status.trusted = false; /* The replica decides. */
+    env.status.trusted = false; /* The replica decides. */
     assert_false(wait_with(0644, 0, 0));
-    fixture.status.trusted = true;
-    fixture.mount.feature_level = FEATURE_RIGHTS;
+    env.status.trusted = true;
+    env.mount.feature_level = FEATURE_RIGHTS;
     mount->events_missing = true;
     assert_false(wait_with(0644, 0, 0));
     mount->events_missing = false;
@@ -287,22 +275,20 @@ static void only_the_maker_of_a_new_file_that_has_content_can_let_them_wait(void
     assert_true(rights_are_waiting(file));
 }
 
-static void a_file_that_is_removed_meanwhile_still_gets_its_rights(void **state)
+TEST_F(a_file_that_is_removed_meanwhile_still_gets_its_rights)
 {
-    (void)state;
     struct waiting waiting;
     write_text("text");
     assert_true(wait_with(0644, 1000, 1000));
     publish(&waiting);
-    fixture_answer(&fixture, 0, ERR_NO_NODE, NULL);
+    fixture_answer(&env, 0, ERR_NO_NODE, NULL);
     assert_int_equal(waiting.err, ERR_OK);
     expect_shown(0644, 1000, 1000);
     assert_int_equal(publish_length(file, NULL), 4);
 }
 
-static void an_acl_that_says_no_more_than_a_mode_is_a_mode(void **state)
+TEST_F(an_acl_that_says_no_more_than_a_mode_is_a_mode)
 {
-    (void)state;
     struct rights rights = {.mode = 01600};
     uint8_t acl[] = {2, 0, 0,    0,    1,    0,    6,    0, 0xff, 0xff, 0xff, 0xff, 4,    0,
                      4, 0, 0xff, 0xff, 0xff, 0xff, 0x20, 0, 4,    0,    0xff, 0xff, 0xff, 0xff};
@@ -311,24 +297,4 @@ static void an_acl_that_says_no_more_than_a_mode_is_a_mode(void **state)
     assert_false(rights_take_acl(&rights, acl, sizeof acl - 1));
     acl[12] = 2; /* the permissions of a user */
     assert_false(rights_take_acl(&rights, acl, sizeof acl));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(rights_and_content_are_one_entry),
-        TEST(a_failure_leaves_the_old_rights_and_no_content),
-        TEST(a_change_that_takes_a_right_away_does_not_wait),
-        TEST(rights_that_wait_can_be_taken_away_again),
-        TEST(rights_that_another_host_has_set_since_are_kept),
-        TEST(a_mode_is_not_lost_to_a_new_owner),
-        TEST(rights_that_went_ahead_do_not_come_with_the_content),
-        TEST(rights_that_could_not_go_ahead_wait_again),
-        TEST(only_the_maker_of_a_new_file_that_has_content_can_let_them_wait),
-        TEST(a_file_that_is_removed_meanwhile_still_gets_its_rights),
-        TEST(an_acl_that_says_no_more_than_a_mode_is_a_mode),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,17 +6,14 @@
 #include "fs/mount/locks/unlock_flush.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish_internal.h"
 #include "fs/mount/locks/owner.h"
 #include "tests/lib/locks.h"
+#include "tests/lib/test.h"
 
 static struct mount *const mount = &locks.fixture.mount;
 
@@ -101,11 +98,12 @@ static void expect_only_lock(size_t index)
     locks_answer(index, ERR_OK, false);
 }
 
+FIXTURE(void, locks_setup, locks_teardown);
+
 /* ---- tests ---- */
 
-static void a_new_content_of_a_stranger_waits_until_it_is_whole(void **state)
+TEST_F(a_new_content_of_a_stranger_waits_until_it_is_whole)
 {
-    (void)state;
     struct handle *handle = opened_by(stranger);
     empty_by(handle);
     give_back();
@@ -117,9 +115,8 @@ static void a_new_content_of_a_stranger_waits_until_it_is_whole(void **state)
     handle_close(mount, handle);
 }
 
-static void a_new_content_of_a_child_is_published_before_the_unlock(void **state)
+TEST_F(a_new_content_of_a_child_is_published_before_the_unlock)
 {
-    (void)state;
     struct handle *handle = opened_by(child);
     empty_by(handle);
     write_by(handle, "new");
@@ -130,9 +127,8 @@ static void a_new_content_of_a_child_is_published_before_the_unlock(void **state
 }
 
 /* A shell, or a more distant ancestor, has opened the file for the lock holder. */
-static void a_new_content_that_the_holder_writes_for_a_stranger_is_published(void **state)
+TEST_F(a_new_content_that_the_holder_writes_for_a_stranger_is_published)
 {
-    (void)state;
     struct handle *handle = opened_by(stranger);
     empty_by(handle);
     write_by(handle, "new");
@@ -143,9 +139,8 @@ static void a_new_content_that_the_holder_writes_for_a_stranger_is_published(voi
     handle_close(mount, handle);
 }
 
-static void changes_in_place_are_published_for_any_writer(void **state)
+TEST_F(changes_in_place_are_published_for_any_writer)
 {
-    (void)state;
     struct handle *handle = opened_by(stranger);
     write_by(handle, "first");
     assert_true(publish_now(locks.file, NULL));
@@ -157,9 +152,8 @@ static void changes_in_place_are_published_for_any_writer(void **state)
     handle_close(mount, handle);
 }
 
-static void a_new_content_that_begins_during_a_publish_waits(void **state)
+TEST_F(a_new_content_that_begins_during_a_publish_waits)
 {
-    (void)state;
     struct handle *handle = opened_by(stranger);
     write_by(handle, "first");
     assert_true(publish_now(locks.file, NULL));
@@ -173,9 +167,8 @@ static void a_new_content_that_begins_during_a_publish_waits(void **state)
     handle_close(mount, handle);
 }
 
-static void a_content_that_lacks_something_waits_for_its_writer(void **state)
+TEST_F(a_content_that_lacks_something_waits_for_its_writer)
 {
-    (void)state;
     locks_take_lock();
     locks.file->attr.version = 1;
     empty_by(locks.handle);
@@ -186,9 +179,8 @@ static void a_content_that_lacks_something_waits_for_its_writer(void **state)
     assert_int_equal(locks.file->publish->pending.refused.err, ERR_FILE_TOO_BIG);
 }
 
-static void all_waiters_wait_for_pages_in_flight(void **state)
+TEST_F(all_waiters_wait_for_pages_in_flight)
 {
-    (void)state;
     assert_false(mapped_write_back_of(mount, locks.file));
     mapped_read(locks.file, 0, "page", 4, 4096);
     assert_true(mapped_write_back_of(mount, locks.file)); /* the first waiter is an unlock */
@@ -197,18 +189,7 @@ static void all_waiters_wait_for_pages_in_flight(void **state)
     assert_false(mapped_write_back_of(mount, locks.file));
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, locks_setup, locks_teardown)
-
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(a_new_content_of_a_stranger_waits_until_it_is_whole),
-        TEST(a_new_content_of_a_child_is_published_before_the_unlock),
-        TEST(a_new_content_that_the_holder_writes_for_a_stranger_is_published),
-        TEST(changes_in_place_are_published_for_any_writer),
-        TEST(a_new_content_that_begins_during_a_publish_waits),
-        TEST(a_content_that_lacks_something_waits_for_its_writer),
-        TEST(all_waiters_wait_for_pages_in_flight),
-    };
-    return cmocka_run_group_tests(tests, start_programs, end_programs);
+    return test_run_all(start_programs, end_programs);
 }

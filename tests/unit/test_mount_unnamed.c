@@ -5,19 +5,14 @@
 #include "fs/mount/files/unnamed.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "fs/mount/files/publish.h"
 #include "tests/lib/mount_fixture.h"
+#include "tests/lib/test.h"
 
 #define NODE_INO 9u
 
-static struct mount_fixture fixture;
+static struct mount_fixture env;
 static struct mount *mount;
 static struct inode *file;
 static uint64_t nodeid;
@@ -36,8 +31,8 @@ static int setup(void **state)
 {
     (void)state;
     Wire__Attr attr = fixture_attr(0, WIRE__KIND__KIND_FILE, 0);
-    mount_fixture_open(&fixture);
-    mount = &fixture.mount;
+    mount_fixture_open(&env);
+    mount = &env.mount;
     attr.mode = 0640;
     assert_int_equal(unnamed_new(mount, &attr, &file), ERR_OK);
     nodeid = inode_nodeid(mount, file->ino, FACE_FILE);
@@ -50,9 +45,11 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
-    mount_fixture_close(&fixture);
+    mount_fixture_close(&env);
     return 0;
 }
+
+FIXTURE(void, setup, teardown);
 
 static void write_text(const char *text)
 {
@@ -79,29 +76,26 @@ static void answer_made(size_t index, uint64_t ino, size_t len)
 {
     Wire__Attr attr = fixture_attr(ino, WIRE__KIND__KIND_FILE, 5);
     attr.data_bytes = len;
-    fixture_answer(&fixture, index, ERR_OK,
-                   WIRE(Answer, answer, .zxid = 5, .attr = &attr, .grant = 2));
+    fixture_answer(&env, index, ERR_OK, WIRE(Answer, answer, .zxid = 5, .attr = &attr, .grant = 2));
 }
 
-static void nothing_is_published_before_the_file_has_a_name(void **state)
+TEST_F(nothing_is_published_before_the_file_has_a_name)
 {
-    (void)state;
     write_text("text");
     assert_true(unnamed_is(file));
     assert_false(publish_now(file, &waiter));
     assert_false(publish_all(mount));
-    assert_int_equal(fixture.call_count, 0);
+    assert_int_equal(env.call_count, 0);
     expect_text("text");
 }
 
-static void name_and_content_are_published_in_one_entry(void **state)
+TEST_F(name_and_content_are_published_in_one_entry)
 {
-    (void)state;
     write_text("text");
     assert_int_equal(unnamed_set_xattr(file, "user.a", "1", 1), ERR_OK);
     name_it("f");
-    assert_int_equal(fixture.call_count, 1);
-    assert_int_equal(fixture.call[0].op, WIRE__OP__BODY_CREATE);
+    assert_int_equal(env.call_count, 1);
+    assert_int_equal(env.call[0].op, WIRE__OP__BODY_CREATE);
     assert_int_equal(unnamed_set_xattr(file, "user.a", "2", 1), ERR_BUSY);
     answer_made(0, NODE_INO, 4);
     assert_int_equal(told, 1);
@@ -113,9 +107,8 @@ static void name_and_content_are_published_in_one_entry(void **state)
     expect_text("text");
 }
 
-static void the_kernel_keeps_the_old_nodeid_of_the_file(void **state)
+TEST_F(the_kernel_keeps_the_old_nodeid_of_the_file)
 {
-    (void)state;
     enum face face = FACE_DIR;
     name_it("f");
     answer_made(0, NODE_INO, 0);
@@ -125,43 +118,40 @@ static void the_kernel_keeps_the_old_nodeid_of_the_file(void **state)
     assert_null(inode_find(mount, NODE_INO));
 }
 
-static void a_refused_name_leaves_the_file_as_it_was(void **state)
+TEST_F(a_refused_name_leaves_the_file_as_it_was)
 {
-    (void)state;
     write_text("one");
     name_it("taken");
     write_text(" two");
-    fixture_answer(&fixture, 0, ERR_EXISTS, NULL);
+    fixture_answer(&env, 0, ERR_EXISTS, NULL);
     assert_int_equal(told_err, ERR_EXISTS);
     assert_true(unnamed_is(file));
     expect_text("one two");
     assert_int_equal(mount->publishes->patch_bytes, strlen("one two"));
     assert_false(publish_now(file, NULL));
     name_it("free");
-    assert_int_equal(fixture.call_count, 2);
+    assert_int_equal(env.call_count, 2);
     answer_made(1, NODE_INO, 7);
     assert_int_equal(told_err, ERR_OK);
     expect_text("one two");
 }
 
-static void writes_during_the_link_follow_it(void **state)
+TEST_F(writes_during_the_link_follow_it)
 {
-    (void)state;
     write_text("one");
     name_it("f");
     write_text(" two");
-    assert_int_equal(fixture.call_count, 1);
+    assert_int_equal(env.call_count, 1);
     answer_made(0, NODE_INO, 3);
-    assert_int_equal(fixture.call_count, 2);
-    assert_int_equal(fixture.call[1].op, WIRE__OP__BODY_WRITE);
-    assert_int_equal(fixture.call[1].ino, NODE_INO);
+    assert_int_equal(env.call_count, 2);
+    assert_int_equal(env.call[1].op, WIRE__OP__BODY_WRITE);
+    assert_int_equal(env.call[1].ino, NODE_INO);
     expect_text("one two");
     answer_made(1, NODE_INO, 7);
 }
 
-static void a_file_without_a_name_is_freed_when_the_kernel_forgets_it(void **state)
+TEST_F(a_file_without_a_name_is_freed_when_the_kernel_forgets_it)
 {
-    (void)state;
     uint64_t ino = file->ino;
     write_text("text");
     inode_forget(mount, nodeid, 1);
@@ -172,31 +162,13 @@ static void a_file_without_a_name_is_freed_when_the_kernel_forgets_it(void **sta
 }
 
 /* After a reconnect a lookup may be faster than the answer. */
-static void a_node_that_is_known_already_is_another_file(void **state)
+TEST_F(a_node_that_is_known_already_is_another_file)
 {
-    (void)state;
     write_text("text");
     name_it("f");
-    (void)fixture_held(&fixture, NODE_INO, WIRE__KIND__KIND_FILE, 5);
+    (void)fixture_held(&env, NODE_INO, WIRE__KIND__KIND_FILE, 5);
     answer_made(0, NODE_INO, 4);
     assert_int_equal(told_err, ERR_TIMEOUT);
     assert_true(unnamed_is(file));
     expect_text("text");
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(nothing_is_published_before_the_file_has_a_name),
-        TEST(name_and_content_are_published_in_one_entry),
-        TEST(the_kernel_keeps_the_old_nodeid_of_the_file),
-        TEST(a_refused_name_leaves_the_file_as_it_was),
-        TEST(writes_during_the_link_follow_it),
-        TEST(a_file_without_a_name_is_freed_when_the_kernel_forgets_it),
-        TEST(a_node_that_is_known_already_is_another_file),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,11 +5,6 @@
 #include "fs/mount/files/version.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "common/clock.h"
 #include "fs/mount/changes.h"
@@ -19,12 +14,13 @@
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/overlay.h"
 #include "tests/lib/mount_fixture.h"
+#include "tests/lib/test.h"
 
 #define FILE_INO    9u
 #define FILE_NODEID (FILE_INO << 1)
 #define ROOT_NODEID 1u
 
-static struct mount_fixture fixture;
+static struct mount_fixture env;
 static struct mount *mount;
 static struct inode *root;
 static struct inode *file;
@@ -52,24 +48,26 @@ static struct handle *open_at(struct kinode *kinode, int flags)
 static int setup(void **state)
 {
     (void)state;
-    mount_fixture_open(&fixture);
-    mount = &fixture.mount;
-    root = fixture_held(&fixture, 1, WIRE__KIND__KIND_DIR, 1);
-    file = fixture_held(&fixture, FILE_INO, WIRE__KIND__KIND_FILE, 3);
+    mount_fixture_open(&env);
+    mount = &env.mount;
+    root = fixture_held(&env, 1, WIRE__KIND__KIND_DIR, 1);
+    file = fixture_held(&env, FILE_INO, WIRE__KIND__KIND_FILE, 3);
     inode_set_name(file, 1, "f", 1);
     content_set(mount, file, content_new("old", 3, 3));
     file->attr.data_bytes = 3;
     reader = open_at(look_up(FOR_ANYTHING), O_RDONLY);
-    fixture.pushed_count = 0;
+    env.pushed_count = 0;
     return 0;
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    mount_fixture_close(&fixture);
+    mount_fixture_close(&env);
     return 0;
 }
+
+FIXTURE(void, setup, teardown);
 
 /* Simulates that another host writes `text` and that this mount fetches it. */
 static void change(const char *text)
@@ -89,13 +87,12 @@ static off_t size_at(uint64_t nodeid)
     return stat.st_size;
 }
 
-static void a_reader_keeps_its_version_and_the_name_leads_to_another_kinode(void **state)
+TEST_F(a_reader_keeps_its_version_and_the_name_leads_to_another_kinode)
 {
-    (void)state;
     enum face face = FACE_DIR;
     change("newer");
-    assert_int_equal(fixture_count(&fixture, ROOT_NODEID, "f"), 1);
-    assert_int_equal(fixture.epochs, 0);
+    assert_int_equal(fixture_count(&env, ROOT_NODEID, "f"), 1);
+    assert_int_equal(env.epochs, 0);
     const struct kinode *newest = look_up(FOR_ANYTHING);
     assert_int_equal(newest->nodeid, NODEID_SLOT_ONE | FILE_NODEID);
     assert_ptr_equal(inode_of_nodeid(mount, newest->nodeid, &face), file);
@@ -108,71 +105,65 @@ static void a_reader_keeps_its_version_and_the_name_leads_to_another_kinode(void
     assert_ptr_equal(look_up(FOR_ANYTHING), newest);
 }
 
-static void a_version_is_invalidated_once_for_many_changes(void **state)
+TEST_F(a_version_is_invalidated_once_for_many_changes)
 {
-    (void)state;
     change("one");
     assert_int_equal(size_at(FILE_NODEID), 3);
     change("two");
-    assert_int_equal(fixture_count(&fixture, FILE_NODEID, NULL), 1);
-    assert_true(fixture.pushed[0].attr_only);
+    assert_int_equal(fixture_count(&env, FILE_NODEID, NULL), 1);
+    assert_true(env.pushed[0].attr_only);
 }
 
-static void a_version_grows_when_the_kernel_has_dropped_its_last_page(void **state)
+TEST_F(a_version_grows_when_the_kernel_has_dropped_its_last_page)
 {
-    (void)state;
     change("older");
     assert_true(version_may_grow(file, &file->kinode));
     version_check(mount, file, &file->kinode);
-    assert_false(fixture.pushed[fixture.pushed_count - 1].attr_only);
+    assert_false(env.pushed[env.pushed_count - 1].attr_only);
     assert_int_equal(size_at(FILE_NODEID), 3);
-    fixture.inodes_done = fixture.inodes_given;
-    assert_int_equal(fixture.length_raised, 5);
+    env.inodes_done = env.inodes_given;
+    assert_int_equal(env.length_raised, 5);
     assert_int_equal(size_at(FILE_NODEID), 5);
     assert_true(kinode_is_current(&file->kinode));
 }
 
-static void a_kinode_shows_the_file_again_when_its_last_reader_has_left(void **state)
+TEST_F(a_kinode_shows_the_file_again_when_its_last_reader_has_left)
 {
-    (void)state;
     struct handle *second = open_at(&file->kinode, O_RDONLY);
     change("newer");
     handle_close(mount, reader);
     assert_int_equal(size_at(FILE_NODEID), 3);
     handle_close(mount, second);
     assert_int_equal(size_at(FILE_NODEID), 5);
-    assert_false(fixture.pushed[fixture.pushed_count - 1].attr_only);
+    assert_false(env.pushed[env.pushed_count - 1].attr_only);
 }
 
-static void a_file_that_nobody_reads_changes_in_place(void **state)
+TEST_F(a_file_that_nobody_reads_changes_in_place)
 {
-    (void)state;
     handle_close(mount, reader);
     change("newer");
-    assert_int_equal(fixture_count(&fixture, ROOT_NODEID, "f"), 0);
+    assert_int_equal(fixture_count(&env, ROOT_NODEID, "f"), 0);
     (void)open_at(look_up(FOR_ANYTHING), O_RDONLY);
     assert_null(file->kinode.next);
 }
 
-static void a_new_length_is_cached_only_when_the_kernel_surely_has_it(void **state)
+TEST_F(a_new_length_is_cached_only_when_the_kernel_surely_has_it)
 {
-    (void)state;
     struct stat stat;
     handle_close(mount, reader);
     change("newer");
     reader = open_at(look_up(FOR_ANYTHING), O_RDONLY);
     version_note_getattr(file, &file->kinode, reader, 0);
     assert_false(shown_attr(mount, file, FILE_NODEID, &stat) > 0.0);
-    size_t pushed = fixture_count(&fixture, FILE_NODEID, NULL);
+    size_t pushed = fixture_count(&env, FILE_NODEID, NULL);
     kinodes_invalidate_attr(mount, file);
-    assert_int_equal(fixture_count(&fixture, FILE_NODEID, NULL), pushed);
+    assert_int_equal(fixture_count(&env, FILE_NODEID, NULL), pushed);
     version_note_getattr(file, &file->kinode, reader, 0);
     assert_true(shown_attr(mount, file, FILE_NODEID, &stat) > 0.0);
 }
 
-static void a_writer_gets_a_kinode_of_its_own_and_readers_see_no_emptied_file(void **state)
+TEST_F(a_writer_gets_a_kinode_of_its_own_and_readers_see_no_emptied_file)
 {
-    (void)state;
     assert_false(kinode_suits(mount, &file->kinode, FOR_WRITING));
     struct kinode *written = look_up(FOR_WRITING);
     assert_ptr_not_equal(written, &file->kinode);
@@ -186,9 +177,8 @@ static void a_writer_gets_a_kinode_of_its_own_and_readers_see_no_emptied_file(vo
     assert_ptr_equal(look_up(FOR_ANYTHING), written);
 }
 
-static void a_locker_follows_the_file_when_no_reader_is_left(void **state)
+TEST_F(a_locker_follows_the_file_when_no_reader_is_left)
 {
-    (void)state;
     struct handle *locker = open_at(&file->kinode, O_RDONLY);
     change("newer");
     version_leave(mount, locker);
@@ -198,26 +188,23 @@ static void a_locker_follows_the_file_when_no_reader_is_left(void **state)
     assert_false(kinode_suits(mount, &file->kinode, FOR_READING));
 }
 
-static void all_names_of_a_linked_file_are_looked_up_again(void **state)
+TEST_F(all_names_of_a_linked_file_are_looked_up_again)
 {
-    (void)state;
     file->attr.links = 2;
     kinodes_outdate(mount, file);
-    assert_int_equal(fixture.epochs, 1);
+    assert_int_equal(env.epochs, 1);
 }
 
-static void a_file_in_a_layer_of_an_overlay_has_one_kinode(void **state)
+TEST_F(a_file_in_a_layer_of_an_overlay_has_one_kinode)
 {
-    (void)state;
     handle_close(mount, reader);
     overlay_add_layer(mount, root);
     assert_false(open_at(look_up(FOR_READING), O_RDONLY)->keeps_version);
     assert_ptr_equal(look_up(FOR_WRITING), &file->kinode);
 }
 
-static void the_inode_is_freed_with_the_last_lookup_of_its_kinodes(void **state)
+TEST_F(the_inode_is_freed_with_the_last_lookup_of_its_kinodes)
 {
-    (void)state;
     change("newer");
     uint64_t newest = look_up(FOR_ANYTHING)->nodeid;
     handle_close(mount, reader);
@@ -239,9 +226,8 @@ static void lose_content(void)
     version_adopt(mount, reader, &file->kinode);
 }
 
-static void the_next_program_finds_a_version_only_at_the_beginning_of_the_file(void **state)
+TEST_F(the_next_program_finds_a_version_only_at_the_beginning_of_the_file)
 {
-    (void)state;
     lose_content();
     change("newer");
     version_check(mount, file, &file->kinode);
@@ -250,25 +236,4 @@ static void the_next_program_finds_a_version_only_at_the_beginning_of_the_file(v
     change("older");
     version_check(mount, file, &file->kinode);
     assert_int_equal(file->kinode.version.content->len, 5);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_reader_keeps_its_version_and_the_name_leads_to_another_kinode),
-        TEST(a_version_is_invalidated_once_for_many_changes),
-        TEST(a_version_grows_when_the_kernel_has_dropped_its_last_page),
-        TEST(a_kinode_shows_the_file_again_when_its_last_reader_has_left),
-        TEST(a_file_that_nobody_reads_changes_in_place),
-        TEST(a_new_length_is_cached_only_when_the_kernel_surely_has_it),
-        TEST(a_writer_gets_a_kinode_of_its_own_and_readers_see_no_emptied_file),
-        TEST(a_locker_follows_the_file_when_no_reader_is_left),
-        TEST(all_names_of_a_linked_file_are_looked_up_again),
-        TEST(a_file_in_a_layer_of_an_overlay_has_one_kinode),
-        TEST(the_inode_is_freed_with_the_last_lookup_of_its_kinodes),
-        TEST(the_next_program_finds_a_version_only_at_the_beginning_of_the_file),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,36 +4,33 @@
  */
 #include "fs/mount/view/view_node.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "tests/lib/mount_fixture.h"
+#include "tests/lib/test.h"
 
 /* More nodes with the longest path than the table holds. */
 #define TOO_MANY (VIEW_NODES_BYTES_MAX / PATH_BYTES_MAX)
 
-static struct mount_fixture fixture;
-static struct mount *const mount = &fixture.mount;
+static struct mount_fixture env;
+static struct mount *const mount = &env.mount;
 static char long_path[PATH_BYTES_MAX];
 
 static int setup(void **state)
 {
     (void)state;
     memset(long_path, 'p', sizeof long_path - 1);
-    mount_fixture_open(&fixture);
+    mount_fixture_open(&env);
     return 0;
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    mount_fixture_close(&fixture);
+    mount_fixture_close(&env);
     return 0;
 }
+
+FIXTURE(void, setup, teardown);
 
 /* Returns the nodeid, or 0 if the lookup is refused. */
 static uint64_t look_up(uint64_t parent, uint64_t ino)
@@ -53,9 +50,8 @@ static bool is_known(uint64_t nodeid)
     return view_node_get(mount, nodeid) != NULL;
 }
 
-static void a_node_goes_with_its_last_lookup_and_its_nodeid_is_not_used_again(void **state)
+TEST_F(a_node_goes_with_its_last_lookup_and_its_nodeid_is_not_used_again)
 {
-    (void)state;
     uint64_t nodeid = look_up(1, 2);
     assert_true(view_has(nodeid));
     assert_int_equal(look_up(1, 2), nodeid);
@@ -67,9 +63,8 @@ static void a_node_goes_with_its_last_lookup_and_its_nodeid_is_not_used_again(vo
     assert_int_not_equal(look_up(1, 2), nodeid);
 }
 
-static void a_forgotten_directory_goes_with_its_last_child(void **state)
+TEST_F(a_forgotten_directory_goes_with_its_last_child)
 {
-    (void)state;
     uint64_t top = look_up(1, 2);
     uint64_t dir = look_up(top, 3);
     uint64_t file = look_up(dir, 4);
@@ -80,9 +75,8 @@ static void a_forgotten_directory_goes_with_its_last_child(void **state)
     assert_true(is_known(top));
 }
 
-static void a_full_table_keeps_open_files_their_ancestors_and_recent_nodes(void **state)
+TEST_F(a_full_table_keeps_open_files_their_ancestors_and_recent_nodes)
 {
-    (void)state;
     uint64_t dir = look_up(1, 2);
     uint64_t open = look_up(dir, 3);
     uint64_t idle = look_up(dir, 4);
@@ -97,9 +91,8 @@ static void a_full_table_keeps_open_files_their_ancestors_and_recent_nodes(void 
     assert_true(is_known(dir));
 }
 
-static void a_table_full_of_open_files_refuses_until_one_is_closed(void **state)
+TEST_F(a_table_full_of_open_files_refuses_until_one_is_closed)
 {
-    (void)state;
     struct view_node *last = NULL;
     uint64_t count = 0;
     for (uint64_t nodeid = 0; count < TOO_MANY && (nodeid = look_up(1, count)) != 0; count++) {
@@ -109,17 +102,4 @@ static void a_table_full_of_open_files_refuses_until_one_is_closed(void **state)
     assert_in_range(count, TOO_MANY / 2, TOO_MANY - 1);
     view_node_unref(mount, last);
     assert_int_not_equal(look_up(1, count), 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_node_goes_with_its_last_lookup_and_its_nodeid_is_not_used_again),
-        TEST(a_forgotten_directory_goes_with_its_last_child),
-        TEST(a_full_table_keeps_open_files_their_ancestors_and_recent_nodes),
-        TEST(a_table_full_of_open_files_refuses_until_one_is_closed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,14 +5,8 @@
  */
 #include "fs/mount/nodes/virtual.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/word.h"
+#include "tests/lib/test.h"
 
 static Wire__Attr attr_of(Wire__Kind kind, Wire__Lifetime lifetime, uint64_t owner)
 {
@@ -39,11 +33,10 @@ static void assert_value(const char *name, const Wire__Attr *attr, const Wire__A
     buffer_done(&out);
 }
 
-static void every_policy_converts_to_a_word_and_back(void **state)
+TEST(every_policy_converts_to_a_word_and_back)
 {
     static const char *const words[] = {"persistent", "session", "fd",
                                         "process",    "parent",  "group"};
-    (void)state;
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         Wire__Lifetime lifetime = (Wire__Lifetime)-1;
         assert_int_equal(word_to_lifetime(words[i], strlen(words[i]), &lifetime), ERR_OK);
@@ -53,10 +46,9 @@ static void every_policy_converts_to_a_word_and_back(void **state)
     assert_string_equal(word_of_lifetime((Wire__Lifetime)1000), "session");
 }
 
-static void an_unknown_word_is_refused(void **state)
+TEST(an_unknown_word_is_refused)
 {
     static const char *const words[] = {"", "fds", "f", "Parent", "parent ", "parent\n", "ttl 5"};
-    (void)state;
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         Wire__Lifetime lifetime = WIRE__LIFETIME__LIFETIME_GROUP;
         assert_int_equal(word_to_lifetime(words[i], strlen(words[i]), &lifetime), ERR_INVALID);
@@ -64,9 +56,8 @@ static void an_unknown_word_is_refused(void **state)
     }
 }
 
-static void a_lifetime_shows_the_policy_or_why_the_node_ends_by_itself(void **state)
+TEST(a_lifetime_shows_the_policy_or_why_the_node_ends_by_itself)
 {
-    (void)state;
     Wire__Attr dir = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_PARENT, 0);
     assert_value(VIRTUAL_LIFETIME, &dir, NULL, "parent");
     Wire__Attr lock = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_PERSISTENT, 9);
@@ -81,9 +72,8 @@ static void a_lifetime_shows_the_policy_or_why_the_node_ends_by_itself(void **st
     assert_value(VIRTUAL_LIFETIME, &plain, NULL, "ttl 1500");
 }
 
-static void a_fence_is_the_grant_of_the_lock_or_the_creation_of_the_node(void **state)
+TEST(a_fence_is_the_grant_of_the_lock_or_the_creation_of_the_node)
 {
-    (void)state;
     Wire__Answer asked = WIRE__ANSWER__INIT;
     Wire__Attr dir = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_PERSISTENT, 0);
     Wire__Attr file = attr_of(WIRE__KIND__KIND_FILE, WIRE__LIFETIME__LIFETIME_PERSISTENT, 0);
@@ -95,9 +85,8 @@ static void a_fence_is_the_grant_of_the_lock_or_the_creation_of_the_node(void **
     assert_value("user.znode.fence", &file, &asked, "99");
 }
 
-static void only_the_directory_of_a_quota_shows_it_as_limits(void **state)
+TEST(only_the_directory_of_a_quota_shows_it_as_limits)
 {
-    (void)state;
     Wire__Attr dir = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_PERSISTENT, 0);
     Wire__Answer asked = WIRE__ANSWER__INIT;
     Wire__Quota quota = WIRE__QUOTA__INIT;
@@ -116,9 +105,8 @@ static void only_the_directory_of_a_quota_shows_it_as_limits(void **state)
     assert_value(VIRTUAL_QUOTA_NODES, &dir, &asked, NULL);
 }
 
-static void names_are_known_or_unknown_and_the_summary_has_a_line_for_each(void **state)
+TEST(names_are_known_or_unknown_and_the_summary_has_a_line_for_each)
 {
-    (void)state;
     assert_true(virtual_is_name("user.znode"));
     assert_true(virtual_is_name("user.znode.x"));
     assert_false(virtual_is_name("user.znodes"));
@@ -134,17 +122,4 @@ static void names_are_known_or_unknown_and_the_summary_has_a_line_for_each(void 
     assert_value(VIRTUAL, &dir, &asked,
                  "kind dir\nversion 0\ncversion 0\naversion 0\nczxid 77\nmzxid 0\npzxid 0\n"
                  "children 0\nowner 0\nlifetime fd\nfence 77\nacl world:anyone:cdrwa\n");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_policy_converts_to_a_word_and_back),
-        cmocka_unit_test(an_unknown_word_is_refused),
-        cmocka_unit_test(a_lifetime_shows_the_policy_or_why_the_node_ends_by_itself),
-        cmocka_unit_test(a_fence_is_the_grant_of_the_lock_or_the_creation_of_the_node),
-        cmocka_unit_test(only_the_directory_of_a_quota_shows_it_as_limits),
-        cmocka_unit_test(names_are_known_or_unknown_and_the_summary_has_a_line_for_each),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

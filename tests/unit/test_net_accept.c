@@ -8,17 +8,12 @@
 
 #include <errno.h>
 #include <netinet/in.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "server/net/listener.h"
 #include "server/net/peer_conn.h"
+#include "tests/lib/test.h"
 
 #define CONNECTIONS 3u
 #define ROUNDS_MAX  100000
@@ -97,6 +92,8 @@ static int teardown(void **state)
     return 0;
 }
 
+FIXTURE(struct fixture, setup, teardown);
+
 static int connect_to(const struct fixture *fixture)
 {
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -135,9 +132,8 @@ static void expect_all_served(struct fixture *fixture, void (*accept_it)(void *a
     }
 }
 
-static void clients_are_accepted_after_one_without_memory(void **state)
+TEST_F(clients_are_accepted_after_one_without_memory)
 {
-    struct fixture *fixture = *state;
     struct client_conns *conns =
         client_conns_new(&fixture->hub, /* replica */ NULL, /* plain_everywhere */ false,
                          /* certificates */ NULL);
@@ -148,9 +144,8 @@ static void clients_are_accepted_after_one_without_memory(void **state)
     client_conns_free(conns);
 }
 
-static void replicas_are_accepted_after_one_without_memory(void **state)
+TEST_F(replicas_are_accepted_after_one_without_memory)
 {
-    struct fixture *fixture = *state;
     const struct handshake_self self = {.key_count = 1};
     const struct bulk_events bulk = {.arg = NULL};
     struct peer_conns *conns = peer_conns_new(&fixture->hub, /* replica */ NULL, &self, &bulk);
@@ -168,10 +163,9 @@ static void take(void *arg, int fd)
     fixture->taken = fd;
 }
 
-static void a_connection_waits_while_there_is_no_descriptor_for_it(void **state)
+TEST_F(a_connection_waits_while_there_is_no_descriptor_for_it)
 {
     static const int errors[] = {EMFILE, ENFILE, ENOBUFS, ENOMEM};
-    struct fixture *fixture = *state;
 
     assert_int_equal(listener_start(fixture->listener, take, fixture), ERR_OK);
     for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
@@ -191,9 +185,8 @@ static void a_connection_waits_while_there_is_no_descriptor_for_it(void **state)
     }
 }
 
-static void a_connection_that_failed_does_not_hold_up_the_next(void **state)
+TEST_F(a_connection_that_failed_does_not_hold_up_the_next)
 {
-    struct fixture *fixture = *state;
     int fd = connect_to(fixture);
 
     assert_int_equal(listener_start(fixture->listener, take, fixture), ERR_OK);
@@ -203,17 +196,4 @@ static void a_connection_that_failed_does_not_hold_up_the_next(void **state)
     assert_true(fixture->taken >= 0);
     (void)close(fixture->taken);
     (void)close(fd);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(clients_are_accepted_after_one_without_memory),
-        TEST(replicas_are_accepted_after_one_without_memory),
-        TEST(a_connection_waits_while_there_is_no_descriptor_for_it),
-        TEST(a_connection_that_failed_does_not_hold_up_the_next),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

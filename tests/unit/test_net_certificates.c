@@ -6,16 +6,10 @@
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "net/tls.h"
+#include "tests/lib/test.h"
 
 #define DAY_SECONDS 86400l
 
@@ -126,6 +120,8 @@ static int teardown(void **state)
     return 0;
 }
 
+FIXTURE(const struct fixture, NULL, NULL);
+
 static bool find(void *arg, const char *name, struct tls_psk *out)
 {
     (void)arg;
@@ -183,10 +179,9 @@ static enum tls_state connect_them(SSL *client, struct tls *server, struct buffe
     return state;
 }
 
-static void a_client_with_a_certificate_of_the_authority_is_known_by_its_name(void **state)
+TEST_F(a_client_with_a_certificate_of_the_authority_is_known_by_its_name)
 {
     static const int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
-    const struct fixture *fixture = *state;
     const struct tls_server keys = {.find = find, .certificates = fixture->certificates};
 
     for (size_t i = 0; i < 2; i++) {
@@ -227,9 +222,8 @@ static void expect_refused(const struct fixture *fixture, const struct identity 
     tls_free(server);
 }
 
-static void other_clients_are_refused_with_the_reason(void **state)
+TEST_F(other_clients_are_refused_with_the_reason)
 {
-    const struct fixture *fixture = *state;
     struct identity other;
 
     expect_refused(fixture, NULL, "it presented neither a key nor a certificate");
@@ -241,9 +235,9 @@ static void other_clients_are_refused_with_the_reason(void **state)
     drop(&other);
 }
 
-static void an_issuing_authority_counts_without_its_root(void **state)
+TEST_F(an_issuing_authority_counts_without_its_root)
 {
-    struct fixture own = *(struct fixture *)*state;
+    struct fixture own = *fixture;
     struct identity issuing;
     struct identity issued;
     struct buffer plain = {0};
@@ -295,10 +289,9 @@ static SSL_SESSION *ticket_of_another_server(const struct fixture *fixture, int 
     return session;
 }
 
-static void a_client_with_a_ticket_of_another_server_is_accepted_at_once(void **state)
+TEST_F(a_client_with_a_ticket_of_another_server_is_accepted_at_once)
 {
     static const int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
-    const struct fixture *fixture = *state;
     const struct tls_server keys = {.find = find, .certificates = fixture->certificates};
 
     for (size_t i = 0; i < 2; i++) {
@@ -326,9 +319,8 @@ static void a_client_with_a_ticket_of_another_server_is_accepted_at_once(void **
     }
 }
 
-static void keys_are_accepted_beside_certificates(void **state)
+TEST_F(keys_are_accepted_beside_certificates)
 {
-    const struct fixture *fixture = *state;
     const struct tls_server keys = {.find = find, .certificates = fixture->certificates};
     struct tls *server = tls_new_server(&keys);
     struct tls_psk key;
@@ -376,9 +368,8 @@ static void keys_are_accepted_beside_certificates(void **state)
     tls_free(server);
 }
 
-static void a_file_that_cannot_be_used_is_named(void **state)
+TEST_F(a_file_that_cannot_be_used_is_named)
 {
-    const struct fixture *fixture = *state;
     const struct identity *replica = &fixture->replica;
     const char *authority = fixture->authority.certificate_file;
     struct tls_certificates *certificates = NULL;
@@ -427,9 +418,8 @@ static void expect_bad_key(const struct fixture *fixture, EVP_PKEY *key, const E
     buffer_done(&error);
 }
 
-static void a_key_with_which_no_service_works_is_refused(void **state)
+TEST_F(a_key_with_which_no_service_works_is_refused)
 {
-    const struct fixture *fixture = *state;
     EVP_PKEY *of_another_algorithm = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
 
     expect_bad_key(fixture, fixture->replica.key, EVP_aes_128_cbc(), "the key is encrypted");
@@ -439,14 +429,5 @@ static void a_key_with_which_no_service_works_is_refused(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_client_with_a_certificate_of_the_authority_is_known_by_its_name),
-        cmocka_unit_test(other_clients_are_refused_with_the_reason),
-        cmocka_unit_test(an_issuing_authority_counts_without_its_root),
-        cmocka_unit_test(a_client_with_a_ticket_of_another_server_is_accepted_at_once),
-        cmocka_unit_test(a_key_with_which_no_service_works_is_refused),
-        cmocka_unit_test(keys_are_accepted_beside_certificates),
-        cmocka_unit_test(a_file_that_cannot_be_used_is_named),
-    };
-    return cmocka_run_group_tests(tests, setup, teardown);
+    return test_run_all(setup, teardown);
 }

@@ -4,13 +4,7 @@
  * proofs fail.
  */
 #include "server/net/handshake.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/lib/test.h"
 
 static const struct replica_hello one = {.id = 1, .incarnation = 111, .address = "one:2888"};
 static const struct replica_hello two = {.id = 2,
@@ -85,12 +79,11 @@ static void exchange_hellos(struct pair *pair)
     assert_false(done);
 }
 
-static void each_side_learns_the_identity_of_the_other(void **state)
+TEST(each_side_learns_the_identity_of_the_other)
 {
     struct pair pair;
     bool done = false;
 
-    (void)state;
     begin(&pair, "sixteen byte key", "sixteen byte key");
     exchange_hellos(&pair);
     assert_int_equal(
@@ -113,12 +106,11 @@ static void each_side_learns_the_identity_of_the_other(void **state)
     pair_done(&pair);
 }
 
-static void a_peer_with_another_key_is_a_stranger(void **state)
+TEST(a_peer_with_another_key_is_a_stranger)
 {
     struct pair pair;
     bool done = false;
 
-    (void)state;
     begin(&pair, "sixteen byte key", "sixteen byte kex");
     exchange_hellos(&pair);
     assert_int_equal(
@@ -130,13 +122,12 @@ static void a_peer_with_another_key_is_a_stranger(void **state)
     pair_done(&pair);
 }
 
-static void a_proof_sent_back_to_its_maker_is_refused(void **state)
+TEST(a_proof_sent_back_to_its_maker_is_refused)
 {
     struct pair pair;
     struct frame frame = {0};
     bool done = false;
 
-    (void)state;
     begin(&pair, "sixteen byte key", "sixteen byte key");
     exchange_hellos(&pair);
     /* The acceptor gets back its own message to the dialer. */
@@ -147,14 +138,13 @@ static void a_proof_sent_back_to_its_maker_is_refused(void **state)
     pair_done(&pair);
 }
 
-static void a_recorded_proof_does_not_open_a_later_connection(void **state)
+TEST(a_recorded_proof_does_not_open_a_later_connection)
 {
     struct pair old;
     struct pair new;
     struct frame frame = {0};
     bool done = false;
 
-    (void)state;
     begin(&old, "sixteen byte key", "sixteen byte key");
     begin(&new, "sixteen byte key", "sixteen byte key");
     exchange_hellos(&old);
@@ -167,14 +157,13 @@ static void a_recorded_proof_does_not_open_a_later_connection(void **state)
     pair_done(&new);
 }
 
-static void a_proof_before_the_hello_or_a_second_hello_is_malformed(void **state)
+TEST(a_proof_before_the_hello_or_a_second_hello_is_malformed)
 {
     struct pair pair;
     struct pair other;
     struct frame frame = {0};
     bool done = false;
 
-    (void)state;
     begin(&pair, "sixteen byte key", "sixteen byte key");
     begin(&other, "sixteen byte key", "sixteen byte key");
     exchange_hellos(&other);
@@ -191,14 +180,13 @@ static void a_proof_before_the_hello_or_a_second_hello_is_malformed(void **state
     pair_done(&other);
 }
 
-static void another_message_is_malformed(void **state)
+TEST(another_message_is_malformed)
 {
     struct pair pair;
     struct buffer bytes = {0};
     struct frame frame = {0};
     bool done = false;
 
-    (void)state;
     begin(&pair, "sixteen byte key", "sixteen byte key");
     Wire__PeerMessage *message =
         WIRE(PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_TOUCHED,
@@ -226,7 +214,7 @@ static bool exchange_proofs(struct pair *pair)
 }
 
 /* Each replica is restarted twice: first with the new key in front of the old key, then with the new key alone. */
-static void any_two_replicas_share_a_key_while_it_is_replaced(void **state)
+TEST(any_two_replicas_share_a_key_while_it_is_replaced)
 {
     static const struct handshake_key old = {(const uint8_t *)"the old key, 16b", 16};
     static const struct handshake_key new = {(const uint8_t *)"the new key, 16b", 16};
@@ -236,7 +224,6 @@ static void any_two_replicas_share_a_key_while_it_is_replaced(void **state)
     struct tls_psk keys[2];
     struct pair pair;
 
-    (void)state;
     for (size_t i = 0; i < 4; i++) {
         for (size_t j = 0; j < 4; j++) {
             begin_as(&pair, stages[i], stages[j]);
@@ -257,7 +244,7 @@ static void any_two_replicas_share_a_key_while_it_is_replaced(void **state)
 
 /* An older release sends the hello without the fields that it does not know. An attacker on the path cannot make a
  * newer replica look like that. */
-static void a_hello_stripped_of_its_promise_to_encrypt_is_refused(void **state)
+TEST(a_hello_stripped_of_its_promise_to_encrypt_is_refused)
 {
     ProtobufCMessage *unpacked = NULL;
     struct buffer changed = {0};
@@ -265,7 +252,6 @@ static void a_hello_stripped_of_its_promise_to_encrypt_is_refused(void **state)
     struct pair pair;
     bool done = false;
 
-    (void)state;
     begin(&pair, "sixteen byte key", "sixteen byte key");
     assert_int_equal(frame_parse(pair.to_acceptor.data, pair.to_acceptor.len, &frame), FRAME_WHOLE);
     assert_int_equal(
@@ -283,19 +269,4 @@ static void a_hello_stripped_of_its_promise_to_encrypt_is_refused(void **state)
     assert_false(exchange_proofs(&pair));
     buffer_done(&changed);
     pair_done(&pair);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_side_learns_the_identity_of_the_other),
-        cmocka_unit_test(a_peer_with_another_key_is_a_stranger),
-        cmocka_unit_test(a_proof_sent_back_to_its_maker_is_refused),
-        cmocka_unit_test(a_recorded_proof_does_not_open_a_later_connection),
-        cmocka_unit_test(a_proof_before_the_hello_or_a_second_hello_is_malformed),
-        cmocka_unit_test(another_message_is_malformed),
-        cmocka_unit_test(any_two_replicas_share_a_key_while_it_is_replaced),
-        cmocka_unit_test(a_hello_stripped_of_its_promise_to_encrypt_is_refused),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

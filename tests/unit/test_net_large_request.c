@@ -5,17 +5,9 @@
  */
 #include "server/net/large_request.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/jute.h"
 #include "server/zk/zk.h"
+#include "tests/lib/test.h"
 
 enum {
     CREATE = 1,
@@ -184,14 +176,13 @@ static size_t expect_whole(const struct buffer *request, size_t step, bool is_in
     return packets;
 }
 
-static void data_leaves_in_pieces_and_the_rest_names_it(void **state)
+TEST(data_leaves_in_pieces_and_the_rest_names_it)
 {
     static const size_t steps[] = {1000, 65536, 1u << 30};
     struct buffer create = {0};
     struct buffer multi = {0};
     struct jute_out out = begin(&create, CREATE);
 
-    (void)state;
     put_create(&out, 3 * ZK_PIECE_BYTES - 5, 1, false);
     end(&out);
     make_multi(&multi, 0);
@@ -205,12 +196,11 @@ static void data_leaves_in_pieces_and_the_rest_names_it(void **state)
     buffer_done(&multi);
 }
 
-static void the_parts_of_a_long_transaction_leave_in_packets(void **state)
+TEST(the_parts_of_a_long_transaction_leave_in_packets)
 {
     static const size_t steps[] = {1000, 65536, 1u << 30};
     struct buffer multi = {0};
 
-    (void)state;
     make_multi(&multi, 12000);
     assert_true(large_request_is_long(multi.data));
     for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
@@ -220,11 +210,10 @@ static void the_parts_of_a_long_transaction_leave_in_packets(void **state)
 }
 
 /* Changes each of its first bytes. The parser must end, and pass on no more bytes than it received. */
-static void the_parser_ends_on_a_malformed_request(void **state)
+TEST(the_parser_ends_on_a_malformed_request)
 {
     struct buffer request = {0};
 
-    (void)state;
     make_multi(&request, 0);
     for (size_t i = LARGE_REQUEST_HEAD_BYTES; i < 60; i++) {
         for (unsigned bit = 0; bit < 8; bit++) {
@@ -248,14 +237,13 @@ static void the_parser_ends_on_a_malformed_request(void **state)
     buffer_done(&request);
 }
 
-static void a_rest_that_is_too_large_is_refused(void **state)
+TEST(a_rest_that_is_too_large_is_refused)
 {
     struct large_request cut = {.left = 0};
     struct buffer request = {0};
     struct jute_out out = begin(&request, MULTI);
     struct frame frame;
 
-    (void)state;
     for (size_t i = 0; i < 1100; i++) {
         put_part(&out, CREATE);
         put_create(&out, ZK_CUT_BYTES_MIN - 1, 1, false);
@@ -269,14 +257,13 @@ static void a_rest_that_is_too_large_is_refused(void **state)
 }
 
 /* Otherwise a connection could buffer as many bytes as the largest request has. */
-static void a_text_that_is_too_long_is_refused_before_it_comes(void **state)
+TEST(a_text_that_is_too_long_is_refused_before_it_comes)
 {
     struct large_request cut = {.left = 0};
     struct buffer request = {0};
     struct jute_out out = begin(&request, SET_DATA);
     struct frame frame;
 
-    (void)state;
     jute_put_int(&out, 32 * MIB); /* length of the path */
     assert_int_equal(out.err, ERR_OK);
     put_be32(request.data, 48 * MIB);
@@ -284,17 +271,4 @@ static void a_text_that_is_too_long_is_refused_before_it_comes(void **state)
     assert_int_equal(large_request_cut(&cut, request.data, request.len, &frame), FRAME_MALFORMED);
     large_request_done(&cut);
     buffer_done(&request);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(data_leaves_in_pieces_and_the_rest_names_it),
-        cmocka_unit_test(the_parts_of_a_long_transaction_leave_in_packets),
-        cmocka_unit_test(the_parser_ends_on_a_malformed_request),
-        cmocka_unit_test(a_rest_that_is_too_large_is_refused),
-        cmocka_unit_test(a_text_that_is_too_long_is_refused_before_it_comes),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,20 +7,14 @@
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <semaphore.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/clock.h"
 #include "common/limits.h"
 #include "net/stream.h"
 #include "tests/lib/stream_turn.h"
+#include "tests/lib/test.h"
 
 struct attempt {
     struct stream *stream; /* NULL: closed */
@@ -174,20 +168,20 @@ static int teardown(void **state)
     return 0;
 }
 
-static void slow_names_do_not_delay_another_name(void **state)
+FIXTURE(void, setup, teardown);
+
+TEST_F(slow_names_do_not_delay_another_name)
 {
-    (void)state;
     dial_and_give_up("slow1", 1);
     dial_and_give_up("slow2", 2);
     dial_and_give_up("slow3", 3);
     assert_true(dial_to_the_end("quick").is_connected);
 }
 
-static void later_attempts_wait_for_the_running_lookup(void **state)
+TEST_F(later_attempts_wait_for_the_running_lookup)
 {
     struct attempt attempts[2];
 
-    (void)state;
     dial_and_give_up("slow", 1);
     dial(&attempts[0], "slow");
     dial(&attempts[1], "slow");
@@ -197,9 +191,8 @@ static void later_attempts_wait_for_the_running_lookup(void **state)
     assert_int_equal(calls, 1);
 }
 
-static void an_answer_between_two_attempts_is_used_once(void **state)
+TEST_F(an_answer_between_two_attempts_is_used_once)
 {
-    (void)state;
     dial_and_give_up("slow", 1);
     answer_all();
     assert_true(dial_to_the_end("quick").is_connected);
@@ -209,20 +202,18 @@ static void an_answer_between_two_attempts_is_used_once(void **state)
     assert_int_equal(calls, 3);
 }
 
-static void an_unknown_name_is_resolved_again_by_each_attempt(void **state)
+TEST_F(an_unknown_name_is_resolved_again_by_each_attempt)
 {
-    (void)state;
     for (unsigned i = 1; i <= 2 * LOOKUPS_MAX; i++) {
         assert_string_equal(dial_to_the_end("gone").reason, uv_strerror(UV_EAI_NONAME));
         assert_int_equal(calls, i);
     }
 }
 
-static void a_lookup_above_the_maximum_is_refused(void **state)
+TEST_F(a_lookup_above_the_maximum_is_refused)
 {
     char host[32];
 
-    (void)state;
     for (unsigned i = 1; i <= LOOKUPS_MAX; i++) {
         (void)snprintf(host, sizeof(host), "slow%u", i);
         dial_and_give_up(host, i);
@@ -232,15 +223,6 @@ static void a_lookup_above_the_maximum_is_refused(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-#define LOOKUP_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-        LOOKUP_TEST(slow_names_do_not_delay_another_name),
-        LOOKUP_TEST(later_attempts_wait_for_the_running_lookup),
-        LOOKUP_TEST(an_answer_between_two_attempts_is_used_once),
-        LOOKUP_TEST(an_unknown_name_is_resolved_again_by_each_attempt),
-        LOOKUP_TEST(a_lookup_above_the_maximum_is_refused),
-    };
-
     (void)sem_init(&may_answer, 0, 0);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

@@ -4,15 +4,9 @@
  */
 #include "server/net/peer_wire.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/frame.h"
 #include "common/limits.h"
+#include "tests/lib/test.h"
 
 static struct raft_entry *entry_of(uint64_t index, const char *text)
 {
@@ -72,12 +66,11 @@ static void packed_done(struct packed *packed)
     buffer_done(&packed->bytes);
 }
 
-static void a_message_comes_back_with_all_fields_and_entries(void **state)
+TEST(a_message_comes_back_with_all_fields_and_entries)
 {
     struct packed packed;
     struct raft_message back;
 
-    (void)state;
     pack(&packed);
     assert_int_equal(peer_wire_unpack(packed.raft, packed.frame.raw, packed.frame.raw_len, &back),
                      ERR_OK);
@@ -105,12 +98,11 @@ static void a_message_comes_back_with_all_fields_and_entries(void **state)
     packed_done(&packed);
 }
 
-static void raw_bytes_cut_anywhere_are_refused(void **state)
+TEST(raw_bytes_cut_anywhere_are_refused)
 {
     struct packed packed;
     struct raft_message back;
 
-    (void)state;
     pack(&packed);
     for (size_t len = 0; len < packed.frame.raw_len; len++) {
         assert_int_equal(peer_wire_unpack(packed.raft, packed.frame.raw, len, &back),
@@ -119,13 +111,12 @@ static void raw_bytes_cut_anywhere_are_refused(void **state)
     packed_done(&packed);
 }
 
-static void bytes_after_the_last_entry_are_refused(void **state)
+TEST(bytes_after_the_last_entry_are_refused)
 {
     struct packed packed;
     struct buffer longer = {0};
     struct raft_message back;
 
-    (void)state;
     pack(&packed);
     assert_int_equal(buffer_append(&longer, packed.frame.raw, packed.frame.raw_len), ERR_OK);
     assert_int_equal(buffer_append_u8(&longer, 0), ERR_OK);
@@ -134,39 +125,25 @@ static void bytes_after_the_last_entry_are_refused(void **state)
     packed_done(&packed);
 }
 
-static void an_entry_longer_than_any_command_is_refused(void **state)
+TEST(an_entry_longer_than_any_command_is_refused)
 {
     struct raft_message back;
     uint8_t header[29] = {0};
 
-    (void)state;
     Wire__Raft *raft = WIRE(Raft, raft, .type = RAFT_MSG_APPEND, .entry_count = 1);
     put_be32(header + 25, UINT32_MAX);
     assert_int_equal(peer_wire_unpack(raft, header, sizeof(header), &back), ERR_MALFORMED);
 }
 
-static void unknown_types_and_counts_above_the_limit_are_refused(void **state)
+TEST(unknown_types_and_counts_above_the_limit_are_refused)
 {
     Wire__Raft raft = WIRE__RAFT__INIT;
     struct raft_message back;
 
-    (void)state;
     assert_int_equal(peer_wire_unpack(&raft, NULL, 0, &back), ERR_MALFORMED);
     raft.type = RAFT_MSG_TRANSFER + 1;
     assert_int_equal(peer_wire_unpack(&raft, NULL, 0, &back), ERR_MALFORMED);
     raft.type = RAFT_MSG_APPEND;
     raft.entry_count = APPEND_ENTRIES_MAX + 1;
     assert_int_equal(peer_wire_unpack(&raft, NULL, 0, &back), ERR_MALFORMED);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_message_comes_back_with_all_fields_and_entries),
-        cmocka_unit_test(raw_bytes_cut_anywhere_are_refused),
-        cmocka_unit_test(bytes_after_the_last_entry_are_refused),
-        cmocka_unit_test(an_entry_longer_than_any_command_is_refused),
-        cmocka_unit_test(unknown_types_and_counts_above_the_limit_are_refused),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,19 +5,13 @@
  */
 #include "net/stream.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/un.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/limits.h"
 #include "server/net/listener.h"
 #include "tests/lib/stream_turn.h"
+#include "tests/lib/test.h"
 
 static const struct tls_psk web1 = {.name = "web1", .secret = "0123456789abcdef0123456789abcde"};
 
@@ -161,6 +155,8 @@ static int teardown(void **state)
     return 0;
 }
 
+FIXTURE(struct fixture, setup, teardown);
+
 static void dial(struct fixture *fixture, const struct tls_psk *key)
 {
     const struct stream_target target = {.host = fixture->path, .key = key};
@@ -186,10 +182,8 @@ static void send_frames(struct end *end, uint64_t from, uint64_t to, size_t byte
     }
 }
 
-static void frames_pass_in_both_directions(void **state)
+TEST_F(frames_pass_in_both_directions)
 {
-    struct fixture *fixture = *state;
-
     dial(fixture, &web1);
     TURN_UNTIL(fixture, fixture->client.connected);
     send_frames(&fixture->client, 1, 100, 50000);
@@ -201,10 +195,8 @@ static void frames_pass_in_both_directions(void **state)
     assert_int_equal(stream_unsent_bytes(fixture->server.stream), 0);
 }
 
-static void a_turn_without_time_still_makes_progress(void **state)
+TEST_F(a_turn_without_time_still_makes_progress)
 {
-    struct fixture *fixture = *state;
-
     fixture->hub.turn_ns = 0;
     dial(fixture, &web1);
     TURN_UNTIL(fixture, fixture->client.connected);
@@ -212,10 +204,8 @@ static void a_turn_without_time_still_makes_progress(void **state)
     TURN_UNTIL(fixture, fixture->server.frames == 10);
 }
 
-static void a_client_without_tls_is_served_too(void **state)
+TEST_F(a_client_without_tls_is_served_too)
 {
-    struct fixture *fixture = *state;
-
     dial(fixture, NULL);
     TURN_UNTIL(fixture, fixture->client.connected);
     send_frames(&fixture->client, 1, 2, 8);
@@ -223,9 +213,8 @@ static void a_client_without_tls_is_served_too(void **state)
     assert_string_equal(fixture->server.key_name, "");
 }
 
-static void both_ends_report_why_a_key_is_wrong(void **state)
+TEST_F(both_ends_report_why_a_key_is_wrong)
 {
-    struct fixture *fixture = *state;
     struct tls_psk wrong = web1;
 
     wrong.secret[0] ^= 1;
@@ -238,10 +227,8 @@ static void both_ends_report_why_a_key_is_wrong(void **state)
     assert_false(fixture->client.connected);
 }
 
-static void a_close_during_the_handshake_is_reported_as_such(void **state)
+TEST_F(a_close_during_the_handshake_is_reported_as_such)
 {
-    struct fixture *fixture = *state;
-
     fixture->offers_tls = false; /* the server takes the TLS hello for a bad frame, and closes */
     dial(fixture, &web1);
     TURN_UNTIL(fixture, fixture->client.closed && fixture->server.closed);
@@ -250,10 +237,8 @@ static void a_close_during_the_handshake_is_reported_as_such(void **state)
     assert_string_equal(fixture->client.reason, "closed during the TLS handshake");
 }
 
-static void an_ended_stream_still_sends_its_queued_frames(void **state)
+TEST_F(an_ended_stream_still_sends_its_queued_frames)
 {
-    struct fixture *fixture = *state;
-
     dial(fixture, &web1);
     TURN_UNTIL(fixture, fixture->client.connected);
     send_frames(&fixture->client, 1, 5, 2u * MIB);
@@ -265,10 +250,8 @@ static void an_ended_stream_still_sends_its_queued_frames(void **state)
     assert_string_equal(fixture->server.reason, "closed by the other side");
 }
 
-static void the_end_waits_until_paused_frames_are_taken(void **state)
+TEST_F(the_end_waits_until_paused_frames_are_taken)
 {
-    struct fixture *fixture = *state;
-
     fixture->server.pauses = true;
     dial(fixture, &web1);
     TURN_UNTIL(fixture, fixture->client.connected);
@@ -287,10 +270,8 @@ static void the_end_waits_until_paused_frames_are_taken(void **state)
     assert_int_equal(fixture->server.what, STREAM_CLOSED);
 }
 
-static void a_peer_that_never_reads_is_closed_at_the_limit(void **state)
+TEST_F(a_peer_that_never_reads_is_closed_at_the_limit)
 {
-    struct fixture *fixture = *state;
-
     fixture->client.pauses = true;
     dial(fixture, &web1);
     TURN_UNTIL(fixture, fixture->client.connected && fixture->server.key_name[0] != '\0');
@@ -305,10 +286,8 @@ static void a_peer_that_never_reads_is_closed_at_the_limit(void **state)
 }
 
 /* As between replicas: the dialer's first three frames are not encrypted. */
-static void tls_begins_after_a_frame(void **state)
+TEST_F(tls_begins_after_a_frame)
 {
-    struct fixture *fixture = *state;
-
     fixture->offers_tls = false;
     fixture->server.begins_tls_at = 3;
     fixture->client.begins_tls_at = 1;
@@ -322,10 +301,8 @@ static void tls_begins_after_a_frame(void **state)
     TURN_UNTIL(fixture, fixture->server.frames == 40 && fixture->client.frames == 4);
 }
 
-static void a_plain_frame_after_the_start_of_tls_is_refused(void **state)
+TEST_F(a_plain_frame_after_the_start_of_tls_is_refused)
 {
-    struct fixture *fixture = *state;
-
     fixture->offers_tls = false;
     fixture->server.begins_tls_at = 1;
     dial(fixture, NULL);
@@ -335,22 +312,4 @@ static void a_plain_frame_after_the_start_of_tls_is_refused(void **state)
     assert_int_equal(fixture->server.frames, 1);
     assert_int_equal(fixture->server.what, STREAM_INSECURE);
     assert_string_equal(fixture->server.reason, "it does not speak TLS");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-#define SECURE_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-        SECURE_TEST(frames_pass_in_both_directions),
-        SECURE_TEST(a_turn_without_time_still_makes_progress),
-        SECURE_TEST(a_client_without_tls_is_served_too),
-        SECURE_TEST(both_ends_report_why_a_key_is_wrong),
-        SECURE_TEST(a_close_during_the_handshake_is_reported_as_such),
-        SECURE_TEST(an_ended_stream_still_sends_its_queued_frames),
-        SECURE_TEST(the_end_waits_until_paused_frames_are_taken),
-        SECURE_TEST(a_peer_that_never_reads_is_closed_at_the_limit),
-        SECURE_TEST(tls_begins_after_a_frame),
-        SECURE_TEST(a_plain_frame_after_the_start_of_tls_is_refused),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,16 +4,9 @@
  */
 #include "server/net/set_watches.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "server/replica.h"
 #include "server/zk/zk.h"
+#include "tests/lib/test.h"
 
 #define SET_WATCHES2 105u
 #define LISTS        5u
@@ -125,12 +118,11 @@ static void expect_whole(const struct buffer *request, size_t step)
     set_watches_done(&all);
 }
 
-static void all_paths_come_in_bounded_parts(void **state)
+TEST(all_paths_come_in_bounded_parts)
 {
     static const size_t steps[] = {1u << 30, 256u * KIB, 4099, 1};
     struct buffer request = {0};
 
-    (void)state;
     make_request(&request, PATHS / 3);
     for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
         expect_whole(&request, steps[i]);
@@ -138,11 +130,10 @@ static void all_paths_come_in_bounded_parts(void **state)
     buffer_done(&request);
 }
 
-static void short_and_other_requests_are_left_alone(void **state)
+TEST(short_and_other_requests_are_left_alone)
 {
     uint8_t head[SET_WATCHES_HEAD_BYTES] = {0};
 
-    (void)state;
     put_be32(head + 8, SET_WATCHES2);
     put_be32(head, SET_WATCHES_PART_BYTES);
     assert_false(set_watches_is_next(head));
@@ -170,12 +161,11 @@ static enum frame_state cut_all(const struct buffer *request)
     return state;
 }
 
-static void impossible_lengths_are_refused(void **state)
+TEST(impossible_lengths_are_refused)
 {
     struct buffer request = {0};
     uint32_t len = 0;
 
-    (void)state;
     make_request(&request, 2000);
     assert_int_equal(cut_all(&request), FRAME_WHOLE);
     len = get_be32(request.data);
@@ -190,15 +180,4 @@ static void impossible_lengths_are_refused(void **state)
     put_be32(request.data + SET_WATCHES_HEAD_BYTES + 4, UINT32_MAX); /* a path that is null */
     assert_int_equal(cut_all(&request), FRAME_MALFORMED);
     buffer_done(&request);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(all_paths_come_in_bounded_parts),
-        cmocka_unit_test(short_and_other_requests_are_left_alone),
-        cmocka_unit_test(impossible_lengths_are_refused),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,19 +8,15 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
 #include <signal.h>
 
 #include "common/limits.h"
 #include "common/wire.h"
 #include "server/net/listener.h"
 #include "tests/lib/stream_turn.h"
+#include "tests/lib/test.h"
 
 struct fixture {
     uv_loop_t loop;
@@ -136,6 +132,8 @@ static int teardown(void **state)
     return 0;
 }
 
+FIXTURE(struct fixture, setup, teardown);
+
 /* A frame with a number as its raw bytes. */
 static void append_frame(struct buffer *out, uint64_t sequence)
 {
@@ -153,9 +151,8 @@ static void write_all(int fd, const uint8_t *bytes, size_t len)
     assert_int_equal(send(fd, bytes, len, MSG_NOSIGNAL), (ssize_t)len);
 }
 
-static void frames_in_pieces_of_one_byte_arrive_whole(void **state)
+TEST_F(frames_in_pieces_of_one_byte_arrive_whole)
 {
-    struct fixture *fixture = *state;
     struct buffer bytes = {0};
 
     append_frame(&bytes, 1);
@@ -170,9 +167,8 @@ static void frames_in_pieces_of_one_byte_arrive_whole(void **state)
     buffer_done(&bytes);
 }
 
-static void a_paused_stream_keeps_its_frames_until_it_is_resumed(void **state)
+TEST_F(a_paused_stream_keeps_its_frames_until_it_is_resumed)
 {
-    struct fixture *fixture = *state;
     struct buffer bytes = {0};
 
     fixture->pause_after_frame = true;
@@ -193,19 +189,16 @@ static void a_paused_stream_keeps_its_frames_until_it_is_resumed(void **state)
     buffer_done(&bytes);
 }
 
-static void bytes_that_are_no_frame_break_the_stream(void **state)
+TEST_F(bytes_that_are_no_frame_break_the_stream)
 {
-    struct fixture *fixture = *state;
-
     write_all(fixture->fd, (const uint8_t *)"GET / HTTP/1.1\r\n", 16);
     TURN_UNTIL(fixture, fixture->closed);
     assert_int_equal(fixture->what, STREAM_MALFORMED);
     assert_int_equal(fixture->frames, 0);
 }
 
-static void a_frame_of_two_gib_breaks_the_stream_at_its_header(void **state)
+TEST_F(a_frame_of_two_gib_breaks_the_stream_at_its_header)
 {
-    struct fixture *fixture = *state;
     uint8_t header[8] = {0xD1, 'Q', 'F', 1, 0x80, 0, 0, 0};
 
     write_all(fixture->fd, header, sizeof(header));
@@ -213,9 +206,8 @@ static void a_frame_of_two_gib_breaks_the_stream_at_its_header(void **state)
     assert_int_equal(fixture->what, STREAM_MALFORMED);
 }
 
-static void the_end_within_a_frame_is_told_apart_from_the_end_between_two(void **state)
+TEST_F(the_end_within_a_frame_is_told_apart_from_the_end_between_two)
 {
-    struct fixture *fixture = *state;
     struct buffer bytes = {0};
 
     append_frame(&bytes, 1);
@@ -229,9 +221,8 @@ static void the_end_within_a_frame_is_told_apart_from_the_end_between_two(void *
     buffer_done(&bytes);
 }
 
-static void the_end_between_two_frames_is_a_polite_one(void **state)
+TEST_F(the_end_between_two_frames_is_a_polite_one)
 {
-    struct fixture *fixture = *state;
     struct buffer bytes = {0};
 
     append_frame(&bytes, 1);
@@ -244,9 +235,8 @@ static void the_end_between_two_frames_is_a_polite_one(void **state)
     buffer_done(&bytes);
 }
 
-static void a_peer_that_never_reads_is_closed_at_the_limit(void **state)
+TEST_F(a_peer_that_never_reads_is_closed_at_the_limit)
 {
-    struct fixture *fixture = *state;
     size_t packed = 0;
 
     while (packed < 4u * SEND_QUEUE_BYTES_MAX) {
@@ -278,9 +268,8 @@ static void send_bytes(struct fixture *fixture, size_t len)
     stream_send_end(fixture->stream, ERR_OK);
 }
 
-static void answers_of_equal_length_that_are_read_are_progress(void **state)
+TEST_F(answers_of_equal_length_that_are_read_are_progress)
 {
-    struct fixture *fixture = *state;
     char answer[64];
     bool is_slow = false;
 
@@ -293,9 +282,8 @@ static void answers_of_equal_length_that_are_read_are_progress(void **state)
     }
 }
 
-static void bytes_that_are_read_are_progress_however_many_are_left(void **state)
+TEST_F(bytes_that_are_read_are_progress_however_many_are_left)
 {
-    struct fixture *fixture = *state;
     static char some[64u * KIB];
     size_t unsent = 0;
     bool is_slow = false;
@@ -316,9 +304,8 @@ static void bytes_that_are_read_are_progress_however_many_are_left(void **state)
     assert_true(stream_unsent_bytes(fixture->stream) > unsent);
 }
 
-static void output_sent_early_arrives_once_and_in_order(void **state)
+TEST_F(output_sent_early_arrives_once_and_in_order)
 {
-    struct fixture *fixture = *state;
     const size_t large = 6u * MIB; /* more than the kernel takes at once */
     struct buffer sent = {0};
     struct buffer got = {0};
@@ -344,9 +331,8 @@ static void output_sent_early_arrives_once_and_in_order(void **state)
 }
 
 /* The caller is in the middle of a turn and cannot take an event. */
-static void an_error_of_an_early_send_is_reported_by_the_next_flush(void **state)
+TEST_F(an_error_of_an_early_send_is_reported_by_the_next_flush)
 {
-    struct fixture *fixture = *state;
     const struct linger reset = {.l_onoff = 1};
 
     assert_int_equal(setsockopt(fixture->fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
@@ -359,9 +345,8 @@ static void an_error_of_an_early_send_is_reported_by_the_next_flush(void **state
     TURN_UNTIL(fixture, fixture->broken);
 }
 
-static void an_ended_stream_still_sends_its_queued_frames(void **state)
+TEST_F(an_ended_stream_still_sends_its_queued_frames)
 {
-    struct fixture *fixture = *state;
     struct buffer *out = stream_send_begin(fixture->stream);
     char text[8] = "";
 
@@ -375,9 +360,8 @@ static void an_ended_stream_still_sends_its_queued_frames(void **state)
     assert_int_equal(recv(fixture->fd, text, sizeof(text), 0), 0);
 }
 
-static void dialing_where_nobody_listens_breaks_with_that_reason(void **state)
+TEST_F(dialing_where_nobody_listens_breaks_with_that_reason)
 {
-    struct fixture *fixture = *state;
     struct fixture other = {.fd = -1};
     struct stream_target target = {.host = "127.0.0.1"};
     uint16_t port = 0;
@@ -392,9 +376,8 @@ static void dialing_where_nobody_listens_breaks_with_that_reason(void **state)
     assert_int_equal(other.what, STREAM_CONNECT_FAILED);
 }
 
-static void a_port_in_use_is_reported_with_its_address(void **state)
+TEST_F(a_port_in_use_is_reported_with_its_address)
 {
-    struct fixture *fixture = *state;
     struct listener *second = NULL;
     struct buffer error = {0};
     char address[64];
@@ -415,9 +398,8 @@ static void a_port_in_use_is_reported_with_its_address(void **state)
 }
 
 /* A turn delivers at least one waiting frame and one new frame. */
-static void a_turn_hands_over_no_more_when_its_time_is_over(void **state)
+TEST_F(a_turn_hands_over_no_more_when_its_time_is_over)
 {
-    struct fixture *fixture = *state;
     struct buffer bytes = {0};
     int before = 0;
 
@@ -436,9 +418,8 @@ static void a_turn_hands_over_no_more_when_its_time_is_over(void **state)
     }
 }
 
-static void the_end_waits_for_the_frames_before_it(void **state)
+TEST_F(the_end_waits_for_the_frames_before_it)
 {
-    struct fixture *fixture = *state;
     struct buffer bytes = {0};
 
     for (uint64_t i = 1; i <= 5; i++) {
@@ -452,28 +433,4 @@ static void the_end_waits_for_the_frames_before_it(void **state)
     TURN_UNTIL(fixture, fixture->closed);
     assert_int_equal(fixture->frames, 5);
     assert_int_equal(fixture->what, STREAM_CLOSED);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-#define STREAM_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-        STREAM_TEST(frames_in_pieces_of_one_byte_arrive_whole),
-        STREAM_TEST(a_paused_stream_keeps_its_frames_until_it_is_resumed),
-        STREAM_TEST(bytes_that_are_no_frame_break_the_stream),
-        STREAM_TEST(a_frame_of_two_gib_breaks_the_stream_at_its_header),
-        STREAM_TEST(the_end_within_a_frame_is_told_apart_from_the_end_between_two),
-        STREAM_TEST(the_end_between_two_frames_is_a_polite_one),
-        STREAM_TEST(a_peer_that_never_reads_is_closed_at_the_limit),
-        STREAM_TEST(answers_of_equal_length_that_are_read_are_progress),
-        STREAM_TEST(bytes_that_are_read_are_progress_however_many_are_left),
-        STREAM_TEST(output_sent_early_arrives_once_and_in_order),
-        STREAM_TEST(an_error_of_an_early_send_is_reported_by_the_next_flush),
-        STREAM_TEST(an_ended_stream_still_sends_its_queued_frames),
-        STREAM_TEST(dialing_where_nobody_listens_breaks_with_that_reason),
-        STREAM_TEST(a_turn_hands_over_no_more_when_its_time_is_over),
-        STREAM_TEST(the_end_waits_for_the_frames_before_it),
-        STREAM_TEST(a_port_in_use_is_reported_with_its_address),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

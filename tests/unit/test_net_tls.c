@@ -4,19 +4,13 @@
  * connect is shown with OpenSSL's own client.
  */
 #include "net/tls.h"
+#include "tests/lib/test.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 static const struct tls_psk web1 = {.name = "web1", .secret = "0123456789abcdef0123456789abcde"};
 
@@ -92,11 +86,10 @@ static bool contains(const struct buffer *bytes, const void *part, size_t len)
     return memmem(bytes->data, bytes->len, part, len) != NULL;
 }
 
-static void both_sides_prove_the_key_and_talk(void **state)
+TEST(both_sides_prove_the_key_and_talk)
 {
     static const size_t pieces[] = {1, 7, 1000000};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(pieces) / sizeof(pieces[0]); i++) {
         struct pair pair;
 
@@ -119,13 +112,12 @@ static void both_sides_prove_the_key_and_talk(void **state)
     }
 }
 
-static void three_mebibytes_arrive_as_they_were_sent(void **state)
+TEST(three_mebibytes_arrive_as_they_were_sent)
 {
     size_t len = 3u * MIB + 17;
     uint8_t *bytes = malloc(len);
     struct pair pair;
 
-    (void)state;
     assert_non_null(bytes);
     for (size_t i = 0; i < len; i++) {
         bytes[i] = (uint8_t)(i * 2654435761u >> 13);
@@ -140,13 +132,12 @@ static void three_mebibytes_arrive_as_they_were_sent(void **state)
     done(&pair);
 }
 
-static void both_sides_say_which_key_was_wrong(void **state)
+TEST(both_sides_say_which_key_was_wrong)
 {
     struct tls_psk wrong = web1;
     struct tls_psk unknown = web1;
     struct pair pair;
 
-    (void)state;
     wrong.secret[31] ^= 1;
     begin(&pair, &wrong);
     carry(&pair, 4096);
@@ -168,12 +159,11 @@ static void both_sides_say_which_key_was_wrong(void **state)
     done(&pair);
 }
 
-static void a_name_that_no_key_can_have_is_not_looked_for(void **state)
+TEST(a_name_that_no_key_can_have_is_not_looked_for)
 {
     struct tls_psk strange = web1;
     struct pair pair;
 
-    (void)state;
     memcpy(strange.name, "a\"\nb", 5);
     begin(&pair, &strange);
     carry(&pair, 4096);
@@ -183,11 +173,10 @@ static void a_name_that_no_key_can_have_is_not_looked_for(void **state)
     done(&pair);
 }
 
-static void a_peer_that_does_not_speak_tls_is_told_so(void **state)
+TEST(a_peer_that_does_not_speak_tls_is_told_so)
 {
     struct pair pair;
 
-    (void)state;
     begin(&pair, &web1);
     buffer_clear(&pair.to_server);
     assert_int_equal(buffer_append(&pair.to_server, "GET / HTTP/1.1\r\n\r\n", 18), ERR_OK);
@@ -199,11 +188,10 @@ static void a_peer_that_does_not_speak_tls_is_told_so(void **state)
     done(&pair);
 }
 
-static void the_end_is_reported_and_the_other_direction_stays_open(void **state)
+TEST(the_end_is_reported_and_the_other_direction_stays_open)
 {
     struct pair pair;
 
-    (void)state;
     begin(&pair, &web1);
     carry(&pair, 4096);
     assert_int_equal(tls_send(pair.client, "last", 4, &pair.to_server), ERR_OK);
@@ -217,11 +205,10 @@ static void the_end_is_reported_and_the_other_direction_stays_open(void **state)
     done(&pair);
 }
 
-static void a_changed_bit_ends_the_connection(void **state)
+TEST(a_changed_bit_ends_the_connection)
 {
     struct pair pair;
 
-    (void)state;
     begin(&pair, &web1);
     carry(&pair, 4096);
     assert_int_equal(tls_send(pair.client, "question", 8, &pair.to_server), ERR_OK);
@@ -233,12 +220,11 @@ static void a_changed_bit_ends_the_connection(void **state)
 }
 
 /* A handshake that was recorded is of no use for another one. */
-static void recorded_bytes_open_no_connection(void **state)
+TEST(recorded_bytes_open_no_connection)
 {
     struct buffer recorded = {0};
     struct pair pair;
 
-    (void)state;
     begin(&pair, &web1);
     assert_int_equal(buffer_append(&recorded, pair.to_server.data, pair.to_server.len), ERR_OK);
     (void)tls_take(pair.server, pair.to_server.data, pair.to_server.len, &pair.at_server,
@@ -293,7 +279,7 @@ static pid_t start_openssl(const char *path, int listener, int *out_in, int *out
     return pid;
 }
 
-static void the_client_of_openssl_connects(void **state)
+TEST(the_client_of_openssl_connects)
 {
     char path[] = "/tmp/test_net_tls.XXXXXX";
     struct sockaddr_storage address = {.ss_family = AF_UNIX};
@@ -305,7 +291,6 @@ static void the_client_of_openssl_connects(void **state)
     int from_openssl = -1;
     pid_t pid = 0;
 
-    (void)state;
     assert_non_null(mkdtemp(path));
     assert_int_equal(rmdir(path), 0);
     memcpy((char *)&address + sizeof(sa_family_t), path, sizeof(path));
@@ -344,20 +329,4 @@ static void the_client_of_openssl_connects(void **state)
     (void)kill(pid, SIGTERM);
     assert_int_equal(waitpid(pid, NULL, 0), pid);
     done(&pair);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(both_sides_prove_the_key_and_talk),
-        cmocka_unit_test(three_mebibytes_arrive_as_they_were_sent),
-        cmocka_unit_test(both_sides_say_which_key_was_wrong),
-        cmocka_unit_test(a_name_that_no_key_can_have_is_not_looked_for),
-        cmocka_unit_test(a_peer_that_does_not_speak_tls_is_told_so),
-        cmocka_unit_test(the_end_is_reported_and_the_other_direction_stays_open),
-        cmocka_unit_test(a_changed_bit_ends_the_connection),
-        cmocka_unit_test(recorded_bytes_open_no_connection),
-        cmocka_unit_test(the_client_of_openssl_connects),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

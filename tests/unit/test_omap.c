@@ -4,19 +4,9 @@
  *
  * link: -Wl,--wrap=malloc
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "common/omap.h"
 #include "common/parse.h"
+#include "tests/lib/test.h"
 
 #define MODEL_KEYS 512u
 #define STEPS      40000u
@@ -52,9 +42,8 @@ static void expect(const struct omap_entry *entry, const char *key, const char *
     assert_memory_equal(entry->value, value, strlen(value));
 }
 
-static void an_empty_map_has_nothing(void **state)
+TEST(an_empty_map_has_nothing)
 {
-    (void)state;
     struct omap *map = omap_new();
     assert_non_null(map);
     assert_null(omap_get(map, "a", 1));
@@ -66,9 +55,8 @@ static void an_empty_map_has_nothing(void **state)
     omap_free(NULL);
 }
 
-static void a_prefix_sorts_before_its_longer_keys(void **state)
+TEST(a_prefix_sorts_before_its_longer_keys)
 {
-    (void)state;
     struct omap *map = omap_new();
     put(map, "b", "3");
     put(map, "ab", "2");
@@ -92,9 +80,8 @@ static void a_prefix_sorts_before_its_longer_keys(void **state)
     omap_free(map);
 }
 
-static void a_tombstone_is_an_entry_and_an_empty_value_is_none(void **state)
+TEST(a_tombstone_is_an_entry_and_an_empty_value_is_none)
 {
-    (void)state;
     struct omap *map = omap_new();
     put(map, "gone", NULL);
     put(map, "empty", "");
@@ -108,9 +95,8 @@ static void a_tombstone_is_an_entry_and_an_empty_value_is_none(void **state)
     omap_free(map);
 }
 
-static void a_value_may_be_overwritten_by_a_part_of_itself(void **state)
+TEST(a_value_may_be_overwritten_by_a_part_of_itself)
 {
-    (void)state;
     struct omap *map = omap_new();
     put(map, "k", "abcdef");
     const struct omap_entry *entry = omap_get(map, "k", 1);
@@ -119,9 +105,8 @@ static void a_value_may_be_overwritten_by_a_part_of_itself(void **state)
     omap_free(map);
 }
 
-static void the_room_of_a_large_value_is_given_back(void **state)
+TEST(the_room_of_a_large_value_is_given_back)
 {
-    (void)state;
     static const uint8_t large[1u << 20];
     struct omap *map = omap_new();
     assert_int_equal(omap_put(map, "k", 1, large, sizeof(large)), ERR_OK);
@@ -135,9 +120,8 @@ static void the_room_of_a_large_value_is_given_back(void **state)
     omap_free(map);
 }
 
-static void a_put_without_memory_changes_nothing(void **state)
+TEST(a_put_without_memory_changes_nothing)
 {
-    (void)state;
     static const uint8_t large[64u << 10];
     struct omap *map = omap_new();
     put(map, "a", "1");
@@ -251,9 +235,8 @@ static void random_step(struct omap *map, struct model_row *row, unsigned *seed)
         omap_put(map, row->key, row->key_len, row->deleted ? NULL : value, row->value_len), ERR_OK);
 }
 
-static void random_work_equals_a_sorted_array(void **state)
+TEST(random_work_equals_a_sorted_array)
 {
-    (void)state;
     static struct model_row rows[MODEL_KEYS];
     const char *given = getenv("SEED");
     uint64_t first = 20260131;
@@ -287,12 +270,11 @@ static void random_work_equals_a_sorted_array(void **state)
     omap_free(map);
 }
 
-static void a_map_takes_all_entries_of_another_one(void **state)
+TEST(a_map_takes_all_entries_of_another_one)
 {
     struct omap *map = omap_new();
     struct omap *from = omap_new();
 
-    (void)state;
     assert_int_equal(omap_put(map, "a", 1, "old", 3), ERR_OK);
     assert_int_equal(omap_put(map, "b", 1, "old", 3), ERR_OK);
     assert_int_equal(omap_put(map, "c", 1, "old", 3), ERR_OK);
@@ -313,19 +295,4 @@ static void a_map_takes_all_entries_of_another_one(void **state)
     assert_int_equal(omap_count(map), 0);
     omap_free(map);
     omap_free(from);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_empty_map_has_nothing),
-        cmocka_unit_test(a_prefix_sorts_before_its_longer_keys),
-        cmocka_unit_test(a_tombstone_is_an_entry_and_an_empty_value_is_none),
-        cmocka_unit_test(a_value_may_be_overwritten_by_a_part_of_itself),
-        cmocka_unit_test(the_room_of_a_large_value_is_given_back),
-        cmocka_unit_test(a_map_takes_all_entries_of_another_one),
-        cmocka_unit_test(a_put_without_memory_changes_nothing),
-        cmocka_unit_test(random_work_equals_a_sorted_array),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,13 +3,10 @@
  * Tests of fs/mount/kernel/opened: libfuse gets no request whose file number was not translated.
  */
 #include "fs/mount/kernel/opened.h"
+#include "tests/lib/test.h"
 
 #include <errno.h>
 #include <linux/fuse.h>
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
 
 #define OPCODE_COPY_FILE_RANGE_64 53u
 
@@ -27,18 +24,9 @@ static int request(uint32_t opcode)
     return result;
 }
 
-static void a_request_that_is_newer_than_the_program_is_refused(void **state)
+TEST(a_request_that_is_newer_than_the_program_is_refused)
 {
-    (void)state;
     assert_int_equal(request(OPCODE_COPY_FILE_RANGE_64), -ENOSYS);
     assert_int_equal(request(OPCODE_COPY_FILE_RANGE_64 + 100), -ENOSYS);
     assert_int_equal(request(FUSE_STATFS), 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_request_that_is_newer_than_the_program_is_refused),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

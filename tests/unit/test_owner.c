@@ -6,20 +6,13 @@
 
 #include <fcntl.h>
 #include <sched.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/file.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "tests/lib/files.h"
+#include "tests/lib/test.h"
 
 #define USER     "nobody"
 #define USER_UID 65534u
@@ -78,9 +71,10 @@ static int teardown(void **state)
     return 0;
 }
 
-static void the_folder_of_a_replica_is_given_to_the_user_with_all_its_files(void **state)
+FIXTURE(void, setup, teardown);
+
+TEST_F(the_folder_of_a_replica_is_given_to_the_user_with_all_its_files)
 {
-    (void)state;
     make_file("data/identity");
     make_file("data/log/1");
     make_file("other/file");
@@ -90,26 +84,23 @@ static void the_folder_of_a_replica_is_given_to_the_user_with_all_its_files(void
     assert_false(is_given("other/file"));
 }
 
-static void a_folder_without_a_replica_keeps_its_owner(void **state)
+TEST_F(a_folder_without_a_replica_keeps_its_owner)
 {
-    (void)state;
     make_file("data/letter");
     give();
     assert_false(is_given("data") || is_given("data/letter"));
 }
 
-static void an_empty_folder_behind_a_link_is_given_to_the_user(void **state)
+TEST_F(an_empty_folder_behind_a_link_is_given_to_the_user)
 {
-    (void)state;
     assert_int_equal(symlink("other", path_of("link")), 0);
     (void)snprintf(config.data, sizeof config.data, "%s/link", folder);
     give();
     assert_true(is_given("other"));
 }
 
-static void keys_beside_the_configuration_are_given_to_the_user(void **state)
+TEST_F(keys_beside_the_configuration_are_given_to_the_user)
 {
-    (void)state;
     make_file("etc/peer.key");
     make_file("etc/ca.key");
     make_file("ssl/host.key");
@@ -121,18 +112,16 @@ static void keys_beside_the_configuration_are_given_to_the_user(void **state)
     assert_false(is_given("etc/ca.key") || is_given("ssl/host.key"));
 }
 
-static void a_new_disk_is_given_to_the_user(void **state)
+TEST_F(a_new_disk_is_given_to_the_user)
 {
-    (void)state;
     assert_int_equal(mkdir(path_of("data/lost+found"), 0700), 0);
     give();
     assert_true(is_given("data"));
 }
 
-static void the_folder_of_a_missing_disk_is_not_made(void **state)
+TEST_F(the_folder_of_a_missing_disk_is_not_made)
 {
     struct buffer error = {0};
-    (void)state;
     (void)snprintf(config.data, sizeof config.data, "%s/other/new", folder);
     assert_int_equal(owner_give(&config, "/x", USER, &error), ERR_NO_NODE);
     assert_non_null(strstr((const char *)error.data, "mount its disk"));
@@ -143,17 +132,15 @@ static void the_folder_of_a_missing_disk_is_not_made(void **state)
 }
 
 /* As in a container, whose volume belongs to the user. */
-static void a_missing_folder_inside_a_folder_of_the_user_is_no_error(void **state)
+TEST_F(a_missing_folder_inside_a_folder_of_the_user_is_no_error)
 {
-    (void)state;
     assert_int_equal(chown(path_of("other"), USER_UID, USER_UID), 0);
     (void)snprintf(config.data, sizeof config.data, "%s/other/new", folder);
     give();
 }
 
-static void files_of_other_programs_in_the_folder_keep_their_owner(void **state)
+TEST_F(files_of_other_programs_in_the_folder_keep_their_owner)
 {
-    (void)state;
     make_file("data/identity");
     assert_int_equal(mkdir(path_of("data/store"), 0700), 0);
     make_file("data/store/CURRENT");
@@ -166,9 +153,8 @@ static void files_of_other_programs_in_the_folder_keep_their_owner(void **state)
                  is_given("data/letter"));
 }
 
-static void a_filesystem_mounted_below_the_log_keeps_its_owner(void **state)
+TEST_F(a_filesystem_mounted_below_the_log_keeps_its_owner)
 {
-    (void)state;
     make_file("data/identity");
     assert_int_equal(mkdir(path_of("data/log/disk"), 0700), 0);
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0 ||
@@ -182,10 +168,9 @@ static void a_filesystem_mounted_below_the_log_keeps_its_owner(void **state)
     assert_false(is_changed);
 }
 
-static void only_regular_files_below_our_folders_are_given_to_the_user(void **state)
+TEST_F(only_regular_files_below_our_folders_are_given_to_the_user)
 {
     char ours[128];
-    (void)state;
     assert_int_equal(mkdir(path_of("etc/quorumfs"), 0700), 0);
     assert_int_equal(mkdir(path_of("etc/quorumfs/tls"), 0700), 0);
     assert_int_equal(mkdir(path_of("etc/quorumfs2"), 0700), 0);
@@ -201,10 +186,9 @@ static void only_regular_files_below_our_folders_are_given_to_the_user(void **st
     assert_false(owner_gives_file(path_of("etc/quorumfs2/host.key"), ours));
 }
 
-static void a_replica_that_runs_as_another_user_keeps_its_files(void **state)
+TEST_F(a_replica_that_runs_as_another_user_keeps_its_files)
 {
     struct buffer error = {0};
-    (void)state;
     int fd = open(path_of("data/lock"), O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
     assert_int_equal(flock(fd, LOCK_EX), 0);
     assert_true(dprintf(fd, "%d\n", (int)getpid()) > 0);
@@ -214,32 +198,10 @@ static void a_replica_that_runs_as_another_user_keeps_its_files(void **state)
     (void)close(fd);
 }
 
-static void an_unknown_user_is_an_error(void **state)
+TEST_F(an_unknown_user_is_an_error)
 {
     struct buffer error = {0};
-    (void)state;
     assert_int_equal(owner_give(&config, "/x", "no-such-user", &error), ERR_CONFIG);
     assert_non_null(strstr((const char *)error.data, "no-such-user"));
     buffer_done(&error);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_folder_of_a_replica_is_given_to_the_user_with_all_its_files),
-        TEST(a_folder_without_a_replica_keeps_its_owner),
-        TEST(an_empty_folder_behind_a_link_is_given_to_the_user),
-        TEST(keys_beside_the_configuration_are_given_to_the_user),
-        TEST(a_new_disk_is_given_to_the_user),
-        TEST(the_folder_of_a_missing_disk_is_not_made),
-        TEST(a_missing_folder_inside_a_folder_of_the_user_is_no_error),
-        TEST(files_of_other_programs_in_the_folder_keep_their_owner),
-        TEST(a_filesystem_mounted_below_the_log_keeps_its_owner),
-        TEST(only_regular_files_below_our_folders_are_given_to_the_user),
-        TEST(a_replica_that_runs_as_another_user_keeps_its_files),
-        TEST(an_unknown_user_is_an_error),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,17 +3,11 @@
  * Tests of proposals: they are offered in order, offered again after a change of leader, and dropped with their
  * client.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
 #include "server/raft/raft.h"
+#include "tests/lib/test.h"
 
 static struct client first;
 static struct client second;
@@ -54,9 +48,8 @@ static void end(struct proposals *proposals)
     proposals_free(proposals);
 }
 
-static void each_proposal_is_offered_once_in_order_of_admission(void **state)
+TEST(each_proposal_is_offered_once_in_order_of_admission)
 {
-    (void)state;
     struct proposals *proposals = proposals_new(/* seed */ 1);
     add(proposals, 3, &first);
     add(proposals, 1, &first);
@@ -71,9 +64,8 @@ static void each_proposal_is_offered_once_in_order_of_admission(void **state)
     end(proposals);
 }
 
-static void a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_turn(void **state)
+TEST(a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_turn)
 {
-    (void)state;
     struct proposals *proposals = proposals_new(/* seed */ 1);
     add(proposals, 1, &first);
     add(proposals, 2, &first);
@@ -87,9 +79,8 @@ static void a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_tu
     end(proposals);
 }
 
-static void after_a_change_of_leader_and_after_a_while_all_are_offered_again(void **state)
+TEST(after_a_change_of_leader_and_after_a_while_all_are_offered_again)
 {
-    (void)state;
     struct proposals *proposals = proposals_new(/* seed */ 1);
     add(proposals, 1, &first);
     struct taken taken = {.max = 8};
@@ -102,9 +93,8 @@ static void after_a_change_of_leader_and_after_a_while_all_are_offered_again(voi
     end(proposals);
 }
 
-static void proposals_end_with_their_client_and_a_resend_replaces_the_original(void **state)
+TEST(proposals_end_with_their_client_and_a_resend_replaces_the_original)
 {
-    (void)state;
     struct proposals *proposals = proposals_new(/* seed */ 1);
     add(proposals, 1, &second);
     add(proposals, 1, &second);
@@ -119,9 +109,8 @@ static void proposals_end_with_their_client_and_a_resend_replaces_the_original(v
 }
 
 /* This would take minutes if the end of each client visited all proposals. */
-static void the_end_of_a_client_does_not_look_at_the_writes_of_others(void **state)
+TEST(the_end_of_a_client_does_not_look_at_the_writes_of_others)
 {
-    (void)state;
     struct proposals *proposals = proposals_new(/* seed */ 1);
     for (uint64_t i = 1; i <= PROPOSALS_MAX; i++) {
         add(proposals, i, &first);
@@ -138,9 +127,8 @@ static void the_end_of_a_client_does_not_look_at_the_writes_of_others(void **sta
     end(proposals);
 }
 
-static void bytes_are_counted_and_a_removed_proposal_is_not_offered(void **state)
+TEST(bytes_are_counted_and_a_removed_proposal_is_not_offered)
 {
-    (void)state;
     struct proposals *proposals = proposals_new(/* seed */ 1);
     struct proposal_key key = {.kind = PROPOSAL_COMMAND, .a = 1, .b = 2};
     struct taken taken = {.max = 1};
@@ -162,17 +150,4 @@ static void bytes_are_counted_and_a_removed_proposal_is_not_offered(void **state
     assert_int_equal(taken.count, 4);
     assert_int_equal(taken.sequence[3], 3);
     end(proposals);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_proposal_is_offered_once_in_order_of_admission),
-        cmocka_unit_test(a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_turn),
-        cmocka_unit_test(after_a_change_of_leader_and_after_a_while_all_are_offered_again),
-        cmocka_unit_test(proposals_end_with_their_client_and_a_resend_replaces_the_original),
-        cmocka_unit_test(the_end_of_a_client_does_not_look_at_the_writes_of_others),
-        cmocka_unit_test(bytes_are_counted_and_a_removed_proposal_is_not_offered),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,14 +3,7 @@
  * Tests of ZooKeeper's text for members: conversion in both directions, and the message for each error.
  */
 #include "server/ensemble/quorum_text.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/lib/test.h"
 
 static enum err read_text(const char *text, struct quorum_servers *out, struct buffer *error)
 {
@@ -39,12 +32,11 @@ static void expect_bad(const char *text, const char *sentence)
     buffer_done(&error);
 }
 
-static void all_forms_of_a_line_are_read(void **state)
+TEST(all_forms_of_a_line_are_read)
 {
     struct quorum_servers servers;
     struct buffer error = {0};
 
-    (void)state;
     assert_int_equal(read_text("server.1=a.example:2888:3888:participant;b.example:2181\n"
                                " server.2=127.0.0.1:1:0:observer;99 ,"
                                "server.3=[fd00::1]:65535:1;[::1]:5,\r\n"
@@ -61,12 +53,11 @@ static void all_forms_of_a_line_are_read(void **state)
     buffer_done(&error);
 }
 
-static void an_empty_text_has_no_servers(void **state)
+TEST(an_empty_text_has_no_servers)
 {
     struct quorum_servers servers = {.count = 7};
     struct buffer error = {0};
 
-    (void)state;
     assert_int_equal(quorum_text_read(NULL, 0, &servers, &error), ERR_OK);
     assert_int_equal(servers.count, 0);
     assert_int_equal(read_text(" , \n\n", &servers, &error), ERR_OK);
@@ -74,7 +65,7 @@ static void an_empty_text_has_no_servers(void **state)
     buffer_done(&error);
 }
 
-static void written_members_are_read_back(void **state)
+TEST(written_members_are_read_back)
 {
     static const struct quorum_server server[] = {
         {.id = 1, .voter = true, .address = "127.0.0.1:2888", .clients = "127.0.0.1:2181"},
@@ -84,7 +75,6 @@ static void written_members_are_read_back(void **state)
     struct buffer text = {0};
     struct buffer error = {0};
 
-    (void)state;
     assert_int_equal(quorum_text_put(&text, &server[0]), ERR_OK);
     assert_int_equal(quorum_text_put(&text, &server[1]), ERR_OK);
     assert_string_equal((const char *)text.data,
@@ -97,9 +87,8 @@ static void written_members_are_read_back(void **state)
     buffer_done(&error);
 }
 
-static void each_bad_line_has_its_sentence(void **state)
+TEST(each_bad_line_has_its_sentence)
 {
-    (void)state;
     expect_bad("foo", "'foo': expected server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
     expect_bad("group.1=1:2", "'group.1=1:2': expected server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
     expect_bad("server.1", "'server.1': expected server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
@@ -122,14 +111,13 @@ static void each_bad_line_has_its_sentence(void **state)
     expect_bad("server.1=h:1:2\nserver.2=h:1:3", "'h:1': this id or address is given twice");
 }
 
-static void a_line_that_is_too_long_or_has_a_zero_is_refused(void **state)
+TEST(a_line_that_is_too_long_or_has_a_zero_is_refused)
 {
     static const uint8_t zero[] = "server.1=h:1:2\0x";
     struct quorum_servers servers;
     struct buffer error = {0};
     char text[4096];
 
-    (void)state;
     assert_int_equal(quorum_text_read(zero, sizeof(zero) - 1, &servers, &error), ERR_INVALID);
     assert_string_equal((const char *)error.data,
                         "'server.1=h:1:2': is too long, or has a zero byte");
@@ -142,13 +130,12 @@ static void a_line_that_is_too_long_or_has_a_zero_is_refused(void **state)
     buffer_done(&error);
 }
 
-static void too_many_members_are_refused(void **state)
+TEST(too_many_members_are_refused)
 {
     struct quorum_servers servers;
     struct buffer text = {0};
     struct buffer error = {0};
 
-    (void)state;
     for (unsigned i = 1; i <= MEMBERS_MAX; i++) {
         assert_int_equal(buffer_printf(&text, "server.%u=h:%u:1\n", i, i), ERR_OK);
     }
@@ -161,7 +148,7 @@ static void too_many_members_are_refused(void **state)
     buffer_done(&error);
 }
 
-static void ids_are_read_with_commas_between_them(void **state)
+TEST(ids_are_read_with_commas_between_them)
 {
     uint64_t ids[MEMBERS_MAX];
     size_t count = 9;
@@ -179,7 +166,6 @@ static void ids_are_read_with_commas_between_them(void **state)
          "'1234567890123456789012345678901': too long, or too many ids for one ensemble"},
     };
 
-    (void)state;
     assert_int_equal(quorum_text_read_ids(NULL, 0, ids, &count, &error), ERR_OK);
     assert_int_equal(count, 0);
     assert_int_equal(quorum_text_read_ids((const uint8_t *)"3, 1", 4, ids, &count, &error), ERR_OK);
@@ -194,19 +180,4 @@ static void ids_are_read_with_commas_between_them(void **state)
         assert_string_equal((const char *)error.data, bad[i].sentence);
     }
     buffer_done(&error);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(all_forms_of_a_line_are_read),
-        cmocka_unit_test(an_empty_text_has_no_servers),
-        cmocka_unit_test(written_members_are_read_back),
-        cmocka_unit_test(each_bad_line_has_its_sentence),
-        cmocka_unit_test(a_line_that_is_too_long_or_has_a_zero_is_refused),
-        cmocka_unit_test(too_many_members_are_refused),
-        cmocka_unit_test(ids_are_read_with_commas_between_them),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,16 +3,8 @@
  * Changes of the members and snapshots, step by step: joint majorities, the end of a change, removed replicas,
  * followers that need a snapshot (dissertation 4; docs/consensus.md, "Members" and "Snapshots").
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <string.h>
-
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/test.h"
 
 /* Returns the members of node `id` with the bit set `voters` as voters: bit i is node i + 1. */
 static struct raft_members voters_are(const struct ensemble *e, uint64_t id, unsigned voters)
@@ -94,13 +86,12 @@ static void settle_among(struct ensemble *e, unsigned set)
     }
 }
 
-static void joint_members_commit_with_both_majorities_only(void **state)
+TEST(joint_members_commit_with_both_majorities_only)
 {
     /* From {1, 2, 3} to {1, 4, 5}. */
     struct ensemble *e = begin_change(5, 2, 0x19);
     uint64_t commit = ensemble_status(e, 1).commit_index;
 
-    (void)state;
     settle_among(e, 0x07); /* a majority of the old voters, and one new voter */
     assert_int_equal(ensemble_status(e, 1).commit_index, commit);
     ensemble_free(e);
@@ -117,11 +108,10 @@ static void joint_members_commit_with_both_majorities_only(void **state)
     ensemble_free(e);
 }
 
-static void a_former_voter_does_not_count_in_elections(void **state)
+TEST(a_former_voter_does_not_count_in_elections)
 {
     struct ensemble *e = begin_change(5, 2, 0x19);
 
-    (void)state;
     ensemble_settle(e); /* now {1, 4, 5} vote */
     ensemble_crash(e, 1, SIZE_MAX);
     for (uint64_t id = 4; id <= 5; id++) {
@@ -141,11 +131,10 @@ static void a_former_voter_does_not_count_in_elections(void **state)
     ensemble_free(e);
 }
 
-static void joint_members_elect_with_both_majorities_only(void **state)
+TEST(joint_members_elect_with_both_majorities_only)
 {
     struct ensemble *e = begin_change(5, 2, 0x19);
 
-    (void)state;
     leader_dies_before_it_knows(e);
     for (uint64_t id = 2; id <= 5; id++) {
         (void)ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 1});
@@ -162,11 +151,10 @@ static void joint_members_elect_with_both_majorities_only(void **state)
     ensemble_free(e);
 }
 
-static void a_change_ends_though_its_leader_is_gone(void **state)
+TEST(a_change_ends_though_its_leader_is_gone)
 {
     struct ensemble *e = begin_change(4, 1, 0x0F);
 
-    (void)state;
     leader_dies_before_it_knows(e);
     for (uint64_t id = 2; id <= 4; id++) {
         (void)ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 1});
@@ -184,12 +172,11 @@ static void a_change_ends_though_its_leader_is_gone(void **state)
     ensemble_free(e);
 }
 
-static void a_removed_leader_announces_the_change_and_hands_over(void **state)
+TEST(a_removed_leader_announces_the_change_and_hands_over)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
     struct raft_members wanted;
 
-    (void)state;
     ensemble_elect(e, 1);
     wanted = without(e, 1, 1);
     assert_int_equal(ensemble_change(e, 1, &wanted), ERR_OK);
@@ -202,13 +189,12 @@ static void a_removed_leader_announces_the_change_and_hands_over(void **state)
     ensemble_free(e);
 }
 
-static void a_removed_replica_does_not_disrupt(void **state)
+TEST(a_removed_replica_does_not_disrupt)
 {
     struct ensemble *e = ensemble_new(4, 0, 1);
     struct raft_members wanted;
     uint64_t term = 0;
 
-    (void)state;
     ensemble_elect(e, 1);
     wanted = without(e, 1, 4);
     assert_int_equal(ensemble_change(e, 1, &wanted), ERR_OK);
@@ -230,7 +216,7 @@ static void a_removed_replica_does_not_disrupt(void **state)
 
 /* "Committed on 1 and 2, 2 wiped, 2 and 3 elect": the wiped one has another incarnation, so it has
  * no vote and its answers do not count. */
-static void a_wiped_replica_neither_campaigns_nor_counts(void **state)
+TEST(a_wiped_replica_neither_campaigns_nor_counts)
 {
     struct raft_config config = {.id = 2,
                                  .incarnation = 999, /* the members say 101 */
@@ -252,7 +238,6 @@ static void a_wiped_replica_neither_campaigns_nor_counts(void **state)
     struct raft_event tick = {.type = RAFT_EV_TICK, .now_ms = 9000};
     struct raft_status status;
 
-    (void)state;
     assert_non_null(raft);
     for (size_t i = 0; i < 10; i++) {
         tick.now_ms += 1000;
@@ -303,12 +288,11 @@ static void heartbeats(struct ensemble *e, size_t count)
     }
 }
 
-static void a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_there(void **state)
+TEST(a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_there)
 {
     struct ensemble *e = leave_behind(10);
     uint64_t end = e->node[1].applied_index;
 
-    (void)state;
     ensemble_start(e, 3, 1);
     heartbeats(e, 3);
     assert_int_equal(ensemble_snapshot_wanted(e, 1), 3);
@@ -326,11 +310,10 @@ static void a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_there(voi
     ensemble_free(e);
 }
 
-static void a_snapshot_that_failed_is_asked_for_again_after_a_while(void **state)
+TEST(a_snapshot_that_failed_is_asked_for_again_after_a_while)
 {
     struct ensemble *e = leave_behind(10);
 
-    (void)state;
     ensemble_start(e, 3, 1);
     heartbeats(e, 3);
     ensemble_snapshot(e, 1, 3, false /* not taken */);
@@ -342,11 +325,10 @@ static void a_snapshot_that_failed_is_asked_for_again_after_a_while(void **state
 }
 
 /* The leader does not learn of the snapshot: another node sent it, or the message was lost. */
-static void a_follower_that_came_back_with_a_snapshot_needs_no_second_one(void **state)
+TEST(a_follower_that_came_back_with_a_snapshot_needs_no_second_one)
 {
     struct ensemble *e = leave_behind(10);
 
-    (void)state;
     ensemble_start(e, 3, 1);
     heartbeats(e, 3);
     assert_int_equal(ensemble_snapshot_wanted(e, 1), 3);
@@ -361,11 +343,10 @@ static void a_follower_that_came_back_with_a_snapshot_needs_no_second_one(void *
 }
 
 /* The sender cannot tell this follower from one that accepts no snapshot. */
-static void a_follower_that_refuses_a_snapshot_it_has_is_sent_entries(void **state)
+TEST(a_follower_that_refuses_a_snapshot_it_has_is_sent_entries)
 {
     struct ensemble *e = leave_behind(10);
 
-    (void)state;
     ensemble_start(e, 3, 1);
     heartbeats(e, 3);
     ensemble_snapshot(e, 2, 3, true /* taken */);
@@ -377,11 +358,10 @@ static void a_follower_that_refuses_a_snapshot_it_has_is_sent_entries(void **sta
     ensemble_free(e);
 }
 
-static void a_follower_that_the_log_reaches_needs_no_snapshot(void **state)
+TEST(a_follower_that_the_log_reaches_needs_no_snapshot)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     for (size_t i = 0; i < 10; i++) {
         assert_int_equal(ensemble_propose(e, 1, "x"), ERR_OK);
@@ -397,24 +377,4 @@ static void a_follower_that_the_log_reaches_needs_no_snapshot(void **state)
     assert_int_equal(ensemble_snapshot_wanted(e, 1), 0);
     assert_int_equal(e->node[3].applied_index, e->node[1].applied_index);
     ensemble_free(e);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(joint_members_commit_with_both_majorities_only),
-        cmocka_unit_test(joint_members_elect_with_both_majorities_only),
-        cmocka_unit_test(a_former_voter_does_not_count_in_elections),
-        cmocka_unit_test(a_change_ends_though_its_leader_is_gone),
-        cmocka_unit_test(a_removed_leader_announces_the_change_and_hands_over),
-        cmocka_unit_test(a_removed_replica_does_not_disrupt),
-        cmocka_unit_test(a_wiped_replica_neither_campaigns_nor_counts),
-        cmocka_unit_test(a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_there),
-        cmocka_unit_test(a_snapshot_that_failed_is_asked_for_again_after_a_while),
-        cmocka_unit_test(a_follower_that_came_back_with_a_snapshot_needs_no_second_one),
-        cmocka_unit_test(a_follower_that_refuses_a_snapshot_it_has_is_sent_entries),
-        cmocka_unit_test(a_follower_that_the_log_reaches_needs_no_snapshot),
-    };
-
-    return cmocka_run_group_tests_name("raft change", tests, NULL, NULL);
 }

@@ -4,14 +4,8 @@
  * "Terms and votes" and "Elections". In most tests node 1 is real and the test speaks for the
  * others.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/test.h"
 
 /* Runs only node 1 of three; the test plays the others. */
 static struct ensemble *alone(void)
@@ -73,11 +67,10 @@ static bool is_granted(struct ensemble *e, enum raft_message_type type, uint64_t
     return !take(e, type, to).reject;
 }
 
-static void a_prevote_raises_no_term(void **state)
+TEST(a_prevote_raises_no_term)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     for (size_t i = 0; i < 20; i++) {
         ensemble_timeout(e, 1);
         assert_int_equal(role(e, 1), RAFT_PRE_CANDIDATE);
@@ -87,11 +80,10 @@ static void a_prevote_raises_no_term(void **state)
     ensemble_free(e);
 }
 
-static void a_node_that_is_asked_for_a_prevote_keeps_its_term(void **state)
+TEST(a_node_that_is_asked_for_a_prevote_keeps_its_term)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     tell(e, (struct raft_message){
                 .type = RAFT_MSG_PREVOTE, .from = 2, .term = 9, .log_index = 1, .log_term = 1});
     assert_int_equal(term(e, 1), 1);
@@ -100,13 +92,12 @@ static void a_node_that_is_asked_for_a_prevote_keeps_its_term(void **state)
     ensemble_free(e);
 }
 
-static void a_prevote_for_a_term_that_has_begun_is_refused(void **state)
+TEST(a_prevote_for_a_term_that_has_begun_is_refused)
 {
     struct ensemble *e = alone();
     struct raft_message ask = {
         .type = RAFT_MSG_PREVOTE, .from = 2, .term = 1, .log_index = 9, .log_term = 1};
 
-    (void)state;
     tell(e, ask);
     struct raft_message answer = take(e, RAFT_MSG_PREVOTE_ANSWER, 2);
     assert_true(answer.reject);
@@ -114,12 +105,11 @@ static void a_prevote_for_a_term_that_has_begun_is_refused(void **state)
     ensemble_free(e);
 }
 
-static void a_campaign_begins_only_after_a_majority_said_it_would_vote(void **state)
+TEST(a_campaign_begins_only_after_a_majority_said_it_would_vote)
 {
     struct ensemble *e = alone();
     struct raft_message yes = {.type = RAFT_MSG_PREVOTE_ANSWER, .from = 2, .term = 2};
 
-    (void)state;
     ensemble_timeout(e, 1);
     assert_null(ensemble_find(e, RAFT_MSG_VOTE, 0));
     yes.term = 3; /* an answer about another term */
@@ -132,11 +122,10 @@ static void a_campaign_begins_only_after_a_majority_said_it_would_vote(void **st
     ensemble_free(e);
 }
 
-static void no_message_carries_a_term_that_is_not_durable(void **state)
+TEST(no_message_carries_a_term_that_is_not_durable)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     ensemble_timeout(e, 1);
     tell(e, (struct raft_message){.type = RAFT_MSG_PREVOTE_ANSWER, .from = 2, .term = 2});
     assert_null(ensemble_find(e, RAFT_MSG_VOTE, 0));
@@ -153,11 +142,10 @@ static void no_message_carries_a_term_that_is_not_durable(void **state)
     ensemble_free(e);
 }
 
-static void messages_of_a_term_that_ended_before_it_was_durable_are_not_sent(void **state)
+TEST(messages_of_a_term_that_ended_before_it_was_durable_are_not_sent)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     tell(e, (struct raft_message){
                 .type = RAFT_MSG_VOTE, .from = 2, .term = 5, .log_index = 1, .log_term = 1});
     tell(e, (struct raft_message){
@@ -168,11 +156,10 @@ static void messages_of_a_term_that_ended_before_it_was_durable_are_not_sent(voi
     ensemble_free(e);
 }
 
-static void only_one_record_is_being_saved_at_a_time(void **state)
+TEST(only_one_record_is_being_saved_at_a_time)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     hear_leader(e, 3, 5);
     tell(e, (struct raft_message){.type = RAFT_MSG_VOTE,
                                   .from = 2,
@@ -189,13 +176,12 @@ static void only_one_record_is_being_saved_at_a_time(void **state)
     ensemble_free(e);
 }
 
-static void a_replica_votes_once_a_term(void **state)
+TEST(a_replica_votes_once_a_term)
 {
     struct ensemble *e = alone();
     struct raft_message ask = {
         .type = RAFT_MSG_VOTE, .from = 2, .term = 5, .log_index = 1, .log_term = 1};
 
-    (void)state;
     tell(e, ask);
     ensemble_sync(e, 1);
     assert_true(is_granted(e, RAFT_MSG_VOTE_ANSWER, 2));
@@ -208,13 +194,12 @@ static void a_replica_votes_once_a_term(void **state)
     ensemble_free(e);
 }
 
-static void a_vote_survives_a_crash(void **state)
+TEST(a_vote_survives_a_crash)
 {
     struct ensemble *e = alone();
     struct raft_message ask = {
         .type = RAFT_MSG_VOTE, .from = 2, .term = 5, .log_index = 1, .log_term = 1};
 
-    (void)state;
     tell(e, ask);
     ensemble_sync(e, 1);
     ensemble_crash(e, 1, 0);
@@ -227,11 +212,10 @@ static void a_vote_survives_a_crash(void **state)
     ensemble_free(e);
 }
 
-static void an_entry_newer_than_the_record_brings_its_term(void **state)
+TEST(an_entry_newer_than_the_record_brings_its_term)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     ensemble_crash(e, 1, 0);
     ensemble_disk_add(e, 1, 7, "x");
     e->node[1].term = 5;
@@ -242,7 +226,7 @@ static void an_entry_newer_than_the_record_brings_its_term(void **state)
     ensemble_free(e);
 }
 
-static void a_log_that_is_behind_gets_no_vote(void **state)
+TEST(a_log_that_is_behind_gets_no_vote)
 {
     static const struct {
         uint64_t log_index;
@@ -250,7 +234,6 @@ static void a_log_that_is_behind_gets_no_vote(void **state)
         bool granted;
     } cases[] = {{9, 2, false}, {3, 3, true}, {2, 3, false}, {4, 3, true}, {1, 4, true}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct ensemble *e = alone();
         ensemble_crash(e, 1, 0);
@@ -295,11 +278,10 @@ static void append_unsynced(struct ensemble *e)
     assert_int_equal(ensemble_status(e, 1).durable_index, 1);
 }
 
-static void a_node_does_not_campaign_with_entries_that_are_not_durable(void **state)
+TEST(a_node_does_not_campaign_with_entries_that_are_not_durable)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     append_unsynced(e);
     ensemble_drop_all(e, 0, 0);
     ensemble_wait(e, 1000);
@@ -311,11 +293,10 @@ static void a_node_does_not_campaign_with_entries_that_are_not_durable(void **st
     ensemble_free(e);
 }
 
-static void a_voter_compares_with_the_durable_end_of_its_log(void **state)
+TEST(a_voter_compares_with_the_durable_end_of_its_log)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     append_unsynced(e);
     closed(e, 1, 3);
     tell(e, (struct raft_message){
@@ -328,11 +309,10 @@ static void a_voter_compares_with_the_durable_end_of_its_log(void **state)
     ensemble_free(e);
 }
 
-static void the_vote_of_a_node_for_itself_counts_when_it_is_durable(void **state)
+TEST(the_vote_of_a_node_for_itself_counts_when_it_is_durable)
 {
     struct ensemble *e = ensemble_new(1, 0, 1);
 
-    (void)state;
     ensemble_timeout(e, 1);
     assert_int_equal(role(e, 1), RAFT_CANDIDATE);
     assert_true(ensemble_sync_one(e, 1));
@@ -340,12 +320,11 @@ static void the_vote_of_a_node_for_itself_counts_when_it_is_durable(void **state
     ensemble_free(e);
 }
 
-static void a_single_member_elects_itself_without_waiting(void **state)
+TEST(a_single_member_elects_itself_without_waiting)
 {
     struct ensemble *e = ensemble_new(1, 0, 1);
     uint64_t begin_ms = e->now_ms;
 
-    (void)state;
     ensemble_elect(e, 1);
     assert_int_equal(e->now_ms, begin_ms);
     assert_true(ensemble_status(e, 1).leader_ready);
@@ -355,13 +334,12 @@ static void a_single_member_elects_itself_without_waiting(void **state)
     ensemble_free(e);
 }
 
-static void a_node_that_hears_its_leader_refuses_votes(void **state)
+TEST(a_node_that_hears_its_leader_refuses_votes)
 {
     struct ensemble *e = alone();
     struct raft_message ask = {
         .type = RAFT_MSG_VOTE, .from = 2, .term = 5, .log_index = 9, .log_term = 2};
 
-    (void)state;
     hear_leader(e, 3, 2);
     ensemble_sync(e, 1);
     ensemble_wait(e, 299);
@@ -379,13 +357,12 @@ static void a_node_that_hears_its_leader_refuses_votes(void **state)
     ensemble_free(e);
 }
 
-static void a_node_that_lost_the_connection_to_its_leader_grants_votes(void **state)
+TEST(a_node_that_lost_the_connection_to_its_leader_grants_votes)
 {
     struct ensemble *e = alone();
     struct raft_message ask = {
         .type = RAFT_MSG_PREVOTE, .from = 2, .term = 5, .log_index = 9, .log_term = 2};
 
-    (void)state;
     hear_leader(e, 3, 2);
     ensemble_sync(e, 1);
     closed(e, 1, 2); /* not the leader's connection */
@@ -400,9 +377,8 @@ static void a_node_that_lost_the_connection_to_its_leader_grants_votes(void **st
     ensemble_free(e);
 }
 
-static void a_broken_connection_of_the_leader_starts_a_prevote_within_30_ms(void **state)
+TEST(a_broken_connection_of_the_leader_starts_a_prevote_within_30_ms)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 50; seed++) {
         struct ensemble *e = ensemble_new(3, 0, seed);
         ensemble_elect(e, 1);
@@ -414,11 +390,10 @@ static void a_broken_connection_of_the_leader_starts_a_prevote_within_30_ms(void
     }
 }
 
-static void a_forced_vote_is_given_although_the_leader_is_heard(void **state)
+TEST(a_forced_vote_is_given_although_the_leader_is_heard)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     hear_leader(e, 3, 2);
     tell(e, (struct raft_message){.type = RAFT_MSG_VOTE,
                                   .from = 2,
@@ -431,11 +406,10 @@ static void a_forced_vote_is_given_although_the_leader_is_heard(void **state)
     ensemble_free(e);
 }
 
-static void a_leader_refuses_votes(void **state)
+TEST(a_leader_refuses_votes)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     tell(e, (struct raft_message){
                 .type = RAFT_MSG_VOTE, .from = 2, .term = 9, .log_index = 9, .log_term = 2});
@@ -446,11 +420,10 @@ static void a_leader_refuses_votes(void **state)
     ensemble_free(e);
 }
 
-static void a_newer_term_ends_leadership(void **state)
+TEST(a_newer_term_ends_leadership)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     tell(e, (struct raft_message){
                 .type = RAFT_MSG_APPEND_ANSWER, .from = 2, .term = 9, .reject = true});
@@ -460,11 +433,10 @@ static void a_newer_term_ends_leadership(void **state)
     ensemble_free(e);
 }
 
-static void a_leader_of_an_older_term_is_told_the_newer_one(void **state)
+TEST(a_leader_of_an_older_term_is_told_the_newer_one)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     hear_leader(e, 3, 5);
     ensemble_sync(e, 1);
     ensemble_drop_all(e, 0, 0);
@@ -476,11 +448,10 @@ static void a_leader_of_an_older_term_is_told_the_newer_one(void **state)
     ensemble_free(e);
 }
 
-static void a_candidate_obeys_the_leader_of_its_own_term(void **state)
+TEST(a_candidate_obeys_the_leader_of_its_own_term)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     ensemble_timeout(e, 1);
     tell(e, (struct raft_message){.type = RAFT_MSG_PREVOTE_ANSWER, .from = 2, .term = 2});
     ensemble_sync(e, 1);
@@ -492,23 +463,21 @@ static void a_candidate_obeys_the_leader_of_its_own_term(void **state)
     ensemble_free(e);
 }
 
-static void a_second_leader_of_the_same_term_is_refused(void **state)
+TEST(a_second_leader_of_the_same_term_is_refused)
 {
     struct ensemble *e = alone();
     struct raft_message other = {.type = RAFT_MSG_HEARTBEAT, .from = 2, .to = 1, .term = 5};
 
-    (void)state;
     hear_leader(e, 3, 5);
     assert_int_equal(ensemble_message(e, other), ERR_MALFORMED);
     assert_int_equal(ensemble_status(e, 1).leader, 3);
     ensemble_free(e);
 }
 
-static void a_leader_without_a_majority_steps_down(void **state)
+TEST(a_leader_without_a_majority_steps_down)
 {
     struct ensemble *e = ensemble_new(5, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     ensemble_crash(e, 4, 0);
     ensemble_crash(e, 5, 0);
@@ -533,13 +502,12 @@ static void a_leader_without_a_majority_steps_down(void **state)
     ensemble_free(e);
 }
 
-static void a_leader_that_only_speaks_and_never_hears_is_replaced(void **state)
+TEST(a_leader_that_only_speaks_and_never_hears_is_replaced)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
     uint64_t begin_ms = 0;
     bool replaced = false;
 
-    (void)state;
     ensemble_elect(e, 1);
     begin_ms = e->now_ms;
     while (!replaced && e->now_ms - begin_ms < 5000) {
@@ -564,11 +532,10 @@ static void a_leader_that_only_speaks_and_never_hears_is_replaced(void **state)
     ensemble_free(e);
 }
 
-static void a_follower_that_hears_nothing_does_not_disturb(void **state)
+TEST(a_follower_that_hears_nothing_does_not_disturb)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     for (size_t i = 0; i < 500; i++) {
         ensemble_wait(e, 10);
@@ -590,11 +557,10 @@ static void a_follower_that_hears_nothing_does_not_disturb(void **state)
     ensemble_free(e);
 }
 
-static void one_of_two_simultaneous_candidates_steps_back(void **state)
+TEST(one_of_two_simultaneous_candidates_steps_back)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_crash(e, 1, 0);
     ensemble_wait(e, 1000);
     ensemble_tick(e, 2);
@@ -608,11 +574,10 @@ static void one_of_two_simultaneous_candidates_steps_back(void **state)
     ensemble_free(e);
 }
 
-static void a_split_vote_is_tried_again_soon(void **state)
+TEST(a_split_vote_is_tried_again_soon)
 {
     struct ensemble *e = alone();
 
-    (void)state;
     hear_leader(e, 3, 2);
     ensemble_sync(e, 1);
     closed(e, 1, 3);
@@ -628,12 +593,11 @@ static void a_split_vote_is_tried_again_soon(void **state)
     ensemble_free(e);
 }
 
-static void a_vote_counts_once_and_only_for_its_term(void **state)
+TEST(a_vote_counts_once_and_only_for_its_term)
 {
     struct ensemble *e = ensemble_new(5, 0, 1);
     struct raft_message yes = {.type = RAFT_MSG_VOTE_ANSWER, .from = 2, .term = 2};
 
-    (void)state;
     e->by_hand = true;
     ensemble_timeout(e, 1);
     tell(e, (struct raft_message){.type = RAFT_MSG_PREVOTE_ANSWER, .from = 2, .term = 2});
@@ -655,11 +619,10 @@ static void a_vote_counts_once_and_only_for_its_term(void **state)
     ensemble_free(e);
 }
 
-static void a_learner_never_campaigns_but_votes(void **state)
+TEST(a_learner_never_campaigns_but_votes)
 {
     struct ensemble *e = ensemble_new(3, 1, 1);
 
-    (void)state;
     ensemble_wait(e, 5000);
     ensemble_tick(e, 3);
     assert_int_equal(role(e, 3), RAFT_FOLLOWER);
@@ -679,11 +642,10 @@ static void a_learner_never_campaigns_but_votes(void **state)
     ensemble_free(e);
 }
 
-static void a_stalled_replica_does_not_campaign_on_old_ticks(void **state)
+TEST(a_stalled_replica_does_not_campaign_on_old_ticks)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     ensemble_wait(e, 5000);
     (void)ensemble_step(e, 2, (struct raft_event){.type = RAFT_EV_STALLED});
@@ -695,12 +657,11 @@ static void a_stalled_replica_does_not_campaign_on_old_ticks(void **state)
     ensemble_free(e);
 }
 
-static void each_election_has_its_own_random_timeout(void **state)
+TEST(each_election_has_its_own_random_timeout)
 {
     uint64_t least = UINT64_MAX;
     uint64_t most = 0;
 
-    (void)state;
     for (uint64_t seed = 0; seed < 200; seed++) {
         struct ensemble *e = ensemble_new(3, 0, seed);
         uint64_t timeout_ms = e->node[1].deadline_ms - e->now_ms;
@@ -712,11 +673,10 @@ static void each_election_has_its_own_random_timeout(void **state)
     assert_true(least < 320 && most > 580);
 }
 
-static void a_leader_hands_over_to_a_voter_that_has_everything(void **state)
+TEST(a_leader_hands_over_to_a_voter_that_has_everything)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     assert_int_equal(ensemble_propose(e, 1, "x"), ERR_OK);
     assert_int_equal(ensemble_step(e, 1, (struct raft_event){.type = RAFT_EV_TRANSFER, .peer = 2}),
@@ -729,11 +689,10 @@ static void a_leader_hands_over_to_a_voter_that_has_everything(void **state)
     ensemble_free(e);
 }
 
-static void a_handover_that_does_not_happen_is_abandoned(void **state)
+TEST(a_handover_that_does_not_happen_is_abandoned)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     ensemble_crash(e, 2, 0);
     assert_int_equal(ensemble_step(e, 1, (struct raft_event){.type = RAFT_EV_TRANSFER, .peer = 2}),
@@ -745,47 +704,4 @@ static void a_handover_that_does_not_happen_is_abandoned(void **state)
     assert_int_equal(role(e, 1), RAFT_LEADER);
     assert_int_equal(ensemble_propose(e, 1, "y"), ERR_OK);
     ensemble_free(e);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_prevote_raises_no_term),
-        cmocka_unit_test(a_node_that_is_asked_for_a_prevote_keeps_its_term),
-        cmocka_unit_test(a_prevote_for_a_term_that_has_begun_is_refused),
-        cmocka_unit_test(a_campaign_begins_only_after_a_majority_said_it_would_vote),
-        cmocka_unit_test(no_message_carries_a_term_that_is_not_durable),
-        cmocka_unit_test(messages_of_a_term_that_ended_before_it_was_durable_are_not_sent),
-        cmocka_unit_test(only_one_record_is_being_saved_at_a_time),
-        cmocka_unit_test(a_replica_votes_once_a_term),
-        cmocka_unit_test(a_vote_survives_a_crash),
-        cmocka_unit_test(an_entry_newer_than_the_record_brings_its_term),
-        cmocka_unit_test(a_log_that_is_behind_gets_no_vote),
-        cmocka_unit_test(a_node_does_not_campaign_with_entries_that_are_not_durable),
-        cmocka_unit_test(a_voter_compares_with_the_durable_end_of_its_log),
-        cmocka_unit_test(the_vote_of_a_node_for_itself_counts_when_it_is_durable),
-        cmocka_unit_test(a_single_member_elects_itself_without_waiting),
-        cmocka_unit_test(a_node_that_hears_its_leader_refuses_votes),
-        cmocka_unit_test(a_node_that_lost_the_connection_to_its_leader_grants_votes),
-        cmocka_unit_test(a_broken_connection_of_the_leader_starts_a_prevote_within_30_ms),
-        cmocka_unit_test(a_forced_vote_is_given_although_the_leader_is_heard),
-        cmocka_unit_test(a_leader_refuses_votes),
-        cmocka_unit_test(a_newer_term_ends_leadership),
-        cmocka_unit_test(a_leader_of_an_older_term_is_told_the_newer_one),
-        cmocka_unit_test(a_candidate_obeys_the_leader_of_its_own_term),
-        cmocka_unit_test(a_second_leader_of_the_same_term_is_refused),
-        cmocka_unit_test(a_leader_without_a_majority_steps_down),
-        cmocka_unit_test(a_leader_that_only_speaks_and_never_hears_is_replaced),
-        cmocka_unit_test(a_follower_that_hears_nothing_does_not_disturb),
-        cmocka_unit_test(one_of_two_simultaneous_candidates_steps_back),
-        cmocka_unit_test(a_split_vote_is_tried_again_soon),
-        cmocka_unit_test(a_vote_counts_once_and_only_for_its_term),
-        cmocka_unit_test(a_learner_never_campaigns_but_votes),
-        cmocka_unit_test(a_stalled_replica_does_not_campaign_on_old_ticks),
-        cmocka_unit_test(each_election_has_its_own_random_timeout),
-        cmocka_unit_test(a_leader_hands_over_to_a_voter_that_has_everything),
-        cmocka_unit_test(a_handover_that_does_not_happen_is_abandoned),
-    };
-
-    return cmocka_run_group_tests_name("raft election", tests, NULL, NULL);
 }

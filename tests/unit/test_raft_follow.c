@@ -3,16 +3,8 @@
  * The rules of replication, seen from the follower: dissertation 3.5 (log matching), 3.6;
  * docs/consensus.md, "Replication". Node 1 is real, the test is its leader.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <string.h>
-
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/test.h"
 
 #define ENTRIES_MAX 8u
 
@@ -96,11 +88,10 @@ static void assert_rejected(struct ensemble *e, uint64_t index, uint64_t hint, u
     ensemble_drop_all(e, 0, 0);
 }
 
-static void follower_rejects_entries_of_an_older_term(void **state)
+TEST(follower_rejects_entries_of_an_older_term)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     assert_int_equal(append(e, 5, 2, 2, TERMS(5, 0), 1), ERR_OK);
     ensemble_sync(e, 1);
     ensemble_drop_all(e, 0, 0);
@@ -114,11 +105,10 @@ static void follower_rejects_entries_of_an_older_term(void **state)
     ensemble_free(e);
 }
 
-static void a_follower_acknowledges_only_durable_entries(void **state)
+TEST(a_follower_acknowledges_only_durable_entries)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 1), ERR_OK);
     assert_acknowledged(e, 2); /* the position before the entries matches, and is durable */
     assert_int_equal(append(e, 2, 4, 2, TERMS(2, 0), 1), ERR_OK);
@@ -130,11 +120,10 @@ static void a_follower_acknowledges_only_durable_entries(void **state)
     ensemble_free(e);
 }
 
-static void follower_rejects_a_gap_and_says_where_it_ends(void **state)
+TEST(follower_rejects_a_gap_and_says_where_it_ends)
 {
     struct ensemble *e = follower(TERMS(2, 2, 0));
 
-    (void)state;
     assert_int_equal(append(e, 3, 9, 3, TERMS(3, 0), 9), ERR_OK);
     ensemble_sync(e, 1);
     assert_rejected(e, 9, 3, 2);
@@ -143,12 +132,10 @@ static void follower_rejects_a_gap_and_says_where_it_ends(void **state)
     ensemble_free(e);
 }
 
-static void
-a_follower_rejects_a_position_of_another_term_with_a_hint_that_skips_the_term(void **state)
+TEST(a_follower_rejects_a_position_of_another_term_with_a_hint_that_skips_the_term)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     /* Entries 3 to 6 have term 3, and arrive after the node's start. */
     assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 3, 3, 0), 1), ERR_OK);
     ensemble_sync(e, 1);
@@ -161,11 +148,10 @@ a_follower_rejects_a_position_of_another_term_with_a_hint_that_skips_the_term(vo
     ensemble_free(e);
 }
 
-static void follower_replaces_a_suffix_that_conflicts_in_one_save(void **state)
+TEST(follower_replaces_a_suffix_that_conflicts_in_one_save)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 3, 0), 1), ERR_OK);
     ensemble_sync(e, 1);
     assert_int_equal(append(e, 5, 3, 3, TERMS(5, 0), 1), ERR_OK);
@@ -179,11 +165,10 @@ static void follower_replaces_a_suffix_that_conflicts_in_one_save(void **state)
     ensemble_free(e);
 }
 
-static void an_older_and_shorter_append_removes_nothing(void **state)
+TEST(an_older_and_shorter_append_removes_nothing)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 2, 0), 1), ERR_OK);
     ensemble_sync(e, 1);
     ensemble_drop_all(e, 0, 0);
@@ -195,11 +180,10 @@ static void an_older_and_shorter_append_removes_nothing(void **state)
     ensemble_free(e);
 }
 
-static void entries_of_an_older_leader_are_not_acknowledged_to_the_new_one(void **state)
+TEST(entries_of_an_older_leader_are_not_acknowledged_to_the_new_one)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 1), ERR_OK);
     /* Entries 3 and 4 are on their way to the disk. The next leader's log ends with 2. */
     assert_int_equal(append(e, 3, 2, 2, TERMS(0), 1), ERR_OK);
@@ -209,11 +193,10 @@ static void entries_of_an_older_leader_are_not_acknowledged_to_the_new_one(void 
     ensemble_free(e);
 }
 
-static void an_overtaken_save_does_not_count_for_the_entries_that_replaced_it(void **state)
+TEST(an_overtaken_save_does_not_count_for_the_entries_that_replaced_it)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     /* two saves: the term, then the entries */
     assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 0), 1), ERR_OK);
     assert_int_equal(append(e, 4, 2, 2, TERMS(4, 0), 1), ERR_OK);
@@ -230,11 +213,10 @@ static void an_overtaken_save_does_not_count_for_the_entries_that_replaced_it(vo
     ensemble_free(e);
 }
 
-static void a_truncation_waits_until_the_saves_before_it_are_done(void **state)
+TEST(a_truncation_waits_until_the_saves_before_it_are_done)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 1), ERR_OK);
     size_t saved = e->node[1].saved_entries;
     assert_int_equal(append(e, 3, 2, 2, TERMS(3, 0), 1), ERR_OK);
@@ -247,11 +229,10 @@ static void a_truncation_waits_until_the_saves_before_it_are_done(void **state)
     ensemble_free(e);
 }
 
-static void matching_entries_on_disk_are_not_written_again(void **state)
+TEST(matching_entries_on_disk_are_not_written_again)
 {
     struct ensemble *e = follower(TERMS(2, 2, 3, 3, 0));
 
-    (void)state;
     /* The node does not know the terms of its old entries at first. A later entry that matches proves that they all
      * match. */
     assert_int_equal(append(e, 4, 1, 1, TERMS(2, 2, 3, 3, 4, 0), 1), ERR_OK);
@@ -262,11 +243,10 @@ static void matching_entries_on_disk_are_not_written_again(void **state)
     ensemble_free(e);
 }
 
-static void terms_on_disk_are_read_before_anything_is_removed(void **state)
+TEST(terms_on_disk_are_read_before_anything_is_removed)
 {
     struct ensemble *e = follower(TERMS(2, 2, 3, 3, 0));
 
-    (void)state;
     assert_int_equal(append(e, 4, 1, 1, TERMS(2, 2, 0), 1), ERR_OK);
     assert_int_equal(e->node[1].fetches, 1);
     ensemble_sync(e, 1);
@@ -282,11 +262,10 @@ static void terms_on_disk_are_read_before_anything_is_removed(void **state)
     ensemble_free(e);
 }
 
-static void many_entries_on_disk_are_read_in_parts(void **state)
+TEST(many_entries_on_disk_are_read_in_parts)
 {
     struct ensemble *e = follower(TERMS(2, 2, 3, 3, 3, 4, 4, 5, 5, 5, 5, 6, 0));
 
-    (void)state;
     assert_int_equal(append(e, 7, 9, 4, TERMS(7, 0), 1), ERR_OK);
     assert_int_equal(e->node[1].fetches, 3); /* each fetch reads four entries */
     assert_int_equal(append(e, 7, 9, 4, TERMS(7, 0), 1), ERR_OK);
@@ -295,11 +274,10 @@ static void many_entries_on_disk_are_read_in_parts(void **state)
     ensemble_free(e);
 }
 
-static void the_commit_index_goes_no_further_than_the_append(void **state)
+TEST(the_commit_index_goes_no_further_than_the_append)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 3, 0), 1), ERR_OK);
     ensemble_sync(e, 1);
     /* The next leader has committed up to index 5, but its entries differ. */
@@ -310,11 +288,10 @@ static void the_commit_index_goes_no_further_than_the_append(void **state)
     ensemble_free(e);
 }
 
-static void only_durable_entries_are_applied(void **state)
+TEST(only_durable_entries_are_applied)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 4), ERR_OK);
     assert_int_equal(ensemble_status(e, 1).commit_index, 4);
     assert_int_equal(e->node[1].applied_index, 2);
@@ -323,11 +300,10 @@ static void only_durable_entries_are_applied(void **state)
     ensemble_free(e);
 }
 
-static void an_append_that_contradicts_a_committed_entry_is_refused(void **state)
+TEST(an_append_that_contradicts_a_committed_entry_is_refused)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 4), ERR_OK);
     ensemble_sync(e, 1);
     assert_int_equal(append(e, 3, 2, 2, TERMS(3, 0), 3), ERR_MALFORMED);
@@ -336,7 +312,7 @@ static void an_append_that_contradicts_a_committed_entry_is_refused(void **state
     ensemble_free(e);
 }
 
-static void malformed_messages_are_refused_and_change_nothing(void **state)
+TEST(malformed_messages_are_refused_and_change_nothing)
 {
     struct ensemble *e = follower(TERMS(2, 0));
     struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
@@ -350,7 +326,6 @@ static void malformed_messages_are_refused_and_change_nothing(void **state)
                                 .entry_count = 1};
     struct raft_message bad = good;
 
-    (void)state;
     entry->index = 4; /* a hole */
     entry->term = 3;
     assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
@@ -383,11 +358,10 @@ static void malformed_messages_are_refused_and_change_nothing(void **state)
     ensemble_free(e);
 }
 
-static void an_entry_that_is_already_there_is_not_saved_twice(void **state)
+TEST(an_entry_that_is_already_there_is_not_saved_twice)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
-    (void)state;
     for (size_t i = 0; i < 3; i++) {
         assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 1), ERR_OK);
     }
@@ -397,13 +371,12 @@ static void an_entry_that_is_already_there_is_not_saved_twice(void **state)
     ensemble_free(e);
 }
 
-static void a_heartbeat_with_a_round_is_answered_and_one_without_is_not(void **state)
+TEST(a_heartbeat_with_a_round_is_answered_and_one_without_is_not)
 {
     struct ensemble *e = follower(TERMS(2, 0));
     struct raft_message heartbeat = {
         .type = RAFT_MSG_HEARTBEAT, .from = 2, .to = 1, .term = 2, .commit = 2};
 
-    (void)state;
     assert_int_equal(ensemble_message(e, heartbeat), ERR_OK);
     assert_int_equal(ensemble_packet_count(e), 0);
     assert_int_equal(e->node[1].applied_index, 2);
@@ -411,31 +384,4 @@ static void a_heartbeat_with_a_round_is_answered_and_one_without_is_not(void **s
     assert_int_equal(ensemble_message(e, heartbeat), ERR_OK);
     assert_int_equal(ensemble_find(e, RAFT_MSG_HEARTBEAT_ANSWER, 2)->message.context, 17);
     ensemble_free(e);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(follower_rejects_entries_of_an_older_term),
-        cmocka_unit_test(a_follower_acknowledges_only_durable_entries),
-        cmocka_unit_test(follower_rejects_a_gap_and_says_where_it_ends),
-        cmocka_unit_test(
-            a_follower_rejects_a_position_of_another_term_with_a_hint_that_skips_the_term),
-        cmocka_unit_test(follower_replaces_a_suffix_that_conflicts_in_one_save),
-        cmocka_unit_test(an_older_and_shorter_append_removes_nothing),
-        cmocka_unit_test(entries_of_an_older_leader_are_not_acknowledged_to_the_new_one),
-        cmocka_unit_test(an_overtaken_save_does_not_count_for_the_entries_that_replaced_it),
-        cmocka_unit_test(a_truncation_waits_until_the_saves_before_it_are_done),
-        cmocka_unit_test(matching_entries_on_disk_are_not_written_again),
-        cmocka_unit_test(terms_on_disk_are_read_before_anything_is_removed),
-        cmocka_unit_test(many_entries_on_disk_are_read_in_parts),
-        cmocka_unit_test(the_commit_index_goes_no_further_than_the_append),
-        cmocka_unit_test(only_durable_entries_are_applied),
-        cmocka_unit_test(an_append_that_contradicts_a_committed_entry_is_refused),
-        cmocka_unit_test(malformed_messages_are_refused_and_change_nothing),
-        cmocka_unit_test(an_entry_that_is_already_there_is_not_saved_twice),
-        cmocka_unit_test(a_heartbeat_with_a_round_is_answered_and_one_without_is_not),
-    };
-
-    return cmocka_run_group_tests_name("raft follow", tests, NULL, NULL);
 }

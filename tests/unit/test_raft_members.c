@@ -5,18 +5,9 @@
  *
  * link: -Wl,--wrap=realloc -Wl,--wrap=calloc -Wl,--wrap=malloc
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <stdlib.h>
-#include <string.h>
-
 #include "server/raft/raft_internal.h"
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/test.h"
 
 /* Allocations until one fails; SIZE_MAX: none does. */
 static size_t allocations_left = SIZE_MAX;
@@ -66,13 +57,12 @@ static struct raft_members some_members(size_t count)
     return members;
 }
 
-static void members_come_back_as_they_were(void **state)
+TEST(members_come_back_as_they_were)
 {
     struct raft_members members = some_members(MEMBERS_MAX);
     struct raft_members back;
     struct buffer bytes = {0};
 
-    (void)state;
     members.member[2].voter = false;
     members.member[2].was_voter = true;
     members.member[6].joining = true;
@@ -98,13 +88,12 @@ static void members_come_back_as_they_were(void **state)
     buffer_done(&bytes);
 }
 
-static void malformed_members_are_refused(void **state)
+TEST(malformed_members_are_refused)
 {
     struct raft_members members = some_members(3);
     struct raft_members back;
     struct buffer bytes = {0};
 
-    (void)state;
     assert_int_equal(raft_members_encode(&members, &bytes), ERR_OK);
     for (size_t len = 0; len < bytes.len; len++) {
         uint8_t *copy = malloc(len + 1); /* so that the sanitizer sees an overread */
@@ -139,9 +128,8 @@ static void malformed_members_are_refused(void **state)
     buffer_done(&bytes);
 }
 
-static void a_majority_is_more_than_half(void **state)
+TEST(a_majority_is_more_than_half)
 {
-    (void)state;
     assert_int_equal(raft_quorum((uint64_t[]){0}, 0), 0);
     assert_int_equal(raft_quorum((uint64_t[]){7}, 1), 7);
     assert_int_equal(raft_quorum((uint64_t[]){7, 9}, 2), 7);
@@ -150,12 +138,11 @@ static void a_majority_is_more_than_half(void **state)
     assert_int_equal(raft_quorum((uint64_t[]){5, 4, 1, 2, 3}, 5), 3);
 }
 
-static void wanted_members_have_voters_of_known_incarnations(void **state)
+TEST(wanted_members_have_voters_of_known_incarnations)
 {
     struct raft_members now = some_members(3);
     struct raft_members wanted = some_members(5);
 
-    (void)state;
     assert_true(raft_members_can_follow(&now, &wanted));
     wanted.member[0].incarnation = 999; /* replaces a voter under the same id */
     assert_false(raft_members_can_follow(&now, &wanted));
@@ -180,7 +167,7 @@ static void wanted_members_have_voters_of_known_incarnations(void **state)
     assert_false(raft_members_can_follow(&now, &wanted));
 }
 
-static void joint_members_lie_between_two_sets_of_voters(void **state)
+TEST(joint_members_lie_between_two_sets_of_voters)
 {
     static const char *const flags[] = {"wl", "w", "v", "v", "v", "v"};
     struct raft_members now = some_members(3);
@@ -188,7 +175,6 @@ static void joint_members_lie_between_two_sets_of_voters(void **state)
     struct raft_members joint;
     struct raft_members final;
 
-    (void)state;
     now.member[2].voter = false;
     wanted.member[1].voter = false;
     memmove(&wanted.member[0], &wanted.member[1], 5 * sizeof(wanted.member[0]));
@@ -216,12 +202,11 @@ static void joint_members_lie_between_two_sets_of_voters(void **state)
     assert_int_equal(joint.last_id, 9);
 }
 
-static void a_learner_is_promoted_by_an_entry(void **state)
+TEST(a_learner_is_promoted_by_an_entry)
 {
     struct ensemble *e = ensemble_new(4, 1, 1);
     struct raft_members members = *raft_members(e->node[1].raft);
 
-    (void)state;
     ensemble_elect(e, 1);
     members.member[3].voter = true;
     assert_int_equal(ensemble_change(e, 1, &members), ERR_OK);
@@ -243,12 +228,11 @@ static void a_learner_is_promoted_by_an_entry(void **state)
     ensemble_free(e);
 }
 
-static void members_change_only_after_the_no_op_of_the_term(void **state)
+TEST(members_change_only_after_the_no_op_of_the_term)
 {
     struct ensemble *e = ensemble_new(3, 1, 1);
     struct raft_members members = *raft_members(e->node[1].raft);
 
-    (void)state;
     members.member[2].voter = true;
     ensemble_timeout(e, 1);
     while (ensemble_status(e, 1).role != RAFT_LEADER) {
@@ -262,12 +246,11 @@ static void members_change_only_after_the_no_op_of_the_term(void **state)
     ensemble_free(e);
 }
 
-static void members_that_are_truncated_are_forgotten(void **state)
+TEST(members_that_are_truncated_are_forgotten)
 {
     struct ensemble *e = ensemble_new(4, 1, 1);
     struct raft_members members = *raft_members(e->node[1].raft);
 
-    (void)state;
     ensemble_elect(e, 1);
     members.member[3].voter = true;
     assert_int_equal(ensemble_change(e, 1, &members), ERR_OK);
@@ -288,7 +271,7 @@ static void members_that_are_truncated_are_forgotten(void **state)
 }
 
 /* Fails each allocation in turn: the core reports the failure or continues, and frees everything. */
-static void the_core_reports_a_lack_of_memory(void **state)
+TEST(the_core_reports_a_lack_of_memory)
 {
     struct raft_config config = {.id = 1,
                                  .incarnation = 100,
@@ -299,7 +282,6 @@ static void the_core_reports_a_lack_of_memory(void **state)
     struct raft_start start = {.term = 1, .first_index = 2, .members = some_members(1)};
     bool told = true;
 
-    (void)state;
     for (size_t n = 0; told; n++) {
         assert_true(n < 1000);
         struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
@@ -326,21 +308,4 @@ static void the_core_reports_a_lack_of_memory(void **state)
         assert_int_equal(entry->references, 1);
         raft_entry_unref(entry);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(members_come_back_as_they_were),
-        cmocka_unit_test(malformed_members_are_refused),
-        cmocka_unit_test(a_majority_is_more_than_half),
-        cmocka_unit_test(wanted_members_have_voters_of_known_incarnations),
-        cmocka_unit_test(joint_members_lie_between_two_sets_of_voters),
-        cmocka_unit_test(a_learner_is_promoted_by_an_entry),
-        cmocka_unit_test(members_change_only_after_the_no_op_of_the_term),
-        cmocka_unit_test(members_that_are_truncated_are_forgotten),
-        cmocka_unit_test(the_core_reports_a_lack_of_memory),
-    };
-
-    return cmocka_run_group_tests_name("raft members", tests, NULL, NULL);
 }

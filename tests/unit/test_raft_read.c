@@ -2,14 +2,8 @@
  *
  * The rules of linearizable reads: dissertation 6.4; docs/consensus.md, "Reads".
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/test.h"
 
 static void answer_round(struct ensemble *e, uint64_t from, uint64_t round)
 {
@@ -40,12 +34,11 @@ static void assert_read(const struct ensemble *e, uint64_t id, size_t i, uint64_
     assert_int_equal(e->node[id].reads[i].index, index);
 }
 
-static void a_read_waits_for_a_round_that_began_after_it(void **state)
+TEST(a_read_waits_for_a_round_that_began_after_it)
 {
     struct ensemble *e = ensemble_new_leader(3);
     uint64_t before = 0;
 
-    (void)state;
     ensemble_timeout(e, 1);
     before = newest_round(e);
     ensemble_drop_all(e, 0, 0);
@@ -59,12 +52,11 @@ static void a_read_waits_for_a_round_that_began_after_it(void **state)
     ensemble_free(e);
 }
 
-static void a_round_needs_a_majority(void **state)
+TEST(a_round_needs_a_majority)
 {
     struct ensemble *e = ensemble_new_leader(5);
     uint64_t round = 0;
 
-    (void)state;
     assert_int_equal(ensemble_read(e, 1, 7), ERR_OK);
     round = newest_round(e);
     answer_round(e, 2, round);
@@ -75,12 +67,11 @@ static void a_round_needs_a_majority(void **state)
     ensemble_free(e);
 }
 
-static void one_round_serves_all_waiting_reads(void **state)
+TEST(one_round_serves_all_waiting_reads)
 {
     struct ensemble *e = ensemble_new_leader(3);
     uint64_t first = 0;
 
-    (void)state;
     assert_int_equal(ensemble_read(e, 1, 1), ERR_OK);
     first = newest_round(e);
     for (uint64_t i = 2; i <= 100; i++) {
@@ -95,11 +86,10 @@ static void one_round_serves_all_waiting_reads(void **state)
     ensemble_free(e);
 }
 
-static void a_lost_round_is_made_up_by_the_next_heartbeat(void **state)
+TEST(a_lost_round_is_made_up_by_the_next_heartbeat)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     assert_int_equal(ensemble_read(e, 1, 7), ERR_OK);
     ensemble_drop_all(e, 0, 0);
     ensemble_timeout(e, 1);
@@ -108,11 +98,10 @@ static void a_lost_round_is_made_up_by_the_next_heartbeat(void **state)
     ensemble_free(e);
 }
 
-static void reads_wait_until_the_no_op_of_the_term_is_committed(void **state)
+TEST(reads_wait_until_the_no_op_of_the_term_is_committed)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     e->by_hand = true;
     ensemble_crash(e, 2, 0);
     ensemble_crash(e, 3, 0);
@@ -136,11 +125,10 @@ static void reads_wait_until_the_no_op_of_the_term_is_committed(void **state)
     ensemble_free(e);
 }
 
-static void a_leader_that_was_replaced_answers_no_read(void **state)
+TEST(a_leader_that_was_replaced_answers_no_read)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     ensemble_wait(e, 500);
     (void)ensemble_step(e, 2, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 1});
@@ -165,22 +153,20 @@ static void a_leader_that_was_replaced_answers_no_read(void **state)
     ensemble_free(e);
 }
 
-static void a_single_member_confirms_reads_at_once(void **state)
+TEST(a_single_member_confirms_reads_at_once)
 {
     struct ensemble *e = ensemble_new(1, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     assert_int_equal(ensemble_read(e, 1, 7), ERR_OK);
     assert_read(e, 1, 0, 2);
     ensemble_free(e);
 }
 
-static void a_follower_asks_the_leader(void **state)
+TEST(a_follower_asks_the_leader)
 {
     struct ensemble *e = ensemble_new(3, 1, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     assert_int_equal(ensemble_propose(e, 1, "x"), ERR_OK);
     ensemble_settle(e);
@@ -192,12 +178,11 @@ static void a_follower_asks_the_leader(void **state)
     ensemble_free(e);
 }
 
-static void reads_of_a_follower_share_a_request(void **state)
+TEST(reads_of_a_follower_share_a_request)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
     size_t requests = 0;
 
-    (void)state;
     ensemble_elect(e, 1);
     for (uint64_t i = 0; i < 50; i++) {
         (void)ensemble_step_only(e, 2, (struct raft_event){.type = RAFT_EV_READ, .context = i});
@@ -212,11 +197,10 @@ static void reads_of_a_follower_share_a_request(void **state)
     ensemble_free(e);
 }
 
-static void a_lost_request_is_sent_again(void **state)
+TEST(a_lost_request_is_sent_again)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     assert_int_equal(ensemble_read(e, 2, 7), ERR_OK);
     ensemble_drop_all(e, 2, 1);
@@ -227,9 +211,8 @@ static void a_lost_request_is_sent_again(void **state)
     ensemble_free(e);
 }
 
-static void an_answer_from_before_a_restart_confirms_nothing(void **state)
+TEST(an_answer_from_before_a_restart_confirms_nothing)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 20; seed++) {
         struct ensemble *e = ensemble_new(3, 0, seed);
         struct raft_message old;
@@ -256,11 +239,10 @@ static void an_answer_from_before_a_restart_confirms_nothing(void **state)
     }
 }
 
-static void reads_end_when_the_leader_changes(void **state)
+TEST(reads_end_when_the_leader_changes)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     assert_int_equal(ensemble_read(e, 2, 7), ERR_OK);
     ensemble_drop_all(e, 0, 0);
@@ -273,11 +255,10 @@ static void reads_end_when_the_leader_changes(void **state)
     ensemble_free(e);
 }
 
-static void a_read_without_a_leader_waits_for_one_but_not_for_ever(void **state)
+TEST(a_read_without_a_leader_waits_for_one_but_not_for_ever)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     assert_int_equal(ensemble_read(e, 2, 7), ERR_OK);
     ensemble_elect(e, 1);
     assert_read(e, 2, 0, 2);
@@ -298,38 +279,15 @@ static void a_read_without_a_leader_waits_for_one_but_not_for_ever(void **state)
     ensemble_free(e);
 }
 
-static void reads_that_wait_have_a_maximum(void **state)
+TEST(reads_that_wait_have_a_maximum)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
     struct raft_event event = {.type = RAFT_EV_READ};
 
-    (void)state;
     for (uint64_t i = 0; i < READS_WAITING_MAX; i++) {
         event.context = i;
         assert_int_equal(ensemble_step_only(e, 2, event), ERR_OK);
     }
     assert_int_equal(ensemble_step_only(e, 2, event), ERR_LIMIT);
     ensemble_free(e);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_read_waits_for_a_round_that_began_after_it),
-        cmocka_unit_test(a_round_needs_a_majority),
-        cmocka_unit_test(one_round_serves_all_waiting_reads),
-        cmocka_unit_test(a_lost_round_is_made_up_by_the_next_heartbeat),
-        cmocka_unit_test(reads_wait_until_the_no_op_of_the_term_is_committed),
-        cmocka_unit_test(a_leader_that_was_replaced_answers_no_read),
-        cmocka_unit_test(a_single_member_confirms_reads_at_once),
-        cmocka_unit_test(a_follower_asks_the_leader),
-        cmocka_unit_test(reads_of_a_follower_share_a_request),
-        cmocka_unit_test(a_lost_request_is_sent_again),
-        cmocka_unit_test(an_answer_from_before_a_restart_confirms_nothing),
-        cmocka_unit_test(reads_end_when_the_leader_changes),
-        cmocka_unit_test(a_read_without_a_leader_waits_for_one_but_not_for_ever),
-        cmocka_unit_test(reads_that_wait_have_a_maximum),
-    };
-
-    return cmocka_run_group_tests_name("raft read", tests, NULL, NULL);
 }

@@ -4,17 +4,8 @@
  * "Committing entries" and "Replication". In most tests node 1 leads and the test speaks for the
  * others.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include <stdlib.h>
-#include <string.h>
-
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/test.h"
 
 static void tell(struct ensemble *e, struct raft_message message)
 {
@@ -62,11 +53,10 @@ static size_t count_of(const struct ensemble *e, enum raft_message_type type, ui
     return count;
 }
 
-static void an_entry_is_committed_when_a_majority_has_it_durable(void **state)
+TEST(an_entry_is_committed_when_a_majority_has_it_durable)
 {
     struct ensemble *e = ensemble_new_leader(5);
 
-    (void)state;
     propose(e, "x");
     acknowledge(e, 2, 3);
     assert_int_equal(commit(e, 1), 2);
@@ -90,11 +80,10 @@ static uint64_t newest_commit_for(const struct ensemble *e, uint64_t to)
     return index;
 }
 
-static void a_leader_commits_without_its_own_disk_but_does_not_apply(void **state)
+TEST(a_leader_commits_without_its_own_disk_but_does_not_apply)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     propose(e, "x");
     /* The followers' acknowledgements commit the entry before the leader's disk has it. */
     for (uint64_t id = 2; id <= 3; id++) {
@@ -110,11 +99,10 @@ static void a_leader_commits_without_its_own_disk_but_does_not_apply(void **stat
 }
 
 /* Figure 8 of the paper: (c) the entry of term 2 is on a majority, and still not committed. */
-static void an_entry_of_an_older_term_is_not_committed_by_counting(void **state)
+TEST(an_entry_of_an_older_term_is_not_committed_by_counting)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     for (uint64_t id = 1; id <= 3; id++) {
         ensemble_crash(e, id, 0);
     }
@@ -142,11 +130,10 @@ static void an_entry_of_an_older_term_is_not_committed_by_counting(void **state)
     ensemble_free(e);
 }
 
-static void an_acknowledgement_of_an_older_term_does_not_count(void **state)
+TEST(an_acknowledgement_of_an_older_term_does_not_count)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     propose(e, "x");
     ensemble_sync(e, 1);
     tell(e, (struct raft_message){
@@ -155,23 +142,21 @@ static void an_acknowledgement_of_an_older_term_does_not_count(void **state)
     ensemble_free(e);
 }
 
-static void an_acknowledgement_beyond_the_log_is_refused(void **state)
+TEST(an_acknowledgement_beyond_the_log_is_refused)
 {
     struct ensemble *e = ensemble_new_leader(3);
     struct raft_message answer = {
         .type = RAFT_MSG_APPEND_ANSWER, .from = 2, .to = 1, .term = 2, .log_index = 99};
 
-    (void)state;
     assert_int_equal(ensemble_message(e, answer), ERR_MALFORMED);
     assert_int_equal(commit(e, 1), 2);
     ensemble_free(e);
 }
 
-static void proposals_of_a_turn_are_one_save_and_one_append(void **state)
+TEST(proposals_of_a_turn_are_one_save_and_one_append)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     for (size_t i = 0; i < 10; i++) {
         struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
         assert_int_equal(
@@ -188,11 +173,10 @@ static void proposals_of_a_turn_are_one_save_and_one_append(void **state)
     ensemble_free(e);
 }
 
-static void appends_are_sent_before_the_leader_has_saved_them(void **state)
+TEST(appends_are_sent_before_the_leader_has_saved_them)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     propose(e, "x");
     assert_int_equal(count_of(e, RAFT_MSG_APPEND, 2), 1);
     assert_int_equal(count_of(e, RAFT_MSG_APPEND, 3), 1);
@@ -200,11 +184,10 @@ static void appends_are_sent_before_the_leader_has_saved_them(void **state)
     ensemble_free(e);
 }
 
-static void a_new_commit_index_is_sent_in_the_same_turn(void **state)
+TEST(a_new_commit_index_is_sent_in_the_same_turn)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     propose(e, "x");
     ensemble_sync(e, 1);
     ensemble_drop_all(e, 0, 0);
@@ -217,11 +200,10 @@ static void a_new_commit_index_is_sent_in_the_same_turn(void **state)
     ensemble_free(e);
 }
 
-static void a_heartbeat_commits_no_more_than_the_follower_has(void **state)
+TEST(a_heartbeat_commits_no_more_than_the_follower_has)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     propose(e, "x");
     ensemble_sync(e, 1);
     acknowledge(e, 2, 3);
@@ -232,11 +214,10 @@ static void a_heartbeat_commits_no_more_than_the_follower_has(void **state)
     ensemble_free(e);
 }
 
-static void the_window_bounds_messages_in_flight(void **state)
+TEST(the_window_bounds_messages_in_flight)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     ensemble_drop_all(e, 0, 0);
     for (size_t i = 0; i < INFLIGHT_MESSAGES_MAX + 10; i++) {
         propose(e, "x");
@@ -250,12 +231,11 @@ static void the_window_bounds_messages_in_flight(void **state)
     ensemble_free(e);
 }
 
-static void the_window_bounds_bytes_in_flight(void **state)
+TEST(the_window_bounds_bytes_in_flight)
 {
     struct ensemble *e = ensemble_new_leader(3);
     size_t bytes = 0;
 
-    (void)state;
     ensemble_drop_all(e, 0, 0);
     for (size_t i = 0; i < 14; i++) {
         assert_int_equal(propose_bytes(e, 1 * MIB), ERR_OK);
@@ -267,11 +247,10 @@ static void the_window_bounds_bytes_in_flight(void **state)
     ensemble_free(e);
 }
 
-static void heartbeats_do_not_wait_for_the_window(void **state)
+TEST(heartbeats_do_not_wait_for_the_window)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     for (size_t i = 0; i < INFLIGHT_MESSAGES_MAX + 10; i++) {
         propose(e, "x");
     }
@@ -283,11 +262,10 @@ static void heartbeats_do_not_wait_for_the_window(void **state)
     ensemble_free(e);
 }
 
-static void an_append_has_a_maximum(void **state)
+TEST(an_append_has_a_maximum)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     /* While the peer is probed, entries gather. */
     (void)ensemble_step(e, 1, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 2});
     ensemble_drop_all(e, 0, 0);
@@ -312,12 +290,11 @@ static void an_append_has_a_maximum(void **state)
     ensemble_free(e);
 }
 
-static void uncommitted_entries_have_a_maximum(void **state)
+TEST(uncommitted_entries_have_a_maximum)
 {
     struct ensemble *e = ensemble_new_leader(3);
     size_t taken = 0;
 
-    (void)state;
     while (propose_bytes(e, 1 * MIB) == ERR_OK) {
         taken++;
         assert_true(taken <= 16);
@@ -331,11 +308,10 @@ static void uncommitted_entries_have_a_maximum(void **state)
     ensemble_free(e);
 }
 
-static void a_rejection_that_was_overtaken_changes_nothing(void **state)
+TEST(a_rejection_that_was_overtaken_changes_nothing)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     propose(e, "x");
     acknowledge(e, 2, 3);
     ensemble_drop_all(e, 0, 0);
@@ -350,11 +326,10 @@ static void a_rejection_that_was_overtaken_changes_nothing(void **state)
     ensemble_free(e);
 }
 
-static void a_follower_that_lost_the_end_of_its_log_is_sent_it_again(void **state)
+TEST(a_follower_that_lost_the_end_of_its_log_is_sent_it_again)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     propose(e, "x");
     propose(e, "y");
     acknowledge(e, 2, 4);
@@ -379,11 +354,10 @@ static void a_follower_that_lost_the_end_of_its_log_is_sent_it_again(void **stat
     ensemble_free(e);
 }
 
-static void appends_that_were_lost_are_sent_again(void **state)
+TEST(appends_that_were_lost_are_sent_again)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
-    (void)state;
     ensemble_elect(e, 1);
     propose(e, "x");
     ensemble_drop_all(e, 1, 2);
@@ -438,14 +412,13 @@ static void settle_others(struct ensemble *e)
 
 /* A live connection loses nothing: a slow message is only late. Resending it would fill the connection's queue until
  * the connection is closed. */
-static void a_slow_link_carries_each_entry_once(void **state)
+TEST(a_slow_link_carries_each_entry_once)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
     size_t sent = 0;
     size_t carried = 0;
     size_t room = 0; /* 1 MiB a second */
 
-    (void)state;
     ensemble_elect(e, 1);
     for (size_t ms = 0; ms < 30000; ms += 50) {
         ensemble_wait(e, 50);
@@ -469,12 +442,11 @@ static void a_slow_link_carries_each_entry_once(void **state)
     ensemble_free(e);
 }
 
-static void a_leader_only_appends_to_its_log(void **state)
+TEST(a_leader_only_appends_to_its_log)
 {
     struct ensemble *e = ensemble_new_leader(3);
     struct raft_message other = {.type = RAFT_MSG_APPEND, .from = 2, .to = 1, .term = 2};
 
-    (void)state;
     propose(e, "x");
     /* No other node may append in the leader's term. */
     assert_int_equal(ensemble_message(e, other), ERR_MALFORMED);
@@ -486,13 +458,12 @@ static void a_leader_only_appends_to_its_log(void **state)
     ensemble_free(e);
 }
 
-static void time_never_goes_back_in_the_log(void **state)
+TEST(time_never_goes_back_in_the_log)
 {
     struct ensemble *e = ensemble_new_leader(3);
     struct raft_entry *late = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
     struct raft_entry *early = raft_entry_new(RAFT_ENTRY_COMMAND, "y", 1);
 
-    (void)state;
     late->time_ns = 5000000;
     early->time_ns = 3000000;
     (void)ensemble_step(e, 1, (struct raft_event){.type = RAFT_EV_PROPOSE, .entry = late});
@@ -506,7 +477,7 @@ static void time_never_goes_back_in_the_log(void **state)
     ensemble_free(e);
 }
 
-static void time_goes_back_only_from_a_distance(void **state)
+TEST(time_goes_back_only_from_a_distance)
 {
     static const struct {
         int64_t asked_ns;
@@ -514,7 +485,6 @@ static void time_goes_back_only_from_a_distance(void **state)
     } steps[] = {{5000, 5000}, {4001, 5000}, {4000, 4000}, {4500, 4500}, {-9000, -9000}, {1, 1}};
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
         struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
         entry->time_ns = steps[i].asked_ns;
@@ -544,11 +514,10 @@ static struct ensemble *leader_with_old_entries(void)
     return e;
 }
 
-static void a_rejection_leads_to_the_place_of_its_hint(void **state)
+TEST(a_rejection_leads_to_the_place_of_its_hint)
 {
     struct ensemble *e = leader_with_old_entries();
 
-    (void)state;
     e->by_hand = true;
     ensemble_crash(e, 2, 0);
     ensemble_crash(e, 3, 0);
@@ -580,11 +549,10 @@ static void a_rejection_leads_to_the_place_of_its_hint(void **state)
     ensemble_free(e);
 }
 
-static void entries_that_left_memory_are_fetched(void **state)
+TEST(entries_that_left_memory_are_fetched)
 {
     struct ensemble *e = leader_with_old_entries();
 
-    (void)state;
     ensemble_elect(e, 1);
     assert_true(e->node[1].fetches > 0);
     for (uint64_t id = 1; id <= 3; id++) {
@@ -593,11 +561,10 @@ static void entries_that_left_memory_are_fetched(void **state)
     ensemble_free(e);
 }
 
-static void entries_that_are_not_available_are_asked_for_again_later(void **state)
+TEST(entries_that_are_not_available_are_asked_for_again_later)
 {
     struct ensemble *e = leader_with_old_entries();
 
-    (void)state;
     e->no_fetch = true;
     ensemble_timeout(e, 1);
     ensemble_settle(e);
@@ -641,11 +608,10 @@ static void fetched(struct ensemble *e, uint64_t log_term, uint64_t index, uint6
     raft_entry_unref(entry);
 }
 
-static void entries_fetched_for_an_earlier_request_are_not_sent(void **state)
+TEST(entries_fetched_for_an_earlier_request_are_not_sent)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     fill(e, 40);
     assert_null(raft_entry_at(e->node[1].raft, 3));
     e->ignore_fetch = true;
@@ -663,13 +629,12 @@ static void entries_fetched_for_an_earlier_request_are_not_sent(void **state)
     ensemble_free(e);
 }
 
-static void memory_keeps_entries_that_are_not_durable_or_not_committed(void **state)
+TEST(memory_keeps_entries_that_are_not_durable_or_not_committed)
 {
     struct ensemble *e = ensemble_new_leader(3);
     struct raft *raft = e->node[1].raft;
     uint64_t last = 2;
 
-    (void)state;
     for (size_t round = 0; round < 5; round++) {
         for (size_t i = 0; i < 10; i++) {
             assert_int_equal(propose_bytes(e, 1 * MIB), ERR_OK);
@@ -689,12 +654,11 @@ static void memory_keeps_entries_that_are_not_durable_or_not_committed(void **st
     ensemble_free(e);
 }
 
-static void an_entry_leaves_memory_once_every_peer_has_it(void **state)
+TEST(an_entry_leaves_memory_once_every_peer_has_it)
 {
     struct ensemble *e = ensemble_new_leader(3);
     struct raft *raft = e->node[1].raft;
 
-    (void)state;
     fill(e, 8);
     uint64_t last = ensemble_status(e, 1).last_index;
     ensemble_tick(e, 1);
@@ -707,14 +671,13 @@ static void an_entry_leaves_memory_once_every_peer_has_it(void **state)
     ensemble_free(e);
 }
 
-static void effects_may_be_looked_at_twice(void **state)
+TEST(effects_may_be_looked_at_twice)
 {
     struct ensemble *e = ensemble_new_leader(3);
     struct raft *raft = e->node[1].raft;
     struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
     struct raft_event event = {.type = RAFT_EV_PROPOSE, .now_ms = e->now_ms, .entry = entry};
 
-    (void)state;
     assert_int_equal(raft_step(raft, &event), ERR_OK);
     assert_int_equal(raft_effects(raft)->save_count, 1);
     assert_int_equal(raft_effects(raft)->save_count, 1);
@@ -736,11 +699,10 @@ static void effects_may_be_looked_at_twice(void **state)
     ensemble_free(e);
 }
 
-static void a_report_of_a_save_that_is_not_in_flight_is_ignored(void **state)
+TEST(a_report_of_a_save_that_is_not_in_flight_is_ignored)
 {
     struct ensemble *e = ensemble_new_leader(3);
 
-    (void)state;
     propose(e, "x");
     (void)ensemble_step(e, 1,
                         (struct raft_event){.type = RAFT_EV_LOG_SAVED, .index = 3, .term = 1});
@@ -753,41 +715,4 @@ static void a_report_of_a_save_that_is_not_in_flight_is_ignored(void **state)
                         (struct raft_event){.type = RAFT_EV_LOG_SAVED, .index = 3, .term = 2});
     assert_int_equal(ensemble_status(e, 1).durable_index, 3);
     ensemble_free(e);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_entry_is_committed_when_a_majority_has_it_durable),
-        cmocka_unit_test(a_leader_commits_without_its_own_disk_but_does_not_apply),
-        cmocka_unit_test(an_entry_of_an_older_term_is_not_committed_by_counting),
-        cmocka_unit_test(an_acknowledgement_of_an_older_term_does_not_count),
-        cmocka_unit_test(an_acknowledgement_beyond_the_log_is_refused),
-        cmocka_unit_test(proposals_of_a_turn_are_one_save_and_one_append),
-        cmocka_unit_test(appends_are_sent_before_the_leader_has_saved_them),
-        cmocka_unit_test(a_new_commit_index_is_sent_in_the_same_turn),
-        cmocka_unit_test(a_heartbeat_commits_no_more_than_the_follower_has),
-        cmocka_unit_test(the_window_bounds_messages_in_flight),
-        cmocka_unit_test(the_window_bounds_bytes_in_flight),
-        cmocka_unit_test(heartbeats_do_not_wait_for_the_window),
-        cmocka_unit_test(an_append_has_a_maximum),
-        cmocka_unit_test(uncommitted_entries_have_a_maximum),
-        cmocka_unit_test(a_rejection_leads_to_the_place_of_its_hint),
-        cmocka_unit_test(a_rejection_that_was_overtaken_changes_nothing),
-        cmocka_unit_test(a_follower_that_lost_the_end_of_its_log_is_sent_it_again),
-        cmocka_unit_test(appends_that_were_lost_are_sent_again),
-        cmocka_unit_test(a_slow_link_carries_each_entry_once),
-        cmocka_unit_test(a_leader_only_appends_to_its_log),
-        cmocka_unit_test(time_never_goes_back_in_the_log),
-        cmocka_unit_test(time_goes_back_only_from_a_distance),
-        cmocka_unit_test(entries_that_left_memory_are_fetched),
-        cmocka_unit_test(entries_that_are_not_available_are_asked_for_again_later),
-        cmocka_unit_test(entries_fetched_for_an_earlier_request_are_not_sent),
-        cmocka_unit_test(an_entry_leaves_memory_once_every_peer_has_it),
-        cmocka_unit_test(memory_keeps_entries_that_are_not_durable_or_not_committed),
-        cmocka_unit_test(effects_may_be_looked_at_twice),
-        cmocka_unit_test(a_report_of_a_save_that_is_not_in_flight_is_ignored),
-    };
-
-    return cmocka_run_group_tests_name("raft replicate", tests, NULL, NULL);
 }

@@ -2,18 +2,9 @@
  *
  * Tests of the recent changes: which changes are remembered, under which paths, and which are dropped.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "server/clients/recent_changes.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define BYTES_PLENTY (1u << 20)
@@ -60,9 +51,10 @@ static void expect(const struct change_record *record, enum change_kind kind, co
     assert_memory_equal(to_path, record->bytes + record->path_len, record->to_path_len);
 }
 
-static void every_kind_of_change_is_recorded_under_its_path(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(every_kind_of_change_is_recorded_under_its_path)
 {
-    struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 100);
     Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0700);
 
@@ -100,9 +92,8 @@ static void every_kind_of_change_is_recorded_under_its_path(void **state)
 }
 
 /* Asking the tree would cost a read of each ancestor directory. */
-static void the_path_of_a_new_directory_is_known_without_the_tree(void **state)
+TEST_F(the_path_of_a_new_directory_is_known_without_the_tree)
 {
-    struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 100);
 
     assert_int_equal(ERR_OK, fixture_create(fixture, "/a", NODE_DIR, ""));
@@ -113,9 +104,8 @@ static void the_path_of_a_new_directory_is_known_without_the_tree(void **state)
     recent_changes_free(recent);
 }
 
-static void names_below_a_moved_directory_are_recorded_under_their_new_path(void **state)
+TEST_F(names_below_a_moved_directory_are_recorded_under_their_new_path)
 {
-    struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 100);
 
     assert_int_equal(ERR_OK, fixture_create(fixture, "/a", NODE_DIR, ""));
@@ -138,9 +128,8 @@ static void names_below_a_moved_directory_are_recorded_under_their_new_path(void
 }
 
 /* The end of a session removes many nodes in one entry. */
-static void nodes_of_an_ended_session_are_reported_in_a_fixed_order(void **state)
+TEST_F(nodes_of_an_ended_session_are_reported_in_a_fixed_order)
 {
-    struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 100);
     uint64_t first = fixture->session;
     uint64_t epoch = fixture->epoch;
@@ -166,9 +155,8 @@ static void nodes_of_an_ended_session_are_reported_in_a_fixed_order(void **state
 }
 
 /* Imitates an entry that removes a directory together with its contents. */
-static void a_directory_removed_in_the_same_entry_gets_its_path_from_the_changes(void **state)
+TEST_F(a_directory_removed_in_the_same_entry_gets_its_path_from_the_changes)
 {
-    struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 100);
     assert_int_equal(ERR_OK, fixture_create(fixture, "/top", NODE_DIR, ""));
     uint64_t top = fixture->result.ino;
@@ -196,9 +184,8 @@ static void a_directory_removed_in_the_same_entry_gets_its_path_from_the_changes
     recent_changes_free(recent);
 }
 
-static void the_oldest_changes_are_dropped_when_there_are_too_many(void **state)
+TEST_F(the_oldest_changes_are_dropped_when_there_are_too_many)
 {
-    struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 3);
     struct change_position start = recent_changes_begin(recent);
 
@@ -225,9 +212,8 @@ static void the_oldest_changes_are_dropped_when_there_are_too_many(void **state)
     recent_changes_free(recent);
 }
 
-static void the_oldest_changes_are_dropped_when_they_take_too_many_bytes(void **state)
+TEST_F(the_oldest_changes_are_dropped_when_they_take_too_many_bytes)
 {
-    struct tree_fixture *fixture = *state;
     struct recent_changes *recent =
         recent_changes_new(tree_applied_index(fixture->tree), 1000, 2000);
     char path[256];
@@ -245,9 +231,15 @@ static void the_oldest_changes_are_dropped_when_they_take_too_many_bytes(void **
     recent_changes_free(recent);
 }
 
-static void a_path_that_is_too_long_is_cut(void **state)
+/* A teardown without fixture_recount, which addresses nodes by path. */
+static int give_up(void **state)
 {
-    struct tree_fixture *fixture = *state;
+    fixture_free(*state);
+    return 0;
+}
+
+TEST_WITH(a_path_that_is_too_long_is_cut, fixture_setup, give_up)
+{
     struct recent_changes *recent = new_recent(fixture, 100);
     uint64_t ino = ROOT_INO;
     char name[NAME_BYTES_OLD + 1];
@@ -269,9 +261,8 @@ static void a_path_that_is_too_long_is_cut(void **state)
 }
 
 /* Random moves of directories: each record has the path that the tree gives the node. */
-static void paths_are_those_of_the_tree_after_random_moves(void **state)
+TEST_F(paths_are_those_of_the_tree_after_random_moves)
 {
-    struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 1000);
     uint64_t seed = 7;
     struct buffer path = {0};
@@ -324,28 +315,4 @@ static void paths_are_those_of_the_tree_after_random_moves(void **state)
     assert_true(recent_changes_count(recent) > 500);
     buffer_done(&path);
     recent_changes_free(recent);
-}
-
-/* A teardown without fixture_recount, which addresses nodes by path. */
-static int give_up(void **state)
-{
-    fixture_free(*state);
-    return 0;
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-        TEST(every_kind_of_change_is_recorded_under_its_path),
-        TEST(the_path_of_a_new_directory_is_known_without_the_tree),
-        TEST(names_below_a_moved_directory_are_recorded_under_their_new_path),
-        TEST(nodes_of_an_ended_session_are_reported_in_a_fixed_order),
-        TEST(a_directory_removed_in_the_same_entry_gets_its_path_from_the_changes),
-        TEST(the_oldest_changes_are_dropped_when_there_are_too_many),
-        TEST(the_oldest_changes_are_dropped_when_they_take_too_many_bytes),
-        cmocka_unit_test_setup_teardown(a_path_that_is_too_long_is_cut, fixture_setup, give_up),
-        TEST(paths_are_those_of_the_tree_after_random_moves),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,20 +7,13 @@
 
 #include <fcntl.h>
 #include <glob.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "server/host/identity.h"
 #include "server/log/log.h"
 #include "tests/lib/files.h"
+#include "tests/lib/test.h"
 
 #define INCARNATION 77u
 #define FOUNDED_NS  1000
@@ -131,6 +124,8 @@ static int teardown(void **state)
     return 0;
 }
 
+FIXTURE(struct fixture, setup, teardown);
+
 static enum err recover(struct fixture *fixture, bool yes, enum recover_result *out)
 {
     buffer_clear(&fixture->text);
@@ -153,9 +148,8 @@ static bool is_same_ensemble(const struct replica_identity *a, const struct repl
 
 /* ---- tests ---- */
 
-static void the_survivor_is_the_only_member_of_a_new_ensemble(void **state)
+TEST_F(the_survivor_is_the_only_member_of_a_new_ensemble)
 {
-    struct fixture *fixture = *state;
     struct raft_entry *entry = NULL;
     struct raft_members members;
     enum recover_result result = RECOVER_NEEDED;
@@ -186,9 +180,8 @@ static void the_survivor_is_the_only_member_of_a_new_ensemble(void **state)
     close_folder(fixture);
 }
 
-static void nothing_is_written_unless_asked_for(void **state)
+TEST_F(nothing_is_written_unless_asked_for)
 {
-    struct fixture *fixture = *state;
     enum recover_result result = RECOVER_DONE;
 
     assert_int_equal(recover(fixture, false, &result), ERR_OK);
@@ -203,9 +196,8 @@ static void nothing_is_written_unless_asked_for(void **state)
     close_folder(fixture);
 }
 
-static void a_second_recovery_finds_nothing_to_do(void **state)
+TEST_F(a_second_recovery_finds_nothing_to_do)
 {
-    struct fixture *fixture = *state;
     enum recover_result result = RECOVER_NEEDED;
 
     assert_int_equal(recover(fixture, true, &result), ERR_OK);
@@ -220,9 +212,8 @@ static void a_second_recovery_finds_nothing_to_do(void **state)
 }
 
 /* The newest members in the log count, even if no majority has had their entry. */
-static void members_of_the_unapplied_log_are_the_ones_that_are_dropped(void **state)
+TEST_F(members_of_the_unapplied_log_are_the_ones_that_are_dropped)
 {
-    struct fixture *fixture = *state;
     struct raft_members members = three();
     enum recover_result result = RECOVER_NEEDED;
 
@@ -239,9 +230,8 @@ static void members_of_the_unapplied_log_are_the_ones_that_are_dropped(void **st
 
 /* The order of the writes makes this safe: a log with the new members under the old ensemble id would fork the
  * history. */
-static void a_failure_leaves_a_log_that_names_the_others(void **state)
+TEST_F(a_failure_leaves_a_log_that_names_the_others)
 {
-    struct fixture *fixture = *state;
     enum recover_result result = RECOVER_NEEDED;
     char path[CONFIG_PATH_BYTES + 32];
 
@@ -260,9 +250,8 @@ static void a_failure_leaves_a_log_that_names_the_others(void **state)
     assert_int_equal(result, RECOVER_DONE);
 }
 
-static void a_log_that_does_not_reach_the_tree_is_refused(void **state)
+TEST_F(a_log_that_does_not_reach_the_tree_is_refused)
 {
-    struct fixture *fixture = *state;
     enum recover_result result = RECOVER_NEEDED;
 
     open_folder(fixture);
@@ -305,9 +294,8 @@ static void expect_refusal_without_change(struct fixture *fixture, off_t damaged
     close_folder(fixture);
 }
 
-static void a_damaged_log_stays_if_the_recovery_is_refused(void **state)
+TEST_F(a_damaged_log_stays_if_the_recovery_is_refused)
 {
-    struct fixture *fixture = *state;
     char path[CONFIG_PATH_BYTES + 32];
 
     expect_refusal_without_change(fixture, IN_HEADER);
@@ -317,9 +305,8 @@ static void a_damaged_log_stays_if_the_recovery_is_refused(void **state)
     expect_refusal_without_change(fixture, IN_GROUP(2));
 }
 
-static void a_damaged_log_is_cut_for_a_new_ensemble(void **state)
+TEST_F(a_damaged_log_is_cut_for_a_new_ensemble)
 {
-    struct fixture *fixture = *state;
     enum recover_result result = RECOVER_NEEDED;
 
     flip(fixture, IN_GROUP(2));
@@ -331,21 +318,4 @@ static void a_damaged_log_is_cut_for_a_new_ensemble(void **state)
     assert_int_equal(fixture->state.last_index, 2); /* entry 1 and the new members */
     assert_int_equal(fixture->state.last_term, 5);
     close_folder(fixture);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_survivor_is_the_only_member_of_a_new_ensemble),
-        TEST(nothing_is_written_unless_asked_for),
-        TEST(a_second_recovery_finds_nothing_to_do),
-        TEST(members_of_the_unapplied_log_are_the_ones_that_are_dropped),
-        TEST(a_failure_leaves_a_log_that_names_the_others),
-        TEST(a_log_that_does_not_reach_the_tree_is_refused),
-        TEST(a_damaged_log_stays_if_the_recovery_is_refused),
-        TEST(a_damaged_log_is_cut_for_a_new_ensemble),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,15 +5,9 @@
  */
 #include "server/native/removed_nodes.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static struct watches *watches;
@@ -40,6 +34,8 @@ static int teardown(void **state)
     watches_free(watches);
     return fixture_teardown(state);
 }
+
+FIXTURE(struct tree_fixture, setup, teardown);
 
 /* Creates a file that a mount has cached. Returns its ino. */
 static uint64_t make(struct tree_fixture *fixture, const char *path, const char *data)
@@ -71,9 +67,8 @@ static void expect_removed(struct tree_fixture *fixture, uint64_t ino, const cha
     expect(ino, data);
 }
 
-static void removed_and_replaced_files_are_kept_for_a_while(void **state)
+TEST_F(removed_and_replaced_files_are_kept_for_a_while)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t first = make(fixture, "/a", "first");
     uint64_t second = make(fixture, "/b", "");
     removed_nodes_expire(removed, 1000);
@@ -91,18 +86,16 @@ static void removed_and_replaced_files_are_kept_for_a_while(void **state)
     assert_null(removed_nodes_find(removed, second));
 }
 
-static void a_file_that_no_mount_knows_is_not_kept(void **state)
+TEST_F(a_file_that_no_mount_knows_is_not_kept)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t ino = make(fixture, "/a", "data");
     watch_forget(watches, &watcher, ino, 1);
     assert_int_equal(fixture_remove(fixture, "/a", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
     assert_null(removed_nodes_find(removed, ino));
 }
 
-static void the_oldest_files_are_dropped_when_there_is_no_room(void **state)
+TEST_F(the_oldest_files_are_dropped_when_there_is_no_room)
 {
-    struct tree_fixture *fixture = *state;
     static char data[FILE_BYTES_MAX];
     uint64_t first = 0;
     uint64_t last = 0;
@@ -117,9 +110,8 @@ static void the_oldest_files_are_dropped_when_there_is_no_room(void **state)
     expect(last, data);
 }
 
-static void a_new_tree_has_nothing_left_of_removed_nodes(void **state)
+TEST_F(a_new_tree_has_nothing_left_of_removed_nodes)
 {
-    struct tree_fixture *fixture = *state;
     static char data[FILE_BYTES_MAX];
     memset(data, 'x', sizeof data - 1);
     expect_removed(fixture, make(fixture, "/a", data), "/a", data);
@@ -159,9 +151,8 @@ static void let_time_go_on(struct tree_fixture *fixture)
 }
 
 /* The fixture counts the rows in the end. */
-static void a_file_that_a_long_transaction_removes_is_dropped_after_it(void **state)
+TEST_F(a_file_that_a_long_transaction_removes_is_dropped_after_it)
 {
-    struct tree_fixture *fixture = *state;
     static char data[FILE_BYTES_MAX];
     memset(data, 'x', sizeof data - 1);
     uint64_t ino = make(fixture, "/a", data);
@@ -172,9 +163,8 @@ static void a_file_that_a_long_transaction_removes_is_dropped_after_it(void **st
     expect(ino, data);
 }
 
-static void a_file_that_a_failed_transaction_removed_keeps_its_data(void **state)
+TEST_F(a_file_that_a_failed_transaction_removed_keeps_its_data)
 {
-    struct tree_fixture *fixture = *state;
     static char data[FILE_BYTES_MAX];
     memset(data, 'x', sizeof data - 1);
     uint64_t ino = make(fixture, "/a", data);
@@ -183,19 +173,4 @@ static void a_file_that_a_failed_transaction_removed_keeps_its_data(void **state
     removed_nodes_expire(removed, 2 * REMOVED_NODES_KEEP_MS);
     fixture_expect_data(fixture, "/a", data);
     expect_removed(fixture, ino, "/a", data);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(removed_and_replaced_files_are_kept_for_a_while),
-        TEST(a_file_that_no_mount_knows_is_not_kept),
-        TEST(the_oldest_files_are_dropped_when_there_is_no_room),
-        TEST(a_new_tree_has_nothing_left_of_removed_nodes),
-        TEST(a_file_that_a_failed_transaction_removed_keeps_its_data),
-        TEST(a_file_that_a_long_transaction_removes_is_dropped_after_it),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

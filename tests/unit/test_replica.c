@@ -2,23 +2,17 @@
  *
  * Tests of the replica of an ensemble of one: sessions, leases, barriers and admission to the log.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/replica_fixture.h"
+#include "tests/lib/test.h"
 
 static int setup(void **state)
 {
     return replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_BASE});
 }
+
+FIXTURE(struct replica_fixture, setup, replica_fixture_teardown);
 
 static int setup_recovered(void **state)
 {
@@ -53,9 +47,8 @@ static int setup_with_small_files(void **state)
 
 /* ---- tests ---- */
 
-static void a_close_that_is_refused_is_answered(void **state)
+TEST_F(a_close_that_is_refused_is_answered)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *first = &fixture->conn[0];
     struct client_conn *second = &fixture->conn[1];
     replica_fixture_connect(fixture, first);
@@ -75,9 +68,8 @@ static void a_close_that_is_refused_is_answered(void **state)
     assert_false(second->closed);
 }
 
-static void an_open_sent_again_on_another_connection_closes_the_first(void **state)
+TEST_F(an_open_sent_again_on_another_connection_closes_the_first)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *first = &fixture->conn[0];
     struct client_conn *second = &fixture->conn[1];
     replica_fixture_connect(fixture, first);
@@ -98,9 +90,8 @@ static void an_open_sent_again_on_another_connection_closes_the_first(void **sta
     assert_int_equal(second->answer_err, ERR_OK);
 }
 
-static void a_read_barrier_of_a_leader_alone_is_answered_in_the_same_turn(void **state)
+TEST_F(a_read_barrier_of_a_leader_alone_is_answered_in_the_same_turn)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
     replica_fixture_connect(fixture, conn);
     replica_fixture_send_sync(fixture, conn, 9);
@@ -110,9 +101,8 @@ static void a_read_barrier_of_a_leader_alone_is_answered_in_the_same_turn(void *
     assert_int_equal(conn->answer_call, 9);
 }
 
-static void a_ping_is_confirmed_while_the_session_lives(void **state)
+TEST_F(a_ping_is_confirmed_while_the_session_lives)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
     replica_fixture_connect(fixture, conn);
     replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
@@ -122,9 +112,8 @@ static void a_ping_is_confirmed_while_the_session_lives(void **state)
     assert_int_equal(conn->confirmed_ping, 1);
 }
 
-static void a_ping_is_not_confirmed_when_the_close_of_its_session_may_be_in_the_log(void **state)
+TEST_F(a_ping_is_not_confirmed_when_the_close_of_its_session_may_be_in_the_log)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
     replica_fixture_connect(fixture, conn);
     replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
@@ -141,9 +130,8 @@ static void a_ping_is_not_confirmed_when_the_close_of_its_session_may_be_in_the_
     assert_true(conn->closed);
 }
 
-static void the_end_of_a_session_costs_no_other_session_its_lease(void **state)
+TEST_F(the_end_of_a_session_costs_no_other_session_its_lease)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *ending = &fixture->conn[0];
     struct client_conn *living = &fixture->conn[1];
     replica_fixture_connect(fixture, ending);
@@ -163,9 +151,8 @@ static void the_end_of_a_session_costs_no_other_session_its_lease(void **state)
     assert_int_equal(living->confirmed_ping, 1);
 }
 
-static void a_stall_of_the_process_ends_no_session(void **state)
+TEST_F(a_stall_of_the_process_ends_no_session)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
     replica_fixture_connect(fixture, conn);
     replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
@@ -179,9 +166,8 @@ static void a_stall_of_the_process_ends_no_session(void **state)
     assert_true(conn->closed);
 }
 
-static void events_count_with_the_time_at_which_they_are_passed_in(void **state)
+TEST_F(events_count_with_the_time_at_which_they_are_passed_in)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
     replica_fixture_connect(fixture, conn);
     replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
@@ -194,9 +180,9 @@ static void events_count_with_the_time_at_which_they_are_passed_in(void **state)
     assert_int_equal(conn->confirmed_ping, 1);
 }
 
-static void a_replica_that_was_leaving_serves_as_an_ensemble_of_one(void **state)
+TEST_WITH(a_replica_that_was_leaving_serves_as_an_ensemble_of_one, setup_recovered,
+          replica_fixture_teardown)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
     assert_true(replica_is_serving(fixture->replica));
     replica_fixture_connect(fixture, conn);
@@ -227,9 +213,9 @@ static enum err send_truncate(struct replica_fixture *fixture, struct client_con
     return err_from_number(conn->answer_err);
 }
 
-static void an_operation_that_some_replicas_do_not_know_is_refused_at_admission(void **state)
+TEST_WITH(an_operation_that_some_replicas_do_not_know_is_refused_at_admission, setup_without_level,
+          replica_fixture_teardown)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     uint64_t last = 0;
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
@@ -240,9 +226,9 @@ static void an_operation_that_some_replicas_do_not_know_is_refused_at_admission(
                      ERR_FILE_TOO_BIG);
 }
 
-static void a_replica_for_small_files_takes_no_parts_of_large_ones(void **state)
+TEST_WITH(a_replica_for_small_files_takes_no_parts_of_large_ones, setup_with_small_files,
+          replica_fixture_teardown)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
     assert_int_equal(send_stage(fixture, conn, 1), ERR_FILE_TOO_BIG);
@@ -252,9 +238,9 @@ static void a_replica_for_small_files_takes_no_parts_of_large_ones(void **state)
     assert_int_equal(send_truncate(fixture, conn, 3, FILE_BYTES_MAX, 0), ERR_OK);
 }
 
-static void a_replica_for_large_files_lets_them_grow(void **state)
+TEST_WITH(a_replica_for_large_files_lets_them_grow, setup_with_large_files,
+          replica_fixture_teardown)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_LIMIT);
     assert_int_equal(send_stage(fixture, conn, 1), ERR_OK);
@@ -278,9 +264,9 @@ static enum err write_under(struct replica_fixture *fixture, struct client_conn 
     return err_from_number(conn->answer_err);
 }
 
-static void a_write_that_names_a_lock_is_refused_without_one(void **state)
+TEST_WITH(a_write_that_names_a_lock_is_refused_without_one, setup_with_guards,
+          replica_fixture_teardown)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     uint64_t fence = conn->session + 1;
     assert_int_equal(write_under(fixture, conn, 1, 0), ERR_OK);
@@ -295,39 +281,9 @@ static void a_write_that_names_a_lock_is_refused_without_one(void **state)
 }
 
 /* A replica of another version may not know that writes can name a lock. */
-static void before_all_replicas_know_of_locks_in_writes_none_is_refused(void **state)
+TEST_WITH(before_all_replicas_know_of_locks_in_writes_none_is_refused, setup_with_small_files,
+          replica_fixture_teardown)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     assert_int_equal(write_under(fixture, conn, 1, 1), ERR_OK);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_close_that_is_refused_is_answered),
-        TEST(an_open_sent_again_on_another_connection_closes_the_first),
-        TEST(a_read_barrier_of_a_leader_alone_is_answered_in_the_same_turn),
-        TEST(a_ping_is_confirmed_while_the_session_lives),
-        TEST(a_ping_is_not_confirmed_when_the_close_of_its_session_may_be_in_the_log),
-        TEST(the_end_of_a_session_costs_no_other_session_its_lease),
-        TEST(a_stall_of_the_process_ends_no_session),
-        TEST(events_count_with_the_time_at_which_they_are_passed_in),
-        cmocka_unit_test_setup_teardown(a_replica_that_was_leaving_serves_as_an_ensemble_of_one,
-                                        setup_recovered, replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(
-            an_operation_that_some_replicas_do_not_know_is_refused_at_admission,
-            setup_without_level, replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_replica_for_small_files_takes_no_parts_of_large_ones,
-                                        setup_with_small_files, replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_replica_for_large_files_lets_them_grow,
-                                        setup_with_large_files, replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_write_that_names_a_lock_is_refused_without_one,
-                                        setup_with_guards, replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(before_all_replicas_know_of_locks_in_writes_none_is_refused,
-                                        setup_with_small_files, replica_fixture_teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

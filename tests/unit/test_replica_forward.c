@@ -3,13 +3,6 @@
  * Tests of forwarding commands to a leader that has no room for all of them: they stay in order. Clients learn which
  * replica leads.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/base/state.h"
 #include "server/clients/proposal.h"
@@ -17,6 +10,7 @@
 #include "server/native/native.h"
 #include "server/replica.h"
 #include "tests/lib/replica_fixture.h"
+#include "tests/lib/test.h"
 
 #define OTHER 2u /* the other replica's id */
 
@@ -26,6 +20,8 @@ static int begin(void **state)
 {
     return replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_BASE});
 }
+
+FIXTURE(struct replica_fixture, begin, replica_fixture_teardown);
 
 /* The other replica is no member, but this module does not check that. */
 static void forward(struct replica_fixture *fixture, uint64_t round, uint64_t first, size_t count,
@@ -50,9 +46,8 @@ static void forward(struct replica_fixture *fixture, uint64_t round, uint64_t fi
     replica_fixture_turn(fixture);
 }
 
-static void a_full_leader_takes_no_command_after_one_that_it_refused(void **state)
+TEST_F(a_full_leader_takes_no_command_after_one_that_it_refused)
 {
-    struct replica_fixture *fixture = *state;
     size_t count = UNCOMMITTED_BYTES_MAX / MIB + 1;
     uint64_t before = fixture->last;
     fixture->holding = true; /* Nothing becomes durable. */
@@ -93,9 +88,8 @@ static void set_leader(struct replica_fixture *fixture, uint64_t leader)
     native_leader_changed(fixture->replica);
 }
 
-static void clients_are_told_once_that_there_is_no_leader_or_one_again(void **state)
+TEST_F(clients_are_told_once_that_there_is_no_leader_or_one_again)
 {
-    struct replica_fixture *fixture = *state;
     replica_fixture_connect(fixture, &fixture->conn[0]);
     report_count = 0;
     fixture->told = note_pong;
@@ -169,10 +163,9 @@ static void refuse(struct follower *follower, uint64_t round, uint64_t first)
     assert_int_equal(replica_peer_message(&follower->replica, OTHER, message), ERR_OK);
 }
 
-static void a_follower_offers_the_refused_command_and_all_later_ones_again(void **state)
+TEST(a_follower_offers_the_refused_command_and_all_later_ones_again)
 {
     struct follower *follower = calloc(1, sizeof *follower);
-    (void)state;
     assert_non_null(follower);
     struct replica *replica = &follower->replica;
     replica->env = (struct replica_env){.context = follower,
@@ -213,16 +206,4 @@ static void a_follower_offers_the_refused_command_and_all_later_ones_again(void 
     proposals_drop_client(replica->proposals, &follower->client);
     proposals_free(replica->proposals);
     free(follower);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_full_leader_takes_no_command_after_one_that_it_refused,
-                                        begin, replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(clients_are_told_once_that_there_is_no_leader_or_one_again,
-                                        begin, replica_fixture_teardown),
-        cmocka_unit_test(a_follower_offers_the_refused_command_and_all_later_ones_again),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,19 +3,12 @@
  * A replica that is being removed: one of two voters, so that the other one needs its vote until the
  * members without it are committed.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/base/state.h"
 #include "server/ensemble/members.h"
 #include "server/replica.h"
 #include "tests/lib/replica_fixture.h"
+#include "tests/lib/test.h"
 
 #define OTHER 2u
 #define JOINT 2u /* index of the entry that begins the removal */
@@ -40,6 +33,8 @@ static int setup(void **state)
     meet(*state, JOINT, true /* names us */);
     return 0;
 }
+
+FIXTURE(struct replica_fixture, setup, replica_fixture_teardown);
 
 static void hear(struct replica_fixture *fixture, struct raft_message message)
 {
@@ -69,9 +64,8 @@ static void lead(struct replica_fixture *fixture)
 
 /* ---- tests ---- */
 
-static void a_removed_replica_votes_until_the_members_without_it_are_committed(void **state)
+TEST_F(a_removed_replica_votes_until_the_members_without_it_are_committed)
 {
-    struct replica_fixture *fixture = *state;
     struct raft_message append = {
         .type = RAFT_MSG_APPEND, .term = 2, .log_index = JOINT, .log_term = 1, .commit = JOINT};
     hear(fixture, append);
@@ -87,9 +81,8 @@ static void a_removed_replica_votes_until_the_members_without_it_are_committed(v
     assert_true(members_has_left(fixture->replica));
 }
 
-static void a_removed_leader_leaves_when_the_removal_is_committed(void **state)
+TEST_F(a_removed_leader_leaves_when_the_removal_is_committed)
 {
-    struct replica_fixture *fixture = *state;
     lead(fixture);
     assert_int_equal(fixture->replica->applied_index, JOINT + 1);
     /* The last entry has the members without this replica. */
@@ -104,16 +97,4 @@ static void a_removed_leader_leaves_when_the_removal_is_committed(void **state)
     assert_int_equal(fixture->said.type, RAFT_MSG_TRANSFER);
     replica_fixture_turn(fixture);
     assert_true(members_has_left(fixture->replica));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(
-            a_removed_replica_votes_until_the_members_without_it_are_committed, setup,
-            replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_removed_leader_leaves_when_the_removal_is_committed,
-                                        setup, replica_fixture_teardown),
-    };
-    return cmocka_run_group_tests_name("replica that leaves", tests, NULL, NULL);
 }

@@ -2,27 +2,20 @@
  *
  * Tests of the replica of an ensemble of one: listing sessions, killing them, and nodes that expire.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/replica_fixture.h"
+#include "tests/lib/test.h"
 
 static int setup(void **state)
 {
     return replica_fixture_begin(
         state, (struct replica_settings){.feature_level = FEATURE_ZOOKEEPER, .reap_ms = 1000});
 }
+
+FIXTURE(struct replica_fixture, setup, replica_fixture_teardown);
 
 /* ---- requests ---- */
 
@@ -85,9 +78,8 @@ static struct client_conn *another(struct replica_fixture *fixture, size_t i, co
 
 /* ---- listing sessions ---- */
 
-static void sessions_are_listed_with_their_nodes_and_locks(void **state)
+TEST_F(sessions_are_listed_with_their_nodes_and_locks)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__CreateOp *ephemeral = CREATE_OP(.ephemeral = true);
     create(fixture, conn, 1, "/e", ephemeral);
@@ -109,9 +101,8 @@ static void sessions_are_listed_with_their_nodes_and_locks(void **state)
     assert_true(conn->end);
 }
 
-static void a_session_whose_client_has_gone_is_listed_without_it(void **state)
+TEST_F(a_session_whose_client_has_gone_is_listed_without_it)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     struct client_conn *other = another(fixture, 1, "fedcba9876543210");
     client_closed(fixture->replica, conn->client);
@@ -122,9 +113,8 @@ static void a_session_whose_client_has_gone_is_listed_without_it(void **state)
     assert_string_equal(other->first_program, "");
 }
 
-static void more_sessions_than_a_page_are_listed_in_parts(void **state)
+TEST_F(more_sessions_than_a_page_are_listed_in_parts)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     size_t listed = 0;
     uint64_t after = 0;
@@ -148,9 +138,8 @@ static void more_sessions_than_a_page_are_listed_in_parts(void **state)
 
 /* ---- killing sessions ---- */
 
-static void a_trusted_client_ends_the_session_of_another(void **state)
+TEST_F(a_trusted_client_ends_the_session_of_another)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *victim = replica_fixture_attached(fixture);
     struct client_conn *killer = another(fixture, 1, "fedcba9876543210");
     create(fixture, victim, 1, "/e", CREATE_OP(.ephemeral = true));
@@ -163,9 +152,8 @@ static void a_trusted_client_ends_the_session_of_another(void **state)
     assert_int_equal(kill(fixture, killer, victim->session), ERR_SESSION_EXPIRED);
 }
 
-static void an_untrusted_client_ends_no_session_but_its_own(void **state)
+TEST_F(an_untrusted_client_ends_no_session_but_its_own)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *victim = replica_fixture_attached(fixture);
     struct client_conn *stranger = another(fixture, 2, "fedcba9876543210");
     assert_int_equal(kill(fixture, stranger, victim->session), ERR_PERM);
@@ -173,9 +161,8 @@ static void an_untrusted_client_ends_no_session_but_its_own(void **state)
     assert_false(victim->closed);
 }
 
-static void a_client_that_is_attached_anew_in_time_stays(void **state)
+TEST_F(a_client_that_is_attached_anew_in_time_stays)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn victim = *replica_fixture_attached(fixture);
     struct client_conn *killer = another(fixture, 1, "fedcba9876543210");
     struct client_conn *again = &fixture->conn[0];
@@ -195,9 +182,8 @@ static void a_client_that_is_attached_anew_in_time_stays(void **state)
     assert_true(again->closed);
 }
 
-static void two_requests_to_end_the_same_session_are_both_answered(void **state)
+TEST_F(two_requests_to_end_the_same_session_are_both_answered)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *killer = replica_fixture_attached(fixture);
     struct client_conn *victim = another(fixture, 1, "fedcba9876543210");
     size_t count = killer->answer_count;
@@ -211,9 +197,8 @@ static void two_requests_to_end_the_same_session_are_both_answered(void **state)
 }
 
 /* A polite close and a kill of the same session have an answer each. */
-static void a_client_that_closes_while_being_killed_is_answered_too(void **state)
+TEST_F(a_client_that_closes_while_being_killed_is_answered_too)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *killer = replica_fixture_attached(fixture);
     struct client_conn *victim = another(fixture, 1, "fedcba9876543210");
     size_t count = killer->answer_count;
@@ -228,9 +213,8 @@ static void a_client_that_closes_while_being_killed_is_answered_too(void **state
 
 /* ---- nodes that expire ---- */
 
-static void the_leader_removes_an_empty_container(void **state)
+TEST_F(the_leader_removes_an_empty_container)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     create(fixture, conn, 1, "/c", CREATE_OP(.container = true));
     create(fixture, conn, 2, "/c/a", CREATE_OP());
@@ -246,9 +230,8 @@ static void the_leader_removes_an_empty_container(void **state)
     assert_int_equal(look_up(fixture, conn, "/c"), ERR_NO_NODE);
 }
 
-static void the_leader_removes_a_node_whose_time_to_live_has_passed(void **state)
+TEST_F(the_leader_removes_a_node_whose_time_to_live_has_passed)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__CreateOp *ttl = CREATE_OP(.ttl_ms = 500);
     create(fixture, conn, 1, "/t", ttl);
@@ -259,9 +242,8 @@ static void the_leader_removes_a_node_whose_time_to_live_has_passed(void **state
     assert_int_equal(look_up(fixture, conn, "/u"), ERR_OK);
 }
 
-static void nothing_goes_into_the_log_while_nothing_is_due(void **state)
+TEST_F(nothing_goes_into_the_log_while_nothing_is_due)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     uint64_t last = 0;
     create(fixture, conn, 1, "/t", CREATE_OP(.ttl_ms = 500000));
@@ -274,9 +256,8 @@ static void nothing_goes_into_the_log_while_nothing_is_due(void **state)
 }
 
 /* Only the leader may request such a removal. */
-static void a_client_cannot_have_nodes_removed_as_due(void **state)
+TEST_F(a_client_cannot_have_nodes_removed_as_due)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     uint64_t ino = 1;
     Wire__ToReplica *message =
@@ -308,9 +289,8 @@ static void ask_attributes(struct replica_fixture *fixture, struct client_conn *
     assert_int_equal(conn->answer_err, ERR_OK);
 }
 
-static void statfs_reports_the_quota_above_a_node(void **state)
+TEST_F(statfs_reports_the_quota_above_a_node)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__CreateOp dir = WIRE__CREATE_OP__INIT;
     create(fixture, conn, 1, "/q", &dir);
@@ -331,27 +311,4 @@ static void statfs_reports_the_quota_above_a_node(void **state)
     ask_attributes(fixture, conn, "/");
     assert_false(conn->has_quota);
     assert_int_equal(ask_space(fixture, conn, "/none"), ERR_NO_NODE);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(sessions_are_listed_with_their_nodes_and_locks),
-        TEST(a_session_whose_client_has_gone_is_listed_without_it),
-        TEST(more_sessions_than_a_page_are_listed_in_parts),
-        TEST(a_trusted_client_ends_the_session_of_another),
-        TEST(an_untrusted_client_ends_no_session_but_its_own),
-        TEST(a_client_that_is_attached_anew_in_time_stays),
-        TEST(two_requests_to_end_the_same_session_are_both_answered),
-        TEST(a_client_that_closes_while_being_killed_is_answered_too),
-        TEST(the_leader_removes_an_empty_container),
-        TEST(the_leader_removes_a_node_whose_time_to_live_has_passed),
-        TEST(nothing_goes_into_the_log_while_nothing_is_due),
-        TEST(a_client_cannot_have_nodes_removed_as_due),
-        TEST(statfs_reports_the_quota_above_a_node),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

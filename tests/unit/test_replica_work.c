@@ -3,19 +3,13 @@
  * Tests of how much of the log a replica applies in one turn. They count entries, changes and events, not time,
  * which depends on the machine.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/base/state.h"
 #include "server/ensemble/upkeep.h"
 #include "server/native/restored.h"
 #include "tests/lib/asker.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 #define TRANSACTIONS 5
 
@@ -32,9 +26,10 @@ static void make_dir(struct replica_fixture *fixture, struct client_conn *conn, 
     buffer_clear(&conn->bytes);
 }
 
-static void a_turn_applies_one_large_transaction_at_most(void **state)
+FIXTURE(struct replica_fixture, replica_fixture_setup_newest, replica_fixture_teardown);
+
+TEST_F(a_turn_applies_one_large_transaction_at_most)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     char dir[16];
 
@@ -90,9 +85,8 @@ static void begin_to_tell(struct replica_fixture *fixture)
     }
 }
 
-static void the_log_keeps_an_entry_until_all_its_events_are_sent(void **state)
+TEST_F(the_log_keeps_an_entry_until_all_its_events_are_sent)
 {
-    struct replica_fixture *fixture = *state;
     struct replica *replica = fixture->replica;
 
     begin_to_tell(fixture);
@@ -103,10 +97,8 @@ static void the_log_keeps_an_entry_until_all_its_events_are_sent(void **state)
 }
 
 /* A client that remembers a wrong mark takes the ensemble for an older copy of itself. */
-static void clients_get_no_mark_until_all_events_of_an_entry_are_sent(void **state)
+TEST_F(clients_get_no_mark_until_all_events_of_an_entry_are_sent)
 {
-    struct replica_fixture *fixture = *state;
-
     assert_int_not_equal(restored_mark(fixture->replica), 0);
     begin_to_tell(fixture);
     assert_int_equal(restored_mark(fixture->replica), 0);
@@ -156,9 +148,8 @@ static void send_many(struct replica_fixture *fixture, struct client_conn *conn,
 }
 
 /* Otherwise the pings of clients would go unheard. */
-static void clients_are_heard_between_two_entries_with_many_events(void **state)
+TEST_F(clients_are_heard_between_two_entries_with_many_events)
 {
-    struct replica_fixture *fixture = *state;
     struct replica *replica = fixture->replica;
     struct client_conn *conn = replica_fixture_attached(fixture);
     bool is_heard = false;
@@ -210,9 +201,9 @@ static int32_t grow(struct replica_fixture *fixture, struct client_conn *conn, u
     return conn->answer_err;
 }
 
-static void a_transaction_of_an_old_ensemble_takes_a_bounded_memory(void **state)
+TEST_WITH(a_transaction_of_an_old_ensemble_takes_a_bounded_memory, setup_old,
+          replica_fixture_teardown)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     uint64_t before = fixture->last;
 
@@ -220,20 +211,4 @@ static void a_transaction_of_an_old_ensemble_takes_a_bounded_memory(void **state
     assert_int_equal(fixture->last, before);
     assert_int_equal(grow(fixture, conn, 1, 2), ERR_OK);
     assert_true(fixture->last > before);
-}
-
-#define TEST(name) \
-    cmocka_unit_test_setup_teardown(name, replica_fixture_setup_newest, replica_fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_turn_applies_one_large_transaction_at_most),
-        TEST(the_log_keeps_an_entry_until_all_its_events_are_sent),
-        TEST(clients_get_no_mark_until_all_events_of_an_entry_are_sent),
-        TEST(clients_are_heard_between_two_entries_with_many_events),
-        cmocka_unit_test_setup_teardown(a_transaction_of_an_old_ensemble_takes_a_bounded_memory,
-                                        setup_old, replica_fixture_teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,14 +2,8 @@
  *
  * Run-time sessions: expiry, stalls of the leader, batches of touches and what they confirm.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "server/clients/session.h"
+#include "tests/lib/test.h"
 
 static bool count_session(void *arg, struct session *session)
 {
@@ -43,9 +37,8 @@ static uint64_t confirmed(struct sessions *sessions, uint64_t batch)
     return confirmed_but(sessions, batch, (struct session_ids){.count = 0});
 }
 
-static void a_session_expires_when_its_timeout_has_passed_untouched(void **state)
+TEST(a_session_expires_when_its_timeout_has_passed_untouched)
 {
-    (void)state;
     struct sessions *sessions = sessions_new();
     assert_int_equal(sessions_set(sessions, 1, 1, 1000, 0), ERR_OK);
     assert_int_equal(sessions_set(sessions, 2, 1, 1000, 0), ERR_OK);
@@ -57,9 +50,8 @@ static void a_session_expires_when_its_timeout_has_passed_untouched(void **state
     sessions_free(sessions);
 }
 
-static void a_new_leader_gives_every_session_its_full_timeout(void **state)
+TEST(a_new_leader_gives_every_session_its_full_timeout)
 {
-    (void)state;
     struct sessions *sessions = sessions_new();
     assert_int_equal(sessions_set(sessions, 1, 1, 1000, 0), ERR_OK);
     sessions_extend_all(sessions, 5000);
@@ -68,9 +60,8 @@ static void a_new_leader_gives_every_session_its_full_timeout(void **state)
     sessions_free(sessions);
 }
 
-static void after_a_stall_of_the_leader_all_deadlines_move_by_the_gap(void **state)
+TEST(after_a_stall_of_the_leader_all_deadlines_move_by_the_gap)
 {
-    (void)state;
     struct sessions *sessions = sessions_new();
     assert_int_equal(sessions_set(sessions, 1, 1, 1000, 0), ERR_OK);
     sessions_shift(sessions, 700);
@@ -79,9 +70,8 @@ static void after_a_stall_of_the_leader_all_deadlines_move_by_the_gap(void **sta
     sessions_free(sessions);
 }
 
-static void a_confirmed_batch_confirms_only_its_own_pings(void **state)
+TEST(a_confirmed_batch_confirms_only_its_own_pings)
 {
-    (void)state;
     struct sessions *sessions = sessions_new();
     int client = 0; /* any address: the table only compares it with NULL */
     uint64_t ids[4];
@@ -104,9 +94,8 @@ static void a_confirmed_batch_confirms_only_its_own_pings(void **state)
     sessions_free(sessions);
 }
 
-static void a_batch_confirms_no_ping_of_an_earlier_attachment(void **state)
+TEST(a_batch_confirms_no_ping_of_an_earlier_attachment)
 {
-    (void)state;
     struct sessions *sessions = sessions_new();
     int client = 0; /* any address: the table only compares it with NULL */
     uint64_t ids[4];
@@ -124,9 +113,8 @@ static void a_batch_confirms_no_ping_of_an_earlier_attachment(void **state)
     sessions_free(sessions);
 }
 
-static void a_batch_is_confirmed_except_for_sessions_that_may_be_about_to_end(void **state)
+TEST(a_batch_is_confirmed_except_for_sessions_that_may_be_about_to_end)
 {
-    (void)state;
     struct sessions *sessions = sessions_new();
     int client = 0; /* any address: the table only compares it with NULL */
     uint64_t ids[3];
@@ -148,9 +136,8 @@ static void a_batch_is_confirmed_except_for_sessions_that_may_be_about_to_end(vo
     sessions_free(sessions);
 }
 
-static void a_session_whose_close_was_proposed_is_not_extended(void **state)
+TEST(a_session_whose_close_was_proposed_is_not_extended)
 {
-    (void)state;
     struct sessions *sessions = sessions_new();
     assert_int_equal(sessions_set(sessions, 1, 1, 1000, 0), ERR_OK);
     assert_true(sessions_extend(sessions, 1, 100));
@@ -162,9 +149,8 @@ static void a_session_whose_close_was_proposed_is_not_extended(void **state)
     sessions_free(sessions);
 }
 
-static void a_batch_takes_no_more_than_asked_and_leaves_the_rest_touched(void **state)
+TEST(a_batch_takes_no_more_than_asked_and_leaves_the_rest_touched)
 {
-    (void)state;
     struct sessions *sessions = sessions_new();
     uint64_t ids[4];
     uint64_t batch = 0;
@@ -181,9 +167,8 @@ static void a_batch_takes_no_more_than_asked_and_leaves_the_rest_touched(void **
 }
 
 /* Busy clients are touched again before the next batch. */
-static void each_touched_session_gets_its_turn(void **state)
+TEST(each_touched_session_gets_its_turn)
 {
-    (void)state;
     struct sessions *sessions = sessions_new();
     uint64_t taken = 0;
     uint64_t batch = 0;
@@ -205,20 +190,4 @@ static void each_touched_session_gets_its_turn(void **state)
     }
     assert_int_equal(sessions_take_batch(sessions, (uint64_t[2]){0}, 2, &batch), 0);
     sessions_free(sessions);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_session_expires_when_its_timeout_has_passed_untouched),
-        cmocka_unit_test(a_new_leader_gives_every_session_its_full_timeout),
-        cmocka_unit_test(after_a_stall_of_the_leader_all_deadlines_move_by_the_gap),
-        cmocka_unit_test(a_confirmed_batch_confirms_only_its_own_pings),
-        cmocka_unit_test(a_batch_confirms_no_ping_of_an_earlier_attachment),
-        cmocka_unit_test(a_batch_is_confirmed_except_for_sessions_that_may_be_about_to_end),
-        cmocka_unit_test(a_session_whose_close_was_proposed_is_not_extended),
-        cmocka_unit_test(a_batch_takes_no_more_than_asked_and_leaves_the_rest_touched),
-        cmocka_unit_test(each_touched_session_gets_its_turn),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,20 +3,11 @@
  * Tests of server/native/short_names: the messages to a client that takes only names of 255 bytes, as older mounts
  * do.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "server/base/state.h"
 #include "server/native/native.h"
 #include "server/native/short_names.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 static uint8_t whole[600];
 static char shortened[SHORT_NAME_BYTES_MAX + 1];
@@ -70,9 +61,8 @@ static int setup(void **state)
     return 0;
 }
 
-static void an_event_is_shortened_for_clients_that_need_it(void **state)
+TEST(an_event_is_shortened_for_clients_that_need_it)
 {
-    (void)state;
     Wire__ToClient *message = TO_CLIENT(
         EVENT, event,
         WIRE(Event, event, .name = wire_bytes("a", 1), .to_name = wire_bytes(whole, sizeof whole)));
@@ -83,12 +73,11 @@ static void an_event_is_shortened_for_clients_that_need_it(void **state)
     assert_int_equal(strlen(told.to_name), sizeof whole);
 }
 
-static void a_listing_has_the_other_names_as_they_are(void **state)
+TEST(a_listing_has_the_other_names_as_they_are)
 {
     Wire__Entry entries[2] = {WIRE__ENTRY__INIT, WIRE__ENTRY__INIT};
     Wire__Entry *pointers[2] = {&entries[0], &entries[1]};
 
-    (void)state;
     entries[0].name = wire_bytes(whole, sizeof whole);
     entries[1].name = wire_bytes(whole, NAME_BYTES_OLD);
     send(NAME_BYTES_OLD,
@@ -97,7 +86,7 @@ static void a_listing_has_the_other_names_as_they_are(void **state)
     assert_int_equal(strlen(told.to_name), NAME_BYTES_OLD);
 }
 
-static void a_path_is_shortened_name_by_name(void **state)
+TEST(a_path_is_shortened_name_by_name)
 {
     uint8_t path[2 * sizeof whole];
     char expected[2 * sizeof whole];
@@ -106,7 +95,6 @@ static void a_path_is_shortened_name_by_name(void **state)
     int len =
         snprintf((char *)path, sizeof path, "/dir/%.*s/f", (int)sizeof whole, (const char *)whole);
 
-    (void)state;
     change.path = wire_bytes(path, (size_t)len);
     send(NAME_BYTES_OLD,
          TO_CLIENT(WATCH_CHANGES, watch_changes,
@@ -117,10 +105,5 @@ static void a_path_is_shortened_name_by_name(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_event_is_shortened_for_clients_that_need_it),
-        cmocka_unit_test(a_listing_has_the_other_names_as_they_are),
-        cmocka_unit_test(a_path_is_shortened_name_by_name),
-    };
-    return cmocka_run_group_tests(tests, setup, NULL);
+    return test_run_all(setup, NULL);
 }

@@ -6,18 +6,12 @@
 #include "server/store/snapshot.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "common/disk.h"
 #include "tests/lib/files.h"
+#include "tests/lib/test.h"
 
 struct fixture {
     char data[64];
@@ -101,6 +95,8 @@ static int teardown(void **state)
     return 0;
 }
 
+FIXTURE(struct fixture, setup, teardown);
+
 /* Receives a whole snapshot of two files. */
 static void take(const struct fixture *fixture)
 {
@@ -123,10 +119,8 @@ static void install(const struct fixture *fixture)
     buffer_done(&error);
 }
 
-static void a_complete_snapshot_takes_the_place_of_the_store(void **state)
+TEST_F(a_complete_snapshot_takes_the_place_of_the_store)
 {
-    const struct fixture *fixture = *state;
-
     take(fixture);
     install(fixture);
     assert_string_equal(content(fixture, "store/CURRENT"), "new");
@@ -137,10 +131,8 @@ static void a_complete_snapshot_takes_the_place_of_the_store(void **state)
     assert_string_equal(content(fixture, "store/000007.sst"), "bytes");
 }
 
-static void an_incomplete_snapshot_is_dropped(void **state)
+TEST_F(an_incomplete_snapshot_is_dropped)
 {
-    const struct fixture *fixture = *state;
-
     assert_int_equal(snapshot_receive_begin(fixture->data), ERR_OK);
     write_file(fixture, "incoming/CURRENT", "ne");
     install(fixture);
@@ -148,9 +140,8 @@ static void an_incomplete_snapshot_is_dropped(void **state)
     assert_false(exists(fixture, "incoming"));
 }
 
-static void a_crash_between_the_two_renames_is_repaired(void **state)
+TEST_F(a_crash_between_the_two_renames_is_repaired)
 {
-    const struct fixture *fixture = *state;
     char from[200];
     char to[200];
 
@@ -163,10 +154,8 @@ static void a_crash_between_the_two_renames_is_repaired(void **state)
     assert_string_equal(content(fixture, "store.old/CURRENT"), "old");
 }
 
-static void installing_again_after_a_crash_that_followed_the_renames_changes_nothing(void **state)
+TEST_F(installing_again_after_a_crash_that_followed_the_renames_changes_nothing)
 {
-    const struct fixture *fixture = *state;
-
     take(fixture);
     install(fixture);
     install(fixture);
@@ -174,10 +163,8 @@ static void installing_again_after_a_crash_that_followed_the_renames_changes_not
     assert_string_equal(content(fixture, "store.old/CURRENT"), "old");
 }
 
-static void a_store_left_by_an_earlier_install_is_no_obstacle(void **state)
+TEST_F(a_store_left_by_an_earlier_install_is_no_obstacle)
 {
-    const struct fixture *fixture = *state;
-
     make_folder(fixture, "store.old");
     write_file(fixture, "store.old/CURRENT", "older");
     take(fixture);
@@ -186,9 +173,8 @@ static void a_store_left_by_an_earlier_install_is_no_obstacle(void **state)
     assert_string_equal(content(fixture, "store.old/CURRENT"), "old");
 }
 
-static void a_file_of_another_size_is_not_complete(void **state)
+TEST_F(a_file_of_another_size_is_not_complete)
 {
-    const struct fixture *fixture = *state;
     struct snapshot_file files[] = {{"CURRENT", 4}};
     const struct snapshot snapshot = {.file_count = 1, .files = files};
 
@@ -198,10 +184,8 @@ static void a_file_of_another_size_is_not_complete(void **state)
     assert_false(exists(fixture, "incoming.complete"));
 }
 
-static void a_new_transfer_removes_the_mark_of_the_previous_one(void **state)
+TEST_F(a_new_transfer_removes_the_mark_of_the_previous_one)
 {
-    const struct fixture *fixture = *state;
-
     take(fixture);
     assert_int_equal(snapshot_receive_begin(fixture->data), ERR_OK);
     assert_false(exists(fixture, "incoming.complete"));
@@ -209,9 +193,8 @@ static void a_new_transfer_removes_the_mark_of_the_previous_one(void **state)
     assert_string_equal(content(fixture, "store/CURRENT"), "old");
 }
 
-static void a_list_names_all_files_with_their_sizes(void **state)
+TEST_F(a_list_names_all_files_with_their_sizes)
 {
-    const struct fixture *fixture = *state;
     struct snapshot snapshot = {.id = 1};
     char path[200];
 
@@ -228,33 +211,15 @@ static void a_list_names_all_files_with_their_sizes(void **state)
     assert_int_not_equal(snapshot_list(path, &snapshot), ERR_OK);
 }
 
-static void names_that_could_leave_the_folder_are_refused(void **state)
+TEST_F(names_that_could_leave_the_folder_are_refused)
 {
     static const char *const bad[] = {"",        ".",   "..", "../x", "a/b", "/etc/passwd",
                                       ".hidden", "a b", "a\n"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         assert_false(snapshot_name_is_good(bad[i], strlen(bad[i])));
     }
     assert_false(snapshot_name_is_good("a\0b", 3));
     assert_true(snapshot_name_is_good("OPTIONS-000007", 14));
     assert_true(snapshot_name_is_good("000012.sst", 10));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-#define SNAPSHOT_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-        SNAPSHOT_TEST(a_complete_snapshot_takes_the_place_of_the_store),
-        SNAPSHOT_TEST(an_incomplete_snapshot_is_dropped),
-        SNAPSHOT_TEST(a_crash_between_the_two_renames_is_repaired),
-        SNAPSHOT_TEST(installing_again_after_a_crash_that_followed_the_renames_changes_nothing),
-        SNAPSHOT_TEST(a_store_left_by_an_earlier_install_is_no_obstacle),
-        SNAPSHOT_TEST(a_file_of_another_size_is_not_complete),
-        SNAPSHOT_TEST(a_new_transfer_removes_the_mark_of_the_previous_one),
-        SNAPSHOT_TEST(a_list_names_all_files_with_their_sizes),
-        SNAPSHOT_TEST(names_that_could_leave_the_folder_are_refused),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,18 +6,12 @@
 #include "server/host/snapshots.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "common/disk.h"
 #include "server/store/snapshot.h"
+#include "tests/lib/test.h"
 
 #define GIVER    2u
 #define SNAPSHOT 42u /* the snapshot's id */
@@ -167,6 +161,8 @@ static int teardown(void **state)
     return 0;
 }
 
+FIXTURE(struct fixture, setup, teardown);
+
 /* Offers a snapshot of two files; the second is named `second`. */
 static void offer(const struct fixture *fixture, const char *second)
 {
@@ -196,10 +192,8 @@ static void give(struct fixture *fixture)
 
 /* ---- tests ---- */
 
-static void the_log_after_a_snapshot_stays_until_the_snapshot_is_installed(void **state)
+TEST_F(the_log_after_a_snapshot_stays_until_the_snapshot_is_installed)
 {
-    struct fixture *fixture = *state;
-
     assert_int_equal(snapshots_compactable(fixture->snapshots, 100), 100);
     offer(fixture, "LOG");
     assert_int_equal(snapshots_compactable(fixture->snapshots, 100), INDEX + 1);
@@ -217,10 +211,8 @@ static void the_log_after_a_snapshot_stays_until_the_snapshot_is_installed(void 
     assert_true(exists(fixture, "incoming.complete"));
 }
 
-static void a_snapshot_that_the_log_has_overtaken_is_dropped(void **state)
+TEST_F(a_snapshot_that_the_log_has_overtaken_is_dropped)
 {
-    struct fixture *fixture = *state;
-
     offer(fixture, "LOG");
     seen.applied = INDEX - 1;
     snapshots_turn(fixture->snapshots, 1);
@@ -234,10 +226,8 @@ static void a_snapshot_that_the_log_has_overtaken_is_dropped(void **state)
     assert_int_equal(snapshots_compactable(fixture->snapshots, 100), 100);
 }
 
-static void the_sender_of_a_snapshot_that_is_not_needed_is_told(void **state)
+TEST_F(the_sender_of_a_snapshot_that_is_not_needed_is_told)
 {
-    struct fixture *fixture = *state;
-
     seen.applied = INDEX;
     offer(fixture, "LOG");
     assert_int_equal(seen.ended, SNAPSHOT);
@@ -245,9 +235,8 @@ static void the_sender_of_a_snapshot_that_is_not_needed_is_told(void **state)
     assert_int_equal(snapshots_compactable(fixture->snapshots, 100), 100);
 }
 
-static void a_snapshot_that_is_given_up_leaves_nothing_to_install(void **state)
+TEST_F(a_snapshot_that_is_given_up_leaves_nothing_to_install)
 {
-    struct fixture *fixture = *state;
     char path[64];
     int mark = -1;
 
@@ -264,17 +253,4 @@ static void a_snapshot_that_is_given_up_leaves_nothing_to_install(void **state)
     assert_false(exists(fixture, "incoming.complete"));
     assert_false(exists(fixture, "incoming"));
     assert_int_equal(snapshots_compactable(fixture->snapshots, 100), 100);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_log_after_a_snapshot_stays_until_the_snapshot_is_installed),
-        TEST(a_snapshot_that_the_log_has_overtaken_is_dropped),
-        TEST(the_sender_of_a_snapshot_that_is_not_needed_is_told),
-        TEST(a_snapshot_that_is_given_up_leaves_nothing_to_install),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,16 +4,10 @@
  * were offered.
  */
 #include "server/net/snapshot_send.h"
+#include "tests/lib/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define TAKER 3u
 
@@ -156,12 +150,11 @@ static void close_sender(struct snapshot_sender *sender, uv_loop_t *loop)
     assert_int_equal(rmdir(seen.data), 0);
 }
 
-static void a_file_that_grows_is_sent_as_it_was_offered(void **state)
+TEST(a_file_that_grows_is_sent_as_it_was_offered)
 {
     uv_loop_t loop;
     struct snapshot_sender *sender = open_sender(&loop);
 
-    (void)state;
     want(sender, &loop);
     assert_int_equal(seen.bytes, 7);
     append(" and more");
@@ -187,7 +180,7 @@ static void on_let_go(uv_work_t *work, int status)
     (void)status;
 }
 
-static void a_checkpoint_is_removed_by_the_pool_and_the_next_one_waits_for_that(void **state)
+TEST(a_checkpoint_is_removed_by_the_pool_and_the_next_one_waits_for_that)
 {
     uv_loop_t loop;
     uv_sem_t let_go;
@@ -195,7 +188,6 @@ static void a_checkpoint_is_removed_by_the_pool_and_the_next_one_waits_for_that(
     struct snapshot_sender *sender = open_sender(&loop);
     unsigned before = 0;
 
-    (void)state;
     want(sender, &loop);
     assert_int_equal(uv_sem_init(&let_go, 0), 0);
     assert_int_equal(uv_queue_work(&loop, &work, hold_thread, on_let_go), 0);
@@ -219,10 +211,6 @@ static void a_checkpoint_is_removed_by_the_pool_and_the_next_one_waits_for_that(
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_file_that_grows_is_sent_as_it_was_offered),
-        cmocka_unit_test(a_checkpoint_is_removed_by_the_pool_and_the_next_one_waits_for_that),
-    };
     assert_int_equal(setenv("UV_THREADPOOL_SIZE", "1", 1), 0);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

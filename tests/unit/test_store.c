@@ -2,20 +2,10 @@
  *
  * The store on a real folder: the three layers together, freezing, wakes, errors of opening.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -26,6 +16,7 @@
 #include "tests/lib/emulator.h"
 #include "tests/lib/files.h"
 #include "tests/lib/store_fixture.h"
+#include "tests/lib/test.h"
 
 #define MANY_ROWS 20000u
 
@@ -48,6 +39,8 @@ static int teardown(void **state)
     free(fixture);
     return 0;
 }
+
+FIXTURE(struct store_fixture, setup, teardown);
 
 struct names {
     char text[256];
@@ -125,9 +118,8 @@ static void expect_layers(struct store_fixture *fixture)
     expect_scan(fixture, "\xff\xff", 2, 99, "");
 }
 
-static void newer_layers_hide_the_rows_below(void **state)
+TEST_F(newer_layers_hide_the_rows_below)
 {
-    struct store_fixture *fixture = *state;
     uint64_t now_ms = 1000;
     fill_layers(fixture, &now_ms);
     expect_layers(fixture);
@@ -140,9 +132,8 @@ static void newer_layers_hide_the_rows_below(void **state)
 }
 
 /* This holds even if the store has just read the old rows. */
-static void rows_that_are_taken_over_hide_those_below(void **state)
+TEST_F(rows_that_are_taken_over_hide_those_below)
 {
-    struct store_fixture *fixture = *state;
     struct omap *rows = omap_new();
     uint64_t now_ms = 1000;
     store_fixture_put(fixture, "a", "old");
@@ -162,9 +153,8 @@ static void rows_that_are_taken_over_hide_those_below(void **state)
     assert_null(store_fixture_get(fixture, "b"));
 }
 
-static void rows_survive_close_and_open(void **state)
+TEST_F(rows_survive_close_and_open)
 {
-    struct store_fixture *fixture = *state;
     uint64_t now_ms = 1000;
     fill_layers(fixture, &now_ms);
     store_fixture_close(fixture);
@@ -175,9 +165,8 @@ static void rows_survive_close_and_open(void **state)
     expect_layers(fixture);
 }
 
-static void large_and_empty_values_come_back_as_they_were(void **state)
+TEST_F(large_and_empty_values_come_back_as_they_were)
 {
-    struct store_fixture *fixture = *state;
     uint8_t *large = malloc(FILE_BYTES_MAX);
     assert_non_null(large);
     for (size_t i = 0; i < FILE_BYTES_MAX; i++) {
@@ -198,18 +187,16 @@ static void large_and_empty_values_come_back_as_they_were(void **state)
 }
 
 /* A replica that waits for its ensemble already has rows; with a deadline its loop would spin. */
-static void rows_set_no_deadline_before_the_first_poll(void **state)
+TEST_F(rows_set_no_deadline_before_the_first_poll)
 {
-    struct store_fixture *fixture = *state;
     store_fixture_put(fixture, "k", "v");
     assert_true(store_deadline_ms(fixture->store) == UINT64_MAX);
     store_poll(fixture->store, 5000, 0);
     assert_int_equal(store_deadline_ms(fixture->store), 5000 + OVERLAY_FREEZE_MS);
 }
 
-static void the_overlay_is_frozen_at_its_age_and_not_before(void **state)
+TEST_F(the_overlay_is_frozen_at_its_age_and_not_before)
 {
-    struct store_fixture *fixture = *state;
     struct store *store = fixture->store;
     assert_true(store_deadline_ms(store) == UINT64_MAX);
     store_poll(store, 5000, 0);
@@ -228,9 +215,8 @@ static void the_overlay_is_frozen_at_its_age_and_not_before(void **state)
     assert_string_equal(store_fixture_get(fixture, "k"), "w");
 }
 
-static void a_large_overlay_is_written_before_its_age(void **state)
+TEST_F(a_large_overlay_is_written_before_its_age)
 {
-    struct store_fixture *fixture = *state;
     uint8_t *value = calloc(1, OVERLAY_FREEZE_BYTES);
     assert_non_null(value);
     fixture->kv.put(fixture->kv.context, "k", 1, value, OVERLAY_FREEZE_BYTES / 2);
@@ -254,9 +240,8 @@ static void put_half(struct store_fixture *fixture, char first)
     free(value);
 }
 
-static void a_full_store_says_so_until_it_is_written(void **state)
+TEST_F(a_full_store_says_so_until_it_is_written)
 {
-    struct store_fixture *fixture = *state;
     assert_false(store_is_full(fixture->store));
     put_half(fixture, 'a');
     assert_false(store_is_full(fixture->store)); /* the overlay can still be frozen */
@@ -273,9 +258,8 @@ static void a_full_store_says_so_until_it_is_written(void **state)
 }
 
 /* Releasing the rows takes several turns. */
-static void many_rows_leave_memory_and_no_old_one_is_seen(void **state)
+TEST_F(many_rows_leave_memory_and_no_old_one_is_seen)
 {
-    struct store_fixture *fixture = *state;
     uint64_t now_ms = 1000;
 
     for (uint32_t round = 0; round < 3; round++) {
@@ -304,9 +288,8 @@ static void many_rows_leave_memory_and_no_old_one_is_seen(void **state)
 }
 
 /* A large write that was staged puts all of a file within one entry. */
-static void an_entry_larger_than_the_overlay_is_written_as_one(void **state)
+TEST_F(an_entry_larger_than_the_overlay_is_written_as_one)
 {
-    struct store_fixture *fixture = *state;
     for (int first = 'a'; first < 'i'; first++) {
         put_half(fixture, (char)first); /* half of OVERLAY_BYTES_MAX each: 128 MiB in all */
     }
@@ -335,9 +318,8 @@ static unsigned count_files(const struct store_fixture *fixture, const char *end
     return count;
 }
 
-static void a_growing_log_asks_for_a_flush(void **state)
+TEST_F(a_growing_log_asks_for_a_flush)
 {
-    struct store_fixture *fixture = *state;
     uint64_t base = 123456789;
     store_fixture_put(fixture, "k", "v");
     store_poll(fixture->store, 1, base);
@@ -355,9 +337,8 @@ static void a_growing_log_asks_for_a_flush(void **state)
     assert_int_not_equal(store_deadline_ms(fixture->store), UINT64_MAX);
 }
 
-static void close_flushes_rows_that_were_never_frozen(void **state)
+TEST_F(close_flushes_rows_that_were_never_frozen)
 {
-    struct store_fixture *fixture = *state;
     assert_int_equal(count_files(fixture, ".sst"), 0);
     store_fixture_put(fixture, "k", "v");
     store_fixture_close(fixture);
@@ -366,9 +347,8 @@ static void close_flushes_rows_that_were_never_frozen(void **state)
     assert_string_equal(store_fixture_get(fixture, "k"), "v");
 }
 
-static void the_store_reports_the_space_of_its_disk(void **state)
+TEST_F(the_store_reports_the_space_of_its_disk)
 {
-    struct store_fixture *fixture = *state;
     uint64_t total = 0;
     uint64_t available = 0;
     store_disk_space(fixture->store, &total, &available);
@@ -390,10 +370,9 @@ static void expect_open_error(const char *folder, enum err expected, const char 
     buffer_done(&error);
 }
 
-static void a_folder_in_use_is_refused(void **state)
+TEST_F(a_folder_in_use_is_refused)
 {
     skip_if_emulated();
-    struct store_fixture *fixture = *state;
     char sentence[128];
     (void)snprintf(sentence, sizeof(sentence), "data folder %s is in use by another quorumd",
                    fixture->folder);
@@ -439,9 +418,8 @@ static int hold(const char *folder)
     return 0;
 }
 
-static void a_folder_that_cannot_be_written_is_refused(void **state)
+TEST_F(a_folder_that_cannot_be_written_is_refused)
 {
-    struct store_fixture *fixture = *state;
     store_fixture_close(fixture);
     expect_open_error("/dev/null", ERR_IO, "cannot open the data folder /dev/null");
     expect_open_error("/dev/null/x", ERR_IO, "cannot make the data folder /dev/null/x");
@@ -465,9 +443,8 @@ static void a_folder_that_cannot_be_written_is_refused(void **state)
     store_fixture_open(fixture);
 }
 
-static void a_missing_folder_is_made(void **state)
+TEST_F(a_missing_folder_is_made)
 {
-    struct store_fixture *fixture = *state;
     struct buffer error = {.data = NULL};
     struct store *store = NULL;
     char folder[96];
@@ -481,9 +458,8 @@ static void a_missing_folder_is_made(void **state)
     test_folder_remove(folder);
 }
 
-static void damaged_folders_are_refused(void **state)
+TEST_F(damaged_folders_are_refused)
 {
-    struct store_fixture *fixture = *state;
     char path[96];
     char kept[96];
     store_fixture_put(fixture, "k", "v");
@@ -535,11 +511,10 @@ static size_t pages_in_memory(const char *folder, bool forget)
     return count;
 }
 
-static void a_start_reads_the_files_into_memory(void **state)
+TEST_F(a_start_reads_the_files_into_memory)
 {
     /* Its value goes to a blob file, of which RocksDB reads nothing when it opens the store. */
     static const uint8_t value[64 * KIB];
-    struct store_fixture *fixture = *state;
     uint64_t end_ms = clock_monotonic_ms() + 10000;
     fixture->kv.put(fixture->kv.context, "k", 1, value, sizeof value);
     store_fixture_close(fixture);
@@ -558,26 +533,5 @@ int main(int argc, char **argv)
     if (argc == 2) {
         return hold(argv[1]);
     }
-#define STORE_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest tests[] = {
-        STORE_TEST(newer_layers_hide_the_rows_below),
-        STORE_TEST(rows_that_are_taken_over_hide_those_below),
-        STORE_TEST(rows_survive_close_and_open),
-        STORE_TEST(large_and_empty_values_come_back_as_they_were),
-        STORE_TEST(rows_set_no_deadline_before_the_first_poll),
-        STORE_TEST(the_overlay_is_frozen_at_its_age_and_not_before),
-        STORE_TEST(a_large_overlay_is_written_before_its_age),
-        STORE_TEST(a_full_store_says_so_until_it_is_written),
-        STORE_TEST(many_rows_leave_memory_and_no_old_one_is_seen),
-        STORE_TEST(an_entry_larger_than_the_overlay_is_written_as_one),
-        STORE_TEST(a_growing_log_asks_for_a_flush),
-        STORE_TEST(close_flushes_rows_that_were_never_frozen),
-        STORE_TEST(the_store_reports_the_space_of_its_disk),
-        STORE_TEST(a_folder_in_use_is_refused),
-        STORE_TEST(a_folder_that_cannot_be_written_is_refused),
-        STORE_TEST(a_missing_folder_is_made),
-        STORE_TEST(damaged_folders_are_refused),
-        STORE_TEST(a_start_reads_the_files_into_memory),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

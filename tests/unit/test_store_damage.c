@@ -4,17 +4,13 @@
  */
 #include <fcntl.h>
 #include <glob.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/check.h"
 #include "server/store/database_internal.h"
 #include "tests/lib/store_fixture.h"
+#include "tests/lib/test.h"
 
 #define FILES 3u
 
@@ -77,13 +73,12 @@ static int status_of(void (*work)(const char *folder), const char *folder)
     return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 
-static void a_scan_does_not_skip_a_table_whose_first_block_is_bad(void **state)
+TEST(a_scan_does_not_skip_a_table_whose_first_block_is_bad)
 {
     struct store_fixture fixture;
     char pattern[sizeof(fixture.folder) + 8];
     glob_t tables;
 
-    (void)state;
     store_fixture_init(&fixture);
     assert_int_equal(status_of(write_tables, fixture.folder), 0);
     assert_int_equal(status_of(scan, fixture.folder), 0);
@@ -96,13 +91,4 @@ static void a_scan_does_not_skip_a_table_whose_first_block_is_bad(void **state)
     assert_int_equal(status_of(scan, fixture.folder), 1);
     globfree(&tables);
     store_fixture_done(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_scan_does_not_skip_a_table_whose_first_block_is_bad),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

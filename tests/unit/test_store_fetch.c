@@ -5,15 +5,9 @@
  * link: -Wl,--wrap=database_get
  */
 #include <semaphore.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "server/store/fetch.h"
+#include "tests/lib/test.h"
 
 bool __wrap_database_get(const struct database *database, const void *key, size_t key_len,
                          struct buffer *out);
@@ -56,13 +50,12 @@ static char next(void)
 }
 
 /* Otherwise clients that keep asking would starve the others. */
-static void rows_are_read_in_the_order_of_their_requests(void **state)
+TEST(rows_are_read_in_the_order_of_their_requests)
 {
     static const char busy[] = "abcd"; /* a row for each thread */
     struct fetch *fetch = fetch_new(/* database */ NULL, wake, NULL);
     const char *row = busy;
 
-    (void)state;
     assert_non_null(fetch);
     for (; *row != '\0'; row++) {
         assert_false(is_there(fetch, *row));
@@ -85,13 +78,9 @@ static void rows_are_read_in_the_order_of_their_requests(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(rows_are_read_in_the_order_of_their_requests),
-    };
-
     if (sem_init(&begun, 0, 0) != 0 || sem_init(&may_end, 0, 0) != 0 ||
         sem_init(&woken, 0, 0) != 0) {
         return 1;
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

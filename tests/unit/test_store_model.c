@@ -3,17 +3,7 @@
  * Random work on the store equals the same work on a plain ordered map, and after kill -9 the store is at the end of
  * some entry, with all of it and nothing of the next.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -23,6 +13,7 @@
 #include "common/parse.h"
 #include "tests/lib/emulator.h"
 #include "tests/lib/store_fixture.h"
+#include "tests/lib/test.h"
 
 #define STEPS         6000u
 #define KEYS          300u
@@ -173,9 +164,8 @@ static void compare_somewhere(struct store_fixture *fixture, const struct omap *
 
 /* ---- Random work ---- */
 
-static void random_work_equals_a_plain_map(void **state)
+TEST(random_work_equals_a_plain_map)
 {
-    (void)state;
     static struct change change;
     struct store_fixture fixture;
     struct omap *model = omap_new();
@@ -301,10 +291,9 @@ static void run_and_kill(struct store_fixture *fixture, unsigned base, unsigned 
     (void)close(progress[0]);
 }
 
-static void after_a_kill_the_store_is_at_the_end_of_an_entry(void **state)
+TEST(after_a_kill_the_store_is_at_the_end_of_an_entry)
 {
     skip_if_emulated();
-    (void)state;
     static struct change change;
     struct store_fixture fixture;
     struct omap *model = omap_new();
@@ -348,9 +337,5 @@ int main(int argc, char **argv)
         CHECK_OP(parse_u64(argv[2], 0, UINT32_MAX, &base), ==, ERR_OK);
         return write_until_killed(argv[1], (unsigned)base);
     }
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(random_work_equals_a_plain_map),
-        cmocka_unit_test(after_a_kill_the_store_is_at_the_end_of_an_entry),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

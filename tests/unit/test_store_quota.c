@@ -8,18 +8,13 @@
  */
 #include <errno.h>
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <string.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/limits.h"
 #include "server/store/database.h"
 #include "tests/lib/store_fixture.h"
+#include "tests/lib/test.h"
 
 void *__real_dlsym(void *library, const char *name);
 void *__wrap_dlsym(void *library, const char *name);
@@ -54,13 +49,12 @@ void *__wrap_dlsym(void *library, const char *name)
     return found;
 }
 
-static void used_up_quota_is_waited_for_and_loses_nothing(void **state)
+TEST(used_up_quota_is_waited_for_and_loses_nothing)
 {
     struct store_fixture fixture;
     uint64_t now_ms = 0;
     char key[16];
 
-    (void)state;
     store_fixture_init(&fixture);
     store_fixture_open(&fixture);
     atomic_store(&refusals_left, 2);
@@ -86,7 +80,7 @@ static void used_up_quota_is_waited_for_and_loses_nothing(void **state)
     store_fixture_done(&fixture);
 }
 
-static void a_write_behind_a_waiting_flush_is_busy_and_no_full_disk(void **state)
+TEST(a_write_behind_a_waiting_flush_is_busy_and_no_full_disk)
 {
     static const uint8_t value[128 * KIB]; /* more than a memtable */
     struct store_fixture fixture;
@@ -96,7 +90,6 @@ static void a_write_behind_a_waiting_flush_is_busy_and_no_full_disk(void **state
     enum err err = ERR_OK;
     uint8_t key = 0;
 
-    (void)state;
     store_fixture_init(&fixture);
     const struct store_options options = {.folder = fixture.folder, .write_buffer_bytes = 64 * KIB};
     assert_int_equal(database_open(&options, &database, &found), ERR_OK);
@@ -116,14 +109,4 @@ static void a_write_behind_a_waiting_flush_is_busy_and_no_full_disk(void **state
     buffer_done(&found);
     omap_free(map);
     store_fixture_done(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(used_up_quota_is_waited_for_and_loses_nothing),
-        cmocka_unit_test(a_write_behind_a_waiting_flush_is_busy_and_no_full_disk),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,16 +2,9 @@
  *
  * Tests of the tree: busy directories, for which it remembers that names are absent.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define DIRS  1026u /* the last two share their slots with the first two */
@@ -63,9 +56,10 @@ static void step(struct tree_fixture *fixture, bool there[DIRS][NAMES], uint64_t
     }
 }
 
-static void a_busy_directory_finds_exactly_its_own_names(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(a_busy_directory_finds_exactly_its_own_names)
 {
-    struct tree_fixture *fixture = *state;
     static bool there[DIRS][NAMES];
     uint64_t seed = 20261222;
     char path[32];
@@ -120,9 +114,8 @@ static void fail_transaction(struct tree_fixture *fixture)
     assert_int_equal(fixture_apply(fixture, REQUEST_MULTI(pointers, NAMES + 1)->op), ERR_EXISTS);
 }
 
-static void names_that_a_failed_transaction_had_removed_are_found(void **state)
+TEST_F(names_that_a_failed_transaction_had_removed_are_found)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
     char path[32];
 
@@ -138,16 +131,4 @@ static void names_that_a_failed_transaction_had_removed_are_found(void **state)
         assert_true(snprintf(path, sizeof(path), "/d/%zu", i) > 0);
         assert_int_equal(fixture_lookup(fixture, path, &attr), ERR_OK);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(names_that_a_failed_transaction_had_removed_are_found,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_busy_directory_finds_exactly_its_own_names, fixture_setup,
-                                        fixture_teardown),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,15 +2,9 @@
  *
  * Tests of the tree: the access that mode bits give to untrusted identities.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 enum {
@@ -72,10 +66,10 @@ static enum err list(struct tree_fixture *fixture, const char *path)
     return tree_children(fixture->tree, &at, &who, 0, take_none, NULL, &attr, &end);
 }
 
-static void a_new_node_belongs_to_its_creator_whatever_the_request_says(void **state)
-{
-    struct tree_fixture *fixture = *state;
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
 
+TEST_F(a_new_node_belongs_to_its_creator_whatever_the_request_says)
+{
     make(fixture, "/pub", NODE_DIR, 0777, 0);
     alice(fixture);
     Wire__CreateOp *create =
@@ -85,9 +79,8 @@ static void a_new_node_belongs_to_its_creator_whatever_the_request_says(void **s
     assert_int_equal(fixture_attr(fixture, "/pub/f").gid, ALICE);
 }
 
-static void search_permission_is_needed_along_the_path(void **state)
+TEST_F(search_permission_is_needed_along_the_path)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_address at;
     struct tree_identity who;
     struct node_attr attr;
@@ -111,10 +104,8 @@ static void search_permission_is_needed_along_the_path(void **state)
     assert_int_equal(tree_lookup(fixture->tree, &at, &who, &attr, NULL), ERR_ACCESS);
 }
 
-static void names_change_with_write_permission_on_the_directory(void **state)
+TEST_F(names_change_with_write_permission_on_the_directory)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/d", NODE_DIR, 0755, ALICE);
     make(fixture, "/d/f", NODE_FILE, 0666, BOB);
     bob(fixture);
@@ -128,10 +119,8 @@ static void names_change_with_write_permission_on_the_directory(void **state)
     assert_int_equal(fixture_remove(fixture, "/d/h", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
 }
 
-static void sticky_directory_protects_the_nodes_of_others(void **state)
+TEST_F(sticky_directory_protects_the_nodes_of_others)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/tmp", NODE_DIR, 01777, 0);
     make(fixture, "/tmp/a", NODE_FILE, 0666, ALICE);
     make(fixture, "/tmp/b", NODE_FILE, 0666, BOB);
@@ -144,10 +133,8 @@ static void sticky_directory_protects_the_nodes_of_others(void **state)
     assert_int_equal(fixture_remove(fixture, "/tmp/c", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
 }
 
-static void a_directory_of_another_user_cannot_be_moved_to_another_parent(void **state)
+TEST_F(a_directory_of_another_user_cannot_be_moved_to_another_parent)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/x", NODE_DIR, 0777, 0);
     make(fixture, "/y", NODE_DIR, 0777, 0);
     make(fixture, "/x/d", NODE_DIR, 0755, ALICE);
@@ -156,10 +143,8 @@ static void a_directory_of_another_user_cannot_be_moved_to_another_parent(void *
     assert_int_equal(fixture_rename(fixture, "/x/d", "/x/e", FIXTURE_RENAME), ERR_OK);
 }
 
-static void data_needs_read_and_write_permission(void **state)
+TEST_F(data_needs_read_and_write_permission)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/f", NODE_FILE, 0640, ALICE);
     bob(fixture);
     assert_int_equal(read_data(fixture, "/f"), ERR_ACCESS);
@@ -171,10 +156,8 @@ static void data_needs_read_and_write_permission(void **state)
     assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_OK);
 }
 
-static void the_owner_is_checked_against_the_owner_bits_only(void **state)
+TEST_F(the_owner_is_checked_against_the_owner_bits_only)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/f", NODE_FILE, 0066, ALICE);
     alice(fixture);
     assert_int_equal(read_data(fixture, "/f"), ERR_ACCESS);
@@ -183,9 +166,8 @@ static void the_owner_is_checked_against_the_owner_bits_only(void **state)
 }
 
 /* git and `cp -p` make such files, and a mount writes their content after creating them. */
-static void an_owner_with_the_file_open_in_a_mount_writes_it_whatever_its_mode(void **state)
+TEST_F(an_owner_with_the_file_open_in_a_mount_writes_it_whatever_its_mode)
 {
-    struct tree_fixture *fixture = *state;
     const uint32_t levels[] = {FEATURE_POSIX - 1, FEATURE_POSIX};
 
     for (size_t i = 0; i < 2; i++) {
@@ -204,10 +186,8 @@ static void an_owner_with_the_file_open_in_a_mount_writes_it_whatever_its_mode(v
     }
 }
 
-static void uid_zero_is_no_root_unless_trusted(void **state)
+TEST_F(uid_zero_is_no_root_unless_trusted)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/f", NODE_FILE, 0600, ALICE);
     fixture_become(fixture, 0, 0);
     assert_int_equal(read_data(fixture, "/f"), ERR_ACCESS);
@@ -215,10 +195,8 @@ static void uid_zero_is_no_root_unless_trusted(void **state)
     assert_int_equal(fixture_create(fixture, "/dev", NODE_BLOCK_DEVICE, NULL), ERR_PERM);
 }
 
-static void listing_needs_read_permission(void **state)
+TEST_F(listing_needs_read_permission)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/d", NODE_DIR, 0711, ALICE);
     bob(fixture);
     assert_int_equal(list(fixture, "/d"), ERR_ACCESS);
@@ -226,19 +204,16 @@ static void listing_needs_read_permission(void **state)
     assert_int_equal(list(fixture, "/d"), ERR_OK);
 }
 
-static void target_of_a_symlink_may_be_read_by_all(void **state)
+TEST_F(target_of_a_symlink_may_be_read_by_all)
 {
-    struct tree_fixture *fixture = *state;
-
     fixture_become_trusted(fixture);
     assert_int_equal(fixture_create(fixture, "/l", NODE_SYMLINK, "target"), ERR_OK);
     bob(fixture);
     assert_int_equal(read_data(fixture, "/l"), ERR_OK);
 }
 
-static void chmod_and_chown_are_for_the_owner(void **state)
+TEST_F(chmod_and_chown_are_for_the_owner)
 {
-    struct tree_fixture *fixture = *state;
     uint32_t groups[] = {STAFF};
 
     make(fixture, "/f", NODE_FILE, 0666, ALICE);
@@ -259,9 +234,8 @@ static void chmod_and_chown_are_for_the_owner(void **state)
     fixture->identity.n_groups = 0;
 }
 
-static void rights_that_yield_keep_the_changes_of_others(void **state)
+TEST_F(rights_that_yield_keep_the_changes_of_others)
 {
-    struct tree_fixture *fixture = *state;
     Wire__SetattrOp older = WIRE__SETATTR_OP__INIT;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_RIGHTS), ERR_OK);
@@ -287,10 +261,8 @@ static void rights_that_yield_keep_the_changes_of_others(void **state)
     assert_int_equal(fixture_attr(fixture, "/f").uid, 7);
 }
 
-static void setgid_is_only_set_by_members_of_the_group(void **state)
+TEST_F(setgid_is_only_set_by_members_of_the_group)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/f", NODE_FILE, 0644, ALICE);
     Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 06755);
     fixture_become(fixture, ALICE, BOB);
@@ -304,10 +276,8 @@ static void setgid_is_only_set_by_members_of_the_group(void **state)
     assert_int_equal(fixture_attr(fixture, "/f").mode, 0755);
 }
 
-static void writers_may_touch_but_not_set_times(void **state)
+TEST_F(writers_may_touch_but_not_set_times)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/w", NODE_FILE, 0666, ALICE);
     make(fixture, "/r", NODE_FILE, 0644, ALICE);
     Wire__SetattrOp *now = SETATTR_OP(.set_mtime = true, .mtime_now = true);
@@ -318,29 +288,4 @@ static void writers_may_touch_but_not_set_times(void **state)
     assert_int_equal(fixture_setattr(fixture, "/r", now), ERR_ACCESS);
     alice(fixture);
     assert_int_equal(fixture_setattr(fixture, "/r", then), ERR_OK);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_new_node_belongs_to_its_creator_whatever_the_request_says),
-        TEST(search_permission_is_needed_along_the_path),
-        TEST(names_change_with_write_permission_on_the_directory),
-        TEST(sticky_directory_protects_the_nodes_of_others),
-        TEST(a_directory_of_another_user_cannot_be_moved_to_another_parent),
-        TEST(data_needs_read_and_write_permission),
-        TEST(the_owner_is_checked_against_the_owner_bits_only),
-        TEST(an_owner_with_the_file_open_in_a_mount_writes_it_whatever_its_mode),
-        TEST(uid_zero_is_no_root_unless_trusted),
-        TEST(listing_needs_read_permission),
-        TEST(target_of_a_symlink_may_be_read_by_all),
-        TEST(chmod_and_chown_are_for_the_owner),
-        TEST(rights_that_yield_keep_the_changes_of_others),
-        TEST(setgid_is_only_set_by_members_of_the_group),
-        TEST(writers_may_touch_but_not_set_times),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,17 +4,11 @@
  * the seed that is given as an argument.
  */
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "common/parse.h"
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define MODEL_BYTES (10u * MIB) /* more than one window of a patch */
@@ -38,6 +32,8 @@ static int setup(void **state)
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, ""), ERR_OK);
     return 0;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 static enum err apply(struct tree_fixture *fixture, Wire__WriteOp *op)
 {
@@ -84,10 +80,8 @@ static size_t chunk_rows(struct tree_fixture *fixture)
     return count;
 }
 
-static void a_part_is_read_across_chunks(void **state)
+TEST_F(a_part_is_read_across_chunks)
 {
-    struct tree_fixture *fixture = *state;
-
     write_at(fixture, DATA_CHUNK_BYTES - 3, "abcdef", 6);
     expect_at(fixture, DATA_CHUNK_BYTES - 4, "\0abcdef", 7);
     assert_int_equal(fixture_attr(fixture, "/f").data_bytes, DATA_CHUNK_BYTES + 3);
@@ -95,10 +89,8 @@ static void a_part_is_read_across_chunks(void **state)
     assert_int_equal(chunk_rows(fixture), 2);
 }
 
-static void data_of_the_greatest_length_is_held_and_read(void **state)
+TEST_F(data_of_the_greatest_length_is_held_and_read)
 {
-    struct tree_fixture *fixture = *state;
-
     truncate_to(fixture, FILE_BYTES_LIMIT);
     assert_int_equal(chunk_rows(fixture), 1); /* zeros take no chunks */
     write_at(fixture, FILE_BYTES_LIMIT - 3, "end", 3);
@@ -110,9 +102,8 @@ static void data_of_the_greatest_length_is_held_and_read(void **state)
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, ""), ERR_OK);
 }
 
-static void truncated_data_does_not_come_back(void **state)
+TEST_F(truncated_data_does_not_come_back)
 {
-    struct tree_fixture *fixture = *state;
     const uint64_t at = 2 * (uint64_t)DATA_CHUNK_BYTES + 10;
 
     write_at(fixture, at, "0123456789", 10);
@@ -129,9 +120,8 @@ static void truncated_data_does_not_come_back(void **state)
 }
 
 /* Without the field, the old limit applies. */
-static void a_patch_may_not_exceed_the_limit_of_its_replica(void **state)
+TEST_F(a_patch_may_not_exceed_the_limit_of_its_replica)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t rows = omap_count(fixture->rows);
 
     Wire__WriteOp *op = WRITE_OP(.truncate = true, .truncate_bytes = (uint64_t)FILE_BYTES_MAX + 1);
@@ -147,9 +137,8 @@ static void a_patch_may_not_exceed_the_limit_of_its_replica(void **state)
     assert_true(omap_count(fixture->rows) <= rows + 4); /* saved answers */
 }
 
-static void longer_data_may_be_changed_where_less_is_allowed(void **state)
+TEST_F(longer_data_may_be_changed_where_less_is_allowed)
 {
-    struct tree_fixture *fixture = *state;
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
 
@@ -290,30 +279,19 @@ static void random_run(uint64_t seed)
     fixture_free(fixture);
 }
 
-static void random_patches_match_a_flat_file_and_two_replicas_agree(void **state)
+TEST(random_patches_match_a_flat_file_and_two_replicas_agree)
 {
-    (void)state;
     for (uint64_t seed = first_seed; seed < first_seed + RANDOM_RUNS; seed++) {
         print_message("# seed %" PRIu64 "\n", seed);
         random_run(seed);
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(a_part_is_read_across_chunks),
-        TEST(data_of_the_greatest_length_is_held_and_read),
-        TEST(truncated_data_does_not_come_back),
-        TEST(a_patch_may_not_exceed_the_limit_of_its_replica),
-        TEST(longer_data_may_be_changed_where_less_is_allowed),
-        cmocka_unit_test(random_patches_match_a_flat_file_and_two_replicas_agree),
-    };
     if (argc > 1 && parse_u64(argv[1], 1, UINT32_MAX, &first_seed) != ERR_OK) {
         (void)fprintf(stderr, "usage: %s [SEED]\n", argv[0]);
         return 2;
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

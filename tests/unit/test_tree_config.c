@@ -2,15 +2,9 @@
  *
  * Tests of the tree: /zookeeper/config, which a leader writes.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define PATH  "/zookeeper/config"
@@ -57,9 +51,10 @@ static void expect_config(struct tree_fixture *fixture, const char *members, uin
     buffer_done(&wanted);
 }
 
-static void the_node_is_empty_until_a_leader_writes_it(void **state)
+FIXTURE(struct tree_fixture, fixture_setup_zookeeper, fixture_teardown);
+
+TEST_F(the_node_is_empty_until_a_leader_writes_it)
 {
-    struct tree_fixture *fixture = *state;
     struct buffer text = {0};
     uint64_t version = 7;
 
@@ -73,9 +68,8 @@ static void the_node_is_empty_until_a_leader_writes_it(void **state)
     buffer_done(&text);
 }
 
-static void a_node_that_comes_later_has_the_members(void **state)
+TEST_F(a_node_that_comes_later_has_the_members)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
     uint64_t entry = 0;
 
@@ -92,9 +86,8 @@ static void a_node_that_comes_later_has_the_members(void **state)
     expect_config(fixture, ONE, entry);
 }
 
-static void a_change_of_members_is_a_change_of_the_node(void **state)
+TEST_F(a_change_of_members_is_a_change_of_the_node)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr before;
     struct node_attr after;
 
@@ -112,9 +105,8 @@ static void a_change_of_members_is_a_change_of_the_node(void **state)
     expect_config(fixture, ONE OTHER, after.mzxid);
 }
 
-static void the_same_members_again_change_nothing(void **state)
+TEST_F(the_same_members_again_change_nothing)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t entry = 0;
 
     make_node(fixture);
@@ -125,9 +117,8 @@ static void the_same_members_again_change_nothing(void **state)
     expect_config(fixture, ONE, entry);
 }
 
-static void a_version_is_a_zxid_as_it_is_shown(void **state)
+TEST_F(a_version_is_a_zxid_as_it_is_shown)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t entry = 0;
 
     make_node(fixture);
@@ -139,10 +130,8 @@ static void a_version_is_a_zxid_as_it_is_shown(void **state)
     expect_config(fixture, OTHER, 2 * EPOCH + 1);
 }
 
-static void a_node_that_a_mount_has_removed_or_replaced_is_left_alone(void **state)
+TEST_F(a_node_that_a_mount_has_removed_or_replaced_is_left_alone)
 {
-    struct tree_fixture *fixture = *state;
-
     make_node(fixture);
     assert_int_equal(fixture_remove(fixture, PATH, WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
     assert_int_equal(configure(fixture, ONE), ERR_OK);
@@ -152,10 +141,8 @@ static void a_node_that_a_mount_has_removed_or_replaced_is_left_alone(void **sta
     assert_int_equal(fixture_attr(fixture, PATH).data_bytes, 2);
 }
 
-static void no_quota_blocks_an_update_of_the_node(void **state)
+TEST_F(no_quota_blocks_an_update_of_the_node)
 {
-    struct tree_fixture *fixture = *state;
-
     make_node(fixture);
     Wire__QuotaOp *quota = QUOTA_OP(.set_bytes = true, .bytes_max = 1);
     assert_int_equal(fixture_quota(fixture, "/zookeeper", quota), ERR_OK);
@@ -163,9 +150,8 @@ static void no_quota_blocks_an_update_of_the_node(void **state)
     expect_config(fixture, ONE, tree_applied_index(fixture->tree));
 }
 
-static void only_the_ensemble_itself_may_set_the_members(void **state)
+TEST_F(only_the_ensemble_itself_may_set_the_members)
 {
-    struct tree_fixture *fixture = *state;
     struct buffer long_text = {0};
 
     Wire__Op *op =
@@ -178,22 +164,4 @@ static void only_the_ensemble_itself_may_set_the_members(void **state)
     assert_int_equal(buffer_append_u8(&long_text, '\0'), ERR_OK);
     assert_int_equal(configure(fixture, (const char *)long_text.data), ERR_MALFORMED);
     buffer_done(&long_text);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_zookeeper, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_node_is_empty_until_a_leader_writes_it),
-        TEST(a_node_that_comes_later_has_the_members),
-        TEST(a_change_of_members_is_a_change_of_the_node),
-        TEST(the_same_members_again_change_nothing),
-        TEST(a_version_is_a_zxid_as_it_is_shown),
-        TEST(a_node_that_a_mount_has_removed_or_replaced_is_left_alone),
-        TEST(no_quota_blocks_an_update_of_the_node),
-        TEST(only_the_ensemble_itself_may_set_the_members),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

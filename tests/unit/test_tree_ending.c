@@ -3,18 +3,10 @@
  * Tests of the tree: a session that owns thousands of nodes ends by entries of bounded size, and how others see it
  * meanwhile.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/kv_memory.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define NODES     (2u * ENDING_NODES_MAX + 100u)
@@ -26,6 +18,8 @@ static int setup(void **state)
 
     return status != 0 ? status : fixture_raise(*state, FEATURE_PARTS) == ERR_OK ? 0 : -1;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 static enum err create(struct tree_fixture *fixture, const char *path, bool is_ephemeral)
 {
@@ -77,10 +71,8 @@ static void end_by_parts(struct tree_fixture *fixture)
     assert_int_equal(fixture_close(fixture, session, 1), ERR_SESSION_EXPIRED);
 }
 
-static void no_entry_removes_more_than_its_part(void **state)
+TEST_F(no_entry_removes_more_than_its_part)
 {
-    struct tree_fixture *fixture = *state;
-
     fixture_open(fixture, 1);
     end_by_parts(fixture);
     fixture_open_in_order(fixture, 2);
@@ -106,9 +98,8 @@ static void noted_scan(void *context, const void *from, size_t from_len, size_t 
 }
 
 /* Tombstones slow down scans of the store for a while, and there may be a million. */
-static void each_entry_continues_the_scan_where_the_previous_one_ended(void **state)
+TEST_F(each_entry_continues_the_scan_where_the_previous_one_ended)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_session ending;
     struct kv kv = kv_memory(fixture->rows);
 
@@ -128,9 +119,8 @@ static void each_entry_continues_the_scan_where_the_previous_one_ended(void **st
     }
 }
 
-static void a_few_nodes_are_removed_in_one_entry(void **state)
+TEST_F(a_few_nodes_are_removed_in_one_entry)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_session ending;
 
     fixture_open_in_order(fixture, 1);
@@ -141,9 +131,8 @@ static void a_few_nodes_are_removed_in_one_entry(void **state)
 }
 
 /* A client whose session has expired comes back and makes its nodes again. */
-static void the_remaining_nodes_of_an_ended_session_block_no_create(void **state)
+TEST_F(the_remaining_nodes_of_an_ended_session_block_no_create)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t others = tree_node_count(fixture->tree);
 
     fixture_open(fixture, 1);
@@ -168,10 +157,8 @@ static enum err lock(struct tree_fixture *fixture)
     return fixture_apply(fixture, op);
 }
 
-static void the_locks_of_a_session_are_passed_on_when_its_nodes_are_gone(void **state)
+TEST_F(the_locks_of_a_session_are_passed_on_when_its_nodes_are_gone)
 {
-    struct tree_fixture *fixture = *state;
-
     fixture_open(fixture, 1);
     uint64_t session = fixture->session;
     assert_int_equal(lock(fixture), ERR_OK);
@@ -184,19 +171,4 @@ static void the_locks_of_a_session_are_passed_on_when_its_nodes_are_gone(void **
     (void)finish(fixture, session);
     assert_int_equal(fixture->result.grant_count, 1);
     assert_int_equal(fixture->result.grants[0].session, fixture->session);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(no_entry_removes_more_than_its_part),
-        TEST(each_entry_continues_the_scan_where_the_previous_one_ended),
-        TEST(a_few_nodes_are_removed_in_one_entry),
-        TEST(the_remaining_nodes_of_an_ended_session_block_no_create),
-        TEST(the_locks_of_a_session_are_passed_on_when_its_nodes_are_gone),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,15 +2,9 @@
  *
  * Tests of the tree: entries of any kind and any bytes, the digest, the state that is stored beside the nodes.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define MUTATIONS 20000u
@@ -65,26 +59,27 @@ static void mutate(uint64_t *random, const struct buffer *seed, struct buffer *o
     }
 }
 
-static void any_bytes_give_a_result_that_is_the_same_on_every_replica(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(any_bytes_give_a_result_that_is_the_same_on_every_replica)
 {
-    struct tree_fixture *first = *state;
     struct tree_fixture *second = fixture_new();
     struct buffer seeds[16] = {{0}};
     struct buffer bytes = {0};
     uint64_t random = 42;
     size_t malformed = 0;
-    size_t count = make_seeds(first, seeds, 16);
+    size_t count = make_seeds(fixture, seeds, 16);
 
-    fixture_free(first);
-    first = fixture_new();
-    *state = first;
-    fixture_open(first, 1);
+    fixture_free(fixture);
+    fixture = fixture_new();
+    fixture = fixture;
+    fixture_open(fixture, 1);
     fixture_open(second, 1);
     for (unsigned i = 0; i < MUTATIONS; i++) {
         mutate(&random, &seeds[fixture_random(&random) % count], &bytes);
-        enum err err = fixture_apply_bytes(first, bytes.data, bytes.len);
+        enum err err = fixture_apply_bytes(fixture, bytes.data, bytes.len);
         assert_int_equal(fixture_apply_bytes(second, bytes.data, bytes.len), err);
-        assert_true(tree_digest(first->tree) == tree_digest(second->tree));
+        assert_true(tree_digest(fixture->tree) == tree_digest(second->tree));
         malformed += err == ERR_MALFORMED;
         if (i % 500 == 0) {
             fixture_reopen(second);
@@ -100,9 +95,8 @@ static void any_bytes_give_a_result_that_is_the_same_on_every_replica(void **sta
     fixture_free(second);
 }
 
-static void malformed_entry_only_moves_the_applied_index(void **state)
+TEST_F(malformed_entry_only_moves_the_applied_index)
 {
-    struct tree_fixture *fixture = *state;
     size_t rows = omap_count(fixture->rows);
     uint64_t index = tree_applied_index(fixture->tree);
     uint8_t *bytes = calloc(1, COMMAND_BYTES_MAX + 1);
@@ -116,9 +110,8 @@ static void malformed_entry_only_moves_the_applied_index(void **state)
     free(bytes);
 }
 
-static void unknown_field_in_an_entry_is_malformed(void **state)
+TEST_F(unknown_field_in_an_entry_is_malformed)
 {
-    struct tree_fixture *fixture = *state;
     const uint8_t unknown[] = {0xe0, 0x76, 0x01};
 
     assert_int_equal(fixture_create(fixture, "/a", NODE_DIR, NULL), ERR_OK);
@@ -127,9 +120,8 @@ static void unknown_field_in_an_entry_is_malformed(void **state)
                      ERR_MALFORMED);
 }
 
-static void values_out_of_bounds_are_malformed(void **state)
+TEST_F(values_out_of_bounds_are_malformed)
 {
-    struct tree_fixture *fixture = *state;
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     uint32_t groups[GROUPS_MAX + 1] = {0};
     uint8_t holder[HOLDER_BYTES_MAX + 1] = {0};
@@ -153,19 +145,16 @@ static void values_out_of_bounds_are_malformed(void **state)
     assert_int_equal(fixture_create_with(fixture, "/a", &create), ERR_OK);
 }
 
-static void a_command_without_an_identity_runs_as_nobody(void **state)
+TEST_F(a_command_without_an_identity_runs_as_nobody)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__Command *command =
         WIRE(Command, command, .session = fixture->session, .epoch = fixture->epoch, .sequence = 1,
              .op = REQUEST_CREATE(AT("/a"), .kind = WIRE__KIND__KIND_FILE)->op);
     assert_int_equal(fixture_apply_command(fixture, command), ERR_MALFORMED);
 }
 
-static void entry_without_a_command_moves_index_term_and_time(void **state)
+TEST_F(entry_without_a_command_moves_index_term_and_time)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_result result;
     uint64_t digest = tree_digest(fixture->tree);
     struct tree_entry entry = {
@@ -181,10 +170,8 @@ static void entry_without_a_command_moves_index_term_and_time(void **state)
     assert_true(tree_digest(fixture->tree) != digest);
 }
 
-static void time_never_goes_back(void **state)
+TEST_F(time_never_goes_back)
 {
-    struct tree_fixture *fixture = *state;
-
     fixture->now_ns = 5000;
     assert_int_equal(fixture_create(fixture, "/a", NODE_DIR, NULL), ERR_OK);
     fixture->now_ns = 10;
@@ -192,26 +179,24 @@ static void time_never_goes_back(void **state)
     assert_int_equal(fixture_attr(fixture, "/b").birth_ns, 5000);
 }
 
-static void digest_tells_different_histories_apart(void **state)
+TEST_F(digest_tells_different_histories_apart)
 {
-    struct tree_fixture *first = *state;
     struct tree_fixture *second = fixture_new();
 
     fixture_open(second, 1);
-    assert_true(tree_digest(first->tree) == tree_digest(second->tree));
-    assert_int_equal(fixture_create(first, "/a", NODE_FILE, "x"), ERR_OK);
+    assert_true(tree_digest(fixture->tree) == tree_digest(second->tree));
+    assert_int_equal(fixture_create(fixture, "/a", NODE_FILE, "x"), ERR_OK);
     assert_int_equal(fixture_create(second, "/a", NODE_FILE, "y"), ERR_OK);
-    assert_true(tree_digest(first->tree) != tree_digest(second->tree));
+    assert_true(tree_digest(fixture->tree) != tree_digest(second->tree));
     /* Digests that have differed once stay different. */
-    assert_int_equal(fixture_write(first, "/a", "same"), ERR_OK);
+    assert_int_equal(fixture_write(fixture, "/a", "same"), ERR_OK);
     assert_int_equal(fixture_write(second, "/a", "same"), ERR_OK);
-    assert_true(tree_digest(first->tree) != tree_digest(second->tree));
+    assert_true(tree_digest(fixture->tree) != tree_digest(second->tree));
     fixture_free(second);
 }
 
-static void members_are_kept_beside_the_tree(void **state)
+TEST_F(members_are_kept_beside_the_tree)
 {
-    struct tree_fixture *fixture = *state;
     struct buffer members = {0};
     uint64_t index = 0;
 
@@ -224,23 +209,4 @@ static void members_are_kept_beside_the_tree(void **state)
     assert_int_equal(members.len, 7);
     assert_memory_equal(members.data, "members", 7);
     buffer_done(&members);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(any_bytes_give_a_result_that_is_the_same_on_every_replica),
-        TEST(malformed_entry_only_moves_the_applied_index),
-        TEST(unknown_field_in_an_entry_is_malformed),
-        TEST(values_out_of_bounds_are_malformed),
-        TEST(a_command_without_an_identity_runs_as_nobody),
-        TEST(entry_without_a_command_moves_index_term_and_time),
-        TEST(time_never_goes_back),
-        TEST(digest_tells_different_histories_apart),
-        TEST(members_are_kept_beside_the_tree),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

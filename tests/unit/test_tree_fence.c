@@ -2,14 +2,9 @@
  *
  * Tests of the tree: writes that were made under a lock.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static enum err write_under(struct tree_fixture *fixture, uint64_t fence)
@@ -32,9 +27,10 @@ static uint64_t lock_file(struct tree_fixture *fixture, enum lock_type type)
     return fixture->result.zxid;
 }
 
-static void write_under_a_lock_is_refused_when_the_lock_is_gone(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(write_under_a_lock_is_refused_when_the_lock_is_gone)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t fence = 0;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_GUARDS), ERR_OK);
@@ -52,14 +48,4 @@ static void write_under_a_lock_is_refused_when_the_lock_is_gone(void **state)
     assert_int_equal(write_under(fixture, lock_file(fixture, LOCK_WRITE)), ERR_OK);
     assert_int_equal(write_under(fixture, fence), ERR_LOCK_LOST);
     fixture_expect_data(fixture, "/f", "xxxx");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(write_under_a_lock_is_refused_when_the_lock_is_gone,
-                                        fixture_setup, fixture_teardown),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

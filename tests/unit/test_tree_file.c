@@ -2,31 +2,24 @@
  *
  * Tests of the tree: patches of data, reads, attributes.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static struct tree_identity trusted = {.trusted = true};
 
-static struct tree_fixture *with_file(void **state)
+static void with_file(struct tree_fixture *fixture)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, "0123456789"), ERR_OK);
-    return fixture;
 }
 
-static void patch_is_applied_in_the_order_of_its_fields(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(patch_is_applied_in_the_order_of_its_fields)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     Wire__Range ranges[2] = {WIRE__RANGE__INIT, WIRE__RANGE__INIT};
     Wire__Range *pointers[2] = {&ranges[0], &ranges[1]};
 
@@ -40,9 +33,9 @@ static void patch_is_applied_in_the_order_of_its_fields(void **state)
     fixture_expect_data(fixture, "/f", "01aXYdend");
 }
 
-static void truncate_shortens_and_lengthens(void **state)
+TEST_F(truncate_shortens_and_lengthens)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
     struct buffer data = {0};
     struct node_attr attr;
@@ -58,9 +51,9 @@ static void truncate_shortens_and_lengthens(void **state)
     buffer_done(&data);
 }
 
-static void hole_is_filled_with_zeros(void **state)
+TEST_F(hole_is_filled_with_zeros)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
     struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
@@ -78,9 +71,9 @@ static void hole_is_filled_with_zeros(void **state)
     buffer_done(&data);
 }
 
-static void each_patch_is_one_version(void **state)
+TEST_F(each_patch_is_one_version)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     struct node_attr before = fixture_attr(fixture, "/f");
     struct node_attr after;
 
@@ -99,9 +92,9 @@ static void each_patch_is_one_version(void **state)
     assert_int_equal(fixture->result.changes[0].attr.data_bytes, 3);
 }
 
-static void times_in_a_patch_win_over_the_clock(void **state)
+TEST_F(times_in_a_patch_win_over_the_clock)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
 
     Wire__WriteOp *write = WRITE_OP(.append = wire_bytes("x", 1), .set_mtime = true,
                                     .mtime_ns = 123, .set_atime = true, .atime_ns = -5);
@@ -110,9 +103,9 @@ static void times_in_a_patch_win_over_the_clock(void **state)
     assert_int_equal(fixture_attr(fixture, "/f").atime_ns, -5);
 }
 
-static void patch_for_another_version_is_refused(void **state)
+TEST_F(patch_for_another_version_is_refused)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
 
     Wire__WriteOp *write = WRITE_OP(.if_version = true, .version = 1, .truncate = true);
     assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_BAD_VERSION);
@@ -122,9 +115,9 @@ static void patch_for_another_version_is_refused(void **state)
     fixture_expect_data(fixture, "/f", "");
 }
 
-static void patch_beyond_the_limit_changes_nothing(void **state)
+TEST_F(patch_beyond_the_limit_changes_nothing)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
 
@@ -148,9 +141,9 @@ static void patch_beyond_the_limit_changes_nothing(void **state)
     assert_int_equal(fixture_attr(fixture, "/f").data_bytes, FILE_BYTES_MAX);
 }
 
-static void data_moves_between_the_row_and_a_row_of_its_own(void **state)
+TEST_F(data_moves_between_the_row_and_a_row_of_its_own)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     static const size_t sizes[] = {DATA_INLINE_BYTES_MAX,     DATA_INLINE_BYTES_MAX + 1, 70000, 1,
                                    DATA_INLINE_BYTES_MAX + 2, DATA_INLINE_BYTES_MAX + 1, 0};
     char *text = malloc(70001);
@@ -166,9 +159,9 @@ static void data_moves_between_the_row_and_a_row_of_its_own(void **state)
     free(text);
 }
 
-static void append_goes_on_from_large_data(void **state)
+TEST_F(append_goes_on_from_large_data)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     Wire__WriteOp write = WIRE__WRITE_OP__INIT;
     char text[3001];
 
@@ -182,10 +175,8 @@ static void append_goes_on_from_large_data(void **state)
     fixture_expect_data(fixture, "/f", text);
 }
 
-static void only_nodes_with_data_are_written(void **state)
+TEST_F(only_nodes_with_data_are_written)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/l", NODE_SYMLINK, "target"), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/p", NODE_FIFO, NULL), ERR_OK);
@@ -198,9 +189,9 @@ static void only_nodes_with_data_are_written(void **state)
     assert_int_equal(fixture_write(fixture, "/no", "data"), ERR_NO_NODE);
 }
 
-static void read_gives_the_asked_part(void **state)
+TEST_F(read_gives_the_asked_part)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
     struct buffer data = {0};
     struct node_attr attr;
@@ -221,9 +212,9 @@ static void read_gives_the_asked_part(void **state)
 
 /* ---- attributes ---- */
 
-static void setattr_sets_the_named_attributes_and_no_others(void **state)
+TEST_F(setattr_sets_the_named_attributes_and_no_others)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     struct node_attr before = fixture_attr(fixture, "/f");
     struct node_attr after;
 
@@ -243,9 +234,9 @@ static void setattr_sets_the_named_attributes_and_no_others(void **state)
     assert_int_equal(fixture->result.changes[0].kind, CHANGE_ATTR);
 }
 
-static void setattr_of_nothing_changes_nothing(void **state)
+TEST_F(setattr_of_nothing_changes_nothing)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     struct node_attr before = fixture_attr(fixture, "/f");
 
     assert_int_equal(fixture_setattr(fixture, "/f", SETATTR_OP()), ERR_OK);
@@ -254,9 +245,9 @@ static void setattr_of_nothing_changes_nothing(void **state)
     assert_int_equal(fixture_attr(fixture, "/f").azxid, before.azxid);
 }
 
-static void times_are_set_to_a_value_or_to_now(void **state)
+TEST_F(times_are_set_to_a_value_or_to_now)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
     struct node_attr attr;
 
     Wire__SetattrOp *set =
@@ -269,10 +260,8 @@ static void times_are_set_to_a_value_or_to_now(void **state)
     assert_int_equal(attr.aversion, 0);
 }
 
-static void mtime_of_a_directory_is_that_of_its_children(void **state)
+TEST_F(mtime_of_a_directory_is_that_of_its_children)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, "data"), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/p", NODE_PLAIN, "data"), ERR_OK);
     Wire__SetattrOp *set = SETATTR_OP(.set_mtime = true, .mtime_ns = 55);
@@ -284,9 +273,8 @@ static void mtime_of_a_directory_is_that_of_its_children(void **state)
     assert_true(fixture_attr(fixture, "/p").children_mtime_ns != 55);
 }
 
-static void adding_or_removing_the_data_of_a_directory_changes_its_time(void **state)
+TEST_F(adding_or_removing_the_data_of_a_directory_changes_its_time)
 {
-    struct tree_fixture *fixture = *state;
     int64_t empty = 0;
     int64_t full = 0;
 
@@ -302,9 +290,9 @@ static void adding_or_removing_the_data_of_a_directory_changes_its_time(void **s
     assert_true(fixture_attr(fixture, "/d").children_mtime_ns > full);
 }
 
-static void writing_clears_set_id_bits_when_asked(void **state)
+TEST_F(writing_clears_set_id_bits_when_asked)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
 
     Wire__SetattrOp *set = SETATTR_OP(.set_mode = true, .mode = 06755);
     assert_int_equal(fixture_setattr(fixture, "/f", set), ERR_OK);
@@ -319,9 +307,9 @@ static void writing_clears_set_id_bits_when_asked(void **state)
     assert_int_equal(fixture_attr(fixture, "/f").mode, 02745);
 }
 
-static void chown_clears_set_id_bits_of_files(void **state)
+TEST_F(chown_clears_set_id_bits_of_files)
 {
-    struct tree_fixture *fixture = with_file(state);
+    with_file(fixture);
 
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
     Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 06755);
@@ -344,17 +332,15 @@ static enum err write_from(struct tree_fixture *fixture, const char *path, const
                                        .bytes_max = FILE_BYTES_LIMIT));
 }
 
-static struct tree_fixture *with_posix(void **state)
+static void with_posix(struct tree_fixture *fixture)
 {
-    struct tree_fixture *fixture = with_file(state);
-
+    with_file(fixture);
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
-    return fixture;
 }
 
-static void data_of_another_file_is_part_of_a_patch(void **state)
+TEST_F(data_of_another_file_is_part_of_a_patch)
 {
-    struct tree_fixture *fixture = with_posix(state);
+    with_posix(fixture);
 
     assert_int_equal(fixture_create(fixture, "/to", NODE_FILE, "longer than the source"), ERR_OK);
     assert_int_equal(write_from(fixture, "/to", "/f"), ERR_OK);
@@ -366,12 +352,12 @@ static void data_of_another_file_is_part_of_a_patch(void **state)
     fixture_expect_data(fixture, "/to", "0123456789+");
 }
 
-static void large_data_is_copied_whole(void **state)
+TEST_F(large_data_is_copied_whole)
 {
     enum {
         BYTES = 9 * DATA_CHUNK_BYTES + 5
     }; /* more than one window of a patch */
-    struct tree_fixture *fixture = with_posix(state);
+    with_posix(fixture);
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
     struct tree_address at = {.path = (const uint8_t *)"/to", .path_len = 3};
@@ -395,9 +381,9 @@ static void large_data_is_copied_whole(void **state)
     buffer_done(&data);
 }
 
-static void copying_a_file_needs_read_permission(void **state)
+TEST_F(copying_a_file_needs_read_permission)
 {
-    struct tree_fixture *fixture = with_posix(state);
+    with_posix(fixture);
 
     Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 0600);
     assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_OK);
@@ -430,9 +416,9 @@ static enum err create_whole(struct tree_fixture *fixture, const char *path, con
     return fixture_create_with(fixture, path, create);
 }
 
-static void a_file_gets_its_first_name_together_with_content_and_attributes(void **state)
+TEST_F(a_file_gets_its_first_name_together_with_content_and_attributes)
 {
-    struct tree_fixture *fixture = with_posix(state);
+    with_posix(fixture);
     struct node_attr attr;
 
     assert_int_equal(create_whole(fixture, "/whole", "text", "user.a"), ERR_OK);
@@ -446,9 +432,9 @@ static void a_file_gets_its_first_name_together_with_content_and_attributes(void
     assert_true(attr.has_xattrs);
 }
 
-static void staged_parts_can_be_the_first_content(void **state)
+TEST_F(staged_parts_can_be_the_first_content)
 {
-    struct tree_fixture *fixture = with_posix(state);
+    with_posix(fixture);
 
     Wire__StageOp *part = STAGE_OP(.append = wire_bytes("first ", 6));
     assert_int_equal(fixture_stage(fixture, 7, 0, part), ERR_OK);
@@ -462,9 +448,9 @@ static void staged_parts_can_be_the_first_content(void **state)
     assert_int_equal(fixture_create_with(fixture, "/again", create), ERR_STAGE_LOST);
 }
 
-static void file_that_cannot_be_made_whole_is_not_made(void **state)
+TEST_F(file_that_cannot_be_made_whole_is_not_made)
 {
-    struct tree_fixture *fixture = with_posix(state);
+    with_posix(fixture);
     struct tree_address at = {.path = (const uint8_t *)"/whole", .path_len = 6};
     struct node_attr attr;
 
@@ -477,38 +463,4 @@ static void file_that_cannot_be_made_whole_is_not_made(void **state)
     /* An owner may write the first content even if the mode forbids later writes. */
     fixture_become(fixture, 1000, 1000);
     assert_int_equal(fixture_create(fixture, "/mine", NODE_DIR, ""), ERR_ACCESS);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_file_gets_its_first_name_together_with_content_and_attributes),
-        TEST(staged_parts_can_be_the_first_content),
-        TEST(file_that_cannot_be_made_whole_is_not_made),
-        TEST(data_of_another_file_is_part_of_a_patch),
-        TEST(large_data_is_copied_whole),
-        TEST(copying_a_file_needs_read_permission),
-        TEST(patch_is_applied_in_the_order_of_its_fields),
-        TEST(truncate_shortens_and_lengthens),
-        TEST(hole_is_filled_with_zeros),
-        TEST(each_patch_is_one_version),
-        TEST(times_in_a_patch_win_over_the_clock),
-        TEST(patch_for_another_version_is_refused),
-        TEST(patch_beyond_the_limit_changes_nothing),
-        TEST(data_moves_between_the_row_and_a_row_of_its_own),
-        TEST(append_goes_on_from_large_data),
-        TEST(only_nodes_with_data_are_written),
-        TEST(read_gives_the_asked_part),
-        TEST(setattr_sets_the_named_attributes_and_no_others),
-        TEST(setattr_of_nothing_changes_nothing),
-        TEST(times_are_set_to_a_value_or_to_now),
-        TEST(mtime_of_a_directory_is_that_of_its_children),
-        TEST(adding_or_removing_the_data_of_a_directory_changes_its_time),
-        TEST(writing_clears_set_id_bits_when_asked),
-        TEST(chown_clears_set_id_bits_of_files),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

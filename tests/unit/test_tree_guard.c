@@ -3,15 +3,9 @@
  * Tests of the tree: how modes restrict ZooKeeper clients, and from which level on. tests/clients/modes.py compares
  * all modes with a mount.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 /* An ACL of one line: "anyone" of scheme world. */
@@ -46,11 +40,11 @@ static enum err set_acl(struct tree_fixture *fixture, const char *path, const vo
     return fixture_setattr(fixture, path, SETATTR_OP(.set_acl = true, .acl = wire_bytes(acl, len)));
 }
 
-/* An upgrade changes the rules for existing nodes, in one entry that all replicas apply. */
-static void modes_bind_clients_from_their_level_on(void **state)
-{
-    struct tree_fixture *fixture = *state;
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
 
+/* An upgrade changes the rules for existing nodes, in one entry that all replicas apply. */
+TEST_F(modes_bind_clients_from_their_level_on)
+{
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
     assert_int_equal(create_of_mode(fixture, "/d", NODE_DIR, 0700), ERR_OK);
     assert_int_equal(create_of_mode(fixture, "/d/f", NODE_FILE, 0666), ERR_OK);
@@ -67,10 +61,8 @@ static void modes_bind_clients_from_their_level_on(void **state)
     assert_int_equal(fixture_write(fixture, "/d/f", "z"), ERR_OK);
 }
 
-static void freedom_of_modes_needs_its_level(void **state)
+TEST_F(freedom_of_modes_needs_its_level)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
     become_client(fixture);
     fixture->identity.free_of_modes = true;
@@ -80,10 +72,8 @@ static void freedom_of_modes_needs_its_level(void **state)
 }
 
 /* Below FEATURE_GUARDS an open ACL is stored as no ACL, so that the rows equal those of older replicas. */
-static void an_open_acl_differs_from_none_where_a_mode_binds(void **state)
+TEST_F(an_open_acl_differs_from_none_where_a_mode_binds)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
     assert_int_equal(create_of_mode(fixture, "/f", NODE_FILE, 0600), ERR_OK);
     assert_int_equal(set_acl(fixture, "/f", open_acl, sizeof open_acl - 1), ERR_OK);
@@ -105,10 +95,8 @@ static void an_open_acl_differs_from_none_where_a_mode_binds(void **state)
 }
 
 /* quorumctl create --plain makes such nodes; an import gives each node an ACL. */
-static void a_plain_node_without_an_acl_is_bound_by_the_mode_that_it_was_made_with(void **state)
+TEST_F(a_plain_node_without_an_acl_is_bound_by_the_mode_that_it_was_made_with)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_GUARDS), ERR_OK);
     assert_int_equal(create_of_mode(fixture, "/own", NODE_PLAIN, 0600), ERR_OK);
     assert_int_equal(fixture->result.attr.mode, 0600);
@@ -125,9 +113,8 @@ static void a_plain_node_without_an_acl_is_bound_by_the_mode_that_it_was_made_wi
 }
 
 /* A mount lets every user enter such a directory who may read it. A direct connection does the same. */
-static void users_enter_the_directories_of_clients_that_they_may_read(void **state)
+TEST_F(users_enter_the_directories_of_clients_that_they_may_read)
 {
-    struct tree_fixture *fixture = *state;
     const struct tree_identity user = {.uid = 4711, .gid = 4711};
     const struct tree_address at = {.path = (const uint8_t *)"/p/x", .path_len = 4};
     struct node_attr attr;
@@ -142,9 +129,8 @@ static void users_enter_the_directories_of_clients_that_they_may_read(void **sta
 }
 
 /* An application that is refused learns which node refused it. */
-static void the_tree_reports_which_node_refused_by_its_mode(void **state)
+TEST_F(the_tree_reports_which_node_refused_by_its_mode)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
     uint64_t refused_by = 0;
 
@@ -163,10 +149,8 @@ static void the_tree_reports_which_node_refused_by_its_mode(void **state)
 }
 
 /* Clients can close the root, as in ZooKeeper, but cannot gain rights that its mode denies. */
-static void clients_set_an_acl_on_the_root_which_frees_them_of_no_mode(void **state)
+TEST_F(clients_set_an_acl_on_the_root_which_frees_them_of_no_mode)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_ROOT_ACL - 1), ERR_OK);
     assert_int_equal(create_of_mode(fixture, "/f", NODE_FILE, 0644), ERR_OK);
     become_client(fixture);
@@ -187,20 +171,4 @@ static void clients_set_an_acl_on_the_root_which_frees_them_of_no_mode(void **st
     become_client(fixture);
     assert_int_equal(set_acl(fixture, "/", open_acl, sizeof open_acl - 1), ERR_OK);
     assert_int_equal(fixture_remove(fixture, "/f", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(modes_bind_clients_from_their_level_on),
-        TEST(freedom_of_modes_needs_its_level),
-        TEST(an_open_acl_differs_from_none_where_a_mode_binds),
-        TEST(a_plain_node_without_an_acl_is_bound_by_the_mode_that_it_was_made_with),
-        TEST(users_enter_the_directories_of_clients_that_they_may_read),
-        TEST(the_tree_reports_which_node_refused_by_its_mode),
-        TEST(clients_set_an_acl_on_the_root_which_frees_them_of_no_mode),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,16 +3,10 @@
  * Histories of directories: settings, borders, the log, expiry and large data. test_tree_past.c compares earlier states
  * at random.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/tree/tree_history.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define HISTORY(...) WIRE(HistoryOp, history_op, __VA_ARGS__)
@@ -32,6 +26,8 @@ static int setup(void **state)
     OK(fixture_history(f, "/h", ACTION(KEEP)));
     return 0;
 }
+
+FIXTURE(void, setup, fixture_teardown);
 
 static struct node_name name_of(const char *text)
 {
@@ -111,9 +107,8 @@ static enum err remove_node(const char *path)
 
 /* ---- settings and borders ---- */
 
-static void only_root_gives_a_lasting_directory_a_history(void **state)
+TEST_F(only_root_gives_a_lasting_directory_a_history)
 {
-    (void)state;
     OK(fixture_create(f, "/file", NODE_FILE, "x"));
     assert_int_equal(fixture_history(f, "/file", ACTION(KEEP)), ERR_NOT_DIR);
     OK(fixture_create_with(f, "/e", CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .ephemeral = true)));
@@ -124,20 +119,18 @@ static void only_root_gives_a_lasting_directory_a_history(void **state)
     assert_int_equal(fixture_history(f, "/h", ACTION(FORGET)), ERR_PERM);
 }
 
-static void an_older_level_refuses_a_history(void **state)
+TEST_F(an_older_level_refuses_a_history)
 {
     struct tree_fixture *old = fixture_new();
 
-    (void)state;
     fixture_open(old, 1);
     OK(fixture_raise(old, FEATURE_HISTORY - 1));
     assert_int_equal(fixture_history(old, "/", ACTION(KEEP)), ERR_MALFORMED);
     fixture_free(old);
 }
 
-static void no_name_crosses_a_border(void **state)
+TEST_F(no_name_crosses_a_border)
 {
-    (void)state;
     OK(fixture_create(f, "/h/f", NODE_FILE, "x"));
     OK(fixture_create(f, "/h/run", NODE_DIR, NULL));
     assert_int_equal(fixture_rename(f, "/h/f", "/o/f", FIXTURE_RENAME), ERR_CROSS_HISTORY);
@@ -151,9 +144,8 @@ static void no_name_crosses_a_border(void **state)
     OK(fixture_rename(f, "/h/f", "/h/run/f", FIXTURE_RENAME));
 }
 
-static void a_directory_stays_until_its_history_ends(void **state)
+TEST_F(a_directory_stays_until_its_history_ends)
 {
-    (void)state;
     OK(fixture_create(f, "/h/f", NODE_FILE, "x"));
     uint64_t then = now();
     OK(remove_node("/h/f"));
@@ -168,9 +160,8 @@ static void a_directory_stays_until_its_history_ends(void **state)
     assert_int_equal(rows_of('C') + rows_of('H') + rows_of('J'), 0);
 }
 
-static void no_history_moves_into_a_staging_directory(void **state)
+TEST_F(no_history_moves_into_a_staging_directory)
 {
-    (void)state;
     OK(fixture_create_with(
         f, "/s",
         CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0700, .ephemeral = true, .staging = true)));
@@ -182,9 +173,8 @@ static void no_history_moves_into_a_staging_directory(void **state)
     OK(fixture_rename(f, "/s/new", "/o", FIXTURE_EXCHANGE));
 }
 
-static void no_history_moves_below_a_directory_that_ends_with_a_session(void **state)
+TEST_F(no_history_moves_below_a_directory_that_ends_with_a_session)
 {
-    (void)state;
     OK(fixture_create_ephemeral(f, "/e", NODE_DIR));
     assert_int_equal(fixture_rename(f, "/h", "/e/h", FIXTURE_RENAME), ERR_HAS_HISTORY);
     OK(fixture_create(f, "/e/d", NODE_DIR, NULL));
@@ -197,9 +187,8 @@ static void no_history_moves_below_a_directory_that_ends_with_a_session(void **s
     OK(fixture_rename(f, "/o", "/s/d/o", FIXTURE_RENAME));
 }
 
-static void locks_and_excluded_directories_use_no_room(void **state)
+TEST_F(locks_and_excluded_directories_use_no_room)
 {
-    (void)state;
     OK(fixture_create(f, "/h/run", NODE_DIR, NULL));
     OK(fixture_history(f, "/h/run", ACTION(NONE)));
     uint64_t bytes = history_of("/h").bytes;
@@ -213,9 +202,8 @@ static void locks_and_excluded_directories_use_no_room(void **state)
     assert_int_equal(history_of("/h").bytes, bytes);
 }
 
-static void the_permissions_of_then_guard_the_past(void **state)
+TEST_F(the_permissions_of_then_guard_the_past)
 {
-    (void)state;
     OK(fixture_create(f, "/h/f", NODE_FILE, "open"));
     uint64_t open = now();
     OK(fixture_setattr(f, "/h/f", SETATTR_OP(.set_mode = true, .mode = 0600)));
@@ -256,9 +244,8 @@ static void expect_log(const char *below, const char *expected)
     buffer_done(&text);
 }
 
-static void the_log_of_a_path_has_its_changes_and_the_renames_above(void **state)
+TEST_F(the_log_of_a_path_has_its_changes_and_the_renames_above)
 {
-    (void)state;
     OK(fixture_create(f, "/h/d", NODE_DIR, NULL));
     OK(fixture_create(f, "/h/d/f", NODE_FILE, "x"));
     OK(fixture_link(f, "/h/d/f", "/h/g"));
@@ -277,13 +264,12 @@ static void the_log_of_a_path_has_its_changes_and_the_renames_above(void **state
     expect_log("", "x p/g d/e/f r/d/e w/g w/d/f c/g c/d/f c/d ");
 }
 
-static void the_log_pages_through_a_large_entry_and_finds_deep_paths(void **state)
+TEST_F(the_log_pages_through_a_large_entry_and_finds_deep_paths)
 {
     struct buffer expected = {0};
     Wire__Part *parts[200];
     char path[64] = "/h";
 
-    (void)state;
     for (size_t i = 0; i < 18; i++) {
         (void)snprintf(path + 2 + 2 * i, 3, "/%c", 'a');
         OK(fixture_create(f, path, i < 17 ? NODE_DIR : NODE_FILE, NULL));
@@ -323,20 +309,18 @@ static uint64_t newest_beside_busy_file(char letter, size_t depth, uint64_t *out
     return tree_history_newest(f->tree, &history, name_of(path + 2));
 }
 
-static void the_search_for_the_newest_change_of_a_deep_path_is_limited(void **state)
+TEST_F(the_search_for_the_newest_change_of_a_deep_path_is_limited)
 {
     uint64_t created = 0;
 
-    (void)state;
     uint64_t newest = newest_beside_busy_file('a', 16, &created);
     assert_int_equal(newest, created);
     newest = newest_beside_busy_file('b', 17, &created);
     assert_in_range(newest, now() - 300, now());
 }
 
-static void the_log_has_a_file_that_an_ephemeral_node_displaces(void **state)
+TEST_F(the_log_has_a_file_that_an_ephemeral_node_displaces)
 {
-    (void)state;
     OK(fixture_create(f, "/h/f", NODE_FILE, "x"));
     OK(fixture_create_ephemeral(f, "/h/e", NODE_FILE));
     OK(fixture_rename(f, "/h/e", "/h/lock", FIXTURE_RENAME));
@@ -345,12 +329,11 @@ static void the_log_has_a_file_that_an_ephemeral_node_displaces(void **state)
     expect_log("", "r/f/lock r/lock/f c/f ");
 }
 
-static void a_time_names_the_last_change_before_it(void **state)
+TEST_F(a_time_names_the_last_change_before_it)
 {
     uint64_t zxids[20];
     uint64_t found = 0;
 
-    (void)state;
     OK(fixture_create(f, "/h/f", NODE_FILE, NULL));
     for (int64_t i = 0; i < 20; i++) {
         f->now_ns = 10000 + 100 * i;
@@ -369,9 +352,8 @@ static void a_time_names_the_last_change_before_it(void **state)
 
 /* ---- expiry ---- */
 
-static void changes_expire_by_the_age_of_the_ensemble_not_by_the_date(void **state)
+TEST_F(changes_expire_by_the_age_of_the_ensemble_not_by_the_date)
 {
-    (void)state;
     OK(fixture_history(f, "/h", HISTORY(.keep_ms = 10000)));
     OK(fixture_create(f, "/h/f", NODE_FILE, "1"));
     uint64_t first = now();
@@ -391,9 +373,8 @@ static void changes_expire_by_the_age_of_the_ensemble_not_by_the_date(void **sta
     expect_at("/h/f", now(), "3");
 }
 
-static void a_full_history_drops_its_oldest_changes_and_refuses_no_write(void **state)
+TEST_F(a_full_history_drops_its_oldest_changes_and_refuses_no_write)
 {
-    (void)state;
     OK(fixture_history(f, "/h", HISTORY(.bytes_max = 10000)));
     OK(fixture_create(f, "/h/f", NODE_FILE, "0"));
     for (size_t i = 0; i < 200; i++) {
@@ -404,9 +385,8 @@ static void a_full_history_drops_its_oldest_changes_and_refuses_no_write(void **
     expect_at("/h/f", now() - 11, "even");
 }
 
-static void forget_closes_the_past_at_once(void **state)
+TEST_F(forget_closes_the_past_at_once)
 {
-    (void)state;
     OK(fixture_create(f, "/h/f", NODE_FILE, "password"));
     for (size_t i = 0; i < 500; i++) {
         OK(fixture_write(f, "/h/f", "password"));
@@ -438,11 +418,10 @@ static void make_large(uint64_t offset)
                                    .append = wire_bytes("end", 3), .bytes_max = FILE_BYTES_LIMIT)));
 }
 
-static void emptying_a_large_file_takes_several_turns(void **state)
+TEST_F(emptying_a_large_file_takes_several_turns)
 {
     char text[16];
 
-    (void)state;
     make_large(16 * MIB);
     uint64_t then = now();
     turns = 0;
@@ -453,11 +432,10 @@ static void emptying_a_large_file_takes_several_turns(void **state)
     assert_string_equal(text, "end");
 }
 
-static void an_append_copies_no_large_data(void **state)
+TEST_F(an_append_copies_no_large_data)
 {
     char text[16];
 
-    (void)state;
     make_large(100000);
     uint64_t then = now();
     OK(fixture_write_with(f, "/h/f", WRITE_OP(.append = wire_bytes("more", 4))));
@@ -474,9 +452,8 @@ static bool has_reader(void *context, const struct node_attr *attr, const uint8_
     return true;
 }
 
-static void removed_data_stays_until_both_history_and_readers_release_it(void **state)
+TEST_F(removed_data_stays_until_both_history_and_readers_release_it)
 {
-    (void)state;
     tree_set_removal_hook(f->tree, &(struct tree_removal_hook){.take = has_reader});
     for (int is_reader_first = 0; is_reader_first < 2; is_reader_first++) {
         make_large(2 * MIB);
@@ -491,33 +468,4 @@ static void removed_data_stays_until_both_history_and_readers_release_it(void **
         tree_removed_drop(f->tree, ino);
         assert_int_equal(rows_of('D') + rows_of('I') + rows_of('Z'), 0);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(only_root_gives_a_lasting_directory_a_history),
-        TEST(an_older_level_refuses_a_history),
-        TEST(no_name_crosses_a_border),
-        TEST(a_directory_stays_until_its_history_ends),
-        TEST(no_history_moves_into_a_staging_directory),
-        TEST(no_history_moves_below_a_directory_that_ends_with_a_session),
-        TEST(locks_and_excluded_directories_use_no_room),
-        TEST(the_permissions_of_then_guard_the_past),
-        TEST(the_log_of_a_path_has_its_changes_and_the_renames_above),
-        TEST(the_log_pages_through_a_large_entry_and_finds_deep_paths),
-        TEST(the_search_for_the_newest_change_of_a_deep_path_is_limited),
-        TEST(the_log_has_a_file_that_an_ephemeral_node_displaces),
-        TEST(a_time_names_the_last_change_before_it),
-        TEST(changes_expire_by_the_age_of_the_ensemble_not_by_the_date),
-        TEST(a_full_history_drops_its_oldest_changes_and_refuses_no_write),
-        TEST(forget_closes_the_past_at_once),
-        TEST(emptying_a_large_file_takes_several_turns),
-        TEST(an_append_copies_no_large_data),
-        TEST(removed_data_stays_until_both_history_and_readers_release_it),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,15 +2,9 @@
  *
  * Tests of the tree: a file that a mount puts in the place of an application's node becomes the application's own.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define ANYONE    "\5world\0\6anyone"
@@ -42,16 +36,13 @@ static enum err make(struct tree_fixture *fixture, const char *path, enum node_k
 }
 
 /* Creates /p as a ZooKeeper client, with this ACL, and /new as a mount. */
-static struct tree_fixture *with_nodes(void **state, const uint8_t *acl, size_t acl_len)
+static void with_nodes(struct tree_fixture *fixture, const uint8_t *acl, size_t acl_len)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_LEVEL_MAX), ERR_OK);
     become_client(fixture);
     assert_int_equal(make(fixture, "/p", NODE_PLAIN, "old", acl, acl_len), ERR_OK);
     become_mount(fixture);
     assert_int_equal(make(fixture, "/new", NODE_FILE, "new", NULL, 0), ERR_OK);
-    return fixture;
 }
 
 static enum err write_as_client(struct tree_fixture *fixture, const char *path)
@@ -64,9 +55,11 @@ static enum err write_as_client(struct tree_fixture *fixture, const char *path)
     return err;
 }
 
-static void a_file_that_replaces_the_node_of_an_application_belongs_to_the_application(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(a_file_that_replaces_the_node_of_an_application_belongs_to_the_application)
 {
-    struct tree_fixture *fixture = with_nodes(state, NULL, 0);
+    with_nodes(fixture, NULL, 0);
     uint32_t version = fixture_attr(fixture, "/p").version;
 
     assert_int_equal(write_as_client(fixture, "/new"), ERR_ACCESS);
@@ -78,9 +71,9 @@ static void a_file_that_replaces_the_node_of_an_application_belongs_to_the_appli
     assert_int_equal(make(fixture, "/p/child", NODE_PLAIN, "", NULL, 0), ERR_OK);
 }
 
-static void the_inherited_acl_opens_the_file_to_no_user_of_a_mount(void **state)
+TEST_F(the_inherited_acl_opens_the_file_to_no_user_of_a_mount)
 {
-    struct tree_fixture *fixture = with_nodes(state, closed_acl, sizeof closed_acl - 1);
+    with_nodes(fixture, closed_acl, sizeof closed_acl - 1);
 
     assert_int_equal(fixture_attr(fixture, "/p").mode, 0600);
     assert_int_equal(fixture_rename(fixture, "/new", "/p", FIXTURE_RENAME), ERR_OK);
@@ -89,9 +82,9 @@ static void the_inherited_acl_opens_the_file_to_no_user_of_a_mount(void **state)
     assert_int_equal(write_as_client(fixture, "/p"), ERR_ACCESS);
 }
 
-static void the_acl_of_a_file_from_a_mount_stays_too_and_its_mode_is_free(void **state)
+TEST_F(the_acl_of_a_file_from_a_mount_stays_too_and_its_mode_is_free)
 {
-    struct tree_fixture *fixture = with_nodes(state, NULL, 0);
+    with_nodes(fixture, NULL, 0);
 
     assert_int_equal(make(fixture, "/f", NODE_FILE, "old", read_acl, sizeof read_acl - 1), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/new", "/f", FIXTURE_RENAME), ERR_OK);
@@ -100,9 +93,9 @@ static void the_acl_of_a_file_from_a_mount_stays_too_and_its_mode_is_free(void *
     assert_int_equal(fixture_attr(fixture, "/f").kind, NODE_FILE);
 }
 
-static void other_files_that_are_replaced_leave_nothing(void **state)
+TEST_F(other_files_that_are_replaced_leave_nothing)
 {
-    struct tree_fixture *fixture = with_nodes(state, NULL, 0);
+    with_nodes(fixture, NULL, 0);
 
     assert_int_equal(make(fixture, "/f", NODE_FILE, "old", NULL, 0), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/new", "/f", FIXTURE_RENAME), ERR_OK);
@@ -112,9 +105,9 @@ static void other_files_that_are_replaced_leave_nothing(void **state)
     assert_int_equal(write_as_client(fixture, "/f"), ERR_OK);
 }
 
-static void a_new_file_under_the_name_of_a_backup_belongs_to_the_application(void **state)
+TEST_F(a_new_file_under_the_name_of_a_backup_belongs_to_the_application)
 {
-    struct tree_fixture *fixture = with_nodes(state, read_acl, sizeof read_acl - 1);
+    with_nodes(fixture, read_acl, sizeof read_acl - 1);
 
     assert_int_equal(fixture_rename(fixture, "/p", "/p~", FIXTURE_RENAME), ERR_OK);
     fixture_reopen(fixture);
@@ -130,9 +123,9 @@ static void a_new_file_under_the_name_of_a_backup_belongs_to_the_application(voi
     assert_true(fixture_attr(fixture, "/p").has_acl);
 }
 
-static void a_name_that_was_left_long_ago_or_by_a_removed_node_is_free(void **state)
+TEST_F(a_name_that_was_left_long_ago_or_by_a_removed_node_is_free)
 {
-    struct tree_fixture *fixture = with_nodes(state, NULL, 0);
+    with_nodes(fixture, NULL, 0);
 
     assert_int_equal(fixture_rename(fixture, "/p", "/q", FIXTURE_RENAME), ERR_OK);
     fixture->now_ns += 11 * MINUTE_NS;
@@ -155,9 +148,9 @@ static bool has_left_rows(const struct tree_fixture *fixture)
 }
 
 /* Else a program that takes nodes out of a queue would fill the tree with them. */
-static void nothing_is_kept_of_a_node_that_is_gone(void **state)
+TEST_F(nothing_is_kept_of_a_node_that_is_gone)
 {
-    struct tree_fixture *fixture = with_nodes(state, NULL, 0);
+    with_nodes(fixture, NULL, 0);
 
     assert_int_equal(fixture_rename(fixture, "/p", "/q", FIXTURE_RENAME), ERR_OK);
     assert_true(has_left_rows(fixture));
@@ -169,10 +162,8 @@ static void nothing_is_kept_of_a_node_that_is_gone(void **state)
 }
 
 /* Older replicas neither inherit nor record former names. */
-static void below_its_level_nothing_is_inherited(void **state)
+TEST_F(below_its_level_nothing_is_inherited)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_INHERIT - 1), ERR_OK);
     become_client(fixture);
     assert_int_equal(make(fixture, "/p", NODE_PLAIN, "old", NULL, 0), ERR_OK);
@@ -181,21 +172,4 @@ static void below_its_level_nothing_is_inherited(void **state)
     assert_int_equal(fixture_rename(fixture, "/new", "/p", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(write_as_client(fixture, "/p"), ERR_ACCESS);
     assert_false(has_left_rows(fixture));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_file_that_replaces_the_node_of_an_application_belongs_to_the_application),
-        TEST(the_inherited_acl_opens_the_file_to_no_user_of_a_mount),
-        TEST(the_acl_of_a_file_from_a_mount_stays_too_and_its_mode_is_free),
-        TEST(other_files_that_are_replaced_leave_nothing),
-        TEST(a_new_file_under_the_name_of_a_backup_belongs_to_the_application),
-        TEST(a_name_that_was_left_long_ago_or_by_a_removed_node_is_free),
-        TEST(nothing_is_kept_of_a_node_that_is_gone),
-        TEST(below_its_level_nothing_is_inherited),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,17 +3,11 @@
  * Tests of the tree: the level of features that all replicas of it know (docs/consensus.md,
  * "Feature levels").
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/tree/tree_node.h"
 #include "tests/lib/kv_memory.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static enum err raise_in_session(struct tree_fixture *fixture, uint32_t level)
@@ -39,17 +33,15 @@ static void reopen_with_row(struct tree_fixture *fixture, uint8_t format, size_t
     fixture_reopen(fixture);
 }
 
-static void an_empty_tree_has_the_first_level(void **state)
-{
-    struct tree_fixture *fixture = *state;
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
 
+TEST_F(an_empty_tree_has_the_first_level)
+{
     assert_int_equal(tree_feature_level(fixture->tree), FEATURE_BASE);
 }
 
-static void an_entry_raises_the_level_and_it_stays(void **state)
+TEST_F(an_entry_raises_the_level_and_it_stays)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_FILES), ERR_OK);
     assert_int_equal(tree_feature_level(fixture->tree), FEATURE_FILES);
     fixture_reopen(fixture);
@@ -59,10 +51,8 @@ static void an_entry_raises_the_level_and_it_stays(void **state)
     assert_int_equal(tree_feature_level(fixture->tree), FEATURE_FILES);
 }
 
-static void the_level_never_falls(void **state)
+TEST_F(the_level_never_falls)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, 5), ERR_OK);
     assert_int_equal(fixture_raise(fixture, 2), ERR_OK);
     assert_int_equal(fixture_raise(fixture, 5), ERR_OK);
@@ -70,9 +60,8 @@ static void the_level_never_falls(void **state)
 }
 
 /* Two trees that differ in the level only must not look the same. */
-static void the_digest_covers_the_level(void **state)
+TEST_F(the_digest_covers_the_level)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_fixture *other = fixture_new();
 
     fixture_open(other, 1);
@@ -83,26 +72,21 @@ static void the_digest_covers_the_level(void **state)
     fixture_free(other);
 }
 
-static void a_raise_to_no_level_is_malformed(void **state)
+TEST_F(a_raise_to_no_level_is_malformed)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, 0), ERR_MALFORMED);
     assert_int_equal(tree_feature_level(fixture->tree), FEATURE_BASE);
 }
 
 /* Only the leader writes this entry; no client can. */
-static void a_raise_in_the_name_of_a_session_is_malformed(void **state)
+TEST_F(a_raise_in_the_name_of_a_session_is_malformed)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(raise_in_session(fixture, FEATURE_FILES), ERR_MALFORMED);
     assert_int_equal(tree_feature_level(fixture->tree), FEATURE_BASE);
 }
 
-static void state_rows_of_older_programs_are_read(void **state)
+TEST_F(state_rows_of_older_programs_are_read)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t digest = tree_digest(fixture->tree);
     uint64_t index = tree_applied_index(fixture->tree);
 
@@ -134,88 +118,84 @@ static void expect_only_from(uint32_t level, struct tree_fixture *fixture, Wire_
     assert_false(fixture->result.replayed);
 }
 
-static void a_stage_needs_its_level(void **state)
+TEST_F(a_stage_needs_its_level)
 {
-    expect_only_from(FEATURE_FILES, *state, REQUEST_STAGE(1, .append = wire_bytes("x", 1))->op);
+    expect_only_from(FEATURE_FILES, fixture, REQUEST_STAGE(1, .append = wire_bytes("x", 1))->op);
 }
 
-static void an_attribute_needs_its_level(void **state)
+TEST_F(an_attribute_needs_its_level)
 {
-    expect_only_from(FEATURE_FILES, *state,
+    expect_only_from(FEATURE_FILES, fixture,
                      REQUEST_XATTR(WIRE(Address, address, ), .name = wire_bytes("user.a", 6))->op);
 }
 
-static void the_time_of_data_needs_its_level(void **state)
+TEST_F(the_time_of_data_needs_its_level)
 {
     expect_only_from(
-        FEATURE_FILES, *state,
+        FEATURE_FILES, fixture,
         REQUEST_SETATTR(WIRE(Address, address, ), .set_mtime = true, .of_data = true)->op);
 }
 
-static void a_longer_file_needs_its_level(void **state)
+TEST_F(a_longer_file_needs_its_level)
 {
-    expect_only_from(FEATURE_FILES, *state,
+    expect_only_from(FEATURE_FILES, fixture,
                      REQUEST_WRITE(WIRE(Address, address, ), .append = wire_bytes("x", 1),
                                    .bytes_max = FILE_BYTES_LIMIT)
                          ->op);
 }
 
-static void a_lifetime_needs_its_level(void **state)
+TEST_F(a_lifetime_needs_its_level)
 {
-    expect_only_from(FEATURE_ZOOKEEPER, *state,
+    expect_only_from(FEATURE_ZOOKEEPER, fixture,
                      REQUEST_SETATTR(WIRE(Address, address, ), .set_lifetime = true,
                                      .lifetime = WIRE__LIFETIME__LIFETIME_PARENT)
                          ->op);
 }
 
-static void an_owned_removal_needs_its_level(void **state)
+TEST_F(an_owned_removal_needs_its_level)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .ephemeral = true);
     assert_int_equal(fixture_create_with(fixture, "/e", create), ERR_OK);
     expect_only_from(FEATURE_ZOOKEEPER, fixture,
                      REQUEST_REMOVE(AT_INO(fixture->result.ino), .owned = true)->op);
 }
 
-static void a_semaphore_needs_its_level(void **state)
+TEST_F(a_semaphore_needs_its_level)
 {
     Wire__Op *op = OP(LOCK, lock,
                       LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS,
                               .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .end = 2));
-    expect_only_from(FEATURE_ZOOKEEPER, *state, op);
+    expect_only_from(FEATURE_ZOOKEEPER, fixture, op);
 }
 
 /* A new feature of an operation is also new in a part of a transaction. */
-static void a_container_in_a_transaction_needs_its_level(void **state)
+TEST_F(a_container_in_a_transaction_needs_its_level)
 {
     Wire__Part part = WIRE__PART__INIT;
     Wire__Part *parts[] = {&part};
 
     part.body_case = WIRE__PART__BODY_CREATE;
     part.create = CREATE_OP(.at = AT("/c"), .kind = WIRE__KIND__KIND_DIR, .container = true);
-    expect_only_from(FEATURE_ZOOKEEPER, *state, REQUEST_MULTI(parts, 1)->op);
+    expect_only_from(FEATURE_ZOOKEEPER, fixture, REQUEST_MULTI(parts, 1)->op);
 }
 
 /* Replicas that do not know the field cannot read the entry at all, and keep no answer. */
-static void the_bits_that_a_umask_has_removed_need_their_level(void **state)
+TEST_F(the_bits_that_a_umask_has_removed_need_their_level)
 {
-    expect_only_from(FEATURE_POSIX, *state,
+    expect_only_from(FEATURE_POSIX, fixture,
                      REQUEST_CREATE(AT("/a"), .kind = WIRE__KIND__KIND_DIR, .umasked = 022)->op);
 }
 
-static void rights_that_yield_need_their_level(void **state)
+TEST_F(rights_that_yield_need_their_level)
 {
-    expect_only_from(FEATURE_RIGHTS, *state,
+    expect_only_from(FEATURE_RIGHTS, fixture,
                      REQUEST_SETATTR(WIRE(Address, address, ), .set_mode = true, .mode = 0700,
                                      .yields = WIRE(Rights, rights, ))
                          ->op);
 }
 
-static void enforcing_limits_needs_its_level(void **state)
+TEST_F(enforcing_limits_needs_its_level)
 {
-    struct tree_fixture *fixture = *state;
-
     fixture->enforces_limits = true;
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, ""), ERR_MALFORMED);
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
@@ -224,9 +204,8 @@ static void enforcing_limits_needs_its_level(void **state)
 
 /* An older replica rejects an unknown field whatever its value. After unpacking, a field with value 0 cannot be
  * seen. */
-static void a_new_field_with_the_value_zero_needs_the_level_too(void **state)
+TEST_F(a_new_field_with_the_value_zero_needs_the_level_too)
 {
-    struct tree_fixture *fixture = *state;
     /* An encoded command: session, epoch and sequence number are 1, and the identity is trusted. It writes 0 bytes to
      * the root, and its field `stage` is present with the value 0. */
     const uint8_t bytes[] = {0x08, 0,    0x10, 1,    0x18, 1,    0x2a, 2,    0x08,
@@ -242,43 +221,12 @@ static void a_new_field_with_the_value_zero_needs_the_level_too(void **state)
 }
 
 /* An excessive length must be refused as an older replica refuses it: with a saved answer. */
-static void without_the_level_the_old_limit_of_data_applies(void **state)
+TEST_F(without_the_level_the_old_limit_of_data_applies)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__WriteOp *write =
         WRITE_OP(.truncate = true, .truncate_bytes = (uint64_t)FILE_BYTES_MAX + 1);
     assert_int_equal(fixture_write_with(fixture, "/", write), ERR_FILE_TOO_BIG);
     fixture->sequence--;
     assert_int_equal(fixture_write_with(fixture, "/", write), ERR_FILE_TOO_BIG);
     assert_true(fixture->result.replayed);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(an_empty_tree_has_the_first_level),
-        TEST(an_entry_raises_the_level_and_it_stays),
-        TEST(the_level_never_falls),
-        TEST(the_digest_covers_the_level),
-        TEST(a_raise_to_no_level_is_malformed),
-        TEST(a_raise_in_the_name_of_a_session_is_malformed),
-        TEST(state_rows_of_older_programs_are_read),
-        TEST(a_stage_needs_its_level),
-        TEST(an_attribute_needs_its_level),
-        TEST(the_time_of_data_needs_its_level),
-        TEST(a_longer_file_needs_its_level),
-        TEST(a_lifetime_needs_its_level),
-        TEST(an_owned_removal_needs_its_level),
-        TEST(a_semaphore_needs_its_level),
-        TEST(a_container_in_a_transaction_needs_its_level),
-        TEST(the_bits_that_a_umask_has_removed_need_their_level),
-        TEST(rights_that_yield_need_their_level),
-        TEST(enforcing_limits_needs_its_level),
-        TEST(a_new_field_with_the_value_zero_needs_the_level_too),
-        TEST(without_the_level_the_old_limit_of_data_applies),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,16 +3,10 @@
  * Tests of the tree: lifetimes of directories, nodes that end with a session.
  */
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static enum err create(struct tree_fixture *fixture, const char *path, enum node_kind kind)
@@ -35,11 +29,12 @@ static uint64_t count(struct tree_fixture *fixture)
     return tree_session_ephemerals(fixture->tree, fixture->session);
 }
 
+FIXTURE(struct tree_fixture, fixture_setup_zookeeper, fixture_teardown);
+
 /* ---- the policy ---- */
 
-static void a_lifetime_is_set_and_stays(void **state)
+TEST_F(a_lifetime_is_set_and_stays)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t zxid = 0;
 
     assert_int_equal(create(fixture, "/d", NODE_DIR), ERR_OK);
@@ -56,10 +51,8 @@ static void a_lifetime_is_set_and_stays(void **state)
     assert_int_equal(fixture_attr(fixture, "/d").lifetime, LIFE_PERSISTENT);
 }
 
-static void only_nodes_that_may_have_children_have_a_policy(void **state)
+TEST_F(only_nodes_that_may_have_children_have_a_policy)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
     assert_int_equal(create(fixture, "/p", NODE_PLAIN), ERR_OK);
     assert_int_equal(set_lifetime(fixture, "/f", WIRE__LIFETIME__LIFETIME_FD), ERR_INVALID);
@@ -68,10 +61,8 @@ static void only_nodes_that_may_have_children_have_a_policy(void **state)
     assert_int_equal(fixture_attr(fixture, "/").lifetime, LIFE_FD);
 }
 
-static void setting_a_lifetime_needs_the_right_to_chmod(void **state)
+TEST_F(setting_a_lifetime_needs_the_right_to_chmod)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__CreateOp *op = CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0777, .uid = 7);
     assert_int_equal(fixture_create_with(fixture, "/d", op), ERR_OK);
     fixture_become(fixture, 8, 8);
@@ -80,10 +71,8 @@ static void setting_a_lifetime_needs_the_right_to_chmod(void **state)
     assert_int_equal(set_lifetime(fixture, "/d", WIRE__LIFETIME__LIFETIME_FD), ERR_OK);
 }
 
-static void directories_inherit_the_lifetime(void **state)
+TEST_F(directories_inherit_the_lifetime)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/d", NODE_DIR), ERR_OK);
     assert_int_equal(set_lifetime(fixture, "/d", WIRE__LIFETIME__LIFETIME_PARENT), ERR_OK);
     assert_int_equal(create(fixture, "/d/d", NODE_DIR), ERR_OK);
@@ -100,10 +89,8 @@ static void directories_inherit_the_lifetime(void **state)
 }
 
 /* A node's row can hold all of these at once, set in any order. */
-static void lifetime_attributes_data_and_session_lie_side_by_side(void **state)
+TEST_F(lifetime_attributes_data_and_session_lie_side_by_side)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_DIR), ERR_OK);
     Wire__CreateOp *op =
         CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .mode = 0755, .data = wire_bytes("data", 4),
@@ -133,9 +120,8 @@ static void lifetime_attributes_data_and_session_lie_side_by_side(void **state)
 
 /* ---- ephemeral directories ---- */
 
-static void nodes_made_in_an_ephemeral_directory_end_with_it(void **state)
+TEST_F(nodes_made_in_an_ephemeral_directory_end_with_it)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t first = fixture->session;
 
     assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
@@ -156,10 +142,8 @@ static void nodes_made_in_an_ephemeral_directory_end_with_it(void **state)
     assert_int_equal(tree_node_count(fixture->tree), 1);
 }
 
-static void an_ephemeral_node_of_zookeeper_has_no_children(void **state)
+TEST_F(an_ephemeral_node_of_zookeeper_has_no_children)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create_ephemeral(fixture, "/p", NODE_PLAIN), ERR_OK);
     assert_int_equal(create(fixture, "/p/a", NODE_PLAIN), ERR_EPHEMERAL_CHILDREN);
     assert_int_equal(create(fixture, "/a", NODE_PLAIN), ERR_OK);
@@ -170,10 +154,8 @@ static void an_ephemeral_node_of_zookeeper_has_no_children(void **state)
     assert_int_equal(create(fixture, "/d/p/a", NODE_PLAIN), ERR_OK);
 }
 
-static void a_renamed_node_keeps_its_owner(void **state)
+TEST_F(a_renamed_node_keeps_its_owner)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/svc", NODE_DIR), ERR_OK);
     assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/e/f", NODE_FILE), ERR_OK);
@@ -189,9 +171,8 @@ static void a_renamed_node_keeps_its_owner(void **state)
     assert_int_equal(tree_node_count(fixture->tree), 2);
 }
 
-static void a_rename_changes_the_session_that_a_single_node_ends_with(void **state)
+TEST_F(a_rename_changes_the_session_that_a_single_node_ends_with)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t first = fixture->session;
 
     assert_int_equal(fixture_create_ephemeral(fixture, "/a", NODE_DIR), ERR_OK);
@@ -211,10 +192,8 @@ static void a_rename_changes_the_session_that_a_single_node_ends_with(void **sta
     assert_int_equal(count(fixture), 2);
 }
 
-static void a_directory_in_use_cannot_move_to_another_session(void **state)
+TEST_F(a_directory_in_use_cannot_move_to_another_session)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create_ephemeral(fixture, "/a", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/a/d", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/a/d/f", NODE_FILE), ERR_OK);
@@ -233,9 +212,8 @@ static void a_directory_in_use_cannot_move_to_another_session(void **state)
 
 /* ---- the limit ---- */
 
-static void a_session_has_a_limit_of_nodes_that_end_with_it(void **state)
+TEST_F(a_session_has_a_limit_of_nodes_that_end_with_it)
 {
-    struct tree_fixture *fixture = *state;
     char path[32];
 
     assert_int_equal(fixture_create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
@@ -258,9 +236,8 @@ static void a_session_has_a_limit_of_nodes_that_end_with_it(void **state)
 
 /* ---- owned removal ---- */
 
-static void an_owner_removes_its_directory_with_all_below(void **state)
+TEST_F(an_owner_removes_its_directory_with_all_below)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
 
     assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
@@ -278,9 +255,8 @@ static void an_owner_removes_its_directory_with_all_below(void **state)
     assert_int_equal(remove_owned(fixture, ino), ERR_NO_NODE);
 }
 
-static void only_the_owner_may_make_an_owned_removal(void **state)
+TEST_F(only_the_owner_may_make_an_owned_removal)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t lock = 0;
     uint64_t below = 0;
 
@@ -295,9 +271,8 @@ static void only_the_owner_may_make_an_owned_removal(void **state)
     assert_true(fixture_exists(fixture, "/lock/f"));
 }
 
-static void an_owned_removal_names_nothing_but_the_ino(void **state)
+TEST_F(an_owned_removal_names_nothing_but_the_ino)
 {
-    struct tree_fixture *fixture = *state;
     Wire__Address at = WIRE__ADDRESS__INIT;
 
     assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_FILE), ERR_OK);
@@ -314,9 +289,8 @@ static void an_owned_removal_names_nothing_but_the_ino(void **state)
     assert_true(fixture_exists(fixture, "/e"));
 }
 
-static void a_removal_reports_the_removed_node_also_when_it_is_repeated(void **state)
+TEST_F(a_removal_reports_the_removed_node_also_when_it_is_repeated)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
 
     assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
@@ -338,9 +312,8 @@ static void a_removal_reports_the_removed_node_also_when_it_is_repeated(void **s
 
 /* ---- the level ---- */
 
-static void nodes_made_below_the_level_are_counted_when_it_is_raised(void **state)
+TEST_WITH(nodes_made_below_the_level_are_counted_when_it_is_raised, fixture_setup, fixture_teardown)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t first = fixture->session;
 
     assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
@@ -361,31 +334,4 @@ static void nodes_made_below_the_level_are_counted_when_it_is_raised(void **stat
     assert_int_equal(fixture_close(fixture, first, 1), ERR_OK);
     assert_int_equal(count(fixture), 0);
     assert_int_equal(tree_node_count(fixture->tree), 2);
-}
-
-#define TEST(name)          cmocka_unit_test_setup_teardown(name, fixture_setup_zookeeper, fixture_teardown)
-#define test_at_first(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_lifetime_is_set_and_stays),
-        TEST(only_nodes_that_may_have_children_have_a_policy),
-        TEST(setting_a_lifetime_needs_the_right_to_chmod),
-        TEST(directories_inherit_the_lifetime),
-        TEST(lifetime_attributes_data_and_session_lie_side_by_side),
-        TEST(nodes_made_in_an_ephemeral_directory_end_with_it),
-        TEST(an_ephemeral_node_of_zookeeper_has_no_children),
-        TEST(a_renamed_node_keeps_its_owner),
-        TEST(a_rename_changes_the_session_that_a_single_node_ends_with),
-        TEST(a_directory_in_use_cannot_move_to_another_session),
-        TEST(a_session_has_a_limit_of_nodes_that_end_with_it),
-        TEST(an_owner_removes_its_directory_with_all_below),
-        TEST(only_the_owner_may_make_an_owned_removal),
-        TEST(an_owned_removal_names_nothing_but_the_ino),
-        TEST(a_removal_reports_the_removed_node_also_when_it_is_repeated),
-        test_at_first(nodes_made_below_the_level_are_counted_when_it_is_raised),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

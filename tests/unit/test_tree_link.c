@@ -2,17 +2,10 @@
  *
  * Tests of the tree: files with several names.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static int setup(void **state)
@@ -20,6 +13,8 @@ static int setup(void **state)
     (void)fixture_setup(state);
     return fixture_raise(*state, FEATURE_LINKS) == ERR_OK ? 0 : -1;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 static void make(struct tree_fixture *fixture, const char *path, enum node_kind kind)
 {
@@ -43,10 +38,8 @@ static size_t rows_of(const struct tree_fixture *fixture, char first)
     return count;
 }
 
-static void names_share_data_and_attributes(void **state)
+TEST_F(names_share_data_and_attributes)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/dir", NODE_DIR);
     make(fixture, "/a", NODE_FILE);
     link_to(fixture, "/a", "/dir/b");
@@ -66,9 +59,8 @@ static void names_share_data_and_attributes(void **state)
     assert_int_equal(fixture_attr(fixture, "/dir/b").mode, 0600);
 }
 
-static void data_of_any_length_stays_with_the_file(void **state)
+TEST_F(data_of_any_length_stays_with_the_file)
 {
-    struct tree_fixture *fixture = *state;
     static const size_t lengths[] = {0, 1, DATA_INLINE_BYTES_MAX, DATA_INLINE_BYTES_MAX + 1, 5000};
     char text[5001];
 
@@ -85,9 +77,8 @@ static void data_of_any_length_stays_with_the_file(void **state)
     fixture_expect_data(fixture, "/b", text);
 }
 
-static void a_file_with_one_name_has_the_rows_that_it_always_had(void **state)
+TEST_F(a_file_with_one_name_has_the_rows_that_it_always_had)
 {
-    struct tree_fixture *fixture = *state;
     struct omap *rows = fixture->rows;
     struct buffer key = {0};
     struct buffer before = {0};
@@ -113,9 +104,8 @@ static void a_file_with_one_name_has_the_rows_that_it_always_had(void **state)
     buffer_done(&before);
 }
 
-static void removing_a_name_keeps_the_file_until_its_last_name(void **state)
+TEST_F(removing_a_name_keeps_the_file_until_its_last_name)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
     uint64_t nodes = 0;
 
@@ -143,9 +133,8 @@ static void removing_a_name_keeps_the_file_until_its_last_name(void **state)
     assert_int_equal(tree_node_count(fixture->tree), nodes - 1);
 }
 
-static void a_change_is_reported_under_every_name(void **state)
+TEST_F(a_change_is_reported_under_every_name)
 {
-    struct tree_fixture *fixture = *state;
     const struct tree_change *changes = NULL;
 
     make(fixture, "/dir", NODE_DIR);
@@ -169,9 +158,8 @@ static void a_change_is_reported_under_every_name(void **state)
     assert_int_equal(changes[1].name.bytes[0], 'b');
 }
 
-static void names_move_and_are_replaced_like_others(void **state)
+TEST_F(names_move_and_are_replaced_like_others)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
 
     make(fixture, "/dir", NODE_DIR);
@@ -203,9 +191,8 @@ static void names_move_and_are_replaced_like_others(void **state)
     fixture_expect_data(fixture, "/other", "text");
 }
 
-static void impossible_links_are_refused(void **state)
+TEST_F(impossible_links_are_refused)
 {
-    struct tree_fixture *fixture = *state;
     char name[32];
 
     make(fixture, "/dir", NODE_DIR);
@@ -230,11 +217,10 @@ static void impossible_links_are_refused(void **state)
     link_to(fixture, "/a", "/more");
 }
 
-static void links_wait_for_their_level(void **state)
+TEST(links_wait_for_their_level)
 {
     struct tree_fixture *fixture = fixture_new();
 
-    (void)state;
     fixture_open(fixture, 1);
     assert_int_equal(fixture_raise(fixture, FEATURE_LINKS - 1), ERR_OK);
     make(fixture, "/a", NODE_FILE);
@@ -243,10 +229,8 @@ static void links_wait_for_their_level(void **state)
     fixture_free(fixture);
 }
 
-static void other_users_link_only_files_that_they_may_write(void **state)
+TEST_F(other_users_link_only_files_that_they_may_write)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0777);
     assert_int_equal(fixture_setattr(fixture, "/", chmod), ERR_OK);
     make(fixture, "/a", NODE_FILE);
@@ -267,9 +251,8 @@ static void other_users_link_only_files_that_they_may_write(void **state)
     fixture_become_trusted(fixture);
 }
 
-static void one_accessible_path_is_enough_to_reach_a_file_by_its_number(void **state)
+TEST_F(one_accessible_path_is_enough_to_reach_a_file_by_its_number)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_address at = {0};
     struct tree_identity who;
     struct node_attr attr;
@@ -288,9 +271,8 @@ static void one_accessible_path_is_enough_to_reach_a_file_by_its_number(void **s
     assert_int_equal(tree_lookup(fixture->tree, &at, &who, &attr, NULL), ERR_OK);
 }
 
-static void a_plain_node_becomes_a_file(void **state)
+TEST_F(a_plain_node_becomes_a_file)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_identity anyone = {0};
     struct buffer ids = {0};
     struct node_attr attr;
@@ -328,9 +310,8 @@ static void set_quota(struct tree_fixture *fixture, const char *path, uint64_t b
     assert_int_equal(fixture_quota(fixture, path, op), err);
 }
 
-static void quotas_count_a_file_once(void **state)
+TEST_F(quotas_count_a_file_once)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_quota quota;
 
     make(fixture, "/q", NODE_DIR);
@@ -358,9 +339,8 @@ static void quotas_count_a_file_once(void **state)
     assert_int_equal(quota.bytes, 10);
 }
 
-static void no_name_outlives_its_file(void **state)
+TEST_F(no_name_outlives_its_file)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t session = fixture->session;
 
     make(fixture, "/stays", NODE_FILE);
@@ -388,9 +368,8 @@ static void no_name_outlives_its_file(void **state)
     assert_int_equal(fixture_attr(fixture, "/").children, 2);
 }
 
-static void an_ephemeral_directory_takes_only_its_names_along(void **state)
+TEST_F(an_ephemeral_directory_takes_only_its_names_along)
 {
-    struct tree_fixture *fixture = *state;
     Wire__Address at = WIRE__ADDRESS__INIT;
 
     assert_int_equal(fixture_create_ephemeral(fixture, "/one", NODE_DIR), ERR_OK);
@@ -411,9 +390,8 @@ static enum err cancel(struct tree_fixture *fixture, uint64_t sequence)
 }
 
 /* Otherwise a lock file would stay although its creator was told that the link failed. */
-static void a_cancelled_link_is_removed_again(void **state)
+TEST_F(a_cancelled_link_is_removed_again)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
 
     make(fixture, "/tmp", NODE_FILE);
@@ -436,10 +414,8 @@ static void a_cancelled_link_is_removed_again(void **state)
     assert_int_equal(fixture_attr(fixture, "/lock").links, 1);
 }
 
-static void a_link_that_is_sent_again_gets_the_same_answer(void **state)
+TEST_F(a_link_that_is_sent_again_gets_the_same_answer)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/dir", NODE_DIR);
     make(fixture, "/tmp", NODE_FILE);
     Wire__Op *any = REQUEST_LINK(AT("/tmp"), .to = AT("/dir/lock"))->op;
@@ -468,9 +444,8 @@ static enum err link_in(struct tree_fixture *fixture, uint64_t dir, const char *
                                       ->op);
 }
 
-static void a_path_through_a_plain_node_ends_where_that_became_a_file(void **state)
+TEST_F(a_path_through_a_plain_node_ends_where_that_became_a_file)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
 
     make(fixture, "/dir", NODE_DIR);
@@ -480,30 +455,4 @@ static void a_path_through_a_plain_node_ends_where_that_became_a_file(void **sta
     assert_int_equal(link_in(fixture, dir, "a", "b"), ERR_OK);
     assert_int_equal(unlink_in(fixture, dir, "a"), ERR_OK);
     assert_int_equal(fixture_lookup(fixture, "/dir/a/child", &attr), ERR_NO_NODE);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(names_share_data_and_attributes),
-        TEST(data_of_any_length_stays_with_the_file),
-        TEST(a_file_with_one_name_has_the_rows_that_it_always_had),
-        TEST(removing_a_name_keeps_the_file_until_its_last_name),
-        TEST(a_change_is_reported_under_every_name),
-        TEST(names_move_and_are_replaced_like_others),
-        TEST(impossible_links_are_refused),
-        cmocka_unit_test(links_wait_for_their_level),
-        TEST(other_users_link_only_files_that_they_may_write),
-        TEST(one_accessible_path_is_enough_to_reach_a_file_by_its_number),
-        TEST(a_plain_node_becomes_a_file),
-        TEST(quotas_count_a_file_once),
-        TEST(no_name_outlives_its_file),
-        TEST(an_ephemeral_directory_takes_only_its_names_along),
-        TEST(a_cancelled_link_is_removed_again),
-        TEST(a_link_that_is_sent_again_gets_the_same_answer),
-        TEST(a_path_through_a_plain_node_ends_where_that_became_a_file),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,16 +3,10 @@
  * Tests of the tree: locks, their waiters, and the effect of a session's end on both.
  */
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define SESSIONS 3u
@@ -24,13 +18,13 @@ struct party {
     uint64_t sequence;
 };
 
-static struct party party_at(void **state, uint32_t level)
+static struct party party_at(struct tree_fixture *fixture, uint32_t level)
 {
-    struct party party = {.fixture = *state};
+    struct party party = {.fixture = fixture};
 
-    assert_int_equal(fixture_raise(*state, level), ERR_OK);
+    assert_int_equal(fixture_raise(fixture, level), ERR_OK);
     for (uint8_t i = 0; i < SESSIONS; i++) {
-        fixture_open(*state, (uint8_t)(100 + i));
+        fixture_open(fixture, (uint8_t)(100 + i));
         party.session[i] = party.fixture->session;
     }
     return party;
@@ -113,9 +107,11 @@ static bool is_free(struct party *party, enum lock_space space, enum lock_type t
     return !tree_lock_conflict(party->fixture->tree, 0, space, &wanted, &found);
 }
 
-static void readers_share_and_a_writer_is_alone(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(readers_share_and_a_writer_is_alone)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
 
     assert_int_equal(flock(&party, 0, LOCK_READ, false), ERR_OK);
     assert_int_equal(flock(&party, 1, LOCK_READ, false), ERR_OK);
@@ -127,17 +123,17 @@ static void readers_share_and_a_writer_is_alone(void **state)
     assert_int_equal(flock(&party, 0, LOCK_READ, false), ERR_LOCKED);
 }
 
-static void flocks_and_ranges_do_not_conflict(void **state)
+TEST_F(flocks_and_ranges_do_not_conflict)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
 
     assert_int_equal(flock(&party, 0, LOCK_WRITE, false), ERR_OK);
     assert_int_equal(range(&party, 1, 1, LOCK_WRITE, 0, UINT64_MAX, false), ERR_OK);
 }
 
-static void waiters_are_served_in_order(void **state)
+TEST_F(waiters_are_served_in_order)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t readers[2];
     uint64_t writer = 0;
 
@@ -160,9 +156,9 @@ static void waiters_are_served_in_order(void **state)
     assert_int_equal(tree_lock_fence(party.fixture->tree, 0), party.fixture->result.zxid);
 }
 
-static void the_holder_of_a_lock_is_not_queued_behind_its_waiters(void **state)
+TEST_F(the_holder_of_a_lock_is_not_queued_behind_its_waiters)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
 
     assert_int_equal(range(&party, 0, 1, LOCK_READ, 0, 9, false), ERR_OK);
     assert_int_equal(range(&party, 1, 1, LOCK_WRITE, 0, 9, true), ERR_OK);
@@ -171,9 +167,9 @@ static void the_holder_of_a_lock_is_not_queued_behind_its_waiters(void **state)
     assert_false(is_free(&party, LOCK_RANGE, LOCK_READ, 0, 0));
 }
 
-static void an_flock_that_cannot_be_converted_is_lost(void **state)
+TEST_F(an_flock_that_cannot_be_converted_is_lost)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
 
     assert_int_equal(flock(&party, 0, LOCK_READ, false), ERR_OK);
     assert_int_equal(flock(&party, 1, LOCK_READ, false), ERR_OK);
@@ -185,9 +181,9 @@ static void an_flock_that_cannot_be_converted_is_lost(void **state)
     assert_true(is_free(&party, LOCK_FLOCK, LOCK_READ, 0, UINT64_MAX));
 }
 
-static void ranges_are_split_and_joined(void **state)
+TEST_F(ranges_are_split_and_joined)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     struct tree_lock wanted = {.type = LOCK_READ, .start = 0, .end = UINT64_MAX};
     struct tree_lock found;
 
@@ -207,9 +203,9 @@ static void ranges_are_split_and_joined(void **state)
     assert_true(is_free(&party, LOCK_RANGE, LOCK_WRITE, 0, UINT64_MAX));
 }
 
-static void a_wait_that_would_deadlock_is_refused(void **state)
+TEST_F(a_wait_that_would_deadlock_is_refused)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
 
     assert_int_equal(range(&party, 0, 1, LOCK_WRITE, 0, 0, false), ERR_OK);
     assert_int_equal(range(&party, 1, 1, LOCK_WRITE, 1, 1, false), ERR_OK);
@@ -221,9 +217,9 @@ static void a_wait_that_would_deadlock_is_refused(void **state)
     assert_true(party.fixture->result.queued);
 }
 
-static void a_cancelled_request_no_longer_waits(void **state)
+TEST_F(a_cancelled_request_no_longer_waits)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t writer = 0;
     uint64_t reader = 0;
 
@@ -240,9 +236,9 @@ static void a_cancelled_request_no_longer_waits(void **state)
     assert_false(is_free(&party, LOCK_FLOCK, LOCK_WRITE, 0, UINT64_MAX));
 }
 
-static void a_repeated_answer_says_whether_the_request_still_waits(void **state)
+TEST_F(a_repeated_answer_says_whether_the_request_still_waits)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t ticket = 0;
 
     assert_int_equal(flock(&party, 0, LOCK_WRITE, false), ERR_OK);
@@ -259,9 +255,9 @@ static void a_repeated_answer_says_whether_the_request_still_waits(void **state)
     assert_false(party.fixture->result.queued);
 }
 
-static void the_end_of_a_session_passes_its_locks_on(void **state)
+TEST_F(the_end_of_a_session_passes_its_locks_on)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t ticket = 0;
 
     assert_int_equal(flock(&party, 0, LOCK_WRITE, false), ERR_OK);
@@ -279,9 +275,9 @@ static void the_end_of_a_session_passes_its_locks_on(void **state)
     assert_true(is_free(&party, LOCK_FLOCK, LOCK_WRITE, 0, UINT64_MAX));
 }
 
-static void an_untrusted_client_locks_only_nodes_that_it_may_read(void **state)
+TEST_F(an_untrusted_client_locks_only_nodes_that_it_may_read)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     Wire__LockOp lock = WIRE__LOCK_OP__INIT;
 
     party.fixture->session = party.session[0];
@@ -301,9 +297,9 @@ static void an_untrusted_client_locks_only_nodes_that_it_may_read(void **state)
     assert_int_equal(apply_lock(&party, 1, &lock), ERR_STALE);
 }
 
-static void malformed_locks_are_refused(void **state)
+TEST_F(malformed_locks_are_refused)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     Wire__LockOp lock = WIRE__LOCK_OP__INIT;
 
     assert_int_equal(apply_lock(&party, 0, &lock), ERR_MALFORMED); /* the lock space is missing */
@@ -326,9 +322,9 @@ static enum err take_back(struct party *party, unsigned who, uint64_t sequence)
     return fixture_apply_as(party->fixture, ++party->sequence, REQUEST_CANCEL(sequence)->op);
 }
 
-static void a_lock_whose_request_is_cancelled_is_released(void **state)
+TEST_F(a_lock_whose_request_is_cancelled_is_released)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t asked = 0;
     uint64_t ticket = 0;
 
@@ -347,9 +343,9 @@ static void a_lock_whose_request_is_cancelled_is_released(void **state)
     assert_int_equal(tree_session_locks(party.fixture->tree, party.session[0]), 0);
 }
 
-static void a_wait_whose_request_is_canceled_ends_also_when_it_was_granted(void **state)
+TEST_F(a_wait_whose_request_is_canceled_ends_also_when_it_was_granted)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t asked[2];
 
     assert_int_equal(flock(&party, 0, LOCK_WRITE, false), ERR_OK);
@@ -364,9 +360,9 @@ static void a_wait_whose_request_is_canceled_ends_also_when_it_was_granted(void 
     assert_true(is_free(&party, LOCK_FLOCK, LOCK_WRITE, 0, UINT64_MAX));
 }
 
-static void a_lock_that_its_owner_had_or_has_again_survives_a_cancel(void **state)
+TEST_F(a_lock_that_its_owner_had_or_has_again_survives_a_cancel)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t asked = 0;
 
     assert_int_equal(flock(&party, 0, LOCK_WRITE, false), ERR_OK);
@@ -561,9 +557,9 @@ static void model_step(struct model *model, struct party *party, uint64_t random
     model_grant(model, &party->fixture->result);
 }
 
-static void random_locks_are_as_the_model_says(void **state)
+TEST_F(random_locks_are_as_the_model_says)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     struct model model = {0};
     uint64_t random = 4242;
 
@@ -582,9 +578,9 @@ static void random_locks_are_as_the_model_says(void **state)
 
 /* ---- semaphores ---- */
 
-static void a_semaphore_has_as_many_holders_as_they_ask_for(void **state)
+TEST_F(a_semaphore_has_as_many_holders_as_they_ask_for)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     struct tree_lock wanted = {.type = LOCK_WRITE, .end = 2};
     struct tree_lock found;
 
@@ -605,9 +601,9 @@ static void a_semaphore_has_as_many_holders_as_they_ask_for(void **state)
     assert_int_equal(slot(&party, 0, 2, 2, false), ERR_OK);
 }
 
-static void the_holder_of_a_slot_keeps_it_when_asking_again(void **state)
+TEST_F(the_holder_of_a_slot_keeps_it_when_asking_again)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t fence = 0;
 
     assert_int_equal(slot(&party, 0, 1, 1, false), ERR_OK);
@@ -620,9 +616,9 @@ static void the_holder_of_a_slot_keeps_it_when_asking_again(void **state)
     assert_int_equal(slot(&party, 0, 1, 0, false), ERR_OK);
 }
 
-static void slots_are_granted_in_the_order_of_the_requests(void **state)
+TEST_F(slots_are_granted_in_the_order_of_the_requests)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t tickets[3];
 
     assert_int_equal(slot(&party, 0, 1, 2, false), ERR_OK);
@@ -639,9 +635,9 @@ static void slots_are_granted_in_the_order_of_the_requests(void **state)
     expect_grants(&party, tickets + 2, 1);
 }
 
-static void a_wait_for_a_slot_can_be_cancelled_and_queried(void **state)
+TEST_F(a_wait_for_a_slot_can_be_cancelled_and_queried)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t tickets[2];
 
     assert_int_equal(slot(&party, 0, 1, 1, false), ERR_OK);
@@ -657,9 +653,9 @@ static void a_wait_for_a_slot_can_be_cancelled_and_queried(void **state)
     assert_int_equal(cancel(&party, 2, LOCK_SLOTS, tickets[1]), ERR_OK);
 }
 
-static void slots_are_released_with_their_session(void **state)
+TEST_F(slots_are_released_with_their_session)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     uint64_t ticket = 0;
 
     assert_int_equal(slot(&party, 0, 1, 2, false), ERR_OK);
@@ -670,9 +666,9 @@ static void slots_are_released_with_their_session(void **state)
     expect_grants(&party, &ticket, 1);
 }
 
-static void a_slot_is_taken_whole_and_by_writers_only(void **state)
+TEST_F(a_slot_is_taken_whole_and_by_writers_only)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
 
     Wire__LockOp *lock = LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS,
                                  .type = WIRE__LOCK_TYPE__LOCK_TYPE_READ, .end = 1);
@@ -689,9 +685,9 @@ static void a_slot_is_taken_whole_and_by_writers_only(void **state)
 }
 
 /* quorumfs(8) documents this limit under ENOLCK. */
-static void a_session_has_a_limit_of_locks(void **state)
+TEST_F(a_session_has_a_limit_of_locks)
 {
-    struct party party = party_at(state, FEATURE_LEVEL_MAX);
+    struct party party = party_at(fixture, FEATURE_LEVEL_MAX);
     char path[32];
 
     for (unsigned i = 0; i <= LOCKS_PER_SESSION_MAX; i++) {
@@ -718,52 +714,18 @@ static void a_session_has_a_limit_of_locks(void **state)
 }
 
 /* The rows of such locks have the older format. */
-static void locks_from_before_a_level_are_passed_on_after_it(void **state)
+TEST_F(locks_from_before_a_level_are_passed_on_after_it)
 {
-    struct party party = party_at(state, FEATURE_FILES);
+    struct party party = party_at(fixture, FEATURE_FILES);
     uint64_t tickets[2];
 
     assert_int_equal(flock(&party, 0, LOCK_WRITE, false), ERR_OK);
     tickets[0] = waiting(&party, 1, LOCK_WRITE);
-    assert_int_equal(fixture_raise(*state, FEATURE_ZOOKEEPER), ERR_OK);
+    assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
     tickets[1] = waiting(&party, 2, LOCK_WRITE);
     assert_int_equal(flock(&party, 0, LOCK_NONE, false), ERR_OK);
     expect_grants(&party, &tickets[0], 1);
-    assert_int_equal(fixture_raise(*state, FEATURE_CLIENTS), ERR_OK);
+    assert_int_equal(fixture_raise(fixture, FEATURE_CLIENTS), ERR_OK);
     assert_int_equal(flock(&party, 1, LOCK_NONE, false), ERR_OK);
     expect_grants(&party, &tickets[1], 1);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(readers_share_and_a_writer_is_alone),
-        TEST(flocks_and_ranges_do_not_conflict),
-        TEST(waiters_are_served_in_order),
-        TEST(the_holder_of_a_lock_is_not_queued_behind_its_waiters),
-        TEST(an_flock_that_cannot_be_converted_is_lost),
-        TEST(ranges_are_split_and_joined),
-        TEST(a_wait_that_would_deadlock_is_refused),
-        TEST(a_cancelled_request_no_longer_waits),
-        TEST(a_repeated_answer_says_whether_the_request_still_waits),
-        TEST(the_end_of_a_session_passes_its_locks_on),
-        TEST(an_untrusted_client_locks_only_nodes_that_it_may_read),
-        TEST(malformed_locks_are_refused),
-        TEST(a_lock_whose_request_is_cancelled_is_released),
-        TEST(a_wait_whose_request_is_canceled_ends_also_when_it_was_granted),
-        TEST(a_lock_that_its_owner_had_or_has_again_survives_a_cancel),
-        TEST(random_locks_are_as_the_model_says),
-        TEST(a_semaphore_has_as_many_holders_as_they_ask_for),
-        TEST(the_holder_of_a_slot_keeps_it_when_asking_again),
-        TEST(slots_are_granted_in_the_order_of_the_requests),
-        TEST(a_wait_for_a_slot_can_be_cancelled_and_queried),
-        TEST(slots_are_released_with_their_session),
-        TEST(a_slot_is_taken_whole_and_by_writers_only),
-        TEST(a_session_has_a_limit_of_locks),
-        TEST(locks_from_before_a_level_are_passed_on_after_it),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,14 +2,9 @@
  *
  * Tests of the tree: the list of a node's lock holders and waiters, and the number of locks.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define SESSIONS 3u
@@ -47,9 +42,10 @@ static bool add(void *arg, enum lock_space space, bool waits, const struct tree_
     return true;
 }
 
-static void holders_and_waiters_of_a_node_are_listed_with_their_times(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(holders_and_waiters_of_a_node_are_listed_with_their_times)
 {
-    struct tree_fixture *fixture = *state;
     struct list list = {.count = 0};
     uint64_t session[SESSIONS];
 
@@ -86,14 +82,4 @@ static void holders_and_waiters_of_a_node_are_listed_with_their_times(void **sta
     assert_false(list.of[0].waits);
     assert_int_equal(list.of[0].lock.since_ns, given_ns);
     assert_int_equal(tree_lock_count(fixture->tree), SESSIONS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(holders_and_waiters_of_a_node_are_listed_with_their_times,
-                                        fixture_setup, fixture_teardown),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,16 +3,11 @@
  * Tests of the tree: the cost of thousands of locks on one node. They count the rows that one entry reads, not time,
  * which depends on the machine.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "common/version.h"
 #include "tests/lib/kv_memory.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define WAITS     2000u
@@ -73,6 +68,8 @@ static int setup(void **state)
     return 0;
 }
 
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
+
 /* ---- locks of the root ---- */
 
 static enum err lock(struct tree_fixture *fixture, Wire__LockSpace space, uint64_t owner,
@@ -111,27 +108,26 @@ static void expect_granted_at_once(struct tree_fixture *fixture, Wire__LockSpace
     assert_in_range(rows_read, waits, (waits + holders) * ROWS_EACH);
 }
 
-static void readers_of_a_node_get_it_at_once(void **state)
+TEST_F(readers_of_a_node_get_it_at_once)
 {
-    expect_granted_at_once(*state, WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK, READERS, 1, UINT64_MAX);
+    expect_granted_at_once(fixture, WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK, READERS, 1, UINT64_MAX);
 }
 
-static void readers_of_all_bytes_get_them_at_once(void **state)
+TEST_F(readers_of_all_bytes_get_them_at_once)
 {
-    expect_granted_at_once(*state, WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, WAITS, 1, UINT64_MAX);
+    expect_granted_at_once(fixture, WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, WAITS, 1, UINT64_MAX);
 }
 
-static void slots_are_given_at_once(void **state)
+TEST_F(slots_are_given_at_once)
 {
     const uint64_t slots = ENDING_LOCKS_MAX;
 
-    expect_granted_at_once(*state, WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS, slots, slots, slots);
+    expect_granted_at_once(fixture, WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS, slots, slots, slots);
 }
 
 /* One entry holds up the loop of every replica. Meanwhile the ending session must not be granted its own locks. */
-static void a_session_with_many_locks_ends_by_several_entries(void **state)
+TEST_F(a_session_with_many_locks_ends_by_several_entries)
 {
-    struct tree_fixture *fixture = *state;
     const Wire__LockSpace space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK;
     struct tree_session ending;
 
@@ -167,9 +163,8 @@ static void a_session_with_many_locks_ends_by_several_entries(void **state)
     assert_int_equal(fixture_close(fixture, session, 1), ERR_SESSION_EXPIRED);
 }
 
-static void writers_of_a_byte_each_get_them_at_once(void **state)
+TEST_F(writers_of_a_byte_each_get_them_at_once)
 {
-    struct tree_fixture *fixture = *state;
     const Wire__LockSpace space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE;
 
     fixture_open(fixture, 1);
@@ -191,9 +186,8 @@ static void writers_of_a_byte_each_get_them_at_once(void **state)
 
 /* Many owners read-lock one byte each and wait for a byte of another owner. A request for all bytes waits for all of
  * them, and for the owner that they wait for. */
-static void a_search_for_a_deadlock_reads_each_lock_once(void **state)
+TEST_F(a_search_for_a_deadlock_reads_each_lock_once)
 {
-    struct tree_fixture *fixture = *state;
     const Wire__LockSpace space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE;
     const uint64_t owners = 1000;
 
@@ -217,20 +211,4 @@ static void a_search_for_a_deadlock_reads_each_lock_once(void **state)
     assert_in_range(rows_read, owners, owners * 3 + ROWS_EACH);
     assert_int_equal(lock(fixture, space, owners + 1, WIRE__LOCK_TYPE__LOCK_TYPE_READ, 0, 0),
                      ERR_DEADLOCK);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(readers_of_a_node_get_it_at_once),
-        TEST(readers_of_all_bytes_get_them_at_once),
-        TEST(slots_are_given_at_once),
-        TEST(a_session_with_many_locks_ends_by_several_entries),
-        TEST(writers_of_a_byte_each_get_them_at_once),
-        TEST(a_search_for_a_deadlock_reads_each_lock_once),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,17 +3,10 @@
  * Random operations on the tree and on a naive model of it (tree_model.h). Both must answer the same and look the same; the same entries applied to a second
  * tree, which is closed and opened on the way, must give the same digests and rows.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 #include "tests/lib/tree_model.h"
 
@@ -282,20 +275,10 @@ static void run_seed(uint64_t seed)
     fixture_free(run.fixture);
 }
 
-static void the_tree_agrees_with_a_naive_model_and_with_a_replay(void **state)
+TEST(the_tree_agrees_with_a_naive_model_and_with_a_replay)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         print_message("seed %llu\n", (unsigned long long)seed);
         run_seed(seed);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_tree_agrees_with_a_naive_model_and_with_a_replay),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,18 +3,11 @@
  * Tests of the tree: several changes as one. The random run begins with the seed that is given as
  * an argument.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "common/parse.h"
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define PARTS_MAX   8u
@@ -50,6 +43,8 @@ static int setup(void **state)
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, "old"), ERR_OK);
     return 0;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 static Wire__Part *add(struct multi *multi, const char *path)
 {
@@ -181,9 +176,8 @@ static enum err err_of(const struct tree_fixture *fixture, size_t part)
     return fixture->result.parts[part].err;
 }
 
-static void all_parts_are_one_change(void **state)
+TEST_F(all_parts_are_one_change)
 {
-    struct tree_fixture *fixture = *state;
     struct multi multi = {0};
     uint64_t before = tree_applied_index(fixture->tree);
 
@@ -212,9 +206,8 @@ static void all_parts_are_one_change(void **state)
     assert_int_equal(fixture_attr(fixture, "/d").children, 2);
 }
 
-static void one_failing_part_undoes_all_parts(void **state)
+TEST_F(one_failing_part_undoes_all_parts)
 {
-    struct tree_fixture *fixture = *state;
     struct multi multi = {0};
     uint64_t nodes = tree_node_count(fixture->tree);
     uint64_t bytes = tree_data_bytes(fixture->tree);
@@ -243,9 +236,8 @@ static void one_failing_part_undoes_all_parts(void **state)
     assert_memory_equal(fixture->result.parts[0].name.bytes, "n-0000000000", 12);
 }
 
-static void an_ephemeral_that_was_undone_is_not_remembered(void **state)
+TEST_F(an_ephemeral_that_was_undone_is_not_remembered)
 {
-    struct tree_fixture *fixture = *state;
     struct multi multi = {0};
 
     add_create(&multi, "/e", NODE_FILE)->ephemeral = true;
@@ -256,9 +248,8 @@ static void an_ephemeral_that_was_undone_is_not_remembered(void **state)
     assert_int_equal(fixture->result.change_count, 0);
 }
 
-static void the_answer_is_kept_whole(void **state)
+TEST_F(the_answer_is_kept_whole)
 {
-    struct tree_fixture *fixture = *state;
     struct multi multi = {0};
 
     add_create(&multi, "/d/n-", NODE_FILE)->sequential = true;
@@ -286,9 +277,8 @@ static void expect_removed(const struct tree_fixture *fixture, size_t part, uint
     assert_int_equal(fixture->result.parts[part].ino, ino);
 }
 
-static void a_part_that_removes_reports_the_removed_node(void **state)
+TEST_F(a_part_that_removes_reports_the_removed_node)
 {
-    struct tree_fixture *fixture = *state;
     struct multi one = {0};
     struct multi two = {0};
     uint64_t ino = fixture_attr(fixture, "/f").ino;
@@ -316,9 +306,8 @@ static void a_part_that_removes_reports_the_removed_node(void **state)
 }
 
 /* The removal lists a directory that was there, with names from before and from this transaction. */
-static void a_part_that_removes_a_whole_directory_sees_the_parts_before_it(void **state)
+TEST_F(a_part_that_removes_a_whole_directory_sees_the_parts_before_it)
 {
-    struct tree_fixture *fixture = *state;
     struct multi multi = {0};
     uint64_t nodes = tree_node_count(fixture->tree);
 
@@ -340,9 +329,8 @@ static void a_part_that_removes_a_whole_directory_sees_the_parts_before_it(void 
     assert_int_equal(tree_node_count(fixture->tree), nodes);
 }
 
-static void the_answer_of_one_that_failed_is_kept_too(void **state)
+TEST_F(the_answer_of_one_that_failed_is_kept_too)
 {
-    struct tree_fixture *fixture = *state;
     struct multi multi = {0};
 
     add_write(&multi, "/f", "new");
@@ -359,9 +347,8 @@ static enum err cancel(struct tree_fixture *fixture, uint64_t sequence)
     return fixture_apply(fixture, REQUEST_CANCEL(sequence)->op);
 }
 
-static void a_cancel_undoes_one_create_and_nothing_else(void **state)
+TEST_F(a_cancel_undoes_one_create_and_nothing_else)
 {
-    struct tree_fixture *fixture = *state;
     struct multi one = {0};
     struct multi two = {0};
     struct node_attr attr;
@@ -378,9 +365,8 @@ static void a_cancel_undoes_one_create_and_nothing_else(void **state)
     fixture_expect_data(fixture, "/d/x", "text");
 }
 
-static void an_invalid_multi_is_malformed(void **state)
+TEST_F(an_invalid_multi_is_malformed)
 {
-    struct tree_fixture *fixture = *state;
     struct multi none = {0};
     struct multi staged = {0};
     struct multi longer = {0};
@@ -400,18 +386,16 @@ static void an_invalid_multi_is_malformed(void **state)
     assert_int_equal(apply(fixture, &longer), ERR_OK);
 }
 
-static void a_multi_needs_its_level(void **state)
+TEST_WITH(a_multi_needs_its_level, fixture_setup, fixture_teardown)
 {
-    struct tree_fixture *fixture = *state;
     struct multi multi = {0};
 
     add_check(&multi, "/", false, 0);
     assert_int_equal(apply(fixture, &multi), ERR_MALFORMED);
 }
 
-static void each_part_is_checked_against_the_rights_of_the_caller(void **state)
+TEST_F(each_part_is_checked_against_the_rights_of_the_caller)
 {
-    struct tree_fixture *fixture = *state;
     struct multi multi = {0};
 
     fixture_become(fixture, 1000, 1000);
@@ -518,9 +502,8 @@ static void expect_alike(struct tree_fixture *a, struct tree_fixture *b)
     }
 }
 
-static void random_multis_do_all_or_nothing(void **state)
+TEST_F(random_multis_do_all_or_nothing)
 {
-    struct tree_fixture *fixture = *state;
     void *other = NULL;
     struct buffer before = {0};
     struct buffer after = {0};
@@ -557,10 +540,9 @@ static void random_multis_do_all_or_nothing(void **state)
 
 /* ---- more than a turn of the loop may do ---- */
 
-static void a_transaction_writes_no_more_than_memory_has_room_for(void **state)
+TEST_F(a_transaction_writes_no_more_than_memory_has_room_for)
 {
     static const char *const paths[] = {"/d/1", "/d/2", "/d/3", "/d/4", "/d/5"};
-    struct tree_fixture *fixture = *state;
     struct multi multi = {0};
 
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
@@ -584,9 +566,8 @@ static void a_transaction_writes_no_more_than_memory_has_room_for(void **state)
     assert_int_equal(fixture_attr(fixture, "/d/1").data_bytes, FILE_BYTES_LIMIT);
 }
 
-static void a_link_is_a_part_too(void **state)
+TEST_F(a_link_is_a_part_too)
 {
-    struct tree_fixture *fixture = *state;
     struct multi multi = {0};
 
     add_check(&multi, "/f", true, 0);
@@ -608,27 +589,9 @@ static void a_link_is_a_part_too(void **state)
 
 int main(int argc, char **argv)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(all_parts_are_one_change),
-        TEST(a_link_is_a_part_too),
-        TEST(one_failing_part_undoes_all_parts),
-        TEST(an_ephemeral_that_was_undone_is_not_remembered),
-        TEST(the_answer_is_kept_whole),
-        TEST(a_part_that_removes_reports_the_removed_node),
-        TEST(a_part_that_removes_a_whole_directory_sees_the_parts_before_it),
-        TEST(the_answer_of_one_that_failed_is_kept_too),
-        TEST(a_cancel_undoes_one_create_and_nothing_else),
-        TEST(an_invalid_multi_is_malformed),
-        cmocka_unit_test_setup_teardown(a_multi_needs_its_level, fixture_setup, fixture_teardown),
-        TEST(each_part_is_checked_against_the_rights_of_the_caller),
-        TEST(a_transaction_writes_no_more_than_memory_has_room_for),
-        TEST(random_multis_do_all_or_nothing),
-    };
-
     if (argc > 1 && parse_u64(argv[1], 1, UINT64_MAX, &first_seed) != ERR_OK) {
         (void)fprintf(stderr, "usage: %s [SEED]\n", argv[0]);
         return 2;
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

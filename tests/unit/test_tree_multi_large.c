@@ -2,15 +2,9 @@
  *
  * Tests of the tree: transactions that take several turns, or more than an entry of the log.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static int setup(void **state)
@@ -22,6 +16,8 @@ static int setup(void **state)
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, "old"), ERR_OK);
     return 0;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 static enum err err_of(const struct tree_fixture *fixture, size_t part)
 {
@@ -104,9 +100,8 @@ static enum err create_many(struct tree_fixture *fixture, const char *last, bool
     return err;
 }
 
-static void a_large_transaction_takes_several_turns_and_is_seen_when_it_is_done(void **state)
+TEST_F(a_large_transaction_takes_several_turns_and_is_seen_when_it_is_done)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
 
     assert_int_equal(create_many(fixture, "/none", /* is_staged */ false), ERR_NO_NODE);
@@ -120,9 +115,8 @@ static void a_large_transaction_takes_several_turns_and_is_seen_when_it_is_done(
     assert_int_equal(attr.ino, fixture->result.parts[0].ino);
 }
 
-static void a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage(void **state)
+TEST_F(a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_LARGE), ERR_OK);
@@ -144,10 +138,9 @@ static void a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage(vo
     assert_int_equal(fixture_stage(fixture, STAGE, 0, again), ERR_OK);
 }
 
-static void a_stage_that_has_no_parts_of_a_transaction_is_malformed(void **state)
+TEST_F(a_stage_that_has_no_parts_of_a_transaction_is_malformed)
 {
     static const char *const bytes[] = {"x", "\x10\x07\x18\x01" /* another stage */, "\x0a\x00"};
-    struct tree_fixture *fixture = *state;
     Wire__Part part = WIRE__PART__INIT;
     Wire__Part *parts[] = {&part};
 
@@ -168,9 +161,8 @@ static void a_stage_that_has_no_parts_of_a_transaction_is_malformed(void **state
     }
 }
 
-static void a_stage_is_dropped_with_its_transaction_in_any_case(void **state)
+TEST_F(a_stage_is_dropped_with_its_transaction_in_any_case)
 {
-    struct tree_fixture *fixture = *state;
     Wire__Part part = WIRE__PART__INIT;
     Wire__Part *parts[] = {&part, &part};
     Wire__MultiOp body = WIRE__MULTI_OP__INIT;
@@ -194,16 +186,4 @@ static void a_stage_is_dropped_with_its_transaction_in_any_case(void **state)
     }
     assert_int_equal(fixture_stage(fixture, STAGE, 0, &stage), ERR_OK);
     buffer_done(&packed);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(a_large_transaction_takes_several_turns_and_is_seen_when_it_is_done),
-        TEST(a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage),
-        TEST(a_stage_that_has_no_parts_of_a_transaction_is_malformed),
-        TEST(a_stage_is_dropped_with_its_transaction_in_any_case),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

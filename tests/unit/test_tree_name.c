@@ -2,18 +2,11 @@
  *
  * Tests of the tree: long names, and the short ones that stand for them.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/acl.h"
 #include "common/limits.h"
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static int setup(void **state)
@@ -21,6 +14,8 @@ static int setup(void **state)
     (void)fixture_setup(state);
     return fixture_raise(*state, FEATURE_POSIX) == ERR_OK ? 0 : -1;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 /* "/xxx...xN" with a name of this length, which ends in N. */
 static const char *long_path(size_t name_len, char last)
@@ -48,12 +43,11 @@ static const char *short_path(const char *path)
     return text;
 }
 
-static void names_fill_a_path_from_their_level_on(void **state)
+TEST(names_fill_a_path_from_their_level_on)
 {
     struct tree_fixture *fixture = fixture_new();
     struct node_attr attr;
 
-    (void)state;
     fixture_open(fixture, 1);
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX - 1), ERR_OK);
     assert_int_equal(fixture_create(fixture, long_path(255, 'a'), NODE_FILE, ""), ERR_OK);
@@ -73,10 +67,8 @@ static void names_fill_a_path_from_their_level_on(void **state)
     fixture_free(fixture);
 }
 
-static void a_sequence_number_counts_as_part_of_the_name(void **state)
+TEST_F(a_sequence_number_counts_as_part_of_the_name)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__CreateOp *op = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .sequential = true);
     assert_int_equal(fixture_create_with(fixture, long_path(NAME_BYTES_MAX - 9, 'a'), op),
                      ERR_NAME_TOO_LONG);
@@ -84,9 +76,8 @@ static void a_sequence_number_counts_as_part_of_the_name(void **state)
     assert_memory_equal(fixture->result.name.bytes + NAME_BYTES_MAX - 11, "a0000000000", 11);
 }
 
-static void all_operations_take_a_short_name(void **state)
+TEST_F(all_operations_take_a_short_name)
 {
-    struct tree_fixture *fixture = *state;
     const char *first = long_path(2000, 'a');
     const char *second = long_path(2000, 'b');
     uint64_t ino = 0;
@@ -112,9 +103,8 @@ static void all_operations_take_a_short_name(void **state)
                      ERR_NO_NODE);
 }
 
-static void a_short_name_keeps_characters_whole_and_means_one_node(void **state)
+TEST_F(a_short_name_keeps_characters_whole_and_means_one_node)
 {
-    struct tree_fixture *fixture = *state;
     char path[1002] = "/";
     const char *shown = NULL;
 
@@ -134,9 +124,8 @@ static void a_short_name_keeps_characters_whole_and_means_one_node(void **state)
     assert_int_equal(fixture_lookup(fixture, other, &attr), ERR_NO_NODE);
 }
 
-static void clients_of_zookeeper_know_long_names_only(void **state)
+TEST_F(clients_of_zookeeper_know_long_names_only)
 {
-    struct tree_fixture *fixture = *state;
     const char *path = long_path(400, 'a');
     struct buffer ids = {0};
     struct node_attr attr;
@@ -153,9 +142,8 @@ static void clients_of_zookeeper_know_long_names_only(void **state)
     buffer_done(&ids);
 }
 
-static void a_node_with_the_short_name_of_another_is_found_at_once(void **state)
+TEST_F(a_node_with_the_short_name_of_another_is_found_at_once)
 {
-    struct tree_fixture *fixture = *state;
     struct buffer ids = {0};
     struct node_attr attr;
     char below[PATH_BYTES_MAX + 1];
@@ -175,18 +163,4 @@ static void a_node_with_the_short_name_of_another_is_found_at_once(void **state)
     fixture_become_trusted(fixture);
     assert_int_equal(fixture_lookup(fixture, below, &attr), ERR_NO_NODE);
     buffer_done(&ids);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(names_fill_a_path_from_their_level_on),
-        TEST(a_sequence_number_counts_as_part_of_the_name),
-        TEST(all_operations_take_a_short_name),
-        TEST(a_short_name_keeps_characters_whole_and_means_one_node),
-        TEST(clients_of_zookeeper_know_long_names_only),
-        TEST(a_node_with_the_short_name_of_another_is_found_at_once),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,23 +2,17 @@
  *
  * Tests of the tree: how nodes are found, made, removed and listed.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "tests/lib/tree_fixture.h"
 
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 static struct tree_identity trusted = {.trusted = true};
 
-static void empty_tree_has_a_root_directory(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(empty_tree_has_a_root_directory)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr root = fixture_attr(fixture, "/");
 
     assert_int_equal(root.ino, ROOT_INO);
@@ -28,9 +22,8 @@ static void empty_tree_has_a_root_directory(void **state)
     fixture_expect_path(fixture, ROOT_INO, "/");
 }
 
-static void create_sets_all_attributes(void **state)
+TEST_F(create_sets_all_attributes)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
 
     Wire__CreateOp *create =
@@ -59,9 +52,8 @@ static void create_sets_all_attributes(void **state)
     fixture_expect_data(fixture, "/f", "abc");
 }
 
-static void create_reports_its_node_its_parent_and_its_change(void **state)
+TEST_F(create_reports_its_node_its_parent_and_its_change)
 {
-    struct tree_fixture *fixture = *state;
     const struct tree_result *result = &fixture->result;
 
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
@@ -85,9 +77,8 @@ static void create_reports_its_node_its_parent_and_its_change(void **state)
     assert_int_equal(result->changes[0].parent_attr.children, 1);
 }
 
-static void inos_are_never_used_again(void **state)
+TEST_F(inos_are_never_used_again)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t first = 0;
 
     assert_int_equal(fixture_create(fixture, "/a", NODE_FILE, NULL), ERR_OK);
@@ -98,10 +89,8 @@ static void inos_are_never_used_again(void **state)
     assert_true(fixture->result.ino > first);
 }
 
-static void creating_an_existing_name_fails(void **state)
+TEST_F(creating_an_existing_name_fails)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/a", NODE_FILE, "old"), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/a", NODE_FILE, "new"), ERR_EXISTS);
     assert_int_equal(fixture_create(fixture, "/a", NODE_DIR, NULL), ERR_EXISTS);
@@ -109,10 +98,8 @@ static void creating_an_existing_name_fails(void **state)
     fixture_expect_data(fixture, "/a", "old");
 }
 
-static void create_needs_a_parent_that_may_have_children(void **state)
+TEST_F(create_needs_a_parent_that_may_have_children)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/no/a", NODE_FILE, NULL), ERR_NO_NODE);
     assert_int_equal(fixture_create(fixture, "/file", NODE_FILE, NULL), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/file/a", NODE_FILE, NULL), ERR_NOT_DIR);
@@ -124,9 +111,8 @@ static void create_needs_a_parent_that_may_have_children(void **state)
     assert_int_equal(fixture_attr(fixture, "/plain").children, 1);
 }
 
-static void bad_names_are_refused(void **state)
+TEST_F(bad_names_are_refused)
 {
-    struct tree_fixture *fixture = *state;
     char name[NAME_BYTES_OLD + 3];
     char path[PATH_BYTES_MAX + 2];
 
@@ -150,10 +136,8 @@ static void bad_names_are_refused(void **state)
                      ERR_NAME_TOO_LONG);
 }
 
-static void symlinks_need_a_target_and_devices_take_no_data(void **state)
+TEST_F(symlinks_need_a_target_and_devices_take_no_data)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/l", NODE_SYMLINK, NULL), ERR_INVALID);
     assert_int_equal(fixture_create(fixture, "/p", NODE_FIFO, "data"), ERR_INVALID);
     assert_int_equal(fixture_create(fixture, "/p", NODE_FIFO, NULL), ERR_OK);
@@ -161,10 +145,8 @@ static void symlinks_need_a_target_and_devices_take_no_data(void **state)
     fixture_expect_data(fixture, "/l", "target");
 }
 
-static void sequential_names_count_the_creates_of_the_parent(void **state)
+TEST_F(sequential_names_count_the_creates_of_the_parent)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .sequential = true);
     assert_int_equal(fixture_create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(fixture_create_with(fixture, "/q/job-", create), ERR_OK);
@@ -182,10 +164,8 @@ static void sequential_names_count_the_creates_of_the_parent(void **state)
     fixture_expect_path(fixture, fixture->result.ino, "/0000000001");
 }
 
-static void cversion_counts_creates_and_removals(void **state)
+TEST_F(cversion_counts_creates_and_removals)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/d").cversion, 0);
     assert_int_equal(fixture_create(fixture, "/d/a", NODE_FILE, NULL), ERR_OK);
@@ -195,9 +175,8 @@ static void cversion_counts_creates_and_removals(void **state)
     assert_int_equal(fixture_attr(fixture, "/d").cversion, 3);
 }
 
-static void new_names_change_the_times_of_their_directory(void **state)
+TEST_F(new_names_change_the_times_of_their_directory)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr before;
     struct node_attr after;
 
@@ -214,9 +193,8 @@ static void new_names_change_the_times_of_their_directory(void **state)
     assert_int_equal(after.mzxid, before.mzxid);
 }
 
-static void mtime_of_a_directory_strictly_grows(void **state)
+TEST_F(mtime_of_a_directory_strictly_grows)
 {
-    struct tree_fixture *fixture = *state;
     int64_t before = 0;
 
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
@@ -231,10 +209,8 @@ static void mtime_of_a_directory_strictly_grows(void **state)
     assert_int_equal(fixture_attr(fixture, "/d").children_mtime_ns, before + 2);
 }
 
-static void a_setgid_directory_gives_its_group_to_new_nodes_in_it(void **state)
+TEST_F(a_setgid_directory_gives_its_group_to_new_nodes_in_it)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 02775, .gid = 50);
     assert_int_equal(fixture_create_with(fixture, "/d", create), ERR_OK);
     create->mode = 0755;
@@ -248,9 +224,8 @@ static void a_setgid_directory_gives_its_group_to_new_nodes_in_it(void **state)
     assert_int_equal(fixture_attr(fixture, "/d/file").mode, 0755);
 }
 
-static void address_may_be_an_ino_with_or_without_a_name(void **state)
+TEST_F(address_may_be_an_ino_with_or_without_a_name)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_address at = {.ino = 0};
     struct node_attr attr;
     struct node_attr parent;
@@ -278,9 +253,8 @@ static void address_may_be_an_ino_with_or_without_a_name(void **state)
     assert_true(parent.ino == UINT64_MAX);
 }
 
-static void a_lookup_of_a_missing_name_reports_the_parent(void **state)
+TEST_F(a_lookup_of_a_missing_name_reports_the_parent)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_address at = {.path = (const uint8_t *)"/d/no", .path_len = 5};
     struct node_attr attr;
     struct node_attr parent;
@@ -295,9 +269,8 @@ static void a_lookup_of_a_missing_name_reports_the_parent(void **state)
     assert_true(parent.ino == UINT64_MAX);
 }
 
-static void remove_takes_a_node_and_all_its_rows(void **state)
+TEST_F(remove_takes_a_node_and_all_its_rows)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
     char large[DATA_INLINE_BYTES_MAX + 2];
 
@@ -314,10 +287,8 @@ static void remove_takes_a_node_and_all_its_rows(void **state)
     assert_int_equal(tree_data_bytes(fixture->tree), 0);
 }
 
-static void remove_keeps_to_the_kind_that_was_asked_for(void **state)
+TEST_F(remove_keeps_to_the_kind_that_was_asked_for)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, NULL), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/plain", NODE_PLAIN, "data"), ERR_OK);
@@ -330,10 +301,8 @@ static void remove_keeps_to_the_kind_that_was_asked_for(void **state)
     assert_int_equal(fixture_remove(fixture, "/d", WIRE__REMOVE_WHAT__REMOVE_DIR), ERR_OK);
 }
 
-static void nodes_with_children_are_not_removed(void **state)
+TEST_F(nodes_with_children_are_not_removed)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/d/a", NODE_FILE, NULL), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/p", NODE_PLAIN, "data"), ERR_OK);
@@ -344,20 +313,16 @@ static void nodes_with_children_are_not_removed(void **state)
     assert_int_equal(fixture_remove(fixture, "/p", WIRE__REMOVE_WHAT__REMOVE_NOT_DIR), ERR_IS_DIR);
 }
 
-static void rmdir_of_a_directory_with_data_is_not_empty(void **state)
+TEST_F(rmdir_of_a_directory_with_data_is_not_empty)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, "data"), ERR_OK);
     assert_int_equal(fixture_remove(fixture, "/d", WIRE__REMOVE_WHAT__REMOVE_DIR), ERR_NOT_EMPTY);
     assert_int_equal(fixture_write(fixture, "/d", ""), ERR_OK);
     assert_int_equal(fixture_remove(fixture, "/d", WIRE__REMOVE_WHAT__REMOVE_DIR), ERR_OK);
 }
 
-static void remove_of_another_version_is_refused(void **state)
+TEST_F(remove_of_another_version_is_refused)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, NULL), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_OK);
     Wire__RemoveOp *op = REMOVE_OP(.at = AT("/f"), .if_version = true);
@@ -403,9 +368,8 @@ static bool take(void *arg, const uint8_t *name, size_t name_len, uint64_t cooki
     return true;
 }
 
-static void listing_in_pages_shows_each_child_once(void **state)
+TEST_F(listing_in_pages_shows_each_child_once)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_address at = {.path = (const uint8_t *)"/d", .path_len = 2};
     struct page page = {.room = 7};
     struct node_attr attr;
@@ -432,9 +396,8 @@ static void listing_in_pages_shows_each_child_once(void **state)
     }
 }
 
-static void cookie_of_an_entry_outlives_its_neighbours(void **state)
+TEST_F(cookie_of_an_entry_outlives_its_neighbours)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_address at = {.path = (const uint8_t *)"/", .path_len = 1};
     struct page page = {.room = 1};
     struct node_attr attr;
@@ -456,9 +419,8 @@ static void cookie_of_an_entry_outlives_its_neighbours(void **state)
     assert_int_equal(page.seen[2], 1);
 }
 
-static void listing_of_a_file_is_not_a_directory(void **state)
+TEST_F(listing_of_a_file_is_not_a_directory)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
     struct page page = {.room = 1};
     struct node_attr attr;
@@ -467,37 +429,4 @@ static void listing_of_a_file_is_not_a_directory(void **state)
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, NULL), ERR_OK);
     assert_int_equal(tree_children(fixture->tree, &at, &trusted, 0, take, &page, &attr, &end),
                      ERR_NOT_DIR);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(empty_tree_has_a_root_directory),
-        TEST(create_sets_all_attributes),
-        TEST(create_reports_its_node_its_parent_and_its_change),
-        TEST(inos_are_never_used_again),
-        TEST(creating_an_existing_name_fails),
-        TEST(create_needs_a_parent_that_may_have_children),
-        TEST(bad_names_are_refused),
-        TEST(symlinks_need_a_target_and_devices_take_no_data),
-        TEST(sequential_names_count_the_creates_of_the_parent),
-        TEST(cversion_counts_creates_and_removals),
-        TEST(new_names_change_the_times_of_their_directory),
-        TEST(mtime_of_a_directory_strictly_grows),
-        TEST(a_setgid_directory_gives_its_group_to_new_nodes_in_it),
-        TEST(address_may_be_an_ino_with_or_without_a_name),
-        TEST(a_lookup_of_a_missing_name_reports_the_parent),
-        TEST(remove_takes_a_node_and_all_its_rows),
-        TEST(remove_keeps_to_the_kind_that_was_asked_for),
-        TEST(nodes_with_children_are_not_removed),
-        TEST(rmdir_of_a_directory_with_data_is_not_empty),
-        TEST(remove_of_another_version_is_refused),
-        TEST(listing_in_pages_shows_each_child_once),
-        TEST(cookie_of_an_entry_outlives_its_neighbours),
-        TEST(listing_of_a_file_is_not_a_directory),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,13 +2,8 @@
  *
  * Tests of the tree: a new file is unfinished until its first content, and remembers which of its rights were set.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static enum err make(struct tree_fixture *fixture, const char *path, Wire__Kind kind)
@@ -37,9 +32,10 @@ static void make_private_again(struct tree_fixture *fixture)
         ERR_OK);
 }
 
-static void the_first_content_finishes_a_file(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(the_first_content_finishes_a_file)
 {
-    struct tree_fixture *fixture = *state;
     make_private_again(fixture);
     fixture_reopen(fixture);
     assert_true(fixture_attr(fixture, "/f").unfinished);
@@ -49,9 +45,8 @@ static void the_first_content_finishes_a_file(void **state)
     assert_int_equal(fixture_attr(fixture, "/f").rights_set, 0);
 }
 
-static void finishing_changes_no_version_and_no_time(void **state)
+TEST_F(finishing_changes_no_version_and_no_time)
 {
-    struct tree_fixture *fixture = *state;
     assert_int_equal(make(fixture, "/f", WIRE__KIND__KIND_FILE), ERR_OK);
     const struct node_attr made = fixture_attr(fixture, "/f");
     assert_int_equal(fixture_setattr(fixture, "/f", WIRE(SetattrOp, setattr_op, .finishes = true)),
@@ -63,23 +58,21 @@ static void finishing_changes_no_version_and_no_time(void **state)
     assert_int_equal(finished.ctime_ns, made.ctime_ns);
 }
 
-static void only_an_empty_file_can_be_unfinished(void **state)
+TEST_F(only_an_empty_file_can_be_unfinished)
 {
-    assert_int_equal(make(*state, "/d", WIRE__KIND__KIND_DIR), ERR_MALFORMED);
+    assert_int_equal(make(fixture, "/d", WIRE__KIND__KIND_DIR), ERR_MALFORMED);
 }
 
-static void a_stranger_cannot_finish_a_file(void **state)
+TEST_F(a_stranger_cannot_finish_a_file)
 {
-    struct tree_fixture *fixture = *state;
     make_private_again(fixture);
     fixture_become(fixture, 1000, 1000);
     assert_int_equal(fixture_setattr(fixture, "/f", WIRE(SetattrOp, setattr_op, .finishes = true)),
                      ERR_ACCESS);
 }
 
-static void a_mode_that_was_set_to_the_same_value_is_newer(void **state)
+TEST_F(a_mode_that_was_set_to_the_same_value_is_newer)
 {
-    struct tree_fixture *fixture = *state;
     make_private_again(fixture);
     set_late(fixture, true /* none_set */);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 0600);
@@ -87,25 +80,9 @@ static void a_mode_that_was_set_to_the_same_value_is_newer(void **state)
 }
 
 /* An older mount may have set the mode itself. */
-static void an_older_mount_has_its_rights_compared_by_value(void **state)
+TEST_F(an_older_mount_has_its_rights_compared_by_value)
 {
-    struct tree_fixture *fixture = *state;
     make_private_again(fixture);
     set_late(fixture, false /* none_set */);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 0644);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_first_content_finishes_a_file),
-        TEST(finishing_changes_no_version_and_no_time),
-        TEST(only_an_empty_file_can_be_unfinished),
-        TEST(a_stranger_cannot_finish_a_file),
-        TEST(a_mode_that_was_set_to_the_same_value_is_newer),
-        TEST(an_older_mount_has_its_rights_compared_by_value),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

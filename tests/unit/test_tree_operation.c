@@ -3,15 +3,10 @@
  * Tests of the table of operations. It has a row for every command of the log, with the facts that the replica needs
  * for admission.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/tree/tree_operation.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 /* Each member of a oneof has a row, by the name that it has there. */
 static void expect_rows(const ProtobufCMessageDescriptor *oneof)
@@ -22,9 +17,8 @@ static void expect_rows(const ProtobufCMessageDescriptor *oneof)
     }
 }
 
-static void every_operation_of_the_protocol_has_a_row(void **state)
+TEST(every_operation_of_the_protocol_has_a_row)
 {
-    (void)state;
     expect_rows(&wire__op__descriptor);
     expect_rows(&wire__part__descriptor);
 }
@@ -34,13 +28,12 @@ static bool is_called_x(const Wire__Address *name)
     return name->name.len == 1 && name->name.data[0] == 'x';
 }
 
-static void a_transaction_has_the_properties_of_its_parts(void **state)
+TEST(a_transaction_has_the_properties_of_its_parts)
 {
     Wire__RenameOp rename = WIRE__RENAME_OP__INIT;
     Wire__Part parts[] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1]};
 
-    (void)state;
     parts[0].body_case = WIRE__PART__BODY_REMOVE;
     parts[0].remove = REMOVE_OP();
     parts[1].body_case = WIRE__PART__BODY_RENAME;
@@ -56,12 +49,11 @@ static void a_transaction_has_the_properties_of_its_parts(void **state)
     assert_false(tree_op_makes_name(op, is_called_x));
 }
 
-static void an_operation_that_frees_space_does_not_count_as_growing(void **state)
+TEST(an_operation_that_frees_space_does_not_count_as_growing)
 {
     Wire__XattrOp xattr = WIRE__XATTR_OP__INIT;
     Wire__StageOp stage = WIRE__STAGE_OP__INIT;
 
-    (void)state;
     Wire__Op *op = OP(XATTR, xattr, &xattr);
     assert_true(tree_op_grows(op));
     xattr.remove = true;
@@ -71,14 +63,4 @@ static void an_operation_that_frees_space_does_not_count_as_growing(void **state
     assert_true(tree_op_grows(op));
     stage.drop = true;
     assert_false(tree_op_grows(op));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_operation_of_the_protocol_has_a_row),
-        cmocka_unit_test(a_transaction_has_the_properties_of_its_parts),
-        cmocka_unit_test(an_operation_that_frees_space_does_not_count_as_growing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,18 +4,11 @@
  * later: names, data, permissions, attributes and links, also after expiry, restarts and copies from the past.
  * QUORUMFS_SEEDS sets the number of runs.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/parse.h"
 #include "common/version.h"
 #include "fs/client/request.h"
 #include "server/tree/tree_internal.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define SEEDS     12u
@@ -413,25 +406,15 @@ static void run_seed(struct run *run, uint64_t seed)
     }
 }
 
-static void the_past_shows_the_tree_as_it_was(void **state)
+TEST(the_past_shows_the_tree_as_it_was)
 {
     static struct run run;
     const char *seeds = getenv("QUORUMFS_SEEDS");
     uint64_t count = SEEDS;
 
-    (void)state;
     assert_true(seeds == NULL || parse_u64(seeds, 1, UINT32_MAX, &count) == ERR_OK);
     for (uint64_t seed = 1; seed <= count; seed++) {
         print_message("seed %llu\n", (unsigned long long)seed);
         run_seed(&run, seed);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_past_shows_the_tree_as_it_was),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,14 +2,8 @@
  *
  * The path cache never changes a result, above all not that of a permission check.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define SEEDS     40u
@@ -90,10 +84,11 @@ static void create_deep_file(struct tree_fixture *fixture)
     assert_int_equal(create(fixture, "/a/a/a/a", WIRE__KIND__KIND_FILE), ERR_OK);
 }
 
-static void a_new_mode_of_any_directory_on_the_path_applies_at_once(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(a_new_mode_of_any_directory_on_the_path_applies_at_once)
 {
     static const char *const dirs[] = {"/", "/a", "/a/a", "/a/a/a"};
-    struct tree_fixture *fixture = *state;
 
     create_deep_file(fixture);
     for (size_t i = 0; i < COUNT(dirs); i++) {
@@ -106,10 +101,8 @@ static void a_new_mode_of_any_directory_on_the_path_applies_at_once(void **state
     }
 }
 
-static void a_client_that_an_acl_admits_opens_the_path_to_no_other(void **state)
+TEST_F(a_client_that_an_acl_admits_opens_the_path_to_no_other)
 {
-    struct tree_fixture *fixture = *state;
-
     create_deep_file(fixture);
     assert_int_equal(write_as(fixture, &stranger, "/a/a/a/a"), ERR_OK);
     become(fixture, NULL);
@@ -165,12 +158,11 @@ static enum err random_step(struct tree_fixture *fixture, uint64_t seed)
 }
 
 /* A tree that was just opened has an empty cache. */
-static void random_commands_end_as_they_do_without_the_cache(void **state)
+TEST(random_commands_end_as_they_do_without_the_cache)
 {
     size_t granted = 0;
     size_t refused = 0;
 
-    (void)state;
     for (uint64_t first = 1; first <= SEEDS; first++) {
         void *cached = NULL;
         void *plain = NULL;
@@ -191,16 +183,4 @@ static void random_commands_end_as_they_do_without_the_cache(void **state)
         assert_int_equal(fixture_teardown(&cached) | fixture_teardown(&plain), 0);
     }
     assert_true(granted > SEEDS * STEPS / 10 && refused > SEEDS * STEPS / 20);
-}
-
-#define test(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        test(a_new_mode_of_any_directory_on_the_path_applies_at_once),
-        test(a_client_that_an_acl_admits_opens_the_path_to_no_other),
-        cmocka_unit_test(random_commands_end_as_they_do_without_the_cache),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

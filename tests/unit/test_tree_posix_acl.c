@@ -2,17 +2,10 @@
  *
  * Tests of the tree: ACLs for users, attributes of root, and capabilities of programs.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/tree/tree_posix_acl.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 enum {
@@ -107,6 +100,8 @@ static int setup(void **state)
     return 0;
 }
 
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
+
 static enum err set_bytes(struct tree_fixture *fixture, const char *path, const char *name,
                           const void *value, size_t len)
 {
@@ -179,7 +174,7 @@ static void expect(struct tree_fixture *fixture, const char *path, uint32_t mode
 
 /* ---- tests ---- */
 
-static void only_whole_acls_in_their_order_are_valid(void **state)
+TEST_F(only_whole_acls_in_their_order_are_valid)
 {
     static const char *const valid[] = {
         "u::rwx g::r-x o::r-x",
@@ -200,7 +195,6 @@ static void only_whole_acls_in_their_order_are_valid(void **state)
         "u::rwx g::r-x o::r-x o::r-x",
     };
     struct acl acl = acl_of(valid[0]);
-    (void)state;
 
     for (size_t i = 0; i < sizeof(valid) / sizeof(valid[0]); i++) {
         struct acl one = acl_of(valid[i]);
@@ -231,10 +225,8 @@ static void only_whole_acls_in_their_order_are_valid(void **state)
     assert_false(posix_acl_is_valid(acl.bytes, acl.len)); /* longer than the kernel reads */
 }
 
-static void an_acl_and_the_mode_of_its_node_follow_each_other(void **state)
+TEST_F(an_acl_and_the_mode_of_its_node_follow_each_other)
 {
-    struct tree_fixture *fixture = *state;
-
     change_mode(fixture, "/f", 0640);
     assert_int_equal(set_acl(fixture, "/f", ACCESS_ACL, "u::rw- u:1001:rwx g::r-- m::rwx o::---"),
                      ERR_OK);
@@ -254,9 +246,8 @@ static void an_acl_and_the_mode_of_its_node_follow_each_other(void **state)
     expect(fixture, "/f", 0664, "");
 }
 
-static void acls_are_refused_where_they_mean_nothing(void **state)
+TEST_F(acls_are_refused_where_they_mean_nothing)
 {
-    struct tree_fixture *fixture = *state;
     const char *acl = "u::rwx u:1:r-- g::r-x m::r-x o::r-x";
 
     assert_int_equal(fixture_create(fixture, "/link", NODE_SYMLINK, "f"), ERR_OK);
@@ -271,9 +262,8 @@ static void acls_are_refused_where_they_mean_nothing(void **state)
     assert_int_equal(set_acl(fixture, "/f", ACCESS_ACL, acl), ERR_PERM);
 }
 
-static void setting_an_acl_takes_setgid_from_those_outside_the_group(void **state)
+TEST_F(setting_an_acl_takes_setgid_from_those_outside_the_group)
 {
-    struct tree_fixture *fixture = *state;
     const struct acl acl = acl_of("u::rwx u:1:r-- g::r-x m::r-x o::r-x");
 
     Wire__XattrOp *op = XATTR_OP(.name = wire_bytes(ACCESS_ACL, strlen(ACCESS_ACL)),
@@ -308,10 +298,8 @@ static void expect_rights(struct tree_fixture *fixture, uint32_t uid, uint32_t g
     buffer_done(&data);
 }
 
-static void untrusted_users_get_the_permissions_of_the_acl(void **state)
+TEST_F(untrusted_users_get_the_permissions_of_the_acl)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(set_acl(fixture, "/f", ACCESS_ACL,
                              "u::rw- u:1001:rw- u:1002:--- g::--- g:50:r-- g:51:-w- m::rw- o::rw-"),
                      ERR_OK);
@@ -338,9 +326,8 @@ static enum err create(struct tree_fixture *fixture, const char *path, enum node
     return fixture_create_with(fixture, path, op);
 }
 
-static void a_new_node_inherits_the_default_acl_whatever_the_umask(void **state)
+TEST_F(a_new_node_inherits_the_default_acl_whatever_the_umask)
 {
-    struct tree_fixture *fixture = *state;
     const char *acl = "u::rwx u:1001:rwx g::r-x m::rwx o::r--";
 
     assert_int_equal(create(fixture, "/d/before", NODE_FILE, 0666, 022), ERR_OK);
@@ -365,19 +352,16 @@ static void a_new_node_inherits_the_default_acl_whatever_the_umask(void **state)
     expect(fixture, "/d/h", 0644, "");
 }
 
-static void a_umask_gives_back_no_more_than_permissions(void **state)
+TEST_F(a_umask_gives_back_no_more_than_permissions)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(set_acl(fixture, "/d", DEFAULT_ACL, "u::rwx g::rwx o::rwx"), ERR_OK);
     assert_int_equal(create(fixture, "/d/f", NODE_FILE, 02755, 02000), ERR_MALFORMED);
     assert_int_equal(create(fixture, "/d/f", NODE_FILE, 04755, 04022), ERR_MALFORMED);
 }
 
 /* A ZooKeeper client creates the node and sets an ACL that opens it to everybody. */
-static void an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed(void **state)
+TEST_F(an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed)
 {
-    struct tree_fixture *fixture = *state;
     static const uint8_t anyone[] = "\0\0\0\0\5world\0\6anyone";
     static const uint8_t closed[] = "\0\0\0\x1e\5world\0\6anyone"; /* all permissions except read */
 
@@ -404,10 +388,8 @@ static void an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed(vo
                       "=u::rwx u:1001:r-x g::--- m::r-x o::---;");
 }
 
-static void attributes_of_root_are_set_by_root_alone_on_nodes_of_all_kinds(void **state)
+TEST_F(attributes_of_root_are_set_by_root_alone_on_nodes_of_all_kinds)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/link", NODE_SYMLINK, "f"), ERR_OK);
     assert_int_equal(set(fixture, "/link", "security.selinux", "label"), ERR_OK);
     assert_int_equal(set(fixture, "/link", "trusted.a", "1"), ERR_OK);
@@ -420,10 +402,8 @@ static void attributes_of_root_are_set_by_root_alone_on_nodes_of_all_kinds(void 
     assert_int_equal(unset(fixture, "/link", "trusted.a"), ERR_PERM);
 }
 
-static void a_user_who_may_not_read_a_node_still_sees_its_acl(void **state)
+TEST_F(a_user_who_may_not_read_a_node_still_sees_its_acl)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(set(fixture, "/d", "user.a", "1"), ERR_OK);
     assert_int_equal(set_acl(fixture, "/d", ACCESS_ACL, "u::rwx u:1001:--x g::--- m::--x o::---"),
                      ERR_OK);
@@ -431,10 +411,8 @@ static void a_user_who_may_not_read_a_node_still_sees_its_acl(void **state)
     expect(fixture, "/d", 0710, ACCESS_ACL "=u::rwx u:1001:--x g::--- m::--x o::---;");
 }
 
-static void a_change_of_content_or_owner_clears_the_capabilities_of_a_program(void **state)
+TEST_F(a_change_of_content_or_owner_clears_the_capabilities_of_a_program)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__SetattrOp *own = SETATTR_OP(.set_uid = true, .uid = ALICE);
     Wire__SetattrOp *touch = SETATTR_OP(.set_mtime = true);
     Wire__WriteOp *cut = WRITE_OP(.truncate = true);
@@ -457,36 +435,12 @@ static void a_change_of_content_or_owner_clears_the_capabilities_of_a_program(vo
     fixture_recount(fixture);
 }
 
-static void these_features_need_their_level(void **state)
+TEST_WITH(these_features_need_their_level, fixture_setup, fixture_teardown)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX - 1), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, ""), ERR_OK);
     assert_int_equal(set(fixture, "/f", "trusted.a", "1"), ERR_MALFORMED);
     assert_int_equal(create(fixture, "/g", NODE_FILE, 0666, 022), ERR_MALFORMED);
     Wire__XattrOp *op = XATTR_OP(.name = wire_bytes("trusted.a", 9));
     assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_INVALID);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(only_whole_acls_in_their_order_are_valid),
-        TEST(an_acl_and_the_mode_of_its_node_follow_each_other),
-        TEST(acls_are_refused_where_they_mean_nothing),
-        TEST(setting_an_acl_takes_setgid_from_those_outside_the_group),
-        TEST(untrusted_users_get_the_permissions_of_the_acl),
-        TEST(a_new_node_inherits_the_default_acl_whatever_the_umask),
-        TEST(a_umask_gives_back_no_more_than_permissions),
-        TEST(an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed),
-        TEST(attributes_of_root_are_set_by_root_alone_on_nodes_of_all_kinds),
-        TEST(a_user_who_may_not_read_a_node_still_sees_its_acl),
-        TEST(a_change_of_content_or_owner_clears_the_capabilities_of_a_program),
-        cmocka_unit_test_setup_teardown(these_features_need_their_level, fixture_setup,
-                                        fixture_teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,16 +3,10 @@
  * Tests of the tree: quotas. test_tree_model.c and the teardown of every test compare their counts with a recount.
  */
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static enum err create(struct tree_fixture *fixture, const char *path, enum node_kind kind,
@@ -49,12 +43,12 @@ static void expect_counts(struct tree_fixture *fixture, const char *path, uint64
     assert_int_equal(quota.bytes, bytes);
 }
 
+FIXTURE(struct tree_fixture, fixture_setup_zookeeper, fixture_teardown);
+
 /* ---- counting and refusing ---- */
 
-static void existing_nodes_are_counted_when_a_quota_is_set(void **state)
+TEST_F(existing_nodes_are_counted_when_a_quota_is_set)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/q", NODE_PLAIN, "own"), ERR_OK);
     assert_int_equal(create(fixture, "/q/d", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(create(fixture, "/q/d/f", NODE_FILE, "12345"), ERR_OK);
@@ -70,10 +64,8 @@ static void existing_nodes_are_counted_when_a_quota_is_set(void **state)
     assert_int_equal(quota_of(fixture, "/").ino, UINT64_MAX);
 }
 
-static void nodes_above_the_limit_are_refused(void **state)
+TEST_F(nodes_above_the_limit_are_refused)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(set_quota(fixture, "/q", 2, 0), ERR_OK);
     assert_int_equal(create(fixture, "/q/a", NODE_DIR, NULL), ERR_OK);
@@ -87,10 +79,8 @@ static void nodes_above_the_limit_are_refused(void **state)
     assert_int_equal(create(fixture, "/q/b", NODE_FILE, NULL), ERR_QUOTA);
 }
 
-static void bytes_above_the_limit_are_refused(void **state)
+TEST_F(bytes_above_the_limit_are_refused)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/q", NODE_PLAIN, "12"), ERR_OK);
     assert_int_equal(set_quota(fixture, "/q", 0, 10), ERR_OK);
     assert_int_equal(create(fixture, "/q/f", NODE_FILE, "12345678"), ERR_OK);
@@ -106,10 +96,8 @@ static void bytes_above_the_limit_are_refused(void **state)
     expect_counts(fixture, "/q", 2, 10);
 }
 
-static void usage_above_a_new_limit_stays_but_does_not_grow(void **state)
+TEST_F(usage_above_a_new_limit_stays_but_does_not_grow)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(create(fixture, "/q/a", NODE_FILE, "1234"), ERR_OK);
     assert_int_equal(create(fixture, "/q/b", NODE_FILE, "1234"), ERR_OK);
@@ -125,10 +113,8 @@ static void usage_above_a_new_limit_stays_but_does_not_grow(void **state)
     assert_int_equal(create(fixture, "/q/d", NODE_FILE, NULL), ERR_OK);
 }
 
-static void all_quotas_above_count(void **state)
+TEST_F(all_quotas_above_count)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(create(fixture, "/q/r", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(set_quota(fixture, "/", 10, 0), ERR_OK);
@@ -142,9 +128,8 @@ static void all_quotas_above_count(void **state)
     expect_counts(fixture, "/", 4, 2);
 }
 
-static void large_and_staged_data_count_with_their_final_size(void **state)
+TEST_F(large_and_staged_data_count_with_their_final_size)
 {
-    struct tree_fixture *fixture = *state;
     static uint8_t bytes[MIB];
     Wire__StageOp stage = WIRE__STAGE_OP__INIT;
 
@@ -169,10 +154,8 @@ static void large_and_staged_data_count_with_their_final_size(void **state)
     expect_counts(fixture, "/q", 0, 0);
 }
 
-static void nodes_that_end_with_a_session_are_subtracted(void **state)
+TEST_F(nodes_that_end_with_a_session_are_subtracted)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(set_quota(fixture, "/q", 5, 5), ERR_OK);
     Wire__CreateOp *ephemeral =
@@ -186,10 +169,8 @@ static void nodes_that_end_with_a_session_are_subtracted(void **state)
 
 /* ---- renames ---- */
 
-static void a_rename_across_a_quota_root_is_refused(void **state)
+TEST_F(a_rename_across_a_quota_root_is_refused)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(create(fixture, "/q/d", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(create(fixture, "/q/d/f", NODE_FILE, "x"), ERR_OK);
@@ -212,10 +193,8 @@ static void a_rename_across_a_quota_root_is_refused(void **state)
     expect_counts(fixture, "/r", 2, 1);
 }
 
-static void a_replaced_node_is_subtracted(void **state)
+TEST_F(a_replaced_node_is_subtracted)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(set_quota(fixture, "/q", 2, 0), ERR_OK);
     assert_int_equal(create(fixture, "/q/a", NODE_FILE, "1"), ERR_OK);
@@ -226,10 +205,8 @@ static void a_replaced_node_is_subtracted(void **state)
 
 /* ---- the life of a quota ---- */
 
-static void setting_both_limits_to_none_removes_the_quota(void **state)
+TEST_F(setting_both_limits_to_none_removes_the_quota)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(set_quota(fixture, "/", 0, 0), ERR_OK);
     assert_int_equal(quota_of(fixture, "/").ino, UINT64_MAX);
     assert_int_equal(set_quota(fixture, "/", 3, 4), ERR_OK);
@@ -247,9 +224,8 @@ static void setting_both_limits_to_none_removes_the_quota(void **state)
     }
 }
 
-static void a_quota_goes_with_its_directory_and_comes_back_with_it(void **state)
+TEST_F(a_quota_goes_with_its_directory_and_comes_back_with_it)
 {
-    struct tree_fixture *fixture = *state;
     Wire__Part parts[2] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1]};
 
@@ -271,9 +247,8 @@ static void a_quota_goes_with_its_directory_and_comes_back_with_it(void **state)
     assert_int_equal(quota_of(fixture, "/q").ino, UINT64_MAX);
 }
 
-static void parts_of_a_transaction_that_failed_are_not_counted(void **state)
+TEST_F(parts_of_a_transaction_that_failed_are_not_counted)
 {
-    struct tree_fixture *fixture = *state;
     Wire__Part parts[2] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1]};
     Wire__CreateOp creates[2] = {WIRE__CREATE_OP__INIT, WIRE__CREATE_OP__INIT};
@@ -300,10 +275,8 @@ static void parts_of_a_transaction_that_failed_are_not_counted(void **state)
 
 /* ---- rights and limits ---- */
 
-static void only_root_sets_a_quota_and_only_on_directories(void **state)
+TEST_F(only_root_sets_a_quota_and_only_on_directories)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create(fixture, "/f", NODE_FILE, NULL), ERR_OK);
     assert_int_equal(set_quota(fixture, "/f", 1, 0), ERR_NOT_DIR);
     assert_int_equal(set_quota(fixture, "/none", 1, 0), ERR_NO_NODE);
@@ -313,9 +286,8 @@ static void only_root_sets_a_quota_and_only_on_directories(void **state)
     assert_int_equal(set_quota(fixture, "/", 9, 0), ERR_OK);
 }
 
-static void a_malformed_quota_is_refused(void **state)
+TEST_F(a_malformed_quota_is_refused)
 {
-    struct tree_fixture *fixture = *state;
     Wire__QuotaOp op = WIRE__QUOTA_OP__INIT;
 
     assert_int_equal(fixture_quota(fixture, "/", &op), ERR_MALFORMED);
@@ -324,9 +296,8 @@ static void a_malformed_quota_is_refused(void **state)
     assert_int_equal(fixture_quota(fixture, "/", &op), ERR_MALFORMED);
 }
 
-static void the_number_of_quotas_is_limited(void **state)
+TEST_F(the_number_of_quotas_is_limited)
 {
-    struct tree_fixture *fixture = *state;
     char path[16];
 
     for (unsigned i = 0; i <= QUOTAS_MAX; i++) {
@@ -340,9 +311,8 @@ static void the_number_of_quotas_is_limited(void **state)
     assert_int_equal(set_quota(fixture, path, 1, 0), ERR_OK);
 }
 
-static void a_quota_over_more_nodes_than_one_entry_can_count_is_refused(void **state)
+TEST_F(a_quota_over_more_nodes_than_one_entry_can_count_is_refused)
 {
-    struct tree_fixture *fixture = *state;
     char path[16];
 
     assert_int_equal(create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
@@ -359,39 +329,9 @@ static void a_quota_over_more_nodes_than_one_entry_can_count_is_refused(void **s
     assert_int_equal(set_quota(fixture, "/d", 1, 0), ERR_OK);
 }
 
-static void a_quota_needs_its_level(void **state)
+TEST_WITH(a_quota_needs_its_level, fixture_setup, fixture_teardown)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(set_quota(fixture, "/", 9, 0), ERR_MALFORMED);
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
     assert_int_equal(set_quota(fixture, "/", 9, 0), ERR_OK);
-}
-
-#define TEST(name)          cmocka_unit_test_setup_teardown(name, fixture_setup_zookeeper, fixture_teardown)
-#define test_at_first(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(existing_nodes_are_counted_when_a_quota_is_set),
-        TEST(nodes_above_the_limit_are_refused),
-        TEST(bytes_above_the_limit_are_refused),
-        TEST(usage_above_a_new_limit_stays_but_does_not_grow),
-        TEST(all_quotas_above_count),
-        TEST(large_and_staged_data_count_with_their_final_size),
-        TEST(nodes_that_end_with_a_session_are_subtracted),
-        TEST(a_rename_across_a_quota_root_is_refused),
-        TEST(a_replaced_node_is_subtracted),
-        TEST(setting_both_limits_to_none_removes_the_quota),
-        TEST(a_quota_goes_with_its_directory_and_comes_back_with_it),
-        TEST(parts_of_a_transaction_that_failed_are_not_counted),
-        TEST(only_root_sets_a_quota_and_only_on_directories),
-        TEST(a_malformed_quota_is_refused),
-        TEST(the_number_of_quotas_is_limited),
-        TEST(a_quota_over_more_nodes_than_one_entry_can_count_is_refused),
-        test_at_first(a_quota_needs_its_level),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

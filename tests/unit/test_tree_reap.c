@@ -2,16 +2,9 @@
  *
  * Tests of the tree: containers and nodes with a time to live.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define NS_PER_MS 1000000
@@ -67,9 +60,10 @@ static bool is_due(struct tree_fixture *fixture, uint64_t ino)
     return due.count == 1;
 }
 
-static void a_container_is_removed_after_its_last_child(void **state)
+FIXTURE(struct tree_fixture, fixture_setup_zookeeper, fixture_teardown);
+
+TEST_F(a_container_is_removed_after_its_last_child)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
     uint64_t ino = 0;
 
@@ -98,9 +92,8 @@ static void a_container_is_removed_after_its_last_child(void **state)
     assert_int_equal(fixture->result.change_count, 0);
 }
 
-static void a_node_is_removed_when_its_time_to_live_has_passed(void **state)
+TEST_F(a_node_is_removed_when_its_time_to_live_has_passed)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
 
     assert_int_equal(create_ttl(fixture, "/t", 10), ERR_OK);
@@ -117,9 +110,8 @@ static void a_node_is_removed_when_its_time_to_live_has_passed(void **state)
     assert_int_equal(tree_node_count(fixture->tree), 1);
 }
 
-static void writing_and_children_prolong_the_life_of_a_node(void **state)
+TEST_F(writing_and_children_prolong_the_life_of_a_node)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
 
     assert_int_equal(create_ttl(fixture, "/t", 10), ERR_OK);
@@ -138,9 +130,8 @@ static void writing_and_children_prolong_the_life_of_a_node(void **state)
 }
 
 /* The leader may be wrong, or late. */
-static void a_reap_removes_only_the_named_nodes_that_are_due(void **state)
+TEST_F(a_reap_removes_only_the_named_nodes_that_are_due)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t inos[4] = {ROOT_INO, 4711};
 
     assert_int_equal(fixture_create(fixture, "/a", NODE_DIR, NULL), ERR_OK);
@@ -153,9 +144,8 @@ static void a_reap_removes_only_the_named_nodes_that_are_due(void **state)
     assert_int_equal(fixture->result.changes[0].ino, inos[3]);
 }
 
-static void extreme_times_do_no_harm(void **state)
+TEST_F(extreme_times_do_no_harm)
 {
-    struct tree_fixture *fixture = *state;
     static const int64_t times_ns[] = {INT64_MIN, INT64_MAX};
     uint64_t ino = 0;
 
@@ -169,9 +159,8 @@ static void extreme_times_do_no_harm(void **state)
     }
 }
 
-static void a_search_goes_on_where_it_stopped(void **state)
+TEST_F(a_search_goes_on_where_it_stopped)
 {
-    struct tree_fixture *fixture = *state;
     struct due due = {.count = 0};
     uint64_t after = 0;
     size_t parts = 0;
@@ -196,10 +185,8 @@ static void a_search_goes_on_where_it_stopped(void **state)
     assert_int_equal(look(fixture).count, 0);
 }
 
-static void a_node_has_at_most_one_reason_to_expire(void **state)
+TEST_F(a_node_has_at_most_one_reason_to_expire)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__CreateOp *create =
         CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0755, .container = true, .ttl_ms = 1);
     assert_int_equal(fixture_create_with(fixture, "/a", create), ERR_MALFORMED);
@@ -220,9 +207,8 @@ static void a_node_has_at_most_one_reason_to_expire(void **state)
 }
 
 /* Such a container is removed with the directory, or earlier when it is due. */
-static void containers_lie_in_ephemeral_directories_too(void **state)
+TEST_F(containers_lie_in_ephemeral_directories_too)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
 
     Wire__CreateOp *create =
@@ -242,9 +228,8 @@ static void containers_lie_in_ephemeral_directories_too(void **state)
 }
 
 /* No client can write a reap into the log. */
-static void a_reap_in_the_name_of_a_session_is_malformed(void **state)
+TEST_F(a_reap_in_the_name_of_a_session_is_malformed)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t inos[REAP_MAX + 1] = {1};
 
     Wire__Op *op = OP(REAP, reap, WIRE(ReapOp, reap_op, .inos = inos, .n_inos = 1));
@@ -254,9 +239,8 @@ static void a_reap_in_the_name_of_a_session_is_malformed(void **state)
     assert_int_equal(reap(fixture, inos, REAP_MAX), ERR_OK);
 }
 
-static void containers_and_times_to_live_need_their_level(void **state)
+TEST_WITH(containers_and_times_to_live_need_their_level, fixture_setup, fixture_teardown)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t ino = 1;
 
     assert_int_equal(create_container(fixture, "/c"), ERR_MALFORMED);
@@ -264,25 +248,4 @@ static void containers_and_times_to_live_need_their_level(void **state)
     assert_int_equal(reap(fixture, &ino, 1), ERR_MALFORMED);
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
     assert_int_equal(create_container(fixture, "/c"), ERR_OK);
-}
-
-#define TEST(name)          cmocka_unit_test_setup_teardown(name, fixture_setup_zookeeper, fixture_teardown)
-#define test_at_first(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_container_is_removed_after_its_last_child),
-        TEST(a_node_is_removed_when_its_time_to_live_has_passed),
-        TEST(writing_and_children_prolong_the_life_of_a_node),
-        TEST(a_reap_removes_only_the_named_nodes_that_are_due),
-        TEST(extreme_times_do_no_harm),
-        TEST(a_search_goes_on_where_it_stopped),
-        TEST(a_node_has_at_most_one_reason_to_expire),
-        TEST(containers_lie_in_ephemeral_directories_too),
-        TEST(a_reap_in_the_name_of_a_session_is_malformed),
-        test_at_first(containers_and_times_to_live_need_their_level),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

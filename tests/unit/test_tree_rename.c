@@ -3,32 +3,26 @@
  * Tests of the tree: rename, replace, exchange.
  */
 #include <malloc.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 /* Creates the directories /d and /e, and the files /d/f with "f" and /x with "x". */
-static struct tree_fixture *with_nodes(void **state)
+static void with_nodes(struct tree_fixture *fixture)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/d/f", NODE_FILE, "f"), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/e", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/x", NODE_FILE, "x"), ERR_OK);
-    return fixture;
 }
 
-static void rename_moves_a_node_with_ino_and_data(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(rename_moves_a_node_with_ino_and_data)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     struct node_attr before = fixture_attr(fixture, "/d/f");
     struct node_attr after;
 
@@ -45,9 +39,9 @@ static void rename_moves_a_node_with_ino_and_data(void **state)
     fixture_expect_path(fixture, before.ino, "/e/g");
 }
 
-static void rename_changes_both_parents(void **state)
+TEST_F(rename_changes_both_parents)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     struct node_attr d = fixture_attr(fixture, "/d");
     struct node_attr e = fixture_attr(fixture, "/e");
 
@@ -64,9 +58,9 @@ static void rename_changes_both_parents(void **state)
     assert_int_equal(fixture->result.to_parent_attr.ino, e.ino);
 }
 
-static void rename_within_a_directory_tells_one_parent(void **state)
+TEST_F(rename_within_a_directory_tells_one_parent)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     const struct tree_change *change = NULL;
 
     assert_int_equal(fixture_rename(fixture, "/d/f", "/d/longer name", FIXTURE_RENAME), ERR_OK);
@@ -83,9 +77,9 @@ static void rename_within_a_directory_tells_one_parent(void **state)
     assert_int_equal(fixture_attr(fixture, "/d").children, 1);
 }
 
-static void directory_moves_with_all_below_it(void **state)
+TEST_F(directory_moves_with_all_below_it)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
 
     assert_int_equal(fixture_rename(fixture, "/d", "/e/sub", FIXTURE_RENAME), ERR_OK);
     fixture_expect_data(fixture, "/e/sub/f", "f");
@@ -93,9 +87,9 @@ static void directory_moves_with_all_below_it(void **state)
     assert_int_equal(fixture_attr(fixture, "/e").subdirs, 1);
 }
 
-static void rename_over_a_file_replaces_it(void **state)
+TEST_F(rename_over_a_file_replaces_it)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     struct node_attr old = fixture_attr(fixture, "/x");
     const struct tree_change *change = NULL;
 
@@ -110,9 +104,9 @@ static void rename_over_a_file_replaces_it(void **state)
     assert_int_equal(tree_data_bytes(fixture->tree), 1);
 }
 
-static void rename_over_the_other_kind_is_refused(void **state)
+TEST_F(rename_over_the_other_kind_is_refused)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
 
     assert_int_equal(fixture_rename(fixture, "/x", "/e", FIXTURE_RENAME), ERR_IS_DIR);
     assert_int_equal(fixture_rename(fixture, "/e", "/x", FIXTURE_RENAME), ERR_NOT_DIR);
@@ -121,26 +115,26 @@ static void rename_over_the_other_kind_is_refused(void **state)
     fixture_expect_data(fixture, "/e/f", "f");
 }
 
-static void rename_over_a_directory_with_data_is_not_empty(void **state)
+TEST_F(rename_over_a_directory_with_data_is_not_empty)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
 
     assert_int_equal(fixture_write(fixture, "/e", "data"), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/d", "/e", FIXTURE_RENAME), ERR_NOT_EMPTY);
 }
 
-static void no_replace_keeps_an_existing_target(void **state)
+TEST_F(no_replace_keeps_an_existing_target)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
 
     assert_int_equal(fixture_rename(fixture, "/d/f", "/x", FIXTURE_NO_REPLACE), ERR_EXISTS);
     fixture_expect_data(fixture, "/x", "x");
     assert_int_equal(fixture_rename(fixture, "/d/f", "/y", FIXTURE_NO_REPLACE), ERR_OK);
 }
 
-static void rename_to_itself_changes_nothing(void **state)
+TEST_F(rename_to_itself_changes_nothing)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     struct node_attr before = fixture_attr(fixture, "/x");
 
     assert_int_equal(fixture_rename(fixture, "/x", "/x", FIXTURE_RENAME), ERR_OK);
@@ -148,9 +142,9 @@ static void rename_to_itself_changes_nothing(void **state)
     assert_int_equal(fixture_attr(fixture, "/x").azxid, before.azxid);
 }
 
-static void directory_does_not_move_into_itself(void **state)
+TEST_F(directory_does_not_move_into_itself)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
 
     assert_int_equal(fixture_create(fixture, "/d/sub", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/d", "/d/new", FIXTURE_RENAME), ERR_LOOP);
@@ -164,9 +158,9 @@ static void directory_does_not_move_into_itself(void **state)
     assert_int_equal(fixture_rename(fixture, "/d", "/", FIXTURE_RENAME), ERR_INVALID);
 }
 
-static void exchange_swaps_two_nodes_of_any_kind(void **state)
+TEST_F(exchange_swaps_two_nodes_of_any_kind)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     struct node_attr d = fixture_attr(fixture, "/d");
     struct node_attr x = fixture_attr(fixture, "/x");
     const struct tree_change *change = NULL;
@@ -190,9 +184,9 @@ static void exchange_swaps_two_nodes_of_any_kind(void **state)
     fixture_expect_path(fixture, x.ino, "/d");
 }
 
-static void an_exchange_needs_both_nodes(void **state)
+TEST_F(an_exchange_needs_both_nodes)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
 
     assert_int_equal(fixture_rename(fixture, "/x", "/no", FIXTURE_EXCHANGE), ERR_NO_NODE);
     assert_int_equal(fixture_rename(fixture, "/no", "/x", FIXTURE_EXCHANGE), ERR_NO_NODE);
@@ -200,9 +194,9 @@ static void an_exchange_needs_both_nodes(void **state)
                      ERR_MALFORMED);
 }
 
-static void refused_rename_changes_nothing_but_index_and_answer(void **state)
+TEST_F(refused_rename_changes_nothing_but_index_and_answer)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     size_t rows = omap_count(fixture->rows);
     struct node_attr root = fixture_attr(fixture, "/");
 
@@ -211,8 +205,6 @@ static void refused_rename_changes_nothing_but_index_and_answer(void **state)
     assert_int_equal(fixture_attr(fixture, "/").azxid, root.azxid);
     assert_int_equal(tree_applied_index(fixture->tree), fixture->result.zxid);
 }
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 static uint64_t moved(struct tree_fixture *fixture, const char *path)
 {
@@ -225,9 +217,9 @@ static uint64_t moved(struct tree_fixture *fixture, const char *path)
     return zxid;
 }
 
-static void a_node_knows_the_newest_rename_of_its_path(void **state)
+TEST_F(a_node_knows_the_newest_rename_of_its_path)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     uint64_t first = 0;
 
     assert_int_equal(fixture_rename(fixture, "/x", "/y", FIXTURE_RENAME), ERR_OK);
@@ -255,9 +247,9 @@ static enum err whiteout(struct tree_fixture *fixture, const char *from, const c
         fixture, REQUEST_RENAME(AT(from), .to = AT(to), .whiteout = true, .uid = 7, .gid = 8)->op);
 }
 
-static void a_whiteout_takes_the_old_name_in_the_same_entry(void **state)
+TEST_F(a_whiteout_takes_the_old_name_in_the_same_entry)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     struct node_attr left;
 
     assert_int_equal(whiteout(fixture, "/d/f", "/e/g"),
@@ -291,12 +283,12 @@ static void a_whiteout_takes_the_old_name_in_the_same_entry(void **state)
 }
 
 /* The counts of ZooKeeper's quotas are changes, too, so that the list of changes grows between the two steps. */
-static void a_whiteout_finds_its_place_after_many_changes(void **state)
+TEST_F(a_whiteout_finds_its_place_after_many_changes)
 {
     enum {
         MADE = 15
     };
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     Wire__Part parts[MADE + 1];
     Wire__Part *pointers[MADE + 1];
 
@@ -328,9 +320,9 @@ static void a_whiteout_finds_its_place_after_many_changes(void **state)
     fixture_recount(fixture);
 }
 
-static void a_rename_whose_whiteout_has_no_room_does_not_happen(void **state)
+TEST_F(a_rename_whose_whiteout_has_no_room_does_not_happen)
 {
-    struct tree_fixture *fixture = with_nodes(state);
+    with_nodes(fixture);
     uint64_t count = 0;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
@@ -343,29 +335,4 @@ static void a_rename_whose_whiteout_has_no_room_does_not_happen(void **state)
     assert_int_equal(tree_node_count(fixture->tree), count);
     fixture_expect_data(fixture, "/d/f", "f");
     fixture_recount(fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(rename_moves_a_node_with_ino_and_data),
-        TEST(rename_changes_both_parents),
-        TEST(rename_within_a_directory_tells_one_parent),
-        TEST(directory_moves_with_all_below_it),
-        TEST(rename_over_a_file_replaces_it),
-        TEST(rename_over_the_other_kind_is_refused),
-        TEST(rename_over_a_directory_with_data_is_not_empty),
-        TEST(no_replace_keeps_an_existing_target),
-        TEST(rename_to_itself_changes_nothing),
-        TEST(directory_does_not_move_into_itself),
-        TEST(exchange_swaps_two_nodes_of_any_kind),
-        TEST(an_exchange_needs_both_nodes),
-        TEST(a_node_knows_the_newest_rename_of_its_path),
-        TEST(a_whiteout_takes_the_old_name_in_the_same_entry),
-        TEST(a_whiteout_finds_its_place_after_many_changes),
-        TEST(a_rename_whose_whiteout_has_no_room_does_not_happen),
-        TEST(refused_rename_changes_nothing_but_index_and_answer),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,19 +2,10 @@
  *
  * Reports of hosts, pins, and the state that a reader computes from them.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/tree/tree_history.h"
 #include "server/tree/tree_rollout.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define TEXT(text) wire_bytes(text, strlen(text))
@@ -30,7 +21,7 @@ struct session {
     uint64_t sequence;
 };
 
-static struct tree_fixture *fixture;
+static struct tree_fixture *env;
 static struct tree_rollout_reader reader;
 static struct buffer seen; /* result of the last read, one line per report */
 
@@ -38,7 +29,7 @@ static struct buffer seen; /* result of the last read, one line per report */
 
 static uint64_t now(void)
 {
-    return tree_applied_index(fixture->tree);
+    return tree_applied_index(env->tree);
 }
 
 static void set_history(const char *path, Wire__HistoryAction action)
@@ -46,33 +37,33 @@ static void set_history(const char *path, Wire__HistoryAction action)
     Wire__HistoryOp *op = WIRE(HistoryOp, history_op, .at = AT(path), .action = action);
 
     op->keep_ms = action == WIRE__HISTORY_ACTION__HISTORY_KEEP ? KEEP_MS : 0;
-    assert_int_equal(fixture_apply(fixture, OP(HISTORY, history, op)), ERR_OK);
+    assert_int_equal(fixture_apply(env, OP(HISTORY, history, op)), ERR_OK);
 }
 
 static void set_mode(const char *path, uint32_t mode)
 {
     assert_int_equal(
-        fixture_setattr(fixture, path, WIRE(SetattrOp, setattr_op, .set_mode = true, .mode = mode)),
+        fixture_setattr(env, path, WIRE(SetattrOp, setattr_op, .set_mode = true, .mode = mode)),
         ERR_OK);
 }
 
 static void make(const char *path, enum node_kind kind)
 {
-    assert_int_equal(fixture_create(fixture, path, kind, kind == NODE_FILE ? "1" : ""), ERR_OK);
+    assert_int_equal(fixture_create(env, path, kind, kind == NODE_FILE ? "1" : ""), ERR_OK);
     set_mode(path, kind == NODE_FILE ? 0644 : 0755);
 }
 
 static uint64_t change(const char *path)
 {
-    assert_int_equal(fixture_write(fixture, path, "new"), ERR_OK);
+    assert_int_equal(fixture_write(env, path, "new"), ERR_OK);
     return now();
 }
 
 static int setup(void **state)
 {
     assert_int_equal(fixture_setup(state), 0);
-    fixture = *state;
-    assert_int_equal(fixture_raise(fixture, FEATURE_LEVEL_MAX), ERR_OK);
+    env = *state;
+    assert_int_equal(fixture_raise(env, FEATURE_LEVEL_MAX), ERR_OK);
     reader = (struct tree_rollout_reader){.who.trusted = true};
     make("/config", NODE_DIR);
     make("/config/nginx", NODE_DIR);
@@ -88,6 +79,8 @@ static int teardown(void **state)
     return fixture_teardown(state);
 }
 
+FIXTURE(void, setup, teardown);
+
 static struct session session_new(void)
 {
     static uint64_t count;
@@ -97,16 +90,15 @@ static struct session session_new(void)
     Wire__SessionOpenOp *open =
         WIRE(SessionOpenOp, session_open_op, .timeout_ms = 10000,
              .nonce = wire_bytes(nonce, sizeof nonce), .password = wire_bytes(nonce, sizeof nonce));
-    assert_int_equal(
-        fixture_apply_command(fixture,
-                              WIRE(Command, command, .op = OP(SESSION_OPEN, session_open, open))),
-        ERR_OK);
-    return (struct session){.id = fixture->result.session, .epoch = fixture->result.epoch};
+    assert_int_equal(fixture_apply_command(
+                         env, WIRE(Command, command, .op = OP(SESSION_OPEN, session_open, open))),
+                     ERR_OK);
+    return (struct session){.id = env->result.session, .epoch = env->result.epoch};
 }
 
 static void session_end(const struct session *session)
 {
-    assert_int_equal(fixture_close(fixture, session->id, session->epoch), ERR_OK);
+    assert_int_equal(fixture_close(env, session->id, session->epoch), ERR_OK);
 }
 
 /* Reports with the fixture's identity. With an output, the host has refused the state. */
@@ -116,10 +108,10 @@ static enum err report(struct session *session, const char *host, const char *pa
     Wire__ReportOp *op = WIRE(ReportOp, report_op, .at = AT(path), .host = TEXT(host), .zxid = zxid,
                               .refused = output[0] != '\0', .output = TEXT(output));
 
-    return fixture_apply_command(
-        fixture, WIRE(Command, command, .session = session->id, .epoch = session->epoch,
-                      .sequence = ++session->sequence, .identity = &fixture->identity,
-                      .op = OP(REPORT, report, op)));
+    return fixture_apply_command(env,
+                                 WIRE(Command, command, .session = session->id,
+                                      .epoch = session->epoch, .sequence = ++session->sequence,
+                                      .identity = &env->identity, .op = OP(REPORT, report, op)));
 }
 
 /* A new host that has read the present state. */
@@ -134,8 +126,7 @@ static struct session host_new(const char *host, const char *path, const char *o
 static enum err pin(const char *path, const char *only)
 {
     return fixture_apply(
-        fixture,
-        OP(ROLLOUT, rollout, WIRE(RolloutOp, rollout_op, .at = AT(path), .only = TEXT(only))));
+        env, OP(ROLLOUT, rollout, WIRE(RolloutOp, rollout_op, .at = AT(path), .only = TEXT(only))));
 }
 
 static uint64_t key_new(const char *name, const char *path, bool read_only)
@@ -144,7 +135,7 @@ static uint64_t key_new(const char *name, const char *path, bool read_only)
     Wire__KeyOp *op = WIRE(KeyOp, key_op, .name = TEXT(name), .path = TEXT(path),
                            .read_only = read_only, .secret = wire_bytes(secret, sizeof secret));
 
-    assert_int_equal(fixture_apply(fixture, OP(KEY, key, op)), ERR_OK);
+    assert_int_equal(fixture_apply(env, OP(KEY, key, op)), ERR_OK);
     return now();
 }
 
@@ -178,7 +169,7 @@ static struct sums read_all(const char *path)
     assert_int_equal(buffer_printf(&seen, "%s", ""), ERR_OK);
     do {
         struct tree_rollout_page *page = NULL;
-        sums.err = tree_rollout_read(fixture->tree, read, &reader, &page);
+        sums.err = tree_rollout_read(env->tree, read, &reader, &page);
         if (sums.err != ERR_OK) {
             return sums;
         }
@@ -208,7 +199,7 @@ static uint64_t allowed(const char *host, const char *path)
 {
     struct tree_rollout_page *page = NULL;
     enum err err = tree_rollout_read(
-        fixture->tree, WIRE(RolloutRead, rollout_read, .at = AT(path), .host = TEXT(host)), &reader,
+        env->tree, WIRE(RolloutRead, rollout_read, .at = AT(path), .host = TEXT(host)), &reader,
         &page);
     uint64_t zxid = page != NULL ? page->allowed_zxid : UINT64_MAX;
 
@@ -221,9 +212,9 @@ static size_t count_rows(const char *prefix)
 {
     size_t count = 0;
 
-    for (const struct omap_entry *row = omap_seek(fixture->rows, prefix, strlen(prefix));
+    for (const struct omap_entry *row = omap_seek(env->rows, prefix, strlen(prefix));
          row != NULL && memcmp(row->key, prefix, strlen(prefix)) == 0;
-         row = omap_next(fixture->rows, row)) {
+         row = omap_next(env->rows, row)) {
         count += row->deleted ? 0 : 1;
     }
     return count;
@@ -234,48 +225,44 @@ static void expire(uint64_t ino, uint64_t age_ms)
     Wire__ExpireOp *op = WIRE(ExpireOp, expire_op, .ino = ino, .age_ms = age_ms);
 
     assert_int_equal(
-        fixture_apply_command(fixture, WIRE(Command, command, .op = OP(EXPIRE, expire, op))),
-        ERR_OK);
+        fixture_apply_command(env, WIRE(Command, command, .op = OP(EXPIRE, expire, op))), ERR_OK);
 }
 
 /* ---- states ---- */
 
-static void the_state_of_a_host_follows_the_newest_change_of_its_path(void **state)
+TEST_F(the_state_of_a_host_follows_the_newest_change_of_its_path)
 {
     struct session a = host_new("a", "/config/nginx", "");
     struct session b = host_new("b", "/config/nginx", "");
 
-    (void)state;
-    assert_int_equal(fixture->result.change_count, 0);
+    assert_int_equal(env->result.change_count, 0);
     (void)change("/config/nginx.old");
     assert_string_equal(hosts_of("/config"), "a applied;b applied;");
     uint64_t zxid = change(FILE_PATH);
     assert_int_equal(report(&a, "a", "/config/nginx", zxid - 1, ""), ERR_OK);
     assert_int_equal(report(&b, "b", "/config/nginx", zxid, "bad"), ERR_OK);
-    fixture_reopen(fixture);
+    fixture_reopen(env);
     assert_string_equal(hosts_of("/config"), "a waiting;b refused bad;");
     (void)change(FILE_PATH);
     session_end(&a);
     assert_string_equal(hosts_of("/config"), "a away;b waiting bad;");
 }
 
-static void a_reader_gets_the_paths_at_and_below_its_own(void **state)
+TEST_F(a_reader_gets_the_paths_at_and_below_its_own)
 {
-    (void)state;
     (void)host_new("dir", "/config/nginx", "");
     (void)host_new("beside", "/config/nginx.old", "");
     (void)host_new("above", "/config", "");
     (void)host_new("missing", "/config/nginx/not/yet", "");
     assert_string_equal(hosts_of("/config/nginx"), "dir applied;missing applied;");
     assert_int_equal(read_all("/").hosts, 4);
-    assert_int_equal(fixture_rename(fixture, "/config", "/moved", FIXTURE_RENAME), ERR_OK);
+    assert_int_equal(fixture_rename(env, "/config", "/moved", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(read_all("/moved/nginx").hosts, 2);
     assert_int_equal(read_all("/config").err, ERR_NO_HISTORY);
 }
 
-static void the_root_can_have_reports_and_pins(void **state)
+TEST_F(the_root_can_have_reports_and_pins)
 {
-    (void)state;
     set_history("/", WIRE__HISTORY_ACTION__HISTORY_KEEP);
     make("/file", NODE_FILE);
     (void)host_new("root", "/", "");
@@ -286,9 +273,8 @@ static void the_root_can_have_reports_and_pins(void **state)
     assert_string_equal(hosts_of("/file"), "file waiting;");
 }
 
-static void a_host_keeps_its_state_when_the_past_is_dropped(void **state)
+TEST_F(a_host_keeps_its_state_when_the_past_is_dropped)
 {
-    (void)state;
     (void)change(FILE_PATH);
     (void)host_new("a", FILE_PATH, "");
     (void)change("/config/nginx.old");
@@ -296,12 +282,11 @@ static void a_host_keeps_its_state_when_the_past_is_dropped(void **state)
     assert_string_equal(hosts_of("/config"), "a applied;");
 }
 
-static void many_hosts_and_paths_come_in_pages_and_each_is_counted_once(void **state)
+TEST_F(many_hosts_and_paths_come_in_pages_and_each_is_counted_once)
 {
     char host[32];
     char path[32];
 
-    (void)state;
     for (unsigned i = 0; i < 4000; i++) {
         (void)snprintf(host, sizeof host, "web%u", i);
         (void)snprintf(path, sizeof path, "/config/%u", i < 3000 ? i % 3 : i);
@@ -315,12 +300,11 @@ static void many_hosts_and_paths_come_in_pages_and_each_is_counted_once(void **s
 
 /* ---- bad reports ---- */
 
-static void a_report_with_impossible_values_is_refused(void **state)
+TEST_F(a_report_with_impossible_values_is_refused)
 {
     static char text[PATH_BYTES_MAX];
     struct session session = session_new();
 
-    (void)state;
     assert_int_equal(report(&session, "a", "/elsewhere", now(), ""), ERR_NO_HISTORY);
     assert_int_equal(report(&session, "a", "config", now(), ""), ERR_BAD_NAME);
     assert_int_equal(report(&session, "a", "", now(), ""), ERR_INVALID);
@@ -338,11 +322,10 @@ static void a_report_with_impossible_values_is_refused(void **state)
 
 /* ---- clean-up ---- */
 
-static void a_session_has_one_report_and_so_has_a_name(void **state)
+TEST_F(a_session_has_one_report_and_so_has_a_name)
 {
     struct session first = host_new("a", "/config", "");
 
-    (void)state;
     assert_int_equal(report(&first, "b", "/config/nginx", now(), ""), ERR_OK);
     assert_string_equal(hosts_of("/config"), "b applied;");
     (void)host_new("b", "/config/nginx", "bad");
@@ -350,11 +333,10 @@ static void a_session_has_one_report_and_so_has_a_name(void **state)
     assert_int_equal(count_rows("Yr") + count_rows("Yn"), 2);
 }
 
-static void later_reports_remove_hosts_that_were_away_for_the_time_of_the_history(void **state)
+TEST_F(later_reports_remove_hosts_that_were_away_for_the_time_of_the_history)
 {
     char host[16];
 
-    (void)state;
     (void)host_new("silent", "/config", "");
     for (unsigned i = 0; i < 6; i++) {
         (void)snprintf(host, sizeof host, "old%u", i);
@@ -377,14 +359,13 @@ static void later_reports_remove_hosts_that_were_away_for_the_time_of_the_histor
 }
 
 /* The counter is set, because that many sessions would take seconds. */
-static void a_host_with_ever_new_names_cannot_fill_the_disk(void **state)
+TEST_F(a_host_with_ever_new_names_cannot_fill_the_disk)
 {
     uint8_t counter[16] = {0};
     char host[16];
 
-    (void)state;
     put_be64(counter, REPORTS_KEPT_MAX - 10);
-    assert_int_equal(omap_put(fixture->rows, "Ys", 2, counter, sizeof counter), ERR_OK);
+    assert_int_equal(omap_put(env->rows, "Ys", 2, counter, sizeof counter), ERR_OK);
     (void)host_new("good", "/config", "");
     for (unsigned i = 0; i < 300; i++) {
         (void)snprintf(host, sizeof host, "name%u", i);
@@ -395,14 +376,13 @@ static void a_host_with_ever_new_names_cannot_fill_the_disk(void **state)
     assert_int_equal(read_all("/config").applied, 1);
 }
 
-static void the_rows_go_with_their_history(void **state)
+TEST_F(the_rows_go_with_their_history)
 {
     const Wire__HistoryAction ends[] = {WIRE__HISTORY_ACTION__HISTORY_NONE,
                                         WIRE__HISTORY_ACTION__HISTORY_INHERIT};
     char host[16];
     uint64_t ino = 0;
 
-    (void)state;
     for (size_t end = 0; end < 2; end++) {
         for (unsigned i = 0; i < 300; i++) {
             (void)snprintf(host, sizeof host, "web%u", i);
@@ -411,8 +391,8 @@ static void the_rows_go_with_their_history(void **state)
         assert_int_equal(pin("/config/nginx", "web1"), ERR_OK);
         set_history("/config", ends[end]);
         assert_int_equal(count_rows("Yp"), 0);
-        fixture_reopen(fixture);
-        for (unsigned i = 0; tree_history_due(fixture->tree, 0, 0, &ino); i++) {
+        fixture_reopen(env);
+        for (unsigned i = 0; tree_history_due(env->tree, 0, 0, &ino); i++) {
             assert_true(i < 10);
             expire(ino, 0);
         }
@@ -423,11 +403,10 @@ static void the_rows_go_with_their_history(void **state)
 
 /* ---- pins ---- */
 
-static void a_host_stays_pinned_when_the_history_drops_the_change(void **state)
+TEST_F(a_host_stays_pinned_when_the_history_drops_the_change)
 {
     struct session canary = host_new("canary", "/config", "");
 
-    (void)state;
     (void)host_new("web2", "/config", "");
     assert_int_equal(pin("/config", "canary"), ERR_OK);
     assert_int_equal(report(&canary, "canary", "/config", change(FILE_PATH), ""), ERR_OK);
@@ -435,13 +414,12 @@ static void a_host_stays_pinned_when_the_history_drops_the_change(void **state)
     assert_string_equal(hosts_of("/config"), "canary applied;web2 pinned;");
 }
 
-static void a_pin_keeps_its_state_while_its_patterns_change(void **state)
+TEST_F(a_pin_keeps_its_state_while_its_patterns_change)
 {
-    (void)state;
     (void)host_new("web10", "/config", "");
     (void)host_new("web2", "/config", "");
     assert_int_equal(pin("/config", "db3,WEB1?"), ERR_OK);
-    assert_int_equal(fixture->result.pin_path.len, strlen("/config"));
+    assert_int_equal(env->result.pin_path.len, strlen("/config"));
     uint64_t zxid = now();
     assert_string_equal(hosts_of("/config"), "web10 applied;web2 applied;");
     (void)change(FILE_PATH);
@@ -452,15 +430,14 @@ static void a_pin_keeps_its_state_while_its_patterns_change(void **state)
     assert_int_equal(pin("/config", "web2"), ERR_OK);
     assert_int_equal(allowed("web10", "/config"), zxid);
     assert_int_equal(pin("/config", ""), ERR_OK);
-    assert_int_equal(fixture->result.pin_path.len, strlen("/config"));
+    assert_int_equal(env->result.pin_path.len, strlen("/config"));
     assert_string_equal(hosts_of("/config"), "web10 waiting;web2 waiting;");
     assert_int_equal(pin("/config", ""), ERR_OK);
-    assert_int_equal(fixture->result.pin_path.len, 0);
+    assert_int_equal(env->result.pin_path.len, 0);
 }
 
-static void a_pin_holds_the_paths_above_and_below_it_and_the_oldest_wins(void **state)
+TEST_F(a_pin_holds_the_paths_above_and_below_it_and_the_oldest_wins)
 {
-    (void)state;
     make("/config/nginx/run", NODE_DIR);
     set_history("/config/nginx/run", WIRE__HISTORY_ACTION__HISTORY_NONE);
     assert_int_equal(pin("/config/nginx", "a,b"), ERR_OK);
@@ -477,20 +454,18 @@ static void a_pin_holds_the_paths_above_and_below_it_and_the_oldest_wins(void **
     assert_int_equal(allowed("a", "/"), UINT64_MAX);
 }
 
-static void a_pin_ends_its_effect_when_its_path_leaves_the_history(void **state)
+TEST_F(a_pin_ends_its_effect_when_its_path_leaves_the_history)
 {
-    (void)state;
     assert_int_equal(pin(FILE_PATH, "a"), ERR_OK);
     set_history("/config/nginx", WIRE__HISTORY_ACTION__HISTORY_KEEP);
     assert_int_equal(allowed("b", FILE_PATH), 0);
     assert_int_equal(allowed("b", "/config"), 0);
 }
 
-static void pins_are_limited_in_a_history_and_in_the_tree(void **state)
+TEST_F(pins_are_limited_in_a_history_and_in_the_tree)
 {
     char path[32];
 
-    (void)state;
     for (unsigned i = 0; i < PINS_MAX; i++) {
         unsigned dir = i / PINS_PER_HISTORY_MAX;
         (void)snprintf(path, sizeof path, "/%u", dir);
@@ -509,14 +484,13 @@ static void pins_are_limited_in_a_history_and_in_the_tree(void **state)
 
 /* ---- permissions and keys ---- */
 
-static void a_report_needs_read_access_and_a_pin_write_access(void **state)
+TEST_F(a_report_needs_read_access_and_a_pin_write_access)
 {
     struct session session = session_new();
 
-    (void)state;
     set_mode("/config/nginx", 0711);
     set_mode("/config/nginx.old", 0602);
-    fixture_become(fixture, 1000, 1000);
+    fixture_become(env, 1000, 1000);
     assert_int_equal(report(&session, "a", "/config/nginx", now(), ""), ERR_ACCESS);
     assert_int_equal(report(&session, "a", "/config/nginx/missing", now(), ""), ERR_ACCESS);
     assert_int_equal(report(&session, "a", "/config/nginx.old", now(), ""), ERR_ACCESS);
@@ -527,15 +501,14 @@ static void a_report_needs_read_access_and_a_pin_write_access(void **state)
     assert_int_equal(pin("/config/nginx.old", "a"), ERR_OK);
 }
 
-static void a_user_sees_only_readable_paths_and_no_output_about_closed_files(void **state)
+TEST_F(a_user_sees_only_readable_paths_and_no_output_about_closed_files)
 {
-    (void)state;
     (void)host_new("a", "/config", "line of main");
     (void)host_new("b", FILE_PATH, "line of main");
     reader.who = (struct tree_identity){.uid = 1000, .gid = 1000};
     assert_string_equal(hosts_of("/config"), "a refused line of main;b refused line of main;");
     set_mode(FILE_PATH, 0600);
-    fixture_become(fixture, 1000, 1000);
+    fixture_become(env, 1000, 1000);
     (void)host_new("mine", "/config", "own");
     assert_string_equal(hosts_of("/config"), "a waiting hidden;mine refused own;");
     assert_int_equal(read_all("/config").hosts, 2);
@@ -545,63 +518,34 @@ static void a_user_sees_only_readable_paths_and_no_output_about_closed_files(voi
     assert_int_equal(read_all("/config").hosts, 3);
 }
 
-static void a_read_only_key_reports_and_cannot_pin_or_replace_a_report(void **state)
+TEST_F(a_read_only_key_reports_and_cannot_pin_or_replace_a_report)
 {
     uint64_t key = key_new("web", "/config/nginx", /* read_only */ true);
     struct session session = session_new();
 
-    (void)state;
     (void)host_new("a", "/config/nginx", "bad");
-    fixture->identity.key = key;
+    env->identity.key = key;
     assert_int_equal(report(&session, "a", "/config", now(), ""), ERR_ACCESS);
     assert_int_equal(report(&session, "a", "/config/nginx", now(), ""), ERR_OK);
     assert_int_equal(pin("/config/nginx", "a"), ERR_KEY_READ_ONLY);
     assert_string_equal(hosts_of("/config"), "a applied;a refused bad;");
 }
 
-static void a_bound_key_counts_other_hosts_and_learns_none_of_their_names(void **state)
+TEST_F(a_bound_key_counts_other_hosts_and_learns_none_of_their_names)
 {
     uint64_t key = key_new("web", "/config/nginx", /* read_only */ false);
     struct tree_rollout_page *page = NULL;
 
-    (void)state;
     (void)host_new("secret", "/config/nginx", "secret");
     assert_int_equal(pin("/config", "secret"), ERR_OK);
-    fixture->identity.key = key;
+    env->identity.key = key;
     (void)host_new("mine", "/config/nginx", "own");
     reader = (struct tree_rollout_reader){.who = {.trusted = true, .key = key}, .is_bound = true};
     assert_string_equal(hosts_of("/config/nginx"), " refused hidden;mine refused own;");
     Wire__RolloutRead *read =
         WIRE(RolloutRead, rollout_read, .at = AT("/config/nginx"), .host = TEXT("secret"));
-    assert_int_equal(tree_rollout_read(fixture->tree, read, &reader, &page), ERR_OK);
+    assert_int_equal(tree_rollout_read(env->tree, read, &reader, &page), ERR_OK);
     assert_int_equal(page->report_count, 0);
     assert_int_equal(page->rollouts[0]->only.len, 1);
     tree_rollout_page_free(page);
-}
-
-int main(void)
-{
-#define test(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest tests[] = {
-        test(the_state_of_a_host_follows_the_newest_change_of_its_path),
-        test(a_reader_gets_the_paths_at_and_below_its_own),
-        test(the_root_can_have_reports_and_pins),
-        test(a_host_keeps_its_state_when_the_past_is_dropped),
-        test(many_hosts_and_paths_come_in_pages_and_each_is_counted_once),
-        test(a_report_with_impossible_values_is_refused),
-        test(a_session_has_one_report_and_so_has_a_name),
-        test(later_reports_remove_hosts_that_were_away_for_the_time_of_the_history),
-        test(a_host_with_ever_new_names_cannot_fill_the_disk),
-        test(the_rows_go_with_their_history),
-        test(a_host_stays_pinned_when_the_history_drops_the_change),
-        test(a_pin_keeps_its_state_while_its_patterns_change),
-        test(a_pin_holds_the_paths_above_and_below_it_and_the_oldest_wins),
-        test(a_pin_ends_its_effect_when_its_path_leaves_the_history),
-        test(pins_are_limited_in_a_history_and_in_the_tree),
-        test(a_report_needs_read_access_and_a_pin_write_access),
-        test(a_user_sees_only_readable_paths_and_no_output_about_closed_files),
-        test(a_read_only_key_reports_and_cannot_pin_or_replace_a_report),
-        test(a_bound_key_counts_other_hosts_and_learns_none_of_their_names),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

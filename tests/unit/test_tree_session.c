@@ -2,16 +2,9 @@
  *
  * Tests of the tree: sessions, exactly once, cancel, ephemeral nodes.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 /* Creates a directory as the command with this sequence number. */
@@ -35,11 +28,12 @@ static enum err cancel_as(struct tree_fixture *fixture, uint64_t sequence, uint6
     return fixture_apply_as(fixture, sequence, REQUEST_CANCEL(canceled)->op);
 }
 
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
 /* ---- open, attach, close ---- */
 
-static void session_id_is_the_index_of_its_open_entry(void **state)
+TEST_F(session_id_is_the_index_of_its_open_entry)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_session session;
 
     fixture_open(fixture, 2);
@@ -54,9 +48,8 @@ static void session_id_is_the_index_of_its_open_entry(void **state)
     assert_false(tree_session_get(fixture->tree, 999, &session));
 }
 
-static void open_that_is_sent_again_gives_the_same_session(void **state)
+TEST_F(open_that_is_sent_again_gives_the_same_session)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t first = fixture->session;
 
     fixture_open(fixture, 1);
@@ -66,10 +59,8 @@ static void open_that_is_sent_again_gives_the_same_session(void **state)
     assert_int_equal(fixture->result.zxid, first);
 }
 
-static void attach_raises_the_epoch(void **state)
+TEST_F(attach_raises_the_epoch)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_attach(fixture, fixture->session, 1, 7), ERR_OK);
     assert_int_equal(fixture->result.epoch, 2);
     assert_true(fixture->result.session_attached);
@@ -81,10 +72,8 @@ static void attach_raises_the_epoch(void **state)
     assert_int_equal(fixture_create(fixture, "/a", NODE_DIR, NULL), ERR_OK);
 }
 
-static void attach_that_is_sent_again_keeps_the_epoch(void **state)
+TEST_F(attach_that_is_sent_again_keeps_the_epoch)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_attach(fixture, fixture->session, 1, 7), ERR_OK);
     assert_int_equal(fixture_attach(fixture, fixture->session, 1, 7), ERR_OK);
     assert_int_equal(fixture->result.epoch, 2);
@@ -94,10 +83,8 @@ static void attach_that_is_sent_again_keeps_the_epoch(void **state)
     assert_int_equal(fixture->result.epoch, 3);
 }
 
-static void attach_needs_session_and_password(void **state)
+TEST_F(attach_needs_session_and_password)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_attach(fixture, fixture->session, 3, 7), ERR_BAD_PASSWORD);
     assert_int_equal(fixture->result.nonce[0], 7);
     assert_int_equal(fixture_attach(fixture, 999, 1, 7), ERR_SESSION_EXPIRED);
@@ -105,10 +92,8 @@ static void attach_needs_session_and_password(void **state)
     assert_int_equal(fixture_create(fixture, "/a", NODE_DIR, NULL), ERR_OK);
 }
 
-static void close_ends_a_session(void **state)
+TEST_F(close_ends_a_session)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/a", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(fixture_close(fixture, fixture->session, 1), ERR_OK);
     assert_true(fixture->result.session_closed);
@@ -120,9 +105,8 @@ static void close_ends_a_session(void **state)
     assert_int_equal(fixture_attach(fixture, fixture->session, 1, 7), ERR_SESSION_EXPIRED);
 }
 
-static void close_with_an_older_epoch_does_nothing(void **state)
+TEST_F(close_with_an_older_epoch_does_nothing)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_session session;
 
     assert_int_equal(fixture_attach(fixture, fixture->session, 1, 7), ERR_OK);
@@ -131,10 +115,8 @@ static void close_with_an_older_epoch_does_nothing(void **state)
     assert_int_equal(fixture_close(fixture, fixture->session, 2), ERR_OK);
 }
 
-static void unknown_session_is_expired_before_anything_else(void **state)
+TEST_F(unknown_session_is_expired_before_anything_else)
 {
-    struct tree_fixture *fixture = *state;
-
     fixture->session = 12345;
     assert_int_equal(fixture_create(fixture, "bad path", NODE_DIR, NULL), ERR_SESSION_EXPIRED);
     fixture->session = 0;
@@ -143,9 +125,8 @@ static void unknown_session_is_expired_before_anything_else(void **state)
 
 /* ---- exactly once ---- */
 
-static void a_repeated_command_is_answered_but_not_applied(void **state)
+TEST_F(a_repeated_command_is_answered_but_not_applied)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t zxid = 0;
     uint64_t ino = 0;
 
@@ -167,10 +148,8 @@ static void a_repeated_command_is_answered_but_not_applied(void **state)
     assert_int_equal(fixture->result.attr.version, 1);
 }
 
-static void a_repeated_sequential_create_keeps_its_name(void **state)
+TEST_F(a_repeated_sequential_create_keeps_its_name)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create_as(fixture, 1, "/job-", true), ERR_OK);
     assert_int_equal(create_as(fixture, 1, "/job-", true), ERR_OK);
     assert_int_equal(fixture->result.name.len, 14);
@@ -178,9 +157,8 @@ static void a_repeated_sequential_create_keeps_its_name(void **state)
     assert_int_equal(fixture_attr(fixture, "/").children, 1);
 }
 
-static void refusals_are_kept_too(void **state)
+TEST_F(refusals_are_kept_too)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t zxid = 0;
 
     assert_int_equal(append_as(fixture, 1, "/a"), ERR_NO_NODE);
@@ -191,10 +169,8 @@ static void refusals_are_kept_too(void **state)
     assert_int_equal(fixture->result.zxid, zxid);
 }
 
-static void answer_of_a_node_that_is_gone_has_no_attributes(void **state)
+TEST_F(answer_of_a_node_that_is_gone_has_no_attributes)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create_as(fixture, 1, "/a", false), ERR_OK);
     fixture->sequence = 1;
     assert_int_equal(fixture_remove(fixture, "/a", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
@@ -204,10 +180,8 @@ static void answer_of_a_node_that_is_gone_has_no_attributes(void **state)
     assert_int_equal(tree_node_count(fixture->tree), 1);
 }
 
-static void answers_survive_a_restart_and_an_attach(void **state)
+TEST_F(answers_survive_a_restart_and_an_attach)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create_as(fixture, 1, "/a", false), ERR_OK);
     fixture_reopen(fixture);
     assert_int_equal(fixture_attach(fixture, fixture->session, 1, 9), ERR_OK);
@@ -216,10 +190,8 @@ static void answers_survive_a_restart_and_an_attach(void **state)
     assert_true(fixture->result.replayed);
 }
 
-static void sequences_may_come_in_any_order_within_the_window(void **state)
+TEST_F(sequences_may_come_in_any_order_within_the_window)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create_as(fixture, 3, "/c", false), ERR_OK);
     assert_int_equal(create_as(fixture, 1, "/a", false), ERR_OK);
     assert_int_equal(create_as(fixture, 2, "/b", false), ERR_OK);
@@ -227,10 +199,8 @@ static void sequences_may_come_in_any_order_within_the_window(void **state)
     assert_int_equal(fixture_attr(fixture, "/").children, 3);
 }
 
-static void sequence_older_than_its_slot_has_lost_its_answer(void **state)
+TEST_F(sequence_older_than_its_slot_has_lost_its_answer)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create_as(fixture, 1, "/a", false), ERR_OK);
     assert_int_equal(create_as(fixture, 1 + SESSION_WINDOW, "/b", false), ERR_OK);
     assert_int_equal(create_as(fixture, 1, "/a", false), ERR_ANSWER_LOST);
@@ -238,10 +208,8 @@ static void sequence_older_than_its_slot_has_lost_its_answer(void **state)
     assert_true(fixture->result.replayed);
 }
 
-static void a_command_whose_answer_the_client_has_is_not_applied(void **state)
+TEST_F(a_command_whose_answer_the_client_has_is_not_applied)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create_as(fixture, 1, "/a", false), ERR_OK);
     Wire__Command *command = WIRE(
         Command, command, .session = fixture->session, .epoch = fixture->epoch, .sequence = 5,
@@ -251,9 +219,8 @@ static void a_command_whose_answer_the_client_has_is_not_applied(void **state)
     assert_int_equal(fixture_apply_command(fixture, command), ERR_OK);
 }
 
-static void kept_answers_never_need_more_rows_than_the_window(void **state)
+TEST_F(kept_answers_never_need_more_rows_than_the_window)
 {
-    struct tree_fixture *fixture = *state;
     size_t before = omap_count(fixture->rows);
 
     for (uint64_t i = 1; i <= SESSION_WINDOW + 100; i++) {
@@ -264,10 +231,8 @@ static void kept_answers_never_need_more_rows_than_the_window(void **state)
     assert_true(omap_count(fixture->rows) < before);
 }
 
-static void sessions_number_their_commands_separately(void **state)
+TEST_F(sessions_number_their_commands_separately)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create_as(fixture, 1, "/a", false), ERR_OK);
     fixture_open(fixture, 2);
     assert_int_equal(create_as(fixture, 1, "/b", false), ERR_OK);
@@ -276,9 +241,8 @@ static void sessions_number_their_commands_separately(void **state)
 
 /* ---- cancel ---- */
 
-static void a_cancelled_command_that_was_not_applied_is_never_applied(void **state)
+TEST_F(a_cancelled_command_that_was_not_applied_is_never_applied)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
 
     assert_int_equal(cancel_as(fixture, 2, 1), ERR_CANCELED);
@@ -287,9 +251,8 @@ static void a_cancelled_command_that_was_not_applied_is_never_applied(void **sta
     assert_int_equal(fixture_lookup(fixture, "/lock", &attr), ERR_NO_NODE);
 }
 
-static void cancel_of_an_applied_write_gives_its_answer(void **state)
+TEST_F(cancel_of_an_applied_write_gives_its_answer)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t zxid = 0;
 
     assert_int_equal(append_as(fixture, 1, "/"), ERR_OK);
@@ -303,9 +266,8 @@ static void cancel_of_an_applied_write_gives_its_answer(void **state)
     assert_int_equal(cancel_as(fixture, 4, 3), ERR_NO_NODE);
 }
 
-static void a_cancel_undoes_a_created_lock(void **state)
+TEST_F(a_cancel_undoes_a_created_lock)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
 
     assert_int_equal(create_as(fixture, 1, "/lock", false), ERR_OK);
@@ -319,10 +281,8 @@ static void a_cancel_undoes_a_created_lock(void **state)
     assert_int_equal(create_as(fixture, 3, "/lock", false), ERR_OK);
 }
 
-static void cancel_leaves_a_lock_that_somebody_else_has_made_since(void **state)
+TEST_F(cancel_leaves_a_lock_that_somebody_else_has_made_since)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create_as(fixture, 1, "/lock", false), ERR_OK);
     fixture->sequence = 1;
     assert_int_equal(fixture_remove(fixture, "/lock", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
@@ -331,19 +291,16 @@ static void cancel_leaves_a_lock_that_somebody_else_has_made_since(void **state)
     assert_int_equal(fixture_attr(fixture, "/lock").kind, NODE_DIR);
 }
 
-static void cancel_leaves_a_directory_that_is_in_use(void **state)
+TEST_F(cancel_leaves_a_directory_that_is_in_use)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create_as(fixture, 1, "/lock", false), ERR_OK);
     assert_int_equal(create_as(fixture, 2, "/lock/pid", false), ERR_OK);
     assert_int_equal(cancel_as(fixture, 3, 1), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/lock").children, 1);
 }
 
-static void cancel_leaves_a_file_that_somebody_has_written(void **state)
+TEST_F(cancel_leaves_a_file_that_somebody_has_written)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
 
     for (uint32_t level = FEATURE_CANCELS - 1; level <= FEATURE_CANCELS; level++) {
@@ -359,10 +316,8 @@ static void cancel_leaves_a_file_that_somebody_has_written(void **state)
 }
 
 /* A program may move a file by link(2) and unlink(2). */
-static void cancel_leaves_the_last_name_of_a_file(void **state)
+TEST_F(cancel_leaves_the_last_name_of_a_file)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_CANCELS), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/a", NODE_FILE, "text"), ERR_OK);
     assert_int_equal(fixture_link(fixture, "/a", "/b"), ERR_OK);
@@ -372,10 +327,8 @@ static void cancel_leaves_the_last_name_of_a_file(void **state)
     fixture_expect_data(fixture, "/b", "text");
 }
 
-static void cancel_of_itself_or_the_future_is_invalid(void **state)
+TEST_F(cancel_of_itself_or_the_future_is_invalid)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(cancel_as(fixture, 5, 5), ERR_INVALID);
     assert_int_equal(cancel_as(fixture, 6, 7), ERR_INVALID);
     assert_int_equal(cancel_as(fixture, 7, 0), ERR_INVALID);
@@ -383,9 +336,8 @@ static void cancel_of_itself_or_the_future_is_invalid(void **state)
 
 /* ---- ephemeral nodes ---- */
 
-static void ephemeral_nodes_go_with_their_session(void **state)
+TEST_F(ephemeral_nodes_go_with_their_session)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t first = fixture->session;
     struct node_attr attr;
 
@@ -404,10 +356,8 @@ static void ephemeral_nodes_go_with_their_session(void **state)
     assert_int_equal(fixture_attr(fixture, "/svc").children, 1);
 }
 
-static void ephemeral_node_that_was_removed_or_renamed_is_no_trouble(void **state)
+TEST_F(ephemeral_node_that_was_removed_or_renamed_is_no_trouble)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create_ephemeral(fixture, "/a", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_create_ephemeral(fixture, "/b", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_create_ephemeral(fixture, "/c", NODE_FILE), ERR_OK);
@@ -420,9 +370,8 @@ static void ephemeral_node_that_was_removed_or_renamed_is_no_trouble(void **stat
     assert_int_equal(tree_node_count(fixture->tree), 1);
 }
 
-static void ephemeral_directory_takes_all_below_it_along_children_first(void **state)
+TEST_F(ephemeral_directory_takes_all_below_it_along_children_first)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t first = fixture->session;
     const struct tree_change *changes = NULL;
 
@@ -447,10 +396,8 @@ static void ephemeral_directory_takes_all_below_it_along_children_first(void **s
     assert_int_equal(tree_node_count(fixture->tree), 2);
 }
 
-static void nested_ephemeral_nodes_of_one_session_go_once(void **state)
+TEST_F(nested_ephemeral_nodes_of_one_session_go_once)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
     assert_int_equal(fixture_create_ephemeral(fixture, "/lock/a", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_close(fixture, fixture->session, 1), ERR_OK);
@@ -458,9 +405,8 @@ static void nested_ephemeral_nodes_of_one_session_go_once(void **state)
     assert_int_equal(tree_node_count(fixture->tree), 1);
 }
 
-static void session_with_many_nodes_closes_in_one_entry(void **state)
+TEST_F(session_with_many_nodes_closes_in_one_entry)
 {
-    struct tree_fixture *fixture = *state;
     char path[32];
 
     assert_int_equal(fixture_create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
@@ -502,9 +448,8 @@ static enum err come_as(struct tree_fixture *fixture, bool attach, const char *h
     return err;
 }
 
-static void session_has_the_name_of_its_client(void **state)
+TEST_F(session_has_the_name_of_its_client)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_session session;
     char long_name[HOST_NAME_BYTES_MAX + 2];
 
@@ -523,46 +468,4 @@ static void session_has_the_name_of_its_client(void **state)
     memset(long_name, 'x', sizeof(long_name) - 1);
     long_name[sizeof(long_name) - 1] = '\0';
     assert_int_equal(come_as(fixture, /* attach */ true, long_name, ""), ERR_MALFORMED);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(session_id_is_the_index_of_its_open_entry),
-        TEST(open_that_is_sent_again_gives_the_same_session),
-        TEST(attach_raises_the_epoch),
-        TEST(session_has_the_name_of_its_client),
-        TEST(attach_that_is_sent_again_keeps_the_epoch),
-        TEST(attach_needs_session_and_password),
-        TEST(close_ends_a_session),
-        TEST(close_with_an_older_epoch_does_nothing),
-        TEST(unknown_session_is_expired_before_anything_else),
-        TEST(a_repeated_command_is_answered_but_not_applied),
-        TEST(a_repeated_sequential_create_keeps_its_name),
-        TEST(refusals_are_kept_too),
-        TEST(answer_of_a_node_that_is_gone_has_no_attributes),
-        TEST(answers_survive_a_restart_and_an_attach),
-        TEST(sequences_may_come_in_any_order_within_the_window),
-        TEST(sequence_older_than_its_slot_has_lost_its_answer),
-        TEST(a_command_whose_answer_the_client_has_is_not_applied),
-        TEST(kept_answers_never_need_more_rows_than_the_window),
-        TEST(sessions_number_their_commands_separately),
-        TEST(a_cancelled_command_that_was_not_applied_is_never_applied),
-        TEST(cancel_of_an_applied_write_gives_its_answer),
-        TEST(a_cancel_undoes_a_created_lock),
-        TEST(cancel_leaves_a_lock_that_somebody_else_has_made_since),
-        TEST(cancel_leaves_a_directory_that_is_in_use),
-        TEST(cancel_leaves_a_file_that_somebody_has_written),
-        TEST(cancel_leaves_the_last_name_of_a_file),
-        TEST(cancel_of_itself_or_the_future_is_invalid),
-        TEST(ephemeral_nodes_go_with_their_session),
-        TEST(ephemeral_node_that_was_removed_or_renamed_is_no_trouble),
-        TEST(ephemeral_directory_takes_all_below_it_along_children_first),
-        TEST(nested_ephemeral_nodes_of_one_session_go_once),
-        TEST(session_with_many_nodes_closes_in_one_entry),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,17 +4,11 @@
  * argument.
  */
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "common/parse.h"
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define RANDOM_RUNS  8u
@@ -31,6 +25,8 @@ static int setup(void **state)
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, "0123456789"), ERR_OK);
     return 0;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 static enum err stage_range(struct tree_fixture *fixture, uint64_t stage, uint32_t part,
                             uint64_t offset, const char *text)
@@ -73,9 +69,8 @@ static size_t staged_rows(struct tree_fixture *fixture)
     return count;
 }
 
-static void parts_come_between_the_truncate_and_the_ranges(void **state)
+TEST_F(parts_come_between_the_truncate_and_the_ranges)
 {
-    struct tree_fixture *fixture = *state;
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
 
@@ -103,9 +98,8 @@ static void expect_old_data(struct tree_fixture *fixture)
     fixture_expect_data(fixture, "/f", "0123456789");
 }
 
-static void a_long_write_takes_several_turns_and_is_seen_when_it_is_done(void **state)
+TEST_F(a_long_write_takes_several_turns_and_is_seen_when_it_is_done)
 {
-    struct tree_fixture *fixture = *state;
     static const uint8_t data[FILE_BYTES_MAX];
     const unsigned parts = 8;
 
@@ -122,9 +116,8 @@ static void a_long_write_takes_several_turns_and_is_seen_when_it_is_done(void **
     assert_int_equal(staged_rows(fixture), 0);
 }
 
-static void a_stage_is_used_once(void **state)
+TEST_F(a_stage_is_used_once)
 {
-    struct tree_fixture *fixture = *state;
     Wire__WriteOp op = WIRE__WRITE_OP__INIT;
 
     assert_int_equal(stage_append(fixture, 1, 0, "x", 1), ERR_OK);
@@ -137,9 +130,8 @@ static void a_stage_is_used_once(void **state)
     fixture_expect_data(fixture, "/f", "0123456789xy");
 }
 
-static void a_write_whose_parts_are_not_all_there_changes_nothing(void **state)
+TEST_F(a_write_whose_parts_are_not_all_there_changes_nothing)
 {
-    struct tree_fixture *fixture = *state;
     Wire__WriteOp op = WIRE__WRITE_OP__INIT;
 
     assert_int_equal(stage_append(fixture, 1, 0, "x", 1), ERR_OK);
@@ -156,10 +148,8 @@ static void a_write_whose_parts_are_not_all_there_changes_nothing(void **state)
     fixture_expect_data(fixture, "/f", "0123456789xyz");
 }
 
-static void a_refused_write_keeps_the_stage(void **state)
+TEST_F(a_refused_write_keeps_the_stage)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(stage_range(fixture, 1, 0, (uint64_t)2 * MIB, "x"), ERR_OK);
     Wire__WriteOp *op = WRITE_OP(.if_version = true, .version = 9, .bytes_max = FILE_BYTES_LIMIT);
     assert_int_equal(commit(fixture, 1, 1, op), ERR_BAD_VERSION);
@@ -173,10 +163,8 @@ static void a_refused_write_keeps_the_stage(void **state)
     assert_int_equal(staged_rows(fixture), 0);
 }
 
-static void bad_parts_are_refused(void **state)
+TEST_F(bad_parts_are_refused)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(stage_append(fixture, 0, 0, "x", 1), ERR_INVALID);
     assert_int_equal(stage_append(fixture, 1, 0, "", 0), ERR_INVALID);
     assert_int_equal(stage_range(fixture, 1, 0, 5, ""), ERR_INVALID);
@@ -191,10 +179,8 @@ static void bad_parts_are_refused(void **state)
     assert_int_equal(staged_rows(fixture), 3);
 }
 
-static void a_dropped_stage_leaves_nothing(void **state)
+TEST_F(a_dropped_stage_leaves_nothing)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(drop(fixture, 1), ERR_OK);
     assert_int_equal(stage_append(fixture, 1, 0, "x", 1), ERR_OK);
     assert_int_equal(stage_append(fixture, 1, 1, "x", 1), ERR_OK);
@@ -205,9 +191,8 @@ static void a_dropped_stage_leaves_nothing(void **state)
     assert_int_equal(staged_rows(fixture), 0);
 }
 
-static void stages_belong_to_their_session_and_end_with_it(void **state)
+TEST_F(stages_belong_to_their_session_and_end_with_it)
 {
-    struct tree_fixture *fixture = *state;
     Wire__WriteOp op = WIRE__WRITE_OP__INIT;
     uint64_t first = fixture->session;
 
@@ -230,10 +215,8 @@ static enum err create_staged(struct tree_fixture *fixture, const char *path, ui
         CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .stage = stage, .stage_parts = parts));
 }
 
-static void a_new_node_may_have_its_data_from_a_stage(void **state)
+TEST_F(a_new_node_may_have_its_data_from_a_stage)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(create_staged(fixture, "/new", 7, 2), ERR_MALFORMED);
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
     assert_int_equal(stage_append(fixture, 7, 0, "first ", 6), ERR_OK);
@@ -246,10 +229,8 @@ static void a_new_node_may_have_its_data_from_a_stage(void **state)
     assert_int_equal(staged_rows(fixture), 0);
 }
 
-static void a_client_of_zookeeper_comes_back_without_its_stages(void **state)
+TEST_F(a_client_of_zookeeper_comes_back_without_its_stages)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
     fixture_open_in_order(fixture, 9);
     assert_int_equal(stage_append(fixture, 1, 0, "x", 1), ERR_OK);
@@ -258,9 +239,8 @@ static void a_client_of_zookeeper_comes_back_without_its_stages(void **state)
     assert_int_equal(staged_rows(fixture), 0);
 }
 
-static void a_session_has_a_limit_of_staged_bytes(void **state)
+TEST_F(a_session_has_a_limit_of_staged_bytes)
 {
-    struct tree_fixture *fixture = *state;
     uint8_t *bytes = calloc(1, FILE_BYTES_MAX);
     const uint32_t fit = STAGED_BYTES_MAX / (FILE_BYTES_MAX + STAGE_PART_BYTES + 5);
 
@@ -275,9 +255,8 @@ static void a_session_has_a_limit_of_staged_bytes(void **state)
     free(bytes);
 }
 
-static void a_repeated_command_stages_once(void **state)
+TEST_F(a_repeated_command_stages_once)
 {
-    struct tree_fixture *fixture = *state;
     Wire__WriteOp op = WIRE__WRITE_OP__INIT;
 
     assert_int_equal(stage_append(fixture, 1, 0, "x", 1), ERR_OK);
@@ -291,9 +270,8 @@ static void a_repeated_command_stages_once(void **state)
     fixture_expect_data(fixture, "/f", "0123456789x");
 }
 
-static void the_greatest_file_is_written_by_one_small_entry(void **state)
+TEST_F(the_greatest_file_is_written_by_one_small_entry)
 {
-    struct tree_fixture *fixture = *state;
     uint8_t *bytes = malloc(FILE_BYTES_MAX);
     struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
     struct tree_identity trusted = {.trusted = true};
@@ -399,38 +377,19 @@ static void random_run(uint64_t seed)
     fixture_free(fixture);
 }
 
-static void random_parts_make_the_file_that_a_flat_model_has(void **state)
+TEST(random_parts_make_the_file_that_a_flat_model_has)
 {
-    (void)state;
     for (uint64_t seed = first_seed; seed < first_seed + RANDOM_RUNS; seed++) {
         print_message("# seed %" PRIu64 "\n", seed);
         random_run(seed);
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(parts_come_between_the_truncate_and_the_ranges),
-        TEST(a_long_write_takes_several_turns_and_is_seen_when_it_is_done),
-        TEST(a_stage_is_used_once),
-        TEST(a_write_whose_parts_are_not_all_there_changes_nothing),
-        TEST(a_refused_write_keeps_the_stage),
-        TEST(bad_parts_are_refused),
-        TEST(a_dropped_stage_leaves_nothing),
-        TEST(stages_belong_to_their_session_and_end_with_it),
-        TEST(a_new_node_may_have_its_data_from_a_stage),
-        TEST(a_client_of_zookeeper_comes_back_without_its_stages),
-        TEST(a_session_has_a_limit_of_staged_bytes),
-        TEST(a_repeated_command_stages_once),
-        TEST(the_greatest_file_is_written_by_one_small_entry),
-        cmocka_unit_test(random_parts_make_the_file_that_a_flat_model_has),
-    };
     if (argc > 1 && parse_u64(argv[1], 1, UINT32_MAX, &first_seed) != ERR_OK) {
         (void)fprintf(stderr, "usage: %s [SEED]\n", argv[0]);
         return 2;
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

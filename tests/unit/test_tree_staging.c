@@ -3,17 +3,10 @@
  * Tests of the tree: staging places, nodes restored from a snapshot with all their attributes, and the last writer
  * of a file.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define MANY (3u * ENDING_NODES_MAX)
@@ -23,6 +16,8 @@ static int setup(void **state)
     (void)fixture_setup(state);
     return fixture_raise(*state, FEATURE_WRITERS) == ERR_OK ? 0 : -1;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 static enum err stage(struct tree_fixture *fixture, const char *path)
 {
@@ -67,9 +62,8 @@ static unsigned end_session(struct tree_fixture *fixture, uint64_t session)
     return entries;
 }
 
-static void nodes_left_in_a_staging_place_are_removed_in_parts_with_its_session(void **state)
+TEST_F(nodes_left_in_a_staging_place_are_removed_in_parts_with_its_session)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t maker = fixture->session;
     uint64_t nodes = tree_node_count(fixture->tree);
     struct node_attr attr;
@@ -117,15 +111,13 @@ static uint64_t digest_behind_end(bool restarts)
     return digest;
 }
 
-static void a_replica_that_starts_anew_removes_the_same_nodes_in_each_entry(void **state)
+TEST(a_replica_that_starts_anew_removes_the_same_nodes_in_each_entry)
 {
-    (void)state;
     assert_int_equal(digest_behind_end(/* restarts */ true), digest_behind_end(false));
 }
 
-static void a_node_that_was_moved_out_of_a_staging_place_stays(void **state)
+TEST_F(a_node_that_was_moved_out_of_a_staging_place_stays)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t maker = fixture->session;
 
     make(fixture, "/old", NODE_DIR);
@@ -140,7 +132,7 @@ static void a_node_that_was_moved_out_of_a_staging_place_stays(void **state)
 }
 
 /* A restored node has its former attributes and no others. */
-static void a_staging_place_takes_no_acl_and_no_lifetime_from_its_directory(void **state)
+TEST_F(a_staging_place_takes_no_acl_and_no_lifetime_from_its_directory)
 {
     /* u::rwx u:1001:rwx g::r-x m::rwx o::r-x */
     static const uint8_t acl[] = {2,   0,   0,   0,    1,   0,    7,    0,   255, 255, 255,
@@ -148,7 +140,6 @@ static void a_staging_place_takes_no_acl_and_no_lifetime_from_its_directory(void
                                   5,   0,   255, 255,  255, 255,  0x10, 0,   7,   0,   255,
                                   255, 255, 255, 0x20, 0,   5,    0,    255, 255, 255, 255};
     static const char name[] = "system.posix_acl_default";
-    struct tree_fixture *fixture = *state;
 
     make(fixture, "/d", NODE_DIR);
     Wire__XattrOp *inherited = XATTR_OP(.name = wire_bytes(name, strlen(name)),
@@ -167,11 +158,8 @@ static void a_staging_place_takes_no_acl_and_no_lifetime_from_its_directory(void
     assert_int_equal(fixture_link(fixture, "/d/s/f", "/d/s/t/f"), ERR_OK);
 }
 
-static void
-only_trusted_clients_make_a_staging_place_and_none_in_an_ephemeral_directory(void **state)
+TEST_F(only_trusted_clients_make_a_staging_place_and_none_in_an_ephemeral_directory)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__CreateOp *create =
         CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0777, .ephemeral = true);
     assert_int_equal(fixture_create_with(fixture, "/e", create), ERR_OK);
@@ -183,9 +171,8 @@ only_trusted_clients_make_a_staging_place_and_none_in_an_ephemeral_directory(voi
     assert_int_equal(stage(fixture, "/s"), ERR_PERM);
 }
 
-static void a_restored_node_gets_all_its_attributes_back(void **state)
+TEST_F(a_restored_node_gets_all_its_attributes_back)
 {
-    struct tree_fixture *fixture = *state;
     Wire__StampOp stamp = WIRE__STAMP_OP__INIT;
     struct tree_address address = {.path = (const uint8_t *)"/d", .path_len = 2};
     struct tree_identity reader = fixture_reader(fixture);
@@ -252,9 +239,8 @@ static void become(struct tree_fixture *fixture, const char *writer)
 }
 
 /* This holds whatever else the row has: flags, a holder, inline or separate data. */
-static void the_last_writer_stays_with_the_data(void **state)
+TEST_F(the_last_writer_stays_with_the_data)
 {
-    struct tree_fixture *fixture = *state;
     char large[2 * DATA_INLINE_BYTES_MAX];
 
     memset(large, 'x', sizeof(large));
@@ -302,9 +288,8 @@ static int64_t written_ns(struct tree_fixture *fixture, const char *path)
     return time_ns;
 }
 
-static void the_time_of_the_last_write_does_not_change_with_the_mtime(void **state)
+TEST_F(the_time_of_the_last_write_does_not_change_with_the_mtime)
 {
-    struct tree_fixture *fixture = *state;
     int64_t time_ns = 0;
 
     become(fixture, "web1 0 vi");
@@ -323,9 +308,8 @@ static void the_time_of_the_last_write_does_not_change_with_the_mtime(void **sta
     assert_true(written_ns(fixture, "/a") > time_ns);
 }
 
-static void a_user_who_may_not_read_a_file_learns_nothing_of_its_writer(void **state)
+TEST_F(a_user_who_may_not_read_a_file_learns_nothing_of_its_writer)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_address address = {.path = (const uint8_t *)"/a", .path_len = 2};
     struct tree_identity reader;
     struct buffer writer = {0};
@@ -344,33 +328,12 @@ static void a_user_who_may_not_read_a_file_learns_nothing_of_its_writer(void **s
     buffer_done(&writer);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-
-static void a_node_with_children_is_not_replaced_whatever_it_looks_like(void **state)
+TEST_F(a_node_with_children_is_not_replaced_whatever_it_looks_like)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/plain", NODE_PLAIN);
     make(fixture, "/plain/child", NODE_FILE);
     make(fixture, "/file", NODE_FILE);
     Wire__Op *any = REQUEST_STAMP(AT("/plain"), .whole = true, .face = WIRE__FACE__FACE_FILE)->op;
     assert_int_equal(fixture_apply(fixture, any), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/file", "/plain", FIXTURE_RENAME), ERR_NOT_EMPTY);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(nodes_left_in_a_staging_place_are_removed_in_parts_with_its_session),
-        cmocka_unit_test(a_replica_that_starts_anew_removes_the_same_nodes_in_each_entry),
-        TEST(a_node_that_was_moved_out_of_a_staging_place_stays),
-        TEST(a_staging_place_takes_no_acl_and_no_lifetime_from_its_directory),
-        TEST(only_trusted_clients_make_a_staging_place_and_none_in_an_ephemeral_directory),
-        TEST(a_restored_node_gets_all_its_attributes_back),
-        TEST(the_last_writer_stays_with_the_data),
-        TEST(the_time_of_the_last_write_does_not_change_with_the_mtime),
-        TEST(a_user_who_may_not_read_a_file_learns_nothing_of_its_writer),
-        TEST(a_node_with_children_is_not_replaced_whatever_it_looks_like),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

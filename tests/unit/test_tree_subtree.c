@@ -2,16 +2,10 @@
  *
  * Tests of the tree: the recursive removal.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "common/version.h"
 #include "fs/client/request.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define MANY (3u * REMOVE_NODES_MAX)
@@ -22,6 +16,8 @@ static int setup(void **state)
     (void)fixture_setup(state);
     return fixture_raise(*state, FEATURE_SUBTREES) == ERR_OK ? 0 : -1;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 static void make(struct tree_fixture *fixture, const char *path, Wire__Kind kind, uint32_t mode)
 {
@@ -88,9 +84,8 @@ static void resend(struct tree_fixture *fixture, uint64_t sequence, enum err err
     assert_int_equal(fixture->result.change_count, 0);
 }
 
-static void a_subtree_is_removed_in_full_batches_with_an_event_for_each_node(void **state)
+TEST_F(a_subtree_is_removed_in_full_batches_with_an_event_for_each_node)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t nodes = 0;
 
     make_dir(fixture, "/d");
@@ -109,9 +104,8 @@ static void a_subtree_is_removed_in_full_batches_with_an_event_for_each_node(voi
     assert_int_equal(fixture_remove_subtree(fixture, "/d"), ERR_NO_NODE);
 }
 
-static void the_root_is_emptied_and_stays(void **state)
+TEST_F(the_root_is_emptied_and_stays)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t nodes = 0;
 
     make_files(fixture, "/", REMOVE_NODES_MAX);
@@ -120,9 +114,8 @@ static void the_root_is_emptied_and_stays(void **state)
     assert_int_equal(fixture_attr(fixture, "/").children, 0);
 }
 
-static void nodes_created_before_the_cursor_are_removed_too(void **state)
+TEST_F(nodes_created_before_the_cursor_are_removed_too)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t nodes = REMOVE_NODES_MAX;
 
     make_dir(fixture, "/d");
@@ -138,9 +131,8 @@ static void nodes_created_before_the_cursor_are_removed_too(void **state)
     assert_int_equal(nodes, MANY + 50 + 1);
 }
 
-static void large_files_make_a_batch_shorter(void **state)
+TEST_F(large_files_make_a_batch_shorter)
 {
-    struct tree_fixture *fixture = *state;
     Wire__WriteOp *grow = WIRE(WriteOp, write_op, .truncate = true, .truncate_bytes = 60 * MIB,
                                .bytes_max = 64 * MIB);
     char path[16];
@@ -155,9 +147,8 @@ static void large_files_make_a_batch_shorter(void **state)
     assert_int_equal(fixture->result.removed_nodes, REMOVE_NODES_MAX / 61 + 1);
 }
 
-static void a_removal_stops_at_the_first_refused_node_and_names_it(void **state)
+TEST_F(a_removal_stops_at_the_first_refused_node_and_names_it)
 {
-    struct tree_fixture *fixture = *state;
     static const struct {
         uint32_t mode;
         enum err err;
@@ -182,10 +173,8 @@ static void a_removal_stops_at_the_first_refused_node_and_names_it(void **state)
     }
 }
 
-static void a_refused_top_is_emptied_and_stays(void **state)
+TEST_F(a_refused_top_is_emptied_and_stays)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/closed", WIRE__KIND__KIND_DIR, 0755);
     make_dir(fixture, "/closed/d");
     make_files(fixture, "/closed/d/", 3);
@@ -194,9 +183,8 @@ static void a_refused_top_is_emptied_and_stays(void **state)
     assert_int_equal(fixture_attr(fixture, "/closed/d").children, 0);
 }
 
-static void a_directory_with_a_history_is_emptied_and_keeps_its_past(void **state)
+TEST_F(a_directory_with_a_history_is_emptied_and_keeps_its_past)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_address past = {.path = (const uint8_t *)"/d/h/e/7", .path_len = 8};
     struct tree_identity reader = fixture_reader(fixture);
     struct node_attr attr;
@@ -213,10 +201,8 @@ static void a_directory_with_a_history_is_emptied_and_keeps_its_past(void **stat
     assert_int_equal(attr.data_bytes, strlen("text"));
 }
 
-static void a_retry_gets_the_same_answer_and_removes_nothing(void **state)
+TEST_F(a_retry_gets_the_same_answer_and_removes_nothing)
 {
-    struct tree_fixture *fixture = *state;
-
     make_dir(fixture, "/d");
     make(fixture, "/d/e", WIRE__KIND__KIND_DIR, 0755);
     make_files(fixture, "/d/e/", 1);
@@ -239,9 +225,8 @@ static void a_retry_gets_the_same_answer_and_removes_nothing(void **state)
     expect_name(fixture, "/e/0");
 }
 
-static void a_subtree_deeper_than_any_path_is_refused(void **state)
+TEST_F(a_subtree_deeper_than_any_path_is_refused)
 {
-    struct tree_fixture *fixture = *state;
     char name[200];
     uint64_t nodes = 0;
 
@@ -261,9 +246,8 @@ static void a_subtree_deeper_than_any_path_is_refused(void **state)
     }
 }
 
-static void the_operation_takes_no_condition_and_is_no_part_of_a_transaction(void **state)
+TEST_F(the_operation_takes_no_condition_and_is_no_part_of_a_transaction)
 {
-    struct tree_fixture *fixture = *state;
     Wire__Op *op = REQUEST_REMOVE(AT_PATH("/d", 2), .recursive = true)->op;
     Wire__Part *part = WIRE(Part, part, .body_case = WIRE__PART__BODY_REMOVE, .remove = op->remove);
     Wire__MultiOp *multi = WIRE(MultiOp, multi_op, .n_parts = 1, .parts = &part);
@@ -274,32 +258,9 @@ static void the_operation_takes_no_condition_and_is_no_part_of_a_transaction(voi
     assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
 }
 
-static void a_lower_feature_level_refuses_the_operation(void **state)
+TEST_WITH(a_lower_feature_level_refuses_the_operation, fixture_setup, fixture_teardown)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_SUBTREES - 1), ERR_OK);
     make_dir(fixture, "/d");
     assert_int_equal(fixture_remove_subtree(fixture, "/d"), ERR_MALFORMED);
-}
-
-#define test(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        test(a_subtree_is_removed_in_full_batches_with_an_event_for_each_node),
-        test(the_root_is_emptied_and_stays),
-        test(nodes_created_before_the_cursor_are_removed_too),
-        test(large_files_make_a_batch_shorter),
-        test(a_removal_stops_at_the_first_refused_node_and_names_it),
-        test(a_refused_top_is_emptied_and_stays),
-        test(a_directory_with_a_history_is_emptied_and_keeps_its_past),
-        test(a_retry_gets_the_same_answer_and_removes_nothing),
-        test(a_subtree_deeper_than_any_path_is_refused),
-        test(the_operation_takes_no_condition_and_is_no_part_of_a_transaction),
-        cmocka_unit_test_setup_teardown(a_lower_feature_level_refuses_the_operation, fixture_setup,
-                                        fixture_teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,16 +3,9 @@
  * Tests of the tree: dates that go back, and times to live that do not depend on them. All of this is
  * from FEATURE_GUARDS on.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define S   INT64_C(1000000000)
@@ -28,11 +21,12 @@ static int setup(void **state)
     return fixture_raise(fixture, FEATURE_GUARDS) == ERR_OK ? 0 : -1;
 }
 
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
+
 /* ---- dates ---- */
 
-static void dates_go_back_when_a_wrong_clock_is_corrected(void **state)
+TEST_F(dates_go_back_when_a_wrong_clock_is_corrected)
 {
-    struct tree_fixture *fixture = *state;
     int64_t right_ns = fixture->now_ns;
 
     fixture->now_ns = right_ns + 2 * DAY;
@@ -58,10 +52,9 @@ static int64_t names_time_after(struct tree_fixture *fixture, int64_t now_ns)
     return fixture_attr(fixture, "/d").children_mtime_ns;
 }
 
-static void time_of_a_directory_changes_with_each_change_and_stays_near_the_date(void **state)
+TEST_F(time_of_a_directory_changes_with_each_change_and_stays_near_the_date)
 {
     static const int64_t set_ns[] = {30 * DAY, -30 * DAY, INT64_MAX, INT64_MIN, 3 * S};
-    struct tree_fixture *fixture = *state;
     int64_t now_ns = fixture->now_ns;
     int64_t before_ns = 0;
 
@@ -83,9 +76,8 @@ static void time_of_a_directory_changes_with_each_change_and_stays_near_the_date
     assert_true(names_time_after(fixture, now_ns - DAY) == now_ns - DAY);
 }
 
-static void before_that_level_dates_only_grow(void **state)
+TEST_WITH(before_that_level_dates_only_grow, fixture_setup, fixture_teardown)
 {
-    struct tree_fixture *fixture = *state;
     int64_t ahead_ns = 5 * DAY;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_GUARDS - 1), ERR_OK);
@@ -133,10 +125,8 @@ static bool look_at(struct tree_fixture *fixture, uint64_t age_ms)
     return true;
 }
 
-static void time_to_live_is_counted_by_age_whatever_the_date(void **state)
+TEST_F(time_to_live_is_counted_by_age_whatever_the_date)
 {
-    struct tree_fixture *fixture = *state;
-
     create_ttl(fixture, "/t", 1000);
     fixture->now_ns += 2 * DAY;
     assert_true(look_at(fixture, 500)); /* the time to live starts at this age */
@@ -149,10 +139,8 @@ static void time_to_live_is_counted_by_age_whatever_the_date(void **state)
     assert_int_equal(tree_age_ms(fixture->tree), 1501);
 }
 
-static void writing_and_touching_restart_the_time_to_live(void **state)
+TEST_F(writing_and_touching_restart_the_time_to_live)
 {
-    struct tree_fixture *fixture = *state;
-
     create_ttl(fixture, "/t", 1000);
     assert_true(look_at(fixture, 100));
     assert_int_equal(fixture_write(fixture, "/t", "alive"), ERR_OK);
@@ -170,10 +158,8 @@ static void writing_and_touching_restart_the_time_to_live(void **state)
     assert_false(fixture_exists(fixture, "/t"));
 }
 
-static void the_age_never_falls_and_is_logged_while_a_node_depends_on_it(void **state)
+TEST_F(the_age_never_falls_and_is_logged_while_a_node_depends_on_it)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_false(look_at(fixture, 100000000)); /* no node depends on the age yet */
     create_ttl(fixture, "/t", TTL_MS_MAX);
     create_ttl(fixture, "/u", TTL_MS_MAX);
@@ -190,10 +176,8 @@ static void the_age_never_falls_and_is_logged_while_a_node_depends_on_it(void **
 }
 
 /* The node is created at the previous level, and is due by its date. */
-static void the_time_to_live_of_older_nodes_starts_with_the_level(void **state)
+TEST_WITH(the_time_to_live_of_older_nodes_starts_with_the_level, fixture_setup, fixture_teardown)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
     create_ttl(fixture, "/t", 1000);
     fixture->now_ns += DAY;
@@ -202,22 +186,4 @@ static void the_time_to_live_of_older_nodes_starts_with_the_level(void **state)
     assert_true(fixture_exists(fixture, "/t"));
     assert_true(look_at(fixture, 1011));
     assert_false(fixture_exists(fixture, "/t"));
-}
-
-#define TEST(name)          cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-#define test_at_first(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(dates_go_back_when_a_wrong_clock_is_corrected),
-        TEST(time_of_a_directory_changes_with_each_change_and_stays_near_the_date),
-        test_at_first(before_that_level_dates_only_grow),
-        TEST(time_to_live_is_counted_by_age_whatever_the_date),
-        TEST(writing_and_touching_restart_the_time_to_live),
-        TEST(the_age_never_falls_and_is_logged_while_a_node_depends_on_it),
-        test_at_first(the_time_to_live_of_older_nodes_starts_with_the_level),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,18 +2,12 @@
  *
  * Tests of the tree: stored attributes, and the times of data.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 #include "common/version.h"
 #include "server/tree/tree_node.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static int setup(void **state)
@@ -24,6 +18,8 @@ static int setup(void **state)
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, "small data"), ERR_OK);
     return 0;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 static enum err set_bytes(struct tree_fixture *fixture, const char *path, const char *name,
                           const void *value, size_t len)
@@ -74,10 +70,8 @@ static void expect(struct tree_fixture *fixture, const char *path, const char *t
     buffer_done(&list);
 }
 
-static void attributes_are_set_changed_and_removed_in_order_of_their_names(void **state)
+TEST_F(attributes_are_set_changed_and_removed_in_order_of_their_names)
 {
-    struct tree_fixture *fixture = *state;
-
     expect(fixture, "/f", "", "");
     assert_int_equal(set(fixture, "/f", "user.b", "2"), ERR_OK);
     assert_int_equal(set(fixture, "/f", "user.bb", "3"), ERR_OK);
@@ -97,9 +91,8 @@ static void attributes_are_set_changed_and_removed_in_order_of_their_names(void 
 }
 
 /* A row without attributes has the format from before attributes existed. */
-static void the_row_of_a_node_has_flags_only_while_it_has_attributes(void **state)
+TEST_F(the_row_of_a_node_has_flags_only_while_it_has_attributes)
 {
-    struct tree_fixture *fixture = *state;
     const struct node_name name = {.len = 1, .bytes = (const uint8_t *)"h"};
     struct row_key key = key_of_children(ROOT_INO, tree_cookie(name));
     size_t len = 0;
@@ -124,10 +117,8 @@ static void the_row_of_a_node_has_flags_only_while_it_has_attributes(void **stat
     fixture_expect_data(fixture, "/h", "other data");
 }
 
-static void create_and_replace_check_whether_the_attribute_exists(void **state)
+TEST_F(create_and_replace_check_whether_the_attribute_exists)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__XattrOp *op = XATTR_OP(.name = wire_bytes("user.a", 6), .replace = true);
     assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_XATTR_NONE);
     op->create = true;
@@ -145,9 +136,8 @@ static void create_and_replace_check_whether_the_attribute_exists(void **state)
     assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_MALFORMED);
 }
 
-static void only_names_of_users_are_stored(void **state)
+TEST_F(only_names_of_users_are_stored)
 {
-    struct tree_fixture *fixture = *state;
     char name[5 + XATTR_NAME_BYTES_MAX + 2];
 
     memset(name, 'n', sizeof(name));
@@ -168,9 +158,8 @@ static void only_names_of_users_are_stored(void **state)
     expect(fixture, "/f", "user.znod=x;", "");
 }
 
-static void the_attributes_of_a_node_have_a_limit(void **state)
+TEST_F(the_attributes_of_a_node_have_a_limit)
 {
-    struct tree_fixture *fixture = *state;
     uint8_t *value = calloc(1, XATTRS_BYTES_MAX);
 
     assert_non_null(value);
@@ -183,9 +172,8 @@ static void the_attributes_of_a_node_have_a_limit(void **state)
     free(value);
 }
 
-static void setting_needs_write_permission_and_getting_needs_read_permission(void **state)
+TEST_F(setting_needs_write_permission_and_getting_needs_read_permission)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
     struct buffer list = {0};
     struct buffer holder = {0};
@@ -207,10 +195,8 @@ static void setting_needs_write_permission_and_getting_needs_read_permission(voi
     buffer_done(&list);
 }
 
-static void only_files_and_directories_have_attributes(void **state)
+TEST_F(only_files_and_directories_have_attributes)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/link", NODE_SYMLINK, "f"), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/pipe", NODE_FIFO, ""), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/plain", NODE_PLAIN, ""), ERR_OK);
@@ -222,9 +208,8 @@ static void only_files_and_directories_have_attributes(void **state)
     expect(fixture, "/", "user.a=root;", "");
 }
 
-static void a_change_shows_in_ctime_and_as_an_event(void **state)
+TEST_F(a_change_shows_in_ctime_and_as_an_event)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr before = fixture_attr(fixture, "/f");
 
     fixture->now_ns = 5555;
@@ -240,10 +225,8 @@ static void a_change_shows_in_ctime_and_as_an_event(void **state)
 }
 
 /* fixture_recount counts the rows. */
-static void attributes_move_and_go_with_their_node(void **state)
+TEST_F(attributes_move_and_go_with_their_node)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/g", NODE_FILE, ""), ERR_OK);
     assert_int_equal(set(fixture, "/f", "user.a", "f"), ERR_OK);
     assert_int_equal(set(fixture, "/g", "user.a", "g"), ERR_OK);
@@ -256,9 +239,8 @@ static void attributes_move_and_go_with_their_node(void **state)
 
 /* ---- of_data ---- */
 
-static void the_time_of_the_data_of_a_directory_can_be_set(void **state)
+TEST_F(the_time_of_the_data_of_a_directory_can_be_set)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr attr;
 
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, ""), ERR_OK);
@@ -273,8 +255,6 @@ static void the_time_of_the_data_of_a_directory_can_be_set(void **state)
     op->set_uid = true;
     assert_int_equal(fixture_setattr(fixture, "/d", op), ERR_MALFORMED);
 }
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
 
 #define MANY       3000u
 #define MANY_MS    200u /* CPU time; setting them one by one took a second */
@@ -304,9 +284,8 @@ static void create_with_many(struct tree_fixture *fixture, const char *path, siz
     assert_int_equal(fixture_create_with(fixture, path, create), ERR_OK);
 }
 
-static void a_new_file_has_the_last_of_each_name_in_order(void **state)
+TEST_F(a_new_file_has_the_last_of_each_name_in_order)
 {
-    struct tree_fixture *fixture = *state;
     static const uint32_t levels[] = {FEATURE_POSIX, FEATURE_LARGE};
     static const char *const paths[] = {"/old", "/new"};
 
@@ -317,32 +296,12 @@ static void a_new_file_has_the_last_of_each_name_in_order(void **state)
     }
 }
 
-static void many_attributes_of_a_new_file_are_written_at_once(void **state)
+TEST_F(many_attributes_of_a_new_file_are_written_at_once)
 {
-    struct tree_fixture *fixture = *state;
     clock_t begin = 0;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_LARGE), ERR_OK);
     begin = clock();
     create_with_many(fixture, "/many", MANY);
     assert_true((clock() - begin) * 1000 / CLOCKS_PER_SEC < MANY_MS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(attributes_are_set_changed_and_removed_in_order_of_their_names),
-        TEST(the_row_of_a_node_has_flags_only_while_it_has_attributes),
-        TEST(create_and_replace_check_whether_the_attribute_exists),
-        TEST(only_names_of_users_are_stored),
-        TEST(the_attributes_of_a_node_have_a_limit),
-        TEST(setting_needs_write_permission_and_getting_needs_read_permission),
-        TEST(only_files_and_directories_have_attributes),
-        TEST(a_change_shows_in_ctime_and_as_an_event),
-        TEST(attributes_move_and_go_with_their_node),
-        TEST(the_time_of_the_data_of_a_directory_can_be_set),
-        TEST(a_new_file_has_the_last_of_each_name_in_order),
-        TEST(many_attributes_of_a_new_file_are_written_at_once),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,17 +4,10 @@
  * file has the cases that ZooKeeper lacks or does not survive. The random run begins with the seed that is given as
  * an argument.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/parse.h"
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define RANDOM_STEPS 6000u
@@ -40,6 +33,8 @@ static int setup(void **state)
     make(*state, "/zookeeper/quota", "");
     return 0;
 }
+
+FIXTURE(struct tree_fixture, setup, fixture_teardown);
 
 static const char *in_quota(const char *path, const char *name)
 {
@@ -68,10 +63,8 @@ static void expect(struct tree_fixture *fixture, const char *path, int count, in
 
 /* ---- counting ---- */
 
-static void existing_nodes_are_counted_whatever_the_creator_of_the_quota_says(void **state)
+TEST_F(existing_nodes_are_counted_whatever_the_creator_of_the_quota_says)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/q", "own");
     make(fixture, "/q/a", "12345");
     make(fixture, "/q/a/b", "");
@@ -87,9 +80,8 @@ static void existing_nodes_are_counted_whatever_the_creator_of_the_quota_says(vo
     expect(fixture, "/none", 1, 2);
 }
 
-static void counting_is_no_change_that_zookeeper_shows(void **state)
+TEST_F(counting_is_no_change_that_zookeeper_shows)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr before;
     struct node_attr after;
     const struct tree_change *change = NULL;
@@ -117,12 +109,11 @@ static void counting_is_no_change_that_zookeeper_shows(void **state)
     assert_false(tree_change_is_count(&fixture->result.changes[0]));
 }
 
-static void a_node_that_is_no_count_is_left_alone(void **state)
+TEST_F(a_node_that_is_no_count_is_left_alone)
 {
     static const char *const others[] = {
         "count", "count=", "count=x", "count=1,bytes=1.5", "count=9223372036854775808", "count=--1",
     };
-    struct tree_fixture *fixture = *state;
     char large[3000];
 
     set_limits(fixture, "/q", "count=9,bytes=9");
@@ -146,7 +137,7 @@ static void a_node_that_is_no_count_is_left_alone(void **state)
     fixture_expect_data(fixture, in_quota("/q", "zookeeper_stats"), "count=1,bytes=1");
 }
 
-static void counting_continues_from_any_numbers(void **state)
+TEST_F(counting_continues_from_any_numbers)
 {
     static const struct {
         const char *set;
@@ -159,7 +150,6 @@ static void counting_continues_from_any_numbers(void **state)
         {"count=9223372036854775807,bytes=-9223372036854775808",
          "count=-9223372036854775808,bytes=-9223372036854775805"},
     };
-    struct tree_fixture *fixture = *state;
 
     set_limits(fixture, "/q", "count=9,bytes=9");
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -171,10 +161,8 @@ static void counting_continues_from_any_numbers(void **state)
     }
 }
 
-static void a_quota_of_the_quotas_counts_them_but_not_its_own_counting(void **state)
+TEST_F(a_quota_of_the_quotas_counts_them_but_not_its_own_counting)
 {
-    struct tree_fixture *fixture = *state;
-
     Wire__QuotaOp *own = QUOTA_OP(.set_nodes = true, .nodes_max = 100);
     /* this quota also counts ZooKeeper's stats nodes */
     assert_int_equal(fixture_quota(fixture, "/", own), ERR_OK);
@@ -201,11 +189,10 @@ static void a_quota_of_the_quotas_counts_them_but_not_its_own_counting(void **st
     expect(fixture, "/zookeeper", 0, 0);
 }
 
-static void without_the_level_nothing_counts(void **state)
+TEST(without_the_level_nothing_counts)
 {
     struct tree_fixture *fixture = fixture_new();
 
-    (void)state;
     fixture_open(fixture, 1);
     fixture_become_trusted(fixture);
     make(fixture, "/zookeeper", "");
@@ -222,10 +209,8 @@ static void without_the_level_nothing_counts(void **state)
 
 /* ---- limits ---- */
 
-static void only_hard_limits_refuse_and_only_if_the_command_says_so(void **state)
+TEST_F(only_hard_limits_refuse_and_only_if_the_command_says_so)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/q", "");
     set_limits(fixture, "/q", "count=1,bytes=-1=;byteHardLimit=5;countHardLimit=-1");
     make(fixture, "/q/a", "123456");
@@ -254,10 +239,8 @@ static void only_hard_limits_refuse_and_only_if_the_command_says_so(void **state
 
 /* ---- renames ---- */
 
-static void a_rename_takes_its_count_along(void **state)
+TEST_F(a_rename_takes_its_count_along)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/q", "");
     make(fixture, "/r", "");
     set_limits(fixture, "/q", "countHardLimit=3,byteHardLimit=9");
@@ -285,10 +268,8 @@ static void a_rename_takes_its_count_along(void **state)
     expect(fixture, "/r", 2, 2);
 }
 
-static void a_node_with_children_cannot_be_renamed_across_quotas(void **state)
+TEST_F(a_node_with_children_cannot_be_renamed_across_quotas)
 {
-    struct tree_fixture *fixture = *state;
-
     make(fixture, "/q", "");
     make(fixture, "/q/d", "");
     make(fixture, "/q/d/f", "");
@@ -315,10 +296,8 @@ static void a_node_with_children_cannot_be_renamed_across_quotas(void **state)
     expect(fixture, "/late", 1, 0);
 }
 
-static void limits_that_are_moved_bind_where_they_are(void **state)
+TEST_F(limits_that_are_moved_bind_where_they_are)
 {
-    struct tree_fixture *fixture = *state;
-
     set_limits(fixture, "/q", "count=9,bytes=9");
     make(fixture, "/zookeeper/quota/r", "");
     assert_int_equal(fixture_rename(fixture, "/zookeeper/quota/q/zookeeper_limits",
@@ -361,10 +340,8 @@ static enum err create_two(struct tree_fixture *fixture, const char *path, bool 
     return fixture_apply(fixture, REQUEST_MULTI(pointers, 2)->op);
 }
 
-static void a_transaction_that_fails_has_counted_nothing(void **state)
+TEST_F(a_transaction_that_fails_has_counted_nothing)
 {
-    struct tree_fixture *fixture = *state;
-
     /* The tree's very first quota is rolled back too. */
     assert_int_equal(create_two(fixture, "/zookeeper/quota/q", /* fails */ true), ERR_NO_NODE);
     set_limits(fixture, "/q", "count=9,bytes=9");
@@ -374,9 +351,8 @@ static void a_transaction_that_fails_has_counted_nothing(void **state)
     expect(fixture, "/q", 1, 15);
 }
 
-static void the_nodes_of_a_session_are_subtracted_when_it_ends(void **state)
+TEST_F(the_nodes_of_a_session_are_subtracted_when_it_ends)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t first = fixture->session;
 
     make(fixture, "/q", "");
@@ -455,9 +431,8 @@ static void expect_recounted(struct tree_fixture *fixture, const char *path)
     buffer_done(&recounted);
 }
 
-static void counts_are_those_of_a_recount_whatever_happens(void **state)
+TEST_F(counts_are_those_of_a_recount_whatever_happens)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t random = first_seed;
 
     print_message("seed %llu\n", (unsigned long long)first_seed);
@@ -479,26 +454,8 @@ static void counts_are_those_of_a_recount_whatever_happens(void **state)
 
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-        TEST(existing_nodes_are_counted_whatever_the_creator_of_the_quota_says),
-        TEST(counting_is_no_change_that_zookeeper_shows),
-        TEST(a_node_that_is_no_count_is_left_alone),
-        TEST(counting_continues_from_any_numbers),
-        TEST(a_quota_of_the_quotas_counts_them_but_not_its_own_counting),
-        cmocka_unit_test(without_the_level_nothing_counts),
-        TEST(only_hard_limits_refuse_and_only_if_the_command_says_so),
-        TEST(a_rename_takes_its_count_along),
-        TEST(a_node_with_children_cannot_be_renamed_across_quotas),
-        TEST(limits_that_are_moved_bind_where_they_are),
-        TEST(a_transaction_that_fails_has_counted_nothing),
-        TEST(the_nodes_of_a_session_are_subtracted_when_it_ends),
-        TEST(counts_are_those_of_a_recount_whatever_happens),
-#undef TEST
-    };
-
     if (argc > 1 && parse_u64(argv[1], 1, UINT64_MAX, &first_seed) != ERR_OK) {
         return 2;
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_run_all(NULL, NULL);
 }

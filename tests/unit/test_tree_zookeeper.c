@@ -3,17 +3,9 @@
  * Tests of the tree's features for ZooKeeper clients: sessions with ordered commands, ACLs, names, and the nodes
  * that clients expect.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 /* The ids of a client, or an ACL, of one line. */
@@ -36,14 +28,11 @@ static void become_client(struct tree_fixture *fixture, struct buffer *ids, uint
     fixture->identity.zookeeper = wire_bytes(ids->data, ids->len);
 }
 
-static struct tree_fixture *begin(void **state, struct buffer *ids)
+static void begin(struct tree_fixture *fixture, struct buffer *ids)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
     line_of(ids, 0, "ip", "10.1.2.3");
     become_client(fixture, ids, 77);
-    return fixture;
 }
 
 static enum err create_as(struct tree_fixture *fixture, uint64_t sequence, const char *path)
@@ -59,10 +48,12 @@ static enum err set_acl(struct tree_fixture *fixture, const char *path, const st
                            SETATTR_OP(.set_acl = true, .acl = wire_bytes(acl->data, acl->len)));
 }
 
-static void the_standard_nodes_are_made_with_the_first_client(void **state)
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+
+TEST_F(the_standard_nodes_are_made_with_the_first_client)
 {
     struct buffer ids = {0};
-    struct tree_fixture *fixture = begin(state, &ids);
+    begin(fixture, &ids);
     struct node_attr root = fixture_attr(fixture, "/");
     struct node_attr config = fixture_attr(fixture, "/zookeeper/config");
 
@@ -77,10 +68,10 @@ static void the_standard_nodes_are_made_with_the_first_client(void **state)
     buffer_done(&ids);
 }
 
-static void the_standard_nodes_are_made_again_under_a_quota_of_them(void **state)
+TEST_F(the_standard_nodes_are_made_again_under_a_quota_of_them)
 {
     struct buffer ids = {0};
-    struct tree_fixture *fixture = begin(state, &ids);
+    begin(fixture, &ids);
     const char *nodes[] = {"/zookeeper/quota/zookeeper",
                            "/zookeeper/quota/zookeeper/zookeeper_limits",
                            "/zookeeper/quota/zookeeper/zookeeper_stats"};
@@ -98,10 +89,10 @@ static void the_standard_nodes_are_made_again_under_a_quota_of_them(void **state
     buffer_done(&ids);
 }
 
-static void a_command_that_comes_too_early_changes_nothing(void **state)
+TEST_F(a_command_that_comes_too_early_changes_nothing)
 {
     struct buffer ids = {0};
-    struct tree_fixture *fixture = begin(state, &ids);
+    begin(fixture, &ids);
     struct node_attr attr;
 
     assert_int_equal(create_as(fixture, 2, "/b"), ERR_OUT_OF_ORDER);
@@ -111,10 +102,10 @@ static void a_command_that_comes_too_early_changes_nothing(void **state)
     buffer_done(&ids);
 }
 
-static void a_repeated_command_is_ignored(void **state)
+TEST_F(a_repeated_command_is_ignored)
 {
     struct buffer ids = {0};
-    struct tree_fixture *fixture = begin(state, &ids);
+    begin(fixture, &ids);
 
     assert_int_equal(create_as(fixture, 1, "/a"), ERR_OK);
     assert_int_equal(create_as(fixture, 2, "/b"), ERR_OK);
@@ -124,10 +115,10 @@ static void a_repeated_command_is_ignored(void **state)
     buffer_done(&ids);
 }
 
-static void numbers_begin_anew_with_each_attachment(void **state)
+TEST_F(numbers_begin_anew_with_each_attachment)
 {
     struct buffer ids = {0};
-    struct tree_fixture *fixture = begin(state, &ids);
+    begin(fixture, &ids);
 
     assert_int_equal(create_as(fixture, 1, "/a"), ERR_OK);
     assert_int_equal(fixture_attach(fixture, fixture->session, 77, 78), ERR_OK);
@@ -137,11 +128,11 @@ static void numbers_begin_anew_with_each_attachment(void **state)
     buffer_done(&ids);
 }
 
-static void an_acl_binds_clients_and_follows_into_the_mode(void **state)
+TEST_F(an_acl_binds_clients_and_follows_into_the_mode)
 {
     struct buffer ids = {0};
     struct buffer acl = {0};
-    struct tree_fixture *fixture = begin(state, &ids);
+    begin(fixture, &ids);
     struct buffer found = {0};
     struct node_attr attr;
     struct tree_identity who = {.zookeeper = ids.data, .zookeeper_len = ids.len};
@@ -170,11 +161,11 @@ static void an_acl_binds_clients_and_follows_into_the_mode(void **state)
 }
 
 /* A mount may follow any symlink that it can reach; to ZooKeeper clients a symlink is a node with data. */
-static void the_acl_of_a_link_binds_its_readers(void **state)
+TEST_F(the_acl_of_a_link_binds_its_readers)
 {
     struct buffer ids = {0};
     struct buffer acl = {0};
-    struct tree_fixture *fixture = begin(state, &ids);
+    begin(fixture, &ids);
     struct buffer found = {0};
     struct node_attr attr;
     struct tree_identity who = {.zookeeper = ids.data, .zookeeper_len = ids.len};
@@ -196,11 +187,11 @@ static void the_acl_of_a_link_binds_its_readers(void **state)
     buffer_done(&ids);
 }
 
-static void a_change_reports_the_acl_of_a_removed_node(void **state)
+TEST_F(a_change_reports_the_acl_of_a_removed_node)
 {
     struct buffer ids = {0};
     struct buffer acl = {0};
-    struct tree_fixture *fixture = begin(state, &ids);
+    begin(fixture, &ids);
     const struct tree_change *change = NULL;
 
     assert_int_equal(create_as(fixture, ++fixture->sequence, "/a"), ERR_OK);
@@ -215,7 +206,7 @@ static void a_change_reports_the_acl_of_a_removed_node(void **state)
     buffer_done(&ids);
 }
 
-static void users_of_sasl_are_named_as_kerberos_does(void **state)
+TEST(users_of_sasl_are_named_as_kerberos_does)
 {
     static const struct {
         const char *user;
@@ -225,7 +216,6 @@ static void users_of_sasl_are_named_as_kerberos_does(void **state)
         {"a@b@c", false}, {"a/b/c@REALM", false},     {"a@b/c", false},      {"a/b/c", true},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct acl_line line = {.scheme = (const uint8_t *)"sasl",
                                 .scheme_len = 4,
@@ -235,7 +225,7 @@ static void users_of_sasl_are_named_as_kerberos_does(void **state)
     }
 }
 
-static void networks_are_matched_bit_by_bit(void **state)
+TEST(networks_are_matched_bit_by_bit)
 {
     static const struct {
         const char *network;
@@ -249,7 +239,6 @@ static void networks_are_matched_bit_by_bit(void **state)
         {"10.1.2.3/008", true, true},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const char *network = cases[i].network;
         struct buffer ids = {0};
@@ -281,10 +270,9 @@ static enum err open_session(struct tree_fixture *fixture, uint32_t number, bool
     return fixture_apply_command(fixture, WIRE(Command, command, .op = op));
 }
 
-static void a_client_may_have_more_ephemerals_than_go_in_one_entry(void **state)
+TEST_F(a_client_may_have_more_ephemerals_than_go_in_one_entry)
 {
     const unsigned nodes = EPHEMERALS_PER_SESSION_MAX + 1;
-    struct tree_fixture *fixture = *state;
     struct tree_session session;
     char path[32];
 
@@ -319,10 +307,8 @@ static void a_client_may_have_more_ephemerals_than_go_in_one_entry(void **state)
 }
 
 /* A client that connects and leaves again and again leaves sessions behind until they time out. */
-static void mounts_have_sessions_left_when_clients_have_used_theirs(void **state)
+TEST_F(mounts_have_sessions_left_when_clients_have_used_theirs)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
     for (uint32_t i = 1; i <= ZK_SESSIONS_MAX; i++) {
         assert_int_equal(open_session(fixture, i, true), ERR_OK);
@@ -339,9 +325,8 @@ static void mounts_have_sessions_left_when_clients_have_used_theirs(void **state
 }
 
 /* Such nodes would end with the mount's session instead of their own, and would not show as ephemerals. */
-static void nothing_is_made_in_the_ephemeral_directory_of_a_mount(void **state)
+TEST_F(nothing_is_made_in_the_ephemeral_directory_of_a_mount)
 {
-    struct tree_fixture *fixture = *state;
     struct buffer ids = {0};
 
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
@@ -361,7 +346,7 @@ static void nothing_is_made_in_the_ephemeral_directory_of_a_mount(void **state)
     buffer_done(&ids);
 }
 
-static void names_are_those_that_zookeeper_allows(void **state)
+TEST(names_are_those_that_zookeeper_allows)
 {
     static const struct {
         const char *name;
@@ -382,7 +367,6 @@ static void names_are_those_that_zookeeper_allows(void **state)
         {"\xff", false},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         assert_int_equal(
             tree_zookeeper_name_is_valid((const uint8_t *)cases[i].name, strlen(cases[i].name)),
@@ -395,10 +379,8 @@ static bool is_null(struct tree_fixture *fixture, const char *path)
     return fixture_attr(fixture, path).null_data;
 }
 
-static void null_is_kept_until_the_next_write(void **state)
+TEST_F(null_is_kept_until_the_next_write)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
     Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .null_data = true);
     assert_int_equal(fixture_create_with(fixture, "/a", create), ERR_OK);
@@ -418,9 +400,8 @@ static void null_is_kept_until_the_next_write(void **state)
 }
 
 /* A quota writes its counts whatever a client has left there. */
-static void counts_replace_null(void **state)
+TEST_F(counts_replace_null)
 {
-    struct tree_fixture *fixture = *state;
     const char *stats = "/zookeeper/quota/a/zookeeper_stats";
     struct buffer ids = {0};
 
@@ -436,9 +417,8 @@ static void counts_replace_null(void **state)
     buffer_done(&ids);
 }
 
-static void these_features_need_their_level(void **state)
+TEST_F(these_features_need_their_level)
 {
-    struct tree_fixture *fixture = *state;
     uint8_t random[PASSWORD_BYTES] = {1};
 
     assert_true(tree_feature_level(fixture->tree) < FEATURE_ZOOKEEPER);
@@ -452,31 +432,4 @@ static void these_features_need_their_level(void **state)
     fixture->identity.zookeeper = wire_bytes("\0\0\0\0\0\0\0", 7);
     assert_int_equal(fixture_create(fixture, "/a", NODE_FILE, "x"), ERR_MALFORMED);
     fixture_become_trusted(fixture);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_standard_nodes_are_made_with_the_first_client),
-        TEST(the_standard_nodes_are_made_again_under_a_quota_of_them),
-        TEST(a_command_that_comes_too_early_changes_nothing),
-        TEST(a_repeated_command_is_ignored),
-        TEST(numbers_begin_anew_with_each_attachment),
-        TEST(an_acl_binds_clients_and_follows_into_the_mode),
-        TEST(the_acl_of_a_link_binds_its_readers),
-        TEST(a_change_reports_the_acl_of_a_removed_node),
-        TEST(nothing_is_made_in_the_ephemeral_directory_of_a_mount),
-        TEST(a_client_may_have_more_ephemerals_than_go_in_one_entry),
-        TEST(mounts_have_sessions_left_when_clients_have_used_theirs),
-        TEST(null_is_kept_until_the_next_write),
-        TEST(counts_replace_null),
-        cmocka_unit_test(users_of_sasl_are_named_as_kerberos_does),
-        cmocka_unit_test(networks_are_matched_bit_by_bit),
-        cmocka_unit_test(names_are_those_that_zookeeper_allows),
-        TEST(these_features_need_their_level),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,15 +3,9 @@
  * Tests of the tree: the numbers that an import raises so that ZooKeeper's clients can continue. These are the shown
  * zxids and the sequence numbers of a node.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define EPOCH ((uint64_t)1 << 32)
@@ -31,18 +25,16 @@ static uint64_t shown_now(const struct tree_fixture *fixture)
     return shown(fixture, tree_applied_index(fixture->tree));
 }
 
-static void shown_zxids_equal_our_own_at_first(void **state)
-{
-    struct tree_fixture *fixture = *state;
+FIXTURE(struct tree_fixture, fixture_setup_zookeeper, fixture_teardown);
 
+TEST_F(shown_zxids_equal_our_own_at_first)
+{
     assert_int_equal(shown_now(fixture), tree_applied_index(fixture->tree));
     assert_int_equal(shown(fixture, 0), 0);
 }
 
-static void shown_zxids_begin_at_the_next_epoch(void **state)
+TEST_F(shown_zxids_begin_at_the_next_epoch)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(raise_zxid(fixture, 7 * EPOCH + 12345), ERR_OK);
     assert_int_equal(shown_now(fixture), 8 * EPOCH);
     assert_int_equal(raise_zxid(fixture, 9 * EPOCH - 1), ERR_OK);
@@ -60,9 +52,8 @@ static enum err stamp(struct tree_fixture *fixture, const char *path)
                                       ->op);
 }
 
-static void an_imported_node_keeps_its_versions_and_times(void **state)
+TEST_F(an_imported_node_keeps_its_versions_and_times)
 {
-    struct tree_fixture *fixture = *state;
     struct node_attr before;
     struct node_attr attr;
 
@@ -82,9 +73,8 @@ static void an_imported_node_keeps_its_versions_and_times(void **state)
     assert_int_equal(stamp(fixture, "/a"), ERR_PERM);
 }
 
-static void zxids_that_were_shown_before_stay_the_same(void **state)
+TEST_F(zxids_that_were_shown_before_stay_the_same)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t before = tree_applied_index(fixture->tree);
 
     assert_int_equal(raise_zxid(fixture, EPOCH), ERR_OK);
@@ -97,9 +87,8 @@ static void zxids_that_were_shown_before_stay_the_same(void **state)
     assert_int_equal(shown(fixture, between), 2 * EPOCH + 1);
 }
 
-static void shown_zxids_only_grow(void **state)
+TEST_F(shown_zxids_only_grow)
 {
-    struct tree_fixture *fixture = *state;
     uint64_t random = 4711;
     uint64_t last = 0;
 
@@ -112,20 +101,16 @@ static void shown_zxids_only_grow(void **state)
     }
 }
 
-static void a_lower_zxid_changes_nothing(void **state)
+TEST_F(a_lower_zxid_changes_nothing)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(raise_zxid(fixture, 5 * EPOCH), ERR_OK);
     assert_int_equal(raise_zxid(fixture, 5 * EPOCH), ERR_OK);
     assert_int_equal(raise_zxid(fixture, 0), ERR_OK);
     assert_int_equal(shown_now(fixture), 6 * EPOCH + 2);
 }
 
-static void shown_zxids_survive_a_restart(void **state)
+TEST_F(shown_zxids_survive_a_restart)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(raise_zxid(fixture, EPOCH), ERR_OK);
     assert_int_equal(raise_zxid(fixture, 3 * EPOCH), ERR_OK);
     uint64_t now = shown_now(fixture);
@@ -134,28 +119,22 @@ static void shown_zxids_survive_a_restart(void **state)
     assert_int_equal(shown(fixture, 1), 1);
 }
 
-static void only_trusted_clients_raise_zxids(void **state)
+TEST_F(only_trusted_clients_raise_zxids)
 {
-    struct tree_fixture *fixture = *state;
-
     fixture_become(fixture, 1000, 1000);
     assert_int_equal(raise_zxid(fixture, EPOCH), ERR_PERM);
     assert_int_equal(shown_now(fixture), tree_applied_index(fixture->tree));
 }
 
-static void zxids_that_leave_no_room_are_refused(void **state)
+TEST_F(zxids_that_leave_no_room_are_refused)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(raise_zxid(fixture, ZXID_ABOVE_MAX + 1), ERR_MALFORMED);
     assert_int_equal(raise_zxid(fixture, ZXID_ABOVE_MAX), ERR_OK);
     assert_int_equal(shown_now(fixture), ZXID_ABOVE_MAX + 1);
 }
 
-static void leaps_have_a_limit(void **state)
+TEST_F(leaps_have_a_limit)
 {
-    struct tree_fixture *fixture = *state;
-
     for (uint64_t i = 0; i < ZXID_BASES_MAX; i++) {
         assert_int_equal(raise_zxid(fixture, (2 * i + 1) * EPOCH), ERR_OK);
     }
@@ -164,10 +143,9 @@ static void leaps_have_a_limit(void **state)
     assert_true(shown_now(fixture) > 2 * (ZXID_BASES_MAX - 1) * EPOCH);
 }
 
-static void raising_zxids_needs_its_level(void **state)
+TEST(raising_zxids_needs_its_level)
 {
     struct tree_fixture *fixture = fixture_new();
-    (void)state;
 
     assert_int_equal(raise_zxid(fixture, EPOCH), ERR_MALFORMED);
     fixture_free(fixture);
@@ -180,10 +158,8 @@ static enum err raise_creates(struct tree_fixture *fixture, const char *path, ui
     return fixture_setattr(fixture, path, SETATTR_OP(.creates_min = creates));
 }
 
-static void sequence_numbers_continue_from_the_value_that_is_set(void **state)
+TEST_F(sequence_numbers_continue_from_the_value_that_is_set)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/q", NODE_PLAIN, ""), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/q/a", NODE_PLAIN, ""), ERR_OK);
     assert_int_equal(raise_creates(fixture, "/q", 1000), ERR_OK);
@@ -195,10 +171,8 @@ static void sequence_numbers_continue_from_the_value_that_is_set(void **state)
     (void)fixture_attr(fixture, "/q/n-0000001000");
 }
 
-static void sequence_numbers_never_fall(void **state)
+TEST_F(sequence_numbers_never_fall)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/q", NODE_PLAIN, ""), ERR_OK);
     assert_int_equal(raise_creates(fixture, "/q", 10), ERR_OK);
     assert_int_equal(raise_creates(fixture, "/q", 9), ERR_OK);
@@ -206,10 +180,8 @@ static void sequence_numbers_never_fall(void **state)
     assert_int_equal(fixture_attr(fixture, "/q").creates, 10);
 }
 
-static void only_trusted_clients_set_sequence_numbers(void **state)
+TEST_F(only_trusted_clients_set_sequence_numbers)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/q", NODE_PLAIN, ""), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, ""), ERR_OK);
     assert_int_equal(raise_creates(fixture, "/f", 10), ERR_NOT_DIR);
@@ -218,38 +190,12 @@ static void only_trusted_clients_set_sequence_numbers(void **state)
     assert_int_equal(raise_creates(fixture, "/q", 10), ERR_PERM);
 }
 
-static void a_count_of_creates_is_set_alone(void **state)
+TEST_F(a_count_of_creates_is_set_alone)
 {
-    struct tree_fixture *fixture = *state;
-
     assert_int_equal(fixture_create(fixture, "/q", NODE_PLAIN, ""), ERR_OK);
     Wire__SetattrOp *op = SETATTR_OP(.creates_min = 10, .set_mode = true);
     assert_int_equal(fixture_setattr(fixture, "/q", op), ERR_MALFORMED);
     op->set_mode = false;
     op->set_acl = true;
     assert_int_equal(fixture_setattr(fixture, "/q", op), ERR_MALFORMED);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_zookeeper, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(an_imported_node_keeps_its_versions_and_times),
-        TEST(shown_zxids_equal_our_own_at_first),
-        TEST(shown_zxids_begin_at_the_next_epoch),
-        TEST(zxids_that_were_shown_before_stay_the_same),
-        TEST(shown_zxids_only_grow),
-        TEST(a_lower_zxid_changes_nothing),
-        TEST(shown_zxids_survive_a_restart),
-        TEST(only_trusted_clients_raise_zxids),
-        TEST(zxids_that_leave_no_room_are_refused),
-        TEST(leaps_have_a_limit),
-        cmocka_unit_test(raising_zxids_needs_its_level),
-        TEST(sequence_numbers_continue_from_the_value_that_is_set),
-        TEST(sequence_numbers_never_fall),
-        TEST(only_trusted_clients_set_sequence_numbers),
-        TEST(a_count_of_creates_is_set_alone),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

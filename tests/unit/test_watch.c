@@ -2,15 +2,9 @@
  *
  * Promises: grants, FORGETs that cross a newer grant, revocation of the oldest at the limit.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "common/limits.h"
 #include "server/native/watch.h"
+#include "tests/lib/test.h"
 
 struct seen {
     size_t count;
@@ -38,9 +32,8 @@ static void grant_ok(struct watches *watches, struct watcher *watcher, uint64_t 
     assert_true(revoked == UINT64_MAX);
 }
 
-static void a_change_is_sent_once_to_each_holder_of_a_promise(void **state)
+TEST(a_change_is_sent_once_to_each_holder_of_a_promise)
 {
-    (void)state;
     struct watches *watches = watches_new();
     struct watcher a = {.oldest = NULL};
     struct watcher b = {.oldest = NULL};
@@ -59,9 +52,8 @@ static void a_change_is_sent_once_to_each_holder_of_a_promise(void **state)
     watches_free(watches);
 }
 
-static void a_forget_that_crosses_a_newer_grant_is_ignored(void **state)
+TEST(a_forget_that_crosses_a_newer_grant_is_ignored)
 {
-    (void)state;
     struct watches *watches = watches_new();
     struct watcher a = {.oldest = NULL};
     uint64_t ino = 5;
@@ -75,9 +67,8 @@ static void a_forget_that_crosses_a_newer_grant_is_ignored(void **state)
     watches_free(watches);
 }
 
-static void at_the_limit_the_oldest_promise_is_revoked(void **state)
+TEST(at_the_limit_the_oldest_promise_is_revoked)
 {
-    (void)state;
     struct watches *watches = watches_new();
     struct watcher a = {.oldest = NULL};
     for (uint64_t ino = 0; ino < PROMISES_PER_SESSION_MAX; ino++) {
@@ -92,14 +83,4 @@ static void at_the_limit_the_oldest_promise_is_revoked(void **state)
     watch_drop(watches, &a);
     assert_int_equal(watches_count(watches), 0);
     watches_free(watches);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_change_is_sent_once_to_each_holder_of_a_promise),
-        cmocka_unit_test(a_forget_that_crosses_a_newer_grant_is_ignored),
-        cmocka_unit_test(at_the_limit_the_oldest_promise_is_revoked),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,16 +4,10 @@
  */
 #include "common/wire.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/frame.h"
 #include "common/limits.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 #define RANDOM_ROUNDS 20000u
@@ -54,12 +48,11 @@ static enum err unpack_copy(const ProtobufCMessageDescriptor *type, const uint8_
     return err;
 }
 
-static void message_comes_back_as_it_was(void **state)
+TEST(message_comes_back_as_it_was)
 {
     struct buffer packed = {0};
     ProtobufCMessage *message = NULL;
 
-    (void)state;
     pack_command(&packed);
     assert_int_equal(
         wire_unpack_strict(&wire__command__descriptor, packed.data, packed.len, &message), ERR_OK);
@@ -78,17 +71,15 @@ static void message_comes_back_as_it_was(void **state)
     buffer_done(&packed);
 }
 
-static void free_of_nothing_is_fine(void **state)
+TEST(free_of_nothing_is_fine)
 {
-    (void)state;
     wire_free(NULL);
 }
 
-static void pack_appends_after_existing_bytes(void **state)
+TEST(pack_appends_after_existing_bytes)
 {
     struct buffer out = {0};
 
-    (void)state;
     Wire__Ping *ping = WIRE(Ping, ping, .ping = 5);
     assert_int_equal(buffer_append(&out, "xy", 2), ERR_OK);
     assert_int_equal(wire_pack(&ping->base, &out), ERR_OK);
@@ -97,11 +88,10 @@ static void pack_appends_after_existing_bytes(void **state)
     buffer_done(&out);
 }
 
-static void pack_beyond_the_maximum_changes_nothing(void **state)
+TEST(pack_beyond_the_maximum_changes_nothing)
 {
     struct buffer out = {.max = 10};
 
-    (void)state;
     ProtobufCBinaryData commands[] = {wire_bytes("twelve bytes", 12)};
     Wire__Forward *forward = WIRE(Forward, forward, .commands = commands, .n_commands = 1);
     assert_int_equal(buffer_append(&out, "xy", 2), ERR_OK);
@@ -112,13 +102,12 @@ static void pack_beyond_the_maximum_changes_nothing(void **state)
     buffer_done(&out);
 }
 
-static void frame_holds_message_and_raw_bytes(void **state)
+TEST(frame_holds_message_and_raw_bytes)
 {
     struct buffer out = {0};
     struct frame frame = {0};
     ProtobufCMessage *message = NULL;
 
-    (void)state;
     Wire__PeerMessage *peer =
         WIRE(PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_RAFT,
              .raft = WIRE(Raft, raft, .term = 3, .entry_count = 1));
@@ -135,13 +124,12 @@ static void frame_holds_message_and_raw_bytes(void **state)
     buffer_done(&out);
 }
 
-static void frame_with_too_many_raw_bytes_is_refused(void **state)
+TEST(frame_with_too_many_raw_bytes_is_refused)
 {
     struct buffer out = {0};
     Wire__Ping ping = WIRE__PING__INIT;
     uint8_t *raw = calloc(1, FRAME_RAW_BYTES_MAX + 1);
 
-    (void)state;
     assert_non_null(raw);
     assert_int_equal(buffer_append(&out, "xy", 2), ERR_OK);
     assert_int_equal(wire_frame(&ping.base, raw, FRAME_RAW_BYTES_MAX + 1, &out), ERR_TOO_BIG);
@@ -154,11 +142,10 @@ static void frame_with_too_many_raw_bytes_is_refused(void **state)
 /* Field 1900, a number of one byte. */
 static const uint8_t unknown_field[] = {0xe0, 0x76, 0x01};
 
-static void unknown_field_is_tolerated_in_messages_and_refused_in_entries(void **state)
+TEST(unknown_field_is_tolerated_in_messages_and_refused_in_entries)
 {
     struct buffer packed = {0};
 
-    (void)state;
     pack_command(&packed);
     assert_int_equal(buffer_append(&packed, unknown_field, sizeof(unknown_field)), ERR_OK);
     assert_int_equal(unpack_copy(&wire__command__descriptor, packed.data, packed.len, false),
@@ -168,22 +155,20 @@ static void unknown_field_is_tolerated_in_messages_and_refused_in_entries(void *
     buffer_done(&packed);
 }
 
-static void unknown_field_in_a_repeated_submessage_is_refused_in_entries(void **state)
+TEST(unknown_field_in_a_repeated_submessage_is_refused_in_entries)
 {
     /* Command { op { write { ranges { unknown } } } } */
     const uint8_t bytes[] = {0x32, 9, 0x12, 7, 0x22, 5, 0x08, 1, 0xe0, 0x76, 0x01};
 
-    (void)state;
     assert_int_equal(unpack_copy(&wire__command__descriptor, bytes, sizeof(bytes), false), ERR_OK);
     assert_int_equal(unpack_copy(&wire__command__descriptor, bytes, sizeof(bytes), true),
                      ERR_MALFORMED);
 }
 
-static void envelope_without_a_body_is_malformed(void **state)
+TEST(envelope_without_a_body_is_malformed)
 {
     const uint8_t empty_op[] = {0x32, 0};
 
-    (void)state;
     assert_int_equal(unpack_copy(&wire__to_replica__descriptor, NULL, 0, false), ERR_MALFORMED);
     assert_int_equal(
         unpack_copy(&wire__to_replica__descriptor, unknown_field, sizeof(unknown_field), false),
@@ -193,14 +178,13 @@ static void envelope_without_a_body_is_malformed(void **state)
     assert_int_equal(unpack_copy(&wire__command__descriptor, NULL, 0, true), ERR_OK);
 }
 
-static void unknown_enum_number_is_malformed(void **state)
+TEST(unknown_enum_number_is_malformed)
 {
     /* CreateOp { kind }, and ToClient { event { kind } } */
     const uint8_t known[] = {0x10, 8};
     const uint8_t unknown[] = {0x10, 9};
     const uint8_t deep[] = {0x22, 2, 0x10, 99};
 
-    (void)state;
     assert_int_equal(unpack_copy(&wire__create_op__descriptor, known, sizeof(known), false),
                      ERR_OK);
     assert_int_equal(unpack_copy(&wire__create_op__descriptor, unknown, sizeof(unknown), false),
@@ -209,12 +193,11 @@ static void unknown_enum_number_is_malformed(void **state)
                      ERR_MALFORMED);
 }
 
-static void every_cut_of_a_message_is_refused_or_a_message(void **state)
+TEST(every_cut_of_a_message_is_refused_or_a_message)
 {
     struct buffer packed = {0};
     size_t refused = 0;
 
-    (void)state;
     pack_command(&packed);
     for (size_t len = 0; len < packed.len; len++) {
         if (unpack_copy(&wire__command__descriptor, packed.data, len, true) == ERR_MALFORMED) {
@@ -231,12 +214,11 @@ static const ProtobufCMessageDescriptor *const types[] = {
     &wire__peer_message__descriptor, &wire__answer__descriptor,     &wire__reclaim__descriptor,
 };
 
-static void random_bytes_do_no_harm(void **state)
+TEST(random_bytes_do_no_harm)
 {
     uint64_t seed = 1;
     uint8_t bytes[96];
 
-    (void)state;
     for (unsigned round = 0; round < RANDOM_ROUNDS; round++) {
         size_t len = fixture_random(&seed) % sizeof(bytes);
         for (size_t i = 0; i < len; i++) {
@@ -248,12 +230,11 @@ static void random_bytes_do_no_harm(void **state)
     }
 }
 
-static void changed_messages_do_no_harm(void **state)
+TEST(changed_messages_do_no_harm)
 {
     struct buffer packed = {0};
     uint64_t seed = 2;
 
-    (void)state;
     pack_command(&packed);
     for (unsigned round = 0; round < RANDOM_ROUNDS; round++) {
         struct buffer changed = {0};
@@ -293,7 +274,7 @@ static void expect_as_protobuf_c(const ProtobufCMessageDescriptor *type, const u
     wire_free(ours);
 }
 
-static void our_parser_agrees_with_protobuf_c(void **state)
+TEST(our_parser_agrees_with_protobuf_c)
 {
     /* Fields of a command in any order, also twice; numbers that are longer than they need to be, or negative. */
     static const struct {
@@ -320,7 +301,6 @@ static void our_parser_agrees_with_protobuf_c(void **state)
     };
     uint64_t seed = 3;
 
-    (void)state;
     for (unsigned round = 0; round < RANDOM_ROUNDS; round++) {
         uint8_t bytes[4 * sizeof(fields[0].bytes)];
         size_t len = 0;
@@ -336,12 +316,11 @@ static void our_parser_agrees_with_protobuf_c(void **state)
     }
 }
 
-static void message_that_would_take_far_more_memory_than_its_bytes_is_refused(void **state)
+TEST(message_that_would_take_far_more_memory_than_its_bytes_is_refused)
 {
     const size_t len = FRAME_BYTES_MAX;
     uint8_t *bytes = malloc(len + 1);
 
-    (void)state;
     assert_non_null(bytes);
     /* Two bytes an element: Reclaim { nodes {} nodes {} ... }. */
     for (size_t i = 0; i < len; i += 2) {
@@ -356,12 +335,11 @@ static void message_that_would_take_far_more_memory_than_its_bytes_is_refused(vo
     free(bytes);
 }
 
-static void largest_patch_is_accepted(void **state)
+TEST(largest_patch_is_accepted)
 {
     Wire__Range *ranges[PATCH_RANGES_MAX];
     struct buffer packed = {0};
 
-    (void)state;
     for (size_t i = 0; i < PATCH_RANGES_MAX; i++) {
         ranges[i] = malloc(sizeof(*ranges[i]));
         assert_non_null(ranges[i]);
@@ -377,28 +355,4 @@ static void largest_patch_is_accepted(void **state)
         free(ranges[i]);
     }
     buffer_done(&packed);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(message_comes_back_as_it_was),
-        cmocka_unit_test(free_of_nothing_is_fine),
-        cmocka_unit_test(pack_appends_after_existing_bytes),
-        cmocka_unit_test(pack_beyond_the_maximum_changes_nothing),
-        cmocka_unit_test(frame_holds_message_and_raw_bytes),
-        cmocka_unit_test(frame_with_too_many_raw_bytes_is_refused),
-        cmocka_unit_test(unknown_field_is_tolerated_in_messages_and_refused_in_entries),
-        cmocka_unit_test(unknown_field_in_a_repeated_submessage_is_refused_in_entries),
-        cmocka_unit_test(envelope_without_a_body_is_malformed),
-        cmocka_unit_test(unknown_enum_number_is_malformed),
-        cmocka_unit_test(every_cut_of_a_message_is_refused_or_a_message),
-        cmocka_unit_test(random_bytes_do_no_harm),
-        cmocka_unit_test(changed_messages_do_no_harm),
-        cmocka_unit_test(our_parser_agrees_with_protobuf_c),
-        cmocka_unit_test(message_that_would_take_far_more_memory_than_its_bytes_is_refused),
-        cmocka_unit_test(largest_patch_is_accepted),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,17 +3,10 @@
  * A ZooKeeper client's connection at its replica: cut packets and random bytes, listings of a
  * directory that changes, answers that wait for room.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/zk/zk.h"
 #include "tests/lib/asker.h"
+#include "tests/lib/test.h"
 
 #define ROUNDS 300u
 
@@ -26,6 +19,8 @@ static int set_up(void **state)
     replica_fixture_pass_time(*state, 1500); /* The leader checks the level once a second. */
     return status;
 }
+
+FIXTURE(struct replica_fixture, set_up, replica_fixture_teardown);
 
 /* True if the received listing has that name. *out_count is the number of its names. */
 static bool lists(const struct client_conn *conn, const char *name, size_t *out_count)
@@ -55,9 +50,8 @@ static void settle(struct replica_fixture *fixture)
 
 /* ---- tests ---- */
 
-static void a_listing_of_many_pages_is_the_state_of_its_beginning(void **state)
+TEST_F(a_listing_of_many_pages_is_the_state_of_its_beginning)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct client_conn *other = asker_attached_at(fixture, 1);
     size_t count = 0;
@@ -82,9 +76,8 @@ static void a_listing_of_many_pages_is_the_state_of_its_beginning(void **state)
     assert_true(lists(conn, "2499", &count));
 }
 
-static void a_listing_does_not_show_later_writes_of_its_session(void **state)
+TEST_F(a_listing_does_not_show_later_writes_of_its_session)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     size_t listing = 0;
     size_t count = 0;
@@ -103,9 +96,8 @@ static void a_listing_does_not_show_later_writes_of_its_session(void **state)
     assert_int_equal(count, ASKER_MANY);
 }
 
-static void a_write_after_a_sync_is_sent_when_the_sync_ends(void **state)
+TEST_F(a_write_after_a_sync_is_sent_when_the_sync_ends)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_SYNC, "/");
@@ -118,9 +110,8 @@ static void a_write_after_a_sync_is_sent_when_the_sync_ends(void **state)
     assert_int_equal(asker_code(conn), ZK_OK);
 }
 
-static void a_listing_whose_client_leaves_is_forgotten(void **state)
+TEST_F(a_listing_whose_client_leaves_is_forgotten)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_CREATE, "/many");
@@ -132,9 +123,8 @@ static void a_listing_whose_client_leaves_is_forgotten(void **state)
     assert_int_equal(conn->bytes.len, 0);
 }
 
-static void a_listing_of_a_directory_that_is_removed_fails_with_no_node(void **state)
+TEST_F(a_listing_of_a_directory_that_is_removed_fails_with_no_node)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_CREATE, "/many");
@@ -143,9 +133,8 @@ static void a_listing_of_a_directory_that_is_removed_fails_with_no_node(void **s
     assert_int_equal((int32_t)get_be32(conn->bytes.data + ASKER_HEADER_BYTES - 4), -101);
 }
 
-static void answers_wait_in_order_until_there_is_room(void **state)
+TEST_F(answers_wait_in_order_until_there_is_room)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     conn->is_slow = true;
@@ -159,9 +148,8 @@ static void answers_wait_in_order_until_there_is_room(void **state)
     assert_int_equal((int32_t)get_be32(conn->bytes.data + conn->bytes.len - 4), -101);
 }
 
-static void an_address_with_too_many_connections_is_closed(void **state)
+TEST_F(an_address_with_too_many_connections_is_closed)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *first = asker_attached(fixture);
     struct client_conn *second = asker_attached_at(fixture, 1);
     struct client_conn *third = asker_come(fixture, 2);
@@ -178,9 +166,8 @@ static void an_address_with_too_many_connections_is_closed(void **state)
     (void)asker_attached(fixture); /* There is room again. */
 }
 
-static void a_word_is_answered_and_one_that_is_not_allowed_is_not(void **state)
+TEST_F(a_word_is_answered_and_one_that_is_not_allowed_is_not)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_come(fixture, 0);
 
     assert_int_equal(zk_word(fixture->replica, conn->client, (const uint8_t *)"mntr"), ERR_OK);
@@ -197,9 +184,8 @@ static void a_word_is_answered_and_one_that_is_not_allowed_is_not(void **state)
 }
 
 /* ZooKeeper accepts such a request too. */
-static void a_connect_request_of_another_version_with_extra_bytes_is_accepted(void **state)
+TEST_F(a_connect_request_of_another_version_with_extra_bytes_is_accepted)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_come(fixture, 0);
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -214,9 +200,8 @@ static void a_connect_request_of_another_version_with_extra_bytes_is_accepted(vo
     buffer_done(&packet);
 }
 
-static void every_cut_of_a_connect_request_is_refused_or_answered(void **state)
+TEST_F(every_cut_of_a_connect_request_is_refused_or_answered)
 {
-    struct replica_fixture *fixture = *state;
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
     size_t whole = 0;
@@ -232,9 +217,8 @@ static void every_cut_of_a_connect_request_is_refused_or_answered(void **state)
 }
 
 /* Requests with random bits flipped and ends cut off are answered, or refused by the connection. */
-static void random_bytes_are_answered_or_refused(void **state)
+TEST_F(random_bytes_are_answered_or_refused)
 {
-    struct replica_fixture *fixture = *state;
     unsigned seed = 7;
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
@@ -261,24 +245,4 @@ static void random_bytes_are_answered_or_refused(void **state)
         }
     }
     buffer_done(&packet);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, replica_fixture_teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(a_listing_of_many_pages_is_the_state_of_its_beginning),
-        TEST(a_listing_does_not_show_later_writes_of_its_session),
-        TEST(a_write_after_a_sync_is_sent_when_the_sync_ends),
-        TEST(a_listing_whose_client_leaves_is_forgotten),
-        TEST(a_listing_of_a_directory_that_is_removed_fails_with_no_node),
-        TEST(answers_wait_in_order_until_there_is_room),
-        TEST(an_address_with_too_many_connections_is_closed),
-        TEST(a_word_is_answered_and_one_that_is_not_allowed_is_not),
-        TEST(a_connect_request_of_another_version_with_extra_bytes_is_accepted),
-        TEST(every_cut_of_a_connect_request_is_refused_or_answered),
-        TEST(random_bytes_are_answered_or_refused),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

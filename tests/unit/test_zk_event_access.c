@@ -2,16 +2,10 @@
  *
  * Tests of which clients may receive an event. tests/clients/acl.bats has the same with real clients.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/zk/zk_event_access.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 #include "tests/lib/tree_fixture.h"
 
 static uint64_t make_dir(struct tree_fixture *fixture, const char *path, uint32_t mode)
@@ -41,10 +35,10 @@ static bool is_match(struct tree_fixture *fixture, const struct tree_change *cha
     return is;
 }
 
-static void the_path_to_a_removed_node_is_checked(void **state)
-{
-    struct tree_fixture *fixture = *state;
+FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
 
+TEST_F(the_path_to_a_removed_node_is_checked)
+{
     assert_int_equal(fixture_raise(fixture, FEATURE_GUARDS), ERR_OK);
     (void)make_dir(fixture, "/open", 0755);
     (void)make_dir(fixture, "/closed", 0700);
@@ -57,9 +51,8 @@ static void the_path_to_a_removed_node_is_checked(void **state)
 }
 
 /* A transaction may do both, so its first event is sent when the directory already lies below the node. */
-static void a_directory_that_moved_below_its_former_child_ends_the_path(void **state)
+TEST_F(a_directory_that_moved_below_its_former_child_ends_the_path)
 {
-    struct tree_fixture *fixture = *state;
     struct tree_change moved;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_GUARDS), ERR_OK);
@@ -69,15 +62,4 @@ static void a_directory_that_moved_below_its_former_child_ends_the_path(void **s
     moved = fixture->result.changes[0];
     assert_int_equal(fixture_rename(fixture, "/a", "/x/a", FIXTURE_RENAME), ERR_OK);
     assert_true(is_match(fixture, &moved));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_path_to_a_removed_node_is_checked),
-        TEST(a_directory_that_moved_below_its_former_child_ends_the_path),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,16 +2,8 @@
  *
  * Tests of Jute: written values are read back, and the reader never passes the end of a truncated or changed packet.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/jute.h"
+#include "tests/lib/test.h"
 
 #define RANDOM_PACKETS 20000u
 #define PACKET_MAX     64u
@@ -48,13 +40,12 @@ static size_t read_all(struct jute_in *in)
     return count;
 }
 
-static void written_values_are_read_back(void **state)
+TEST(written_values_are_read_back)
 {
     struct buffer buffer = {0};
     struct jute_in in;
     struct jute_bytes bytes;
 
-    (void)state;
     write_all(&buffer);
     in = jute_in(buffer.data, buffer.len);
     assert_int_equal(jute_int(&in), -7);
@@ -74,11 +65,10 @@ static void written_values_are_read_back(void **state)
     buffer_done(&buffer);
 }
 
-static void every_cut_is_bad(void **state)
+TEST(every_cut_is_bad)
 {
     struct buffer buffer = {0};
 
-    (void)state;
     write_all(&buffer);
     for (size_t len = 0; len < buffer.len; len++) {
         /* A separate copy, so that a sanitizer sees a read beyond it. */
@@ -93,24 +83,22 @@ static void every_cut_is_bad(void **state)
     buffer_done(&buffer);
 }
 
-static void null_is_no_bytes_and_no_elements(void **state)
+TEST(null_is_no_bytes_and_no_elements)
 {
     static const uint8_t packet[] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
     struct jute_in in = jute_in(packet, sizeof(packet));
     struct jute_bytes bytes = jute_bytes(&in);
 
-    (void)state;
     assert_true(bytes.is_null);
     assert_int_equal(bytes.len, 0);
     assert_int_equal(jute_count(&in, 1), 0);
     assert_false(in.bad);
 }
 
-static void impossible_lengths_are_bad(void **state)
+TEST(impossible_lengths_are_bad)
 {
     static const int32_t lengths[] = {-2, INT32_MIN, 5, INT32_MAX};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++) {
         uint8_t packet[8] = {0};
         struct jute_in text = jute_in(packet, sizeof(packet));
@@ -126,23 +114,21 @@ static void impossible_lengths_are_bad(void **state)
     }
 }
 
-static void a_count_is_bounded_by_the_packet(void **state)
+TEST(a_count_is_bounded_by_the_packet)
 {
     uint8_t packet[12] = {0, 0, 0, 2};
     struct jute_in fits = jute_in(packet, sizeof(packet));
     struct jute_in larger = jute_in(packet, sizeof(packet));
 
-    (void)state;
     assert_int_equal(jute_count(&fits, 4), 2);
     assert_int_equal(jute_count(&larger, 5), 0);
     assert_true(larger.bad);
 }
 
-static void random_bytes_are_read_to_their_end(void **state)
+TEST(random_bytes_are_read_to_their_end)
 {
     uint64_t random = 88172645463325252u;
 
-    (void)state;
     for (size_t i = 0; i < RANDOM_PACKETS; i++) {
         size_t len = i % PACKET_MAX;
         uint8_t *packet = malloc(len + 1);
@@ -160,31 +146,15 @@ static void random_bytes_are_read_to_their_end(void **state)
     }
 }
 
-static void a_full_buffer_is_reported_once_and_stays_full(void **state)
+TEST(a_full_buffer_is_reported_once_and_stays_full)
 {
     struct buffer buffer = {.max = 6};
     struct jute_out out = {.buffer = &buffer};
 
-    (void)state;
     jute_put_int(&out, 1);
     jute_put_long(&out, 1);
     assert_int_equal(out.err, ERR_TOO_BIG);
     jute_put_bool(&out, true); /* would fit, but the error is sticky */
     assert_int_equal(buffer.len, 4);
     buffer_done(&buffer);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(written_values_are_read_back),
-        cmocka_unit_test(every_cut_is_bad),
-        cmocka_unit_test(null_is_no_bytes_and_no_elements),
-        cmocka_unit_test(impossible_lengths_are_bad),
-        cmocka_unit_test(a_count_is_bounded_by_the_packet),
-        cmocka_unit_test(random_bytes_are_read_to_their_end),
-        cmocka_unit_test(a_full_buffer_is_reported_once_and_stays_full),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,19 +3,13 @@
  * Tests of listings of directories with many pages. An answer shows the names of one moment, whatever changes
  * meanwhile, and is sent as fast as the client reads it.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/version.h"
 #include "server/zk/zk_internal.h"
 #include "tests/lib/asker.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 #define NAMES       21000u /* possible names in each directory */
 #define DIRS        2u
@@ -234,9 +228,8 @@ static void begin_model(struct model *model, struct replica_fixture *fixture,
 /* ---- tests ---- */
 
 /* This holds whether the names are in memory, are being loaded, or are read twice. */
-static void a_listing_shows_the_moment_when_its_sending_begins(void **state)
+static void change_during_listing(struct replica_fixture *fixture)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 1);
     struct model *model = malloc(sizeof *model);
     bool expected[NAMES] = {false};
@@ -271,9 +264,21 @@ static void a_listing_shows_the_moment_when_its_sending_begins(void **state)
     free(model);
 }
 
-static void a_part_of_a_multi_read_is_the_state_of_its_beginning(void **state)
+FIXTURE(struct replica_fixture, replica_fixture_setup_newest, replica_fixture_teardown);
+
+TEST_F(a_listing_shows_the_moment_when_its_sending_begins)
 {
-    struct replica_fixture *fixture = *state;
+    change_during_listing(fixture);
+}
+
+TEST_WITH(a_listing_shows_the_moment_when_its_sending_begins_without_the_cache,
+          set_up_without_dir_cache, tear_down_without_dir_cache)
+{
+    change_during_listing(fixture);
+}
+
+TEST_F(a_part_of_a_multi_read_is_the_state_of_its_beginning)
+{
     struct client_conn *conn = asker_attached_at(fixture, 1);
     struct model *model = malloc(sizeof *model);
     bool expected[NAMES];
@@ -298,9 +303,8 @@ static void a_part_of_a_multi_read_is_the_state_of_its_beginning(void **state)
     free(model);
 }
 
-static void a_listing_is_whole_if_its_directory_is_removed_while_it_is_sent(void **state)
+static void remove_during_listing(struct replica_fixture *fixture)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 1);
     struct client_conn *other = asker_attached_at(fixture, 2);
     struct buffer packet = {0};
@@ -345,9 +349,20 @@ static void a_listing_is_whole_if_its_directory_is_removed_while_it_is_sent(void
     buffer_done(&packet);
 }
 
-static void a_slow_client_is_sent_a_page_when_it_has_room_and_others_are_served(void **state)
+TEST_F(a_listing_is_whole_if_its_directory_is_removed_while_it_is_sent)
 {
-    struct replica_fixture *fixture = *state;
+    remove_during_listing(fixture);
+}
+
+TEST_WITH(a_listing_is_whole_if_its_directory_is_removed_while_it_is_sent_without_the_cache,
+          set_up_without_dir_cache, tear_down_without_dir_cache)
+{
+    remove_during_listing(fixture);
+}
+
+TEST_WITH(a_slow_client_is_sent_a_page_when_it_has_room_and_others_are_served,
+          set_up_without_dir_cache, tear_down_without_dir_cache)
+{
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
     size_t len = 0;
@@ -389,9 +404,8 @@ static void list_what_is_read(struct replica_fixture *fixture, struct client_con
     assert_false(TAILQ_EMPTY(&dir_cache_of(fixture)->unread));
 }
 
-static void names_that_cannot_be_kept_are_read_in_another_way(void **state)
+TEST_F(names_that_cannot_be_kept_are_read_in_another_way)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
     struct zk_dir_cache *dir_cache = dir_cache_of(fixture);
@@ -413,9 +427,8 @@ static void names_that_cannot_be_kept_are_read_in_another_way(void **state)
     assert_true(there[20999]);
 }
 
-static void names_stay_in_memory_until_nobody_has_listed_them_for_long(void **state)
+TEST_F(names_stay_in_memory_until_nobody_has_listed_them_for_long)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
     struct zk_cached_dir *cached = NULL;
@@ -439,9 +452,8 @@ static void names_stay_in_memory_until_nobody_has_listed_them_for_long(void **st
     assert_int_equal(dir_cache_of(fixture)->memory, 0);
 }
 
-static void a_directory_that_grows_has_its_names_in_memory(void **state)
+TEST_F(a_directory_that_grows_has_its_names_in_memory)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
 
     asker_ask(fixture, conn, ZK_CREATE, "/0");
@@ -451,9 +463,9 @@ static void a_directory_that_grows_has_its_names_in_memory(void **state)
     assert_int_equal(TAILQ_FIRST(&dir_cache_of(fixture)->complete)->packed.count, ASKER_MANY);
 }
 
-static void listings_of_several_clients_are_sent_side_by_side(void **state)
+TEST_WITH(listings_of_several_clients_are_sent_side_by_side, set_up_without_dir_cache,
+          tear_down_without_dir_cache)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
     bool both = false;
@@ -484,9 +496,8 @@ static void take_apart(void *context, struct client_conn *conn, const void *byte
     }
 }
 
-static void packets_that_come_while_a_listing_is_sent_follow_it_in_order(void **state)
+static void send_packets_during_listing(struct replica_fixture *fixture)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
     struct buffer packet = {0};
@@ -537,6 +548,17 @@ static void packets_that_come_while_a_listing_is_sent_follow_it_in_order(void **
     buffer_done(&packet);
 }
 
+TEST_F(packets_that_come_while_a_listing_is_sent_follow_it_in_order)
+{
+    send_packets_during_listing(fixture);
+}
+
+TEST_WITH(packets_that_come_while_a_listing_is_sent_follow_it_in_order_without_the_cache,
+          set_up_without_dir_cache, tear_down_without_dir_cache)
+{
+    send_packets_during_listing(fixture);
+}
+
 /* Makes and deletes a node again and again, as one command. */
 static void flap(struct replica_fixture *fixture, struct client_conn *conn, const char *path)
 {
@@ -566,9 +588,8 @@ static void flap(struct replica_fixture *fixture, struct client_conn *conn, cons
     buffer_done(&packet);
 }
 
-static void packets_that_wait_for_a_listing_have_a_limit(void **state)
+static void flood_during_listing(struct replica_fixture *fixture)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
     struct buffer packet = {0};
@@ -603,9 +624,19 @@ static void packets_that_wait_for_a_listing_have_a_limit(void **state)
     buffer_done(&packet);
 }
 
-static void a_client_that_leaves_during_its_listing_is_forgotten(void **state)
+TEST_F(packets_that_wait_for_a_listing_have_a_limit)
 {
-    struct replica_fixture *fixture = *state;
+    flood_during_listing(fixture);
+}
+
+TEST_WITH(packets_that_wait_for_a_listing_have_a_limit_without_the_cache, set_up_without_dir_cache,
+          tear_down_without_dir_cache)
+{
+    flood_during_listing(fixture);
+}
+
+TEST_F(a_client_that_leaves_during_its_listing_is_forgotten)
+{
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_CREATE, "/0");
@@ -620,31 +651,4 @@ static void a_client_that_leaves_during_its_listing_is_forgotten(void **state)
     asker_ask(fixture, conn, ZK_DELETE, "/0/7");
     replica_fixture_turn(fixture);
     assert_int_equal(asker_code(conn), 0);
-}
-
-int main(void)
-{
-#define TEST(name) \
-    cmocka_unit_test_setup_teardown(name, replica_fixture_setup_newest, replica_fixture_teardown)
-#define TEST_WITHOUT_ROLLS(name) \
-    cmocka_unit_test_setup_teardown(name, set_up_without_dir_cache, tear_down_without_dir_cache)
-    const struct CMUnitTest tests[] = {
-        TEST(a_listing_shows_the_moment_when_its_sending_begins),
-        TEST_WITHOUT_ROLLS(a_listing_shows_the_moment_when_its_sending_begins),
-        TEST(a_part_of_a_multi_read_is_the_state_of_its_beginning),
-        TEST(a_listing_is_whole_if_its_directory_is_removed_while_it_is_sent),
-        TEST_WITHOUT_ROLLS(a_listing_is_whole_if_its_directory_is_removed_while_it_is_sent),
-        TEST_WITHOUT_ROLLS(a_slow_client_is_sent_a_page_when_it_has_room_and_others_are_served),
-        TEST_WITHOUT_ROLLS(listings_of_several_clients_are_sent_side_by_side),
-        TEST(names_that_cannot_be_kept_are_read_in_another_way),
-        TEST(names_stay_in_memory_until_nobody_has_listed_them_for_long),
-        TEST(a_directory_that_grows_has_its_names_in_memory),
-        TEST(packets_that_come_while_a_listing_is_sent_follow_it_in_order),
-        TEST_WITHOUT_ROLLS(packets_that_come_while_a_listing_is_sent_follow_it_in_order),
-        TEST(packets_that_wait_for_a_listing_have_a_limit),
-        TEST_WITHOUT_ROLLS(packets_that_wait_for_a_listing_have_a_limit),
-        TEST(a_client_that_leaves_during_its_listing_is_forgotten),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,15 +4,8 @@
  */
 #include "server/zk/zk_name.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "server/tree/tree.h"
+#include "tests/lib/test.h"
 
 static struct buffer shown_as(const uint8_t *path, size_t len)
 {
@@ -42,7 +35,7 @@ static void expect_shown(const char *path, const char *wanted)
     buffer_done(&shown);
 }
 
-static void an_allowed_name_is_shown_as_it_is(void **state)
+TEST(an_allowed_name_is_shown_as_it_is)
 {
     static const char *const paths[] = {
         "/",       "/a",      "/caf\xC3\xA9",
@@ -50,15 +43,13 @@ static void an_allowed_name_is_shown_as_it_is(void **state)
         "/%2e%2e", "/a%2fb",  "/dubbo%3A%2F%2F10.0.0.1%3A20880%3Fq%3D%E4%BD%A0",
         "/%E9",    "/%c3%a9"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
         expect_shown(paths[i], paths[i]);
     }
 }
 
-static void a_forbidden_name_is_shown_with_its_bytes_escaped(void **state)
+TEST(a_forbidden_name_is_shown_with_its_bytes_escaped)
 {
-    (void)state;
     expect_shown("/caf\xE9", "/caf%e9");
     expect_shown("/\xFF\xFE", "/%ff%fe");
     expect_shown("/a\nb\x7F", "/a%0ab%7f");
@@ -67,22 +58,20 @@ static void a_forbidden_name_is_shown_with_its_bytes_escaped(void **state)
     expect_shown("/\xC3", "/%c3"); /* half a character */
 }
 
-static void a_name_that_looks_like_an_escaped_one_is_escaped_too(void **state)
+TEST(a_name_that_looks_like_an_escaped_one_is_escaped_too)
 {
-    (void)state;
     expect_shown("/caf%e9", "/caf%25e9");
     expect_shown("/caf%25e9", "/caf%2525e9");
     expect_shown("/%0a", "/%250a");
 }
 
-static void each_name_of_a_path_counts_by_itself(void **state)
+TEST(each_name_of_a_path_counts_by_itself)
 {
     static const char path[] = "/a%\xE9/100%/\xC3/\xA9";
     struct buffer shown = shown_as((const uint8_t *)path, strlen(path));
     struct buffer memory = {0};
     struct jute_bytes meant = {.data = shown.data, .len = shown.len};
 
-    (void)state;
     assert_int_equal(buffer_append_u8(&shown, 0), ERR_OK);
     assert_string_equal((const char *)shown.data, "/a%25%e9/100%/%c3/%a9");
     meant = zk_path_unescaped(meant, &memory);
@@ -93,12 +82,11 @@ static void each_name_of_a_path_counts_by_itself(void **state)
 }
 
 /* No two names of up to three of these characters are shown alike, and each is found again. */
-static void no_two_names_look_the_same(void **state)
+TEST(no_two_names_look_the_same)
 {
     static const uint8_t signs[] = {'%', '2', '5', 'e', '9', 0xE9, 0xC3, 0xA9, '\n'};
     uint64_t count = 9 * 9 * 9 * 9 * 9;
 
-    (void)state;
     for (uint64_t number = 0; number < count; number++) {
         uint8_t path[6] = "/";
         struct buffer memory = {0};
@@ -119,17 +107,4 @@ static void no_two_names_look_the_same(void **state)
         buffer_done(&memory);
         buffer_done(&shown);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_allowed_name_is_shown_as_it_is),
-        cmocka_unit_test(a_forbidden_name_is_shown_with_its_bytes_escaped),
-        cmocka_unit_test(a_name_that_looks_like_an_escaped_one_is_escaped_too),
-        cmocka_unit_test(each_name_of_a_path_counts_by_itself),
-        cmocka_unit_test(no_two_names_look_the_same),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

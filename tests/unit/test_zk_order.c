@@ -3,20 +3,13 @@
  * Tests of the order of requests that a ZooKeeper client sends without waiting. Each request sees all earlier ones
  * and no later one, however long it takes and however slow the client is.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/clients/client.h"
 #include "server/ensemble/upkeep.h"
 #include "server/zk/zk_internal.h"
 #include "tests/lib/asker.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 #define TURNS_MAX 40u
 #define READS     20 /* large reads sent at a time */
@@ -161,14 +154,16 @@ static void list_between_writes(struct replica_fixture *fixture, bool before)
     expect_code(&in, ZK_OK);
 }
 
-static void a_read_of_many_turns_does_not_show_later_writes(void **state)
+FIXTURE(struct replica_fixture, replica_fixture_setup_newest, replica_fixture_teardown);
+
+TEST_F(a_read_of_many_turns_does_not_show_later_writes)
 {
-    list_between_writes(*state, /* before */ true);
+    list_between_writes(fixture, /* before */ true);
 }
 
-static void a_read_of_a_directory_that_becomes_large_does_not_show_later_writes(void **state)
+TEST_F(a_read_of_a_directory_that_becomes_large_does_not_show_later_writes)
 {
-    list_between_writes(*state, /* before */ false);
+    list_between_writes(fixture, /* before */ false);
 }
 
 /* Creates /a and returns a client that reads no answers. */
@@ -183,9 +178,8 @@ static struct client_conn *slow_with_node(struct replica_fixture *fixture)
     return conn;
 }
 
-static void a_read_of_a_slow_client_does_not_show_later_writes(void **state)
+TEST_F(a_read_of_a_slow_client_does_not_show_later_writes)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = slow_with_node(fixture);
     struct jute_in in;
 
@@ -203,10 +197,9 @@ static void a_read_of_a_slow_client_does_not_show_later_writes(void **state)
 }
 
 /* Answers that a slow client has no room for wait, and so do the writes after them. */
-static void a_slow_client_is_not_sent_much_and_gets_it_in_order(void **state)
+TEST_F(a_slow_client_is_not_sent_much_and_gets_it_in_order)
 {
     static char data[FILE_BYTES_MAX / 2];
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = slow_with_node(fixture);
     struct jute_in in;
 
@@ -230,10 +223,9 @@ static void a_slow_client_is_not_sent_much_and_gets_it_in_order(void **state)
 }
 
 /* Otherwise each write would cost its own round of the log. */
-static void many_small_listings_do_not_split_the_writes_between_them(void **state)
+TEST_F(many_small_listings_do_not_split_the_writes_between_them)
 {
     static const char data[1000];
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     uint64_t before = 0;
 
@@ -250,9 +242,8 @@ static void many_small_listings_do_not_split_the_writes_between_them(void **stat
     fixture->holding = false;
 }
 
-static void requests_after_the_end_of_a_session_are_not_done(void **state)
+TEST_F(requests_after_the_end_of_a_session_are_not_done)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
 
@@ -270,9 +261,8 @@ static void requests_after_the_end_of_a_session_are_not_done(void **state)
     assert_int_equal(asker_code(other), ZK_NO_NODE);
 }
 
-static void an_auth_applies_to_the_requests_after_it(void **state)
+TEST_F(an_auth_applies_to_the_requests_after_it)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct jute_in in;
 
@@ -312,9 +302,8 @@ static void send_multi(struct replica_fixture *fixture, struct client_conn *conn
 }
 
 /* A client disconnects if it gets two answers to one request. */
-static void a_transaction_in_packets_has_one_answer_also_where_nothing_is_changed(void **state)
+TEST_F(a_transaction_in_packets_has_one_answer_also_where_nothing_is_changed)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct jute_in in;
 
@@ -330,9 +319,8 @@ static void a_transaction_in_packets_has_one_answer_also_where_nothing_is_change
     }
 }
 
-static void a_transaction_with_a_packet_that_has_no_room_in_the_log_is_refused(void **state)
+TEST_F(a_transaction_with_a_packet_that_has_no_room_in_the_log_is_refused)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -356,10 +344,9 @@ static void a_transaction_with_a_packet_that_has_no_room_in_the_log_is_refused(v
 }
 
 /* This also holds below an escaped name (server/zk/zk_name.h). */
-static void a_transaction_answers_the_paths_that_it_was_asked_for(void **state)
+TEST_F(a_transaction_answers_the_paths_that_it_was_asked_for)
 {
     static const char path[] = "/caf%e9/x";
-    struct replica_fixture *fixture = *state;
     struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
     struct buffer packet = {0};
@@ -392,9 +379,8 @@ static void a_transaction_answers_the_paths_that_it_was_asked_for(void **state)
     assert_memory_equal(made.data, path, made.len);
 }
 
-static void a_transaction_that_removes_one_of_several_names_answers_that(void **state)
+TEST_F(a_transaction_that_removes_one_of_several_names_answers_that)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
 
@@ -411,9 +397,8 @@ static void a_transaction_that_removes_one_of_several_names_answers_that(void **
 }
 
 /* Removals free space. */
-static void a_transaction_in_packets_may_remove_nodes_while_the_disk_is_low(void **state)
+TEST_F(a_transaction_in_packets_may_remove_nodes_while_the_disk_is_low)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct jute_in in;
 
@@ -430,11 +415,10 @@ static void a_transaction_in_packets_may_remove_nodes_while_the_disk_is_low(void
 }
 
 /* This holds for any kind of waiting request. */
-static void a_client_with_many_waiting_requests_is_no_longer_read(void **state)
+TEST_F(a_client_with_many_waiting_requests_is_no_longer_read)
 {
     static const int32_t types[] = {ZK_SYNC, ZK_EXISTS, ZK_CREATE, ZK_AUTH};
     static char path[FILE_BYTES_MAX / 2];
-    struct replica_fixture *fixture = *state;
 
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
         struct client_conn *conn = asker_attached(fixture);
@@ -455,10 +439,9 @@ static void a_client_with_many_waiting_requests_is_no_longer_read(void **state)
 }
 
 /* The environment has cut the request's long data out. That data goes to the log while the request still waits. */
-static void a_client_with_a_large_waiting_request_is_no_longer_read(void **state)
+TEST_F(a_client_with_a_large_waiting_request_is_no_longer_read)
 {
     static const uint8_t bytes[ZK_PIECE_BYTES];
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = slow_with_node(fixture);
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -482,27 +465,4 @@ static void a_client_with_a_large_waiting_request_is_no_longer_read(void **state
     conn->is_slow = false;
     turn_until(fixture, conn, 2);
     assert_false(client_is_full(fixture->replica, conn->client));
-}
-
-int main(void)
-{
-#define TEST(name) \
-    cmocka_unit_test_setup_teardown(name, replica_fixture_setup_newest, replica_fixture_teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(a_read_of_many_turns_does_not_show_later_writes),
-        TEST(a_read_of_a_directory_that_becomes_large_does_not_show_later_writes),
-        TEST(a_read_of_a_slow_client_does_not_show_later_writes),
-        TEST(a_slow_client_is_not_sent_much_and_gets_it_in_order),
-        TEST(many_small_listings_do_not_split_the_writes_between_them),
-        TEST(requests_after_the_end_of_a_session_are_not_done),
-        TEST(an_auth_applies_to_the_requests_after_it),
-        TEST(a_transaction_in_packets_has_one_answer_also_where_nothing_is_changed),
-        TEST(a_transaction_with_a_packet_that_has_no_room_in_the_log_is_refused),
-        TEST(a_transaction_answers_the_paths_that_it_was_asked_for),
-        TEST(a_transaction_that_removes_one_of_several_names_answers_that),
-        TEST(a_transaction_in_packets_may_remove_nodes_while_the_disk_is_low),
-        TEST(a_client_with_many_waiting_requests_is_no_longer_read),
-        TEST(a_client_with_a_large_waiting_request_is_no_longer_read),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,18 +4,12 @@
  */
 #include "server/zk/zk_packed.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "common/jute.h"
 #include "server/tree/tree.h"
 #include "server/zk/zk_name.h"
+#include "tests/lib/test.h"
 
 #define NAMES  20000u
 #define STEPS  100000u
@@ -97,13 +91,12 @@ static void look(struct model *model, size_t view)
     memcpy(model->seen[view], model->there, sizeof(model->there));
 }
 
-static void a_view_has_the_names_of_its_moment_whatever_changes(void **state)
+TEST(a_view_has_the_names_of_its_moment_whatever_changes)
 {
     const char *given = getenv("SEED");
     struct model *model = calloc(1, sizeof(*model));
     size_t bytes = 0;
 
-    (void)state;
     assert_non_null(model);
     model->seed = given != NULL ? (unsigned)strtoul(given, NULL, 10) : (unsigned)getpid();
     print_message("SEED=%u\n", model->seed);
@@ -142,13 +135,12 @@ static void a_view_has_the_names_of_its_moment_whatever_changes(void **state)
     free(model);
 }
 
-static void names_take_not_much_more_memory_than_an_answer(void **state)
+TEST(names_take_not_much_more_memory_than_an_answer)
 {
     size_t memory = 0;
     struct zk_packed packed;
     char text[64];
 
-    (void)state;
     zk_packed_init(&packed, &memory);
     for (size_t i = 0; i < NAMES * 5; i += 5) {
         struct node_name name = name_of(i, text);
@@ -169,14 +161,13 @@ static void names_take_not_much_more_memory_than_an_answer(void **state)
 
 /* Such names cannot be split into pages, and each insert visits all of them. An attacker must not stall the loop so.
  * The first word is that of the hash's secret, and a factor becomes 0. */
-static void many_names_with_one_cookie_are_refused(void **state)
+TEST(many_names_with_one_cookie_are_refused)
 {
     size_t memory = 0;
     struct zk_packed packed;
     enum err err = ERR_OK;
     char text[64];
 
-    (void)state;
     zk_packed_init(&packed, &memory);
     for (size_t i = 0; i < NAMES && err == ERR_OK; i++) {
         (void)snprintf(text, sizeof(text), "\xb8\xfe\x6c\x39\x23\xa4\x4b\xbe%08zuaaaaaaaaaaaaaaaa",
@@ -188,15 +179,4 @@ static void many_names_with_one_cookie_are_refused(void **state)
     assert_in_range(packed.count, 100, 2000);
     zk_packed_done(&packed);
     assert_int_equal(memory, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_view_has_the_names_of_its_moment_whatever_changes),
-        cmocka_unit_test(names_take_not_much_more_memory_than_an_answer),
-        cmocka_unit_test(many_names_with_one_cookie_are_refused),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,18 +3,11 @@
  * Tests of reads and watches of ZooKeeper clients. Large reads have a limit and take several turns. A client that
  * reconnects sees the changes of mounts.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/zk/zk.h"
 #include "tests/lib/asker.h"
 #include "tests/lib/messages.h"
+#include "tests/lib/test.h"
 
 #define PART_BYTES 9u /* header of a part of a multiRead, and of the end */
 
@@ -28,6 +21,8 @@ static int set_up(void **state)
     replica_fixture_pass_time(*state, 1500); /* The leader checks the level once a second. */
     return status;
 }
+
+FIXTURE(struct replica_fixture, set_up, replica_fixture_teardown);
 
 /* Begins a request of this type. */
 static struct jute_out begin(struct buffer *packet, int32_t type)
@@ -45,9 +40,8 @@ static void put_text(struct jute_out *out, const char *text)
     jute_put_bytes(out, text, strlen(text));
 }
 
-static void a_ping_is_answered_under_the_number_of_pings(void **state)
+TEST_F(a_ping_is_answered_under_the_number_of_pings)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
 
@@ -75,9 +69,8 @@ static void put_end(struct jute_out *out)
     jute_put_int(out, -1);
 }
 
-static void a_multi_read_above_its_limit_ends_the_connection(void **state)
+TEST_F(a_multi_read_above_its_limit_ends_the_connection)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
     struct jute_out out = begin(&packet, ZK_CREATE);
@@ -122,9 +115,8 @@ static void take_names(struct jute_in *in, size_t count)
     }
 }
 
-static void a_multi_read_of_large_directories_takes_turns(void **state)
+TEST_F(a_multi_read_of_large_directories_takes_turns)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct client_conn *other = asker_attached_at(fixture, 1);
     struct buffer packet = {0};
@@ -163,9 +155,8 @@ static void a_multi_read_of_large_directories_takes_turns(void **state)
     buffer_done(&packet);
 }
 
-static void a_multi_read_with_an_invalid_part_is_refused_as_a_whole(void **state)
+TEST_F(a_multi_read_with_an_invalid_part_is_refused_as_a_whole)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
     struct jute_out out = begin(&packet, ZK_MULTI_READ);
@@ -179,9 +170,8 @@ static void a_multi_read_with_an_invalid_part_is_refused_as_a_whole(void **state
     buffer_done(&packet);
 }
 
-static void a_file_of_a_mount_has_no_names_in_a_multi_read(void **state)
+TEST_F(a_file_of_a_mount_has_no_names_in_a_multi_read)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
     struct buffer packet = {0};
@@ -219,9 +209,8 @@ static void make_large(struct replica_fixture *fixture, struct client_conn *conn
     buffer_clear(&conn->bytes);
 }
 
-static void only_a_large_file_waits_for_room_for_large_answers(void **state)
+TEST_F(only_a_large_file_waits_for_room_for_large_answers)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 1);
 
     asker_ask(fixture, conn, ZK_CREATE, "/small");
@@ -238,9 +227,8 @@ static void only_a_large_file_waits_for_room_for_large_answers(void **state)
     assert_true(conn->bytes.len > 2 * MIB);
 }
 
-static void a_client_that_reads_a_large_file_slowly_blocks_no_other_reader(void **state)
+TEST_F(a_client_that_reads_a_large_file_slowly_blocks_no_other_reader)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *slow = asker_attached_at(fixture, 1);
     struct client_conn *other = asker_attached_at(fixture, 2);
 
@@ -285,9 +273,8 @@ static void expect_below(struct replica_fixture *fixture, struct client_conn *co
     buffer_done(&packet);
 }
 
-static void a_large_tree_is_counted_by_turns(void **state)
+TEST_F(a_large_tree_is_counted_by_turns)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_CREATE, "/a");
@@ -304,9 +291,8 @@ static void a_large_tree_is_counted_by_turns(void **state)
     expect_below(fixture, conn, "/a/b/18", 0, /* at_once */ true);
 }
 
-static void the_empty_path_is_the_root_however_many_names_it_has(void **state)
+TEST_F(the_empty_path_is_the_root_however_many_names_it_has)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_make_many(fixture, conn, "");
@@ -363,9 +349,8 @@ static int32_t watch_long(struct replica_fixture *fixture, struct client_conn *c
     return code;
 }
 
-static void a_path_that_no_node_can_have_is_not_watched(void **state)
+TEST_F(a_path_that_no_node_can_have_is_not_watched)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     assert_int_equal(watch_long(fixture, conn, PATH_BYTES_MAX + 1, 1), ZK_NO_NODE);
@@ -374,9 +359,8 @@ static void a_path_that_no_node_can_have_is_not_watched(void **state)
     assert_non_null(strstr(ask_word(fixture, "mntr"), "zk_watch_count\t1\n"));
 }
 
-static void watches_of_a_connection_have_a_limit(void **state)
+TEST_F(watches_of_a_connection_have_a_limit)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     int32_t code = ZK_NO_NODE;
     int count = 0;
@@ -407,9 +391,8 @@ static int32_t ask_watch(struct replica_fixture *fixture, struct client_conn *co
     return asker_code(conn);
 }
 
-static void each_kind_of_watch_is_removed_by_its_name(void **state)
+TEST_F(each_kind_of_watch_is_removed_by_its_name)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     enum {
         CHILDREN = 1,
@@ -480,10 +463,9 @@ static int32_t missed(struct replica_fixture *fixture, struct client_conn *conn,
     return type;
 }
 
-static void a_client_that_was_away_does_not_miss_a_rename(void **state)
+TEST_F(a_client_that_was_away_does_not_miss_a_rename)
 {
     static const char *const paths[] = {"/a", "/a/f", "/a/g", "/b", "/b/f", "/c", "/c/f"};
-    struct replica_fixture *fixture = *state;
     struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
     uint64_t before = 0;
@@ -510,26 +492,4 @@ static void a_client_that_was_away_does_not_miss_a_rename(void **state)
     assert_int_equal(missed(fixture, conn, before, "/a/f", false), 0);
     before = newest_zxid(fixture, conn);
     assert_int_equal(missed(fixture, conn, before, "/c/f", false), 0);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, replica_fixture_teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(a_ping_is_answered_under_the_number_of_pings),
-        TEST(a_multi_read_above_its_limit_ends_the_connection),
-        TEST(a_multi_read_of_large_directories_takes_turns),
-        TEST(a_multi_read_with_an_invalid_part_is_refused_as_a_whole),
-        TEST(a_file_of_a_mount_has_no_names_in_a_multi_read),
-        TEST(only_a_large_file_waits_for_room_for_large_answers),
-        TEST(a_client_that_reads_a_large_file_slowly_blocks_no_other_reader),
-        TEST(a_large_tree_is_counted_by_turns),
-        TEST(the_empty_path_is_the_root_however_many_names_it_has),
-        TEST(a_path_that_no_node_can_have_is_not_watched),
-        TEST(watches_of_a_connection_have_a_limit),
-        TEST(each_kind_of_watch_is_removed_by_its_name),
-        TEST(a_client_that_was_away_does_not_miss_a_rename),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

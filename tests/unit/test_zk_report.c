@@ -3,18 +3,11 @@
  * Tests of the four-letter words with a line for each connection or watch: the lines are sent in pages while
  * connections and watches come and go.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "common/version.h"
 #include "server/clients/client.h"
 #include "server/zk/zk.h"
 #include "tests/lib/asker.h"
+#include "tests/lib/test.h"
 
 #define WATCHES   2500
 #define CLIENTS   2500
@@ -29,6 +22,8 @@ static int setup(void **state)
     replica_fixture_pass_time(*state, 1500); /* The leader checks the level once a second. */
     return status;
 }
+
+FIXTURE(struct replica_fixture, setup, replica_fixture_teardown);
 
 /* The client watches WATCHES paths that do not exist, numbered from `first`. */
 static void watch_many(struct replica_fixture *fixture, struct client_conn *conn, int first)
@@ -73,9 +68,8 @@ static int finish(struct replica_fixture *fixture, struct client_conn *conn)
     return lines;
 }
 
-static void watches_are_reported_in_pages(void **state)
+TEST_F(watches_are_reported_in_pages)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *watching = asker_attached(fixture);
     struct client_conn *conn = NULL;
 
@@ -88,10 +82,9 @@ static void watches_are_reported_in_pages(void **state)
     asker_leave(fixture, conn);
 }
 
-static void watches_may_be_removed_while_they_are_reported(void **state)
+TEST_F(watches_may_be_removed_while_they_are_reported)
 {
     static const char *const words[] = {"wchc", "wchp"};
-    struct replica_fixture *fixture = *state;
 
     for (size_t i = 0; i < 2; i++) {
         struct client_conn *watching = asker_attached(fixture);
@@ -127,9 +120,8 @@ static uint64_t count_watches(struct replica_fixture *fixture)
     return count;
 }
 
-static void many_watches_of_a_client_are_removed_in_parts(void **state)
+TEST_F(many_watches_of_a_client_are_removed_in_parts)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *watching = asker_attached(fixture);
 
     for (int i = 0; i < 4; i++) {
@@ -159,9 +151,8 @@ static void assert_watched(struct replica_fixture *fixture, int connections, int
 }
 
 /* Watches are counted as they come and go, not on request. */
-static void the_sums_of_all_watches_are_known(void **state)
+TEST_F(the_sums_of_all_watches_are_known)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *one = asker_attached(fixture);
     struct client_conn *other = asker_attached_at(fixture, 1);
 
@@ -196,9 +187,8 @@ static void connect_in_vain(struct replica_fixture *fixture, struct client_conn 
     buffer_done(&conn->bytes);
 }
 
-static void connections_are_reported_in_pages_and_may_close_meanwhile(void **state)
+TEST_F(connections_are_reported_in_pages_and_may_close_meanwhile)
 {
-    struct replica_fixture *fixture = *state;
     struct client_conn *conns = calloc(CLIENTS, sizeof *conns);
     struct client_conn *conn = NULL;
     int left = CLIENTS;
@@ -222,18 +212,4 @@ static void connections_are_reported_in_pages_and_may_close_meanwhile(void **sta
         client_closed(fixture->replica, conns[i].client);
     }
     free(conns);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(watches_are_reported_in_pages),
-        TEST(watches_may_be_removed_while_they_are_reported),
-        TEST(many_watches_of_a_client_are_removed_in_parts),
-        TEST(the_sums_of_all_watches_are_known),
-        TEST(connections_are_reported_in_pages_and_may_close_meanwhile),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,14 +4,8 @@
  * whole.
  */
 #include <malloc.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
 #include <snappy-c.h>
 #include <zlib.h>
 
@@ -19,6 +13,7 @@
 #include "common/jute.h"
 #include "fs/zookeeper/files.h"
 #include "tests/lib/files.h"
+#include "tests/lib/test.h"
 
 #define ZXID           0x100000000u
 #define HEAP_BYTES_MAX (1u << 20)
@@ -85,9 +80,10 @@ static int teardown(void **state)
     return 0;
 }
 
-static void a_snapshot_is_read_back(void **state)
+FIXTURE(struct fixture, setup, teardown);
+
+TEST_F(a_snapshot_is_read_back)
 {
-    const struct fixture *fixture = *state;
     struct buffer error = {0};
     struct image image;
     const struct image_node *node = NULL;
@@ -111,13 +107,12 @@ static void a_snapshot_is_read_back(void **state)
 }
 
 /* The nodes take no heap, and only a bounded part of the scratch file stays in memory. */
-static void memory_does_not_grow_with_the_nodes(void **state)
+TEST_F(memory_does_not_grow_with_the_nodes)
 {
     enum {
         NODES = 50000,
         DATA = 1500
     };
-    struct fixture *fixture = *state;
     struct files_writer *writer = NULL;
     struct buffer error = {0};
     struct image image;
@@ -209,9 +204,8 @@ static void pack_snappy(const struct buffer *bytes, struct buffer *out)
 }
 
 /* A backup may hold only snapshots; the newest complete snapshot is used. */
-static void a_snapshot_without_its_log_is_read_with_a_warning(void **state)
+TEST_F(a_snapshot_without_its_log_is_read_with_a_warning)
 {
-    struct fixture *fixture = *state;
     const struct buffer *bytes = &fixture->bytes;
     struct buffer packed = {0};
     gzFile file = NULL;
@@ -239,9 +233,8 @@ static void a_snapshot_without_its_log_is_read_with_a_warning(void **state)
     buffer_done(&packed);
 }
 
-static void no_damaged_snapshot_is_taken(void **state)
+TEST_F(no_damaged_snapshot_is_taken)
 {
-    struct fixture *fixture = *state;
     size_t whole = fixture->bytes.len - 5; /* "/" after the checksum means nothing */
 
     for (size_t i = 0; i < whole; i++) {
@@ -366,11 +359,10 @@ static void make_root(struct image *image)
     assert_int_equal(image_make(image, "", 0, &root), ERR_OK);
 }
 
-static void a_log_ends_where_its_last_write_was_cut(void **state)
+TEST(a_log_ends_where_its_last_write_was_cut)
 {
     struct buffer log = {0};
 
-    (void)state;
     write_log(&log);
     for (size_t len = 16; len <= log.len; len++) {
         struct image image = {0};
@@ -385,12 +377,11 @@ static void a_log_ends_where_its_last_write_was_cut(void **state)
     buffer_done(&log);
 }
 
-static void a_damaged_entry_of_a_log_is_refused(void **state)
+TEST(a_damaged_entry_of_a_log_is_refused)
 {
     struct buffer log = {0};
     struct image image = {0};
 
-    (void)state;
     write_log(&log);
     make_root(&image);
     log.data[40] ^= 1u;
@@ -414,7 +405,7 @@ static void write_two(const struct fixture *fixture, uint64_t zxid, size_t cut)
     buffer_done(&log);
 }
 
-static void transactions_that_are_missing_between_logs_are_reported(void **state)
+TEST_F(transactions_that_are_missing_between_logs_are_reported)
 {
     static const struct {
         size_t cut; /* bytes cut off the first log, which has ZXID + 1 and ZXID + 2 */
@@ -430,7 +421,6 @@ static void transactions_that_are_missing_between_logs_are_reported(void **state
         {0, 0x300000004, ERR_NO_NODE, "from 0x300000001 to 0x300000003 are missing"},
         {5, 0x300000001, ERR_OK, "incomplete entry after zxid 0x100000001"},
     };
-    const struct fixture *fixture = *state;
 
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct buffer said = {0};
@@ -452,7 +442,7 @@ static void transactions_that_are_missing_between_logs_are_reported(void **state
 }
 
 /* ZooKeeper logs failed transactions with the parts that would have succeeded. */
-static void a_transaction_that_failed_changes_nothing(void **state)
+TEST(a_transaction_that_failed_changes_nothing)
 {
     static const struct {
         int32_t type;
@@ -464,7 +454,6 @@ static void a_transaction_that_failed_changes_nothing(void **state)
         PARTS = sizeof(parts) / sizeof(parts[0])
     };
 
-    (void)state;
     for (size_t failed = 0; failed <= PARTS; failed++) {
         struct buffer log = {0};
         struct buffer entry = {0};
@@ -496,14 +485,13 @@ static void a_transaction_that_failed_changes_nothing(void **state)
 }
 
 /* The node refers to an ACL by number, but the snapshot's ACL table was written before that ACL existed. */
-static void an_acl_that_a_snapshot_lacks_is_taken_from_the_log(void **state)
+TEST_F(an_acl_that_a_snapshot_lacks_is_taken_from_the_log)
 {
     static const struct {
         int32_t type;
         bool is_known;
     } changes[] = {{CREATE, true}, {CREATE_TTL, true}, {SET_ACL, true}, {SET_DATA, false}};
     static const uint8_t paths[] = "\0\0\0\2/a";
-    struct fixture *fixture = *state;
     struct buffer *bytes = &fixture->bytes;
     uint8_t *node = memmem(bytes->data, bytes->len, paths, sizeof(paths) - 1);
     const size_t sum_at = bytes->len - 5 - 8;
@@ -527,22 +515,4 @@ static void an_acl_that_a_snapshot_lacks_is_taken_from_the_log(void **state)
         image_done(&image);
         buffer_done(&log);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_snapshot_is_read_back),
-        TEST(memory_does_not_grow_with_the_nodes),
-        TEST(a_snapshot_without_its_log_is_read_with_a_warning),
-        TEST(no_damaged_snapshot_is_taken),
-        cmocka_unit_test(a_log_ends_where_its_last_write_was_cut),
-        cmocka_unit_test(a_damaged_entry_of_a_log_is_refused),
-        TEST(transactions_that_are_missing_between_logs_are_reported),
-        cmocka_unit_test(a_transaction_that_failed_changes_nothing),
-        TEST(an_acl_that_a_snapshot_lacks_is_taken_from_the_log),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }
