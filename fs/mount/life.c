@@ -320,7 +320,7 @@ static void on_adopted(void *arg, enum err err)
     }
     if (err == ERR_OK) {
         adopt_files(mount);
-        err = device_go_on(mount->device);
+        err = device_resume(mount->device);
     }
     if (err != ERR_OK) {
         if (life->error.len == 0) {
@@ -456,7 +456,7 @@ static void on_start_deadline(uv_timer_t *timer)
 static void on_cut_deadline(uv_timer_t *timer)
 {
     struct life *life = timer->data;
-    device_cut(life->mount.device);
+    device_stop(life->mount.device);
 }
 
 /* Programs still use the mount. */

@@ -247,7 +247,7 @@ enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
     return push(nodeid, attr_only, "", 0);
 }
 
-enum err inval_longer(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
+enum err inval_extend(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
 {
     (void)last_byte;
     current->length_raised = bytes;

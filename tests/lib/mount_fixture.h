@@ -70,7 +70,7 @@ struct mount_fixture {
     size_t cuts;         /* how often the FUSE connection was cut */
     size_t epochs;
     uint64_t attr_forgotten; /* the nodeid of the last device_forget_attr */
-    uint64_t length_raised;  /* the bytes of the last inval_longer */
+    uint64_t length_raised;  /* the bytes of the last inval_extend */
     size_t names_dropped;
 
     /* The replica. */

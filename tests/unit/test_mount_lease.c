@@ -380,7 +380,7 @@ TEST_F(a_write_after_an_unlock_names_no_lock)
     locks_expect_give_back(1);
     locks_answer(1, ERR_OK, false);
     locks_write_x();
-    publish_is_whole(locks.handle);
+    publish_mark_complete(locks.handle);
     assert_int_equal(publish_fence(), 0);
     locks_commit(2);
 }

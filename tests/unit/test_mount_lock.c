@@ -373,7 +373,7 @@ TEST_F(pages_of_mappings_are_written_back_before_an_unlock)
 {
     const char page[] = "before";
     locks_take_lock();
-    mapped_read(locks.file, 0, page, sizeof page, 4096);
+    mapped_note_read(locks.file, 0, page, sizeof page, 4096);
     locks_ask_through(locks.handle, WIRE__LOCK_TYPE__LOCK_TYPE_NONE);
     assert_int_equal(fixture_count(&locks.fixture, LOCKS_INO << 1, NULL), 1);
     assert_int_equal(locks.fixture.call_count, 1);

@@ -41,7 +41,7 @@ static void learn(struct inode *in, const char *name, uint64_t ino)
 static uint64_t known(const struct inode *in, const char *name)
 {
     uint64_t ino = 0;
-    return names_know(&env.mount, in, name, strlen(name), &ino) ? ino : 0;
+    return names_find(&env.mount, in, name, strlen(name), &ino) ? ino : 0;
 }
 
 TEST_F(names_are_known_by_directory)

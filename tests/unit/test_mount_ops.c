@@ -65,7 +65,7 @@ TEST_F(pages_are_tracked_until_the_last_close_after_a_failed_allocation)
     calloc_fails = false;
     mapped_open(mount, file);
     mapped_close(file);
-    mapped_read(file, 0, "page", 4, 4096);
+    mapped_note_read(file, 0, "page", 4, 4096);
     assert_true(mapped_write_back_of(mount, file));
     mapped_close(file);
     assert_null(file->mapped);

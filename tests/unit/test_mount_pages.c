@@ -44,7 +44,7 @@ TEST_F(bytes_that_no_program_has_changed_are_not_taken)
     struct pages pages = {0};
     uint8_t page[2 * PAGE];
     memset(page, 'a', sizeof page);
-    pages_given(&pages, PAGE, page, sizeof page, sizeof page);
+    pages_note_read(&pages, PAGE, page, sizeof page, sizeof page);
     come_back(&pages, PAGE, page, sizeof page);
     assert_int_equal(runs, 0);
     page[0] = 'b';
@@ -79,7 +79,7 @@ TEST_F(the_kernel_has_zeros_after_the_end_of_the_file)
 {
     struct pages pages = {0};
     uint8_t page[PAGE] = "abc";
-    pages_given(&pages, 0, page, 3, 2 * PAGE);
+    pages_note_read(&pages, 0, page, 3, 2 * PAGE);
     page[5] = 'x'; /* The file has become longer. */
     come_back(&pages, 0, page, 6);
     assert_int_equal(runs, 1);
@@ -96,7 +96,7 @@ TEST_F(a_page_that_was_changed_nearly_everywhere_is_one_run)
     struct pages pages = {0};
     uint8_t page[PAGE];
     memset(page, 'a', sizeof page);
-    pages_given(&pages, 0, page, sizeof page, sizeof page);
+    pages_note_read(&pages, 0, page, sizeof page, sizeof page);
     for (size_t i = 1; i < PAGE; i++) {
         page[i] = i % 20 == 0 ? 'a' : 'b';
     }
@@ -111,7 +111,7 @@ TEST_F(bytes_that_could_not_be_taken_come_again)
 {
     struct pages pages = {0};
     uint8_t page[PAGE] = "abc";
-    pages_given(&pages, 0, page, sizeof page, sizeof page);
+    pages_note_read(&pages, 0, page, sizeof page, sizeof page);
     page[1] = 'x';
     answer = ERR_MEMORY;
     come_back(&pages, 0, page, sizeof page);
@@ -129,18 +129,18 @@ TEST_F(bytes_written_by_write_are_known)
     struct pages pages = {0};
     uint8_t page[PAGE];
     memset(page, 'a', sizeof page);
-    pages_given(&pages, 0, page, sizeof page, sizeof page);
-    pages_written(&pages, 10, "bbb", 3);
+    pages_note_read(&pages, 0, page, sizeof page, sizeof page);
+    pages_note_write(&pages, 10, "bbb", 3);
     memset(file, 'a', PAGE);
     memset(file + 10, 'b', 3);
     come_back(&pages, 0, page, sizeof page);
     assert_int_equal(runs, 1);
     assert_memory_equal(file + 9, "aaaaa", 5);
     /* A page that the kernel was not given is there only if all of it was written. */
-    pages_written(&pages, 2 * PAGE - 1, page, PAGE);
+    pages_note_write(&pages, 2 * PAGE - 1, page, PAGE);
     come_back(&pages, PAGE, page, PAGE);
     assert_int_equal(runs, 1);
-    pages_written(&pages, 2 * PAGE, page, PAGE);
+    pages_note_write(&pages, 2 * PAGE, page, PAGE);
     come_back(&pages, 2 * PAGE, page, PAGE);
     assert_int_equal(runs, 0);
     pages_done(&pages);

@@ -244,11 +244,11 @@ TEST_F(a_change_is_published_as_that_of_the_user_who_opened_the_file)
     assert_non_null(handle);
     handle->caller = caller;
     rewrite("one");
-    publish_made_by(file, handle->caller, 0, 0);
+    publish_note_author(file, handle->caller, 0, 0);
     assert_true(publish_now(file, NULL));
     assert_int_equal(env.call[0].uid, 1000);
     write_text(0, "two");
-    publish_made_by(file, handle->caller, 0, 0);
+    publish_note_author(file, handle->caller, 0, 0);
     handle_close(&env.mount, handle); /* The change keeps the caller's identity alive. */
     assert_true(publish_now(file, NULL));
     commit(0, 5, 1, 3);
@@ -525,7 +525,7 @@ TEST_F(a_condition_is_used_up_by_the_next_publish)
     assert_int_equal(condition_set(&env.mount, file, gettid(), 7), ERR_OK);
     assert_int_equal(begin(handle, gettid()), ERR_OK);
     rewrite_through(handle, "one");
-    publish_is_whole(handle);
+    publish_mark_complete(handle);
     assert_true(publish(&waiting));
     assert_true(env.call[0].if_version);
     fixture_answer(&env, 0, ERR_BAD_VERSION, NULL);
@@ -553,7 +553,7 @@ TEST_F(changes_on_a_condition_are_seen_by_their_writer_alone_until_committed)
     expect_view("old");
     assert_int_equal(publish_length(file, handle), 6);
     assert_false(publish(&waiting)); /* another program cannot know if the content is complete */
-    publish_is_whole(handle);
+    publish_mark_complete(handle);
     assert_true(publish(&waiting));
     expect_view("old");
     assert_int_equal(publish_length(file, handle), 6);

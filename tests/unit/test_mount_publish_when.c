@@ -10,78 +10,77 @@
 
 TEST(the_opener_publishes_its_writes)
 {
-    const struct publish_question question = {
+    const struct flush_facts facts = {
         .written = true, .flusher = CAT, .opener = CAT, .flusher_wrote = true};
-    assert_true(publish_at_flush(&question));
+    assert_true(publish_at_flush(&facts));
 }
 
 TEST(a_flush_before_the_first_write_publishes_nothing)
 {
     /* A shell opens the file, duplicates it to descriptor 1 and closes the original. Only O_TRUNC has happened. */
-    const struct publish_question question = {.written = false, .flusher = SHELL, .opener = SHELL};
-    assert_false(publish_at_flush(&question));
+    const struct flush_facts facts = {.written = false, .flusher = SHELL, .opener = SHELL};
+    assert_false(publish_at_flush(&facts));
 }
 
 TEST(the_last_close_publishes_a_file_that_was_only_emptied)
 {
-    const struct publish_question question = {.closed = true, .flusher = SHELL, .opener = SHELL};
-    assert_true(publish_at_flush(&question));
+    const struct flush_facts facts = {.closed = true, .flusher = SHELL, .opener = SHELL};
+    assert_true(publish_at_flush(&facts));
 }
 
 TEST(closing_the_last_copy_publishes_although_the_opener_lives)
 {
-    struct publish_question question = {
-        .written = true, .closed = true, .flusher = CAT, .opener = SHELL};
-    assert_true(publish_at_flush(&question));
-    question.writers_alive = 1;
-    assert_false(publish_at_flush(&question));
+    struct flush_facts facts = {.written = true, .closed = true, .flusher = CAT, .opener = SHELL};
+    assert_true(publish_at_flush(&facts));
+    facts.writers_alive = 1;
+    assert_false(publish_at_flush(&facts));
 }
 
 TEST(a_writer_that_did_not_open_the_file_does_not_publish)
 {
     /* { cat a; cat b; } > f, after the first cat. */
-    const struct publish_question question = {
+    const struct flush_facts facts = {
         .written = true, .flusher = CAT, .opener = SHELL, .flusher_wrote = true};
-    assert_false(publish_at_flush(&question));
+    assert_false(publish_at_flush(&facts));
 }
 
 TEST(the_opener_waits_for_writers_that_still_run)
 {
-    struct publish_question question = {
+    struct flush_facts facts = {
         .written = true, .flusher = SHELL, .opener = SHELL, .writers_alive = 1};
-    assert_false(publish_at_flush(&question));
-    question.writers_alive = 0;
-    assert_true(publish_at_flush(&question));
+    assert_false(publish_at_flush(&facts));
+    facts.writers_alive = 0;
+    assert_true(publish_at_flush(&facts));
 }
 
 TEST(any_writer_stands_in_for_an_opener_that_is_gone)
 {
-    struct publish_question question = {.written = true,
-                                        .flusher = CAT,
-                                        .opener = SHELL,
-                                        .opener_gone = true,
-                                        .flusher_wrote = true};
-    assert_true(publish_at_flush(&question));
-    question.writers_alive = 1;
-    assert_false(publish_at_flush(&question));
-    question.writers_alive = 0;
-    question.flusher_wrote = false;
-    assert_false(publish_at_flush(&question));
+    struct flush_facts facts = {.written = true,
+                                .flusher = CAT,
+                                .opener = SHELL,
+                                .opener_gone = true,
+                                .flusher_wrote = true};
+    assert_true(publish_at_flush(&facts));
+    facts.writers_alive = 1;
+    assert_false(publish_at_flush(&facts));
+    facts.writers_alive = 0;
+    facts.flusher_wrote = false;
+    assert_false(publish_at_flush(&facts));
 }
 
 TEST(an_unknown_process_never_publishes_at_flush)
 {
     /* In a foreign pid namespace flusher and opener are both 0, but may differ. */
-    struct publish_question question = {.written = true, .flusher = 0, .opener = 0};
-    assert_false(publish_at_flush(&question));
-    question.opener_gone = true;
-    question.flusher_wrote = true;
-    assert_false(publish_at_flush(&question));
+    struct flush_facts facts = {.written = true, .flusher = 0, .opener = 0};
+    assert_false(publish_at_flush(&facts));
+    facts.opener_gone = true;
+    facts.flusher_wrote = true;
+    assert_false(publish_at_flush(&facts));
 }
 
 TEST(an_unknown_opener_leaves_the_publish_to_the_release)
 {
-    const struct publish_question question = {
+    const struct flush_facts facts = {
         .written = true, .flusher = CAT, .opener = 0, .flusher_wrote = true};
-    assert_false(publish_at_flush(&question));
+    assert_false(publish_at_flush(&facts));
 }

@@ -64,7 +64,7 @@ static void write_text(const char *text)
 static bool wait_with(uint32_t mode, uint32_t uid, uint32_t gid)
 {
     const struct rights rights = {.mode = mode, .uid = uid, .gid = gid};
-    return rights_wait(&env.mount, file, getpid(), &rights);
+    return rights_defer(&env.mount, file, getpid(), &rights);
 }
 
 static void expect_shown(uint32_t mode, uint32_t uid, uint32_t gid)
@@ -156,7 +156,7 @@ TEST_F(a_failure_leaves_the_old_rights_and_no_content)
     assert_int_equal(waiting.err, ERR_QUOTA);
     expect_shown(0600, 0, 0);
     assert_int_equal(publish_length(file, NULL), 0);
-    assert_false(rights_are_waiting(file));
+    assert_false(rights_are_deferred(file));
 }
 
 /* A program that opens the file on another host meanwhile could later read the content through its descriptor. */
@@ -202,7 +202,7 @@ TEST_F(rights_that_another_host_has_set_since_are_kept)
     assert_true(wait_with(0644, 0, 0));
     change_elsewhere(0400, 0);
     expect_shown(0400, 0, 0);
-    assert_false(rights_are_waiting(file));
+    assert_false(rights_are_deferred(file));
     assert_true(publish_now(file, NULL));
     assert_int_equal(env.call[0].op, WIRE__OP__BODY_WRITE);
 }
@@ -251,7 +251,7 @@ TEST_F(only_the_maker_of_a_new_file_that_has_content_can_let_them_wait)
     struct mount *mount = &env.mount;
     assert_false(wait_with(0644, 0, 0)); /* nothing written */
     write_text("text");
-    assert_false(rights_wait(mount, file, getppid(), &rights));
+    assert_false(rights_defer(mount, file, getppid(), &rights));
     /* Below this level, waiting rights would undo the changes that other hosts make meanwhile. */
     mount->feature_level = FEATURE_RIGHTS - 1;
     assert_false(wait_with(0644, 0, 0));
@@ -272,7 +272,7 @@ TEST_F(only_the_maker_of_a_new_file_that_has_content_can_let_them_wait)
     assert_true(wait_with(0644, 0, 0));
     assert_true(publish_now(file, NULL));
     assert_false(wait_with(0666, 0, 0)); /* The publish is in flight. */
-    assert_true(rights_are_waiting(file));
+    assert_true(rights_are_deferred(file));
 }
 
 TEST_F(a_file_that_is_removed_meanwhile_still_gets_its_rights)

@@ -182,7 +182,7 @@ TEST_F(a_content_that_lacks_something_waits_for_its_writer)
 TEST_F(all_waiters_wait_for_pages_in_flight)
 {
     assert_false(mapped_write_back_of(mount, locks.file));
-    mapped_read(locks.file, 0, "page", 4, 4096);
+    mapped_note_read(locks.file, 0, "page", 4, 4096);
     assert_true(mapped_write_back_of(mount, locks.file)); /* the first waiter is an unlock */
     assert_true(mapped_write_back_of(mount, locks.file)); /* the second waiter is a read */
     locks_invalidate();

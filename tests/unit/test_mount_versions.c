@@ -168,7 +168,7 @@ TEST_F(a_writer_gets_a_kinode_of_its_own_and_readers_see_no_emptied_file)
     struct kinode *written = look_up(FOR_WRITING);
     assert_ptr_not_equal(written, &file->kinode);
     assert_false(kinode_suits(mount, written, FOR_READING)); /* before the open, too */
-    assert_int_equal(writer_opens_empty(mount, open_at(written, O_WRONLY | O_TRUNC)), ERR_OK);
+    assert_int_equal(writer_truncate_at_open(mount, open_at(written, O_WRONLY | O_TRUNC)), ERR_OK);
     assert_int_equal(size_at(written->nodeid), 0);
     assert_int_equal(size_at(FILE_NODEID), 3);
     struct kinode *third = look_up(FOR_READING);

@@ -114,9 +114,9 @@ TEST(names_are_known_or_unknown_and_the_summary_has_a_line_for_each)
     assert_true(virtual_is_known("user.znode.lifetime"));
     assert_false(virtual_is_known("user.znode.x"));
     assert_false(virtual_is_known("user.znode."));
-    assert_false(virtual_is_asked("user.znode.lifetime"));
-    assert_true(virtual_is_asked("user.znode"));
-    assert_true(virtual_is_asked("user.znode.quota"));
+    assert_false(virtual_needs_replica("user.znode.lifetime"));
+    assert_true(virtual_needs_replica("user.znode"));
+    assert_true(virtual_needs_replica("user.znode.quota"));
     Wire__Attr dir = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_FD, 0);
     Wire__Answer asked = WIRE__ANSWER__INIT;
     assert_value(VIRTUAL, &dir, &asked,

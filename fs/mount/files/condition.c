@@ -130,8 +130,8 @@ static bool applies_to_file(const struct condition *condition, const struct inod
            (len > 0 && inode_is_named(inode, condition->parent, condition->name, len));
 }
 
-/* True if `condition` replaces `old`. That is the case if the same thread set both. It is also the case if the process
- * that set `old` has exited, and `old` has passed to the new thread's process or one of its ancestors. */
+/* True if `condition` replaces `old`: the same thread has set both, or `old` has passed from an exited process to a
+ * process in the lineage of `condition`. */
 static bool replaces(const struct condition *condition, const struct condition *old)
 {
     const struct process_id *owner = owner_of(old);

@@ -27,8 +27,8 @@ enum condition_found {
  * ERR_MEMORY. */
 enum err condition_set(struct mount *mount, const struct inode *inode, pid_t tid, uint32_t version);
 
-/* Consumes the condition that applies to a change by thread `tid`. Set `only_own` if the change already has a
- * condition. Only a condition that `tid` itself has set is then consumed. */
+/* Consumes the condition that applies to a change by thread `tid`. With `only_own`, only a condition that `tid` itself
+ * has set applies; use that if the change is already conditional. */
 enum condition_found condition_take(struct mount *mount, const struct inode *inode, pid_t tid,
                                     bool only_own, uint32_t *out_version);
 

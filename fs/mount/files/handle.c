@@ -188,15 +188,16 @@ void handle_note_page(struct inode *inode)
     }
 }
 
-/* True if this process or one of its children appears to have a copy of the descriptor. */
+/* True if this process or one of its children appears to have a copy of the descriptor: they have the file open for
+ * writing more often than the process's other handles explain. */
 static bool has_copy(const struct mount *mount, const struct handle *handle, pid_t tgid)
 {
     const struct inode *inode = handle->inode;
-    size_t others = 0;
+    size_t other_handles = 0;
     for (const struct handle *other = inode->handles; other != NULL; other = other->next) {
-        others += other != handle && other->opener.tgid == tgid ? 1 : 0;
+        other_handles += other != handle && other->opener.tgid == tgid ? 1 : 0;
     }
-    return process_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE)) > others;
+    return process_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE)) > other_handles;
 }
 
 /* True if no process that could have inherited the descriptor still has it open. Checks the opener and its children. If
@@ -223,38 +224,38 @@ static bool may_write_more(const struct mount *mount, const struct handle *handl
            !process_is_gone(writer);
 }
 
-struct publish_question handle_question(const struct mount *mount, struct handle *handle, pid_t tid)
+struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *handle, pid_t tid)
 {
-    struct publish_question question = {.written = handle->written, .opener = handle->opener.tgid};
+    struct flush_facts facts = {.written = handle->written, .opener = handle->opener.tgid};
     if (!handle_has_changes(handle)) {
-        return question;
+        return facts;
     }
-    question.flusher = tid != 0 && tid == handle->opener.tgid ? tid : process_tgid(tid);
-    question.opener_gone = handle->opener.tgid != 0 && process_is_gone(&handle->opener);
+    facts.flusher = tid != 0 && tid == handle->opener.tgid ? tid : process_tgid(tid);
+    facts.opener_gone = handle->opener.tgid != 0 && process_is_gone(&handle->opener);
     drop_gone_writers(handle);
-    question.writers_alive = handle->writers_unknown ? 1 : 0;
+    facts.writers_alive = handle->writers_unknown ? 1 : 0;
     for (size_t i = 0; i < handle->writer_count; i++) {
-        if (handle->writers[i].tgid == question.flusher) {
-            question.flusher_wrote = true;
+        if (handle->writers[i].tgid == facts.flusher) {
+            facts.flusher_wrote = true;
         } else if (may_write_more(mount, handle, &handle->writers[i])) {
-            question.writers_alive++;
+            facts.writers_alive++;
         }
     }
     /* Skip /proc if the answer is already clear. */
-    bool is_decided = handle->written && question.flusher == question.opener;
-    question.closed = !is_decided && !question.opener_gone && question.writers_alive == 0 &&
-                      is_last_copy_closed(mount, handle, question.flusher);
-    return question;
+    bool is_decided = handle->written && facts.flusher == facts.opener;
+    facts.closed = !is_decided && !facts.opener_gone && facts.writers_alive == 0 &&
+                   is_last_copy_closed(mount, handle, facts.flusher);
+    return facts;
 }
 
-bool publish_at_flush(const struct publish_question *question)
+bool publish_at_flush(const struct flush_facts *facts)
 {
-    if (question->flusher == 0 || question->writers_alive > 0) {
+    if (facts->flusher == 0 || facts->writers_alive > 0) {
         return false;
     }
-    bool is_opener = question->opener != 0 && question->flusher == question->opener;
-    bool replaces_opener = question->opener_gone && question->flusher_wrote;
-    return question->closed || (question->written && (is_opener || replaces_opener));
+    bool is_opener = facts->opener != 0 && facts->flusher == facts->opener;
+    bool replaces_opener = facts->opener_gone && facts->flusher_wrote;
+    return facts->closed || (facts->written && (is_opener || replaces_opener));
 }
 
 bool handle_is_abandoned(const struct mount *mount, const struct handle *handle, pid_t tid)

@@ -28,9 +28,9 @@ struct handle {
     uint64_t opened_ms;      /* loop time of the open */
     uint64_t opened_mark;    /* mount->change_count at the open */
     uint64_t opened_mzxid;   /* the file's mzxid at the open */
-    /* this open created the file, and remote readers may be waiting (unfinished.h) */
+    /* This open created the file, and readers on other hosts may be waiting for its content (unfinished.h). */
     bool owes_finish;
-    bool owes_close; /* this open created the file, and remote watchers have not had CLOSE_WRITE */
+    bool owes_close;       /* likewise, and watchers on other hosts are waiting for CLOSE_WRITE */
     bool names_unchecked;  /* the path may have changed before the open (lock.c) */
     bool path_is_doubtful; /* a directory on the path had just moved: refuse locks */
     pid_t opener_tid;
@@ -89,7 +89,7 @@ void handle_note_write(struct handle *handle, pid_t tid);
 void handle_note_page(struct inode *inode);
 
 /* The facts about one FLUSH of one open file. */
-struct publish_question {
+struct flush_facts {
     bool written;         /* the file has unpublished writes; O_TRUNC alone does not count */
     bool closed;          /* the file has unpublished changes, and the last descriptor is closed */
     int32_t flusher;      /* tgid; 0: unknown (another pid namespace) */
@@ -100,8 +100,7 @@ struct publish_question {
 };
 
 /* Collects the facts about a FLUSH by this thread. */
-struct publish_question handle_question(const struct mount *mount, struct handle *handle,
-                                        pid_t tid);
+struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *handle, pid_t tid);
 
 /* Decides whether a FLUSH publishes (docs/filesystem.md, "When a file is published"). False: the file is published at
  * RELEASE at the latest. Pure.
@@ -111,7 +110,7 @@ struct publish_question handle_question(const struct mount *mount, struct handle
  * file is complete when its opener closes it and no other writer of the descriptor still runs. A program that passes
  * the file to a child as output may close it before the child writes. The file is then complete when the last copy is
  * closed. */
-bool publish_at_flush(const struct publish_question *question);
+bool publish_at_flush(const struct flush_facts *facts);
 
 /* Call when a local operation has removed or replaced a node, while the cached inode still has this name. Marks the
  * node as gone if it is open; programs can keep using it. */

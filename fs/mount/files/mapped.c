@@ -41,19 +41,20 @@ void mapped_close(struct inode *inode)
     }
 }
 
-void mapped_read(struct inode *inode, uint64_t offset, const void *bytes, size_t len, size_t size)
+void mapped_note_read(struct inode *inode, uint64_t offset, const void *bytes, size_t len,
+                      size_t size)
 {
     inode->pages = true;
     if (inode->mapped != NULL) {
-        pages_given(&inode->mapped->pages, offset, bytes, len, size);
+        pages_note_read(&inode->mapped->pages, offset, bytes, len, size);
     }
 }
 
-void mapped_written(struct inode *inode, uint64_t offset, const void *bytes, size_t len)
+void mapped_note_write(struct inode *inode, uint64_t offset, const void *bytes, size_t len)
 {
     inode->pages = true;
     if (inode->mapped != NULL) {
-        pages_written(&inode->mapped->pages, offset, bytes, len);
+        pages_note_write(&inode->mapped->pages, offset, bytes, len);
     }
 }
 
@@ -87,7 +88,7 @@ bool mapped_is_written(const struct inode *inode)
     return inode->mapped != NULL && inode->mapped->written;
 }
 
-void mapped_is_published(struct inode *inode)
+void mapped_note_published(struct inode *inode)
 {
     if (inode->mapped != NULL) {
         inode->mapped->written = false;

@@ -12,10 +12,11 @@ void mapped_open(struct mount *mount, struct inode *inode);
 void mapped_close(struct inode *inode);
 
 /* Records the `len` bytes that answer a page cache READ of `size` bytes. */
-void mapped_read(struct inode *inode, uint64_t offset, const void *bytes, size_t len, size_t size);
+void mapped_note_read(struct inode *inode, uint64_t offset, const void *bytes, size_t len,
+                      size_t size);
 
 /* Records the bytes of a write(2) that also went into the page cache. */
-void mapped_written(struct inode *inode, uint64_t offset, const void *bytes, size_t len);
+void mapped_note_write(struct inode *inode, uint64_t offset, const void *bytes, size_t len);
 
 /* Handles the writeback of a dirty page. Only the bytes that changed since the kernel got the page are added to the
  * next publish. Errors as publish_write. */
@@ -24,7 +25,7 @@ enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset,
 
 /* True if the unpublished changes include written-back pages. */
 bool mapped_is_written(const struct inode *inode);
-void mapped_is_published(struct inode *inode);
+void mapped_note_published(struct inode *inode);
 
 /* These queue an invalidation, which makes the kernel write back and drop its cached pages (order.h). False: the file
  * has no cached pages and no invalidation in flight. mapped_forget acts on any file. mapped_write_back_of acts only if

@@ -58,7 +58,8 @@ static void store_page(struct pages *pages, size_t page, const uint8_t *bytes, s
     pages->known[page] = 1;
 }
 
-void pages_given(struct pages *pages, uint64_t offset, const void *bytes, size_t len, size_t size)
+void pages_note_read(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
+                     size_t size)
 {
     const uint8_t *from = bytes;
     if (offset % PAGE_BYTES != 0 || !reserve(pages, offset + size)) {
@@ -71,7 +72,7 @@ void pages_given(struct pages *pages, uint64_t offset, const void *bytes, size_t
     }
 }
 
-void pages_written(struct pages *pages, uint64_t offset, const void *bytes, size_t len)
+void pages_note_write(struct pages *pages, uint64_t offset, const void *bytes, size_t len)
 {
     const uint8_t *from = bytes;
     if (!reserve(pages, offset + len)) {
@@ -149,7 +150,7 @@ enum err pages_write_back(struct pages *pages, uint64_t offset, const void *byte
         }
     }
     if (err == ERR_OK) {
-        pages_given(pages, offset, bytes, len, len);
+        pages_note_read(pages, offset, bytes, len, len);
     }
     return err;
 }

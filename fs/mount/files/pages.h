@@ -24,10 +24,11 @@ void pages_done(struct pages *pages);
 
 /* Records a read of `size` bytes at `offset` that returned `len` bytes; the file ends after those. If memory runs
  * out, the pages stay unknown. */
-void pages_given(struct pages *pages, uint64_t offset, const void *bytes, size_t len, size_t size);
+void pages_note_read(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
+                     size_t size);
 
 /* Records a write(2) that also went into the page cache. */
-void pages_written(struct pages *pages, uint64_t offset, const void *bytes, size_t len);
+void pages_note_write(struct pages *pages, uint64_t offset, const void *bytes, size_t len);
 
 typedef enum err pages_changed_fn(void *arg, uint64_t offset, const void *bytes, size_t len);
 

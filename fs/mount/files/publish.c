@@ -49,7 +49,7 @@ uint64_t publish_progress_ms(const struct inode *inode)
     return publish->is_queued ? publish->mount->publishes->progress_ms : publish->progress_ms;
 }
 
-uint64_t publish_bytes_given_back(const struct mount *mount, const struct inode *inode)
+uint64_t publish_bytes_freed(const struct mount *mount, const struct inode *inode)
 {
     const struct publish *publish = NULL;
     uint64_t bytes = 0;
@@ -130,7 +130,7 @@ static enum err end_change(struct publish *publish, uint64_t length, enum err er
 
 static struct patch_place place_of(const struct mount *mount, const struct inode *inode)
 {
-    return (struct patch_place){.base_bytes = publish_length_below(inode),
+    return (struct patch_place){.base_bytes = publish_base_length(inode),
                                 .bytes_max = mount_file_bytes_max(mount)};
 }
 
@@ -150,7 +150,7 @@ enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t b
     if (err == ERR_OK) {
         refused_note_truncate(&publish->pending.refused, bytes);
     }
-    if (err == ERR_OK && bytes == 0 && publish_length_below(inode) > 0 &&
+    if (err == ERR_OK && bytes == 0 && publish_base_length(inode) > 0 &&
         publish->pending.replaces_ns == 0) {
         publish->pending.replaces_ns = clock_monotonic_ns();
     }
@@ -166,7 +166,7 @@ static bool can_collapse(const struct publish *publish)
 
 enum err publish_collapse(struct publish *publish)
 {
-    struct content *below = publish_content_below(publish);
+    struct content *below = publish_base_content(publish);
     if (below == NULL) {
         return ERR_MEMORY;
     }
@@ -264,7 +264,7 @@ void publish_set_atime(struct inode *inode, int64_t atime_ns)
 /* True if the pending patch truncates the file or fills an empty one. */
 static bool is_new_content(const struct publish *publish)
 {
-    return publish->pending.patch.truncate || publish_length_below(publish->inode) == 0;
+    return publish->pending.patch.truncate || publish_base_length(publish->inode) == 0;
 }
 
 /* True if all pending changes came through this handle. */
@@ -304,7 +304,7 @@ void publish_refuse_length(struct handle *handle, enum err err)
 
 /* ---- changes on condition of a version ---- */
 
-bool publish_is_of_others(const struct inode *inode, const struct handle *handle)
+bool publish_has_other_writers(const struct inode *inode, const struct handle *handle)
 {
     bool is_own = handle != NULL && handle_has_changes(handle) && is_only_writer(handle);
     return publish_is_pending(inode) && !is_own;
@@ -334,16 +334,16 @@ void publish_overtake(struct inode *inode, const struct handle *handle)
 
 void publish_abandon(const struct handle *handle)
 {
-    if (!publish_is_of_others(handle->inode, handle) && publish_is_pending(handle->inode)) {
+    if (!publish_has_other_writers(handle->inode, handle) && publish_is_pending(handle->inode)) {
         publish_forget_pending(handle->inode->publish, ERR_CANCELED, ERR_CANCELED);
     }
 }
 
-void publish_is_whole(const struct handle *handle)
+void publish_mark_complete(const struct handle *handle)
 {
     struct publish *publish = handle->inode->publish;
     if (publish != NULL && publish->pending.precondition.by == handle) {
-        publish->pending.precondition.is_whole = true;
+        publish->pending.precondition.is_complete = true;
     }
 }
 
@@ -358,7 +358,7 @@ bool publish_is_ready(const struct inode *inode)
         return false;
     }
     const struct precondition *precondition = &publish->pending.precondition;
-    return !precondition->is_set || precondition->by == NULL || precondition->is_whole;
+    return !precondition->is_set || precondition->by == NULL || precondition->is_complete;
 }
 
 void publish_closed(const struct handle *handle)
@@ -387,7 +387,7 @@ void publish_guard(struct inode *inode, uint64_t fence)
     }
 }
 
-void publish_made_by(struct inode *inode, struct caller *caller, pid_t tid, uint32_t uid)
+void publish_note_author(struct inode *inode, struct caller *caller, pid_t tid, uint32_t uid)
 {
     if (!publish_is_pending(inode)) {
         return;
@@ -403,8 +403,8 @@ bool publish_is_guarded(const struct inode *inode)
     return inode->publish != NULL && inode->publish->pending.fence != 0;
 }
 
-/* Clears the fences that `session` obtained. A fence belongs to the session if it is greater than the session id,
- * because that id is the zxid of the session's first entry. */
+/* A fence belongs to `session` if it is greater than the session id, because both are zxids and the id is that of the
+ * session's first entry. */
 void publish_unguard(struct inode *inode, uint64_t session)
 {
     struct publish *publish = inode->publish;

@@ -41,9 +41,11 @@ enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t b
 enum err publish_write(struct mount *mount, struct inode *inode, uint64_t offset, const void *bytes,
                        size_t len);
 enum err publish_append(struct mount *mount, struct inode *inode, const void *bytes, size_t len);
-enum err publish_touch(struct mount *mount, struct inode *inode); /* The data stays as it is. */
+enum err publish_touch(struct mount *mount, struct inode *inode); /* changes only the mtime */
+
+/* These decide whether the pending changes clear suid and sgid. The bits are kept if a chmod followed the changes. */
 void publish_kill_suid_sgid(struct inode *inode);
-void publish_keep_suid_sgid(struct inode *inode); /* The mode was set after the change. */
+void publish_keep_suid_sgid(struct inode *inode);
 
 /* Records that the last change was made under this lock (owner_guard; 0: none). The ensemble refuses the publish if
  * the lock is gone by then, since the holder's session may have ended unnoticed. */
@@ -52,7 +54,7 @@ void publish_guard(struct inode *inode, uint64_t fence);
 /* Records the user and thread (0: unknown) that made the last change. If several users have pending changes, the patch
  * is published with the first user's identity; each of them has write permission anyway. The last user is reported as
  * the author. */
-void publish_made_by(struct inode *inode, struct caller *caller, pid_t tid, uint32_t uid);
+void publish_note_author(struct inode *inode, struct caller *caller, pid_t tid, uint32_t uid);
 
 /* True if a pending change was made under a lock. */
 bool publish_is_guarded(const struct inode *inode);
@@ -69,13 +71,13 @@ void publish_refuse_write(struct handle *handle, uint64_t offset, size_t len, en
 void publish_refuse_length(struct handle *handle, enum err err);
 
 /* The bytes that the unpublished changes of all other files will free. */
-uint64_t publish_bytes_given_back(const struct mount *mount, const struct inode *inode);
+uint64_t publish_bytes_freed(const struct mount *mount, const struct inode *inode);
 
 /* True if some pending changes did not come through this handle (NULL: if any are pending). */
-bool publish_is_of_others(const struct inode *inode, const struct handle *handle);
+bool publish_has_other_writers(const struct inode *inode, const struct handle *handle);
 
 /* Makes the pending changes conditional: they are published only if the data then has this version. If none are
- * pending, a change must follow at once. */
+ * pending, the caller must add a change at once. */
 void publish_require_version(struct mount *mount, struct inode *inode, const struct handle *handle,
                              uint32_t version);
 
@@ -93,12 +95,14 @@ void publish_closed(const struct handle *handle);
 struct inode *publish_find(const struct mount *mount, uint64_t parent, const char *name,
                            size_t name_len);
 
-/* True if there are changes that are not in flight yet. New timestamps can be added to these changes. */
+/* True if there are changes that are not in flight yet. */
 bool publish_is_pending(const struct inode *inode);
 /* True if a patch was sent and is not answered yet. publish_is_in_flight_for ignores a conditional patch of another
  * handle. */
 bool publish_is_in_flight(const struct inode *inode);
 bool publish_is_in_flight_for(const struct inode *inode, const struct handle *handle);
+
+/* These set the times of the pending changes. */
 void publish_set_mtime(struct inode *inode, int64_t mtime_ns);
 void publish_set_mtime_now(struct inode *inode);
 void publish_set_atime(struct inode *inode, int64_t atime_ns);
@@ -127,12 +131,12 @@ struct content *publish_replaced_content(struct inode *inode);
 /* The handle with uncommitted conditional changes, or NULL. No other handle sees these changes. */
 const struct handle *publish_conditional_writer(const struct inode *inode);
 
-/* Loop time of the last progress of the publish in flight; 0: there is none. */
+/* Loop time at which the publish in flight last made progress; 0: there is none. */
 uint64_t publish_progress_ms(const struct inode *inode);
 
 /* Allows the conditional changes of this handle to be published. Only their writer may decide that, because the new
  * content may still be incomplete. */
-void publish_is_whole(const struct handle *handle);
+void publish_mark_complete(const struct handle *handle);
 
 /* True if publish_now has changes to publish. */
 bool publish_is_ready(const struct inode *inode);

@@ -15,7 +15,7 @@ struct precondition {
     bool is_set;
     uint32_t version;
     const struct handle *by; /* the writer; NULL: by path, or closed since */
-    bool is_whole;           /* the writer has allowed the publish */
+    bool is_complete;        /* the writer has allowed the publish */
 };
 
 /* The changes that are published as one entry. */
@@ -69,8 +69,8 @@ struct publish {
 
 /* These return the length and the data that the pending patch applies to, assuming that the patch in flight succeeds.
  * The content has one reference; NULL: no memory. */
-uint64_t publish_length_below(const struct inode *inode);
-struct content *publish_content_below(const struct publish *publish);
+uint64_t publish_base_length(const struct inode *inode);
+struct content *publish_base_content(const struct publish *publish);
 
 /* Makes the pending patch hold the whole file, so that it no longer depends on earlier data. ERR_MEMORY. */
 enum err publish_collapse(struct publish *publish);

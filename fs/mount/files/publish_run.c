@@ -72,7 +72,7 @@ static struct content *content_after(const struct publish *publish, const Wire__
         patch_apply_range(patch, base->len, 0, base->data, base->len);
         content = content_ref(base);
     } else {
-        content = publish_content_below(publish);
+        content = publish_base_content(publish);
     }
     if (content != NULL) {
         content->mzxid = attr->mzxid;
@@ -108,7 +108,7 @@ static void apply_to_removed(struct publish *publish)
     if (patch_needs_base(&publish->sent.patch) && inode->content == NULL) {
         return;
     }
-    struct content *content = publish_content_below(publish);
+    struct content *content = publish_base_content(publish);
     if (content != NULL) {
         content->mzxid = inode->attr.mzxid;
         inode->attr.data_bytes = content->len;
@@ -139,8 +139,8 @@ static struct publish_waiter *drop_pending(struct publish *publish, enum err err
     return waiters;
 }
 
-/* The publish of the first bytes of an empty file has failed, so the pending data would follow a hole. Marks those
- * bytes as missing until they are written again. */
+/* Call when publishing the first bytes of an empty file has failed. Marks those bytes as missing until they are written
+ * again, because the pending data would otherwise follow a hole. */
 static void note_missing(struct change *pending, const struct patch *lost, enum err err)
 {
     if (lost->range_count == 0 || pending->patch.range_count == 0) {
@@ -177,9 +177,9 @@ static void apply_failure(struct publish *publish, enum err err)
 {
     struct mount *mount = publish->mount;
     struct inode *inode = publish->inode;
-    bool is_known = publish->sent.refused.err != ERR_OK; /* The writer already got the error. */
-    bool gets_reported = is_known || handle_changes_failed(inode, err);
-    if (!is_known && !is_reported(publish->sent.waiters)) {
+    bool is_refused = publish->sent.refused.err != ERR_OK; /* The writer already got the error. */
+    bool gets_reported = is_refused || handle_changes_failed(inode, err);
+    if (!is_refused && !is_reported(publish->sent.waiters)) {
         mount->publishes->lost_closes += gets_reported ? 0 : 1;
         log_error("publish", "lost_write", "ino=%llu error=%s lost_closes=%llu",
                   (unsigned long long)inode->ino, err_name(err),
@@ -210,7 +210,7 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
         err = ERR_MALFORMED;
     }
     if (err == ERR_OK && publish->unnamed != NULL) {
-        err = unnamed_became(publish, answer);
+        err = unnamed_created(publish, answer);
     }
     if (err == ERR_OK) {
         apply_success(publish, answer);
@@ -275,7 +275,7 @@ void publish_progressed(struct publish *publish)
 {
     publish->progress_ms = uv_now(publish->mount->loop);
     publish->mount->publishes->progress_ms = publish->progress_ms;
-    rights_check(publish);
+    rights_drop_if_outdated(publish);
 }
 
 static void leave_queue(struct publish *publish)
@@ -386,7 +386,7 @@ bool publish_all(struct mount *mount)
     bool is_any_in_flight = false;
     DL_FOREACH_SAFE2(mount->publishes->first, publish, next, next)
     {
-        publish->pending.precondition.is_whole = true; /* No more writes will come. */
+        publish->pending.precondition.is_complete = true; /* No more writes will come. */
         (void)publish_now(publish->inode, NULL);
     }
     DL_FOREACH2(mount->publishes->first, publish, next)
@@ -428,7 +428,7 @@ static void on_append_timer(void *arg)
         if (!patch_is_append_only(&publish->pending.patch)) {
             publish->append_due_ms = 0;
         } else if (publish->append_due_ms <= uv_now(mount->loop)) {
-            publish->pending.precondition.is_whole = true; /* Appends are always complete. */
+            publish->pending.precondition.is_complete = true; /* Appends are always complete. */
             (void)publish_now(publish->inode, NULL);
         } else {
             more = true;

@@ -94,7 +94,7 @@ bool publish_is_in_flight_for(const struct inode *inode, const struct handle *ha
                                            inode->publish->sent.precondition.by == handle);
 }
 
-uint64_t publish_length_below(const struct inode *inode)
+uint64_t publish_base_length(const struct inode *inode)
 {
     const struct publish *publish = inode->publish;
     uint64_t bytes = inode->attr.data_bytes;
@@ -132,7 +132,7 @@ bool publish_needs_base(const struct inode *inode, const struct handle *viewer)
     return needs_base(layers_of(inode, viewer));
 }
 
-struct content *publish_content_below(const struct publish *publish)
+struct content *publish_base_content(const struct publish *publish)
 {
     return make_content(publish->inode, (struct layers){.in_flight = &publish->sent.patch,
                                                         .pending = &empty_patch});

@@ -30,7 +30,7 @@ static struct rights merge(const struct rights *rights, const Wire__Attr *attr)
 }
 
 /* True if the deferred rights would still change something. */
-static bool are_waiting(const struct rights *rights, const Wire__Attr *attr)
+static bool are_deferred(const struct rights *rights, const Wire__Attr *attr)
 {
     if (!rights->are_set || (rights->are_ahead && rights->aversion != attr->aversion)) {
         return false;
@@ -40,28 +40,28 @@ static bool are_waiting(const struct rights *rights, const Wire__Attr *attr)
 }
 
 /* The newest deferred rights; NULL if the node's committed rights apply. */
-static struct rights *find_waiting(const struct inode *inode)
+static struct rights *find_deferred(const struct inode *inode)
 {
     struct publish *publish = inode->publish;
-    if (publish != NULL && are_waiting(&publish->pending.rights, &inode->attr)) {
+    if (publish != NULL && are_deferred(&publish->pending.rights, &inode->attr)) {
         return &publish->pending.rights;
     }
-    return publish != NULL && are_waiting(&publish->sent.rights, &inode->attr)
+    return publish != NULL && are_deferred(&publish->sent.rights, &inode->attr)
                ? &publish->sent.rights
                : NULL;
 }
 
 struct rights rights_of(const struct inode *inode)
 {
-    const struct rights *rights = find_waiting(inode);
+    const struct rights *rights = find_deferred(inode);
     const Wire__Attr *attr = &inode->attr;
     return rights != NULL ? merge(rights, attr)
                           : (struct rights){.mode = attr->mode, .uid = attr->uid, .gid = attr->gid};
 }
 
-bool rights_are_waiting(const struct inode *inode)
+bool rights_are_deferred(const struct inode *inode)
 {
-    return find_waiting(inode) != NULL;
+    return find_deferred(inode) != NULL;
 }
 
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out)
@@ -75,7 +75,7 @@ void rights_to_wire(const struct rights *rights, Wire__Address *at, struct right
 
 void rights_send_first(struct inode *inode, Wire__Address *at, struct rights_op *out)
 {
-    struct rights *rights = find_waiting(inode);
+    struct rights *rights = find_deferred(inode);
     CHECK(rights != NULL);
     rights->are_ahead = true;
     rights->aversion = inode->attr.aversion;
@@ -84,7 +84,7 @@ void rights_send_first(struct inode *inode, Wire__Address *at, struct rights_op 
 
 void rights_undo_send_first(struct inode *inode)
 {
-    struct rights *rights = find_waiting(inode);
+    struct rights *rights = find_deferred(inode);
     if (rights != NULL) {
         rights->are_ahead = false;
     }
@@ -166,7 +166,7 @@ static bool is_trusted(const struct mount *mount)
     return status.trusted && !mount->names_callers;
 }
 
-bool rights_wait(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted)
+bool rights_defer(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted)
 {
     struct publish *publish = inode->publish;
     /* Setuid and setgid give privileges, and each write clears them. */
@@ -190,9 +190,9 @@ bool rights_wait(struct mount *mount, struct inode *inode, pid_t tid, const stru
     return true;
 }
 
-void rights_check(struct publish *publish)
+void rights_drop_if_outdated(struct publish *publish)
 {
-    publish->sent.rights.are_set = are_waiting(&publish->sent.rights, &publish->inode->attr);
+    publish->sent.rights.are_set = are_deferred(&publish->sent.rights, &publish->inode->attr);
 }
 
 void rights_apply_locally(struct inode *inode)

@@ -3,8 +3,9 @@
  * Defers changes to the "rights" (owner, group and mode) of a new file that is still being written. They are
  * published in the same log entry as the content, so both take effect or neither.
  *
- * Until then other hosts check access against the rights that the file was created with. So a change may wait only
- * if it takes no permission away: anybody who can open the file elsewhere could also do so with the new rights.
+ * Until then other hosts check access against the rights that the file was created with. So a change is deferred
+ * only if it takes no permission away. A user who can open the file on another host could then also do so with the new
+ * rights.
  */
 #pragma once
 
@@ -29,7 +30,7 @@ struct rights {
     } known;
 };
 
-/* The operation that sets the rights, except for fields that others have set meanwhile. */
+/* The operation that sets the rights. It leaves fields alone that other clients have set meanwhile. */
 struct rights_op {
     Wire__SetattrOp setattr;
     Wire__Rights known;
@@ -45,10 +46,10 @@ bool rights_take_acl(struct rights *rights, const void *acl, size_t len);
 
 /* Tries to defer a change of rights by this thread, which the kernel has permitted. Returns true if the change will be
  * sent with the next publish, and false if it must be sent now. */
-bool rights_wait(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted);
+bool rights_defer(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted);
 
 /* True if deferred rights are not committed yet. Any other change of owner, mode or ACL must come after them. */
-bool rights_are_waiting(const struct inode *inode);
+bool rights_are_deferred(const struct inode *inode);
 
 /* Builds the operation that sends the deferred rights before the content. The content is then sent without them. */
 void rights_send_first(struct inode *inode, Wire__Address *at, struct rights_op *out);
@@ -60,7 +61,7 @@ void rights_undo_send_first(struct inode *inode);
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out);
 
 /* Call before sending. Clears `are_set` of the change in flight if its rights are outdated. */
-void rights_check(struct publish *publish);
+void rights_drop_if_outdated(struct publish *publish);
 
 /* Call when the file has been removed. Applies the deferred rights to the local inode. */
 void rights_apply_locally(struct inode *inode);

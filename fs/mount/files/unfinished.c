@@ -16,8 +16,8 @@
 /* After this time the creating host is taken to be dead or cut off. Allows for clock skew. */
 #define ABANDONED_NS INT64_C(10000000000)
 
-/* Programs create related files in quick succession, such as a certificate and its key. On a local disk a reader hardly
- * ever sees only the first, so readers wait this long after a new file is written. */
+/* Readers wait this long after a new file is written. Programs create related files in quick succession, such as a
+ * certificate and its key, and on a local disk a reader hardly ever sees only the first. */
 #define RELATED_FILES_NS INT64_C(30000000)
 
 static void finished(void *arg, enum err err, const Wire__Answer *answer)
@@ -27,7 +27,7 @@ static void finished(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-static void finish(struct mount *mount, const struct handle *handle, bool closes)
+static void send_finished(struct mount *mount, const struct handle *handle, bool closes)
 {
     const struct inode *inode = handle->inode;
     const struct call_options options = {.done = finished, .arg = mount};
@@ -48,7 +48,7 @@ static void on_timer(void *arg)
     for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
         if (handle->owes_finish && uv_now(mount->loop) - handle->opened_ms >= FINISH_MS) {
             handle->owes_finish = false;
-            finish(mount, handle, false /* closes */);
+            send_finished(mount, handle, false /* closes */);
         }
         is_any_left = is_any_left || handle->owes_finish;
     }
@@ -69,16 +69,16 @@ void unfinished_made(struct mount *mount, struct handle *handle)
 void unfinished_locked(struct mount *mount, struct handle *handle)
 {
     if (handle->owes_finish) {
-        finish(mount, handle, false /* closes */);
+        send_finished(mount, handle, false /* closes */);
     }
     handle->owes_finish = false;
-    handle->owes_close = false; /* The file is a lock file, which is not worth another entry. */
+    handle->owes_close = false; /* The close of a lock file is not worth another entry. */
 }
 
 void unfinished_closed(struct mount *mount, struct handle *handle)
 {
     if (handle->owes_close && handle->inode->publish == NULL && handle->owned == NULL) {
-        finish(mount, handle, true /* closes */);
+        send_finished(mount, handle, true /* closes */);
     }
 }
 

@@ -108,7 +108,7 @@ const Wire__CreateOp *unnamed_create(const struct unnamed *unnamed)
     return unnamed != NULL && unnamed->is_being_named ? &unnamed->create : NULL;
 }
 
-enum err unnamed_became(struct publish *publish, const Wire__Answer *answer)
+enum err unnamed_created(struct publish *publish, const Wire__Answer *answer)
 {
     if (answer->parent_attr != NULL) {
         (void)inode_take(publish->mount, answer->parent_attr, answer->grant, false /* make */);

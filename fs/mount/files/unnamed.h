@@ -44,7 +44,7 @@ enum err unnamed_set_xattr(const struct inode *inode, const char *name, const vo
 const Wire__CreateOp *unnamed_create(const struct unnamed *unnamed);
 /* Turns the file into the node that was created. ERR_TIMEOUT: the mount already knows the node, because after a
  * reconnect a lookup was answered before the creation. The file then stays unnamed. */
-enum err unnamed_became(struct publish *publish, const Wire__Answer *answer);
+enum err unnamed_created(struct publish *publish, const Wire__Answer *answer);
 /* Call when the creation failed. The sent changes become pending again. */
 void unnamed_refused(struct publish *publish);
 void unnamed_free(struct unnamed *unnamed); /* NULL is fine */

@@ -207,7 +207,7 @@ static void take_newest(struct mount *mount, struct inode *inode, struct kinode 
     set_content(mount, inode, kinode, newest, true /* is_newest */);
     if (newest->len > kinode->version.bytes) {
         /* The last cached page is padded with zeros, which a reader would get if it saw the new length first. */
-        order_longer(mount, kinode->nodeid, newest->len, newest->data[newest->len - 1]);
+        order_extend(mount, kinode->nodeid, newest->len, newest->data[newest->len - 1]);
     } else if (is_other) {
         kinode->version.bytes = newest->len;
         kinode->is_outdated = true;

@@ -15,11 +15,11 @@ static enum err fail_conditional(struct handle *handle)
 {
     if (handle != NULL) {
         /* If other writers have pending changes, this handle's truncation, if any, now counts as theirs. */
-        bool is_of_others = publish_is_of_others(handle->inode, handle);
+        bool has_other_writers = publish_has_other_writers(handle->inode, handle);
         handle->lost = ERR_BAD_VERSION;
         handle->is_conditional = false;
-        handle->written = handle->written && !is_of_others;
-        handle->truncated = handle->truncated && !is_of_others;
+        handle->written = handle->written && !has_other_writers;
+        handle->truncated = handle->truncated && !has_other_writers;
     }
     return ERR_BAD_VERSION;
 }
@@ -45,7 +45,7 @@ enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *h
         publish_overtake(inode, handle);
         return ERR_OK;
     }
-    if (publish_is_of_others(inode, handle)) {
+    if (publish_has_other_writers(inode, handle)) {
         return fail_conditional(handle);
     }
     if (handle != NULL) {
@@ -56,7 +56,7 @@ enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *h
     return ERR_OK;
 }
 
-enum err writer_opens_empty(struct mount *mount, struct handle *handle)
+enum err writer_truncate_at_open(struct mount *mount, struct handle *handle)
 {
     if (writer_begin(mount, handle->inode, handle, handle->opener_tid) != ERR_OK) {
         return ERR_OK;
@@ -66,7 +66,7 @@ enum err writer_opens_empty(struct mount *mount, struct handle *handle)
     return err;
 }
 
-void writer_is_late(struct inode *inode, pid_t tid)
+void writer_undo_truncation(struct inode *inode, pid_t tid)
 {
     struct handle *handle = NULL;
     struct handle *next = NULL;
@@ -79,7 +79,7 @@ void writer_is_late(struct inode *inode, pid_t tid)
     }
 }
 
-void writer_publishes(struct mount *mount, struct handle *handle, pid_t tid)
+void writer_before_publish(struct mount *mount, struct handle *handle, pid_t tid)
 {
     uint32_t version = 0;
     bool has_changes = handle_has_changes(handle) && publish_is_pending(handle->inode);

@@ -20,11 +20,11 @@ enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *h
 
 /* Handles open(2) with O_TRUNC; sets `handle->truncated`. A failed version condition is reported by write(2) and
  * close(2), not here, because opening an existing name should succeed. Errors as publish_set_length. */
-enum err writer_opens_empty(struct mount *mount, struct handle *handle);
+enum err writer_truncate_at_open(struct mount *mount, struct handle *handle);
 
-/* Call when this thread is told that the version does not match. Undoes its earlier O_TRUNC if it has written
- * nothing, so the loser of a race does not empty the file. */
-void writer_is_late(struct inode *inode, pid_t tid);
+/* Undoes this thread's O_TRUNC if it has written nothing yet. Call when the thread is told that the version does not
+ * match, so that the loser of a race does not empty the file. */
+void writer_undo_truncation(struct inode *inode, pid_t tid);
 
 /* Call before this thread publishes the handle's changes. Applies a condition that was set after the changes. */
-void writer_publishes(struct mount *mount, struct handle *handle, pid_t tid);
+void writer_before_publish(struct mount *mount, struct handle *handle, pid_t tid);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The FUSE device, non-blocking, polled by the loop. Passes requests to libfuse, which calls the operations.
+ * Polls the FUSE device on the loop and passes each request to libfuse, which calls the operations.
  *
  * libfuse 3.14 predates some kernel features that we need. Its custom I/O hooks let us see each message. There we add
  * flags to the INIT reply, read request flags that libfuse drops, and write notifications of our own
@@ -35,10 +35,10 @@
 /* Limit per loop turn, so that the replica's answers and events are not starved. */
 #define REQUESTS_PER_TURN 64
 
-/* Newer than the header of Debian 12. */
+/* These are missing in <linux/fuse.h> of Debian 12. */
 #define FUSE_2_DIRECT_IO_ALLOW_MMAP (1u << 4) /* in flags2 */
-#define FUSE_2_HAS_RESEND           (1u << 7) /* in flags2: the kernel can repeat requests (Linux 6.9) */
-#define MINOR_WITH_EPOCH            44u /* the protocol version that knows NOTIFY_INC_EPOCH (Linux 6.16) */
+#define FUSE_2_HAS_RESEND           (1u << 7) /* in flags2 (Linux 6.9) */
+#define MINOR_WITH_EPOCH            44u       /* protocol version of Linux 6.16 */
 #define NOTIFY_RESEND               7
 #define NOTIFY_INC_EPOCH            8
 #define SETATTR_KILL_SUIDGID        (1u << 11) /* FATTR_KILL_SUIDGID */
@@ -245,8 +245,8 @@ static ssize_t write_answer(struct device *device, int fd, struct iovec *iov, in
     }
     if (header->unique == device->stream_unique && body_len == sizeof(struct fuse_open_out)) {
         device->stream_unique = 0;
-        ((struct fuse_open_out *)iov[1].iov_base)->open_flags |=
-            FOPEN_STREAM; /* unknown to libfuse 3.14 */
+        struct fuse_open_out *out = iov[1].iov_base;
+        out->open_flags |= FOPEN_STREAM; /* libfuse 3.14 does not know this flag. */
     }
     if (!device->init_answered && header->unique == device->init_unique && header->error == 0 &&
         body_len == sizeof(struct fuse_init_out)) {
@@ -279,7 +279,7 @@ static ssize_t device_writev(int fd, struct iovec *iov, int count, void *userdat
 
 /* ---- the loop ---- */
 
-void device_cut(struct device *device)
+void device_stop(struct device *device)
 {
     if (device->polled) {
         device->polled = false;
@@ -301,7 +301,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
             return;
         }
         if (result <= 0 || fuse_session_exited(device->session)) {
-            device_cut(device);
+            device_stop(device);
             return;
         }
         fuse_session_process_buf(device->session, &device->buffer);
@@ -315,8 +315,9 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 /* ---- open, close ---- */
 
-/* Builds the arguments for libfuse. With replay the kernel must let the workers write, so the mount enforces `ro` itself
- * (ops_may_change). Only flags that differ from libfuse's defaults are passed, because libfuse 3.15 refuses `atime`. */
+/* Builds the arguments for libfuse. With replay the kernel must let the workers write, so the mount enforces `ro`
+ * itself (ops_may_change). Only flags that differ from libfuse's defaults are passed, because libfuse 3.15 and later
+ * refuse `atime`. */
 static enum err make_arguments(const struct mount *mount, struct fuse_args *args)
 {
     const struct mount_options *options = mount->options;
@@ -394,7 +395,7 @@ static enum err start_polling(struct device *device, struct buffer *error)
     return device->is_inherited ? ERR_OK : poll_begin(device);
 }
 
-enum err device_go_on(struct device *device)
+enum err device_resume(struct device *device)
 {
     if (!notify(device, NOTIFY_RESEND) && errno != ENODEV) { /* Polling detects an unmount. */
         return ERR_IO;

@@ -25,7 +25,7 @@ struct device_users {
     void (*serving)(void *arg); /* INIT is done: requests are served */
     void (*ended)(void *arg);   /* the kernel has released the mount */
     void *arg;
-    int descriptor; /* connection inherited from the previous process (device_go_on); -1: none */
+    int descriptor; /* connection inherited from the previous process (device_resume); -1: none */
 };
 
 /* Creates mount->device and mounts it; requests are served once the loop runs. On failure `error` gets a sentence.
@@ -33,12 +33,12 @@ struct device_users {
 enum err device_open(struct mount *mount, const struct device_users *users, struct buffer *error);
 
 /* Starts serving an inherited connection, including the requests that the previous process left unanswered. ERR_IO. */
-enum err device_go_on(struct device *device);
+enum err device_resume(struct device *device);
 
 /* The descriptor to hand to the next process; -1: the kernel cannot resend requests (before Linux 6.9). */
 int device_descriptor(const struct device *device);
 
-/* True if the next process could take over without failing any request in flight with ETIMEDOUT. */
+/* True if the next process could take over now without failing a request with ETIMEDOUT (opened_is_idle). */
 bool device_is_idle(const struct device *device);
 
 /* The device number of the mounted filesystem. */
@@ -52,7 +52,7 @@ void device_detach(struct device *device, bool force);
 void device_abort(const struct device *device);
 
 /* Stops reading requests and calls `ended`, as if the kernel had unmounted. */
-void device_cut(struct device *device);
+void device_stop(struct device *device);
 
 /* Ends the session and unmounts if still mounted. `closed` is called from the loop. */
 void device_close(struct device *device, void (*closed)(void *arg), void *arg);
@@ -62,7 +62,7 @@ const struct latency *device_latency(const struct device *device);
 
 struct fuse_session *device_session(struct device *device);
 
-/* Sends FUSE_NOTIFY_INC_EPOCH. */
+/* Invalidates all names that the kernel has cached (FUSE_NOTIFY_INC_EPOCH). */
 void device_epoch(struct device *device);
 
 /* Makes the next process that inherits the connection assume a kernel without epochs. */

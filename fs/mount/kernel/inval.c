@@ -59,7 +59,7 @@ struct item {
     uint64_t due_ms; /* time of the next attempt */
     bool attr_only;
     uint8_t last_byte;
-    uint64_t bytes;  /* not 0: the length of the file, see inval_longer */
+    uint64_t bytes;  /* not 0: the length of the file, see inval_extend */
     size_t name_len; /* 0: the item is an inode, not a name */
     struct item_key key;
 };
@@ -376,7 +376,7 @@ enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
     return put_inode(inval, &(struct item){.attr_only = attr_only, .key = {.nodeid = nodeid}});
 }
 
-enum err inval_longer(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
+enum err inval_extend(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
 {
     return put_inode(
         inval, &(struct item){.bytes = bytes, .last_byte = last_byte, .key = {.nodeid = nodeid}});

@@ -31,9 +31,9 @@ void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg);
 /* Queues an invalidation of a nodeid's data and attributes, or attributes only. ERR_MEMORY. */
 enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only);
 
-/* Invalidates data and attributes, then stores the file's last byte in the kernel, which raises the cached length.
- * ERR_MEMORY. */
-enum err inval_longer(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
+/* Queues an invalidation of data and attributes. The thread then stores the file's last byte in the page cache, which
+ * raises the kernel's length of the file to `bytes`. ERR_MEMORY. */
+enum err inval_extend(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
 /* Drops queued invalidations and retries of a nodeid that the kernel has forgotten. */
 void inval_inode_forget(struct inval *inval, uint64_t nodeid);
 
@@ -51,8 +51,8 @@ bool inval_inode_waits(struct inval *inval, uint64_t nodeid);
 /* Returns the duration so far, and the nodeid, of the running inode invalidation; 0: none is running. */
 uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid);
 
-/* True if, since the last call, an invalidation named an inode that the kernel did not know yet. In that case a program
- * has not yet consumed our reply for that inode, and will put old attributes into the cache along with the name. */
+/* True if an invalidation since the last call failed because the kernel did not know the inode yet. A program then has
+ * still to consume the reply to its lookup, and will put the old attributes of that reply into the kernel's cache. */
 bool inval_inodes_missed(struct inval *inval);
 
 /* inval_names_wait: true if name invalidations are pending. inval_names_drop: drops those not yet started. */

@@ -286,7 +286,7 @@ int opened_request(struct opened *opened, void *message, size_t len)
         return request_add(opened, (struct request){.unique = header->unique});
     }
     if (len < sizeof *header + sizeof(uint64_t)) {
-        return OPENED_PASS; /* The body holds at most a short name. */
+        return OPENED_PASS; /* The body is too short for a file number. */
     }
     if (header->opcode == FUSE_OPEN || header->opcode == FUSE_CREATE ||
         header->opcode == FUSE_TMPFILE) {

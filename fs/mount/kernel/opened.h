@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Numbers the open files. The operations identify an open file by an address (fh). The kernel gets a number instead,
- * which stays valid for the next process (handover.h). Inspects each message between the kernel and libfuse.
+ * Translates the file handles (fh) in the messages between the kernel and libfuse. The operations identify an open file
+ * by an address. The kernel gets a number instead, which stays valid for the next process (handover.h).
  *
  * Loop thread only.
  */

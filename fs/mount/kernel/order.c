@@ -5,8 +5,8 @@
  * Invariant 1: waiters are sorted by ticket, the number of the last invalidation that they wait for.
  * Invariant 2: no answer waits for the invalidation of a name, because the kernel may hold the directory lock for the
  * waiting operation itself. Instead the mount starts a new epoch, which invalidates all cached names and needs no lock. The
- * pending name invalidations still stay queued. They are needed because a listing in progress stamps its names with the
- * new epoch, and only an invalidation under the directory lock waits for that listing.
+ * name invalidations stay queued nevertheless. A listing in progress marks its possibly stale names with the new epoch,
+ * so only an invalidation under the directory lock, which waits for that listing, removes them.
  * Invariant 3: a new epoch also covers old attributes in replies that the kernel has not consumed yet. After the epoch,
  * a program that uses such a name asks again for both name and attributes.
  */
@@ -34,7 +34,7 @@ struct order {
     struct order_waiter *waiters; /* by ticket, oldest first */
     bool names_changed;           /* a name has changed since the last epoch */
     uint64_t seen_ms;             /* last result of inval_running_ms */
-    uint64_t stuck_for_ms;        /* the part of seen_ms that counts towards being stuck */
+    uint64_t stuck_for_ms;        /* seen_ms without stalls of this process and outages */
     bool is_aborted;              /* the connection was aborted because of a stuck invalidation */
 };
 
@@ -223,10 +223,10 @@ void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only)
     }
 }
 
-void order_longer(struct mount *mount, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
+void order_extend(struct mount *mount, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
 {
     if (mount->inval != NULL) {
-        check_queued(inval_longer(mount->inval, nodeid, bytes, last_byte), nodeid);
+        check_queued(inval_extend(mount->inval, nodeid, bytes, last_byte), nodeid);
     }
 }
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The order of answers: the result of an operation with zxid Z goes to the kernel only after
- * the kernel's caches are invalidated for every change with a smaller zxid. Otherwise `mkdir lock && cat
- * state` reads an old `state`.
+ * Orders answers after invalidations. The kernel gets the result of an operation only after its caches are invalidated
+ * for every change with a smaller zxid. Otherwise `mkdir lock && cat state` could read an old `state`.
  *
  * An invalidation locks each page of a file, and first writes the page back to us if a mapping has changed it. During
  * some requests the kernel keeps pages locked, or delays their writeback, until it has our answer. Such an answer must
@@ -27,7 +26,7 @@
  *   READ of pages                    the pages                             replica
  *   READ, directly                   nothing                               replica, invalidations
  *   READLINK                         the page of the target                replica
- *   WRITE of a page                  the page, or a waiter for its write   replica, only with -o sync
+ *   WRITE of a page                  the page, or waits for its write      replica, only with -o sync
  *   WRITE, directly                  the node's lock                       replica, invalidations
  *   WRITE to .quorumfs/ctl           the node's lock; it has no pages      replica, invalidations
  *   RELEASE                          nothing; nobody waits for it          nothing
@@ -76,7 +75,7 @@ void order_progress(struct mount *mount);
 /* Makes the kernel look up every cached name again. Takes no lock, so it may be called within an operation. */
 void order_epoch(struct mount *mount);
 
-/* Sends one last epoch. From then on the kernel caches no names, as before Linux 6.16. */
+/* Invalidates all names one last time. From then on the kernel caches no names, as before Linux 6.16. */
 void order_stop_caching_names(struct mount *mount);
 
 /* Queue the invalidation of a name, or of an inode's attributes and (unless `attr_only`) data. */
@@ -85,7 +84,7 @@ void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only);
 
 /* Like order_inode, for data whose last byte is known. Afterwards the kernel knows that the file has at least `bytes`
  * bytes. */
-void order_longer(struct mount *mount, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
+void order_extend(struct mount *mount, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
 /* Invalidates attributes before it returns. May be called within an operation. */
 void order_attr_now(struct mount *mount, uint64_t nodeid);
 

@@ -130,7 +130,7 @@ static bool file_publish(struct unlock_flush_file *file)
         return false;
     }
     file->publishes_next = false;
-    mapped_is_published(file->inode);
+    mapped_note_published(file->inode);
     return publish_now(file->inode, &file->waiter);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whole file contents. Each holds one version and is shared by all its readers.
+ * The cache of file contents. A content holds all data of one version and is shared by its readers.
  *
  * The inode holds the newest committed version of its file; the option cache= bounds their total size. Readers keep the
  * version that they started with (files/version.h).

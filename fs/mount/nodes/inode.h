@@ -36,7 +36,7 @@ struct inode {
     uint32_t refs;           /* held by handles, tasks, publishes and fetches */
     bool promised;           /* the replica reports changes of this node */
     bool gone;               /* removed from the tree */
-    bool is_removed;         /* removed.c: the file's data may have to be copied */
+    bool awaits_copy;        /* removed.c: the file is in mount->removed */
     bool pages;              /* a kinode without a version may have cached pages */
     bool has_range_locks;    /* lock.c: programs of this host have requested range locks */
     uint64_t moved_ms; /* moved.c: loop time when another host last removed a name; 0: never */

@@ -2,7 +2,7 @@
  *
  * Counts the kinodes of each file, chooses the one that a name leads to, and invalidates them.
  *
- * Invariant 1: inode->nlookup[FACE_FILE] counts the lookups of all kinodes. Each further kinode also has its own
+ * Invariant 1: inode->nlookup[FACE_FILE] counts the lookups of all kinodes. Each additional kinode also has its own
  * count. The count of slot 0 is the difference.
  * Invariant 2: names that the kernel has cached lead to inode->named, and that kinode is current.
  * Invariant 3: a kinode with a version is invalidated only if the kernel has cached its attributes (files/version.c,
@@ -27,7 +27,7 @@
 /* A kinode stays reserved this long, which covers the time between the LOOKUP and the OPEN of one open(2) on a busy machine. */
 #define RESERVED_MS 1000u
 
-/* The fields of handover_node.nlookup in the record of a further kinode. */
+/* The fields of handover_node.nlookup in the record of an additional kinode. */
 enum {
     RECORD_NLOOKUP,
     RECORD_INO
@@ -103,7 +103,7 @@ static struct kinode *kinode_new(struct inode *inode, struct handover_node *reco
     return kinode;
 }
 
-/* Adds a further kinode with a new record in the handover. NULL: no memory. */
+/* Adds an additional kinode with a new record in the handover. NULL: no memory. */
 static struct kinode *kinode_new_with_record(struct mount *mount, struct inode *inode,
                                              uint64_t nodeid)
 {
@@ -190,7 +190,7 @@ static struct kinode *choose(struct mount *mount, struct inode *inode, enum purp
     if (kinode != NULL && kinode_suits(mount, kinode, purpose)) {
         return kinode;
     }
-    /* Prefer a kinode that the kernel references, because watches are attached to it. */
+    /* Prefer a kinode that the kernel references, because it may have inotify watches. */
     uint64_t free_nodeid = inode->kinode.nodeid;
     for (kinode = &inode->kinode; kinode != NULL && !kinode_is_temporary(kinode->nodeid);
          kinode = kinode->next) {
@@ -215,8 +215,8 @@ struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purp
     return kinode;
 }
 
-/* True if a reader with O_NONBLOCK (a "poller") reads an old version. The mount must see that program's lookups
- * (version_note_lookup). */
+/* True if a reader with O_NONBLOCK (a "poller") reads an old version. The kernel must then not cache the name, so that
+ * the mount sees the lookups of that program (version_note_lookup). */
 static bool is_old_version_polled(const struct inode *inode)
 {
     const struct kinode *kinode = &inode->kinode;
@@ -261,11 +261,11 @@ static uint64_t nlookup_of(const struct inode *inode, const struct kinode *kinod
     if (kinode != &inode->kinode) {
         return kinode->record->nlookup[RECORD_NLOOKUP];
     }
-    uint64_t further = 0;
+    uint64_t additional = 0;
     for (kinode = kinode->next; kinode != NULL; kinode = kinode->next) {
-        further += kinode->record->nlookup[RECORD_NLOOKUP];
+        additional += kinode->record->nlookup[RECORD_NLOOKUP];
     }
-    return inode->nlookup[FACE_FILE] > further ? inode->nlookup[FACE_FILE] - further : 0;
+    return inode->nlookup[FACE_FILE] > additional ? inode->nlookup[FACE_FILE] - additional : 0;
 }
 
 bool kinode_has_lookups(const struct inode *inode, const struct kinode *kinode)

@@ -11,9 +11,9 @@
  *     bit 63         62            61 .. 46   45 .. 1   0
  *     OWN_NODEID     temporary     slot       ino       face
  *
- * Most files only ever use slot 0; the others are called "further" kinodes. A file without a name has a temporary
- * nodeid, which it keeps as a further kinode when it gets a name. Temporary nodeids with the face of a directory belong
- * to the view of the past (view/view.h).
+ * Most files only use slot 0. All other kinodes are "additional". An O_TMPFILE file has a temporary nodeid, which
+ * becomes an additional kinode when the file gets a name. Temporary nodeids with the face of a directory belong to the
+ * view of the past (view/view.h).
  */
 #pragma once
 
@@ -24,7 +24,7 @@
 
 struct inode;
 
-/* The reason for which a program looks up a name, if that is known (tasks/retry.h). */
+/* The kind of open(2) for which a program looks up a name, if that is known (tasks/retry.h). */
 enum purpose {
     FOR_ANYTHING,
     FOR_READING,
@@ -38,10 +38,10 @@ enum purpose {
  *
  * Every state leads to NONE when the last reader leaves. */
 enum version_state {
-    VERSION_NONE,
-    VERSION_CURRENT,
-    VERSION_UNCHECKED,
-    VERSION_OLD,
+    VERSION_NONE,      /* the kinode has no reader that keeps a version */
+    VERSION_CURRENT,   /* the version is the newest content */
+    VERSION_UNCHECKED, /* the file has changed, and has not been compared with the version yet */
+    VERSION_OLD,       /* the file no longer begins with the version */
 };
 
 struct version {
@@ -121,14 +121,14 @@ bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode
 
 /* ---- the life of an inode ---- */
 
-/* Frees the further kinodes and the versions. */
+/* Frees the additional kinodes and the versions. */
 void kinodes_done(struct mount *mount, struct inode *inode);
 
-/* A file without a name is about to become the node `ino`; its kinode stays as a further one. ERR_MEMORY. */
+/* Call before a file without a name becomes the node `ino`. Its kinode becomes an additional one. ERR_MEMORY. */
 enum err kinodes_renumber(struct mount *mount, struct inode *inode, uint64_t ino);
 
-/* True if the record is that of a further kinode. Its file is kinode_record_ino(). */
+/* True if the record is that of an additional kinode. Its file is kinode_record_ino(). */
 bool kinode_is_record(const struct handover_node *record);
 uint64_t kinode_record_ino(const struct handover_node *record);
-/* Takes over a further kinode from the previous process. ERR_MEMORY. */
+/* Takes over an additional kinode from the previous process. ERR_MEMORY. */
 enum err kinode_adopt(struct mount *mount, struct inode *inode, struct handover_node *record);

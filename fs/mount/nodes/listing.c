@@ -159,7 +159,7 @@ void listing_outdated(struct inode *inode)
     if (inode->listings > 0 || now_ms < inode->listings_ms) {
         inode->listings_ms = now_ms + CONSUMED_MS;
     }
-    inode->listings = 0; /* This also clears abandoned listings. */
+    inode->listings = 0; /* This also forgets listings that programs have abandoned. */
 }
 
 bool listing_ended(struct inode *inode)

@@ -57,8 +57,8 @@ uint64_t listing_cookie(struct inode *inode, size_t index);
 bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_index);
 
 /* The kernel caches the parts of a listing that its threads receive, and trusts them once any thread has seen the end.
- * A thread may receive a part before a name changes but run only after the invalidation. It then leaves stale names in
- * the cache, which nothing would ever remove.
+ * A thread may receive a part before a name changes, but store it only after the invalidation. The stale names would
+ * then stay in the cache for ever.
  *
  * These functions record that a listing has begun, that a name has changed, and that a listing has ended. listing_ended
  * returns true if stale parts may be cached: the kernel must then drop its listing before it is told the end. */

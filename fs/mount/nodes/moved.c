@@ -5,11 +5,11 @@
  */
 #include "fs/mount/nodes/moved.h"
 
-/* Time for the kernel to look up a path and to learn of a changed name. Both are quick unless the machine is busy. */
+/* Within this time the kernel resolves a path and learns of a changed name, even on a busy machine. */
 #define LATELY_MS 1000u
 
-/* A rename committed before an open is known here within this time. After a later rename, a lock on the file still
- * excludes programs that open it by its new name. */
+/* The event of a rename that preceded an open arrives within this time. A rename after the open is harmless: a lock on
+ * the file still excludes programs that open it by its new name. */
 #define EVENT_DELAY_MS 10000u
 
 void moved_note(const struct mount *mount, struct inode *inode)

@@ -93,7 +93,7 @@ void names_learn_empty(struct mount *mount, struct inode *dir)
     dir->has_all_names = true;
 }
 
-bool names_know(const struct mount *mount, const struct inode *dir, const void *name, size_t len,
+bool names_find(const struct mount *mount, const struct inode *dir, const void *name, size_t len,
                 uint64_t *out_ino)
 {
     const struct known_name *known = name_find(mount, dir, name, len);
@@ -105,8 +105,8 @@ bool names_know(const struct mount *mount, const struct inode *dir, const void *
     return is_known;
 }
 
-/* The kernel looks a name up before it changes it. So the name is already cached, and has_all_names stays true while
- * only this host changes the directory. */
+/* has_all_names stays true if the name is cached. That is the case for changes of this host, because the kernel looks
+ * a name up before it changes it. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);

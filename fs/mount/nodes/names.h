@@ -21,7 +21,7 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
 void names_learn_empty(struct mount *mount, struct inode *dir);
 
 /* False: the name is not cached. */
-bool names_know(const struct mount *mount, const struct inode *dir, const void *name, size_t len,
+bool names_find(const struct mount *mount, const struct inode *dir, const void *name, size_t len,
                 uint64_t *out_ino);
 
 /* Forget one name, or all names of a directory. */

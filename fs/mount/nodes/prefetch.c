@@ -26,7 +26,7 @@
 #define KEEP_MS 10000u
 #define TICK_MS 1000u
 
-/* Limit for the children of all prefetches. With more, the name cache would evict the first ones. */
+/* Limit for the children of all prefetches. With more, the name cache would evict their names again. */
 #define CHILDREN_MAX (NAMES_KNOWN_MAX / 4u * 3u)
 
 struct prefetch {

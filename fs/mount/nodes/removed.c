@@ -15,7 +15,7 @@
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/content.h"
 
-/* After this time the kernel has forgotten a file that is not in use. */
+/* Within this time the kernel forgets a removed file that is not in use. */
 #define PAUSE_MS 1000u
 
 /* A removed file that may still be in use. */
@@ -35,7 +35,7 @@ static void removed_end(struct removed *removed)
     struct inode *inode = removed->inode;
     DL_DELETE2(mount->removed, removed, previous, next);
     free(removed);
-    inode->is_removed = false;
+    inode->awaits_copy = false;
     inode_unref(mount, inode);
 }
 
@@ -79,8 +79,8 @@ static void on_timer(void *arg)
     }
 }
 
-/* Invalidates the file's name. A kernel that looks up every name again (before Linux 6.16) would otherwise keep holding
- * the inode. */
+/* Invalidates the file's name. Before Linux 6.16 the mount invalidates no other names, and the stale dentry would keep
+ * the inode in the kernel. */
 static void forget_name(const struct mount *mount, const struct inode *inode)
 {
     if (mount->inval != NULL && !mount->names_promised && inode->name != NULL) {
@@ -99,7 +99,7 @@ void removed_note(struct mount *mount, struct inode *inode)
         inode->publish == NULL) {
         content_drop(mount, inode); /* The cached content is outdated. */
     }
-    if (!has_data || inode->nlookup[FACE_FILE] == 0 || inode->is_removed) {
+    if (!has_data || inode->nlookup[FACE_FILE] == 0 || inode->awaits_copy) {
         return;
     }
     forget_name(mount, inode);
@@ -113,7 +113,7 @@ void removed_note(struct mount *mount, struct inode *inode)
                                 .due_ms = due_ms,
                                 .until_ms = due_ms + REMOVED_NODES_KEEP_MS,
                                 .waiter.done = copied};
-    inode->is_removed = true;
+    inode->awaits_copy = true;
     inode_ref(inode);
     DL_APPEND2(mount->removed, removed, previous, next);
     timer_start(mount->removed_timer, PAUSE_MS);

@@ -213,7 +213,7 @@ bool virtual_is_known(const char *name)
     return virtual_is_name(name) && (name[sizeof VIRTUAL - 1] == '\0' || find(name) != NULL);
 }
 
-bool virtual_is_asked(const char *name)
+bool virtual_needs_replica(const char *name)
 {
     const struct virtual_value *value = find(name);
     return value == NULL || value->is_asked;

@@ -25,7 +25,7 @@ bool virtual_is_name(const char *name);
 bool virtual_is_known(const char *name);
 
 /* True if the value must be requested from the replica; otherwise it follows from the node's attributes. */
-bool virtual_is_asked(const char *name);
+bool virtual_needs_replica(const char *name);
 
 /* Appends the value of a known name. `asked`: the answer of an XattrsRead, NULL unless needed.
  * ERR_XATTR_NONE: this node has none; ERR_MEMORY. */

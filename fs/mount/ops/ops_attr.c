@@ -201,7 +201,7 @@ static void setattr_size(struct task *task)
         publish_kill_suid_sgid(inode);
     }
     owner_guard_path(inode, ops_tid(task));
-    publish_made_by(inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
+    publish_note_author(inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
     task->uninterruptible = true; /* EINTR would say that nothing has happened. */
     task_publish(task, setattr_published);
 }
@@ -355,7 +355,7 @@ static void setattr_call(struct task *task, enum err published)
         chown_mode(set, setattr);
     }
     note_touch(set, setattr);
-    if (sets(set, OWNER_AND_MODE) && rights_are_waiting(task->inode)) {
+    if (sets(set, OWNER_AND_MODE) && rights_are_deferred(task->inode)) {
         call_behind_rights(task, setattr);
     } else {
         task_call(task, request, setattr_done);
@@ -365,7 +365,7 @@ static void setattr_call(struct task *task, enum err published)
 bool ops_rights_wait(struct task *task, const struct rights *wanted)
 {
     return ops_has_level(task->mount, FEATURE_RIGHTS) &&
-           rights_wait(task->mount, task->inode, ops_tid(task), wanted);
+           rights_defer(task->mount, task->inode, ops_tid(task), wanted);
 }
 
 /* Defers owner and mode of a new file until its content is published, if that is allowed. */
@@ -417,7 +417,7 @@ static bool changes_nothing(const struct attr_task *set)
     const struct task *task = &set->task;
     const Wire__Attr *attr = &task->inode->attr;
     return set->face == FACE_FILE && task->caller == NULL && (set->valid & ~OWNER_AND_MODE) == 0 &&
-           is_just_made(task->mount, task->inode) && !rights_are_waiting(task->inode) &&
+           is_just_made(task->mount, task->inode) && !rights_are_deferred(task->inode) &&
            (attr->mode & (S_ISUID | S_ISGID)) == 0 &&
            (!sets(set, FUSE_SET_ATTR_MODE) || (set->stat.st_mode & 07777u) == attr->mode) &&
            (!sets(set, FUSE_SET_ATTR_UID) || set->stat.st_uid == attr->uid) &&

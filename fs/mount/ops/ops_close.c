@@ -100,11 +100,11 @@ void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         publish_abandon(handle);
     }
     enum err err = take_error(handle, tid);
-    writer_publishes(mount, handle, tid);
-    struct publish_question question = handle_question(mount, handle, tid);
-    bool publishes = publish_at_flush(&question);
+    writer_before_publish(mount, handle, tid);
+    struct flush_facts facts = handle_flush_facts(mount, handle, tid);
+    bool publishes = publish_at_flush(&facts);
     if (publishes) {
-        publish_is_whole(handle);
+        publish_mark_complete(handle);
     }
     bool has_lock = owner_has_locks(inode, fi->lock_owner);
     /* A publish that a timer or another program has begun may contain changes of this program. */
@@ -129,7 +129,7 @@ void ops_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     (void)nodeid;
     (void)lease_is_dead(mount, handle);
     if (handle_has_changes(handle)) {
-        publish_is_whole(handle);
+        publish_mark_complete(handle);
         (void)publish_now(handle->inode, NULL);
     }
     unfinished_closed(mount, handle);
@@ -150,7 +150,7 @@ void ops_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file
         return;
     }
     enum err err = take_error(task_handle(fi), fuse_req_ctx(req)->pid);
-    writer_publishes(task_mount(req), task_handle(fi), fuse_req_ctx(req)->pid);
+    writer_before_publish(task_mount(req), task_handle(fi), fuse_req_ctx(req)->pid);
     if (err != ERR_OK) {
         (void)fuse_reply_err(req, err_errno(err));
         return;
@@ -159,7 +159,7 @@ void ops_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file
     if (task == NULL) {
         return;
     }
-    publish_is_whole(task->handle);
+    publish_mark_complete(task->handle);
     if (publish_is_ready(inode) || publish_is_in_flight_for(inode, task->handle)) {
         task_publish(task, published);
     } else {

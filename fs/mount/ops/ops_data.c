@@ -141,7 +141,7 @@ void ops_data_unlink(fuse_req_t req, fuse_ino_t parent)
 static struct inode *child_of(const struct named_task *named, const char *name)
 {
     uint64_t ino = NAMES_NO_NODE;
-    (void)names_know(named->task.mount, named->parent, name, strlen(name), &ino);
+    (void)names_find(named->task.mount, named->parent, name, strlen(name), &ino);
     return ino != NAMES_NO_NODE ? inode_find(named->task.mount, ino) : NULL;
 }
 

@@ -56,7 +56,7 @@ static bool lookup_known(struct named_task *named)
     const struct inode *parent = named->parent;
     uint64_t ino = 0;
     if (!parent->promised || parent->gone || mount->reclaiming ||
-        !names_know(mount, parent, named->name, named->name_len, &ino)) {
+        !names_find(mount, parent, named->name, named->name_len, &ino)) {
         return false;
     }
     struct inode *inode = ino != NAMES_NO_NODE ? inode_find(mount, ino) : NULL;

@@ -110,7 +110,7 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
         }
         return;
     }
-    if (names_know(mount, dir, rename->to_name, rename->to_name_len, &ino) &&
+    if (names_find(mount, dir, rename->to_name, rename->to_name_len, &ino) &&
         ino != NAMES_NO_NODE) {
         struct inode *known = inode_find(mount, ino);
         if (known != NULL && known->attr.links > 1) { /* A cancel's answer has no replaced_attr. */
@@ -179,7 +179,7 @@ static struct inode *find_changed(struct mount *mount, const struct inode *dir, 
                                   size_t name_len)
 {
     uint64_t ino = 0;
-    if (names_know(mount, dir, name, name_len, &ino)) {
+    if (names_find(mount, dir, name, name_len, &ino)) {
         struct inode *inode = ino != NAMES_NO_NODE ? inode_find(mount, ino) : NULL;
         return inode != NULL && inode->publish != NULL && !inode->gone ? inode : NULL;
     }
@@ -275,7 +275,7 @@ static void link_unnamed(struct task *task)
         return;
     }
     unnamed_name(task->inode, named->parent->ino, named->name, named->name_len);
-    publish_made_by(task->inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
+    publish_note_author(task->inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
     task->uninterruptible = true; /* EINTR would imply that the link failed. */
     task_publish(task, unnamed_linked);
 }

@@ -63,12 +63,12 @@ static bool is_direct(const struct mount *mount, const struct inode *inode, int 
 static enum err empty_file(struct task *task, struct handle *handle)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(task->req);
-    enum err err = writer_opens_empty(task->mount, handle);
+    enum err err = writer_truncate_at_open(task->mount, handle);
     if (err != ERR_OK || !handle->truncated) { /* Any pending change is another writer's. */
         return err;
     }
     owner_guard(handle);
-    publish_made_by(task->inode, handle->caller, caller->pid, caller->uid);
+    publish_note_author(task->inode, handle->caller, caller->pid, caller->uid);
     if (task->kills_privilege) {
         publish_kill_suid_sgid(task->inode);
     }

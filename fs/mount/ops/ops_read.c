@@ -201,7 +201,7 @@ static void read_newest(fuse_req_t req, const struct fuse_file_info *fi, uint64_
         inode->publish != NULL ? patched : slice(inode->content, offset, size);
     inode->pages = inode->pages || is_for_pages(fi);
     if (is_for_pages(fi) && kinode_find(inode, handle->nodeid)->writers > 0) {
-        mapped_read(inode, offset, bytes.data, bytes.len, size);
+        mapped_note_read(inode, offset, bytes.data, bytes.len, size);
     }
     (void)fuse_reply_buf(req, (const char *)bytes.data, bytes.len);
     buffer_done(&patched);

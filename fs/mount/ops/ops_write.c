@@ -35,7 +35,7 @@ void ops_note_change(fuse_req_t req, struct handle *handle, bool kills_privilege
     const struct fuse_ctx *caller = fuse_req_ctx(req);
     handle_note_write(handle, caller->pid);
     owner_guard(handle);
-    publish_made_by(handle->inode, handle->caller, caller->pid, caller->uid);
+    publish_note_author(handle->inode, handle->caller, caller->pid, caller->uid);
     if (kills_privilege) {
         publish_kill_suid_sgid(handle->inode);
     }
@@ -93,7 +93,7 @@ static enum err write_to_patch(fuse_req_t req, const char *bytes, size_t size, u
     err = is_append(fi) ? publish_append(mount, inode, bytes, size)
                         : publish_write(mount, inode, offset, bytes, size);
     if (err == ERR_OK && !task_handle(fi)->direct) {
-        mapped_written(inode, offset, bytes, size);
+        mapped_note_write(inode, offset, bytes, size);
     }
     return err;
 }
@@ -108,7 +108,8 @@ static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bo
         handle_note_write(handle, fuse_req_ctx(req)->pid);
         owner_guard(handle);
     }
-    publish_made_by(handle->inode, handle->caller, fuse_req_ctx(req)->pid, fuse_req_ctx(req)->uid);
+    publish_note_author(handle->inode, handle->caller, fuse_req_ctx(req)->pid,
+                        fuse_req_ctx(req)->uid);
     if (unnamed_is(handle->inode)) { /* for named files the replicas do this */
         (void)unnamed_set_xattr(handle->inode, "security.capability", NULL, 0);
     }
@@ -137,7 +138,7 @@ static void write_end(struct task *task, enum err err)
     /* Mappings may have read old pages again while the write waited. */
     bool has_pages = forget_pages(task->mount, &task->fi);
     if (is_synchronous(task->mount, &task->fi)) {
-        publish_is_whole(task->handle);
+        publish_mark_complete(task->handle);
         task_publish(task, write_published);
     } else if (has_pages) {
         task_reply(task, write_reply);
@@ -284,7 +285,7 @@ void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size
     }
     struct write_task *io = write_task_new(req, fi, size, (uint64_t)offset);
     if (io != NULL) {
-        publish_is_whole(handle);
+        publish_mark_complete(handle);
         task_publish(&io->task, write_published);
     }
 }

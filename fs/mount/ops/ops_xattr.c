@@ -267,7 +267,7 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t si
     }
     if (!is_virtual) {
         get_stored(task);
-    } else if (!virtual_is_asked(name) && task->inode->promised) {
+    } else if (!virtual_needs_replica(name) && task->inode->promised) {
         reply_virtual(task, &task->inode->attr, NULL);
     } else {
         task_call(task, REQUEST_XATTRS(AT_INO(task->inode->ino)), virtual_answered);
@@ -351,7 +351,7 @@ static void set_if_version(struct task *task, const struct new_value *value)
     enum err err = parse_number(value, UINT32_MAX, &version);
     if (err == ERR_OK && inode->attr.version != version) {
         err = ERR_BAD_VERSION;
-        writer_is_late(inode, tid);
+        writer_undo_truncation(inode, tid);
     }
     if (err == ERR_OK) {
         err = condition_set(task->mount, inode, tid, (uint32_t)version);
@@ -545,7 +545,7 @@ static void change_later(struct task *task, const struct new_value *value, int f
 static bool is_behind_rights(struct task *task)
 {
     const char *name = xattr_of(task)->name;
-    return rights_are_waiting(task->inode) &&
+    return rights_are_deferred(task->inode) &&
            (strcmp(name, ACL_OF_USERS) == 0 || strcmp(name, VIRTUAL_ACL) == 0);
 }
 

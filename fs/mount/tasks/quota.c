@@ -36,7 +36,7 @@ static void answered(struct task *task, enum err err, const Wire__Answer *answer
     if (quota != NULL && quota->bytes_max != 0) {
         uint64_t left = quota->bytes < quota->bytes_max ? quota->bytes_max - quota->bytes : 0;
         /* Shrinking files may be published before this one. */
-        left = add_saturating(left, publish_bytes_given_back(task->mount, inode));
+        left = add_saturating(left, publish_bytes_freed(task->mount, inode));
         inode->quota_length = add_saturating(inode->attr.data_bytes, left);
     }
     task->then(task);

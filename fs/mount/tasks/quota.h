@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks that a quota has room for unpublished writes, so that write(2) already fails with EDQUOT. Otherwise only
+ * Checks that a quota has room for unpublished writes, so that write(2) itself fails with EDQUOT. Otherwise only
  * close(2) would fail, and shells ignore its errors. Nothing is reserved: other writers may use the room first.
  *
  * Only a replica knows the usage. The mount asks when a patch first makes the file longer, and again before it refuses

@@ -11,14 +11,14 @@
 
 enum attempt {
     ATTEMPT_FIRST,
-    ATTEMPT_UNKNOWN, /* the kernel may have begun the second try by itself */
-    ATTEMPT_SAME_PATH, /* no name was looked up: the path ends in a bind mount, /proc/PID/fd or a file handle */
-    ATTEMPT_LOOKED_UP,
+    ATTEMPT_UNKNOWN, /* perhaps a second try that the kernel has begun by itself */
+    ATTEMPT_SAME_PATH, /* a second try without a lookup: the path ends in a bind mount, /proc/PID/fd or a file handle */
+    ATTEMPT_LOOKED_UP, /* a second try after a lookup */
 };
 
 /* Answers ESTALE and ends the task; the thread's next lookups get a kinode for `purpose`. Returns false and does
- * nothing if the second try could not be recognized (the thread is in a pid namespace that the mount cannot see) or
- * would not come (the kernel opens the file for a fanotify listener). */
+ * nothing in two cases. The mount could not recognize the second try if the thread is in a pid namespace that it cannot
+ * see. The kernel does not retry when it opens the file for a fanotify listener. */
 bool retry_ask(struct task *task, enum purpose purpose);
 
 /* Records that the kernel may retry this thread's system call, although the mount did not answer ESTALE. */

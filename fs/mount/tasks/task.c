@@ -50,12 +50,12 @@ struct caller *task_read_caller(fuse_req_t req)
     return caller;
 }
 
-/* Takes the reference to the caller. */
+/* Like task_new, with the identity of `caller`. Takes that reference. */
 static void *task_new_as(fuse_req_t req, struct inode *inode, struct caller *caller, size_t bytes)
 {
     struct mount *mount = task_mount(req);
-    bool is_known = caller != NULL || !mount->names_callers;
-    struct task *task = is_known ? calloc(1, bytes) : NULL;
+    bool lacks_identity = caller == NULL && mount->names_callers;
+    struct task *task = !lacks_identity ? calloc(1, bytes) : NULL;
     if (task == NULL) {
         caller_unref(caller);
         (void)fuse_reply_err(req, ENOMEM);
@@ -185,7 +185,7 @@ void task_lose(struct task *task)
     content_fetch_cancel(&task->fetch);
     publish_cancel(&task->publish);
     if (task->call != NULL) {
-        /* A call that queries or cancels a waiting lock request (a "ticket") must run to completion. */
+        /* A call that queries or cancels a waiting lock request must run to completion. */
         if (!gave_up && task->hooks.give_up == NULL) {
             client_cancel(task->mount->client, task->call);
         }
@@ -524,15 +524,6 @@ static struct task *task_due(const struct mount *mount, uint64_t now_ms)
     return task;
 }
 
-static bool is_any_timed(const struct mount *mount)
-{
-    const struct task *task = mount->tasks->first;
-    while (task != NULL && task->interrupted_ms == 0 && task->deadline_ms == 0) {
-        task = task->next;
-    }
-    return task != NULL;
-}
-
 static void on_timer(void *arg)
 {
     struct mount *mount = arg;
@@ -552,7 +543,7 @@ static void on_timer(void *arg)
             task_fail(task, ERR_TIMEOUT);
         }
     }
-    if (!is_any_timed(mount)) {
+    if (task_due(mount, UINT64_MAX) == NULL) { /* No task has a signal or a deadline. */
         timer_stop(mount->tasks->timer);
     }
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A task is a kernel request that waits: for an answer of the replica, a publish, a fetch, or its turn in the order
- * of answers (order.h). It ends exactly once, by a fuse_reply_* and task_end.
+ * A task is a kernel request that waits: for an answer of the replica, a publish, a fetch, or the invalidations
+ * that must precede its reply (order.h). It ends exactly once, by a fuse_reply_* and task_end.
  *
  * A signal to the caller (INTERRUPT) ends the wait with EINTR unless an answer is expected soon. A call that was
- * already sent is cancelled first, and the outcome of that call is the answer.
+ * already sent is cancelled first. The caller then gets the outcome of that call, which may be a success.
  *
  * An open file is "dead" when it has lost the state that it had in the session (lease.h). Its tasks are then "lost":
  * they are answered with EIO at once, and live on without a request until their calls have ended.
@@ -45,7 +45,7 @@ struct task {
     struct publish_waiter publish;
     void (*done)(struct task *task, enum err err); /* after a fetch or publish */
     struct order_waiter turn;
-    void (*reply)(struct task *task); /* at its turn in the order of answers */
+    void (*reply)(struct task *task); /* after the invalidations that `turn` waits for */
     void (*then)(struct task *task);  /* after a barrier, a pause, or a wait in quota.c or lock.c */
 
     struct task *paused_previous; /* in mount->tasks->paused; NULL: not paused */
@@ -56,7 +56,7 @@ struct task {
     bool uninterruptible;
     bool has_no_deadline; /* the task's calls have no deadline */
     uint32_t call_ms;     /* timeout of the task's calls; 0: the mount's default */
-    bool gave_up;         /* interrupted or lost while requesting or awaiting a lock */
+    bool gave_up; /* the task was interrupted or lost while it waited for a call or a lock */
 
     /* The end of the task. */
     enum err err;
@@ -109,7 +109,7 @@ bool task_is_refused(fuse_req_t req, struct handle *handle);
 /* Frees the task. Call it after the reply. */
 void task_end(struct task *task);
 
-/* Both answer with an error and end the task. task_fail_in_order keeps the order of answers. */
+/* Both answer with an error and end the task. task_fail_in_order first waits as task_reply does. */
 void task_fail(struct task *task, enum err err);
 void task_fail_in_order(struct task *task, enum err err);
 

@@ -289,7 +289,7 @@ static void view_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *
     (void)fuse_reply_poll(req, POLLIN | POLLRDNORM);
 }
 
-/* Nobody gets an exclusive lock, so shared locks never conflict and need no record. SQLite and Samba take them. */
+/* Exclusive locks are refused, so shared locks never conflict and need no record. SQLite and Samba take them. */
 static void view_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int operation)
 {
     (void)nodeid, (void)fi;

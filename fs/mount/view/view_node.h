@@ -31,7 +31,7 @@ struct view_node {
     uint64_t nodeid;
     UT_hash_handle by_nodeid;
     UT_hash_handle by_key;
-    struct view_node *prev; /* among the unreferenced nodes */
+    struct view_node *prev; /* in the list of unreferenced nodes */
     struct view_node *next;
     struct view_node *parent; /* one reference; NULL: the parent is not in the view */
     uint32_t refs;            /* children, tasks and open files */

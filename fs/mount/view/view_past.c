@@ -12,7 +12,7 @@
 
 #define COOKIE_DATA (VIEW_COOKIE_PARENT + 1)
 
-/* Entries take about this many times as many bytes in the replica's answer as in a reply to READDIR. */
+/* An entry of the replica's answer is larger than one of a reply to READDIR by about this factor. */
 #define PAGE_FACTOR 4u
 
 /* Sets view->path to the path of a child. DATA_NAME has the path of its directory. */

@@ -75,7 +75,8 @@ struct stat view_stat(const struct mount *mount, const struct view_node *node,
         stat.st_ctim = stat.st_mtim;
     }
     if (S_ISDIR(stat.st_mode)) {
-        stat.st_nlink = 1; /* unknown: the replica also counts subdirectories that it leaves out */
+        stat.st_nlink =
+            1; /* 1 means unknown. The replica's count includes hidden subdirectories. */
     }
     stat.st_ino = view_node_st_ino(node, node->key.ino, node->key.face);
     return stat;
