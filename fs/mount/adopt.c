@@ -19,7 +19,7 @@
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/stale.h"
 
-/* Call after the inodes have been created. */
+/* Adopts the additional kernel inodes of files. Call after the inodes have been created. */
 static enum err adopt_kinodes(struct mount *mount)
 {
     struct handover *handover = mount->handover;
@@ -82,15 +82,6 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
     return err;
 }
 
-/* Marks the writes through this handle as lost. An appender can continue; other writers would write after a hole. */
-static void lose_changes(struct handle *handle)
-{
-    if ((handle->flags & O_APPEND) == 0) {
-        handle->lost = ERR_IO;
-    }
-    handle->failed = ERR_IO;
-}
-
 /* Fetches the content of a file, to restore the versions that its readers had. */
 struct recovery {
     struct fetch_waiter waiter;
@@ -144,7 +135,11 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     handle->flushes = (record->open_flags & FOPEN_NOFLUSH) == 0;
     handle->dead = record->locked != 0;
     if (handle_is_writer(handle) && inode->record->unpublished != 0) {
-        lose_changes(handle);
+        /* The unpublished writes are lost. An appender can continue; other writers would write after a hole. */
+        handle->failed = ERR_IO;
+        if ((handle->flags & O_APPEND) == 0) {
+            handle->lost = ERR_IO;
+        }
     }
     return handle;
 }
@@ -175,13 +170,9 @@ static void on_name(void *arg, enum err err, const Wire__Answer *answer)
 /* Asks for one name at a time, because there may be many. */
 static void ask_name(struct naming *naming)
 {
-    struct mount *mount = naming->mount;
-    const struct call_options options = {
-        .timeout_ms = mount->options->timeo_ms, .done = on_name, .arg = naming};
-    enum err err = ERR_CLOSED;
     if (naming->count == 0 ||
-        client_call(mount->client, REQUEST_STATFS(AT_INO(naming->ino[naming->count - 1])), &options,
-                    &err) == NULL) {
+        mount_ask(naming->mount, REQUEST_STATFS(AT_INO(naming->ino[naming->count - 1])), on_name,
+                  naming) != ERR_OK) {
         free(naming);
     }
 }

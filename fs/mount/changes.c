@@ -77,25 +77,20 @@ static void attr_changed(struct mount *mount, const Wire__Attr *attr)
     }
 }
 
-static void node_removed(struct mount *mount, uint64_t ino)
-{
-    struct inode *inode = inode_find(mount, ino);
-    if (inode != NULL) {
-        removed_note(mount, inode);
-        moved_note(mount, inode);
-        stale_inode(mount, inode, true /* attr_only */);
-    }
-}
-
 /* Handles a node that has lost this name. `left` has the node's attributes if other hard links remain. If `left` is
  * NULL, the node is removed. */
 static void name_lost(struct mount *mount, uint64_t ino, const Wire__Attr *left, uint64_t parent,
                       const ProtobufCBinaryData *name)
 {
-    struct inode *inode = left != NULL ? inode_find(mount, left->ino) : NULL;
+    struct inode *inode = inode_find(mount, left != NULL ? left->ino : ino);
+    if (inode == NULL) {
+        return;
+    }
     if (left == NULL) {
-        node_removed(mount, ino);
-    } else if (inode != NULL) {
+        removed_note(mount, inode);
+        moved_note(mount, inode);
+        stale_inode(mount, inode, true /* attr_only */);
+    } else {
         attr_changed(mount, left);
         inode_lose_name(inode, parent, name->data, name->len);
         moved_note(mount, inode);
@@ -131,7 +126,7 @@ static void node_renamed(struct mount *mount, const Wire__Event *event)
 
 /* Marks the open files of an inode as dead. The ensemble has lost the node, so its ino may belong to another node, now
  * or later. These files must neither read nor write that other node. */
-static void cut_off(struct inode *inode)
+static void kill_handles(struct inode *inode)
 {
     struct handle *handle = NULL;
     DL_FOREACH2(inode->handles, handle, next)
@@ -154,12 +149,12 @@ static void node_unknown(struct mount *mount, const Wire__Event *event)
         inode->promised = false;
     } else if (event->attr != NULL) {
         if (event->attr->birth_ns != inode->attr.birth_ns) {
-            cut_off(inode);
+            kill_handles(inode);
         }
         (void)inode_take(mount, event->attr, 0, false /* make */);
     } else {
         if (inode->attr.azxid == 0) { /* reset by changes_restored */
-            cut_off(inode);
+            kill_handles(inode);
         }
         removed_note(mount, inode);
         moved_note(mount, inode);
@@ -194,7 +189,7 @@ static void forget_gone(struct mount *mount, uint64_t ino)
 
 /* Drops all listings that show a file whose link count has changed. The directories of its other names are not known
  * here. */
-static void names_counted(struct mount *mount, const Wire__Event *event)
+static void link_count_changed(struct mount *mount, const Wire__Event *event)
 {
     bool is_linked = event->kind == WIRE__EVENT_KIND__EVENT_CREATED && event->attr != NULL &&
                      event->attr->links > 1;
@@ -208,7 +203,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
 {
     const struct replay_before before = replay_before(mount, event);
     mount->change_count++;
-    names_counted(mount, event);
+    link_count_changed(mount, event);
     switch (event->kind) {
     case WIRE__EVENT_KIND__EVENT_CREATED:
         name_changed(mount, event->parent, event->parent_attr, &event->name);
@@ -278,7 +273,7 @@ void changes_restored(struct mount *mount)
         listing_drop(mount, inode);
         names_forget_all(inode);
         if (inode->gone || !inode->promised) {
-            cut_off(inode); /* changes_attached asks the replica about the other inodes. */
+            kill_handles(inode); /* changes_attached asks the replica about the other inodes. */
         }
         next = inode->hh.next;
         inode_unref(mount, inode);

@@ -28,7 +28,7 @@
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/replay/replayer.h"
 
-/* holds the failure count and the descriptors of shared memory and device */
+/* This environment variable holds the failure count and the descriptors of the shared memory and the device. */
 #define VARIABLE     "QUORUMFS_HOLDER"
 #define FAILURES_MAX 10u /* consecutive kills before we give up */
 /* After this many kills the FUSE connection is dropped, because a resent request may be causing the crashes. */
@@ -166,8 +166,8 @@ static bool on_signals(struct watch *watch, int *out_status)
         bool has_ended = false;
         int status = 0;
         pid_t pid = 0;
-        while ((pid = waitpid(-1, &status, WNOHANG)) >
-               0) { /* Also reaps earlier, stuck processes. */
+        /* This also reaps earlier processes that were stuck. */
+        while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
             has_ended = has_ended || pid == watch->pid;
             *out_status = pid == watch->pid ? status : *out_status;
         }
@@ -186,17 +186,6 @@ static void take_device(int device)
     holder.device = device;
 }
 
-/* Handles the ready message of the serving process, or the close of its socket. */
-static void on_serving(struct watch *watch)
-{
-    char byte = 0;
-    if (recv(holder.ends[0], &byte, 1, MSG_PEEK) == 1) {
-        take_device(replayer_receive(holder.ends[0]));
-        watch->served_ms = clock_monotonic_ms();
-        (void)sd_notify(/* unset_environment */ 0, "READY=1");
-    }
-}
-
 /* True if the process was killed while a thread was invalidating a name in a directory. That thread cannot exit until a
  * request in the directory is answered, and only the next process can answer it. The holder gets no SIGCHLD until
  * then. */
@@ -209,7 +198,7 @@ static bool is_stuck(struct watch *watch)
 }
 
 /* Waits for the serving process to end and returns its status. */
-static int watch_it(struct watch *watch)
+static int wait_for_end(struct watch *watch)
 {
     struct pollfd fds[] = {{.fd = watch->signals, .events = POLLIN},
                            {.fd = holder.ends[0], .events = POLLIN}};
@@ -223,7 +212,13 @@ static int watch_it(struct watch *watch)
             continue;
         }
         if (fds[1].revents != 0) {
-            on_serving(watch);
+            char byte = 0;
+            if (recv(holder.ends[0], &byte, 1, MSG_PEEK) ==
+                1) { /* the ready message, not the end of the socket */
+                take_device(replayer_receive(holder.ends[0]));
+                watch->served_ms = clock_monotonic_ms();
+                (void)sd_notify(/* unset_environment */ 0, "READY=1");
+            }
             fds[1].fd = -1;
         }
         if (fds[0].revents != 0 && on_signals(watch, &status)) {
@@ -266,12 +261,12 @@ static void restart(unsigned failures)
 
 /* True if the program has to be restarted. Closes the device unless the next process is to take it over; without the
  * device the mount is dead. */
-static bool is_needed(const struct watch *watch, bool is_killed, const char *mountpoint)
+static bool needs_restart(const struct watch *watch, bool is_killed, const char *mountpoint)
 {
     bool has_begun = watch->served_ms != 0 || holder.again;
-    bool goes_on = has_begun && is_killed && !watch->asked_to_end && holder.device >= 0 &&
-                   holder.failures < ADOPTIONS_MAX;
-    if (goes_on) {
+    bool is_taken_over = has_begun && is_killed && !watch->asked_to_end && holder.device >= 0 &&
+                         holder.failures < ADOPTIONS_MAX;
+    if (is_taken_over) {
         return true;
     }
     take_device(-1);
@@ -289,13 +284,13 @@ int holder_wait(pid_t pid, const char *mountpoint)
 {
     const sigset_t set = watched_signals();
     struct watch watch = {.pid = pid, .signals = signalfd(-1, &set, SFD_CLOEXEC)};
-    int status = watch_it(&watch);
+    int status = wait_for_end(&watch);
     bool is_renewed = WIFEXITED(status) && WEXITSTATUS(status) == RENEW_CODE;
     bool is_killed = WIFSIGNALED(status) || is_renewed;
     int code = is_killed ? 1 : WEXITSTATUS(status);
     bool was_steady = watch.served_ms != 0 && clock_monotonic_ms() - watch.served_ms >= STEADY_MS;
     holder.failures = was_steady || is_renewed ? 0 : holder.failures;
-    if (!is_needed(&watch, is_killed, mountpoint)) {
+    if (!needs_restart(&watch, is_killed, mountpoint)) {
         return code;
     }
     if (is_killed && holder.failures >= FAILURES_MAX) {

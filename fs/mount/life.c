@@ -35,7 +35,7 @@
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/ops/dispatch.h"
 #include "fs/mount/ops/ops.h"
-#include "fs/mount/own/stream.h"
+#include "fs/mount/own/own.h"
 #include "fs/mount/replay/replay.h"
 
 #define START_DEADLINE_MS 10000u
@@ -75,21 +75,14 @@ struct life {
 
 /* ---- end ---- */
 
-static void close_handle(void *handle)
-{
-    if (!uv_is_closing(handle)) {
-        uv_close(handle, NULL);
-    }
-}
-
 static void close_rest(void *arg)
 {
     struct life *life = arg;
     modules_free(&life->mount);
-    close_handle(&life->timer);
-    close_handle(&life->root_timer);
+    uv_close((uv_handle_t *)&life->timer, NULL);
+    uv_close((uv_handle_t *)&life->root_timer, NULL);
     for (size_t i = 0; i < sizeof life->signals / sizeof life->signals[0]; i++) {
-        close_handle(&life->signals[i]);
+        uv_close((uv_handle_t *)&life->signals[i], NULL);
     }
 }
 
@@ -206,23 +199,10 @@ static void look_for_root(uv_timer_t *timer)
     struct mount *mount = &life->mount;
     const struct inode *root = inode_find(mount, mount->root_ino);
     const char *path = life->options->subtree;
-    const struct call_options options = {
-        .timeout_ms = life->options->timeo_ms, .done = on_root_seen, .arg = life};
-    enum err err = ERR_OK;
     bool is_there = root != NULL && root->promised && !root->gone;
     if (life->phase == LIFE_SERVING && !is_there && !life->looks_for_root) {
-        life->looks_for_root =
-            client_call(mount->client, REQUEST_LOOKUP(AT_PATH(path, strlen(path))), &options,
-                        &err) != NULL;
-    }
-}
-
-static void follow_root(struct life *life)
-{
-    struct client_status status;
-    client_status(life->mount.client, &status);
-    if (strcmp(status.root, "/") != 0) {
-        CHECK(uv_timer_start(&life->root_timer, look_for_root, ROOT_TICK_MS, ROOT_TICK_MS) == 0);
+        life->looks_for_root = mount_ask(mount, REQUEST_LOOKUP(AT_PATH(path, strlen(path))),
+                                         on_root_seen, life) == ERR_OK;
     }
 }
 
@@ -237,12 +217,14 @@ static void report_start(struct life *life, const char *text)
     }
 }
 
+/* Reports life->error. */
 static void fail_start(struct life *life)
 {
-    const char *text = life->error.len > 0 ? (const char *)life->error.data : "out of memory";
-    report_start(life, text);
+    report_start(life, life->error.len > 0 ? (const char *)life->error.data : "out of memory");
     life->exit_code = 1;
-    begin_close(life);
+    if (life->mount.client != NULL) {
+        begin_close(life);
+    }
 }
 
 static void on_former_ended(void *arg, enum err err, const Wire__Answer *answer)
@@ -251,18 +233,6 @@ static void on_former_ended(void *arg, enum err err, const Wire__Answer *answer)
     (void)answer;
     log_info("life", "former_session", "session=%llu end=%s", (unsigned long long)life->former,
              err_name(err));
-}
-
-/* Ends the previous process's session, so that other clients need not wait for its orphaned locks. Only root on a
- * replica's host may do this; otherwise the session ends at its timeout. */
-static void end_former(struct life *life)
-{
-    const struct call_options options = {
-        .timeout_ms = life->options->timeo_ms, .done = on_former_ended, .arg = life};
-    enum err err = ERR_OK;
-    if (life->former != 0) {
-        (void)client_call(life->mount.client, REQUEST_SESSION_KILL(life->former), &options, &err);
-    }
 }
 
 /* INIT is done: the mount is ready for programs. */
@@ -278,8 +248,14 @@ static void on_serving(void *arg)
              life->options->servers);
     holder_serving(device_descriptor(life->mount.device));
     report_start(life, "");
-    end_former(life);
-    follow_root(life);
+    /* End the previous process's session, so that other clients need not wait for its orphaned locks. Only root on a
+     * replica's host may do this; otherwise the session ends at its timeout. */
+    if (life->former != 0) {
+        (void)mount_ask(&life->mount, REQUEST_SESSION_KILL(life->former), on_former_ended, life);
+    }
+    if (strcmp(mount_status(&life->mount).root, "/") != 0) {
+        CHECK(uv_timer_start(&life->root_timer, look_for_root, ROOT_TICK_MS, ROOT_TICK_MS) == 0);
+    }
 }
 
 static void on_invalidated(void *arg)
@@ -365,8 +341,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
 static void follow_key(struct life *life)
 {
     struct mount_options *options = life->options;
-    struct client_status status;
-    client_status(life->mount.client, &status);
+    struct client_status status = mount_status(&life->mount);
     options->read_only = options->read_only || status.read_only;
     life->mount.names_callers = status.no_root;
     if (strcmp(options->subtree, "/") == 0 && strcmp(status.root, "/") != 0) {
@@ -388,47 +363,31 @@ static void find_root(struct life *life)
     }
 }
 
-static void follow_restores(struct life *life)
-{
-    struct client_status status;
-    client_status(life->mount.client, &status);
-    if (status.restores != life->restores) {
-        life->restores = status.restores;
-        life->mount.feature_level = 0; /* The restored data may have a lower feature level. */
-        changes_restored(&life->mount);
-    }
-}
-
-static void note_session(struct life *life)
-{
-    struct client_status status;
-    client_status(life->mount.client, &status);
-    life->mount.handover->head->session = status.session;
-}
-
 static void on_state(void *arg, enum client_state state)
 {
     struct life *life = arg;
-    switch (state) {
-    case CLIENT_READY:
-        note_session(life);
-        if (life->phase == LIFE_CONNECT) {
-            find_root(life);
-        } else if (life->phase < LIFE_CLOSING) {
-            follow_restores(life);
-            changes_attached(&life->mount);
-            lease_attached(&life->mount);
-            lock_attached(&life->mount);
+    struct mount *mount = &life->mount;
+    if (state != CLIENT_READY) {
+        changes_detached(mount);
+        if (state == CLIENT_LOST) {
+            log_warn("life", "session_lost", "%s", "");
+            lease_session_lost(mount);
         }
         return;
-    case CLIENT_LOST:
-        log_warn("life", "session_lost", "%s", "");
-        changes_detached(&life->mount);
-        lease_session_lost(&life->mount);
-        return;
-    case CLIENT_CONNECTING:
-        changes_detached(&life->mount);
-        return;
+    }
+    struct client_status status = mount_status(mount);
+    mount->handover->head->session = status.session;
+    if (life->phase == LIFE_CONNECT) {
+        find_root(life);
+    } else if (life->phase < LIFE_CLOSING) {
+        if (status.restores != life->restores) {
+            life->restores = status.restores;
+            mount->feature_level = 0; /* The restored data may have a lower feature level. */
+            changes_restored(mount);
+        }
+        changes_attached(mount);
+        lease_attached(mount);
+        lock_attached(mount);
     }
 }
 
@@ -473,25 +432,14 @@ static void on_signal(uv_signal_t *signal, int number)
     log_info("life", "signal", "number=%d", number);
     if (number == SIGHUP) {
         renew(life);
-        return;
-    }
-    switch (life->phase) {
-    case LIFE_CONNECT:
-    case LIFE_ROOT:
+    } else if (life->phase == LIFE_CONNECT || life->phase == LIFE_ROOT) {
         (void)buffer_printf(&life->error, "%s", "interrupted");
         fail_start(life);
-        return;
-    case LIFE_MOUNT:
-    case LIFE_SERVING:
+    } else if (life->phase == LIFE_MOUNT || life->phase == LIFE_SERVING) {
         life->phase = LIFE_DETACHING;
         (void)publish_all(&life->mount);
         device_detach(life->mount.device, false /* force */);
         CHECK(uv_timer_start(&life->timer, on_detach_deadline, DETACH_MS, 0) == 0);
-        return;
-    case LIFE_DETACHING:
-    case LIFE_DRAINING:
-    case LIFE_CLOSING:
-        return;
     }
 }
 
@@ -552,10 +500,9 @@ static enum err start(struct life *life, int replay_fd)
                                      .arg = life};
     enum err err =
         key_file != NULL ? key_file_read(key_file, key.name, key.secret, &life->error) : ERR_OK;
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = modules_new(mount);
     }
-    err = modules_new(mount);
     if (err == ERR_OK && replay_fd >= 0) {
         err = replay_open(mount, replay_fd);
     }
@@ -585,8 +532,7 @@ int life_run(struct mount_options *options, int replay_fd, life_started_fn *star
         (void)uv_run(&life.loop, UV_RUN_DEFAULT);
         CHECK(uv_loop_close(&life.loop) == 0);
     } else {
-        report_start(&life, life.error.len > 0 ? (const char *)life.error.data : "out of memory");
-        life.exit_code = 1;
+        fail_start(&life);
     }
     buffer_done(&life.error);
     return life.exit_code;

@@ -51,9 +51,8 @@ static bool redirect_descriptors(struct program *program)
 {
     struct stat stat_buffer;
     const char *log = program->options.log;
-    int log_fd = -1;
     if (log != NULL) {
-        log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+        int log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
         if (log_fd < 0) {
             (void)buffer_printf(&program->error, "cannot open log file '%s': %s", log,
                                 strerror(errno));

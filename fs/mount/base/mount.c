@@ -1,37 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Queries about the mount as a whole. Pure, except that they read the client's status.
+ * Queries about the mount as a whole, and its own requests.
  */
 #include "fs/mount/base/mount.h"
 
-#include "common/limits.h"
+#include <string.h>
+
+enum err mount_ask(const struct mount *mount, Wire__Request *request, client_answer_fn *done,
+                   void *arg)
+{
+    const struct call_options options = {
+        .timeout_ms = mount->options->timeo_ms, .done = done, .arg = arg};
+    enum err err = ERR_OK;
+    return client_call(mount->client, request, &options, &err) != NULL ? ERR_OK : err;
+}
+
+bool mount_is_whole_tree(const struct mount *mount)
+{
+    return strcmp(mount->options->subtree, "/") == 0;
+}
+
+ProtobufCBinaryData mount_root_path(const struct mount *mount, const Wire__Answer *answer)
+{
+    const char *mounted = mount->options->subtree;
+    return answer != NULL && answer->name.len > 0 ? answer->name
+                                                  : wire_bytes(mounted, strlen(mounted));
+}
 
 uint64_t mount_file_bytes_max(const struct mount *mount)
 {
-    struct client_status status;
-    client_status(mount->client, &status);
-    return status.file_bytes_max > 0 ? status.file_bytes_max : FILE_BYTES_MAX;
+    uint64_t bytes = mount_status(mount).file_bytes_max;
+    return bytes > 0 ? bytes : FILE_BYTES_MAX;
 }
 
 bool mount_is_without_leader(struct mount *mount)
 {
-    if (!mount->no_leader || mount->options->hard) {
-        return false;
-    }
-    struct client_status status;
-    client_status(mount->client, &status);
-    mount->no_leader = status.leader == 0;
+    mount->no_leader = mount->no_leader && !mount->options->hard && mount_status(mount).leader == 0;
     return mount->no_leader;
 }
 
 bool mount_is_without_replica(struct mount *mount)
 {
-    if (!mount->no_replica || mount->options->hard) {
-        return false;
-    }
-    struct client_status status;
-    client_status(mount->client, &status);
-    mount->no_replica = status.replica == 0;
+    mount->no_replica =
+        mount->no_replica && !mount->options->hard && mount_status(mount).replica == 0;
     return mount->no_replica;
 }
 

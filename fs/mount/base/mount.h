@@ -131,6 +131,26 @@ static inline uint32_t mount_call_timeout_ms(const struct mount *mount)
     return mount->options->hard ? 0 : mount->options->timeo_ms;
 }
 
+static inline struct client_status mount_status(const struct mount *mount)
+{
+    struct client_status status;
+    client_status(mount->client, &status);
+    return status;
+}
+
+/* Sends a request of the mount itself, which no program waits for, with the timeout `timeo`. On an error `done` is not
+ * called. */
+enum err mount_ask(const struct mount *mount, Wire__Request *request, client_answer_fn *done,
+                   void *arg);
+
+/* True if the whole tree is mounted. The path of the mount's root then never changes. */
+bool mount_is_whole_tree(const struct mount *mount);
+
+/* Returns the current tree path of the mount's root, which others may rename, from the answer to a StatfsRead of
+ * root_ino. Valid as long as the answer. That call fails with ERR_STALE if the root was removed. Without an answer, or
+ * with one from an old replica, returns the path at mount time. */
+ProtobufCBinaryData mount_root_path(const struct mount *mount, const Wire__Answer *answer);
+
 /* Largest file, in bytes. */
 uint64_t mount_file_bytes_max(const struct mount *mount);
 

@@ -8,6 +8,8 @@
 #include "fs/mount/base/mount_options.h"
 
 #include <getopt.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -97,6 +99,9 @@ static const struct {
     {"allow_root", "use allow_other"},
 };
 
+/* Writes a message to `error` and yields ERR_INVALID. */
+#define REFUSE(error, ...) ((void)buffer_printf(error, __VA_ARGS__), ERR_INVALID)
+
 static bool is_one_of(const char *const *list, size_t count, const char *word)
 {
     for (size_t i = 0; i < count; i++) {
@@ -117,13 +122,11 @@ static enum err refuse_option(const struct mount_options *out, const char *name,
     }
     for (size_t i = 0; i < sizeof options_refused / sizeof options_refused[0]; i++) {
         if (strcmp(options_refused[i].name, name) == 0) {
-            (void)buffer_printf(error, "mount option '%s' is not supported: %s", name,
-                                options_refused[i].remedy);
-            return ERR_INVALID;
+            return REFUSE(error, "mount option '%s' is not supported: %s", name,
+                          options_refused[i].remedy);
         }
     }
-    (void)buffer_printf(error, "unknown mount option '%s'", name);
-    return ERR_INVALID;
+    return REFUSE(error, "unknown mount option '%s'", name);
 }
 
 /* Escapes the value, because libfuse also splits its list at commas. */
@@ -136,14 +139,19 @@ static enum err add_kernel_value(struct mount_options *out, const char *name, co
     return err;
 }
 
-static enum err replace_string(char **to, const char *from)
+/* Replaces an owned string. The arguments may refer to the old string. */
+__attribute__((format(printf, 2, 3))) static enum err set_string(char **to, const char *format, ...)
 {
-    char *copy = strdup(from);
-    if (copy == NULL) {
+    char *text = NULL;
+    va_list arguments;
+    va_start(arguments, format);
+    int len = vasprintf(&text, format, arguments);
+    va_end(arguments);
+    if (len < 0) {
         return ERR_MEMORY;
     }
     free(*to);
-    *to = copy;
+    *to = text;
     return ERR_OK;
 }
 
@@ -152,9 +160,8 @@ static enum err parse_seconds(const char *name, const char *value, uint64_t min,
 {
     uint64_t seconds = 0;
     if (parse_u64(value, min, max, &seconds) != ERR_OK) {
-        (void)buffer_printf(error, "%s must be a number of seconds from %llu to %llu, not '%s'",
-                            name, (unsigned long long)min, (unsigned long long)max, value);
-        return ERR_INVALID;
+        return REFUSE(error, "%s must be a number of seconds from %llu to %llu, not '%s'", name,
+                      (unsigned long long)min, (unsigned long long)max, value);
     }
     *out_ms = (uint32_t)(seconds * 1000u);
     return ERR_OK;
@@ -165,23 +172,20 @@ static enum err parse_choice(const char *name, const char *value, const char *fi
                              const char *second, bool *out_second, struct buffer *error)
 {
     if (strcmp(value, first) != 0 && strcmp(value, second) != 0) {
-        (void)buffer_printf(error, "%s must be %s or %s, not '%s'", name, first, second, value);
-        return ERR_INVALID;
+        return REFUSE(error, "%s must be %s or %s, not '%s'", name, first, second, value);
     }
     *out_second = strcmp(value, second) == 0;
     return ERR_OK;
 }
 
-static enum err parse_id(const char *name, const char *value, bool *out_given, uint32_t *out_id,
+static enum err parse_id(const char *name, const char *value, uint32_t *out_id,
                          struct buffer *error)
 {
     uint64_t id = 0;
     /* UINT32_MAX means "unchanged" to chown(2). */
     if (parse_u64(value, 0, UINT32_MAX - 1, &id) != ERR_OK) {
-        (void)buffer_printf(error, "%s must be a number, not '%s'", name, value);
-        return ERR_INVALID;
+        return REFUSE(error, "%s must be a number, not '%s'", name, value);
     }
-    *out_given = true;
     *out_id = (uint32_t)id;
     return ERR_OK;
 }
@@ -190,55 +194,46 @@ static enum err parse_umask(const char *value, struct mount_options *out, struct
 {
     uint32_t mask = 0;
     if (parse_mode(value, &mask) != ERR_OK || mask > 0777u) {
-        (void)buffer_printf(error, "umask must be an octal number up to 777, not '%s'", value);
-        return ERR_INVALID;
+        return REFUSE(error, "umask must be an octal number up to 777, not '%s'", value);
     }
     out->show_mode = true;
     out->mode = 0777u & ~mask;
     return ERR_OK;
 }
 
-static enum err parse_cache(const char *value, struct mount_options *out, struct buffer *error)
+static enum err take_with_value(struct mount_options *out, const char *name, const char *value,
+                                struct buffer *error)
 {
-    if (parse_bytes(value, CACHE_BYTES_MIN, CACHE_BYTES_MAX, &out->cache_bytes) != ERR_OK) {
-        (void)buffer_printf(error, "cache must be a number of bytes from 1M to 1024G, not '%s'",
-                            value);
-        return ERR_INVALID;
+    const struct {
+        const char *name;
+        char **text;
+    } texts[] = {{"name", &out->name},
+                 {"key", &out->key_file},
+                 {"subtree", &out->subtree},
+                 {"fsname", &out->fsname},
+                 {"log", &out->log}};
+    out->fsname_given = out->fsname_given || strcmp(name, "fsname") == 0;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        if (strcmp(texts[i].name, name) == 0) {
+            return set_string(texts[i].text, "%s", value);
+        }
     }
-    return ERR_OK;
-}
-
-/* The options that override the displayed owner, group and mode. */
-static enum err take_shown(struct mount_options *out, const char *name, const char *value,
-                           bool *out_known, struct buffer *error)
-{
-    *out_known = true;
     if (strcmp(name, "uid") == 0) {
-        return parse_id(name, value, &out->show_uid, &out->uid, error);
+        out->show_uid = true;
+        return parse_id(name, value, &out->uid, error);
     }
     if (strcmp(name, "gid") == 0) {
-        return parse_id(name, value, &out->show_gid, &out->gid, error);
+        out->show_gid = true;
+        return parse_id(name, value, &out->gid, error);
     }
     if (strcmp(name, "umask") == 0) {
         return parse_umask(value, out, error);
     }
-    *out_known = false;
-    return ERR_OK;
-}
-
-static enum err take_with_value(struct mount_options *out, const char *name, const char *value,
-                                struct buffer *error)
-{
-    bool known = false;
-    enum err err = take_shown(out, name, value, &known, error);
-    if (known) {
-        return err;
-    }
     if (strcmp(name, "cache") == 0) {
-        return parse_cache(value, out, error);
-    }
-    if (strcmp(name, "name") == 0) {
-        return replace_string(&out->name, value);
+        return parse_bytes(value, CACHE_BYTES_MIN, CACHE_BYTES_MAX, &out->cache_bytes) == ERR_OK
+                   ? ERR_OK
+                   : REFUSE(error, "cache must be a number of bytes from 1M to 1024G, not '%s'",
+                            value);
     }
     if (strcmp(name, "timeo") == 0) {
         return parse_seconds(name, value, 1, TIMEO_S_MAX, &out->timeo_ms, error);
@@ -256,19 +251,6 @@ static enum err take_with_value(struct mount_options *out, const char *name, con
     }
     if (strcmp(name, "consistency") == 0) {
         return parse_choice(name, value, "sequential", "linearizable", &out->linearizable, error);
-    }
-    if (strcmp(name, "key") == 0) {
-        return replace_string(&out->key_file, value);
-    }
-    if (strcmp(name, "subtree") == 0) {
-        return replace_string(&out->subtree, value);
-    }
-    if (strcmp(name, "fsname") == 0) {
-        out->fsname_given = true;
-        return replace_string(&out->fsname, value);
-    }
-    if (strcmp(name, "log") == 0) {
-        return replace_string(&out->log, value);
     }
     if (IS_ONE_OF(options_kernel_value, name)) {
         return add_kernel_value(out, name, value);
@@ -364,17 +346,12 @@ static enum err take_source(struct mount_options *out, const char *source, struc
     struct servers servers = {0};
     struct source parts;
     parse_source(source, &parts);
-    enum err err = replace_string(&out->servers, source);
-    if (err != ERR_OK) {
-        return err;
-    }
-    out->servers[parts.servers_len] = '\0';
-    if (parts.subtree != NULL) {
-        err = replace_string(&out->subtree, parts.subtree);
+    enum err err = set_string(&out->servers, "%.*s", (int)parts.servers_len, source);
+    if (err == ERR_OK && parts.subtree != NULL) {
+        err = set_string(&out->subtree, "%s", parts.subtree);
     }
     if (err == ERR_OK && parts.key != NULL && out->key_file == NULL) {
-        out->key_file = strndup(parts.key, parts.key_len);
-        err = out->key_file != NULL ? ERR_OK : ERR_MEMORY;
+        err = set_string(&out->key_file, "%.*s", (int)parts.key_len, parts.key);
     }
     if (err == ERR_OK) {
         err = servers_parse(out->servers, &servers, error);
@@ -386,15 +363,14 @@ static enum err take_source(struct mount_options *out, const char *source, struc
 static enum err check_subtree(struct mount_options *out, struct buffer *error)
 {
     if (out->subtree == NULL) {
-        return replace_string(&out->subtree, "/");
+        return set_string(&out->subtree, "/");
     }
     size_t len = strlen(out->subtree);
     while (len > 1 && out->subtree[len - 1] == '/') {
         out->subtree[--len] = '\0';
     }
     if (path_check(out->subtree, len, NAME_BYTES_MAX) != ERR_OK) {
-        (void)buffer_printf(error, "'%s' is not an absolute path of the tree", out->subtree);
-        return ERR_INVALID;
+        return REFUSE(error, "'%s' is not an absolute path of the tree", out->subtree);
     }
     return ERR_OK;
 }
@@ -407,20 +383,13 @@ static enum err check_key_file(struct mount_options *out, struct buffer *error)
         return ERR_OK;
     }
     if (out->key_file[0] == '\0' || strchr(out->key_file, ',') != NULL) {
-        (void)buffer_printf(error, "key must be the path of a file, without commas, not '%s'",
-                            out->key_file);
-        return ERR_INVALID;
+        return REFUSE(error, "key must be the path of a file, without commas, not '%s'",
+                      out->key_file);
     }
     char *folder = out->key_file[0] != '/' ? getcwd(NULL, 0) : NULL;
-    if (folder == NULL) {
-        return ERR_OK; /* Errors are reported when the file is read. */
-    }
-    struct buffer path = {0};
-    enum err err = buffer_printf(&path, "%s/%s", folder, out->key_file);
-    if (err == ERR_OK) {
-        err = replace_string(&out->key_file, (const char *)path.data);
-    }
-    buffer_done(&path);
+    /* If getcwd has failed, the error is reported when the file is read. */
+    enum err err =
+        folder != NULL ? set_string(&out->key_file, "%s/%s", folder, out->key_file) : ERR_OK;
     free(folder);
     return err;
 }
@@ -428,59 +397,14 @@ static enum err check_key_file(struct mount_options *out, struct buffer *error)
 /* Builds the name for /proc/mounts. It is a valid source, from which quorumctl gets ensemble, key and subtree. */
 static enum err name_source(struct mount_options *out)
 {
-    struct buffer name = {0};
     bool is_whole = strcmp(out->subtree, "/") == 0;
+    bool has_key = out->key_file != NULL;
     if (out->fsname_given) {
         return ERR_OK;
     }
-    bool has_key = out->key_file != NULL;
-    enum err err = buffer_printf(&name, "%s%s%s%s%s", out->servers, has_key ? ",key=" : "",
-                                 has_key ? out->key_file : "", is_whole ? "" : ",",
-                                 is_whole ? "" : out->subtree);
-    if (err == ERR_OK) {
-        err = replace_string(&out->fsname, (const char *)name.data);
-    }
-    buffer_done(&name);
-    return err;
-}
-
-/* mount(8) calls mount.TYPE. */
-static bool is_helper(const char *program)
-{
-    const char *slash = strrchr(program, '/');
-    return strncmp(slash != NULL ? slash + 1 : program, "mount.", 6) == 0;
-}
-
-/* Handles an option that mount(8) passes to its helpers. -n, -v and -t need no action. */
-static enum err take_helper_option(struct mount_options *out, int option)
-{
-    out->fake = out->fake || option == 'f';
-    out->sloppy = out->sloppy || option == 's';
-    return option == 'N' ? replace_string(&out->mount_namespace, optarg) : ERR_OK;
-}
-
-static enum err take_option(struct mount_options *out, int option, struct buffer *lists)
-{
-    switch (option) {
-    case 'f':
-        out->foreground = true;
-        break;
-    case 'd':
-        out->debug = true;
-        out->foreground = true;
-        break;
-    case 'h':
-        out->help = true;
-        break;
-    case 'V':
-        out->version = true;
-        break;
-    case 'o':
-        return buffer_printf(lists, ",%s", optarg);
-    default: /* -s, -n, -v: as mount(8) gives them */
-        break;
-    }
-    return ERR_OK;
+    return set_string(&out->fsname, "%s%s%s%s%s", out->servers, has_key ? ",key=" : "",
+                      has_key ? out->key_file : "", is_whole ? "" : ",",
+                      is_whole ? "" : out->subtree);
 }
 
 /* `lists` collects the argument of each -o. */
@@ -491,25 +415,30 @@ static enum err take_arguments(int argc, char *const *argv, struct mount_options
         {"foreground", no_argument, NULL, 'F'},    {"debug", no_argument, NULL, 'd'},
         {"help", no_argument, NULL, 'h'},          {"version", no_argument, NULL, 'V'},
         {"options", required_argument, NULL, 'o'}, {NULL, 0, NULL, 0}};
-    bool helper = is_helper(argv[0]);
+    /* mount(8) calls mount.TYPE, with its own meanings of -f and -s. Its -n, -v and -t need no action. */
+    bool helper = strncmp(basename(argv[0]), "mount.", 6) == 0;
+    const char *letters = helper ? ":fdhVsnvN:t:o:" : ":fdhVsnvo:";
     enum err err = ERR_OK;
     int option = 0;
     optind = 0; /* glibc: begin anew, also when a test calls twice. */
     opterr = 0;
     while (err == ERR_OK && !out->help && !out->version &&
-           (option = getopt_long(argc, argv, helper ? ":fdhVsnvN:t:o:" : ":fdhVsnvo:", options_long,
-                                 NULL)) != -1) {
-        if (option == ':') {
-            (void)buffer_printf(error, "option '%s' needs an argument", argv[optind - 1]);
-            return ERR_INVALID;
+           (option = getopt_long(argc, argv, letters, options_long, NULL)) != -1) {
+        out->foreground |= option == 'F' || option == 'd' || (option == 'f' && !helper);
+        out->fake |= option == 'f' && helper;
+        out->sloppy |= option == 's' && helper;
+        out->debug |= option == 'd';
+        out->help = option == 'h';
+        out->version = option == 'V';
+        if (option == 'o') {
+            err = buffer_printf(lists, ",%s", optarg);
+        } else if (option == 'N') {
+            err = set_string(&out->mount_namespace, "%s", optarg);
+        } else if (option == ':') {
+            err = REFUSE(error, "option '%s' needs an argument", argv[optind - 1]);
+        } else if (option == '?') {
+            err = REFUSE(error, "unknown option '%s'", argv[optind - 1]);
         }
-        if (option == '?') {
-            (void)buffer_printf(error, "unknown option '%s'", argv[optind - 1]);
-            return ERR_INVALID;
-        }
-        err = helper && strchr("fsnvNt", option) != NULL
-                  ? take_helper_option(out, option)
-                  : take_option(out, option == 'F' ? 'f' : option, lists);
     }
     return err;
 }
@@ -534,10 +463,8 @@ enum err mount_options_parse(int argc, char *const *argv, bool root, struct moun
         return err;
     }
     if (argc - optind != 2) {
-        (void)buffer_printf(error, "%s",
-                            argc - optind < 2 ? "missing SERVERS or MOUNTPOINT"
-                                              : "too many arguments");
-        return ERR_INVALID;
+        return REFUSE(error, "%s",
+                      argc - optind < 2 ? "missing SERVERS or MOUNTPOINT" : "too many arguments");
     }
     if (!out->remount) { /* A remount accepts any source name. */
         err = take_source(out, argv[optind], error);
@@ -551,15 +478,12 @@ enum err mount_options_parse(int argc, char *const *argv, bool root, struct moun
     if (err == ERR_OK) {
         err = name_source(out);
     }
-    if (err == ERR_OK) {
-        err = replace_string(&out->mountpoint, argv[optind + 1]);
-    }
-    return err;
+    return err == ERR_OK ? set_string(&out->mountpoint, "%s", argv[optind + 1]) : err;
 }
 
 enum err mount_options_enter(struct mount_options *options, const char *subtree)
 {
-    enum err err = replace_string(&options->subtree, subtree);
+    enum err err = set_string(&options->subtree, "%s", subtree);
     return err == ERR_OK ? name_source(options) : err;
 }
 

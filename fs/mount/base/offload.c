@@ -21,13 +21,13 @@
 #define NS_PER_S 1000000000u
 
 /* A job is abandoned when this many checks in a row find its thread asleep. */
-#define LOOK_NS          2000000u
-#define ASLEEP_LOOKS_MAX 5u
+#define CHECK_NS          2000000u
+#define ASLEEP_CHECKS_MAX 5u
 
 struct job {
     void (*run)(void *data);
     bool is_done;
-    bool is_left; /* abandoned by the caller: the thread frees the job */
+    bool is_abandoned; /* the caller has stopped waiting, so the thread frees the job */
     _Alignas(max_align_t) unsigned char data[];
 };
 
@@ -52,10 +52,10 @@ static void worker_free(struct worker *gone)
 static void *work(void *arg)
 {
     struct worker *self = arg;
-    bool is_left = false;
+    bool is_abandoned = false;
     atomic_store(&self->tid, gettid());
     (void)pthread_mutex_lock(&mutex);
-    while (!is_left) {
+    while (!is_abandoned) {
         while (self->job == NULL) {
             (void)pthread_cond_wait(&self->changed, &mutex);
         }
@@ -64,10 +64,10 @@ static void *work(void *arg)
         job->run(job->data);
         (void)pthread_mutex_lock(&mutex);
         job->is_done = true;
-        is_left = job->is_left;
+        is_abandoned = job->is_abandoned;
         self->job = NULL;
         (void)pthread_cond_broadcast(&self->changed);
-        if (is_left) {
+        if (is_abandoned) {
             free(job);
         }
     }
@@ -117,7 +117,7 @@ static bool is_asleep(void)
 /* The caller holds the mutex; it is released during the wait. */
 static void wait_a_moment(const struct job *job)
 {
-    uint64_t until_ns = clock_monotonic_ns() + LOOK_NS;
+    uint64_t until_ns = clock_monotonic_ns() + CHECK_NS;
     const struct timespec until = {.tv_sec = (time_t)(until_ns / NS_PER_S),
                                    .tv_nsec = (long)(until_ns % NS_PER_S)};
     while (!job->is_done && pthread_cond_timedwait(&worker->changed, &mutex, &until) == 0) {
@@ -130,7 +130,7 @@ static bool wait_for(const struct job *job)
     uint64_t until_ms = clock_monotonic_ms() + OFFLOAD_MS;
     unsigned asleep = 0;
     wait_a_moment(job);
-    while (!job->is_done && asleep < ASLEEP_LOOKS_MAX && clock_monotonic_ms() < until_ms) {
+    while (!job->is_done && asleep < ASLEEP_CHECKS_MAX && clock_monotonic_ms() < until_ms) {
         (void)pthread_mutex_unlock(&mutex); /* Else the worker might sleep on the mutex. */
         asleep = is_asleep() ? asleep + 1 : 0;
         (void)pthread_mutex_lock(&mutex);
@@ -139,30 +139,10 @@ static bool wait_for(const struct job *job)
     return job->is_done;
 }
 
-/* Called with the mutex; returns true if the job is done. Frees the job or leaves that to the worker. */
-static bool hand_over(struct job *job, void *data, size_t data_bytes)
-{
-    bool is_there = worker != NULL && worker->process == getpid();
-    worker = is_there ? worker : worker_new();
-    if (worker == NULL) {
-        free(job);
-        return false;
-    }
-    worker->job = job;
-    (void)pthread_cond_broadcast(&worker->changed);
-    if (!wait_for(job)) {
-        job->is_left = true;
-        worker = NULL;
-        return false;
-    }
-    memcpy(data, job->data, data_bytes);
-    free(job);
-    return true;
-}
-
 bool offload_run(void (*run)(void *job), void *job, size_t job_bytes)
 {
     struct job *copy = calloc(1, sizeof *copy + job_bytes);
+    bool is_done = false;
     if (copy == NULL) {
         return false;
     }
@@ -170,7 +150,23 @@ bool offload_run(void (*run)(void *job), void *job, size_t job_bytes)
     memcpy(copy->data, job, job_bytes);
     (void)pthread_mutex_lock(&one_by_one);
     (void)pthread_mutex_lock(&mutex);
-    bool is_done = hand_over(copy, job, job_bytes);
+    if (worker == NULL || worker->process != getpid()) {
+        worker = worker_new();
+    }
+    if (worker != NULL) {
+        worker->job = copy;
+        (void)pthread_cond_broadcast(&worker->changed);
+        is_done = wait_for(copy);
+        copy->is_abandoned = !is_done;
+    }
+    if (is_done) {
+        memcpy(job, copy->data, job_bytes);
+    }
+    if (copy->is_abandoned) {
+        worker = NULL;
+    } else {
+        free(copy);
+    }
     (void)pthread_mutex_unlock(&mutex);
     (void)pthread_mutex_unlock(&one_by_one);
     return is_done;

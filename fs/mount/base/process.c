@@ -64,7 +64,7 @@ static bool read_proc(pid_t tid, const char *file, char *text, size_t text_bytes
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)tid, file);
-    int fd = is_proc_ours() ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    int fd = tid != 0 && is_proc_ours() ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (fd < 0) {
         return false;
     }
@@ -74,21 +74,21 @@ static bool read_proc(pid_t tid, const char *file, char *text, size_t text_bytes
     return len > 0;
 }
 
-/* Returns the number after `key` in the text of /proc/TID/status; 0: none. */
-static pid_t status_number(const char *status, const char *key)
+/* Returns the number after `key` in a text of /proc; 0: the key is missing. */
+static uint64_t number_after(const char *text, const char *key, int base)
 {
-    const char *line = strstr(status, key);
-    return line == NULL ? 0 : (pid_t)strtoul(line + strlen(key), NULL, 10);
+    const char *line = strstr(text, key);
+    return line == NULL ? 0 : strtoull(line + strlen(key), NULL, base);
 }
 
 struct process_family process_family(pid_t tid)
 {
     char status[512];
-    if (tid == 0 || !read_proc(tid, "status", status, sizeof status)) {
+    if (!read_proc(tid, "status", status, sizeof status)) {
         return (struct process_family){0};
     }
-    return (struct process_family){.tgid = status_number(status, "\nTgid:"),
-                                   .parent = status_number(status, "\nPPid:")};
+    return (struct process_family){.tgid = (pid_t)number_after(status, "\nTgid:", 10),
+                                   .parent = (pid_t)number_after(status, "\nPPid:", 10)};
 }
 
 pid_t process_tgid(pid_t tid)
@@ -111,6 +111,7 @@ static uint64_t ask_on_helper_thread(void (*find)(void *question), struct questi
     return offload_run(find, &question, sizeof question) ? question.answer : unknown;
 }
 
+/* Returns the field of /proc/TID/stat that is `blanks` spaces after the name; 0: no such thread, or a zombie. */
 static uint64_t stat_number(pid_t tid, unsigned blanks)
 {
     char text[512];
@@ -134,17 +135,16 @@ static void find_stat(void *arg)
     question->answer = stat_number(question->tid, question->blanks);
 }
 
-/* Returns the field of /proc/TID/stat that is `blanks` spaces after the name; 0: no such thread, or a zombie. */
+/* Like stat_number, for a thread that is not blocked on this mount. */
 static uint64_t read_stat(pid_t tid, unsigned blanks)
 {
-    return tid == 0 ? 0
-                    : ask_on_helper_thread(find_stat,
-                                           (struct question){.tid = tid, .blanks = blanks}, 0);
+    const struct question question = {.tid = tid, .blanks = blanks};
+    return tid == 0 ? 0 : ask_on_helper_thread(find_stat, question, 0);
 }
 
 bool process_is_ending(pid_t tid)
 {
-    return tid != 0 && (stat_number(tid, STAT_FLAGS) & KERNEL_PF_EXITING) != 0;
+    return (stat_number(tid, STAT_FLAGS) & KERNEL_PF_EXITING) != 0;
 }
 
 bool process_other_is_ending(pid_t tid)
@@ -163,13 +163,6 @@ uint64_t process_started(pid_t tgid)
     return read_stat(tgid, STAT_START);
 }
 
-/* Returns a bit mask from the text of /proc/TID/status; 0: the key is missing. */
-static uint64_t status_bits(const char *status, const char *key)
-{
-    const char *line = strstr(status, key);
-    return line == NULL ? 0 : strtoull(line + strlen(key), NULL, 16);
-}
-
 bool process_is_admin(pid_t tid)
 {
     char path[64];
@@ -177,8 +170,8 @@ bool process_is_admin(pid_t tid)
     struct stat theirs;
     struct stat ours;
     (void)snprintf(path, sizeof path, "/proc/%d/ns/user", (int)tid);
-    return tid != 0 && read_proc(tid, "status", status, sizeof status) &&
-           (status_bits(status, "\nCapEff:") >> CAP_SYS_ADMIN & 1u) != 0 &&
+    return read_proc(tid, "status", status, sizeof status) &&
+           (number_after(status, "\nCapEff:", 16) >> CAP_SYS_ADMIN & 1u) != 0 &&
            stat(path, &theirs) == 0 && stat("/proc/self/ns/user", &ours) == 0 &&
            theirs.st_ino == ours.st_ino;
 }
@@ -187,14 +180,13 @@ bool process_will_continue(pid_t tid)
 {
     static const int stops[] = {SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU};
     char status[4096];
-    uint64_t fatal = 0;
-    if (tid == 0 || !read_proc(tid, "status", status, sizeof status)) {
+    if (!read_proc(tid, "status", status, sizeof status)) {
         return false;
     }
     /* Pending signals that are not caught, ignored or blocked. Signals ignored by default are not pending. */
-    fatal = status_bits(status, "\nSigPnd:") | status_bits(status, "\nShdPnd:");
-    fatal &= ~(status_bits(status, "\nSigCgt:") | status_bits(status, "\nSigIgn:") |
-               status_bits(status, "\nSigBlk:"));
+    uint64_t fatal = number_after(status, "\nSigPnd:", 16) | number_after(status, "\nShdPnd:", 16);
+    fatal &= ~(number_after(status, "\nSigCgt:", 16) | number_after(status, "\nSigIgn:", 16) |
+               number_after(status, "\nSigBlk:", 16));
     for (size_t i = 0; i < sizeof stops / sizeof stops[0]; i++) {
         fatal &= ~((uint64_t)1 << (stops[i] - 1));
     }
@@ -299,34 +291,37 @@ pid_t process_parent(pid_t tgid)
                      : (pid_t)ask_on_helper_thread(find_parent, (struct question){.tid = tgid}, 0);
 }
 
-/* proc(5): the number of the system call, then its arguments in hexadecimal. The text is empty if unknown. */
-static void read_system_call(pid_t tid, char *text, size_t text_bytes)
-{
-    /* The thread has sent its request but may not be asleep yet. */
-    uint64_t until_ms = clock_monotonic_ms() + FALL_ASLEEP_MS;
-    while (tid != 0 && read_proc(tid, "syscall", text, text_bytes)) {
-        if (strncmp(text, "running", 7) != 0 || clock_monotonic_ms() > until_ms) {
-            return;
-        }
-        (void)sched_yield();
-    }
-    text[0] = '\0';
-}
+struct system_call {
+    long number; /* -1: unknown */
+    unsigned long arguments[2];
+};
 
-/* -1: unknown. */
-static long system_call_of(pid_t tid)
+/* proc(5): the file has the number of the system call, then its arguments in hexadecimal. */
+static struct system_call system_call_of(pid_t tid)
 {
     char text[256];
-    char *end = text;
-    read_system_call(tid, text, sizeof text);
-    long number = (long)strtoul(text, &end, 10);
-    return end != text ? number : -1;
+    uint64_t until_ms = clock_monotonic_ms() + FALL_ASLEEP_MS;
+    while (read_proc(tid, "syscall", text, sizeof text)) {
+        char *at = text;
+        struct system_call call = {.number = (long)strtoul(text, &at, 10)};
+        if (at != text) {
+            call.arguments[0] = strtoul(at, &at, 16);
+            call.arguments[1] = strtoul(at, NULL, 16);
+            return call;
+        }
+        if (clock_monotonic_ms() > until_ms) {
+            break;
+        }
+        (void)
+            sched_yield(); /* The text is "running": the thread has sent its request but is not asleep yet. */
+    }
+    return (struct system_call){.number = -1};
 }
 
 bool process_mounts(pid_t tid)
 {
     char name[PROGRAM_NAME_BYTES];
-    long number = system_call_of(tid);
+    long number = system_call_of(tid).number;
     if (number < 0) {
         return read_proc(tid, "comm", name, sizeof name) && strcmp(name, "mount\n") == 0;
     }
@@ -335,13 +330,13 @@ bool process_mounts(pid_t tid)
 
 bool process_reads(pid_t tid)
 {
-    long number = system_call_of(tid);
+    long number = system_call_of(tid).number;
     return number == SYS_read || number == SYS_readv;
 }
 
 bool process_opens(pid_t tid)
 {
-    long number = system_call_of(tid);
+    long number = system_call_of(tid).number;
     return number == SYS_openat || number == SYS_openat2;
 }
 
@@ -355,39 +350,24 @@ bool process_serves_nfs(pid_t tid)
            strstr(text, "\nUid:\t0\t") != NULL;
 }
 
-/* Returns a number from the text of /proc/TID/fdinfo/FD; 0: the key is missing. */
-static uint64_t fdinfo_number(const char *text, const char *key, int base)
-{
-    const char *line = strstr(text, key);
-    return line == NULL ? 0 : strtoull(line + strlen(key), NULL, base);
-}
-
 bool process_polls_end(pid_t tid, uint64_t st_ino, uint64_t end)
 {
     char text[256];
     char file[64];
-    char *at = text;
-    read_system_call(tid, text, sizeof text);
-    (void)strtoul(text, &at, 10);
+    struct system_call call = system_call_of(tid);
     /* The descriptor is the first argument of fstat, fstatat and statx. */
-    (void)snprintf(file, sizeof file, "fdinfo/%lu", strtoul(at, NULL, 16));
-    return at != text && read_proc(tid, file, text, sizeof text) &&
-           fdinfo_number(text, "\nino:", 10) == st_ino &&
-           (fdinfo_number(text, "flags:", 8) & O_NONBLOCK) != 0 &&
-           fdinfo_number(text, "pos:", 10) >= end;
+    (void)snprintf(file, sizeof file, "fdinfo/%lu", call.arguments[0]);
+    return call.number >= 0 && read_proc(tid, file, text, sizeof text) &&
+           number_after(text, "\nino:", 10) == st_ino &&
+           (number_after(text, "flags:", 8) & O_NONBLOCK) != 0 &&
+           number_after(text, "pos:", 10) >= end;
 }
 
 bool process_locks_for_itself(pid_t tid)
 {
-    char text[256];
-    char *at = text;
-    read_system_call(tid, text, sizeof text);
-    if (strtoul(text, &at, 10) != SYS_fcntl) {
-        return false;
-    }
-    (void)strtoul(at, &at, 16); /* the descriptor */
-    unsigned long command = strtoul(at, NULL, 16);
-    return command == F_SETLK || command == F_SETLKW;
+    struct system_call call = system_call_of(tid);
+    return call.number == SYS_fcntl &&
+           (call.arguments[1] == F_SETLK || call.arguments[1] == F_SETLKW);
 }
 
 struct process process_open(pid_t tid)
@@ -444,17 +424,11 @@ static bool is_adopter(pid_t parent, pid_t tgid)
  * outer namespace or /proc hides the process (hidepid). */
 static pid_t relative_of(pid_t tgid, enum process_relative relative)
 {
-    switch (relative) {
-    case PROCESS_ITSELF:
-        break;
-    case PROCESS_PARENT: {
+    if (relative == PROCESS_PARENT) {
         pid_t parent = process_parent(tgid);
         return parent != 0 && is_adopter(parent, tgid) ? tgid : parent;
     }
-    case PROCESS_LEADER:
-        return getpgid(tgid);
-    }
-    return tgid;
+    return relative == PROCESS_LEADER ? getpgid(tgid) : tgid;
 }
 
 struct process process_open_relative(pid_t tid, enum process_relative relative)
@@ -491,7 +465,7 @@ void process_describe(pid_t tid, const char *host, char *text, size_t text_bytes
     if (host == NULL) {
         host = uname(&names) == 0 ? names.nodename : "";
     }
-    if (tid != 0 && read_proc(tid, "comm", command, sizeof command)) {
+    if (read_proc(tid, "comm", command, sizeof command)) {
         command[strcspn(command, "\n")] = '\0';
     }
     (void)snprintf(text, text_bytes, "%.100s %d %s", host, (int)tid, command);

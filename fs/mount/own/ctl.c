@@ -1,11 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Executes the lines written to `.quorumfs/ctl` in order and collects their answers. ctl_change.c executes the
- * lines that change the tree.
+ * `.quorumfs/ctl`: operations that a shell cannot express with plain files. Each line is a command
+ * (ctl_line.h). write(2) returns when the command is done, and reports its errno. The answer is read from
+ * the same descriptor:
+ *
+ *     create -s /q/job- data      ok /q/job-0000000007
+ *     set -v 3 /config text       ok 4                          (the version)
+ *     delete -v 4 /config         ok
+ *     check -v 4 /config          ok 4
+ *     sync                        ok 1234                       (the zxid; a read barrier)
+ *     multi, lines, commit        ok, ok queued, ok RESULT ...  (one for each line; - if there is none)
+ *     anything that fails         error ESTALE the version is another
+ *
+ * Several lines in one write run in order until one fails. The next write discards an unread
+ * answer. Each open file has a transaction of its own; it ends with
+ * `commit`, `abort` or the last close. Each command is checked against the caller's permissions.
+ *
+ * Every change is a transaction: a single line, or the lines between `multi` and `commit`. A new node gets the lifetime
+ * policy of its directory, as if the writer had created it there (docs/filesystem.md, "Lifetimes"). The policies are
+ * fetched before the transaction is sent.
  *
  * Invariant: an open file has at most one write in progress (ctl->task).
  */
-#include "fs/mount/own/ctl.h"
+#include "fs/mount/own/own.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -13,34 +30,79 @@
 #include <unistd.h>
 
 #include "common/check.h"
+#include "common/text.h"
 #include "fs/mount/base/handover.h"
-#include "fs/mount/kernel/device.h"
-#include "fs/mount/own/ctl_internal.h"
+#include "fs/mount/locks/lifetime.h"
+#include "fs/mount/own/ctl_line.h"
 
 #define LINES_MIN 8u
 
-/* Takes ownership of the line. ERR_TOO_BIG: the transaction would not fit in one log entry. */
+/* An open file. */
+struct ctl {
+    struct mount *mount;
+    struct buffer answer;
+    size_t read; /* bytes of the answer already read */
+
+    struct task *task;     /* the write that is in flight, or NULL */
+    struct caller *caller; /* the writer; replicas check its permissions unless it is root */
+    struct buffer text;
+    size_t at; /* offset of the next line in `text` */
+    const char *reason;
+    size_t failed_part; /* number of the failed line, from 1; 0: none */
+
+    /* A transaction, or the single line being executed. */
+    bool multi;
+    bool refused; /* a line was refused: the commit will fail */
+    struct ctl_line *lines;
+    size_t line_count;
+    size_t line_capacity;
+    size_t line_bytes;
+    bool executing;   /* the lines are executing; any outcome clears them */
+    size_t policy_at; /* the line whose directory policy is being fetched */
+};
+
+static struct ctl *ctl_of(const struct fuse_file_info *fi)
+{
+    return (struct ctl *)(uintptr_t)fi->fh;
+}
+
+/* Discards ctl->lines and ends the transaction. */
+static void lines_clear(struct ctl *ctl)
+{
+    for (size_t i = 0; i < ctl->line_count; i++) {
+        lifetime_drop(ctl->mount, ctl->lines[i].owned);
+        ctl_line_done(&ctl->lines[i]);
+    }
+    ctl->line_count = 0;
+    ctl->line_bytes = 0;
+    ctl->executing = false;
+    ctl->multi = false;
+    ctl->refused = false;
+}
+
+/* ctl->lines takes over the buffers of the line. ERR_TOO_BIG: the transaction would not fit in one log entry. */
 static enum err lines_add(struct ctl *ctl, struct ctl_line *line)
 {
     size_t bytes = line->path.len + line->to.len + line->data.len;
-    enum err err = ERR_OK;
     if (ctl->line_count == MULTI_PARTS_MAX || bytes > FILE_BYTES_MAX - ctl->line_bytes) {
-        err = ERR_TOO_BIG;
-    } else if (ctl->line_count == ctl->line_capacity) {
+        return ERR_TOO_BIG;
+    }
+    if (ctl->line_count == ctl->line_capacity) {
         size_t capacity = ctl->line_capacity != 0 ? ctl->line_capacity * 2 : LINES_MIN;
         struct ctl_line *lines = realloc(ctl->lines, capacity * sizeof *lines);
-        err = lines != NULL ? ERR_OK : ERR_MEMORY;
-        ctl->lines = lines != NULL ? lines : ctl->lines;
-        ctl->line_capacity = lines != NULL ? capacity : ctl->line_capacity;
-    }
-    if (err != ERR_OK) {
-        ctl_line_done(line);
-        return err;
+        if (lines == NULL) {
+            return ERR_MEMORY;
+        }
+        ctl->lines = lines;
+        ctl->line_capacity = capacity;
     }
     ctl->lines[ctl->line_count++] = *line;
     ctl->line_bytes += bytes;
+    *line = (struct ctl_line){.verb = line->verb};
     return ERR_OK;
 }
+
+static void execute_text(struct ctl *ctl);
 
 /* ---- answers ---- */
 
@@ -56,7 +118,7 @@ static void write_ended(struct task *task)
         return;
     }
     if (ctl->executing) {
-        ctl_lines_clear(ctl);
+        lines_clear(ctl);
     }
     const char *name = strerrorname_np(err_errno(err));
     const char *text = ctl->reason != NULL ? ctl->reason : err_text(err);
@@ -74,7 +136,208 @@ static void reply_write(struct task *task)
     task_end(task);
 }
 
-/* ---- barrier ---- */
+/* Appends ` RESULT` for an executed line. */
+static enum err append_result(struct ctl *ctl, const struct ctl_line *line,
+                              const Wire__PartResult *result)
+{
+    /* A repeated answer has no attributes for a node that was removed since. */
+    if ((line->verb == CTL_SET || line->verb == CTL_CHECK) && result->attr != NULL) {
+        return buffer_printf(&ctl->answer, " %u", result->attr->version);
+    }
+    if (line->verb != CTL_CREATE) {
+        return ctl->multi ? buffer_append(&ctl->answer, " -", 2) : ERR_OK;
+    }
+    /* The path of a new node is the requested directory and the name that the node got. */
+    const uint8_t *inside = line->path.data + line->root_len;
+    const uint8_t *slash = memrchr(inside, '/', line->path.len - line->root_len);
+    CHECK(slash != NULL);
+    enum err err = buffer_append(&ctl->answer, " ", 1);
+    if (err == ERR_OK) {
+        err = text_escape(&ctl->answer, inside, (size_t)(slash - inside) + 1, true);
+    }
+    return err == ERR_OK ? text_escape(&ctl->answer, result->name.data, result->name.len, true)
+                         : err;
+}
+
+static enum err append_results(struct ctl *ctl, const Wire__Answer *answer)
+{
+    if (answer->n_parts != ctl->line_count) {
+        return ERR_MALFORMED;
+    }
+    enum err err = buffer_append(&ctl->answer, "ok", 2);
+    for (size_t i = 0; i < ctl->line_count && err == ERR_OK; i++) {
+        err = append_result(ctl, &ctl->lines[i], answer->parts[i]);
+    }
+    return err == ERR_OK ? buffer_append(&ctl->answer, "\n", 1) : err;
+}
+
+/* Returns the number, from 1, of the part that caused the failure; 0: none. */
+static size_t failed_part(const Wire__Answer *answer)
+{
+    for (size_t i = 0; i < answer->n_parts; i++) {
+        int32_t err = answer->parts[i]->err;
+        if (err != ERR_OK && err != ERR_ROLLED_BACK && err != ERR_NOT_TRIED) {
+            return i + 1;
+        }
+    }
+    return 0;
+}
+
+/* ---- transactions ---- */
+
+/* Records the nodes that the lines created or changed. If a node's lifetime is tied to an owner, the mount keeps its
+ * inode and promise, in order to learn when others remove the node. */
+static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
+{
+    for (size_t i = 0; i < answer->n_parts && i < ctl->line_count; i++) {
+        const Wire__PartResult *part = answer->parts[i];
+        struct ctl_line *line = &ctl->lines[i];
+        bool make = line->owned != NULL;
+        struct inode *inode =
+            part->attr != NULL ? inode_take(ctl->mount, part->attr, answer->grant, make) : NULL;
+        if (inode != NULL) {
+            inode_ref(inode);
+            lifetime_made(ctl->mount, inode, line->owned);
+            line->owned = NULL;
+            inode_unref(ctl->mount, inode);
+        }
+        /* No event reports the removal of a node that an earlier line created. */
+        lifetime_removed(ctl->mount, part->removed_ino);
+    }
+}
+
+static void changed(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    struct ctl *ctl = ctl_of(&task->fi);
+    if (err == ERR_OK) {
+        take_nodes(ctl, answer);
+        err = append_results(ctl, answer);
+    } else if (answer != NULL && ctl->multi) {
+        ctl->failed_part = failed_part(answer);
+    }
+    if (err != ERR_OK) {
+        task_fail_in_order(task, err);
+    } else {
+        lines_clear(ctl);
+        execute_text(ctl);
+    }
+}
+
+/* Sends ctl->lines as one transaction. */
+static void send_lines(struct ctl *ctl)
+{
+    struct task *task = ctl->task;
+    const struct fuse_ctx *caller = fuse_req_ctx(task->req);
+    struct ctl_maker maker = {.uid = caller->uid, .gid = caller->gid};
+    CHECK_OP(ctl->line_count, >, 0);
+    struct ctl_part *parts = calloc(ctl->line_count, sizeof *parts);
+    Wire__Part **pointers = calloc(ctl->line_count, sizeof(Wire__Part *));
+    if (parts == NULL || pointers == NULL) {
+        task_fail(task, ERR_MEMORY);
+        goto out;
+    }
+    for (size_t i = 0; i < ctl->line_count; i++) {
+        process_describe(ctl->lines[i].holder, ctl->mount->options->name, parts[i].holder,
+                         sizeof parts[i].holder);
+        ctl_line_part(&ctl->lines[i], &maker, &parts[i]);
+        pointers[i] = &parts[i].part;
+    }
+    Wire__Request *request = REQUEST_MULTI(pointers, ctl->line_count);
+    request->identity = &ctl->caller->identity;
+    /* The change bypasses the kernel, so the kernel must be notified as for a remote change. */
+    request->tell_me = true;
+    task_call(task, request, changed);
+out:
+    free(pointers);
+    free(parts);
+}
+
+/* ---- lifetimes ---- */
+
+static void policy_answered(struct task *task, enum err err, const Wire__Answer *answer);
+
+/* Fetches the policy for the next line that needs one. Sends the transaction when all are known. */
+static void ask_policies(struct ctl *ctl)
+{
+    for (; ctl->policy_at < ctl->line_count; ctl->policy_at++) {
+        struct ctl_line *line = &ctl->lines[ctl->policy_at];
+        line->holder = fuse_req_ctx(ctl->task->req)->pid;
+        if (line->verb == CTL_CREATE && !line->ephemeral) {
+            const uint8_t *slash = memrchr(line->path.data, '/', line->path.len);
+            CHECK(slash != NULL);
+            size_t len = slash == line->path.data ? 1 : (size_t)(slash - line->path.data);
+            Wire__Request *request = REQUEST_LOOKUP(AT_PATH(line->path.data, len));
+            request->identity = &ctl->caller->identity;
+            task_call(ctl->task, request, policy_answered);
+            return;
+        }
+    }
+    send_lines(ctl);
+}
+
+static enum err take_policy(struct ctl *ctl, Wire__Lifetime policy)
+{
+    struct ctl_line *line = &ctl->lines[ctl->policy_at];
+    struct lifetime_choice choice;
+    enum err err = lifetime_choose(ctl->mount, policy, false /* opens */, line->holder, &choice);
+    if (err == ERR_OK) {
+        line->ephemeral = choice.ephemeral;
+        line->holder = choice.holder;
+        line->owned = choice.owned;
+    }
+    return err;
+}
+
+static void policy_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    struct ctl *ctl = ctl_of(&task->fi);
+    if (err == ERR_OK) {
+        (void)task_take_answer(ctl->mount, answer, false /* make */);
+        err = answer->attr != NULL ? take_policy(ctl, answer->attr->lifetime) : ERR_MALFORMED;
+    } else if (err == ERR_NO_NODE) {
+        /* Either an earlier line creates the directory, and the node shares its lifetime, or the create will fail. */
+        err = ERR_OK;
+    } else if (err == ERR_TIMEOUT) {
+        err = ERR_NO_LEADER; /* Nothing changed: report a refusal, not a timeout. */
+    }
+    if (err != ERR_OK) {
+        ctl->failed_part = ctl->multi ? ctl->policy_at + 1 : 0;
+        task_fail_in_order(task, err);
+        return;
+    }
+    ctl->policy_at++;
+    ask_policies(ctl);
+}
+
+/* Converts the paths of the lines from mount paths to tree paths. */
+static void placed(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    struct ctl *ctl = ctl_of(&task->fi);
+    const ProtobufCBinaryData root = mount_root_path(task->mount, answer);
+    for (size_t i = 0; i < ctl->line_count && err == ERR_OK; i++) {
+        err = ctl_line_place(&ctl->lines[i], (const char *)root.data, root.len);
+    }
+    if (err != ERR_OK) {
+        /* Nothing changed: report a refusal, not a timeout. */
+        task_fail_in_order(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
+    } else {
+        ask_policies(ctl);
+    }
+}
+
+/* Executes ctl->lines as one transaction, then continues with the rest of the text. */
+static void execute_lines(struct ctl *ctl)
+{
+    ctl->executing = true;
+    ctl->policy_at = 0;
+    if (mount_is_whole_tree(ctl->mount)) {
+        ask_policies(ctl);
+    } else {
+        task_call(ctl->task, REQUEST_STATFS(AT_INO(ctl->mount->root_ino)), placed);
+    }
+}
+
+/* ---- lines ---- */
 
 static void synced(struct task *task, enum err err, const Wire__Answer *answer)
 {
@@ -87,16 +350,9 @@ static void synced(struct task *task, enum err err, const Wire__Answer *answer)
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
     } else {
-        ctl_go_on(ctl);
+        execute_text(ctl);
     }
 }
-
-static void synchronize(struct ctl *ctl)
-{
-    task_call(ctl->task, REQUEST_SYNC(), synced);
-}
-
-/* ---- lines ---- */
 
 static enum err refuse(struct ctl *ctl, const char *reason)
 {
@@ -104,41 +360,30 @@ static enum err refuse(struct ctl *ctl, const char *reason)
     return ERR_INVALID;
 }
 
-/* Handles a line that changes or checks a node. *out_waits: execution has started and will end the write. */
-static enum err take_change(struct ctl *ctl, struct ctl_line *line, bool *out_waits)
+/* Handles a line that changes or checks a node. */
+static enum err take_change(struct ctl *ctl, struct ctl_line *line)
 {
     if (ctl->mount->options->read_only && line->verb != CTL_CHECK) {
-        ctl_line_done(line);
         ctl->reason = "the mount is read-only";
         return ERR_NO_LEADER; /* EROFS */
     }
     enum err err = lines_add(ctl, line);
-    if (err != ERR_OK) {
-        return err;
-    }
-    if (ctl->multi) {
-        return buffer_printf(&ctl->answer, "ok queued\n");
-    }
-    *out_waits = true;
-    ctl_change(ctl);
-    return ERR_OK;
+    return err == ERR_OK && ctl->multi ? buffer_printf(&ctl->answer, "ok queued\n") : err;
 }
 
-static enum err take_commit(struct ctl *ctl, bool *out_waits)
+static enum err take_commit(struct ctl *ctl)
 {
     if (!ctl->multi) {
         return refuse(ctl, "no transaction is open: begin one with multi");
     }
     if (ctl->refused) {
-        ctl_lines_clear(ctl);
+        lines_clear(ctl);
         return refuse(ctl, "a line of the transaction was refused: nothing was done");
     }
     if (ctl->line_count == 0) {
-        ctl_lines_clear(ctl);
+        lines_clear(ctl);
         return buffer_printf(&ctl->answer, "ok\n");
     }
-    *out_waits = true;
-    ctl_change(ctl);
     return ERR_OK;
 }
 
@@ -157,17 +402,17 @@ static enum err set_read_only(struct ctl *ctl, bool read_only)
     return buffer_printf(&ctl->answer, "ok\n");
 }
 
-static enum err take_line(struct ctl *ctl, struct ctl_line *line, bool *out_waits)
+/* Does the part of a line that needs no replica. */
+static enum err take_line(struct ctl *ctl, struct ctl_line *line)
 {
+    ctl->reason = NULL;
     if (ctl_line_has_part(line)) {
-        return take_change(ctl, line, out_waits);
+        return take_change(ctl, line);
     }
     if (line->verb == CTL_COMMIT) {
-        return take_commit(ctl, out_waits);
+        return take_commit(ctl);
     }
     if (line->verb == CTL_SYNC) {
-        *out_waits = true;
-        synchronize(ctl);
         return ERR_OK;
     }
     if (line->verb == CTL_READ_ONLY || line->verb == CTL_READ_WRITE) {
@@ -176,48 +421,39 @@ static enum err take_line(struct ctl *ctl, struct ctl_line *line, bool *out_wait
     if (line->verb == CTL_MULTI && ctl->multi) {
         return refuse(ctl, "a transaction is already open: end it with commit or abort");
     }
-    ctl_lines_clear(ctl);
+    lines_clear(ctl);
     ctl->multi = line->verb == CTL_MULTI;
     return buffer_printf(&ctl->answer, "ok\n");
 }
 
-/* Returns the next non-empty line of the text. False: there is none. */
-static bool next_line(struct ctl *ctl, const char **out, size_t *out_len)
+/* Executes the lines of ctl->text until one has to wait or fails, or all are done. */
+static void execute_text(struct ctl *ctl)
 {
     while (ctl->at < ctl->text.len) {
-        const char *from = (const char *)ctl->text.data + ctl->at;
-        const char *end = memchr(from, '\n', ctl->text.len - ctl->at);
-        size_t len = end != NULL ? (size_t)(end - from) : ctl->text.len - ctl->at;
+        const char *text = (const char *)ctl->text.data + ctl->at;
+        const char *end = memchr(text, '\n', ctl->text.len - ctl->at);
+        size_t len = end != NULL ? (size_t)(end - text) : ctl->text.len - ctl->at;
         ctl->at += len + 1;
-        if (len > 0) {
-            *out = from;
-            *out_len = len;
-            return true;
+        if (len == 0) {
+            continue;
         }
-    }
-    return false;
-}
-
-void ctl_go_on(struct ctl *ctl)
-{
-    const char *text = NULL;
-    size_t len = 0;
-    while (next_line(ctl, &text, &len)) {
         struct ctl_line line;
-        bool waits = false;
         enum err err = ctl_line_parse(text, len, &line, &ctl->reason);
         if (err == ERR_OK) {
-            ctl->reason = NULL;
-            err = take_line(ctl, &line, &waits);
-        } else {
-            ctl_line_done(&line);
+            err = take_line(ctl, &line);
         }
-        if (waits) {
-            return;
-        }
+        ctl_line_done(&line);
         if (err != ERR_OK) {
             ctl->refused = ctl->multi;
             task_fail(ctl->task, err);
+            return;
+        }
+        if (line.verb == CTL_SYNC) {
+            task_call(ctl->task, REQUEST_SYNC(), synced);
+            return;
+        }
+        if (ctl->line_count > 0 && (!ctl->multi || line.verb == CTL_COMMIT)) {
+            execute_lines(ctl);
             return;
         }
     }
@@ -235,12 +471,7 @@ static void ctl_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *f
         return;
     }
     ctl->mount = task_mount(req);
-    fi->fh = (uint64_t)(uintptr_t)ctl;
-    fi->direct_io = 1;
-    fi->nonseekable = 1;
-    fi->noflush = 1;
-    device_mark_stream(ctl->mount->device);
-    if (fuse_reply_open(req, fi) != 0) {
+    if (!own_reply_stream(req, fi, ctl)) {
         free(ctl);
     }
 }
@@ -286,7 +517,7 @@ static void ctl_write(fuse_req_t req, fuse_ino_t nodeid, const char *text, size_
         return;
     }
     ctl->caller->identity.trusted = ctl->caller->identity.uid == 0;
-    ctl_go_on(ctl);
+    execute_text(ctl);
 }
 
 static void ctl_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
@@ -294,7 +525,7 @@ static void ctl_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
     (void)nodeid;
     struct ctl *ctl = ctl_of(fi);
     CHECK(ctl->task == NULL);
-    ctl_lines_clear(ctl);
+    lines_clear(ctl);
     free(ctl->lines);
     buffer_done(&ctl->text);
     buffer_done(&ctl->answer);

@@ -42,40 +42,30 @@ static const struct verb {
     {"read-write", CTL_READ_WRITE, 0},
 };
 
+/* A word, or the unread rest of the line. */
 struct word {
     const char *text;
     size_t len;
 };
 
-/* The unread rest of the line. */
-struct rest {
-    const char *text;
-    size_t len;
-};
-
-static void skip_blanks(struct rest *rest)
+static bool is_blank(char letter)
 {
-    while (rest->len > 0 && (*rest->text == ' ' || *rest->text == '\t')) {
-        rest->text++;
-        rest->len--;
-    }
+    return letter == ' ' || letter == '\t';
 }
 
 /* Returns the next word, empty at the end of the line. Also consumes one blank after it. */
-static struct word take_word(struct rest *rest)
+static struct word take_word(struct word *rest)
 {
-    struct word word = {.text = NULL};
-    skip_blanks(rest);
-    word.text = rest->text;
-    while (rest->len > 0 && *rest->text != ' ' && *rest->text != '\t') {
-        rest->text++;
-        rest->len--;
+    size_t at = 0;
+    while (at < rest->len && is_blank(rest->text[at])) {
+        at++;
     }
-    word.len = (size_t)(rest->text - word.text);
-    if (rest->len > 0) {
-        rest->text++;
-        rest->len--;
+    struct word word = {.text = rest->text + at};
+    for (; at < rest->len && !is_blank(rest->text[at]); at++) {
+        word.len++;
     }
+    at += at < rest->len ? 1 : 0;
+    *rest = (struct word){.text = rest->text + at, .len = rest->len - at};
     return word;
 }
 
@@ -101,7 +91,7 @@ static bool word_is_version(struct word word, uint32_t *out)
 }
 
 /* Parses an option of the verb. Returns the reason for refusing it, or NULL. */
-static const char *take_option(const struct verb *verb, struct word word, struct rest *rest,
+static const char *take_option(const struct verb *verb, struct word word, struct word *rest,
                                struct ctl_line *out)
 {
     bool of_kind = (verb->takes & TAKES_KIND) != 0;
@@ -164,7 +154,7 @@ static enum err keep_inside(const struct ctl_line *line, const struct buffer *na
 }
 
 /* Options, path and data. ERR_INVALID with the reason. */
-static enum err take_words(const struct verb *verb, struct rest *rest, struct ctl_line *out,
+static enum err take_words(const struct verb *verb, struct word *rest, struct ctl_line *out,
                            const char **out_reason)
 {
     struct word word = take_word(rest);
@@ -179,7 +169,7 @@ static enum err take_words(const struct verb *verb, struct rest *rest, struct ct
     if ((verb->takes & TAKES_PATH) != 0) {
         *out_reason = "expected a path that begins with /; write special bytes as \\xNN";
         err = take_path(word, &out->path);
-        word = (struct word){.text = NULL};
+        word.len = 0;
     }
     if (err == ERR_OK && (verb->takes & TAKES_TO) != 0) {
         err = take_path(take_word(rest), &out->to);
@@ -187,10 +177,9 @@ static enum err take_words(const struct verb *verb, struct rest *rest, struct ct
     if (err == ERR_OK && (verb->takes & TAKES_DATA) != 0) {
         *out_reason = "invalid escape: use \\\\, \\n or \\xNN";
         err = text_unescape(&out->data, rest->text, rest->len);
-        *rest = (struct rest){.text = NULL};
+        rest->len = 0;
     }
-    skip_blanks(rest);
-    if (err == ERR_OK && (word.len != 0 || rest->len != 0)) {
+    if (err == ERR_OK && (word.len != 0 || take_word(rest).len != 0)) {
         *out_reason = "too many words";
         err = ERR_INVALID;
     }
@@ -202,7 +191,7 @@ static enum err take_words(const struct verb *verb, struct rest *rest, struct ct
 
 enum err ctl_line_parse(const char *text, size_t len, struct ctl_line *out, const char **out_reason)
 {
-    struct rest rest = {.text = text, .len = len};
+    struct word rest = {.text = text, .len = len};
     struct word word = take_word(&rest);
     *out = (struct ctl_line){.verb = CTL_SYNC};
     *out_reason =
@@ -262,62 +251,36 @@ bool ctl_line_has_part(const struct ctl_line *line)
            line->verb == CTL_CHECK || line->verb == CTL_LINK;
 }
 
-static void make_create(const struct ctl_line *line, const struct ctl_maker *maker,
-                        struct ctl_part *out)
-{
-    /* Scripts use directories as locks, so a directory records its holder too. */
-    size_t holder_len = line->ephemeral || line->directory ? strlen(out->holder) : 0;
-    out->create =
-        *WIRE(CreateOp, create_op, .at = &out->at,
-              .kind = line->directory ? WIRE__KIND__KIND_DIR : WIRE__KIND__KIND_FILE,
-              .mode = line->directory ? DIR_MODE : FILE_MODE, .uid = maker->uid, .gid = maker->gid,
-              .data = wire_bytes(line->data.data, line->data.len), .sequential = line->sequential,
-              .ephemeral = line->ephemeral, .holder = wire_bytes(out->holder, holder_len));
-    out->part = *WIRE(Part, part, .body_case = WIRE__PART__BODY_CREATE, .create = &out->create);
-}
-
-static void make_write(const struct ctl_line *line, struct ctl_part *out)
-{
-    out->write = *WIRE(WriteOp, write_op, .at = &out->at, .truncate = true,
-                       .append = wire_bytes(line->data.data, line->data.len),
-                       .if_version = line->if_version, .version = line->version);
-    out->part = *WIRE(Part, part, .body_case = WIRE__PART__BODY_WRITE, .write = &out->write);
-}
-
-static void make_remove(const struct ctl_line *line, struct ctl_part *out)
-{
-    out->remove = *WIRE(RemoveOp, remove_op, .at = &out->at, .if_version = line->if_version,
-                        .version = line->version);
-    out->part = *WIRE(Part, part, .body_case = WIRE__PART__BODY_REMOVE, .remove = &out->remove);
-}
-
-static void make_check(const struct ctl_line *line, struct ctl_part *out)
-{
-    out->check = *WIRE(CheckOp, check_op, .at = &out->at, .if_version = line->if_version,
-                       .version = line->version);
-    out->part = *WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK, .check = &out->check);
-}
-
-static void make_link(const struct ctl_line *line, struct ctl_part *out)
-{
-    out->to = *AT_PATH(line->to.data, line->to.len);
-    out->link = *WIRE(LinkOp, link_op, .at = &out->at, .to = &out->to);
-    out->part = *WIRE(Part, part, .body_case = WIRE__PART__BODY_LINK, .link = &out->link);
-}
-
 void ctl_line_part(const struct ctl_line *line, const struct ctl_maker *maker, struct ctl_part *out)
 {
+    const ProtobufCBinaryData data = wire_bytes(line->data.data, line->data.len);
     CHECK(ctl_line_has_part(line));
     out->at = *AT_PATH(line->path.data, line->path.len);
     if (line->verb == CTL_CREATE) {
-        make_create(line, maker, out);
+        /* Scripts use directories as locks, so a directory records its holder too. */
+        size_t holder_len = line->ephemeral || line->directory ? strlen(out->holder) : 0;
+        out->create =
+            *WIRE(CreateOp, create_op, .at = &out->at,
+                  .kind = line->directory ? WIRE__KIND__KIND_DIR : WIRE__KIND__KIND_FILE,
+                  .mode = line->directory ? DIR_MODE : FILE_MODE, .uid = maker->uid,
+                  .gid = maker->gid, .data = data, .sequential = line->sequential,
+                  .ephemeral = line->ephemeral, .holder = wire_bytes(out->holder, holder_len));
+        out->part = *WIRE(Part, part, .body_case = WIRE__PART__BODY_CREATE, .create = &out->create);
     } else if (line->verb == CTL_SET) {
-        make_write(line, out);
+        out->write = *WIRE(WriteOp, write_op, .at = &out->at, .truncate = true, .append = data,
+                           .if_version = line->if_version, .version = line->version);
+        out->part = *WIRE(Part, part, .body_case = WIRE__PART__BODY_WRITE, .write = &out->write);
     } else if (line->verb == CTL_DELETE) {
-        make_remove(line, out);
+        out->remove = *WIRE(RemoveOp, remove_op, .at = &out->at, .if_version = line->if_version,
+                            .version = line->version);
+        out->part = *WIRE(Part, part, .body_case = WIRE__PART__BODY_REMOVE, .remove = &out->remove);
     } else if (line->verb == CTL_LINK) {
-        make_link(line, out);
+        out->to = *AT_PATH(line->to.data, line->to.len);
+        out->link = *WIRE(LinkOp, link_op, .at = &out->at, .to = &out->to);
+        out->part = *WIRE(Part, part, .body_case = WIRE__PART__BODY_LINK, .link = &out->link);
     } else {
-        make_check(line, out);
+        out->check = *WIRE(CheckOp, check_op, .at = &out->at, .if_version = line->if_version,
+                           .version = line->version);
+        out->part = *WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK, .check = &out->check);
     }
 }

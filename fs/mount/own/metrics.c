@@ -3,16 +3,13 @@
  * Builds the text of `.quorumfs/metrics`. Each value is labelled with the mount point, because a host's collector
  * merges the files of all its mounts.
  */
-#include "fs/mount/own/metrics.h"
+#include "fs/mount/own/own.h"
 
 #include "common/clock.h"
 #include "common/prometheus.h"
-#include "fs/mount/base/mount_options.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/latency.h"
 #include "fs/mount/locks/lease.h"
-#include "fs/mount/own/own.h"
-#include "fs/mount/own/status.h"
 
 /* `mountpoint="/mnt/q"`, as a C string. */
 static enum err put_label(const struct mount *mount, struct buffer *out)
@@ -20,17 +17,15 @@ static enum err put_label(const struct mount *mount, struct buffer *out)
     enum err err = buffer_printf(out, "mountpoint=\"");
 
     for (const char *at = mount->options->mountpoint; *at != '\0' && err == ERR_OK; at++) {
-        err = *at == '\n'                 ? buffer_printf(out, "\\n")
-              : *at == '\\' || *at == '"' ? buffer_printf(out, "\\%c", *at)
-                                          : buffer_printf(out, "%c", *at);
+        bool is_escaped = *at == '\n' || *at == '\\' || *at == '"';
+        err = buffer_printf(out, "%s%c", is_escaped ? "\\" : "", *at == '\n' ? 'n' : *at);
     }
     return err == ERR_OK ? buffer_printf(out, "\"") : err;
 }
 
 static enum err put_numbers(const struct mount *mount, const char *label, struct buffer *out)
 {
-    struct client_status status;
-    client_status(mount->client, &status);
+    struct client_status status = mount_status(mount);
     uint64_t stale_ms =
         status.stale_since_ms == 0 ? 0 : clock_boottime_ms() - status.stale_since_ms;
     const struct {

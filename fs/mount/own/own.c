@@ -11,12 +11,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/limits.h"
 #include "common/parse.h"
-#include "fs/mount/own/ctl.h"
-#include "fs/mount/own/metrics.h"
-#include "fs/mount/own/status.h"
-#include "fs/mount/own/stream.h"
+#include "fs/mount/kernel/device.h"
 
 /* A file has `text` or `operations`. */
 struct own_file {
@@ -70,10 +66,10 @@ fuse_ino_t own_folder(uint64_t number)
 }
 
 /* NULL: there is none. */
-static const struct own_file *find(const char *name, size_t name_len)
+static const struct own_file *find(const char *name)
 {
     for (size_t i = 1; i < FILE_COUNT; i++) {
-        if (strlen(files[i].name) == name_len && memcmp(files[i].name, name, name_len) == 0) {
+        if (strcmp(files[i].name, name) == 0) {
             return &files[i];
         }
     }
@@ -82,24 +78,22 @@ static const struct own_file *find(const char *name, size_t name_len)
 
 /* ---- names and attributes ---- */
 
-static void fill_stat(fuse_ino_t nodeid, struct stat *out)
+static struct stat stat_of(fuse_ino_t nodeid)
 {
-    *out = (struct stat){0};
-    out->st_ino = nodeid;
-    out->st_mode = file_of(nodeid)->mode;
-    out->st_nlink = S_ISDIR(out->st_mode) ? 2 : 1;
-    out->st_blksize = 4096;
+    mode_t mode = file_of(nodeid)->mode;
+    return (struct stat){
+        .st_ino = nodeid, .st_mode = mode, .st_nlink = S_ISDIR(mode) ? 2 : 1, .st_blksize = 4096};
 }
 
 static void own_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    const struct own_file *file = parent == OWN_NODEID ? find(name, strlen(name)) : &files[0];
+    const struct own_file *file = parent == OWN_NODEID ? find(name) : &files[0];
     uint64_t number = 0;
     if (file != NULL && file->is_private) {
         number = task_mount(req)->requests & NUMBER_MAX;
     } else if (file == NULL && strncmp(name, SINCE_NAME, sizeof SINCE_NAME - 1) == 0 &&
                parse_u64(name + sizeof SINCE_NAME - 1, 0, NUMBER_MAX - 1, &number) == ERR_OK) {
-        file = find(SINCE_NAME, strcspn(SINCE_NAME, "?"));
+        file = find("events");
         number++; /* The number 0 means "none", so store zxid + 1. */
     }
     if (file == NULL) {
@@ -109,16 +103,15 @@ static void own_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct fuse_entry_param entry = {.ino = nodeid_of(file, number),
                                      .attr_timeout = CACHE_SECONDS,
                                      .entry_timeout = number == 0 ? CACHE_SECONDS : 0.0};
-    fill_stat(entry.ino, &entry.attr);
+    entry.attr = stat_of(entry.ino);
     (void)fuse_reply_entry(req, &entry);
 }
 
 static void own_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
-    struct stat stat_buffer;
+    const struct stat attr = stat_of(nodeid);
     (void)fi;
-    fill_stat(nodeid, &stat_buffer);
-    (void)fuse_reply_attr(req, &stat_buffer, CACHE_SECONDS);
+    (void)fuse_reply_attr(req, &attr, CACHE_SECONDS);
 }
 
 /* Entry n has the cookie n + 1: ".", "..", then the files. With `plus` the entries carry no nodeid, so the kernel
@@ -132,8 +125,7 @@ static void list(fuse_req_t req, size_t size, off_t offset, bool plus)
     for (size_t i = (size_t)offset; i < 1 + FILE_COUNT; i++) {
         const struct own_file *file = i < 2 ? &files[0] : &files[i - 1];
         const char *name = i < 2 ? dots[i] : file->name;
-        struct fuse_entry_param entry = {.ino = 0};
-        fill_stat(nodeid_of(file, 0), &entry.attr);
+        struct fuse_entry_param entry = {.attr = stat_of(nodeid_of(file, 0))};
         off_t cookie = (off_t)(i + 1);
         size_t need =
             plus ? fuse_add_direntry_plus(req, bytes + len, size - len, name, &entry, cookie)
@@ -164,23 +156,19 @@ static void own_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_
 
 void own_reply_text(struct task *task, struct buffer *text, enum err err)
 {
-    struct buffer *kept = NULL;
-    if (err == ERR_OK) {
-        kept = malloc(sizeof *kept);
-        err = kept == NULL ? ERR_MEMORY : ERR_OK;
-    }
-    if (err != ERR_OK) {
+    struct buffer *copy = err == ERR_OK ? malloc(sizeof *copy) : NULL;
+    if (copy == NULL) {
         buffer_done(text);
-        task_fail(task, err);
+        task_fail(task, err != ERR_OK ? err : ERR_MEMORY);
         return;
     }
-    *kept = *text;
-    task->fi.fh = (uint64_t)(uintptr_t)kept;
+    *copy = *text;
+    task->fi.fh = (uint64_t)(uintptr_t)copy;
     task->fi.direct_io = 1;
     task->fi.noflush = 1;
     if (fuse_reply_open(task->req, &task->fi) != 0) {
-        buffer_done(kept);
-        free(kept);
+        buffer_done(copy);
+        free(copy);
     }
     task_end(task);
 }
@@ -222,6 +210,16 @@ static const struct fuse_lowlevel_ops text_operations = {
     .read = text_read,
     .release = text_release,
 };
+
+bool own_reply_stream(fuse_req_t req, struct fuse_file_info *fi, void *handle)
+{
+    fi->fh = (uint64_t)(uintptr_t)handle;
+    fi->direct_io = 1;
+    fi->nonseekable = 1;
+    fi->noflush = 1;
+    device_mark_stream(task_mount(req)->device);
+    return fuse_reply_open(req, fi) == 0;
+}
 
 const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid)
 {

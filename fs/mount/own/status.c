@@ -2,13 +2,14 @@
  *
  * Builds the text of `.quorumfs/status` and `.quorumfs/members`.
  */
-#include "fs/mount/own/status.h"
+#include "fs/mount/own/own.h"
+
+#include <inttypes.h>
 
 #include "common/clock.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/watched.h"
-#include "fs/mount/own/own.h"
 #include "fs/mount/replay/replay.h"
 
 /* ---- status ---- */
@@ -36,11 +37,11 @@ uint64_t status_unpublished(const struct mount *mount)
     return count;
 }
 
-static enum err write_status(const struct mount *mount, struct buffer *out)
+void status_text(struct task *task)
 {
-    struct client_status status;
+    const struct mount *mount = task->mount;
+    struct client_status status = mount_status(mount);
     struct replay_stats replay = replay_stats(mount);
-    client_status(mount->client, &status);
     uint64_t stale_ms =
         status.stale_since_ms == 0 ? 0 : clock_boottime_ms() - status.stale_since_ms;
     uint64_t lag =
@@ -74,42 +75,25 @@ static enum err write_status(const struct mount *mount, struct buffer *out)
         {"calls", status.calls},
         {"read_only", mount->options->read_only},
     };
-    enum err err = buffer_printf(out, "state %s\nserver %s\n", state_of(mount, &status),
+    struct buffer text = {0};
+    enum err err = buffer_printf(&text, "state %s\nserver %s\n", state_of(mount, &status),
                                  status.server[0] != '\0' ? status.server : "-");
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0] && err == ERR_OK; i++) {
-        err =
-            buffer_printf(out, "%s %llu\n", numbers[i].name, (unsigned long long)numbers[i].value);
+        err = buffer_printf(&text, "%s %" PRIu64 "\n", numbers[i].name, numbers[i].value);
     }
-    return err;
-}
-
-void status_text(struct task *task)
-{
-    struct buffer text = {0};
-    enum err err = write_status(task->mount, &text);
     own_reply_text(task, &text, err);
 }
 
 /* ---- members ---- */
 
-static enum err write_members(const Wire__Answer *answer, struct buffer *out)
-{
-    enum err err = ERR_OK;
-    for (size_t i = 0; i < answer->n_members && err == ERR_OK; i++) {
-        const Wire__Member *member = answer->members[i];
-        err = buffer_printf(out, "%llu %.*s %s %s\n", (unsigned long long)member->id,
-                            (int)member->address.len, (const char *)member->address.data,
-                            member->voter ? "voter" : "learner",
-                            member->connected ? "connected" : "-");
-    }
-    return err;
-}
-
 static void members_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct buffer text = {0};
-    if (err == ERR_OK) {
-        err = write_members(answer, &text);
+    for (size_t i = 0; err == ERR_OK && i < answer->n_members; i++) {
+        const Wire__Member *member = answer->members[i];
+        err = buffer_printf(&text, "%" PRIu64 " %.*s %s %s\n", member->id, (int)member->address.len,
+                            (const char *)member->address.data, member->voter ? "voter" : "learner",
+                            member->connected ? "connected" : "-");
     }
     own_reply_text(task, &text, err);
 }

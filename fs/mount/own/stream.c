@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns the batches of a client watch (fs/client/watch.c) into lines for a reader. The next batch is requested when
- * all lines have been read.
+ * `.quorumfs/events`: a stream of lines, one for each change below the mount (fs/client/watch_text.h), with paths
+ * relative to the mount's root. Each open file is a separate stream. It starts at the time of the open, or after
+ * the zxid given in the file name or the first write.
+ *
+ * A read blocks until the next line, without a timeout. The next batch of the client's watch is requested when
+ * all lines have been read. So a slow reader holds one batch in memory, and eventually gets a line that reports the gap.
  */
-#include "fs/mount/own/stream.h"
+#include "fs/mount/own/own.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -17,9 +21,6 @@
 #include "common/parse.h"
 #include "fs/client/watch.h"
 #include "fs/client/watch_text.h"
-#include "fs/mount/kernel/device.h"
-#include "fs/mount/own/own.h"
-#include "fs/mount/own/subtree.h"
 
 #define SINCE_WORD "since "
 
@@ -30,9 +31,9 @@ struct stream {
     struct client_watch *watch; /* NULL: ended, or not begun */
     struct buffer root; /* tree path of the mount's root as of the last change; a C string */
     uint64_t since;
-    bool read;   /* the stream's starting point is fixed */
-    bool asks;   /* the request for the root's path is in flight */
-    bool closed; /* released during that request; freed on its answer */
+    bool is_started; /* the stream's starting point is fixed */
+    bool asks;       /* the request for the root's path is in flight */
+    bool closed;     /* released during that request; freed on its answer */
     struct buffer text;
     size_t at; /* bytes of text already read */
     enum err err;
@@ -96,6 +97,21 @@ static void wake(struct stream *stream)
 
 static enum err begin(struct stream *stream, uint64_t zxid, uint32_t skip);
 
+static void end_watch(struct stream *stream)
+{
+    if (stream->watch != NULL) {
+        client_watch_end(stream->watch);
+        stream->watch = NULL;
+    }
+}
+
+/* Ends the stream with this error, unless it already has one. */
+static void stop(struct stream *stream, enum err err)
+{
+    end_watch(stream);
+    stream->err = stream->err == ERR_OK ? err : stream->err;
+}
+
 /* True if `path` is the root of the mount or one of its ancestors. */
 static bool leads_to_root(const struct stream *stream, const ProtobufCBinaryData *path)
 {
@@ -108,9 +124,9 @@ static bool leads_to_root(const struct stream *stream, const ProtobufCBinaryData
 /* The mount's root or an ancestor was renamed. Restarts the watch at the new path. */
 static enum err follow_root(struct stream *stream, const Wire__Change *change)
 {
-    bool forth = leads_to_root(stream, &change->path);
-    const ProtobufCBinaryData *from = forth ? &change->path : &change->to_path;
-    const ProtobufCBinaryData *to = forth ? &change->to_path : &change->path;
+    bool leaves = leads_to_root(stream, &change->path);
+    const ProtobufCBinaryData *from = leaves ? &change->path : &change->to_path;
+    const ProtobufCBinaryData *to = leaves ? &change->to_path : &change->path;
     struct buffer root = {0};
     enum err err = buffer_append(&root, to->data, to->len);
     if (err == ERR_OK) {
@@ -122,8 +138,7 @@ static enum err follow_root(struct stream *stream, const Wire__Change *change)
     }
     buffer_done(&stream->root);
     stream->root = root;
-    client_watch_end(stream->watch);
-    stream->watch = NULL;
+    end_watch(stream);
     return begin(stream, change->zxid - 1, change->number);
 }
 
@@ -145,10 +160,7 @@ static bool take_change(struct stream *stream, const Wire__Change *change)
     }
     stream->err = watch_text_change(change, (const char *)stream->root.data, &stream->text);
     if (leaves && change->kind == WIRE__EVENT_KIND__EVENT_REMOVED) {
-        stream->err = stream->err == ERR_OK ? ERR_STALE : stream->err;
-        client_watch_end(stream->watch);
-        stream->watch = NULL;
-        return false;
+        stop(stream, ERR_STALE);
     }
     return stream->err == ERR_OK;
 }
@@ -205,9 +217,11 @@ static void stream_free(struct stream *stream)
     free(stream);
 }
 
-static void begin_at(struct stream *stream, const ProtobufCBinaryData *root)
+/* `statfs`: as for mount_root_path. */
+static void begin_at_root(struct stream *stream, const Wire__Answer *statfs)
 {
-    stream->err = buffer_printf(&stream->root, "%.*s", (int)root->len, (const char *)root->data);
+    const ProtobufCBinaryData root = mount_root_path(stream->mount, statfs);
+    stream->err = buffer_printf(&stream->root, "%.*s", (int)root.len, (const char *)root.data);
     if (stream->err == ERR_OK) {
         stream->err = begin(stream, stream->since, 0);
     }
@@ -216,7 +230,6 @@ static void begin_at(struct stream *stream, const ProtobufCBinaryData *root)
 static void root_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct stream *stream = arg;
-    const ProtobufCBinaryData root = subtree_path(stream->mount, err == ERR_OK ? answer : NULL);
     stream->asks = false;
     if (stream->closed) {
         stream_free(stream);
@@ -225,32 +238,24 @@ static void root_answered(void *arg, enum err err, const Wire__Answer *answer)
     if (err == ERR_STALE) {
         stream->err = err;
     } else if (err != ERR_CLOSED) {
-        begin_at(stream, &root);
+        begin_at_root(stream, err == ERR_OK ? answer : NULL);
     }
     wake(stream);
-}
-
-static void ask_root(struct stream *stream)
-{
-    struct mount *mount = stream->mount;
-    struct call_options options = {
-        .timeout_ms = mount->options->timeo_ms, .done = root_answered, .arg = stream};
-    stream->asks = client_call(mount->client, REQUEST_STATFS(AT_INO(mount->root_ino)), &options,
-                               &stream->err) != NULL;
 }
 
 /* Fixes the starting point and starts the watch, on the first call only. */
 static void start_once(struct stream *stream)
 {
-    if (stream->read) {
+    if (stream->is_started) {
         return;
     }
-    stream->read = true;
-    if (subtree_is_whole(stream->mount)) {
-        const ProtobufCBinaryData root = subtree_path(stream->mount, NULL);
-        begin_at(stream, &root);
+    stream->is_started = true;
+    if (mount_is_whole_tree(stream->mount)) {
+        begin_at_root(stream, NULL);
     } else {
-        ask_root(stream);
+        stream->err = mount_ask(stream->mount, REQUEST_STATFS(AT_INO(stream->mount->root_ino)),
+                                root_answered, stream);
+        stream->asks = stream->err == ERR_OK;
     }
 }
 
@@ -260,22 +265,15 @@ static void stream_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
 {
     struct mount *mount = task_mount(req);
     uint64_t number = own_number(nodeid);
-    struct client_status status;
     struct stream *stream = calloc(1, sizeof *stream);
     if (stream == NULL) {
         (void)fuse_reply_err(req, ENOMEM);
         return;
     }
-    client_status(mount->client, &status);
     stream->mount = mount;
-    stream->since = number == 0 ? status.zxid_seen : number - 1;
+    stream->since = number == 0 ? mount_status(mount).zxid_seen : number - 1;
     DL_APPEND(mount->streams, stream);
-    fi->fh = (uint64_t)(uintptr_t)stream;
-    fi->direct_io = 1;
-    fi->nonseekable = 1;
-    fi->noflush = 1;
-    device_mark_stream(mount->device);
-    if (fuse_reply_open(req, fi) != 0) {
+    if (!own_reply_stream(req, fi, stream)) {
         stream_free(stream);
     }
 }
@@ -324,7 +322,7 @@ static void stream_write(fuse_req_t req, fuse_ino_t nodeid, const char *text, si
     char line[64];
     size_t word = sizeof SINCE_WORD - 1;
     (void)nodeid, (void)offset;
-    if (stream->read || len >= sizeof line) {
+    if (stream->is_started || len >= sizeof line) {
         (void)fuse_reply_err(req, EINVAL);
         return;
     }
@@ -356,21 +354,12 @@ static void stream_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
     (void)fuse_reply_poll(req, ready ? POLLIN | POLLRDNORM : 0);
 }
 
-static void stop(struct stream *stream)
-{
-    if (stream->watch != NULL) {
-        client_watch_end(stream->watch);
-        stream->watch = NULL;
-    }
-    stream->err = stream->err == ERR_OK ? ERR_CLOSED : stream->err;
-}
-
 static void stream_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct stream *stream = stream_of(fi);
     (void)nodeid;
     CHECK(stream->reader == NULL);
-    stop(stream);
+    stop(stream, ERR_CLOSED);
     if (stream->poll != NULL) {
         fuse_pollhandle_destroy(stream->poll);
         stream->poll = NULL;
@@ -396,6 +385,6 @@ void stream_end_all(struct mount *mount)
     struct stream *stream = NULL;
     DL_FOREACH(mount->streams, stream)
     {
-        stop(stream);
+        stop(stream, ERR_CLOSED);
     }
 }
