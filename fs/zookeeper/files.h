@@ -44,3 +44,20 @@ enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *ima
  * sets image->log_is_cut. ERR_MALFORMED: not a log, or a damaged entry; otherwise as
  * files_take_snapshot. */
 enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image);
+
+/* Reads a plain, gzip or snappy file into the scratch, uncompressed. ERR_MALFORMED: the file is damaged; ERR_MEMORY;
+ * disk errors and errors of scratch_take. */
+enum err files_unpack(const char *path, struct scratch *scratch, struct jute_bytes *out);
+
+/* ---- records that snapshots and logs share (snapshot.c) ---- */
+
+#define FILES_VERSION  2
+#define FILES_OPEN_ACL (-1) /* the number of the open ACL, which is not in a snapshot's table */
+
+/* Reads a FileHeader: four letters for the file type, a version and an unused number. True if type and version
+ * match. */
+bool files_take_header(struct jute_in *in, const char letters[4]);
+
+/* Reads a vector of ACLs into the scratch, as a list of common/acl.h. ERR_MALFORMED, ERR_MEMORY; errors of
+ * scratch_take. */
+enum err files_take_acl(struct jute_in *in, struct scratch *scratch, struct jute_bytes *out);

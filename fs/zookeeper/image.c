@@ -8,7 +8,7 @@
 
 #include "common/omap.h"
 
-/* The upper 24 bits of the owner field have this value if the field encodes a TTL (ZooKeeper's EphemeralType) */
+/* The upper 24 bits of the owner field have this value if the field encodes a TTL (ZooKeeper's EphemeralType). */
 #define TTL_MARK 0xff0000u
 #define TTL_BITS 40u
 
@@ -22,10 +22,10 @@ static int compare_owners(const struct image_node *a, const struct image_node *b
     int64_t first = a->stat.owner;
     int64_t second = b->stat.owner;
 
-    return first != second ? (first < second ? -1 : 1) : compare_paths(a, b);
+    return first != second ? (first > second) - (first < second) : compare_paths(a, b);
 }
 
-/* As in common/omap.c. */
+/* The macros generate more functions than this file uses. */
 RB_GENERATE_INTERNAL(image_paths, image_node, by_path, compare_paths,
                      __attribute__((unused)) static)
 RB_GENERATE_INTERNAL(image_owners, image_node, by_owner, compare_owners,
@@ -47,33 +47,27 @@ static bool is_path(const char *path, size_t len)
 
 enum err image_make(struct image *image, const char *path, size_t len, struct image_node **out)
 {
-    const char *slash = len != 0 ? memrchr(path, '/', len) : NULL;
-    struct image_node *parent = NULL;
-    struct image_node *node = NULL;
-    void *room = NULL;
-    enum err err = ERR_OK;
-
     if (!is_path(path, len)) {
         return ERR_BAD_NAME;
     }
     if (image_find(image, path, len) != NULL) {
         return ERR_EXISTS;
     }
-    if (slash != NULL) {
-        parent = image_find(image, path, (size_t)(slash - path));
-        if (parent == NULL) {
-            return ERR_NO_NODE;
-        }
+    const char *slash = len != 0 ? memrchr(path, '/', len) : NULL;
+    struct image_node *parent =
+        slash != NULL ? image_find(image, path, (size_t)(slash - path)) : NULL;
+    if (slash != NULL && parent == NULL) {
+        return ERR_NO_NODE;
     }
-    err = scratch_take(&image->scratch, sizeof(*node), &room);
+    void *room = NULL;
+    enum err err = scratch_take(&image->scratch, sizeof(struct image_node), &room);
     if (err != ERR_OK) {
         return err;
     }
-    node = room;
-    *node = (struct image_node){.path = path, .path_len = len};
+    struct image_node *node = room;
+    *node = (struct image_node){.path = path, .path_len = len, .parent = parent};
     (void)RB_INSERT(image_paths, &image->nodes, node);
     image->count++;
-    node->parent = parent;
     if (parent != NULL) {
         LIST_INSERT_HEAD(&parent->children, node, sibling);
     }

@@ -10,13 +10,10 @@
 
 #include <zlib.h>
 
-#include "common/acl.h"
-#include "common/jute.h"
 #include "fs/zookeeper/files.h"
-#include "fs/zookeeper/record.h"
 
 #define END_OF_ENTRY 'B'
-#define PART_LEAST   8u
+#define PART_LEAST   8u /* minimum bytes of a part of a multi */
 
 /* The values of ZooKeeper's ZooDefs.OpCode that occur in logs. */
 enum type {
@@ -42,10 +39,11 @@ struct header {
     int32_t type;
 };
 
-/* Returns the node at `path`, or NULL. */
-static struct image_node *node_at(struct image *image, const struct jute_bytes *path)
+/* Returns the node at `path`. NULL: there is none, or the transaction is malformed. */
+static struct image_node *node_at(struct image *image, const struct jute_in *in,
+                                  const struct jute_bytes *path)
 {
-    return path->is_null ? NULL : image_find(image, (const char *)path->data, path->len);
+    return in->bad || path->is_null ? NULL : image_find(image, (const char *)path->data, path->len);
 }
 
 static enum err create(const struct header *header, int32_t type, struct jute_in *in,
@@ -55,7 +53,7 @@ static enum err create(const struct header *header, int32_t type, struct jute_in
     struct jute_bytes data = jute_bytes(in);
     struct jute_bytes acl = {0};
     struct image_node *node = NULL;
-    enum err err = record_take_acl(in, &image->scratch, &acl);
+    enum err err = files_take_acl(in, &image->scratch, &acl);
     bool is_ephemeral = type != CREATE_CONTAINER && type != CREATE_TTL && jute_bool(in);
     int32_t parent_cversion = in->left >= 4 ? jute_int(in) : -1; /* absent in older logs */
     int64_t ttl_owner = type == CREATE_TTL ? image_owner_of_ttl((uint64_t)jute_long(in)) : 0;
@@ -78,7 +76,7 @@ static enum err create(const struct header *header, int32_t type, struct jute_in
         node->acl = acl;
         node->data = data;
     }
-    node = node_at(image, &path);
+    node = node_at(image, in, &path);
     if (node != NULL && node->acl.is_null) {
         node->acl = acl; /* The snapshot had the node, but not its ACL yet. */
     }
@@ -90,51 +88,48 @@ static enum err create(const struct header *header, int32_t type, struct jute_in
             parent->pzxid = header->zxid;
         }
     }
-    return err != ERR_OK ? err : in->bad ? ERR_MALFORMED : ERR_OK;
+    return err;
 }
 
-static enum err set_data(const struct header *header, struct jute_in *in, struct image *image)
+static void set_data(const struct header *header, struct jute_in *in, struct image *image)
 {
     struct jute_bytes path = jute_bytes(in);
     struct jute_bytes data = jute_bytes(in);
     int32_t version = jute_int(in);
-    struct image_node *node = in->bad ? NULL : node_at(image, &path);
+    struct image_node *node = node_at(image, in, &path);
 
-    if (node == NULL) {
-        return in->bad ? ERR_MALFORMED : ERR_OK;
+    if (node != NULL) {
+        node->stat.version = version;
+        node->stat.mzxid = header->zxid;
+        node->stat.mtime_ms = header->time_ms;
+        node->data = data;
     }
-    node->stat.version = version;
-    node->stat.mzxid = header->zxid;
-    node->stat.mtime_ms = header->time_ms;
-    node->data = data;
-    return ERR_OK;
 }
 
 static enum err set_acl(struct jute_in *in, struct image *image)
 {
     struct jute_bytes path = jute_bytes(in);
     struct jute_bytes acl = {0};
-    enum err err = record_take_acl(in, &image->scratch, &acl);
+    enum err err = files_take_acl(in, &image->scratch, &acl);
     int32_t version = jute_int(in);
-    struct image_node *node = in->bad || err != ERR_OK ? NULL : node_at(image, &path);
+    struct image_node *node = err != ERR_OK ? NULL : node_at(image, in, &path);
 
     if (node != NULL) {
         node->acl = acl;
         node->stat.aversion = version;
     }
-    return err != ERR_OK ? err : in->bad ? ERR_MALFORMED : ERR_OK;
+    return err;
 }
 
-static enum err remove_node(const struct header *header, struct jute_in *in, struct image *image)
+static void remove_node(const struct header *header, struct jute_in *in, struct image *image)
 {
     struct jute_bytes path = jute_bytes(in);
-    struct image_node *node = in->bad ? NULL : node_at(image, &path);
+    struct image_node *node = node_at(image, in, &path);
 
     if (node != NULL && node->parent != NULL) {
         node->parent->stat.pzxid = header->zxid;
         image_remove(image, node);
     }
-    return in->bad ? ERR_MALFORMED : ERR_OK;
 }
 
 static enum err apply(const struct header *header, int32_t type, struct jute_in *in,
@@ -167,35 +162,42 @@ static enum err multi(const struct header *header, struct jute_in *in, struct im
         struct jute_in bytes = jute_in(part.data, part.len);
         err = in->bad || type == MULTI ? ERR_MALFORMED : apply(header, type, &bytes, image);
     }
-    return in->bad ? ERR_MALFORMED : err;
+    return err;
 }
 
 static enum err apply(const struct header *header, int32_t type, struct jute_in *in,
                       struct image *image)
 {
+    enum err err = ERR_OK;
+
     switch (type) {
     case CREATE:
     case CREATE2:
     case CREATE_CONTAINER:
     case CREATE_TTL:
-        return create(header, type, in, image);
+        err = create(header, type, in, image);
+        break;
     case DELETE:
     case DELETE_CONTAINER:
-        return remove_node(header, in, image);
+        remove_node(header, in, image);
+        break;
     case SET_DATA:
     case RECONFIG:
-        return set_data(header, in, image);
+        set_data(header, in, image);
+        break;
     case SET_ACL:
-        return set_acl(in, image);
+        err = set_acl(in, image);
+        break;
     case MULTI:
-        return multi(header, in, image);
+        err = multi(header, in, image);
+        break;
     case CLOSE_SESSION:
         image_end_session(image, header->session);
-        return ERR_OK;
-    case ERROR:
-    default: /* checks and new sessions change no node */
-        return ERR_OK;
+        break;
+    default: /* Errors, checks and new sessions change no node. */
+        break;
     }
+    return err == ERR_OK && in->bad ? ERR_MALFORMED : err;
 }
 
 static enum err take_entry(const struct jute_bytes *entry, struct image *image)
@@ -226,7 +228,7 @@ static bool is_zeros(const struct jute_in *in)
 enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image)
 {
     struct jute_in in = jute_in(bytes, len);
-    enum err err = record_take_header(&in, "ZKLG") ? ERR_OK : ERR_MALFORMED;
+    enum err err = files_take_header(&in, "ZKLG") ? ERR_OK : ERR_MALFORMED;
 
     while (err == ERR_OK) {
         const struct jute_in rest = in;

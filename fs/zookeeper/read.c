@@ -11,10 +11,10 @@
 #include <sys/stat.h>
 
 #include "fs/zookeeper/files.h"
-#include "fs/zookeeper/unpack.h"
 
-#define FILES_MAX   100000u
-#define EPOCH_SHIFT 32u /* the upper half of a zxid is its epoch */
+#define FILES_MAX       100000u
+#define FILE_PATH_BYTES (PATH_MAX + 64) /* a folder and the name of a struct found */
+#define EPOCH_SHIFT     32u             /* the upper half of a zxid is its epoch */
 
 struct found {
     uint64_t zxid;
@@ -50,57 +50,47 @@ static bool take_name(const char *name, const char *kind, struct found *out)
     return *end == '\0' || strcmp(end, ".gz") == 0 || strcmp(end, ".snappy") == 0;
 }
 
-static enum err list_files(const char *folder, const char *kind, struct list *out)
+/* The caller frees out->files, even after an error. ERR_IO: `message` gets a message. ERR_MEMORY. */
+static enum err list_files(const char *folder, const char *kind, struct list *out,
+                           struct buffer *message)
 {
     DIR *open = opendir(folder);
-    const struct dirent *entry = NULL;
+    struct buffer files = {0};
     enum err err = ERR_OK;
 
     *out = (struct list){.count = 0};
     if (open == NULL) {
+        (void)buffer_printf(message, "%s: %s", folder, strerror(errno));
         return ERR_IO;
     }
-    for (entry = readdir(open); entry != NULL && err == ERR_OK; entry = readdir(open)) {
+    for (const struct dirent *entry; err == ERR_OK && (entry = readdir(open)) != NULL;) {
         struct found found;
-        if (take_name(entry->d_name, kind, &found) && out->count < FILES_MAX) {
-            struct found *files = reallocarray(out->files, out->count + 1, sizeof(*files));
-            err = files != NULL ? ERR_OK : ERR_MEMORY;
-            out->files = files != NULL ? files : out->files;
-            if (files != NULL) {
-                files[out->count++] = found;
-            }
+        if (take_name(entry->d_name, kind, &found) && files.len < FILES_MAX * sizeof found) {
+            err = buffer_append(&files, &found, sizeof found);
         }
     }
     (void)closedir(open);
+    *out = (struct list){.files = (void *)files.data, .count = files.len / sizeof(struct found)};
     if (out->count != 0) {
         qsort(out->files, out->count, sizeof(*out->files), compare);
     }
     return err;
 }
 
-/* `path` gets the file's path, for error messages. */
-static enum err read_file(const char *folder, const struct found *file, struct scratch *scratch,
-                          struct jute_bytes *out, struct buffer *path)
-{
-    enum err err = ERR_OK;
-
-    buffer_clear(path);
-    err = buffer_printf(path, "%s/%s", folder, file->name);
-    return err == ERR_OK ? unpack_file((const char *)path->data, scratch, out) : err;
-}
-
 /* ---- the snapshot ---- */
 
-/* Reads a single snapshot file of any name, such as a download from the admin server. */
-static enum err read_one(const char *path, struct image *out, struct buffer *message)
+/* Reads a snapshot file of any name. After an error the image is empty and `message` has a message. */
+static enum err read_snapshot(const char *path, struct image *out, struct buffer *message)
 {
     struct jute_bytes bytes = {0};
-    enum err err = unpack_file(path, &out->scratch, &bytes);
+    enum err err = files_unpack(path, &out->scratch, &bytes);
 
     if (err == ERR_OK) {
         err = files_take_snapshot(bytes.data, bytes.len, out);
     }
+    buffer_clear(message);
     if (err != ERR_OK) {
+        image_done(out);
         (void)buffer_printf(message, "%s: %s", path,
                             err == ERR_MALFORMED ? "not a complete snapshot" : err_text(err));
     }
@@ -108,34 +98,22 @@ static enum err read_one(const char *path, struct image *out, struct buffer *mes
 }
 
 /* Reads the newest complete snapshot: a server may have crashed while writing one. `path` gets its path. */
-static enum err read_snapshot(const char *folder, struct image *out, struct buffer *path,
-                              struct buffer *message)
+static enum err read_newest(const char *folder, struct image *out, char path[FILE_PATH_BYTES],
+                            struct buffer *message)
 {
     struct list list;
-    struct jute_bytes bytes = {0};
-    enum err err = list_files(folder, "snapshot", &list);
+    enum err err = list_files(folder, "snapshot", &list, message);
 
-    if (err == ERR_IO) {
-        (void)buffer_printf(message, "%s: %s", folder, strerror(errno));
-    } else if (err == ERR_OK && list.count == 0) {
+    if (err == ERR_OK && list.count == 0) {
         err = ERR_NO_NODE;
         (void)buffer_printf(message, "%s: no ZooKeeper snapshot found", folder);
     }
-    for (size_t i = list.count; i > 0 && err == ERR_OK; i--) {
-        err = read_file(folder, &list.files[i - 1], &out->scratch, &bytes, path);
-        if (err == ERR_OK) {
-            err = files_take_snapshot(bytes.data, bytes.len, out);
-        }
-        if (err == ERR_OK) {
+    for (size_t i = err == ERR_OK ? list.count : 0; i > 0; i--) {
+        (void)snprintf(path, FILE_PATH_BYTES, "%s/%s", folder, list.files[i - 1].name);
+        err = read_snapshot(path, out, message);
+        if (err != ERR_MALFORMED) {
             out->zxid = list.files[i - 1].zxid;
             break;
-        }
-        image_done(out);
-        if (err == ERR_MALFORMED && i > 1) {
-            err = ERR_OK; /* try the previous snapshot */
-        } else {
-            (void)buffer_printf(message, "%s: %s", (const char *)path->data,
-                                err == ERR_MALFORMED ? "not a complete snapshot" : err_text(err));
         }
     }
     free(list.files);
@@ -185,9 +163,10 @@ static enum err read_log(const char *folder, const struct found *log, struct ima
                          struct buffer *message)
 {
     struct jute_bytes bytes = {0};
-    struct buffer path = {0};
-    enum err err = read_file(folder, log, &image->scratch, &bytes, &path);
+    char path[FILE_PATH_BYTES];
 
+    (void)snprintf(path, sizeof path, "%s/%s", folder, log->name);
+    enum err err = files_unpack(path, &image->scratch, &bytes);
     /* A newly created log is empty. */
     if (err == ERR_OK && bytes.len != 0) {
         err = files_take_log(bytes.data, bytes.len, image);
@@ -196,12 +175,11 @@ static enum err read_log(const char *folder, const struct found *log, struct ima
         buffer_clear(message);
     }
     if (err == ERR_MALFORMED) {
-        (void)buffer_printf(message, "%s: the log is damaged after zxid 0x%llx",
-                            (const char *)path.data, (unsigned long long)image->zxid);
+        (void)buffer_printf(message, "%s: the log is damaged after zxid 0x%llx", path,
+                            (unsigned long long)image->zxid);
     } else if (err != ERR_OK) {
-        (void)buffer_printf(message, "%s: %s", (const char *)path.data, err_text(err));
+        (void)buffer_printf(message, "%s: %s", path, err_text(err));
     }
-    buffer_done(&path);
     return err;
 }
 
@@ -209,11 +187,8 @@ static enum err read_logs(const char *folder, struct image *image, struct buffer
 {
     struct list list;
     const uint64_t first = image->zxid;
-    enum err err = list_files(folder, "log", &list);
+    enum err err = list_files(folder, "log", &list, message);
 
-    if (err == ERR_IO) {
-        (void)buffer_printf(message, "%s: %s", folder, strerror(errno));
-    }
     for (size_t i = 0; i < list.count && err == ERR_OK; i++) {
         if (i + 1 < list.count && list.files[i + 1].zxid <= first) {
             continue; /* the snapshot covers this whole log */
@@ -228,68 +203,51 @@ static enum err read_logs(const char *folder, struct image *image, struct buffer
     return err;
 }
 
-/* True if the logs reach the snapshot's zxid. A snapshot at the start of an epoch needs no log: new
- * servers and write.c create such snapshots. */
-static bool is_followed(const struct image *image, uint64_t snapshot_zxid)
-{
-    return (uint32_t)snapshot_zxid == 0 || image->logged_zxid >= snapshot_zxid;
-}
-
 /* ---- snapshot and logs together ---- */
 
-/* Sets `out` to FOLDER/version-2 if that exists, else to `folder`. *out_is_file: `out` is a regular file. */
-static enum err version_folder(const char *folder, char out[PATH_MAX], bool *out_is_file)
+/* Sets `out` to FOLDER/version-2 if that exists, else to `folder`. False: the path is too long. */
+static bool version_folder(const char *folder, char out[PATH_MAX])
 {
     struct stat attr;
     int len = snprintf(out, PATH_MAX, "%s/version-2", folder);
 
-    if (len < 0 || len >= PATH_MAX) {
-        return ERR_NAME_TOO_LONG;
-    }
     if (stat(out, &attr) != 0) {
         (void)snprintf(out, PATH_MAX, "%s", folder);
     }
-    *out_is_file = stat(out, &attr) == 0 && S_ISREG(attr.st_mode);
-    return ERR_OK;
-}
-
-static enum err read_folder(const char *folder, const char *log_folder, struct image *out,
-                            struct buffer *message)
-{
-    char logs[PATH_MAX];
-    struct buffer path = {0};
-    bool is_file = false;
-    uint64_t zxid = 0;
-    enum err err = read_snapshot(folder, out, &path, message);
-
-    if (err == ERR_OK) {
-        zxid = out->zxid;
-        err = log_folder != NULL ? version_folder(log_folder, logs, &is_file) : ERR_OK;
-    }
-    if (err == ERR_OK) {
-        err = read_logs(log_folder != NULL ? logs : folder, out, message);
-    }
-    if (err == ERR_OK && !is_followed(out, zxid)) {
-        buffer_clear(message);
-        (void)buffer_printf(message,
-                            "%s: no transaction log found, so later changes are missing. If the "
-                            "server has a dataLogDir, name it with --logs",
-                            (const char *)path.data);
-    }
-    buffer_done(&path);
-    return err;
+    return len >= 0 && len < PATH_MAX;
 }
 
 enum err files_read(const char *folder, const char *log_folder, struct image *out,
                     struct buffer *message)
 {
-    char path[PATH_MAX];
-    bool is_file = false;
-    enum err err = version_folder(folder, path, &is_file);
+    char data[PATH_MAX];
+    char logs[PATH_MAX];
+    char snapshot[FILE_PATH_BYTES];
+    struct stat attr;
 
     *out = (struct image){0};
+    if (!version_folder(folder, data)) {
+        return ERR_NAME_TOO_LONG;
+    }
+    if (stat(data, &attr) == 0 && S_ISREG(attr.st_mode)) {
+        return read_snapshot(data, out, message); /* for example a download from the admin server */
+    }
+    enum err err = read_newest(data, out, snapshot, message);
     if (err != ERR_OK) {
         return err;
     }
-    return is_file ? read_one(path, out, message) : read_folder(path, log_folder, out, message);
+    if (!version_folder(log_folder != NULL ? log_folder : folder, logs)) {
+        return ERR_NAME_TOO_LONG;
+    }
+    uint64_t zxid = out->zxid;
+    err = read_logs(logs, out, message);
+    /* A snapshot at the start of an epoch needs no log: new servers and write.c create such snapshots. */
+    if (err == ERR_OK && (uint32_t)zxid != 0 && out->logged_zxid < zxid) {
+        buffer_clear(message);
+        (void)buffer_printf(message,
+                            "%s: no transaction log found, so later changes are missing. If the "
+                            "server has a dataLogDir, name it with --logs",
+                            snapshot);
+    }
+    return err;
 }

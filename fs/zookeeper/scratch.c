@@ -9,31 +9,30 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "common/check.h"
 
 /* Some kernels for arm64 give a process only 512 GiB of addresses. */
-#define ADDRESSES   (sizeof(size_t) > 4 ? (size_t)1 << 37 : (size_t)1 << 30)
-#define GROWTH      (16u * 1024 * 1024)
-#define ALIGNMENT   16u
-#define USES_A_LOOK 64u
+#define ADDRESSES      (sizeof(size_t) > 4 ? (size_t)1 << 37 : (size_t)1 << 30)
+#define GROWTH         (16u * 1024 * 1024)
+#define ALIGNMENT      16u
+#define USES_PER_CHECK 64u /* calls of scratch_use between two measurements of memory */
 
-static int open_file(void)
+int scratch_open_unlinked(const char *folder)
 {
-    const char *folder = getenv("TMPDIR");
-    char name[4096];
-    int file = -1;
+    char name[PATH_MAX];
 
-    folder = folder != NULL && folder[0] != '\0' ? folder : "/var/tmp";
     if (snprintf(name, sizeof(name), "%s/quorumctl-XXXXXX", folder) >= (int)sizeof(name)) {
         errno = ENAMETOOLONG;
         return -1;
     }
-    file = mkostemp(name, O_CLOEXEC);
+    int file = mkostemp(name, O_CLOEXEC);
     if (file >= 0) {
         (void)unlink(name);
     }
@@ -42,14 +41,14 @@ static int open_file(void)
 
 static enum err begin(struct scratch *scratch)
 {
-    int file = open_file();
-    void *bytes = MAP_FAILED;
+    const char *folder = getenv("TMPDIR");
+    int file = scratch_open_unlinked(folder != NULL && folder[0] != '\0' ? folder : "/var/tmp");
 
     if (file < 0) {
         return err_from_errno(errno);
     }
-    bytes =
-        mmap(NULL, ADDRESSES, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, file, 0 /* at */);
+    void *bytes =
+        mmap(NULL, ADDRESSES, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, file, 0);
     if (bytes == MAP_FAILED) {
         (void)close(file);
         return ERR_MEMORY;
@@ -85,6 +84,16 @@ enum err scratch_take(struct scratch *scratch, size_t len, void **out)
     return ERR_OK;
 }
 
+enum err scratch_copy(struct scratch *scratch, const void *bytes, size_t len, void **out)
+{
+    enum err err = scratch_take(scratch, len, out);
+
+    if (err == ERR_OK && len > 0) {
+        memcpy(*out, bytes, len);
+    }
+    return err;
+}
+
 void scratch_return(struct scratch *scratch, size_t len)
 {
     CHECK(len <= scratch->len && len % ALIGNMENT == 0);
@@ -110,7 +119,7 @@ size_t scratch_resident_bytes(const struct scratch *scratch)
 void scratch_use(struct scratch *scratch)
 {
     scratch->uses++;
-    if (scratch->uses < USES_A_LOOK || scratch->bytes == NULL) {
+    if (scratch->uses < USES_PER_CHECK || scratch->bytes == NULL) {
         return;
     }
     scratch->uses = 0;

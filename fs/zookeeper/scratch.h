@@ -25,6 +25,9 @@ struct scratch {
  * without a gap if `len` is a multiple of 16. ERR_NO_SPACE, ERR_IO, ERR_MEMORY (no address space). */
 enum err scratch_take(struct scratch *scratch, size_t len, void **out);
 
+/* Like scratch_take, and copies `bytes` there. */
+enum err scratch_copy(struct scratch *scratch, const void *bytes, size_t len, void **out);
+
 /* Frees the last `len` bytes, a multiple of 16. */
 void scratch_return(struct scratch *scratch, size_t len);
 
@@ -36,3 +39,6 @@ void scratch_use(struct scratch *scratch);
 size_t scratch_resident_bytes(const struct scratch *scratch);
 
 void scratch_done(struct scratch *scratch);
+
+/* Creates a file without a name in `folder`. Returns its descriptor, or -1 with errno. */
+int scratch_open_unlinked(const char *folder);

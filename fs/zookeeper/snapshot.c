@@ -9,14 +9,12 @@
 #include <zlib.h>
 
 #include "common/acl.h"
-#include "common/jute.h"
 #include "fs/zookeeper/files.h"
-#include "fs/zookeeper/record.h"
 
-#define SESSION_BYTES 12u
-#define ACLS_LEAST    12u  /* minimum bytes of a table entry: number and count */
-#define OPEN_ACL      (-1) /* the number of the open ACL, which is not in the table */
-#define SUM_BYTES     (128u * 1024)
+#define SESSION_BYTES  12u
+#define ACLS_LEAST     12u /* minimum bytes of a table entry: number and count */
+#define ACL_LINE_LEAST 12u /* minimum bytes of a line of an ACL */
+#define SUM_BYTES      (128u * 1024)
 
 /* An entry of the snapshot's ACL table. */
 struct numbered_acl {
@@ -32,48 +30,85 @@ static int compare_numbers(const struct numbered_acl *a, const struct numbered_a
     return a->number < b->number ? -1 : a->number > b->number;
 }
 
-/* As in common/omap.c. */
+/* The macro generates more functions than this file uses. */
 RB_GENERATE_INTERNAL(acl_table, numbered_acl, links, compare_numbers,
                      __attribute__((unused)) static)
+
+bool files_take_header(struct jute_in *in, const char letters[4])
+{
+    uint32_t magic = (uint32_t)jute_int(in);
+    int32_t version = jute_int(in);
+
+    (void)jute_long(in);
+    return !in->bad && magic == get_be32((const uint8_t *)letters) && version == FILES_VERSION;
+}
+
+/* Moves the lines into the scratch, unless `err` is an error. Frees `lines` in any case. */
+static enum err store_acl(enum err err, struct buffer *lines, struct scratch *scratch,
+                          struct jute_bytes *out)
+{
+    void *copy = NULL;
+
+    if (err == ERR_OK) {
+        err = scratch_copy(scratch, lines->data, lines->len, &copy);
+    }
+    *out = (struct jute_bytes){.data = copy, .len = lines->len};
+    buffer_done(lines);
+    return err;
+}
+
+enum err files_take_acl(struct jute_in *in, struct scratch *scratch, struct jute_bytes *out)
+{
+    struct buffer lines = {0};
+    enum err err = ERR_OK;
+
+    for (size_t left = jute_count(in, ACL_LINE_LEAST); left > 0 && err == ERR_OK; left--) {
+        uint32_t perms = (uint32_t)jute_int(in);
+        struct jute_bytes scheme = jute_bytes(in);
+        struct jute_bytes id = jute_bytes(in);
+        const struct acl_line line = {.perms = perms,
+                                      .scheme = scheme.data,
+                                      .scheme_len = (uint8_t)scheme.len,
+                                      .id = id.data,
+                                      .id_len = (uint16_t)id.len};
+
+        err = in->bad || scheme.len > UINT8_MAX || id.len > UINT16_MAX ? ERR_MALFORMED
+                                                                       : acl_append(&lines, &line);
+    }
+    return store_acl(in->bad ? ERR_MALFORMED : err, &lines, scratch, out);
+}
 
 static enum err add_acl(struct scratch *scratch, const struct numbered_acl *acl,
                         struct acl_table *table)
 {
-    void *room = NULL;
-    enum err err = scratch_take(scratch, sizeof(*acl), &room);
+    void *copy = NULL;
+    enum err err = scratch_copy(scratch, acl, sizeof(*acl), &copy);
 
-    if (err == ERR_OK) {
-        *(struct numbered_acl *)room = *acl;
-        err = RB_INSERT(acl_table, table, (struct numbered_acl *)room) == NULL ? ERR_OK
-                                                                               : ERR_MALFORMED;
+    if (err != ERR_OK) {
+        return err;
     }
-    return err;
+    return RB_INSERT(acl_table, table, (struct numbered_acl *)copy) == NULL ? ERR_OK
+                                                                            : ERR_MALFORMED;
 }
 
 static enum err take_acls(struct jute_in *in, struct scratch *scratch, struct acl_table *table)
 {
-    struct numbered_acl acl = {.number = OPEN_ACL};
-    enum err err = record_open_acl(scratch, &acl.acl);
+    struct numbered_acl acl = {.number = FILES_OPEN_ACL};
+    struct buffer open = {0};
+    enum err err = store_acl(acl_append(&open, &acl_open), &open, scratch, &acl.acl);
 
     if (err == ERR_OK) {
         err = add_acl(scratch, &acl, table);
     }
     for (size_t left = jute_count(in, ACLS_LEAST); left > 0 && err == ERR_OK; left--) {
         acl.number = jute_long(in);
-        err = record_take_acl(in, scratch, &acl.acl);
+        err = files_take_acl(in, scratch, &acl.acl);
         if (err == ERR_OK) {
             err = add_acl(scratch, &acl, table);
         }
         scratch_use(scratch);
     }
     return in->bad ? ERR_MALFORMED : err;
-}
-
-static const struct numbered_acl *find_acl(struct acl_table *table, int64_t number)
-{
-    struct numbered_acl wanted = {.number = number};
-
-    return RB_FIND(acl_table, table, &wanted);
 }
 
 static uint64_t newest(uint64_t zxid, const struct image_stat *stat)
@@ -100,7 +135,8 @@ static enum err take_node(struct jute_in *in, struct acl_table *acls, const stru
         .pzxid = jute_long(in),
     };
     /* The root may have a number that is never assigned to an ACL. */
-    const struct numbered_acl *acl = find_acl(acls, number > 0 ? number : OPEN_ACL);
+    struct numbered_acl wanted = {.number = number > 0 ? number : FILES_OPEN_ACL};
+    const struct numbered_acl *acl = RB_FIND(acl_table, acls, &wanted);
     struct image_node *node = NULL;
     enum err err =
         in->bad ? ERR_MALFORMED : image_make(image, (const char *)path->data, path->len, &node);
@@ -137,8 +173,7 @@ enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *ima
 {
     struct jute_in in = jute_in(bytes, len);
     struct acl_table acls = RB_INITIALIZER(&acls);
-    struct jute_bytes path = {0};
-    enum err err = record_take_header(&in, "ZKSN") ? ERR_OK : ERR_MALFORMED;
+    enum err err = files_take_header(&in, "ZKSN") ? ERR_OK : ERR_MALFORMED;
 
     for (size_t left = jute_count(&in, SESSION_BYTES); left > 0; left--) {
         (void)jute_long(&in);
@@ -147,10 +182,10 @@ enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *ima
     if (err == ERR_OK) {
         err = take_acls(&in, &image->scratch, &acls);
     }
-    path = jute_bytes(&in);
+    struct jute_bytes path = jute_bytes(&in);
     while (err == ERR_OK && !in.bad && !(path.len == 1 && path.data[0] == '/')) {
         err = take_node(&in, &acls, &path, image);
         path = jute_bytes(&in);
     }
-    return err != ERR_OK ? err : is_whole(&in, bytes, &image->scratch) ? ERR_OK : ERR_MALFORMED;
+    return err == ERR_OK && !is_whole(&in, bytes, &image->scratch) ? ERR_MALFORMED : err;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decompresses files into the scratch. zlib reads both plain and gzip files.
+ * Decompresses files into the scratch (zookeeper.snapshot.compression.method). zlib reads both plain and gzip files.
  *
  * Java's snappy library writes a header of 16 bytes, then for each block its compressed length
  * (be32) and its compressed bytes.
  */
-#include "fs/zookeeper/unpack.h"
+#include "fs/zookeeper/files.h"
 
 #include <errno.h>
 #include <stdbool.h>
@@ -44,12 +44,6 @@ static enum err sink_reserve(struct sink *sink, size_t len, uint8_t **out)
     return err;
 }
 
-static void sink_end(struct sink *sink, struct jute_bytes *out)
-{
-    scratch_return(sink->scratch, (sink->room - sink->len) / 16 * 16);
-    *out = (struct jute_bytes){.data = sink->begin, .len = sink->len};
-}
-
 static enum err read_gzip(gzFile file, struct sink *sink)
 {
     int count = 1;
@@ -77,13 +71,12 @@ static enum err unpack_block(const struct buffer *packed, struct sink *sink)
     const char *bytes = (const char *)packed->data;
     uint8_t *room = NULL;
     size_t len = 0;
-    enum err err = ERR_OK;
 
     if (snappy_uncompressed_length(bytes, packed->len, &len) != SNAPPY_OK ||
         len > BLOCK_BYTES_MAX) {
         return ERR_MALFORMED;
     }
-    err = sink_reserve(sink, len, &room);
+    enum err err = sink_reserve(sink, len, &room);
     if (err == ERR_OK && snappy_uncompress(bytes, packed->len, (char *)room, &len) != SNAPPY_OK) {
         return ERR_MALFORMED;
     }
@@ -128,18 +121,17 @@ static enum err read_snappy(gzFile file, struct sink *sink)
     return err;
 }
 
-enum err unpack_file(const char *path, struct scratch *scratch, struct jute_bytes *out)
+enum err files_unpack(const char *path, struct scratch *scratch, struct jute_bytes *out)
 {
     gzFile file = gzopen(path, "re");
     struct sink sink = {.scratch = scratch};
-    enum err err = ERR_OK;
 
-    *out = (struct jute_bytes){0};
     if (file == NULL) {
         return err_from_errno(errno);
     }
-    err = is_snappy(file) ? read_snappy(file, &sink) : read_gzip(file, &sink);
-    sink_end(&sink, out);
+    enum err err = is_snappy(file) ? read_snappy(file, &sink) : read_gzip(file, &sink);
+    scratch_return(scratch, (sink.room - sink.len) / 16 * 16);
+    *out = (struct jute_bytes){.data = sink.begin, .len = sink.len};
     (void)gzclose(file);
     return err;
 }

@@ -20,9 +20,7 @@
 #include "common/disk.h"
 #include "common/table.h"
 #include "fs/zookeeper/files.h"
-#include "fs/zookeeper/record.h"
 
-#define OPEN_ACL (-1) /* the number of the open ACL, which is not in the table */
 /* Size of the cache of numbered ACLs. An evicted ACL gets a new number when it recurs, which ZooKeeper allows. */
 #define ACLS_KNOWN 1024u
 #define COPY_BYTES (256u * 1024)
@@ -31,7 +29,6 @@
 struct known_acl {
     UT_hash_handle hh; /* by the bytes of the list */
     int64_t number;
-    size_t len;
     uint8_t acl[];
 };
 
@@ -62,6 +59,22 @@ static enum err put(struct files_writer *writer, FILE *file)
 
 /* ---- ACLs ---- */
 
+static void put_acl(struct jute_out *out, const struct buffer *acl)
+{
+    struct acl_line line;
+    int32_t count = 0;
+
+    for (size_t at = 0; acl_next(acl->data, acl->len, &at, &line);) {
+        count++;
+    }
+    jute_put_int(out, count);
+    for (size_t at = 0; acl_next(acl->data, acl->len, &at, &line);) {
+        jute_put_int(out, (int32_t)line.perms);
+        jute_put_bytes(out, line.scheme, line.scheme_len);
+        jute_put_bytes(out, line.id, line.id_len);
+    }
+}
+
 static void forget_acls(struct files_writer *writer)
 {
     struct known_acl *acl = NULL;
@@ -85,9 +98,8 @@ static enum err add_acl(struct files_writer *writer, const struct buffer *list, 
         forget_acls(writer);
     }
     acl->number = number;
-    acl->len = list->len;
     memcpy(acl->acl, list->data, list->len);
-    HASH_ADD_KEYPTR(hh, writer->known, acl->acl, acl->len, acl);
+    HASH_ADD_KEYPTR(hh, writer->known, acl->acl, list->len, acl);
     if (acl->hh.tbl == NULL) {
         free(acl);
         return ERR_MEMORY;
@@ -98,9 +110,8 @@ static enum err add_acl(struct files_writer *writer, const struct buffer *list, 
 static enum err number_of_acl(struct files_writer *writer, const struct buffer *list, int64_t *out)
 {
     const struct known_acl *known = NULL;
-    enum err err = ERR_OK;
 
-    *out = OPEN_ACL;
+    *out = FILES_OPEN_ACL;
     if (acl_is_open(list->data, list->len)) {
         return ERR_OK;
     }
@@ -111,8 +122,8 @@ static enum err number_of_acl(struct files_writer *writer, const struct buffer *
     }
     *out = ++writer->acl_count;
     jute_put_long(&writer->out, *out);
-    record_put_acl(&writer->out, list);
-    err = put(writer, writer->acls);
+    put_acl(&writer->out, list);
+    enum err err = put(writer, writer->acls);
     return err == ERR_OK ? add_acl(writer, list, *out) : err;
 }
 
@@ -123,7 +134,7 @@ enum err files_write_node(struct files_writer *writer, const char *path,
                           const struct image_stat *stat)
 {
     struct jute_out *out = &writer->out;
-    int64_t number = OPEN_ACL;
+    int64_t number = FILES_OPEN_ACL;
     enum err err = number_of_acl(writer, acl, &number);
 
     if (err != ERR_OK) {
@@ -163,9 +174,12 @@ static enum err put_part(struct files_writer *writer, FILE *from, FILE *to, uLon
 
     while (err == ERR_OK && count > 0) {
         uint8_t *room = buffer_reserve(&writer->record, COPY_BYTES);
-        count = room != NULL ? fread(room, 1, COPY_BYTES, from) : 0;
+        if (room == NULL) {
+            return ERR_MEMORY;
+        }
+        count = fread(room, 1, COPY_BYTES, from);
         writer->record.len = count;
-        err = room == NULL ? ERR_MEMORY : ferror(from) != 0 ? ERR_IO : put_summed(writer, to, sum);
+        err = ferror(from) != 0 ? ERR_IO : put_summed(writer, to, sum);
     }
     return err;
 }
@@ -174,14 +188,13 @@ static enum err put_snapshot(struct files_writer *writer, FILE *to)
 {
     struct jute_out *out = &writer->out;
     uLong sum = adler32_z(0, NULL, 0);
-    enum err err = ERR_OK;
 
     jute_put_int(out, (int32_t)get_be32((const uint8_t *)"ZKSN"));
-    jute_put_int(out, RECORD_VERSION);
+    jute_put_int(out, FILES_VERSION);
     jute_put_long(out, -1);
     jute_put_int(out, 0 /* sessions */);
     jute_put_int(out, writer->acl_count);
-    err = put_summed(writer, to, &sum);
+    enum err err = put_summed(writer, to, &sum);
     if (err == ERR_OK) {
         err = put_part(writer, writer->acls, to, &sum);
     }
@@ -194,10 +207,7 @@ static enum err put_snapshot(struct files_writer *writer, FILE *to)
     }
     jute_put_long(out, (int64_t)sum);
     jute_put_bytes(out, "/", 1);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return put(writer, to);
+    return err == ERR_OK ? put(writer, to) : err;
 }
 
 static enum err write_file(struct files_writer *writer, const char *path)
@@ -219,16 +229,9 @@ static enum err write_file(struct files_writer *writer, const char *path)
 
 static FILE *open_part(const struct files_writer *writer)
 {
-    char name[PATH_MAX + 32];
-    int fd = -1;
+    int fd = scratch_open_unlinked(writer->version);
 
-    (void)snprintf(name, sizeof(name), "%s/part-XXXXXX", writer->version);
-    fd = mkostemp(name, O_CLOEXEC);
-    if (fd < 0) {
-        return NULL;
-    }
-    (void)unlink(name);
-    return fdopen(fd, "w+");
+    return fd >= 0 ? fdopen(fd, "w+") : NULL;
 }
 
 enum err files_write_begin(const char *folder, struct files_writer **out, struct buffer *error)
@@ -294,19 +297,13 @@ enum err files_write_end(struct files_writer *writer, uint64_t zxid, struct buff
 {
     char path[PATH_MAX + 64];
     char part[PATH_MAX + 72];
-    enum err err = ERR_OK;
 
     (void)snprintf(path, sizeof(path), "%s/snapshot.%" PRIx64, writer->version, zxid);
     (void)snprintf(part, sizeof(part), "%s.part", path);
-    err = write_file(writer, part);
-    if (err == ERR_OK && rename(part, path) != 0) {
+    enum err err = write_file(writer, part);
+    if (err == ERR_OK && (rename(part, path) != 0 || disk_sync(writer->version) != 0 ||
+                          disk_sync(writer->folder) != 0)) {
         err = err_from_errno(errno);
-    }
-    if (err == ERR_OK) {
-        err = disk_err(disk_sync(writer->version));
-    }
-    if (err == ERR_OK) {
-        err = disk_err(disk_sync(writer->folder));
     }
     if (err != ERR_OK) {
         (void)buffer_printf(error, "%s: %s", path, err_text(err));
