@@ -6,108 +6,61 @@
  */
 #include "server/tree/tree.h"
 
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/check.h"
-#include "common/version.h"
-#include "server/tree/tree_inherit.h"
-#include "server/tree/tree_internal.h"
 #include "server/tree/tree_lock.h"
-#include "server/tree/tree_patch.h"
 #include "server/tree/tree_posix_acl.h"
 
-/* Formats of the state row. The newest is written; data folders of older releases may hold the others. */
-#define STATE_FORMAT_BASE  1u
-#define STATE_FORMAT_LEVEL 2u
-#define STATE_FORMAT_OWNED 3u
-#define ROOT_MODE          0755u
+#define ROOT_MODE 0755u
 
-enum state_offset {
-    STATE_VERSION_OF_FORMAT = 0,
-    STATE_INDEX = 1,
-    STATE_TERM = 9,
-    STATE_TIME = 17,
-    STATE_DIGEST = 25,
-    STATE_NEXT_INO = 33,
-    STATE_NODE_COUNT = 41,
-    STATE_DATA_BYTES = 49,
-    STATE_SESSION_COUNT = 57,
-    STATE_ROW_BYTES_BASE = 65,
-    STATE_FEATURE_LEVEL = 65,
-    STATE_ROW_BYTES_LEVEL = 69,
-    STATE_OWNED_COUNT = 69,
-    STATE_ROW_BYTES = 77,
+/* The state row is a format byte and these fields. Data folders of older releases may hold format 1, which ends before
+ * feature_level, or format 2, which ends before owned_count. */
+#define STATE_FORMAT    3u
+#define STATE_ROW_BYTES 77u
+
+static const size_t state_row_bytes[] = {[1] = 65, [2] = 69, [STATE_FORMAT] = STATE_ROW_BYTES};
+
+static const struct row_field state_fields[] = {
+    ROW_FIELD(tree, index, 8),
+    ROW_FIELD(tree, term, 8),
+    ROW_FIELD(tree, time_ns, 8),
+    ROW_FIELD(tree, digest, 8),
+    ROW_FIELD(tree, next_ino, 8),
+    ROW_FIELD(tree, node_count, 8),
+    ROW_FIELD(tree, data_bytes, 8),
+    ROW_FIELD(tree, session_count, 8),
+    ROW_FIELD(tree, feature_level, 4),
+    ROW_FIELD(tree, owned_count, 8),
+    {0},
 };
-
-static size_t state_row_bytes(uint8_t format)
-{
-    CHECK(format >= STATE_FORMAT_BASE && format <= STATE_FORMAT_OWNED);
-    return format == STATE_FORMAT_BASE    ? STATE_ROW_BYTES_BASE
-           : format == STATE_FORMAT_LEVEL ? STATE_ROW_BYTES_LEVEL
-                                          : STATE_ROW_BYTES;
-}
 
 /* ---- state ---- */
 
 /* The digest does not cover the state row, because that row contains the digest. */
 void tree_state_store(struct tree *tree)
 {
-    struct row_key key = key_of_state();
-    uint8_t row[STATE_ROW_BYTES];
+    uint8_t row[STATE_ROW_BYTES] = {STATE_FORMAT};
 
-    row[STATE_VERSION_OF_FORMAT] = STATE_FORMAT_OWNED;
-    put_be64(row + STATE_INDEX, tree->index);
-    put_be64(row + STATE_TERM, tree->term);
-    put_be64(row + STATE_TIME, (uint64_t)tree->time_ns);
-    put_be64(row + STATE_DIGEST, tree->digest);
-    put_be64(row + STATE_NEXT_INO, tree->next_ino);
-    put_be64(row + STATE_NODE_COUNT, tree->node_count);
-    put_be64(row + STATE_DATA_BYTES, tree->data_bytes);
-    put_be64(row + STATE_SESSION_COUNT, tree->session_count);
-    put_be32(row + STATE_FEATURE_LEVEL, tree->feature_level);
-    put_be64(row + STATE_OWNED_COUNT, tree->owned_count);
-    tree->kv.put(tree->kv.context, key.bytes, key.len, row, sizeof(row));
+    fields_encode(state_fields, tree, row + 1);
+    row_put_local(tree, STATE_KEY, row, sizeof(row));
 }
 
-/* Validates a state row and returns its format. */
-static uint8_t state_check(const struct buffer *row)
+static void state_check(const struct buffer *row)
 {
-    CHECK_OP(row->len, >=, STATE_ROW_BYTES_BASE);
-    CHECK_OP(row->len, ==, state_row_bytes(row->data[STATE_VERSION_OF_FORMAT]));
-    return row->data[STATE_VERSION_OF_FORMAT];
+    CHECK(row->len != 0 && row->data[0] <= STATE_FORMAT);
+    CHECK_OP(row->len, ==, state_row_bytes[row->data[0]]);
 }
 
-static bool state_load(struct tree *tree)
+/* Reads the state row. An empty kv gets the root and a state row, which are the same on every replica. */
+static void state_load(struct tree *tree)
 {
-    struct row_key key = key_of_state();
-    const uint8_t *row = NULL;
-    uint8_t format = 0;
-
-    if (!row_get(tree, &key, &tree->scratch.value)) {
-        return false;
-    }
-    row = tree->scratch.value.data;
-    format = state_check(&tree->scratch.value);
-    tree->index = get_be64(row + STATE_INDEX);
-    tree->term = get_be64(row + STATE_TERM);
-    tree->time_ns = (int64_t)get_be64(row + STATE_TIME);
-    tree->digest = get_be64(row + STATE_DIGEST);
-    tree->next_ino = get_be64(row + STATE_NEXT_INO);
-    tree->node_count = get_be64(row + STATE_NODE_COUNT);
-    tree->data_bytes = get_be64(row + STATE_DATA_BYTES);
-    tree->session_count = get_be64(row + STATE_SESSION_COUNT);
-    tree->feature_level =
-        format != STATE_FORMAT_BASE ? get_be32(row + STATE_FEATURE_LEVEL) : FEATURE_BASE;
-    tree->owned_count = format == STATE_FORMAT_OWNED ? get_be64(row + STATE_OWNED_COUNT) : 0;
-    return true;
-}
-
-/* Writes the rows of an empty tree, which are the same on every replica. */
-static void found(struct tree *tree)
-{
+    const struct buffer *row = row_read(tree, STATE_KEY);
     struct node *root = tree->scratch.at.node;
 
+    tree->feature_level = FEATURE_BASE;
+    if (row != NULL) {
+        state_check(row);
+        fields_decode(state_fields, row->data + 1, row->len - 1, tree);
+        return;
+    }
     node_init(root, NULL, 0);
     root->attr = (struct node_attr){
         .ino = ROOT_INO, .kind = NODE_DIR, .mode = ROOT_MODE, .links = 1, .native = true};
@@ -115,7 +68,6 @@ static void found(struct tree *tree)
     tree->digest = 0;
     tree->next_ino = ROOT_INO + 1;
     tree->node_count = 1;
-    tree->feature_level = FEATURE_BASE;
     tree_state_store(tree);
 }
 
@@ -133,12 +85,10 @@ struct tree *tree_new(const struct kv *kv)
     tree->absent = absent;
     place_init(&tree->scratch.at);
     place_init(&tree->scratch.to);
-    if (!state_load(tree)) {
-        found(tree);
-    }
+    state_load(tree);
     quotas_load(tree);
     histories_load(tree);
-    inherit_load(tree);
+    tree->has_vacated = row_has_prefix(tree, (struct row_key){.len = 1, .bytes = {VACATED_ROW}});
     sessions_load(tree);
     locks_load(tree);
     zxid_bases_load(tree);
@@ -151,30 +101,40 @@ void tree_free(struct tree *tree)
     if (tree == NULL) {
         return;
     }
+    struct tree_scratch *scratch = &tree->scratch;
+    struct buffer *buffers[] = {
+        &scratch->value,
+        &scratch->large,
+        &scratch->data,
+        &scratch->part,
+        &scratch->acl,
+        &scratch->list,
+        &scratch->at.slots[0].row,
+        &scratch->at.slots[1].row,
+        &scratch->to.slots[0].row,
+        &scratch->to.slots[1].row,
+        &scratch->walker.row,
+        &tree->output.grants,
+        &tree->output.gone_acls,
+        &tree->links.names,
+        &tree->links.bytes,
+        &tree->links.row,
+        &tree->zk_quota_memory.names,
+        &tree->zk_quota_memory.charges,
+        &tree->path_cache.path,
+        &tree->histories.row,
+    };
+
     patch_drop(tree);
     multi_drop(tree);
-    histories_done(tree);
+    past_forget_added(tree);
+    tree_event_done(tree);
+    for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
+        buffer_done(buffers[i]);
+    }
     wire_free(tree->command != NULL ? &tree->command->base : NULL);
     free(tree->absent);
     free(tree->output.parts);
-    buffer_done(&tree->output.grants);
-    buffer_done(&tree->scratch.value);
-    buffer_done(&tree->scratch.large);
-    buffer_done(&tree->scratch.data);
-    buffer_done(&tree->scratch.list);
-    buffer_done(&tree->zk_quota_memory.names);
-    buffer_done(&tree->links.names);
-    buffer_done(&tree->links.bytes);
-    buffer_done(&tree->links.row);
-    buffer_done(&tree->zk_quota_memory.charges);
-    buffer_done(&tree->scratch.part);
-    buffer_done(&tree->scratch.acl);
-    buffer_done(&tree->output.gone_acls);
-    place_done(&tree->scratch.at);
-    place_done(&tree->scratch.to);
-    buffer_done(&tree->path_cache.path);
-    node_done(&tree->scratch.walker);
-    tree_event_done(tree);
     free(tree);
 }
 
@@ -210,13 +170,13 @@ uint32_t tree_feature_level(const struct tree *tree)
 
 uint64_t tree_durable_index(struct tree *tree)
 {
-    struct row_key key = key_of_state();
+    struct buffer *row = &tree->scratch.value;
 
-    if (!tree->kv.get_durable(tree->kv.context, key.bytes, key.len, &tree->scratch.value)) {
+    if (!tree->kv.get_durable(tree->kv.context, STATE_KEY.bytes, STATE_KEY.len, row)) {
         return 0;
     }
-    (void)state_check(&tree->scratch.value);
-    return get_be64((const uint8_t *)tree->scratch.value.data + STATE_INDEX);
+    state_check(row);
+    return get_be64(row->data + 1);
 }
 
 bool tree_has_quotas(const struct tree *tree)
@@ -241,25 +201,12 @@ uint64_t tree_owned_count(const struct tree *tree)
 
 void tree_members_set(struct tree *tree, uint64_t index, const uint8_t *data, size_t len)
 {
-    struct row_key key = key_of_members();
-
-    buffer_clear(&tree->scratch.value);
-    CHECK(buffer_append_be64(&tree->scratch.value, index) == ERR_OK);
-    CHECK(buffer_append(&tree->scratch.value, data, len) == ERR_OK);
-    row_put(tree, &key, tree->scratch.value.data, tree->scratch.value.len);
+    row_put_numbered(tree, MEMBERS_KEY, index, name_of(data, len));
 }
 
 bool tree_members_get(struct tree *tree, uint64_t *out_index, struct buffer *out)
 {
-    struct row_key key = key_of_members();
-
-    if (!row_get(tree, &key, out)) {
-        return false;
-    }
-    CHECK_OP(out->len, >=, 8);
-    *out_index = get_be64(out->data);
-    buffer_consume(out, 8);
-    return true;
+    return row_get_numbered(tree, MEMBERS_KEY, out_index, out);
 }
 
 /* ---- reads ---- */
@@ -271,19 +218,15 @@ enum err tree_lookup(struct tree *tree, const struct tree_address *at,
     struct place *place = &tree->scratch.at;
     enum err err = place_find(tree, at, who, place);
 
-    if (parent_attr != NULL) {
-        *parent_attr = (struct node_attr){.ino = UINT64_MAX};
-    }
-    if (parent_attr != NULL && at->zxid == 0) {
-        if (err == ERR_OK) {
-            place_load_parent(tree, place);
-        }
-        if ((err == ERR_OK || err == ERR_NO_NODE) && place->has_parent) {
-            *parent_attr = place->parent->attr;
-        }
-    }
     if (err == ERR_OK) {
         *out = place->node->attr;
+    }
+    if (parent_attr != NULL) {
+        if (err == ERR_OK && at->zxid == 0) {
+            place_load_parent(tree, place);
+        }
+        bool is_known = at->zxid == 0 && (err == ERR_OK || err == ERR_NO_NODE) && place->has_parent;
+        *parent_attr = is_known ? place->parent->attr : (struct node_attr){.ino = UINT64_MAX};
     }
     return err;
 }
@@ -315,10 +258,9 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
                    struct node_attr *out_attr, struct buffer *out)
 {
     struct place *place = &tree->scratch.at;
-    const struct node_attr *attr = NULL;
     enum err err = find_readable(tree, at, who, place);
 
-    attr = &place->node->attr;
+    const struct node_attr *attr = &place->node->attr;
     /* A directory's data counts as a file inside it, so it needs search permission. */
     if (err == ERR_OK && attr->kind == NODE_DIR && attr->data_bytes != 0 &&
         who->zookeeper_len != 0) {
@@ -331,10 +273,7 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
     if (offset >= attr->data_bytes) {
         return ERR_OK;
     }
-    if (bytes_max > attr->data_bytes - offset) {
-        bytes_max = attr->data_bytes - offset;
-    }
-    return data_read(tree, place->node, offset, bytes_max, out);
+    return data_read(tree, place->node, offset, MIN(bytes_max, attr->data_bytes - offset), out);
 }
 
 enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
@@ -342,8 +281,6 @@ enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
                      struct node_attr *out_attr, struct buffer *out_holder)
 {
     struct place *place = &tree->scratch.at;
-    const uint8_t *holder = NULL;
-    size_t holder_len = 0;
     enum err err = find_readable(tree, at, who, place);
 
     buffer_clear(out_holder);
@@ -358,15 +295,13 @@ enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
     }
     *out_attr = place->node->attr;
     xattrs_each(tree, out_attr, who->trusted ? XATTRS_ALL : XATTRS_OPEN, each, arg);
-    holder = node_holder(place->node, &holder_len);
-    return buffer_append(out_holder, holder, holder_len);
+    struct node_name holder = node_holder(place->node);
+    return buffer_append(out_holder, holder.bytes, holder.len);
 }
 
 enum err tree_writer(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct buffer *out, int64_t *out_time_ns)
 {
-    const uint8_t *writer = NULL;
-    size_t len = 0;
     enum err err = find_readable(tree, at, who, &tree->scratch.at);
 
     buffer_clear(out);
@@ -374,8 +309,8 @@ enum err tree_writer(struct tree *tree, const struct tree_address *at,
     if (err != ERR_OK) {
         return err;
     }
-    writer = node_writer(tree->scratch.at.node, &len, out_time_ns);
-    return buffer_append(out, writer, len);
+    struct node_name writer = node_writer(tree->scratch.at.node, out_time_ns);
+    return buffer_append(out, writer.bytes, writer.len);
 }
 
 /* A listing in progress. */
@@ -383,25 +318,20 @@ struct children {
     struct tree *tree;
     tree_child_fn *each;
     void *arg;
-    uint64_t parent;
     uint64_t cookie; /* cookie of the previous child */
-    bool stopped;
 };
 
-static bool child_found(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                        size_t value_len)
+static bool child_found(void *arg, const struct row *row)
 {
     struct children *children = arg;
-    uint64_t cookie = key_cookie(key, key_len);
-    bool same = cookie == children->cookie;
-    size_t name_len = 0;
-    const uint8_t *name = key_name(key, key_len, &name_len);
+    struct node_name name = row_name(row);
+    uint64_t previous = children->cookie;
     struct node_attr attr;
 
-    link_child_attr(children->tree, children->parent, value, value_len, &attr);
-    children->cookie = cookie;
-    children->stopped = !children->each(children->arg, name, name_len, cookie, same, &attr);
-    return !children->stopped;
+    link_child_attr(children->tree, get_be64(row->key + 1), row->value, row->value_len, &attr);
+    children->cookie = row_second(row);
+    return children->each(children->arg, name.bytes, name.len, children->cookie,
+                          children->cookie == previous, &attr);
 }
 
 /* NOLINTNEXTLINE(readability-function-size): the address, the reader and two results of a read. */
@@ -425,13 +355,9 @@ enum err tree_children(struct tree *tree, const struct tree_address *at,
         return err;
     }
     *out_attr = place->node->attr;
-    children.parent = place->node->attr.ino;
-    if (cookie < UINT64_MAX) {
-        CHECK(at->zxid == 0); /* see tree_past_children */
-        struct row_key key = key_of_children(children.parent, cookie + 1);
-        row_scan(tree, &key, 9, child_found, &children);
-    }
-    *out_end = !children.stopped;
+    CHECK(cookie == UINT64_MAX || at->zxid == 0); /* see tree_past_children */
+    *out_end = cookie == UINT64_MAX ||
+               row_scan_children(tree, out_attr->ino, cookie + 1, child_found, &children);
     return ERR_OK;
 }
 
@@ -439,37 +365,19 @@ enum err tree_children(struct tree *tree, const struct tree_address *at,
 struct child_names {
     tree_child_name_fn *each;
     void *arg;
-    bool stopped;
 };
 
-static bool name_found(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                       size_t value_len)
+static bool name_found(void *arg, const struct row *row)
 {
-    struct child_names *names = arg;
-    struct node_name name;
+    const struct child_names *names = arg;
 
-    (void)value;
-    (void)value_len;
-    name.bytes = key_name(key, key_len, &name.len);
-    names->stopped = !names->each(names->arg, name, key_cookie(key, key_len));
-    return !names->stopped;
+    return names->each(names->arg, row_name(row), row_second(row));
 }
 
 bool tree_child_names(struct tree *tree, uint64_t dir, uint64_t cookie, tree_child_name_fn *each,
                       void *arg)
 {
-    struct child_names names = {.each = each, .arg = arg};
-    struct row_key key = key_of_children(dir, cookie + 1);
-
-    row_scan(tree, &key, 9, name_found, &names);
-    return !names.stopped;
-}
-
-uint64_t tree_cookie(struct node_name name)
-{
-    struct row_key key = key_of_child(ROOT_INO, name.bytes, name.len);
-
-    return get_be64(key.bytes + 9);
+    return row_scan_children(tree, dir, cookie + 1, name_found, &(struct child_names){each, arg});
 }
 
 struct tree_moment tree_now(const struct tree *tree)
@@ -485,37 +393,24 @@ bool tree_was_named(const struct tree_moment *then, uint64_t ino, uint64_t moved
 enum err tree_path(struct tree *tree, uint64_t ino, struct buffer *out)
 {
     struct place *place = &tree->scratch.at;
-    uint64_t steps = 0;
-    size_t len = 0;
-    uint8_t *to = NULL;
 
     buffer_clear(out);
-    place_init(place);
-    if (!node_load(tree, ino, place->node)) {
+    if (!place_load(tree, ino, place)) {
         return ERR_STALE;
     }
-    /* Walk up to the root, prepending each name. */
-    while (place->node->attr.ino != ROOT_INO) {
-        const struct node_name *name = &place->node->name;
-        CHECK_OP(steps++, <=, tree->node_count);
-        if (buffer_reserve(out, name->len + 1u) == NULL) {
+    for (uint64_t steps = 0; place->node->attr.ino != ROOT_INO; steps++) {
+        CHECK_OP(steps, <=, tree->node_count);
+        if (!path_prepend(out, place->node->name)) {
             return ERR_MEMORY;
         }
-        memmove(out->data + name->len + 1u, out->data, out->len);
-        out->data[0] = '/';
-        memcpy(out->data + 1, name->bytes, name->len);
-        out->len += name->len + 1u;
         CHECK(node_load(tree, place->node->attr.parent, place->node));
     }
-    len = out->len != 0 ? out->len : 1;
-    to = buffer_reserve(out, 2);
-    if (to == NULL) {
+    if (buffer_reserve(out, 2) == NULL) {
         return ERR_MEMORY;
     }
     if (out->len == 0) {
-        to[0] = '/';
+        out->data[out->len++] = '/';
     }
-    out->len = len;
-    out->data[len] = '\0';
+    out->data[out->len] = '\0';
     return ERR_OK;
 }

@@ -8,18 +8,15 @@
  * Invariant: the filter contains every name of the directory dirs[i] whose cookie is below dirs[i].known. It may also
  * match removed names and names of other directories. After a match, the lookup asks the store.
  */
-#include <stdlib.h>
-#include <string.h>
-
 #include "server/tree/tree_internal.h"
 
-#define BLOCK_WORDS  8u /* one CPU cache line, which holds all bits of a name */
-#define BLOCKS       (1u << 15)
-#define BITS_OF_NAME 4u
-#define NAMES_MAX    (BLOCKS * BLOCK_WORDS * 8u) /* eight bits per name: one false positive in 40 */
-#define DIRS         1024u
-#define MISSES_BUSY  32u /* misses that make a directory busy */
-#define LEARNED_ONCE 64u /* names loaded per miss */
+#define BLOCK_WORDS    8u /* one CPU cache line, which holds all bits of a name */
+#define BLOCKS         (1u << 15)
+#define BITS_OF_NAME   4u
+#define NAMES_MAX      (BLOCKS * BLOCK_WORDS * 8u) /* eight bits per name: one false positive in 40 */
+#define DIRS           1024u
+#define MISSES_BUSY    32u /* misses that make a directory busy */
+#define NAMES_PER_MISS 64u /* names loaded per miss */
 
 struct absent_dir {
     uint64_t ino;
@@ -31,7 +28,7 @@ struct absent_dir {
 struct absent {
     struct absent_dir dirs[DIRS]; /* direct-mapped by ino */
     uint64_t names;               /* number of names in the filter */
-    uint64_t rest;                /* misses to skip before loading names again */
+    uint64_t pause;               /* misses to skip before loading names again */
     uint64_t filter[BLOCKS][BLOCK_WORDS];
 };
 
@@ -82,33 +79,21 @@ static void filter_add(struct absent *absent, uint64_t hash)
 
 /* ---- The directories ---- */
 
-static bool learn_name(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                       size_t value_len)
+static bool load_name(void *arg, const struct row *row)
 {
     struct filling *filling = arg;
 
-    (void)key_len;
-    (void)value;
-    (void)value_len;
-    filter_add(filling->absent, hash_of(key));
-    filling->known = get_be64(key + 9);
-    return ++filling->count < LEARNED_ONCE;
+    filter_add(filling->absent, hash_of(row->key));
+    filling->known = row_second(row);
+    return ++filling->count < NAMES_PER_MISS;
 }
 
-static void learn(struct tree *tree, struct absent_dir *dir)
+static void load_names(struct tree *tree, struct absent_dir *dir)
 {
-    struct row_key from = key_of_children(dir->ino, dir->known);
     struct filling filling = {.absent = tree->absent};
+    bool is_complete = row_scan_children(tree, dir->ino, dir->known, load_name, &filling);
 
-    row_scan(tree, &from, 9, learn_name, &filling);
-    dir->known = filling.count < LEARNED_ONCE ? UINT64_MAX : filling.known;
-}
-
-/* Clears the full filter, and pauses loading long enough for a refill to pay off. */
-static void forget_all(struct absent *absent)
-{
-    memset(absent, 0, sizeof(*absent));
-    absent->rest = NAMES_MAX;
+    dir->known = is_complete ? UINT64_MAX : filling.known;
 }
 
 bool absent_is(struct tree *tree, const struct row_key *key)
@@ -130,8 +115,8 @@ void absent_missed(struct tree *tree, const struct row_key *key)
     struct absent *absent = tree->absent;
     struct absent_dir *dir = &absent->dirs[ino % DIRS];
 
-    if (absent->rest > 0) {
-        absent->rest--;
+    if (absent->pause > 0) {
+        absent->pause--;
     } else if (dir->ino != ino && dir->misses > 0) {
         dir->misses--;
     } else if (dir->ino != ino) {
@@ -139,12 +124,14 @@ void absent_missed(struct tree *tree, const struct row_key *key)
     } else if (dir->misses < MISSES_BUSY) {
         dir->misses++;
     } else if (absent->names >= NAMES_MAX) {
-        forget_all(absent);
+        /* Clear the full filter, and pause loading long enough for a refill to pay off. */
+        memset(absent, 0, sizeof(*absent));
+        absent->pause = NAMES_MAX;
     } else if (get_be64(key->bytes + 9) >= dir->known && tree->draft == NULL &&
                tree->multi == NULL) {
         /* Never load names during a transaction. The scan would miss the names that the transaction has removed, and a
          * rollback would restore them. */
-        learn(tree, dir);
+        load_names(tree, dir);
     }
 }
 

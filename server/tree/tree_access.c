@@ -5,22 +5,17 @@
  * A trusted identity may do everything, because the kernel of its host has already checked. For all other identities
  * uid 0 has no privileges. The rules for ZooKeeper clients are in tree_acl.h.
  */
-#include "common/check.h"
-#include "common/version.h"
 #include "server/tree/tree_internal.h"
 #include "server/tree/tree_posix_acl.h"
 
 bool access_in_group(const struct tree_identity *who, uint32_t gid)
 {
-    if (who->gid == gid) {
-        return true;
+    bool is_member = who->gid == gid;
+
+    for (size_t i = 0; i < who->group_count && !is_member; i++) {
+        is_member = who->groups[i] == gid;
     }
-    for (size_t i = 0; i < who->group_count; i++) {
-        if (who->groups[i] == gid) {
-            return true;
-        }
-    }
-    return false;
+    return is_member;
 }
 
 /* True if the POSIX checks do not apply to this identity. */
@@ -78,18 +73,13 @@ enum err access_check_removal(struct tree *tree, const struct node_attr *parent,
                               const struct node_attr *node, const struct tree_identity *who)
 {
     enum err err = access_check(tree, parent, who, ACCESS_WRITE | ACCESS_SEARCH);
+    bool is_protected = (parent->mode & MODE_STICKY) != 0 && !access_is_owner(parent, who) &&
+                        !access_is_owner(node, who);
 
-    if (err != ERR_OK) {
-        return err;
-    }
-    if ((parent->mode & MODE_STICKY) != 0 && !access_is_owner(parent, who) &&
-        !access_is_owner(node, who)) {
-        return ERR_PERM;
-    }
-    return ERR_OK;
+    return err == ERR_OK && is_protected ? ERR_PERM : err;
 }
 
-/* Search permission on this directory and all above. */
+/* Checks search permission on this directory and its ancestors. */
 static enum err check_ancestors(struct tree *tree, uint64_t dir, const struct tree_identity *who)
 {
     struct node *node = &tree->scratch.walker;
@@ -111,7 +101,6 @@ enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tr
 {
     uint64_t parent = ROOT_INO;
     size_t count = 0;
-    enum err err = ERR_OK;
 
     if (access_is_free(who) || ino == ROOT_INO) {
         return ERR_OK;
@@ -119,7 +108,7 @@ enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tr
     if (!node_parent(tree, ino, &parent)) {
         return ERR_STALE;
     }
-    err = check_ancestors(tree, parent, who);
+    enum err err = check_ancestors(tree, parent, who);
     if (err != ERR_OK) {
         CHECK(node_load(tree, ino, &tree->scratch.walker));
         count = link_names(tree, &tree->scratch.walker);

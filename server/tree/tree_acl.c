@@ -8,27 +8,20 @@
  * Invariant: a node has an 'A' row exactly while has_acl is set. An open ACL is stored only where it has a different
  * effect from no ACL.
  */
-#include <string.h>
-
-#include "common/check.h"
-#include "common/version.h"
 #include "server/tree/tree_internal.h"
 #include "server/tree/tree_posix_acl.h"
-
-#define MODE_READ 0044u /* read bits of group and others */
 
 /* ---- matching ---- */
 
 static bool matches(const struct acl_line *who, const struct acl_line *acl)
 {
-    if (who->scheme_len != acl->scheme_len ||
-        memcmp(who->scheme, acl->scheme, acl->scheme_len) != 0) {
+    if (!name_equals(name_of(who->scheme, who->scheme_len),
+                     name_of(acl->scheme, acl->scheme_len))) {
         return false;
     }
-    if (acl_is_scheme(acl, "ip")) {
-        return acl_is_in_network(who, acl);
-    }
-    return who->id_len == acl->id_len && memcmp(who->id, acl->id, acl->id_len) == 0;
+    return acl_is_scheme(acl, "ip")
+               ? acl_is_in_network(who, acl)
+               : name_equals(name_of(who->id, who->id_len), name_of(acl->id, acl->id_len));
 }
 
 static bool is_granted(const struct tree_identity *who, const struct acl_line *acl)
@@ -155,20 +148,18 @@ bool acl_opens_to_all(const struct node_attr *attr)
 /* Loads the node's ACL, which is valid until the next one is loaded. */
 static struct tree_guard load(struct tree *tree, const struct node_attr *attr)
 {
-    struct tree_guard guard = {.attr = attr};
-    struct row_key key = key_of_acl(attr->ino);
+    struct buffer *acl = &tree->scratch.acl;
 
-    if (attr->has_acl) {
-        CHECK(past_row_get(tree, attr, &key, &tree->scratch.acl));
-        guard.acl = tree->scratch.acl.data;
-        guard.acl_len = tree->scratch.acl.len;
+    if (!attr->has_acl) {
+        return (struct tree_guard){.attr = attr};
     }
-    return guard;
+    CHECK(past_row_get(tree, attr, key_of(ACL_ROW, attr->ino), acl));
+    return (struct tree_guard){.attr = attr, .acl = acl->data, .acl_len = acl->len};
 }
 
-static enum err check_granted(struct tree *tree, const struct node_attr *attr, bool is_granted_all)
+static enum err check_granted(struct tree *tree, const struct node_attr *attr, bool is_allowed)
 {
-    if (is_granted_all) {
+    if (is_allowed) {
         return ERR_OK;
     }
     tree->is_refused_by_mode = !attr->has_acl;
@@ -187,22 +178,20 @@ enum err tree_acl_check(struct tree *tree, const struct node_attr *attr,
 enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
                           const struct tree_identity *who)
 {
-    struct tree_guard guard;
-
     if (!is_guarded(tree, attr, who)) {
         return ERR_OK;
     }
-    guard = load(tree, attr);
+    struct tree_guard guard = load(tree, attr);
     return check_granted(tree, attr, tree_guard_opens(tree, &guard, who));
 }
 
 enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
                            const struct node_attr *node, const struct tree_identity *who)
 {
-    bool is_ours = parent->ino == ROOT_INO && !is_governed_by_acl(parent) && node->native &&
-                   is_guarded(tree, parent, who) && !is_super(who);
+    bool is_protected = parent->ino == ROOT_INO && !is_governed_by_acl(parent) && node->native &&
+                        is_guarded(tree, parent, who) && !is_super(who);
 
-    return check_granted(tree, parent, !is_ours || (perms_of_mode(parent) & ACL_DELETE) != 0);
+    return check_granted(tree, parent, !is_protected || (perms_of_mode(parent) & ACL_DELETE) != 0);
 }
 
 bool tree_refused_by_mode(const struct tree *tree, uint64_t *out_ino)
@@ -213,12 +202,11 @@ bool tree_refused_by_mode(const struct tree *tree, uint64_t *out_ino)
 
 void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_change *change)
 {
+    struct tree_guard guard = load(tree, attr);
+
     change->acl_at = tree->output.gone_acls.len;
-    if (attr->has_acl) {
-        struct tree_guard guard = load(tree, attr);
-        CHECK(buffer_append(&tree->output.gone_acls, guard.acl, guard.acl_len) == ERR_OK);
-    }
-    change->acl_len = tree->output.gone_acls.len - change->acl_at;
+    change->acl_len = guard.acl_len;
+    append(&tree->output.gone_acls, guard.acl, guard.acl_len);
 }
 
 /* ---- setting ---- */
@@ -238,22 +226,22 @@ static bool lets_all_read(const uint8_t *list, size_t len)
 
 void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len)
 {
-    struct row_key key = key_of_acl(attr->ino);
+    struct row_key key = key_of(ACL_ROW, attr->ino);
     bool differs = tree->feature_level >= FEATURE_GUARDS && attr->native && len != 0;
 
     if (differs || !acl_is_open(list, len)) {
-        past_keep(tree, attr, &key);
-        row_put(tree, &key, list, len);
+        past_keep(tree, attr, key);
+        row_put(tree, key, list, len);
         attr->has_acl = true;
     } else if (attr->has_acl) {
-        past_keep(tree, attr, &key);
-        row_remove(tree, &key);
+        past_remove(tree, attr, key);
         attr->has_acl = false;
     }
     if (!attr->native && !lets_all_read(list, len)) {
-        attr->mode &= ~MODE_READ;
+        attr->mode &= ~MODE_OTHERS_READ;
     } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
-        attr->mode |= MODE_READ; /* skipped if there is a POSIX ACL, which only users may widen */
+        attr->mode |=
+            MODE_OTHERS_READ; /* skipped if there is a POSIX ACL, which only users may widen */
     }
 }
 
@@ -262,7 +250,6 @@ enum err tree_acl(struct tree *tree, const struct tree_address *at, const struct
 {
     struct place *place = &tree->scratch.at;
     enum err err = place_find(tree, at, who, place);
-    struct tree_guard guard;
 
     buffer_clear(out);
     *out_of_mode = false;
@@ -271,7 +258,7 @@ enum err tree_acl(struct tree *tree, const struct tree_address *at, const struct
     }
     *out_attr = place->node->attr;
     if (out_attr->has_acl) {
-        guard = load(tree, out_attr);
+        struct tree_guard guard = load(tree, out_attr);
         return buffer_append(out, guard.acl, guard.acl_len);
     }
     *out_of_mode = is_guarded(tree, out_attr, who);

@@ -12,34 +12,26 @@
  *   3. A saved answer records the action, not the state of the node. Attributes, and whether a lock request still
  *      waits, are read again.
  */
-#include <string.h>
-
-#include "common/check.h"
-#include "common/version.h"
-#include "server/tree/tree_answer.h"
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_operation.h"
-#include "server/tree/tree_subtree.h"
 
 #define ANSWER_FORMAT 1u
+#define ANSWER_BYTES  28u
+#define PART_BYTES    11u
 #define SLOT_IN_ORDER 0u /* the only slot of an in-order session */
 
-enum answer_offset {
-    ANSWER_VERSION_OF_FORMAT = 0,
-    ANSWER_FLAGS = 1,
-    ANSWER_ERR = 2,
-    ANSWER_SEQUENCE = 4,
-    ANSWER_ZXID = 12,
-    ANSWER_INO = 20,
-    ANSWER_PARTS = 28, /* a transaction's part results; with FLAG_NOTE: the note */
+/* A row is the format, the flags and these fields. The results of a transaction's parts follow, or the note. */
+static const struct row_field answer_fields[] = {
+    ROW_FIELD(saved_answer, err, 2),
+    ROW_FIELD(saved_answer, sequence, 8),
+    ROW_FIELD(saved_answer, zxid, 8),
+    ROW_FIELD(saved_answer, ino, 8),
+    {0},
 };
 
-enum part_offset {
-    PART_FLAGS = 0,
-    PART_ERR = 1,
-    PART_INO = 3,
-    PART_BYTES = 11,
-};
+/* The result of a part is its flags and these fields. */
+static const struct row_field part_fields[] = {
+    ROW_FIELD(tree_part, err, 2), ROW_FIELD(tree_part, ino, 8), {0}};
 
 enum answer_flag {
     FLAG_HAS_NODE = 1,
@@ -58,6 +50,14 @@ static const uint8_t lock_flags[] = {
     [LOCK_SLOTS] = FLAG_SLOTS,
 };
 
+static struct row_key key_of_answer(uint64_t session, uint64_t sequence)
+{
+    struct row_key key = key_of(ANSWER_ROW, session);
+
+    key_append(&key, sequence % SESSION_WINDOW, 2);
+    return key;
+}
+
 static uint8_t lock_space_from_flags(uint8_t flags)
 {
     for (unsigned space = LOCK_FLOCK; space <= LOCK_SLOTS; space++) {
@@ -68,71 +68,57 @@ static uint8_t lock_space_from_flags(uint8_t flags)
     return 0;
 }
 
-/* Decodes the results of a transaction's parts, from offset ANSWER_PARTS on. */
-static void decode_parts(struct tree *tree, const struct buffer *row, struct saved_answer *out)
+/* Decodes the results of a transaction's parts. */
+static void decode_parts(struct tree *tree, struct node_name bytes, struct saved_answer *out)
 {
-    size_t bytes = row->len - ANSWER_PARTS;
-
-    CHECK_OP(bytes % PART_BYTES, ==, 0);
-    out->part_count = bytes / PART_BYTES;
+    CHECK_OP(bytes.len % PART_BYTES, ==, 0);
+    out->part_count = bytes.len / PART_BYTES;
     out->parts = out->part_count != 0 ? tree_parts_reserve(tree, out->part_count) : NULL;
     for (size_t i = 0; i < out->part_count; i++) {
-        const uint8_t *part = row->data + ANSWER_PARTS + i * PART_BYTES;
-        out->parts[i] = (struct tree_part){
-            .err = (enum err)get_be16(part + PART_ERR),
-            .ino = get_be64(part + PART_INO),
-            .has_attr = (part[PART_FLAGS] & FLAG_HAS_NODE) != 0,
-            .created = (part[PART_FLAGS] & FLAG_CREATED) != 0,
-        };
+        const uint8_t *from = bytes.bytes + i * PART_BYTES;
+        struct tree_part *part = &out->parts[i];
+        *part = (struct tree_part){.has_attr = (from[0] & FLAG_HAS_NODE) != 0,
+                                   .created = (from[0] & FLAG_CREATED) != 0};
+        fields_decode(part_fields, from + 1, PART_BYTES - 1, part);
         /* Only a removal leaves a successful part without a node. */
-        out->parts[i].removed =
-            out->parts[i].err == ERR_OK && out->parts[i].ino != 0 && !out->parts[i].has_attr;
+        part->removed = part->err == ERR_OK && part->ino != 0 && !part->has_attr;
     }
 }
 
-/* Decodes the answer in a slot. False: the slot is empty. */
-static bool decode(struct tree *tree, const struct row_key *key, struct saved_answer *out)
+/* Decodes the answer in a slot, without its parts or note, and returns the row. NULL: the slot is empty. */
+static const struct buffer *decode(struct tree *tree, uint64_t session, uint64_t slot,
+                                   struct saved_answer *out)
 {
-    const uint8_t *row = NULL;
+    const struct buffer *row = row_read(tree, key_of_answer(session, slot));
 
-    if (!row_get(tree, key, &tree->scratch.value)) {
-        return false;
+    if (row != NULL) {
+        CHECK(row->len >= ANSWER_BYTES && row->data[0] == ANSWER_FORMAT);
+        uint8_t flags = row->data[1];
+        *out = (struct saved_answer){
+            .has_node = (flags & FLAG_HAS_NODE) != 0,
+            .created = (flags & FLAG_CREATED) != 0,
+            .removed = (flags & FLAG_REMOVED) != 0,
+            .lock_space = lock_space_from_flags(flags),
+        };
+        fields_decode(answer_fields, row->data + 2, row->len - 2, out);
     }
-    row = tree->scratch.value.data;
-    CHECK_OP(tree->scratch.value.len, >=, ANSWER_PARTS);
-    CHECK_OP(row[ANSWER_VERSION_OF_FORMAT], ==, ANSWER_FORMAT);
-    *out = (struct saved_answer){
-        .sequence = get_be64(row + ANSWER_SEQUENCE),
-        .err = (enum err)get_be16(row + ANSWER_ERR),
-        .zxid = get_be64(row + ANSWER_ZXID),
-        .ino = get_be64(row + ANSWER_INO),
-        .has_node = (row[ANSWER_FLAGS] & FLAG_HAS_NODE) != 0,
-        .created = (row[ANSWER_FLAGS] & FLAG_CREATED) != 0,
-        .removed = (row[ANSWER_FLAGS] & FLAG_REMOVED) != 0,
-        .lock_space = lock_space_from_flags(row[ANSWER_FLAGS]),
-    };
-    return true;
+    return row;
 }
 
 enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence,
                           struct saved_answer *out, bool *out_found)
 {
-    struct row_key key = key_of_answer(session, sequence);
+    const struct buffer *row = decode(tree, session, sequence, out);
 
-    *out_found = false;
-    if (!decode(tree, &key, out)) {
-        return ERR_OK;
+    *out_found = row != NULL && out->sequence == sequence;
+    if (!*out_found) {
+        return row != NULL && out->sequence > sequence ? ERR_ANSWER_LOST : ERR_OK;
     }
-    if (out->sequence > sequence) {
-        return ERR_ANSWER_LOST;
-    }
-    *out_found = out->sequence == sequence;
-    if (*out_found && (tree->scratch.value.data[ANSWER_FLAGS] & FLAG_NOTE) != 0) {
-        out->note = tree_event_name(
-            tree, (struct node_name){.len = tree->scratch.value.len - ANSWER_PARTS,
-                                     .bytes = tree->scratch.value.data + ANSWER_PARTS});
-    } else if (*out_found) {
-        decode_parts(tree, &tree->scratch.value, out);
+    struct node_name rest = name_of(row->data + ANSWER_BYTES, row->len - ANSWER_BYTES);
+    if ((row->data[1] & FLAG_NOTE) != 0) {
+        out->note = tree_event_name(tree, rest);
+    } else {
+        decode_parts(tree, rest, out);
     }
     return ERR_OK;
 }
@@ -140,26 +126,19 @@ enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence
 enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t sequence,
                                    struct saved_answer *out, bool *out_found)
 {
-    struct row_key key = key_of_answer(session, SLOT_IN_ORDER);
-    uint64_t newest = 0;
+    uint64_t newest = decode(tree, session, SLOT_IN_ORDER, out) != NULL ? out->sequence : 0;
 
-    *out_found = false;
-    if (decode(tree, &key, out)) {
-        newest = out->sequence;
-    }
     out->in_order = true;
+    *out_found = newest == sequence;
     if (newest > sequence) {
         return ERR_ANSWER_LOST;
     }
-    *out_found = newest == sequence;
     return sequence > newest + 1 ? ERR_OUT_OF_ORDER : ERR_OK;
 }
 
 void tree_answer_restart(struct tree *tree, uint64_t session)
 {
-    struct row_key key = key_of_answer(session, SLOT_IN_ORDER);
-
-    row_remove(tree, &key);
+    row_remove(tree, key_of_answer(session, SLOT_IN_ORDER));
 }
 
 static uint8_t flags_of(bool has_node, bool created)
@@ -169,55 +148,31 @@ static uint8_t flags_of(bool has_node, bool created)
 
 void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_answer *saved)
 {
-    struct row_key key = key_of_answer(session, saved->in_order ? SLOT_IN_ORDER : saved->sequence);
     size_t part_count = saved->in_order ? 0 : saved->part_count;
-    size_t len = ANSWER_PARTS + part_count * PART_BYTES + saved->note.len;
-    uint8_t *row = NULL;
+    size_t len = ANSWER_BYTES + part_count * PART_BYTES + saved->note.len;
 
     buffer_clear(&tree->scratch.value);
-    row = buffer_reserve(&tree->scratch.value, len);
+    uint8_t *row = buffer_reserve(&tree->scratch.value, len);
     CHECK(row != NULL);
-    row[ANSWER_VERSION_OF_FORMAT] = ANSWER_FORMAT;
-    row[ANSWER_FLAGS] = flags_of(saved->has_node, saved->created) | lock_flags[saved->lock_space];
-    row[ANSWER_FLAGS] |= saved->removed ? FLAG_REMOVED : 0;
-    put_be16(row + ANSWER_ERR, (uint16_t)saved->err);
-    put_be64(row + ANSWER_SEQUENCE, saved->sequence);
-    put_be64(row + ANSWER_ZXID, saved->zxid);
-    put_be64(row + ANSWER_INO, saved->ino);
+    row[0] = ANSWER_FORMAT;
+    row[1] = flags_of(saved->has_node, saved->created) | lock_flags[saved->lock_space];
+    row[1] |= saved->removed ? FLAG_REMOVED : 0;
+    uint8_t *end = fields_encode(answer_fields, saved, row + 2);
     for (size_t i = 0; i < part_count; i++) {
-        const struct tree_part *part = &saved->parts[i];
-        uint8_t *at = row + ANSWER_PARTS + i * PART_BYTES;
-        at[PART_FLAGS] = flags_of(part->has_attr, part->created);
-        put_be16(at + PART_ERR, (uint16_t)part->err);
-        put_be64(at + PART_INO, part->ino);
+        *end = flags_of(saved->parts[i].has_attr, saved->parts[i].created);
+        end = fields_encode(part_fields, &saved->parts[i], end + 1);
     }
     if (saved->note.len != 0) {
-        row[ANSWER_FLAGS] |= FLAG_NOTE;
-        memcpy(row + ANSWER_PARTS, saved->note.bytes, saved->note.len);
+        row[1] |= FLAG_NOTE;
+        memcpy(row + ANSWER_BYTES, saved->note.bytes, saved->note.len);
     }
-    row_put(tree, &key, row, len);
-}
-
-static bool gather_key(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                       size_t value_len)
-{
-    (void)value;
-    (void)value_len;
-    CHECK_OP(key_len, ==, 11);
-    CHECK(buffer_append_be64(arg, get_be16(key + 9)) == ERR_OK);
-    return true;
+    row_put(tree, key_of_answer(session, saved->in_order ? SLOT_IN_ORDER : saved->sequence), row,
+            len);
 }
 
 void tree_answers_drop(struct tree *tree, uint64_t session)
 {
-    struct row_key key = key_of_answer(session, 0);
-
-    buffer_clear(&tree->scratch.list);
-    row_scan(tree, &key, 9, gather_key, &tree->scratch.list);
-    for (size_t i = 0; i < tree->scratch.list.len; i += 8) {
-        key = key_of_answer(session, get_be64(tree->scratch.list.data + i));
-        row_remove(tree, &key);
-    }
+    row_remove_prefix(tree, key_of(ANSWER_ROW, session));
 }
 
 /* Loads the node, preferably by the name that the entry `zxid` gave it. */
@@ -269,8 +224,7 @@ static void fill_in(struct apply *apply, const struct saved_answer *saved)
         return;
     }
     at->has_node = true;
-    out->has_attr = true;
-    out->attr = at->node->attr;
+    result_set_node(apply, &at->node->attr);
     place_load_parent(apply->tree, at);
     if (at->has_parent) {
         out->has_parent_attr = true;
@@ -296,32 +250,25 @@ static bool is_in_use(const struct tree *tree, const struct node_attr *attr, uin
            (tree->feature_level >= FEATURE_CANCELS && !is_as_made && !node_is_linked(attr));
 }
 
-/* Undoes a create or a link, if its name still exists and is not in use. */
-static bool undo_create(struct apply *apply, const struct saved_answer *saved)
+/* Undoes a lock request, or a create or link whose name still exists and is not in use. */
+static bool undo(struct apply *apply, const struct saved_answer *saved)
 {
-    struct place *at = &apply->tree->scratch.at;
+    struct tree *tree = apply->tree;
+    struct place *at = &tree->scratch.at;
 
+    if (saved->lock_space != 0 && tree->feature_level >= FEATURE_ZOOKEEPER) {
+        return tree_lock_undo(apply, saved->ino, (enum lock_space)saved->lock_space, saved->zxid);
+    }
     place_init(at);
     if (saved->err != ERR_OK || !saved->created ||
-        !link_load_made(apply->tree, saved->ino, saved->zxid, at->node) ||
-        !tree_scope_has(apply->tree, apply->who.key, at->node->attr.parent)) {
+        !link_load_made(tree, saved->ino, saved->zxid, at->node) ||
+        !tree_scope_has(tree, apply->who.key, at->node->attr.parent) ||
+        is_in_use(tree, &at->node->attr, saved->zxid)) {
         return false;
     }
     at->has_node = true;
-    if (is_in_use(apply->tree, &at->node->attr, saved->zxid)) {
-        return false;
-    }
-    place_load_parent(apply->tree, at);
-    tree_dir_drop(apply, at->node, at->parent);
+    tree_dir_drop(apply, at);
     return true;
-}
-
-static bool undo(struct apply *apply, const struct saved_answer *saved)
-{
-    if (saved->lock_space != 0 && apply->tree->feature_level >= FEATURE_ZOOKEEPER) {
-        return tree_lock_undo(apply, saved->ino, (enum lock_space)saved->lock_space, saved->zxid);
-    }
-    return undo_create(apply, saved);
 }
 
 enum err tree_answer_cancel(struct apply *apply, const void *message)
@@ -329,12 +276,11 @@ enum err tree_answer_cancel(struct apply *apply, const void *message)
     const Wire__CancelOp *op = message;
     struct saved_answer saved;
     bool found = false;
-    enum err err = ERR_OK;
 
     if (op->sequence == 0 || op->sequence >= apply->out->sequence) {
         return ERR_INVALID;
     }
-    err = tree_answer_find(apply->tree, apply->session, op->sequence, &saved, &found);
+    enum err err = tree_answer_find(apply->tree, apply->session, op->sequence, &saved, &found);
     if (err != ERR_OK) {
         return err;
     }

@@ -11,14 +11,53 @@
  *      the other type releases the lock, as on Linux.
  *   3. The state row is written once per entry, last, so that rows and applied index stay consistent.
  */
-#include <string.h>
-
-#include "common/check.h"
 #include "common/plant.h"
-#include "common/version.h"
-#include "server/tree/tree_answer.h"
 #include "server/tree/tree_operation.h"
-#include "server/tree/tree_patch.h"
+
+/* After these checks, the operations see only numbers, lengths and addresses within their bounds. A malformed command
+ * in the log must not stop a replica from starting: it is refused, never CHECKed. */
+static bool command_is_valid(const Wire__Command *command, uint32_t level)
+{
+    if (command->op == NULL || !operation_is_valid(message_of_op(command->op)) ||
+        (command->op->body_case == WIRE__OP__BODY_MULTI &&
+         !multi_is_of_level(command->op->multi, level))) {
+        return false;
+    }
+    if (!tree_op_has_session(command->op)) {
+        return command->session == 0 && command->sequence == 0;
+    }
+    /* A missing identity would read as zeros, which is root. */
+    return command->sequence != 0 && command->identity != NULL &&
+           command->identity->n_groups <= GROUPS_MAX &&
+           command->identity->writer.len <= WRITER_BYTES_MAX &&
+           acl_is_valid(command->identity->zookeeper.data, command->identity->zookeeper.len) &&
+           !(command->identity->trusted && command->identity->zookeeper.len != 0);
+}
+
+/* Unpacks a command and runs all checks that need only the feature level. ERR_MALFORMED. *out is set even after an
+ * error if the command's session is known; otherwise it is NULL. Release it with wire_free. */
+static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t feature_level,
+                               Wire__Command **out)
+{
+    ProtobufCMessage *message = NULL;
+    enum err err = ERR_MALFORMED;
+
+    *out = NULL;
+    if (len <= COMMAND_BYTES_MAX) {
+        err = wire_unpack_strict(&wire__command__descriptor, bytes, len, &message);
+        CHECK(err != ERR_MEMORY);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    /* Behave like an older replica: it cannot unpack unknown fields, so it cannot tell the command's session either. */
+    if (!tree_command_is_known(bytes, len, feature_level)) {
+        wire_free(message);
+        return ERR_MALFORMED;
+    }
+    *out = (Wire__Command *)message;
+    return command_is_valid(*out, feature_level) ? ERR_OK : ERR_MALFORMED;
+}
 
 /* Checks the session and looks up the saved answer. ERR_SESSION_EXPIRED, ERR_SESSION_MOVED, ERR_ANSWER_LOST. */
 static enum err admit(struct tree *tree, const Wire__Command *command, struct saved_answer *saved,
@@ -45,7 +84,7 @@ static enum err admit(struct tree *tree, const Wire__Command *command, struct sa
 
 bool tree_waits(const struct tree *tree)
 {
-    return patch_waits(tree) || tree->multi != NULL;
+    return tree->patch != NULL || tree->multi != NULL;
 }
 
 /* Applies a session's command at most once. A malformed command uses up its sequence number too, because the next
@@ -116,7 +155,7 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
 
     tree->command = NULL;
     if (command == NULL) {
-        out->err = tree_command_decode(entry->data, entry->len, tree->feature_level, &command);
+        out->err = command_decode(entry->data, entry->len, tree->feature_level, &command);
     }
     if (command == NULL) {
         return;
@@ -142,16 +181,6 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
     }
 }
 
-/* Resets the per-entry state. */
-static void forget_last_entry(struct tree *tree)
-{
-    tree_event_clear(tree);
-    buffer_clear(&tree->output.grants);
-    buffer_clear(&tree->output.gone_acls);
-    tree->output.over = (struct tree_quota_excess){0};
-    tree->is_refused_by_mode = false;
-}
-
 /* The state that every entry changes. */
 struct moment {
     uint64_t index;
@@ -167,9 +196,13 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
 
     CHECK_OP(entry->index, ==, tree->index + 1);
     if (!tree_waits(tree)) {
-        forget_last_entry(tree);
+        tree_event_clear(tree);
+        buffer_clear(&tree->output.grants);
+        buffer_clear(&tree->output.gone_acls);
+        tree->output.over = (struct tree_quota_excess){0};
+        tree->is_refused_by_mode = false;
     }
-    scope_forget(tree);
+    tree->scope.asked = 0;
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
     tree->term = entry->term;
@@ -182,7 +215,7 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     if (entry->command) {
         apply_command(tree, entry, out);
     }
-    scope_forget(tree);
+    tree->scope.asked = 0;
     if (tree_waits(tree)) {
         tree->index = before.index;
         tree->term = before.term;

@@ -2,10 +2,32 @@
  *
  * The setattr operation: chmod, chown, utimens, ACLs, and the lifetime of new nodes in a directory. The rules are those
  * of chmod(2), chown(2) and utimensat(2).
+ *
+ * The stamp operation gives an imported node the versions and times that it had elsewhere. Applications remember the
+ * versions of ZooKeeper nodes and refuse to continue if they differ. For a node from a snapshot, the stamp restores
+ * everything except data, extended attributes and ACL.
  */
-#include "common/check.h"
-#include "common/version.h"
 #include "server/tree/tree_operation.h"
+
+void attr_touch(const struct apply *apply, struct node_attr *attr)
+{
+    attr->ctime_ns = apply->now_ns;
+    attr->azxid = apply->zxid;
+}
+
+enum err attr_commit(struct apply *apply, struct node *node)
+{
+    node->attr.azxid = apply->zxid;
+    node_store(apply->tree, node);
+    tree_event_add_each(apply, CHANGE_ATTR, node, /* truncated */ false);
+    return result_set_node(apply, &node->attr);
+}
+
+/* True if the operation sets more than times. */
+static bool sets_rights(const Wire__SetattrOp *op)
+{
+    return op->set_mode || op->set_uid || op->set_gid || op->set_lifetime;
+}
 
 static enum err check_owner(const struct apply *apply, const struct node_attr *attr,
                             const Wire__SetattrOp *op)
@@ -15,14 +37,8 @@ static enum err check_owner(const struct apply *apply, const struct node_attr *a
     if (who->trusted) {
         return ERR_OK;
     }
-    if ((op->set_mode || op->set_uid || op->set_gid || op->set_lifetime) &&
-        !access_is_owner(attr, who)) {
-        return ERR_PERM;
-    }
-    if (op->set_uid && op->uid != attr->uid) {
-        return ERR_PERM;
-    }
-    if (op->set_gid && op->gid != attr->gid && !access_in_group(who, op->gid)) {
+    if ((sets_rights(op) && !access_is_owner(attr, who)) || (op->set_uid && op->uid != attr->uid) ||
+        (op->set_gid && op->gid != attr->gid && !access_in_group(who, op->gid))) {
         return ERR_PERM;
     }
     return ERR_OK;
@@ -104,71 +120,49 @@ static void change_times(const struct apply *apply, struct node_attr *attr,
 static enum err set_acl(struct apply *apply, struct node *node, const Wire__SetattrOp *op)
 {
     struct node_attr *attr = &node->attr;
-    bool is_theirs = false;
-    enum err err = ERR_OK;
+    bool is_zookeeper = apply->who.zookeeper_len != 0;
 
-    if (apply->who.zookeeper_len != 0) {
-        err = tree_acl_check(apply->tree, attr, &apply->who, ACL_ADMIN);
-    } else if (!access_is_owner(attr, &apply->who)) {
-        err = ERR_PERM;
+    if (is_zookeeper && tree_acl_check(apply->tree, attr, &apply->who, ACL_ADMIN) != ERR_OK) {
+        return ERR_ACCESS;
     }
-    if (err == ERR_OK && op->if_aversion && op->aversion != attr->aversion) {
-        err = ERR_BAD_VERSION;
+    if (!access_is_owner(attr, &apply->who)) {
+        return ERR_PERM;
     }
-    if (err != ERR_OK) {
-        return err;
+    if (op->if_aversion && op->aversion != attr->aversion) {
+        return ERR_BAD_VERSION;
     }
-    is_theirs = apply->who.zookeeper_len != 0 && attr->ino == ROOT_INO &&
-                apply->tree->feature_level >= FEATURE_ROOT_ACL &&
-                (!attr->has_acl || attr->mode_binds_too);
+    bool keeps_mode = is_zookeeper && attr->ino == ROOT_INO &&
+                      apply->tree->feature_level >= FEATURE_ROOT_ACL &&
+                      (!attr->has_acl || attr->mode_binds_too);
     acl_store(apply->tree, attr, op->acl.data, op->acl.len);
-    attr->mode_binds_too = is_theirs && attr->has_acl;
+    attr->mode_binds_too = keeps_mode && attr->has_acl;
     attr_note_rights(apply->tree, attr, RIGHTS_SET_MODE);
     attr->ctime_ns = apply->now_ns;
-    attr->azxid = apply->zxid;
-    node_store(apply->tree, node);
-    tree_event_add_each(apply, CHANGE_ATTR, node, /* truncated */ false);
-    apply->out->ino = attr->ino;
-    apply->out->has_attr = true;
-    apply->out->attr = *attr;
-    return ERR_OK;
+    return attr_commit(apply, node);
 }
 
 /* Raises the directory's next sequence number to creates_min. Existing children are not affected. */
 static enum err raise_creates(struct apply *apply, struct node *node, uint64_t creates_min)
 {
-    struct node_attr *attr = &node->attr;
-
     if (!apply->who.trusted) {
         return ERR_PERM;
     }
-    if (!node_may_have_children(attr)) {
+    if (!node_may_have_children(&node->attr)) {
         return ERR_NOT_DIR;
     }
-    if (attr->creates < creates_min) {
-        attr->creates = creates_min;
-        attr->azxid = apply->zxid;
-        node_store(apply->tree, node);
-        tree_event_add_each(apply, CHANGE_ATTR, node, /* truncated */ false);
+    if (node->attr.creates >= creates_min) {
+        return result_set_node(apply, &node->attr);
     }
-    apply->out->ino = attr->ino;
-    apply->out->has_attr = true;
-    apply->out->attr = *attr;
-    return ERR_OK;
-}
-
-static bool changes_anything(const Wire__SetattrOp *op)
-{
-    return op->set_mode || op->set_uid || op->set_gid || op->set_atime || op->set_mtime ||
-           op->set_lifetime;
+    node->attr.creates = creates_min;
+    return attr_commit(apply, node);
 }
 
 /* An ACL or creates_min cannot be combined with any other change. */
 static bool is_alone(const Wire__SetattrOp *op)
 {
-    return !op->set_mode && !op->set_uid && !op->set_gid && !op->set_atime && !op->set_mtime &&
-           !op->of_data && !op->set_lifetime && op->yields == NULL && !op->finishes &&
-           !op->closes && !(op->set_acl && op->creates_min != 0);
+    return !sets_rights(op) && !op->set_atime && !op->set_mtime && !op->of_data &&
+           op->yields == NULL && !op->finishes && !op->closes &&
+           !(op->set_acl && op->creates_min != 0);
 }
 
 bool setattr_is_valid(const void *message)
@@ -183,8 +177,7 @@ bool setattr_is_valid(const void *message)
         return address_is_valid(op->at) && is_alone(op) && op->creates_min <= INT32_MAX;
     }
     return address_is_valid(op->at) && (op->finishes || !op->closes) &&
-           (!op->set_mode || (op->mode & ~MODE_MASK) == 0) &&
-           !(op->of_data && (op->set_mode || op->set_uid || op->set_gid || op->set_lifetime));
+           (!op->set_mode || (op->mode & ~MODE_MASK) == 0) && !(op->of_data && sets_rights(op));
 }
 
 /* Drops the change of a field if somebody has set that field since the client read it. Also drops a change that alters
@@ -207,7 +200,7 @@ static void change(struct apply *apply, struct node *node, const Wire__SetattrOp
 {
     struct tree *tree = apply->tree;
     size_t first_change = tree->output.change_count;
-    bool only_finishes = !changes_anything(op);
+    bool only_finishes = !sets_rights(op) && !op->set_atime && !op->set_mtime;
 
     if (only_finishes && !op->closes && !(op->finishes && node->attr.unfinished)) {
         return;
@@ -219,52 +212,102 @@ static void change(struct apply *apply, struct node *node, const Wire__SetattrOp
     }
     node->attr.unfinished = node->attr.unfinished && !op->finishes;
     node->attr.ctime_ns = only_finishes ? node->attr.ctime_ns : apply->now_ns;
-    node->attr.azxid = apply->zxid;
-    node_store(tree, node);
-    tree_event_add_each(apply, CHANGE_ATTR, node, /* truncated */ false);
+    attr_commit(apply, node);
     for (size_t i = first_change; i < tree->output.change_count; i++) {
         tree->output.changes[i].only_finished = only_finishes;
-        tree->output.changes[i].only_times =
-            !op->set_mode && !op->set_uid && !op->set_gid && !op->set_lifetime;
+        tree->output.changes[i].only_times = !sets_rights(op);
         tree->output.changes[i].closed = op->closes;
     }
 }
 
 enum err tree_attr_set(struct apply *apply, const void *message)
 {
-    Wire__SetattrOp left = *(const Wire__SetattrOp *)message;
-    const Wire__SetattrOp *op = &left;
-    struct tree *tree = apply->tree;
-    struct place *at = &tree->scratch.at;
-    struct tree_address address = address_from_wire(op->at);
-    enum err err = place_find(tree, &address, &apply->who, at);
+    Wire__SetattrOp op = *(const Wire__SetattrOp *)message;
+    struct place *at = &apply->tree->scratch.at;
+    enum err err = place_find_wire(apply, op.at, at);
 
     if (err != ERR_OK) {
         return err;
     }
-    if (op->set_acl) {
-        return set_acl(apply, at->node, op);
+    struct node *node = at->node;
+    if (op.set_acl) {
+        return set_acl(apply, node, &op);
     }
-    if (op->creates_min != 0) {
-        return raise_creates(apply, at->node, op->creates_min);
+    if (op.creates_min != 0) {
+        return raise_creates(apply, node, op.creates_min);
     }
-    err = check_owner(apply, &at->node->attr, op);
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = check_times(apply, &at->node->attr, op);
-    if (err == ERR_OK && op->set_lifetime && !node_may_have_children(&at->node->attr)) {
-        err = ERR_INVALID;
+    err = check_owner(apply, &node->attr, &op);
+    if (err == ERR_OK) {
+        err = check_times(apply, &node->attr, &op);
     }
     if (err != ERR_OK) {
         return err;
     }
-    if (op->yields != NULL) {
-        yield_to_newer(&at->node->attr, &left);
+    if (op.set_lifetime && !node_may_have_children(&node->attr)) {
+        return ERR_INVALID;
     }
-    change(apply, at->node, op);
-    apply->out->ino = at->node->attr.ino;
-    apply->out->has_attr = true;
-    apply->out->attr = at->node->attr;
-    return ERR_OK;
+    if (op.yields != NULL) {
+        yield_to_newer(&node->attr, &op);
+    }
+    change(apply, node, &op);
+    return result_set_node(apply, &node->attr);
+}
+
+/* ---- stamps ---- */
+
+bool stamp_is_valid(const void *message)
+{
+    const Wire__StampOp *op = message;
+
+    return address_is_valid(op->at) && op->version <= INT32_MAX && op->aversion <= INT32_MAX &&
+           (op->mode & ~MODE_MASK) == 0 && op->creates <= UINT32_MAX &&
+           op->writer.len <= WRITER_BYTES_MAX;
+}
+
+/* Restores the remaining attributes, after the last change that built the node. The node's kind does not change. */
+static void restore_all(struct node *node, const Wire__StampOp *op)
+{
+    struct node_attr *attr = &node->attr;
+
+    attr->mode = op->mode;
+    attr->uid = op->uid;
+    attr->gid = op->gid;
+    attr->atime_ns = op->atime_ns;
+    attr->children_mtime_ns = op->children_mtime_ns;
+    attr->creates = MAX(attr->creates, op->creates);
+    attr->native = !op->open;
+    if (node_may_have_children(attr)) {
+        attr->lifetime = (enum node_lifetime)op->lifetime;
+    }
+    if (attr->kind == NODE_PLAIN) {
+        attr->face = (enum node_face)op->face;
+    }
+    node_set_writer(node, op->writer.data, op->writer.len, op->written_ns);
+}
+
+enum err tree_stamp(struct apply *apply, const void *message)
+{
+    const Wire__StampOp *op = message;
+    struct place *at = &apply->tree->scratch.at;
+    enum err err = apply->who.trusted ? ERR_OK : ERR_PERM;
+
+    if (err == ERR_OK && op->whole) {
+        err = scope_check_operation(apply->tree, apply->who.key, MANAGES, &op->base);
+    }
+    if (err == ERR_OK) {
+        err = place_find_wire(apply, op->at, at);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    struct node_attr *attr = &at->node->attr;
+    attr->version = op->version;
+    attr->aversion = op->aversion;
+    attr->birth_ns = op->birth_ns;
+    attr->mtime_ns = op->mtime_ns;
+    if (op->whole) {
+        restore_all(at->node, op);
+    }
+    attr->ctime_ns = apply->now_ns;
+    return attr_commit(apply, at->node);
 }

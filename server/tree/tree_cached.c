@@ -13,61 +13,63 @@
 
 #define NONE UINT64_MAX
 
-static bool step_down(struct tree *tree, uint64_t parent, const uint8_t *name, size_t name_len)
+static bool is_row_cached(struct tree *tree, struct row_key key)
+{
+    return row_is_cached(tree, key, /* prefix_len */ 0);
+}
+
+static bool step_down(struct tree *tree, uint64_t parent, struct node_name name)
 {
     struct node *node = &tree->scratch.walker;
-    struct row_key key = key_of_child(parent, name, name_len);
+    struct row_key key = key_of_child(parent, name);
     struct link_row link;
 
     node->attr.ino = NONE;
-    if (!row_is_cached(tree, &key)) {
+    if (!is_row_cached(tree, key)) {
         return false;
     }
-    if (!row_get(tree, &key, &node->row)) {
+    if (!row_get(tree, key, &node->row)) {
         return true;
     }
-    if (link_row_decode(node->row.data, node->row.len, &link)) {
-        key = key_of_linked(link.ino);
-        if (!row_is_cached(tree, &key)) {
-            return false;
-        }
+    if (link_row_decode(node->row.data, node->row.len, &link) &&
+        !is_row_cached(tree, key_of(LINKED_ROW, link.ino))) {
+        return false;
     }
-    (void)node_load_child(tree, parent, name, name_len, node);
+    (void)node_load_child(tree, parent, name, node);
     return true;
 }
 
 static bool step_to(struct tree *tree, uint64_t ino)
 {
-    struct row_key key = ino == ROOT_INO ? key_of_root() : key_of_path(ino);
+    struct node *node = &tree->scratch.walker;
 
-    tree->scratch.walker.attr.ino = NONE;
-    if (!row_is_cached(tree, &key)) {
+    node->attr.ino = NONE;
+    if (ino == ROOT_INO) {
+        return is_row_cached(tree, ROOT_KEY) && node_load(tree, ino, node);
+    }
+    if (!is_row_cached(tree, key_of(PATH_ROW, ino))) {
         return false;
     }
-    if (ino == ROOT_INO) {
-        return node_load(tree, ino, &tree->scratch.walker);
+    const struct buffer *row = row_read(tree, key_of(PATH_ROW, ino));
+    if (row != NULL && row->len != 0) {
+        struct node_name name;
+        uint64_t parent = path_row_decode(row, &name);
+        return step_down(tree, parent, name);
     }
-    if (!row_get(tree, &key, &tree->scratch.value)) {
-        return true;
-    }
-    if (tree->scratch.value.len != 0) {
-        return step_down(tree, get_be64(tree->scratch.value.data), tree->scratch.value.data + 8,
-                         tree->scratch.value.len - 8);
-    }
-    key = key_of_linked(ino);
-    return row_is_cached(tree, &key) && node_load(tree, ino, &tree->scratch.walker);
+    return row == NULL ||
+           (is_row_cached(tree, key_of(LINKED_ROW, ino)) && node_load(tree, ino, node));
 }
 
 static bool path_is_cached(struct tree *tree, const struct tree_address *at)
 {
-    const char *name = NULL;
-    size_t name_len = 0;
+    const struct node_attr *attr = &tree->scratch.walker.attr;
+    struct node_name name;
     size_t offset = 0;
     bool is_cached = step_to(tree, ROOT_INO);
 
-    while (is_cached && tree->scratch.walker.attr.ino != NONE &&
-           path_next((const char *)at->path, at->path_len, &offset, &name, &name_len)) {
-        is_cached = step_down(tree, tree->scratch.walker.attr.ino, (const uint8_t *)name, name_len);
+    while (is_cached && attr->ino != NONE &&
+           path_next_name(name_of(at->path, at->path_len), &offset, &name)) {
+        is_cached = step_down(tree, attr->ino, name);
     }
     return is_cached;
 }
@@ -80,34 +82,36 @@ static bool ino_is_cached(struct tree *tree, const struct tree_address *at)
            tree->scratch.walker.attr.ino != ROOT_INO) {
         is_cached = step_to(tree, tree->scratch.walker.attr.parent);
     }
-    return is_cached && (at->name_len != 0 ? step_down(tree, at->ino, at->name, at->name_len)
-                                           : step_to(tree, at->ino));
+    return is_cached &&
+           (at->name_len != 0 ? step_down(tree, at->ino, name_of(at->name, at->name_len))
+                              : step_to(tree, at->ino));
 }
 
 /* Checks every row, without stopping early, so that all missing rows are fetched together. */
 static bool extra_rows_are_cached(struct tree *tree, const struct node_attr *attr,
                                   const struct tree_extra_rows *rest)
 {
-    const struct row_key xattrs = key_of_xattrs(attr->ino);
-    const struct row_key acl = key_of_acl(attr->ino);
     uint64_t at = rest->offset - rest->offset % DATA_CHUNK_BYTES;
     bool is_cached = true;
 
     if (rest->has_more) {
-        is_cached = !attr->has_xattrs || row_is_cached(tree, &xattrs);
-        is_cached = (!attr->has_acl || row_is_cached(tree, &acl)) && is_cached;
+        is_cached = !attr->has_xattrs || is_row_cached(tree, key_of(XATTRS_ROW, attr->ino));
+        is_cached =
+            (!attr->has_acl || is_row_cached(tree, key_of(ACL_ROW, attr->ino))) && is_cached;
     }
     if (rest->has_page && rest->cookie < UINT64_MAX) {
-        struct row_key from = key_of_children(attr->ino, rest->cookie + 1);
-        is_cached = row_scan_is_cached(tree, &from, 9) && is_cached;
+        is_cached = row_is_cached(tree, key_of_pair(CHILD_ROW, attr->ino, rest->cookie + 1),
+                                  NUMBER_PREFIX_BYTES) &&
+                    is_cached;
     }
     if (node_data_is_inline(attr->data_bytes)) {
         return is_cached;
     }
     for (; at < attr->data_bytes && (at < rest->offset || at - rest->offset < rest->bytes);
          at += DATA_CHUNK_BYTES) {
-        struct row_key key = key_of_chunk(attr->ino, (uint32_t)(at / DATA_CHUNK_BYTES));
-        is_cached = row_is_cached(tree, &key) && is_cached;
+        is_cached =
+            is_row_cached(tree, key_of_chunk(attr->ino, (uint32_t)(at / DATA_CHUNK_BYTES))) &&
+            is_cached;
     }
     return is_cached;
 }

@@ -6,13 +6,11 @@
  *   1. Each key has a 'V' row that maps its name to its 'U' row. There are no other 'V' rows.
  *   2. A key never changes: a new key with the same name has a different id.
  */
-#include <string.h>
-
-#include "common/check.h"
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
 
 #define KEY_FORMAT 1u
+#define COUNT_KEY  ((struct row_key){.len = 1, .bytes = {CLIENT_KEY_ROW}}) /* the number of keys */
 
 enum client_key_offset {
     KEY_VERSION_OF_FORMAT = 0,
@@ -31,31 +29,14 @@ enum client_key_flag {
 
 /* ---- rows ---- */
 
-static struct row_key key_of_count(void)
-{
-    return (struct row_key){.len = 1, .bytes = {'U'}};
-}
-
 bool tree_row_is_secret(const uint8_t *key, size_t len)
 {
     return len != 0 && (key[0] == 'U' || key[0] == 'V');
 }
 
-static struct row_key key_of_id(uint64_t id)
+static struct row_key key_of_name(struct node_name name)
 {
-    struct row_key key = key_of_count();
-
-    key_append_be64(&key, id);
-    return key;
-}
-
-static struct row_key key_of_name(const char *name, size_t len)
-{
-    struct row_key key = {.len = 1 + len, .bytes = {'V'}};
-
-    CHECK_OP(len, <=, KEY_NAME_BYTES_MAX);
-    memcpy(key.bytes + 1, name, len);
-    return key;
+    return (struct row_key){.len = 1, .bytes = {'V'}, .name = name};
 }
 
 static void decode(uint64_t id, const uint8_t *row, size_t len, struct tree_client_key *out)
@@ -80,30 +61,23 @@ static void decode(uint64_t id, const uint8_t *row, size_t len, struct tree_clie
 
 bool tree_client_key_get(struct tree *tree, uint64_t id, struct tree_client_key *out)
 {
-    struct row_key key = key_of_id(id);
+    const struct buffer *row = id != 0 ? row_read(tree, key_of(CLIENT_KEY_ROW, id)) : NULL;
 
-    if (id == 0 || !row_get(tree, &key, &tree->scratch.value)) {
-        return false;
+    if (row != NULL) {
+        decode(id, row->data, row->len, out);
     }
-    decode(id, tree->scratch.value.data, tree->scratch.value.len, out);
-    return true;
+    return row != NULL;
 }
 
 bool tree_client_key_find(struct tree *tree, const char *name, struct tree_client_key *out)
 {
     size_t len = strnlen(name, KEY_NAME_BYTES_MAX + 1);
-    struct row_key key;
+    uint64_t id = len != 0 && len <= KEY_NAME_BYTES_MAX
+                      ? row_number(tree, key_of_name(name_of(name, len)))
+                      : 0;
 
-    if (len == 0 || len > KEY_NAME_BYTES_MAX) {
-        return false;
-    }
-    key = key_of_name(name, len);
-    if (!row_get(tree, &key, &tree->scratch.value)) {
-        return false;
-    }
-    CHECK_OP(tree->scratch.value.len, ==, 8);
-    CHECK(tree_client_key_get(tree, get_be64(tree->scratch.value.data), out));
-    return true;
+    CHECK(id == 0 || tree_client_key_get(tree, id, out));
+    return id != 0;
 }
 
 struct listing {
@@ -111,46 +85,20 @@ struct listing {
     void *arg;
 };
 
-static bool list_one(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                     size_t value_len)
+static bool list_one(void *arg, const struct row *row)
 {
     const struct listing *listing = arg;
     struct tree_client_key found;
 
-    CHECK_OP(key_len, ==, 9);
-    decode(get_be64(key + 1), value, value_len, &found);
+    CHECK_OP(row->key_len, ==, 9);
+    decode(get_be64(row->key + 1), row->value, row->value_len, &found);
     return listing->each(listing->arg, &found);
 }
 
 void tree_client_keys(struct tree *tree, uint64_t after,
                       bool (*each)(void *arg, const struct tree_client_key *key), void *arg)
 {
-    struct listing listing = {.each = each, .arg = arg};
-    struct row_key key = key_of_id(after + 1);
-
-    row_scan(tree, &key, 1, list_one, &listing);
-}
-
-static void store(struct tree *tree, const struct tree_client_key *add)
-{
-    struct row_key key = key_of_id(add->id);
-    size_t name_len = strlen(add->name);
-    uint8_t fixed[KEY_NAME] = {KEY_FORMAT};
-    uint8_t id[8];
-
-    fixed[KEY_FLAGS] = (uint8_t)((add->read_only ? FLAG_READ_ONLY : 0) |
-                                 (add->no_root ? FLAG_NO_ROOT : 0) | (add->admin ? FLAG_ADMIN : 0));
-    put_be64(fixed + KEY_ADDED, (uint64_t)add->added_ns);
-    memcpy(fixed + KEY_SECRET, add->secret, KEY_SECRET_BYTES);
-    fixed[KEY_NAME_LEN] = (uint8_t)name_len;
-    buffer_clear(&tree->scratch.value);
-    CHECK(buffer_append(&tree->scratch.value, fixed, sizeof(fixed)) == ERR_OK);
-    CHECK(buffer_append(&tree->scratch.value, add->name, name_len) == ERR_OK);
-    CHECK(buffer_append(&tree->scratch.value, add->path, add->path_len) == ERR_OK);
-    row_put(tree, &key, tree->scratch.value.data, tree->scratch.value.len);
-    put_be64(id, add->id);
-    key = key_of_name(add->name, name_len);
-    row_put(tree, &key, id, sizeof(id));
+    row_scan(tree, key_of(CLIENT_KEY_ROW, after + 1), 1, list_one, &(struct listing){each, arg});
 }
 
 /* ---- the operation ---- */
@@ -183,12 +131,11 @@ bool key_is_valid(const void *message)
            !(op->admin && (op->read_only || op->no_root || op->path.len != 1));
 }
 
-static enum err add(struct apply *apply, const Wire__KeyOp *op, struct tree_client_key *key)
+static enum err add(struct apply *apply, const Wire__KeyOp *op)
 {
     const struct tree_address at = {.path = op->path.data, .path_len = op->path.len};
     struct tree *tree = apply->tree;
-    struct row_key count = key_of_count();
-    uint64_t before = row_count(tree, &count);
+    struct buffer *row = &tree->scratch.value;
     enum err err = place_find(tree, &at, &apply->who, &tree->scratch.at);
 
     if (err != ERR_OK) {
@@ -197,54 +144,45 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op, struct tree_clie
     if (!node_shows_as_dir(&tree->scratch.at.node->attr)) {
         return ERR_NOT_DIR;
     }
-    if (before >= KEYS_MAX) {
+    if (row_number(tree, COUNT_KEY) >= KEYS_MAX) {
         return ERR_LIMIT;
     }
-    *key = (struct tree_client_key){
-        .id = apply->zxid,
-        .added_ns = apply->now_ns,
-        .read_only = op->read_only,
-        .no_root = op->no_root,
-        .admin = op->admin,
-        .path_len = op->path.len,
-    };
-    memcpy(key->name, op->name.data, op->name.len);
-    memcpy(key->secret, op->secret.data, KEY_SECRET_BYTES);
-    memcpy(key->path, op->path.data, op->path.len);
-    store(tree, key);
-    row_count_set(tree, &count, before + 1);
-    return ERR_OK;
-}
-
-/* Removes a key. The leader later ends the key's sessions one by one (server/clients/leases.c). */
-static enum err drop(struct apply *apply, const struct tree_client_key *key)
-{
-    struct tree *tree = apply->tree;
-    struct row_key count = key_of_count();
-    struct row_key row = key_of_id(key->id);
-
-    row_remove(tree, &row);
-    row = key_of_name(key->name, strlen(key->name));
-    row_remove(tree, &row);
-    row_count_set(tree, &count, row_count(tree, &count) - 1);
-    apply->out->key_removed = key->id;
+    uint8_t head[KEY_NAME] = {KEY_FORMAT};
+    head[KEY_FLAGS] = (uint8_t)((op->read_only ? FLAG_READ_ONLY : 0) |
+                                (op->no_root ? FLAG_NO_ROOT : 0) | (op->admin ? FLAG_ADMIN : 0));
+    put_be64(head + KEY_ADDED, (uint64_t)apply->now_ns);
+    memcpy(head + KEY_SECRET, op->secret.data, KEY_SECRET_BYTES);
+    head[KEY_NAME_LEN] = (uint8_t)op->name.len;
+    buffer_clear(row);
+    append(row, head, sizeof(head));
+    append(row, op->name.data, op->name.len);
+    append(row, op->path.data, op->path.len);
+    row_put(tree, key_of(CLIENT_KEY_ROW, apply->zxid), row->data, row->len);
+    row_put_number(tree, key_of_name(name_from_wire(op->name)), apply->zxid);
+    row_add_count(tree, COUNT_KEY, 1);
     return ERR_OK;
 }
 
 enum err tree_key_change(struct apply *apply, const void *message)
 {
     const Wire__KeyOp *op = message;
-    struct tree_client_key key;
-    char name[KEY_NAME_BYTES_MAX + 1] = "";
-    bool is_there = false;
+    struct tree *tree = apply->tree;
+    const struct row_key name = key_of_name(name_from_wire(op->name));
 
     if (!apply->who.trusted) {
         return ERR_NOT_ADMIN;
     }
-    memcpy(name, op->name.data, op->name.len);
-    is_there = tree_client_key_find(apply->tree, name, &key);
-    if (op->remove) {
-        return is_there ? drop(apply, &key) : ERR_KEY_NONE;
+    uint64_t id = row_number(tree, name);
+    if (!op->remove) {
+        return id != 0 ? ERR_KEY_EXISTS : add(apply, op);
     }
-    return is_there ? ERR_KEY_EXISTS : add(apply, op, &key);
+    if (id == 0) {
+        return ERR_KEY_NONE;
+    }
+    /* The leader later ends the key's sessions one by one. */
+    row_remove(tree, key_of(CLIENT_KEY_ROW, id));
+    row_remove(tree, name);
+    row_add_count(tree, COUNT_KEY, -1);
+    apply->out->key_removed = id;
+    return ERR_OK;
 }

@@ -6,48 +6,35 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
-#include "common/check.h"
 #include "common/path.h"
-#include "common/version.h"
-#include "server/tree/tree_inherit.h"
 #include "server/tree/tree_operation.h"
-#include "server/tree/tree_patch.h"
 #include "server/tree/tree_posix_acl.h"
 
 /* A sequence number of any size, with its closing NUL. */
 #define SEQUENCE_TEXT_BYTES 24u
 
-/* Builds the full name, with the suffix of a sequential node, in the memory for this entry's results. */
+/* Replaces *name with the full name, including the number of a sequential node, in the entry's result memory. */
 static enum err make_name(const struct apply *apply, const Wire__CreateOp *op,
-                          const struct node_attr *dir, const uint8_t *name, size_t name_len,
-                          struct node_name *out)
+                          const struct node_attr *dir, struct node_name *name)
 {
-    uint8_t whole[NAME_BYTES_MAX];
-    char number[SEQUENCE_TEXT_BYTES];
-    int number_len = 0;
+    char whole[NAME_BYTES_MAX + SEQUENCE_TEXT_BYTES];
+    size_t len = name->len;
 
-    if (op->sequential) {
-        number_len = snprintf(number, sizeof(number), "%010" PRIu64, dir->creates);
-        CHECK(number_len > 0 && (size_t)number_len < sizeof(number));
+    if (len != 0) {
+        memcpy(whole, name->bytes, len);
     }
-    if (name_len + (size_t)number_len > tree_name_bytes_max(apply->tree)) {
+    if (op->sequential) {
+        len += (size_t)snprintf(whole + len, SEQUENCE_TEXT_BYTES, "%010" PRIu64, dir->creates);
+    }
+    if (len > tree_name_bytes_max(apply->tree)) {
         return ERR_NAME_TOO_LONG;
     }
-    if (name_len != 0) {
-        memcpy(whole, name, name_len);
-    }
-    if (number_len != 0) {
-        memcpy(whole + name_len, number, (size_t)number_len);
-    }
-    out->len = name_len + (size_t)number_len;
-    out->bytes = whole;
-    *out = tree_event_name(apply->tree, *out);
-    if (apply->who.zookeeper_len != 0 && !tree_zookeeper_name_is_valid(out->bytes, out->len)) {
+    *name = tree_event_name(apply->tree, name_of(whole, len));
+    if (apply->who.zookeeper_len != 0 && !tree_zookeeper_name_is_valid(name->bytes, len)) {
         return ERR_BAD_NAME;
     }
-    return path_name_check(out->bytes, out->len, tree_name_bytes_max(apply->tree));
+    return path_name_check(name->bytes, len, tree_name_bytes_max(apply->tree));
 }
 
 /* The checks that do not depend on the tree's content. */
@@ -87,9 +74,7 @@ static enum err check_staging(const struct apply *apply, const Wire__CreateOp *o
     if (!apply->who.trusted) {
         return ERR_PERM;
     }
-    return apply->who.key != 0
-               ? scope_check_operation(apply->tree, apply->who.key, MANAGES, &op->base)
-               : ERR_OK;
+    return scope_check_operation(apply->tree, apply->who.key, MANAGES, &op->base);
 }
 
 /* Checks that the new node may be added to the session with which it would end. ERR_EPHEMERAL_CHILDREN,
@@ -177,17 +162,6 @@ static struct node_attr new_attr(const struct apply *apply, const Wire__CreateOp
     return attr;
 }
 
-/* Returns the write that gives a new node its initial data. May build it in *plain. */
-static const Wire__WriteOp *first_write(const Wire__CreateOp *op, Wire__WriteOp *plain)
-{
-    wire__write_op__init(plain);
-    plain->append = op->data;
-    plain->stage = op->stage;
-    plain->stage_parts = op->stage_parts;
-    plain->bytes_max = FILE_BYTES_LIMIT;
-    return op->content != NULL ? op->content : plain;
-}
-
 /* Writes the rows of a new node in `dir`, whose attributes, name and data are set. */
 static void insert(struct apply *apply, const struct node_attr *dir, struct node *node,
                    const Wire__CreateOp *op)
@@ -215,31 +189,22 @@ static void insert(struct apply *apply, const struct node_attr *dir, struct node
 static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct place *at,
                           struct node_name *out)
 {
-    struct tree_address dir_at;
-    const uint8_t *name = NULL;
-    size_t name_len = 0;
     enum err err = check_create(apply, op);
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = place_find_dir(apply, op->at, ACL_CREATE, at, out);
     }
-    err = place_split(apply->tree, op->at, &dir_at, &name, &name_len);
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = place_find_dir(apply, &dir_at, ACL_CREATE, at);
     /* A sequential node may have nothing before its number: then its path ends in a slash. */
     if (err == ERR_OK && op->at->path.len == 1 && !op->sequential) {
         err = ERR_EXISTS;
     }
+    if (err == ERR_OK) {
+        err = make_name(apply, op, &at->node->attr, out);
+    }
     if (err != ERR_OK) {
         return err;
     }
-    err = make_name(apply, op, &at->node->attr, name, name_len, out);
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = place_step(apply->tree, &apply->who, at, out->bytes, out->len);
+    err = place_step(apply->tree, &apply->who, at, *out);
     if (err != ERR_OK) {
         return apply->who.zookeeper_len != 0 && err == ERR_NOT_DIR ? ERR_EPHEMERAL_CHILDREN : err;
     }
@@ -271,18 +236,13 @@ static enum err check_room(struct apply *apply, const Wire__CreateOp *op,
     struct zk_quota_step step = {.dir = dir->ino, .name = name, .nodes = 1, .bytes = bytes};
     enum err err = check_session(apply, op, dir);
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = xattrs_check_new(apply, op->xattrs, op->n_xattrs);
     }
-    err = xattrs_check_new(apply, op->xattrs, op->n_xattrs);
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = quota_check(apply->tree, dir->ino, step.nodes, step.bytes);
     }
-    err = quota_check(apply->tree, dir->ino, step.nodes, step.bytes);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return zk_quota_check(apply, &step, 1);
+    return err != ERR_OK ? err : zk_quota_check(apply, &step, 1);
 }
 
 static bool has_plain_data(const Wire__CreateOp *op)
@@ -317,27 +277,16 @@ bool create_is_valid(const void *message)
            (op->stage == 0 || (op->data.len == 0 && has_plain_data(op))) && content_is_valid(op);
 }
 
-static void fill_in(const struct place *at, struct node_name name, struct tree_result *out)
-{
-    out->ino = at->node->attr.ino;
-    out->has_attr = true;
-    out->attr = at->node->attr;
-    out->has_parent_attr = true;
-    out->parent_attr = at->parent->attr;
-    out->name = name;
-    out->created = true;
-}
-
 /* Frees the name of the left-over node at tree->scratch.at, if the create will then succeed. */
 static enum err remove_left_over(struct apply *apply, const Wire__CreateOp *op,
                                  struct node_name *whole, int64_t bytes)
 {
     struct place *at = &apply->tree->scratch.at;
     enum err err = access_check(apply->tree, &at->parent->attr, &apply->who, ACCESS_WRITE);
-    if (err != ERR_OK) {
-        return err;
+
+    if (err == ERR_OK) {
+        err = check_room(apply, op, &at->parent->attr, *whole, bytes);
     }
-    err = check_room(apply, op, &at->parent->attr, *whole, bytes);
     if (err != ERR_OK) {
         return err;
     }
@@ -350,45 +299,43 @@ enum err tree_create(struct apply *apply, const void *message)
     const Wire__CreateOp *op = message;
     struct tree *tree = apply->tree;
     struct place *at = &tree->scratch.at;
-    struct node_name whole;
-    Wire__CreateOp counting;
+    Wire__WriteOp plain = WIRE__WRITE_OP__INIT;
+    struct write_plan plan;
+    struct node_name name;
     char text[STATS_TEXT_BYTES];
     bool counts = false;
-    Wire__WriteOp plain;
-    const Wire__WriteOp *write = first_write(op, &plain);
-    struct sources sources;
-    struct lengths lengths;
-    enum err err = file_check_first(apply, write, &sources, &lengths);
-    const struct stage stage = sources.stage;
-    int64_t bytes = err == ERR_OK ? (int64_t)lengths.bytes : 0;
 
-    if (err == ERR_OK) {
-        err = find_free(apply, op, at, &whole);
+    plain.append = op->data;
+    plain.stage = op->stage;
+    plain.stage_parts = op->stage_parts;
+    plain.bytes_max = FILE_BYTES_LIMIT;
+    enum err err = write_plan_make(apply, op->content != NULL ? op->content : &plain, 0, &plan);
+    if (err != ERR_OK) {
+        return err;
     }
+    const struct stage stage = plan.stage;
+    err = find_free(apply, op, at, &name);
     /* A create with long data does not replace a left-over node. The data is written over several turns, and nothing
      * may change before the write is complete. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
         is_left_over(tree, &at->node->attr)) {
-        err = remove_left_over(apply, op, &whole, bytes);
+        err = remove_left_over(apply, op, &name, (int64_t)plan.bytes);
     }
     if (err == ERR_OK && has_plain_data(op)) {
-        err = zk_quota_count_all(tree, at->parent->attr.ino, whole, text, &counts);
+        err = zk_quota_count_all(tree, at->parent->attr.ino, name, text, &counts);
     }
+    Wire__CreateOp counting;
     if (counts) { /* the counts replace the given data, as in ZooKeeper */
         counting = *op;
-        counting.data = wire_bytes(text, strlen(text));
         counting.null_data = false;
         counting.content = NULL;
         op = &counting;
-        write = first_write(op, &plain);
-        sources = (struct sources){.from = NULL};
-        lengths = (struct lengths){.bytes = op->data.len};
-        bytes = (int64_t)op->data.len;
+        plain.append = wire_bytes(text, strlen(text));
+        plan = (struct write_plan){.op = &plain, .bytes = plain.append.len};
     }
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = check_room(apply, op, &at->parent->attr, name, (int64_t)plan.bytes);
     }
-    err = check_room(apply, op, &at->parent->attr, whole, bytes);
     if (err != ERR_OK) {
         return err;
     }
@@ -398,18 +345,11 @@ enum err tree_create(struct apply *apply, const void *message)
     }
     at->node->attr = new_attr(apply, op, &at->parent->attr);
     at->node->attr.counts = counts;
-    node_set_name(at->node, whole);
-    if (!patch_do(tree, at->node, write, &sources, &lengths)) {
-        return ERR_OK;
+    node_set_name(at->node, name);
+    if (patch_do(tree, at->node, &plan)) {
+        insert(apply, &at->parent->attr, at->node, op);
+        stage_drop(tree, &stage);
+        dir_add_child(apply, at->parent, at->node, name);
     }
-    insert(apply, &at->parent->attr, at->node, op);
-    stage_drop(tree, &stage);
-    dir_changed(apply, at->parent, DIR_ADDED, /* was a directory */ false,
-                at->node->attr.kind == NODE_DIR);
-    node_store(tree, at->parent);
-    tree_event_add(apply, CHANGE_CREATED, at->node)->parent_attr = at->parent->attr;
-    zk_quota_charge(apply, &(struct zk_quota_step){at->parent->attr.ino, whole, 1, bytes}, 1);
-
-    fill_in(at, whole, apply->out);
     return ERR_OK;
 }

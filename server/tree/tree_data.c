@@ -5,14 +5,19 @@
  *
  * Data longer than DATA_INLINE_BYTES_MAX is stored in chunks of DATA_CHUNK_BYTES; the last may be shorter.
  *
+ * The data of a removed node may still be read. Copying large data at removal would take far more than a turn, so its
+ * rows stay in place until the removal hook drops them. They are not part of the replicated state: each replica has its
+ * own hook. The digest treats them as removed with their node. No entry reads them, because inos are never reused.
+ *
  * Invariants:
  *   1. The row of chunk 0 is always complete, for compatibility with the format that had only this chunk.
  *   2. The row of a later chunk may be shorter than the chunk, or missing: the rest is zeros. It is never longer.
  *   3. No chunk after the end of the data has a row.
+ *   4. A removed node whose rows are kept for the hook has a 'Z' row, and only such rows are ever dropped. A node that
+ *      a rollback restored has no 'Z' row.
+ *   5. If a history also holds the rows (an 'I' row exists), they are removed once both have released them.
+ *   6. A new tree drops all kept rows, because its removal hook knows of none.
  */
-#include <string.h>
-
-#include "common/check.h"
 #include "common/plant.h"
 #include "server/tree/tree_internal.h"
 
@@ -21,15 +26,10 @@
 /* A window buffer larger than this is freed when the patch ends. */
 #define WINDOW_KEPT_BYTES (2u * DATA_CHUNK_BYTES)
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* The length of the chunk at offset `at` in data of length `data_bytes`. */
 static size_t chunk_bytes(uint64_t data_bytes, uint64_t at)
 {
-    return at < data_bytes ? (size_t)least(data_bytes - at, DATA_CHUNK_BYTES) : 0;
+    return at < data_bytes ? MIN(data_bytes - at, DATA_CHUNK_BYTES) : 0;
 }
 
 static struct row_key key_of_chunk_at(const struct node *node, uint64_t at)
@@ -41,17 +41,15 @@ static struct row_key key_of_chunk_at(const struct node *node, uint64_t at)
 static const uint8_t *chunk_load(struct tree *tree, const struct node *node, uint64_t at,
                                  size_t *out_len)
 {
-    struct row_key key = key_of_chunk_at(node, at);
     size_t whole = chunk_bytes(node->attr.data_bytes, at);
 
     if (node_data_is_inline(node->attr.data_bytes)) {
         *out_len = whole;
         return node_inline_data(node);
     }
-    (void)past_row_get(tree, &node->attr, &key, &tree->scratch.large);
-    if (node->attr.past_zxid != 0) {
-        tree->scratch.large.len =
-            (size_t)least(tree->scratch.large.len, whole); /* an append saves no old chunk */
+    (void)past_row_get(tree, &node->attr, key_of_chunk_at(node, at), &tree->scratch.large);
+    if (node->attr.past_zxid != 0) { /* an append saves no old chunk */
+        tree->scratch.large.len = MIN(tree->scratch.large.len, whole);
     }
     CHECK_OP(tree->scratch.large.len, <=, whole);
     CHECK(at != 0 || tree->scratch.large.len == whole);
@@ -62,11 +60,10 @@ static const uint8_t *chunk_load(struct tree *tree, const struct node *node, uin
 /* Reads a whole chunk directly into `to`, which saves a copy. Returns the number of stored bytes. */
 static size_t chunk_copy(struct tree *tree, const struct node *node, uint64_t at, uint8_t *to)
 {
-    struct row_key key = key_of_chunk_at(node, at);
     size_t whole = chunk_bytes(node->attr.data_bytes, at);
     struct buffer row = {.data = to, .capacity = whole, .max = whole};
 
-    (void)row_get(tree, &key, &row);
+    (void)row_get(tree, key_of_chunk_at(node, at), &row);
     CHECK(row.data == to);
     CHECK(at != 0 || row.len == whole);
     return row.len;
@@ -77,15 +74,14 @@ static size_t chunk_read(struct tree *tree, const struct node *node, uint64_t of
                          uint8_t *to)
 {
     size_t from = (size_t)(offset % DATA_CHUNK_BYTES);
-    const uint8_t *chunk = NULL;
     size_t stored = 0;
 
     if (from == 0 && node->attr.past_zxid == 0 && !node_data_is_inline(node->attr.data_bytes) &&
         len == chunk_bytes(node->attr.data_bytes, offset)) {
         return chunk_copy(tree, node, offset, to);
     }
-    chunk = chunk_load(tree, node, offset - from, &stored);
-    stored = stored > from ? (size_t)least(stored - from, len) : 0;
+    const uint8_t *chunk = chunk_load(tree, node, offset - from, &stored);
+    stored = stored > from ? MIN(stored - from, len) : 0;
     if (stored != 0) {
         memcpy(to, chunk + from, stored);
     }
@@ -95,19 +91,17 @@ static size_t chunk_read(struct tree *tree, const struct node *node, uint64_t of
 enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, size_t len,
                    struct buffer *out)
 {
-    uint8_t *to = NULL;
-
     if (len == 0) {
         return ERR_OK;
     }
     CHECK(len <= node->attr.data_bytes && offset <= node->attr.data_bytes - len);
-    to = buffer_reserve(out, len);
+    uint8_t *to = buffer_reserve(out, len);
     if (to == NULL) {
         return ERR_MEMORY;
     }
     out->len += len;
     while (len > 0) {
-        size_t step = (size_t)least(len, DATA_CHUNK_BYTES - offset % DATA_CHUNK_BYTES);
+        size_t step = MIN(len, DATA_CHUNK_BYTES - offset % DATA_CHUNK_BYTES);
         size_t stored = chunk_read(tree, node, offset, step, to);
         memset(to + stored, 0, step - stored);
         to += step;
@@ -117,32 +111,72 @@ enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, 
     return ERR_OK;
 }
 
-/* Removes the rows of the chunks from `at` up to the old end. */
-static void remove_chunks(struct tree *tree, const struct node *node, uint64_t at)
+/* ---- removed nodes ---- */
+
+/* Calls drop() for the chunks from `first` to the end of data of this length. Returns the number of all chunks. */
+static size_t drop_chunks(struct tree *tree, uint64_t ino, uint32_t first, uint64_t bytes,
+                          void (*drop)(struct tree *tree, struct row_key key))
 {
-    if (node_data_is_inline(node->attr.data_bytes)) {
-        return;
+    size_t count = node_data_is_inline(bytes) ? 0 : howmany(bytes, DATA_CHUNK_BYTES);
+
+    for (uint32_t chunk = first; chunk < count; chunk++) {
+        drop(tree, key_of_chunk(ino, chunk));
     }
-    for (; at < node->attr.data_bytes; at += DATA_CHUNK_BYTES) {
-        struct row_key key = key_of_chunk_at(node, at);
-        row_remove(tree, &key);
-    }
+    return count;
 }
 
 void data_remove(struct tree *tree, const struct node *node)
 {
-    bool has_readers = removed_keep(tree, node);
+    const struct tree_removal_hook *hook = &tree->removal_hook;
+    const struct node_attr *attr = &node->attr;
+    bool is_small = node_data_is_inline(attr->data_bytes);
+    bool has_readers = hook->take != NULL &&
+                       hook->take(hook->context, attr, is_small ? node_inline_data(node) : NULL);
 
-    if (past_keep_data(tree, &node->attr)) {
+    if (has_readers && !is_small) {
+        uint8_t bytes[8];
+        put_be64(bytes, attr->data_bytes);
+        row_put_local(tree, key_of(REMOVED_ROW, attr->ino), bytes, sizeof(bytes));
+    }
+    if (!past_keep_data(tree, attr)) {
+        drop_chunks(tree, attr->ino, 0, attr->data_bytes,
+                    has_readers ? row_make_local : row_remove);
+    }
+}
+
+enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint64_t offset,
+                           size_t len, struct buffer *out)
+{
+    return data_read(tree, &(struct node){.attr = *attr}, offset, len, out);
+}
+
+void tree_removed_drop(struct tree *tree, uint64_t ino)
+{
+    uint64_t bytes = row_number(tree, key_of(REMOVED_ROW, ino));
+
+    if (bytes == 0) {
         return;
     }
-    if (!has_readers) {
-        remove_chunks(tree, node, 0);
-        return;
+    row_remove_local(tree, key_of(REMOVED_ROW, ino));
+    if (row_number(tree, key_of(PAST_DATA_ROW, ino)) == 0) {
+        drop_chunks(tree, ino, 0, bytes, row_remove_local);
     }
-    for (uint64_t at = 0; at < node->attr.data_bytes; at += DATA_CHUNK_BYTES) {
-        struct row_key key = key_of_chunk_at(node, at);
-        row_leave(tree, &key);
+}
+
+size_t removed_release(struct tree *tree, uint64_t ino)
+{
+    uint64_t bytes = row_number(tree, key_of(PAST_DATA_ROW, ino));
+
+    row_remove(tree, key_of(PAST_DATA_ROW, ino));
+    bool has_readers = row_number(tree, key_of(REMOVED_ROW, ino)) != 0;
+    return drop_chunks(tree, ino, 0, bytes, has_readers ? row_make_local : row_remove);
+}
+
+void removed_drop_all(struct tree *tree)
+{
+    row_scan_numbers(tree, key_of(REMOVED_ROW, 0), SIZE_MAX, &tree->scratch.list);
+    for (size_t i = 0; i < tree->scratch.list.len; i += 8) {
+        tree_removed_drop(tree, get_be64(tree->scratch.list.data + i));
     }
 }
 
@@ -163,11 +197,10 @@ void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *
 static void save_chunk(const struct data_patch *patch, uint64_t at)
 {
     const struct node_attr *attr = &patch->node->attr;
-    struct row_key key = key_of_chunk_at(patch->node, at);
 
     if (at < attr->data_bytes && !node_data_is_inline(attr->data_bytes) &&
         PLANT(CHUNK_NOT_KEPT, false, patch->overwrites)) {
-        past_keep(patch->tree, attr, &key);
+        past_keep(patch->tree, attr, key_of_chunk_at(patch->node, at));
     }
 }
 
@@ -183,7 +216,7 @@ bool data_patch_save(struct data_patch *patch, size_t touched_max)
 }
 
 /* Loads the old content of chunk `i` of the window, unless it is already loaded. */
-static void touch(struct data_patch *patch, size_t i)
+static void window_load(struct data_patch *patch, size_t i)
 {
     uint64_t at = patch->at + (uint64_t)i * DATA_CHUNK_BYTES;
     size_t whole = chunk_bytes(patch->bytes, at);
@@ -198,7 +231,7 @@ static void touch(struct data_patch *patch, size_t i)
     patch->touched++;
     if (at < patch->kept) {
         const uint8_t *from = chunk_load(patch->tree, patch->node, at, &known);
-        known = (size_t)least(known, patch->kept - at);
+        known = MIN(known, patch->kept - at);
         if (known != 0) {
             memcpy(to, from, known);
         }
@@ -231,10 +264,10 @@ static void window_store(struct data_patch *patch)
         struct row_key key = key_of_chunk_at(patch->node, at);
         if (patch->is_loaded[i]) {
             save_chunk(patch, at);
-            row_put(tree, &key, tree->scratch.data.data + (at - patch->at),
+            row_put(tree, key, tree->scratch.data.data + (at - patch->at),
                     chunk_bytes(patch->bytes, at));
         } else if (at >= patch->kept && at < patch->node->attr.data_bytes) {
-            row_remove(tree, &key); /* the chunk is all zeros now */
+            row_remove(tree, key); /* the chunk is all zeros now */
         }
     }
 }
@@ -243,10 +276,10 @@ static void data_patch_end(struct data_patch *patch)
 {
     struct tree *tree = patch->tree;
     struct node *node = patch->node;
-    uint64_t stored_chunks = (patch->bytes + DATA_CHUNK_BYTES - 1) / DATA_CHUNK_BYTES;
+    uint32_t chunks = (uint32_t)howmany(patch->bytes, DATA_CHUNK_BYTES);
     bool is_inline = node_data_is_inline(patch->bytes);
 
-    remove_chunks(tree, node, is_inline ? 0 : stored_chunks * DATA_CHUNK_BYTES);
+    drop_chunks(tree, node->attr.ino, is_inline ? 0 : chunks, node->attr.data_bytes, row_remove);
     node_set_inline_data(node, tree->scratch.data.data, is_inline ? (size_t)patch->bytes : 0);
     CHECK(tree->data_bytes >= node->attr.data_bytes);
     tree->data_bytes = tree->data_bytes - node->attr.data_bytes + patch->bytes;
@@ -258,7 +291,7 @@ static void data_patch_end(struct data_patch *patch)
     }
 }
 
-void data_patch_rest(struct data_patch *patch)
+void data_patch_flush(struct data_patch *patch)
 {
     if (patch->len != 0 && !node_data_is_inline(patch->bytes)) {
         window_store(patch);
@@ -269,18 +302,18 @@ void data_patch_rest(struct data_patch *patch)
 
 bool data_patch_next(struct data_patch *patch)
 {
-    data_patch_rest(patch);
+    data_patch_flush(patch);
     if (patch->at == patch->bytes) {
         data_patch_end(patch);
         return false;
     }
-    patch->len = (size_t)least(patch->bytes - patch->at, WINDOW_BYTES);
+    patch->len = MIN(patch->bytes - patch->at, WINDOW_BYTES);
     memset(patch->is_loaded, 0, sizeof(patch->is_loaded));
     buffer_clear(&patch->tree->scratch.data);
     CHECK(buffer_reserve(&patch->tree->scratch.data, patch->len) != NULL);
     for (uint64_t at = 0; at < patch->len; at += DATA_CHUNK_BYTES) {
         if (must_change(patch, patch->at + at)) {
-            touch(patch, (size_t)(at / DATA_CHUNK_BYTES));
+            window_load(patch, (size_t)(at / DATA_CHUNK_BYTES));
         }
     }
     return true;
@@ -304,11 +337,11 @@ void data_patch_write(struct data_patch *patch, uint64_t offset, const uint8_t *
         data += patch->at - offset;
         offset = patch->at;
     }
-    end = least(end, patch->at + patch->len);
+    end = MIN(end, patch->at + patch->len);
     offset -= patch->at;
     end -= patch->at;
     for (uint64_t i = offset / DATA_CHUNK_BYTES; i * DATA_CHUNK_BYTES < end; i++) {
-        touch(patch, (size_t)i);
+        window_load(patch, (size_t)i);
     }
     memcpy(patch->tree->scratch.data.data + offset, data, (size_t)(end - offset));
 }

@@ -6,11 +6,8 @@
  *   1. `children` is the number of 'N' rows below a node, and `subdirs` the number of those of kind DIR.
  *   2. `creates` never decreases and grows with every added name: it is the next sequence number.
  */
-#include "common/check.h"
 #include "common/path.h"
-#include "common/version.h"
 #include "server/tree/tree_operation.h"
-#include "server/tree/tree_subtree.h"
 
 /* Entry times stand still for up to a second when a new leader's clock is slow (TIME_BACK_NS), so a directory's mtime
  * may run a little ahead of them. An mtime further ahead was set explicitly or comes from a wrong clock. */
@@ -48,71 +45,67 @@ void dir_changed(const struct apply *apply, struct node *dir, enum dir_step what
         attr->face = FACE_AS_DIR;
     }
     attr->pzxid = apply->zxid;
-    attr->azxid = apply->zxid;
     dir_time_moves(apply, attr);
-    attr->ctime_ns = apply->now_ns;
+    attr_touch(apply, attr);
+}
+
+void dir_add_child(struct apply *apply, struct node *dir, const struct node *node,
+                   struct node_name name)
+{
+    const struct zk_quota_step step = {dir->attr.ino, name, 1, (int64_t)node->attr.data_bytes};
+
+    dir_changed(apply, dir, DIR_ADDED, /* was a directory */ false, node->attr.kind == NODE_DIR);
+    node_store(apply->tree, dir);
+    tree_event_add(apply, CHANGE_CREATED, node)->parent_attr = dir->attr;
+    zk_quota_charge(apply, &step, 1);
+    result_set_node(apply, &node->attr);
+    apply->out->has_parent_attr = true;
+    apply->out->parent_attr = dir->attr;
+    apply->out->name = name;
+    apply->out->created = true;
 }
 
 /* ---- remove ---- */
 
-void tree_dir_drop(struct apply *apply, struct node *node, struct node *parent)
+void tree_dir_drop(struct apply *apply, struct place *at)
 {
-    struct tree_change *change = tree_event_add(apply, CHANGE_REMOVED, node);
+    struct node *node = at->node;
+    struct node *dir = at->parent;
 
-    CHECK_OP(node->attr.parent, ==, parent->attr.ino);
+    place_load_parent(apply->tree, at);
+    CHECK_OP(node->attr.parent, ==, dir->attr.ino);
+    struct tree_change *change = tree_event_add(apply, CHANGE_REMOVED, node);
     acl_keep(apply->tree, &node->attr, change);
     link_drop(apply, node);
     change->attr = node->attr;
-    dir_changed(apply, parent, DIR_REMOVED, node->attr.kind == NODE_DIR,
-                /* is a directory */ false);
-    node_store(apply->tree, parent);
-    change->parent_attr = parent->attr;
-    zk_quota_charge(
-        apply,
-        &(struct zk_quota_step){parent->attr.ino, node->name, -1, -(int64_t)node->attr.data_bytes},
-        1);
+    dir_changed(apply, dir, DIR_REMOVED, node->attr.kind == NODE_DIR, /* is a directory */ false);
+    node_store(apply->tree, dir);
+    change->parent_attr = dir->attr;
+    const struct zk_quota_step step = {dir->attr.ino, node->name, -1,
+                                       -(int64_t)node->attr.data_bytes};
+    zk_quota_charge(apply, &step, 1);
 }
 
-/* A name to remove together with its ancestor. */
-struct to_remove {
-    uint64_t ino;
-    uint64_t parent;
-    bool has_children;
-};
-
-static void add_to_remove(struct buffer *list, const struct to_remove *to_remove)
+void tree_dir_drop_child(struct apply *apply, const struct child *child)
 {
-    CHECK(buffer_append(list, to_remove, sizeof(*to_remove)) == ERR_OK);
+    struct place *at = &apply->tree->scratch.at;
+
+    place_init(at);
+    at->has_node = link_load_in(apply->tree, child->ino, child->parent, at->node);
+    tree_dir_drop(apply, at);
 }
 
-static bool gather_child(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                         size_t value_len)
+static bool gather_child(void *arg, const struct row *row)
 {
-    struct to_remove to_remove = {.parent = get_be64(key + 1)};
-    struct node_attr attr;
-    struct link_row link;
+    struct child child = child_of(row);
 
-    CHECK_OP(key_len, >, 17);
-    if (link_row_decode(value, value_len, &link)) {
-        to_remove.ino = link.ino;
-    } else {
-        node_attr_decode(value, value_len, to_remove.parent, &attr);
-        to_remove.ino = attr.ino;
-        to_remove.has_children = attr.children != 0;
-    }
-    add_to_remove(arg, &to_remove);
+    append(arg, &child, sizeof(child));
     return true;
 }
 
-static struct to_remove to_remove_at(const struct buffer *list, size_t i)
+static const struct child *child_at(const struct buffer *list, size_t offset)
 {
-    return ((const struct to_remove *)(const void *)list->data)[i];
-}
-
-static void drop_at(struct apply *apply, struct place *at)
-{
-    place_load_parent(apply->tree, at);
-    tree_dir_drop(apply, at->node, at->parent);
+    return (const void *)(list->data + offset);
 }
 
 void tree_dir_drop_all(struct apply *apply, uint64_t ino)
@@ -120,37 +113,28 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino)
     struct tree *tree = apply->tree;
     struct buffer *list = &tree->scratch.list;
     struct place *at = &tree->scratch.at;
-    uint64_t names = 0;
-    size_t count = 1;
 
     CHECK(ino != ROOT_INO);
-    place_init(at);
-    if (!node_load(tree, ino, at->node)) {
+    if (!place_load(tree, ino, at)) {
         return;
     }
     /* Collect breadth-first, so that in reverse order each node comes before its parent. Skip the scan for childless
      * nodes: the end of a session removes thousands of them, and the scans would dominate. */
-    names = at->node->attr.links;
+    const struct child top = {.ino = ino, .has_children = at->node->attr.children != 0};
+    uint64_t names = at->node->attr.links;
     buffer_clear(list);
-    add_to_remove(list,
-                  &(struct to_remove){.ino = ino, .has_children = at->node->attr.children != 0});
-    for (size_t i = 0; i < count; i++) {
-        struct row_key key = key_of_children(to_remove_at(list, i).ino, 0);
-        if (to_remove_at(list, i).has_children) {
-            row_scan(tree, &key, 9, gather_child, list);
-            count = list->len / sizeof(struct to_remove);
+    append(list, &top, sizeof(top));
+    for (size_t i = 0; i < list->len; i += sizeof(top)) {
+        if (child_at(list, i)->has_children) {
+            row_scan_children(tree, child_at(list, i)->ino, 0, gather_child, list);
         }
     }
-    for (size_t i = count - 1; i > 0; i--) {
-        place_init(at);
-        at->has_node =
-            link_load_in(tree, to_remove_at(list, i).ino, to_remove_at(list, i).parent, at->node);
-        drop_at(apply, at);
+    for (size_t i = list->len - sizeof(top); i > 0; i -= sizeof(top)) {
+        tree_dir_drop_child(apply, child_at(list, i));
     }
     for (; names > 0; names--) {
-        place_init(at);
-        at->has_node = node_load(tree, ino, at->node);
-        drop_at(apply, at);
+        place_load(tree, ino, at);
+        tree_dir_drop(apply, at);
     }
 }
 
@@ -158,6 +142,7 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino)
 static enum err check_remove(const Wire__RemoveOp *op, const struct node_attr *attr)
 {
     bool is_dir = node_shows_as_dir(attr);
+    bool is_rmdir = op->what == WIRE__REMOVE_WHAT__REMOVE_DIR;
 
     if (op->if_version && op->version != attr->version) {
         return ERR_BAD_VERSION;
@@ -165,15 +150,10 @@ static enum err check_remove(const Wire__RemoveOp *op, const struct node_attr *a
     if (op->what == WIRE__REMOVE_WHAT__REMOVE_NOT_DIR && is_dir) {
         return ERR_IS_DIR;
     }
-    if (op->what == WIRE__REMOVE_WHAT__REMOVE_DIR) {
-        if (!is_dir) {
-            return ERR_NOT_DIR;
-        }
-        if (attr->data_bytes != 0) {
-            return ERR_NOT_EMPTY;
-        }
+    if (is_rmdir && !is_dir) {
+        return ERR_NOT_DIR;
     }
-    return attr->children != 0 ? ERR_NOT_EMPTY : ERR_OK;
+    return attr->children != 0 || (is_rmdir && attr->data_bytes != 0) ? ERR_NOT_EMPTY : ERR_OK;
 }
 
 /* Finds the node to remove and its parent, for a ZooKeeper client. The parent's ACL is checked even if the node is
@@ -181,22 +161,14 @@ static enum err check_remove(const Wire__RemoveOp *op, const struct node_attr *a
 static enum err find_removed_by_acl(const struct apply *apply, const Wire__RemoveOp *op,
                                     struct place *at)
 {
-    struct tree_address dir_at;
-    const uint8_t *name = NULL;
-    size_t name_len = 0;
-    enum err err = place_split(apply->tree, op->at, &dir_at, &name, &name_len);
+    struct node_name name;
+    enum err err = place_find_dir(apply, op->at, ACL_DELETE, at, &name);
 
     if (err == ERR_OK) {
-        err = place_find_dir(apply, &dir_at, ACL_DELETE, at);
-    }
-    if (err == ERR_ACCESS) {
-        return err;
+        err = path_name_check(name.bytes, name.len, tree_name_bytes_max(apply->tree));
     }
     if (err == ERR_OK) {
-        err = path_name_check(name, name_len, tree_name_bytes_max(apply->tree));
-    }
-    if (err == ERR_OK) {
-        err = place_step(apply->tree, &apply->who, at, name, name_len);
+        err = place_step(apply->tree, &apply->who, at, name);
     }
     if (err == ERR_OK && at->has_node) {
         return acl_check_removal(apply->tree, &at->parent->attr, &at->node->attr, &apply->who);
@@ -207,8 +179,7 @@ static enum err find_removed_by_acl(const struct apply *apply, const Wire__Remov
 /* Finds the node to remove and its parent, for all other clients. */
 static enum err find_removed(const struct apply *apply, const Wire__RemoveOp *op, struct place *at)
 {
-    struct tree_address address = address_from_wire(op->at);
-    enum err err = place_find(apply->tree, &address, &apply->who, at);
+    enum err err = place_find_wire(apply, op->at, at);
 
     if (err != ERR_OK) {
         return err;
@@ -235,7 +206,6 @@ enum err tree_remove(struct apply *apply, const void *message)
 {
     const Wire__RemoveOp *op = message;
     struct place *at = &apply->tree->scratch.at;
-    enum err err = ERR_OK;
 
     if (op->owned) {
         return ephemeral_remove(apply, op->at->ino);
@@ -243,8 +213,8 @@ enum err tree_remove(struct apply *apply, const void *message)
     if (op->recursive) {
         return subtree_remove(apply, op->at);
     }
-    err = apply->who.zookeeper_len != 0 ? find_removed_by_acl(apply, op, at)
-                                        : find_removed(apply, op, at);
+    enum err err = apply->who.zookeeper_len != 0 ? find_removed_by_acl(apply, op, at)
+                                                 : find_removed(apply, op, at);
     if (err == ERR_OK) {
         err = check_remove(op, &at->node->attr);
     }
@@ -254,7 +224,7 @@ enum err tree_remove(struct apply *apply, const void *message)
     if (err != ERR_OK) {
         return err;
     }
-    tree_dir_drop(apply, at->node, at->parent);
+    tree_dir_drop(apply, at);
     apply->out->ino = at->node->attr.ino;
     apply->out->removed = at->node->attr.links == 0;
     apply->out->has_attr = !apply->out->removed;

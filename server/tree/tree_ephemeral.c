@@ -13,8 +13,6 @@
  *   4. A session's count covers the nodes that have the session as owner or `within`. Each name of a node counts once.
  *      A count of 0 has no row.
  */
-#include "common/check.h"
-#include "common/version.h"
 #include "server/tree/tree_internal.h"
 
 static bool is_counted(const struct tree *tree)
@@ -34,31 +32,13 @@ uint64_t ephemeral_session(const struct tree *tree, const struct node_attr *dir)
 
 uint64_t tree_session_ephemerals(struct tree *tree, uint64_t session)
 {
-    struct row_key key = key_of_ephemerals(session);
-
-    return row_count(tree, &key);
+    return row_number(tree, key_of(EPHEMERAL_ROW, session));
 }
 
-static void set_count(struct tree *tree, uint64_t session, uint64_t count)
-{
-    struct row_key key = key_of_ephemerals(session);
-
-    row_count_set(tree, &key, count);
-}
-
-static void count_one_more(struct tree *tree, uint64_t session)
+static void count(struct tree *tree, uint64_t session, int more)
 {
     if (session != 0 && is_counted(tree)) {
-        set_count(tree, session, tree_session_ephemerals(tree, session) + 1);
-    }
-}
-
-static void count_one_less(struct tree *tree, uint64_t session)
-{
-    if (session != 0 && is_counted(tree)) {
-        uint64_t count = tree_session_ephemerals(tree, session);
-        CHECK(count > 0);
-        set_count(tree, session, count - 1);
+        row_add_count(tree, key_of(EPHEMERAL_ROW, session), more);
     }
 }
 
@@ -84,32 +64,25 @@ void ephemeral_added(struct tree *tree, const struct node_attr *attr)
 {
     CHECK(attr->owner == 0 || attr->within == 0);
     if (attr->owner != 0) {
-        struct row_key key = key_of_ephemeral(attr->owner, attr->ino);
-        row_put(tree, &key, "", 0);
+        row_put(tree, key_of_pair(EPHEMERAL_ROW, attr->owner, attr->ino), "", 0);
         tree->owned_count += is_counted(tree) ? 1 : 0;
     }
-    count_one_more(tree, owning_session(attr));
+    count(tree, owning_session(attr), 1);
 }
 
 void ephemeral_removed(struct tree *tree, const struct node_attr *attr)
 {
     if (attr->owner != 0) {
-        struct row_key key = key_of_ephemeral(attr->owner, attr->ino);
-        row_remove(tree, &key);
+        row_remove(tree, key_of_pair(EPHEMERAL_ROW, attr->owner, attr->ino));
         CHECK(!is_counted(tree) || tree->owned_count > 0);
         tree->owned_count -= is_counted(tree) ? 1 : 0;
     }
-    count_one_less(tree, owning_session(attr));
+    count(tree, owning_session(attr), -1);
 }
 
-void ephemeral_name_added(struct tree *tree, const struct node_attr *attr)
+void ephemeral_count_name(struct tree *tree, const struct node_attr *attr, int more)
 {
-    count_one_more(tree, owning_session(attr));
-}
-
-void ephemeral_name_removed(struct tree *tree, const struct node_attr *attr)
-{
-    count_one_less(tree, owning_session(attr));
+    count(tree, owning_session(attr), more);
 }
 
 /* True if a node created in `dir` would have the same lifetime as `node`. */
@@ -171,8 +144,8 @@ void ephemeral_moved(struct tree *tree, struct node *node, const struct node_att
     if (node->attr.owner != 0 || session == node->attr.within) {
         return;
     }
-    count_one_less(tree, node->attr.within);
-    count_one_more(tree, session);
+    count(tree, node->attr.within, -1);
+    count(tree, session, 1);
     node->attr.within = session;
 }
 
@@ -180,9 +153,7 @@ enum err ephemeral_remove(struct apply *apply, uint64_t ino)
 {
     struct place *at = &apply->tree->scratch.at;
 
-    place_init(at);
-    at->has_node = node_load(apply->tree, ino, at->node);
-    if (!at->has_node || at->node->attr.owner != apply->session) {
+    if (!place_load(apply->tree, ino, at) || at->node->attr.owner != apply->session) {
         return ERR_NO_NODE;
     }
     tree_dir_drop_all(apply, ino);
@@ -198,26 +169,20 @@ enum err ephemeral_remove(struct apply *apply, uint64_t ino)
 /* ---- upgrade to FEATURE_ZOOKEEPER ---- */
 
 /* Takes the ino out of the key of an 'E' row. */
-static bool gather_owned(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                         size_t value_len)
+static bool gather_owned(void *arg, const struct row *row)
 {
-    (void)value;
-    (void)value_len;
-    CHECK_OP(key_len, ==, 17);
-    CHECK(buffer_append_be64(arg, get_be64(key + 9)) == ERR_OK);
+    CHECK_OP(row->key_len, ==, NUMBER_PREFIX_BYTES + 8);
+    append(arg, row->key + NUMBER_PREFIX_BYTES, 8);
     return true;
 }
 
-static bool gather_unowned(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                           size_t value_len)
+static bool gather_unowned(void *arg, const struct row *row)
 {
     struct node_attr attr;
 
-    (void)key;
-    (void)key_len;
-    node_attr_decode(value, value_len, ROOT_INO, &attr);
+    node_attr_decode(row->value, row->value_len, ROOT_INO, &attr);
     if (attr.owner == 0) {
-        CHECK(buffer_append_be64(arg, attr.ino) == ERR_OK);
+        append_number(arg, attr.ino, 8);
     }
     return true;
 }
@@ -229,33 +194,31 @@ static void count_below(struct tree *tree, uint64_t ino, uint64_t session)
     struct node *node = &tree->scratch.walker;
 
     buffer_clear(inos);
-    CHECK(buffer_append_be64(inos, ino) == ERR_OK);
+    append_number(inos, ino, 8);
     for (size_t i = 0; i < inos->len; i += 8) {
         uint64_t at = get_be64(inos->data + i);
-        struct row_key key = key_of_children(at, 0);
         if (at != ino) {
             CHECK(node_load(tree, at, node));
             node->attr.within = session;
             node_store(tree, node);
-            count_one_more(tree, session);
+            count(tree, session, 1);
         }
-        row_scan(tree, &key, 9, gather_unowned, inos);
+        row_scan_children(tree, at, 0, gather_unowned, inos);
     }
 }
 
 void ephemerals_count(struct tree *tree)
 {
-    struct row_key key = key_of_ephemerals(0);
     struct buffer owned = {0};
 
     CHECK(is_counted(tree));
-    row_scan(tree, &key, 1, gather_owned, &owned);
+    row_scan(tree, key_of(EPHEMERAL_ROW, 0), 1, gather_owned, &owned);
     tree->owned_count = owned.len / 8;
     for (size_t i = 0; i < owned.len; i += 8) {
         uint64_t ino = get_be64(owned.data + i);
         CHECK(node_load(tree, ino, &tree->scratch.walker));
         uint64_t session = tree->scratch.walker.attr.owner;
-        count_one_more(tree, session);
+        count(tree, session, 1);
         count_below(tree, ino, session);
     }
     buffer_done(&owned);

@@ -4,10 +4,6 @@
  *
  * Invariant: the list is empty at the start of an entry, and its content stays valid until the next entry.
  */
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/check.h"
 #include "server/tree/tree_internal.h"
 
 #define obstack_chunk_alloc malloc
@@ -20,12 +16,9 @@
 
 void tree_event_reserve(struct tree *tree, size_t count)
 {
-    struct tree_change *changes = NULL;
-
     if (count > tree->output.change_capacity) {
-        changes = realloc(tree->output.changes, count * sizeof(*changes));
-        CHECK(changes != NULL);
-        tree->output.changes = changes;
+        tree->output.changes = realloc(tree->output.changes, count * sizeof(struct tree_change));
+        CHECK(tree->output.changes != NULL);
         tree->output.change_capacity = count;
     }
 }
@@ -62,7 +55,7 @@ struct node_name tree_event_name(struct tree *tree, struct node_name name)
     if (name.len != 0) {
         memcpy(bytes, name.bytes, name.len);
     }
-    return (struct node_name){.len = name.len, .bytes = bytes};
+    return name_of(bytes, name.len);
 }
 
 /* Appends a change under one name of the node. */
@@ -70,14 +63,12 @@ static struct tree_change *add(struct apply *apply, enum change_kind kind, const
                                const struct link_name *name)
 {
     struct tree *tree = apply->tree;
-    struct tree_change *change = NULL;
 
     if (tree->output.change_count == tree->output.change_capacity) {
-        tree_event_reserve(tree, tree->output.change_capacity != 0
-                                     ? tree->output.change_capacity * 2
-                                     : CHANGES_MIN);
+        tree_event_reserve(tree, tree->output.change_count != 0 ? tree->output.change_count * 2
+                                                                : CHANGES_MIN);
     }
-    change = &tree->output.changes[tree->output.change_count++];
+    struct tree_change *change = &tree->output.changes[tree->output.change_count++];
     *change = (struct tree_change){
         .kind = kind,
         .zxid = apply->zxid,
@@ -119,4 +110,12 @@ void tree_event_amend(struct tree *tree, const struct node *node, const struct n
     } while (change->ino != node->attr.ino);
     change->attr = node->attr;
     change->parent_attr = parent->attr;
+}
+
+enum err result_set_node(const struct apply *apply, const struct node_attr *attr)
+{
+    apply->out->ino = attr->ino;
+    apply->out->has_attr = true;
+    apply->out->attr = *attr;
+    return ERR_OK;
 }

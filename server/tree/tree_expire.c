@@ -10,12 +10,9 @@
  * Invariant: every state from since_zxid on is complete. So since_zxid is raised to an entry's zxid before any row of
  * that entry is removed.
  */
-#include <string.h>
-
-#include "common/check.h"
 #include "common/plant.h"
 #include "server/tree/tree_operation.h"
-#include "server/tree/tree_report.h"
+#include "server/tree/tree_pin.h"
 
 #define TICKS       256u /* ticks within the time that a history keeps */
 #define BATCH_ROWS  512u /* rows that one entry removes, roughly */
@@ -34,37 +31,36 @@ struct batch {
 
 #define JOURNAL_KEY_BYTES (JOURNAL_PREFIX_BYTES + 8u + 4u)
 
-static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                   size_t value_len)
+static bool gather(void *arg, const struct row *row)
 {
     struct batch *batch = arg;
 
-    CHECK_OP(key_len, ==, JOURNAL_KEY_BYTES);
-    CHECK(buffer_append(&batch->rows, key, key_len) == ERR_OK &&
-          buffer_append_be32(&batch->rows, (uint32_t)value_len) == ERR_OK &&
-          buffer_append(&batch->rows, value, value_len) == ERR_OK);
+    CHECK_OP(row->key_len, ==, JOURNAL_KEY_BYTES);
+    append(&batch->rows, row->key, row->key_len);
+    append_number(&batch->rows, row->value_len, 4);
+    append(&batch->rows, row->value, row->value_len);
     return ++batch->count < 2 || (batch->count < BATCH_PARTS && batch->rows.len < BATCH_BYTES);
 }
 
 /* Removes a row of the journal and the rows that it lists. Returns their number. */
 static size_t drop_part(struct tree *tree, struct history *history, struct journal_part *part)
 {
-    struct row_key key = journal_key(history->shown.ino, part->zxid, part->number);
+    struct row_key key = journal_key(history->state.ino, part->zxid, part->number);
     size_t count = 1;
 
-    if (PLANT(HORIZON_STAYS, false, part->zxid > history->shown.since_zxid)) {
-        history->shown.since_zxid = part->zxid;
-        history->shown.since_ns = part->time_ns;
+    if (PLANT(HORIZON_STAYS, false, part->zxid > history->state.since_zxid)) {
+        history->state.since_zxid = part->zxid;
+        history->state.since_ns = part->time_ns;
     }
-    history->due_zxid = part->zxid > history->due_zxid ? part->zxid : history->due_zxid;
-    CHECK_OP(history->shown.bytes, >=, part->bytes);
-    history->shown.bytes -= part->bytes;
-    row_remove(tree, &key);
+    history->due_zxid = MAX(history->due_zxid, part->zxid);
+    CHECK_OP(history->state.bytes, >=, part->bytes);
+    history->state.bytes -= part->bytes;
+    row_remove(tree, key);
     for (; journal_next_key(part, &key); count++) {
-        if (key.bytes[0] == 'I') {
+        if (key.bytes[0] == PAST_DATA_ROW) {
             count += removed_release(tree, get_be64(key.name.bytes));
         } else {
-            row_remove(tree, &key);
+            row_remove(tree, key);
         }
     }
     return count;
@@ -73,35 +69,35 @@ static size_t drop_part(struct tree *tree, struct history *history, struct journ
 static bool has_expired(const struct history *history)
 {
     return history->oldest_zxid != 0 && (history->oldest_zxid <= history->due_zxid ||
-                                         history->shown.bytes > history->shown.bytes_max);
+                                         history->state.bytes > history->state.bytes_max);
 }
 
 void expire_batch(const struct apply *apply, struct history *history)
 {
     struct tree *tree = apply->tree;
-    /* RocksDB is slow at skipping tombstones, so the scan begins at the oldest remaining row. */
-    const struct row_key from = journal_key(history->shown.ino, history->oldest_zxid, 0);
-    uint64_t bytes_max = history->shown.bytes_max;
+    uint64_t bytes_max = history->state.bytes_max;
     struct batch batch = {.count = 0};
     size_t rows = 0;
 
     if (!has_expired(history)) {
         return;
     }
-    bytes_max -= history->shown.bytes > bytes_max ? bytes_max / SLACK_DIVISOR : 0;
-    row_scan(tree, &from, JOURNAL_PREFIX_BYTES, gather, &batch);
+    bytes_max -= history->state.bytes > bytes_max ? bytes_max / SLACK_DIVISOR : 0;
+    /* RocksDB is slow at skipping tombstones, so the scan begins at the oldest remaining row. */
+    row_scan(tree, journal_key(history->state.ino, history->oldest_zxid, 0), JOURNAL_PREFIX_BYTES,
+             gather, &batch);
     for (size_t at = 0; at < batch.rows.len && rows < BATCH_ROWS;) {
         const uint8_t *key = batch.rows.data + at;
         size_t len = get_be32(key + JOURNAL_KEY_BYTES);
         struct journal_part part = journal_part_of(key, key + JOURNAL_KEY_BYTES + 4, len);
         history->oldest_zxid = part.zxid;
-        if (part.zxid > history->due_zxid && history->shown.bytes <= bytes_max) {
+        if (part.zxid > history->due_zxid && history->state.bytes <= bytes_max) {
             break;
         }
         rows += drop_part(tree, history, &part);
         at += JOURNAL_KEY_BYTES + 4 + len;
     }
-    if (history->shown.bytes == 0) {
+    if (history->state.bytes == 0) {
         history->oldest_zxid = 0;
     }
     apply->out->expired_rows += rows;
@@ -112,7 +108,7 @@ void expire_batch(const struct apply *apply, struct history *history)
 
 static struct row_key tick_key(const struct history *history, uint64_t age_ms)
 {
-    return key_of_journal(history->shown.ino, 't', age_ms);
+    return key_of_journal(history->state.ino, 't', age_ms);
 }
 
 struct tick {
@@ -120,50 +116,45 @@ struct tick {
     uint64_t zxid;
 };
 
-static bool take_tick(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                      size_t value_len)
+static bool take_tick(void *arg, const struct row *row)
 {
-    CHECK(key_len == JOURNAL_PREFIX_BYTES + 8 && value_len == 8);
-    *(struct tick *)arg = (struct tick){get_be64(key + JOURNAL_PREFIX_BYTES), get_be64(value)};
+    CHECK(row->key_len == JOURNAL_PREFIX_BYTES + 8 && row->value_len == 8);
+    *(struct tick *)arg =
+        (struct tick){get_be64(row->key + JOURNAL_PREFIX_BYTES), get_be64(row->value)};
     return false;
 }
 
 static bool is_tick_due(const struct history *history, uint64_t age_ms)
 {
     return history->oldest_tick_ms != NO_TICK &&
-           (!history->shown.is_on || age_ms >= history->oldest_tick_ms + history->shown.keep_ms);
+           (!history->state.is_on || age_ms >= history->oldest_tick_ms + history->state.keep_ms);
 }
 
 static bool needs_tick(const struct history *history, uint64_t age_ms)
 {
-    return history->shown.is_on && history->newest_zxid > history->tick_zxid &&
-           age_ms >= history->tick_ms + history->shown.keep_ms / TICKS;
+    return history->state.is_on && history->newest_zxid > history->tick_zxid &&
+           age_ms >= history->tick_ms + history->state.keep_ms / TICKS;
 }
 
 /* Removes the ticks that are old enough, and lets their entries expire. */
 static void pass_ticks(struct tree *tree, struct history *history, uint64_t age_ms)
 {
     for (size_t count = 0; count < TICKS && history->oldest_tick_ms != NO_TICK; count++) {
-        struct row_key key = tick_key(history, history->oldest_tick_ms);
         struct tick tick = {.age_ms = NO_TICK};
-        row_scan(tree, &key, JOURNAL_PREFIX_BYTES, take_tick, &tick);
+        row_scan(tree, tick_key(history, history->oldest_tick_ms), JOURNAL_PREFIX_BYTES, take_tick,
+                 &tick);
         history->oldest_tick_ms = tick.age_ms;
         if (!is_tick_due(history, age_ms)) {
             return;
         }
-        key = tick_key(history, tick.age_ms);
-        row_remove(tree, &key);
-        history->due_zxid = tick.zxid > history->due_zxid ? tick.zxid : history->due_zxid;
+        row_remove(tree, tick_key(history, tick.age_ms));
+        history->due_zxid = MAX(history->due_zxid, tick.zxid);
     }
 }
 
 static void add_tick(struct tree *tree, struct history *history, uint64_t age_ms)
 {
-    struct row_key key = tick_key(history, age_ms);
-    uint8_t zxid[8];
-
-    put_be64(zxid, history->newest_zxid);
-    row_put(tree, &key, zxid, sizeof(zxid));
+    row_put_number(tree, tick_key(history, age_ms), history->newest_zxid);
     history->tick_zxid = history->newest_zxid;
     history->tick_ms = age_ms;
     history->oldest_tick_ms = history->oldest_tick_ms != NO_TICK ? history->oldest_tick_ms : age_ms;
@@ -197,7 +188,7 @@ enum err tree_expire(struct apply *apply, const void *message)
     }
     if (PLANT(EXPIRY_BY_DATE,
               apply->now_ns / 1000000 >
-                  history->shown.since_ns / 1000000 + (int64_t)history->shown.keep_ms,
+                  history->state.since_ns / 1000000 + (int64_t)history->state.keep_ms,
               false)) {
         history->due_zxid = history->newest_zxid;
     }
@@ -218,8 +209,8 @@ bool tree_history_due(struct tree *tree, uint64_t ino, uint64_t age_ms, uint64_t
                       needs_tick(history, age_ms) || history->is_removed ||
                       history->drops_reports != 0 ||
                       (is_age_due && history->oldest_tick_ms != NO_TICK);
-        if (is_due && (!is_found || (*out_ino < ino && history->shown.ino >= ino))) {
-            *out_ino = history->shown.ino;
+        if (is_due && (!is_found || (*out_ino < ino && history->state.ino >= ino))) {
+            *out_ino = history->state.ino;
             is_found = true;
         }
     }

@@ -8,68 +8,52 @@
  *   2. No rename moves a node to another history, and all names of a file belong to the same one.
  *   3. A history does not show a subdirectory that has its own setting, not even in earlier states.
  */
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/check.h"
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
-#include "server/tree/tree_report.h"
+#include "server/tree/tree_pin.h"
 
-#define SETTING_FORMAT 1u
+#define SETTING_FORMAT    1u
+#define SETTING_ROW_BYTES 106u
 
-/* A 'C' row: the format, the state, and the numbers below as be64. */
+/* A 'C' row: the format, the state, and setting_fields. */
 enum setting_state {
     STATE_ON = 1,
     STATE_NONE = 2,
     STATE_REMOVED = 3,
 };
 
-static const size_t numbers[] = {
-    offsetof(struct history, shown.keep_ms),  offsetof(struct history, shown.bytes_max),
-    offsetof(struct history, shown.bytes),    offsetof(struct history, shown.since_zxid),
-    offsetof(struct history, shown.since_ns), offsetof(struct history, start_zxid),
-    offsetof(struct history, oldest_zxid),    offsetof(struct history, newest_zxid),
-    offsetof(struct history, due_zxid),       offsetof(struct history, tick_zxid),
-    offsetof(struct history, tick_ms),        offsetof(struct history, oldest_tick_ms),
-    offsetof(struct history, drops_reports),
+static const struct row_field setting_fields[] = {
+    ROW_FIELD(history, state.keep_ms, 8),  ROW_FIELD(history, state.bytes_max, 8),
+    ROW_FIELD(history, state.bytes, 8),    ROW_FIELD(history, state.since_zxid, 8),
+    ROW_FIELD(history, state.since_ns, 8), ROW_FIELD(history, start_zxid, 8),
+    ROW_FIELD(history, oldest_zxid, 8),    ROW_FIELD(history, newest_zxid, 8),
+    ROW_FIELD(history, due_zxid, 8),       ROW_FIELD(history, tick_zxid, 8),
+    ROW_FIELD(history, tick_ms, 8),        ROW_FIELD(history, oldest_tick_ms, 8),
+    ROW_FIELD(history, drops_reports, 8),  {0},
 };
-
-#define NUMBER_COUNT      (sizeof(numbers) / sizeof(numbers[0]))
-#define SETTING_ROW_BYTES (2u + 8u * NUMBER_COUNT)
 
 /* ---- rows, and the settings in memory ---- */
 
-static bool load_one(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                     size_t value_len)
+static bool load_one(void *arg, const struct row *row)
 {
     struct histories *all = arg;
     struct history *history = &all->settings[all->count];
 
-    CHECK(key_len == 9 && value_len == SETTING_ROW_BYTES && value[0] == SETTING_FORMAT);
+    CHECK(row->key_len == 9 && row->value_len == SETTING_ROW_BYTES &&
+          row->value[0] == SETTING_FORMAT);
     CHECK_OP(all->count, <, HISTORIES_MAX);
-    *history = (struct history){.shown = {.ino = get_be64(key + 1), .is_on = value[1] == STATE_ON},
-                                .is_removed = value[1] == STATE_REMOVED};
-    for (size_t i = 0; i < NUMBER_COUNT; i++) {
-        uint64_t number = get_be64(value + 2 + 8 * i);
-        memcpy((char *)history + numbers[i], &number, sizeof(number));
-    }
+    *history = (struct history){
+        .state = {.ino = get_be64(row->key + 1), .is_on = row->value[1] == STATE_ON},
+        .is_removed = row->value[1] == STATE_REMOVED};
+    fields_decode(setting_fields, row->value + 2, row->value_len - 2, history);
     all->count++;
-    all->on_count += history->shown.is_on;
+    all->on_count += history->state.is_on;
     return true;
 }
 
 void histories_load(struct tree *tree)
 {
-    struct row_key key = key_of_history(0);
-
-    row_scan(tree, &key, 1, load_one, &tree->histories);
-}
-
-void histories_done(struct tree *tree)
-{
-    past_forget_added(tree);
-    buffer_done(&tree->histories.row);
+    row_scan(tree, key_of(HISTORY_ROW, 0), 1, load_one, &tree->histories);
 }
 
 /* The index of this ino's setting, or the index at which it would be inserted. */
@@ -80,7 +64,7 @@ static size_t position(const struct histories *all, uint64_t ino)
 
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (all->settings[middle].shown.ino < ino) {
+        if (all->settings[middle].state.ino < ino) {
             low = middle + 1;
         } else {
             high = middle;
@@ -94,7 +78,7 @@ struct history *history_get(struct tree *tree, uint64_t ino)
     struct histories *all = &tree->histories;
     size_t at = position(all, ino);
 
-    return at < all->count && all->settings[at].shown.ino == ino ? &all->settings[at] : NULL;
+    return at < all->count && all->settings[at].state.ino == ino ? &all->settings[at] : NULL;
 }
 
 /* Adds a setting that has no effect yet. */
@@ -106,34 +90,30 @@ static struct history *insert(struct histories *all, uint64_t ino)
     CHECK_OP(all->count, <, HISTORIES_MAX);
     memmove(history + 1, history, (all->count - at) * sizeof(*history));
     all->count++;
-    *history = (struct history){.shown.ino = ino, .is_removed = true, .oldest_tick_ms = NO_TICK};
+    *history = (struct history){.state.ino = ino, .is_removed = true, .oldest_tick_ms = NO_TICK};
     return history;
 }
 
 void history_store(struct tree *tree, struct history *history)
 {
     struct histories *all = &tree->histories;
-    struct row_key key = key_of_history(history->shown.ino);
+    struct row_key key = key_of(HISTORY_ROW, history->state.ino);
     uint8_t row[SETTING_ROW_BYTES] = {SETTING_FORMAT, STATE_NONE};
 
     CHECK(tree->draft == NULL);
     if (history->is_removed && history->oldest_zxid == 0 && history->oldest_tick_ms == NO_TICK &&
         history->drops_reports == 0) {
-        row_remove(tree, &key);
+        row_remove(tree, key);
         all->count--;
         memmove(history, history + 1,
                 (size_t)(all->settings + all->count - history) * sizeof(*history));
         return;
     }
-    if (history->shown.is_on || history->is_removed) {
-        row[1] = history->shown.is_on ? STATE_ON : STATE_REMOVED;
+    if (history->state.is_on || history->is_removed) {
+        row[1] = history->state.is_on ? STATE_ON : STATE_REMOVED;
     }
-    for (size_t i = 0; i < NUMBER_COUNT; i++) {
-        uint64_t number = 0;
-        memcpy(&number, (const char *)history + numbers[i], sizeof(number));
-        put_be64(row + 2 + 8 * i, number);
-    }
-    row_put(tree, &key, row, sizeof(row));
+    fields_encode(setting_fields, history, row + 2);
+    row_put(tree, key, row, sizeof(row));
 }
 
 /* ---- the setting that applies ---- */
@@ -148,15 +128,15 @@ bool tree_history_next(const struct tree *tree, uint64_t ino, struct tree_histor
     const struct histories *all = &tree->histories;
 
     for (size_t at = position(all, ino); at < all->count; at++) {
-        if (all->settings[at].shown.is_on) {
-            *out = all->settings[at].shown;
+        if (all->settings[at].state.is_on) {
+            *out = all->settings[at].state;
             return true;
         }
     }
     return false;
 }
 
-bool history_is_border(struct tree *tree, uint64_t ino)
+bool history_has_setting(struct tree *tree, uint64_t ino)
 {
     const struct history *history = history_get(tree, ino);
 
@@ -168,23 +148,21 @@ bool history_is_border(struct tree *tree, uint64_t ino)
 struct history *history_of_dir(struct tree *tree, uint64_t dir)
 {
     struct buffer *row = &tree->histories.row;
-    struct history *history = NULL;
 
     if (!tree_has_histories(tree)) {
         return NULL;
     }
-    for (uint64_t steps = 0; !history_is_border(tree, dir); steps++) {
-        struct row_key key = key_of_path(dir);
+    for (uint64_t steps = 0; !history_has_setting(tree, dir); steps++) {
         if (dir == ROOT_INO) {
             return NULL;
         }
         CHECK_OP(steps, <=, tree->node_count);
-        CHECK(row_get(tree, &key, row) && row->len > 8);
+        CHECK(row_get(tree, key_of(PATH_ROW, dir), row) && row->len > 8);
         dir = get_be64(row->data);
     }
-    history = history_get(tree, dir);
+    struct history *history = history_get(tree, dir);
     CHECK(history != NULL);
-    return history->shown.is_on ? history : NULL;
+    return history->state.is_on ? history : NULL;
 }
 
 enum err history_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir)
@@ -198,29 +176,26 @@ enum err history_check_removal(struct tree *tree, uint64_t ino)
 {
     const struct history *history = history_get(tree, ino);
 
-    return history != NULL && history->shown.is_on ? ERR_HAS_HISTORY : ERR_OK;
+    return history != NULL && history->state.is_on ? ERR_HAS_HISTORY : ERR_OK;
 }
 
 enum err history_find(struct tree *tree, const struct tree_address *at,
                       const struct tree_identity *who, struct place *place, struct history **out,
                       size_t *out_dir_len)
 {
-    const char *path = (const char *)at->path;
-    const char *name = path;
-    size_t name_len = 0;
+    struct node_name name = {.bytes = at->path};
     size_t offset = 0;
-    enum err err = path_check(path, at->path_len, tree_name_bytes_max(tree));
+    enum err err = path_check((const char *)at->path, at->path_len, tree_name_bytes_max(tree));
 
     *out = NULL;
     *out_dir_len = 0;
     if (err != ERR_OK) {
         return err;
     }
-    place_init(place);
-    place->has_node = node_load(tree, ROOT_INO, place->node);
+    place_load(tree, ROOT_INO, place);
     while (err == ERR_OK && place->has_node) {
-        size_t len = (size_t)(name - path) + name_len;
-        if (history_is_border(tree, place->node->attr.ino)) {
+        size_t len = (size_t)(name.bytes - at->path) + name.len;
+        if (history_has_setting(tree, place->node->attr.ino)) {
             /* The history above may have had another node at this path. */
             if (*out != NULL && past_has_path(tree, *out, at, *out_dir_len, len)) {
                 break;
@@ -228,13 +203,13 @@ enum err history_find(struct tree *tree, const struct tree_address *at,
             *out = history_get(tree, place->node->attr.ino);
             *out_dir_len = len;
         }
-        if (!path_next(path, at->path_len, &offset, &name, &name_len)) {
+        if (!path_next_name(name_of(at->path, at->path_len), &offset, &name)) {
             break;
         }
-        err = place_step(tree, who, place, (const uint8_t *)name, name_len);
+        err = place_step(tree, who, place, name);
     }
     /* Below the directory with the history, the permissions of the past apply. */
-    if (*out != NULL && (*out)->shown.is_on) {
+    if (*out != NULL && (*out)->state.is_on) {
         return ERR_OK;
     }
     return err == ERR_ACCESS ? err : ERR_NO_HISTORY;
@@ -248,30 +223,27 @@ enum err tree_history_find(struct tree *tree, struct node_name path,
     struct history *history = NULL;
     enum err err = history_find(tree, &at, who, &tree->scratch.at, &history, out_dir_len);
 
-    *out = history != NULL ? history->shown : (struct tree_history){.ino = UINT64_MAX};
+    *out = history != NULL ? history->state : (struct tree_history){.ino = UINT64_MAX};
     return err;
 }
 
-/* ---- a new border: a directory gets its own setting ---- */
+/* ---- a directory gets its own setting ---- */
 
 /* The nodes below a directory, without the subtrees that have a setting of their own. */
 struct survey {
     struct tree *tree;
     uint64_t since_zxid;   /* since_zxid of the history above; UINT64_MAX: there is none */
-    struct buffer dirs;    /* be64 inos of the directories with children */
     struct buffer changed; /* be64 inos of the nodes that changed after since_zxid */
     struct omap *names;    /* be64(ino) -> be64: names of a hard-linked file not yet met */
-    uint64_t count;
 };
 
 static void count_name(struct omap *names, const struct node_attr *attr)
 {
     uint8_t ino[8];
     uint8_t left[8];
-    const struct omap_entry *known = NULL;
 
     put_be64(ino, attr->ino);
-    known = omap_get(names, ino, sizeof(ino));
+    const struct omap_entry *known = omap_get(names, ino, sizeof(ino));
     put_be64(left, (known != NULL ? get_be64(known->value) : attr->links) - 1);
     if (get_be64(left) == 0) {
         omap_remove(names, ino, sizeof(ino));
@@ -280,56 +252,43 @@ static void count_name(struct omap *names, const struct node_attr *attr)
     }
 }
 
-static bool survey_child(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                         size_t value_len)
+static bool survey_node(void *arg, const struct node_attr *attr)
 {
     struct survey *survey = arg;
-    struct node_attr attr;
 
-    (void)key_len;
-    link_child_attr(survey->tree, get_be64(key + 1), value, value_len, &attr);
-    if (history_is_border(survey->tree, attr.ino)) {
-        return true;
+    if (history_has_setting(survey->tree, attr->ino)) {
+        return false;
     }
-    if (node_is_linked(&attr)) {
-        count_name(survey->names, &attr);
+    if (node_is_linked(attr)) {
+        count_name(survey->names, attr);
     }
-    if (attr.children != 0) {
-        CHECK(buffer_append_be64(&survey->dirs, attr.ino) == ERR_OK);
+    if (attr->azxid > survey->since_zxid) {
+        append_number(&survey->changed, attr->ino, 8);
     }
-    if (attr.azxid > survey->since_zxid) {
-        CHECK(buffer_append_be64(&survey->changed, attr.ino) == ERR_OK);
-    }
-    return ++survey->count <= QUOTA_COUNT_MAX;
+    return true;
 }
 
 /* Separates a subtree from `outer`, the history that applied to it so far (NULL: none). Hides the subtree's changed
  * nodes in `outer`. Such a node may have had a name outside the subtree, and `outer` would still show it there.
  * ERR_LIMIT, ERR_CROSS_HISTORY. */
-static enum err draw_border(struct tree *tree, uint64_t dir, const struct history *outer)
+static enum err separate_subtree(struct tree *tree, uint64_t dir, const struct history *outer)
 {
     struct survey survey = {.tree = tree,
-                            .since_zxid = outer != NULL ? outer->shown.since_zxid : UINT64_MAX,
+                            .since_zxid = outer != NULL ? outer->state.since_zxid : UINT64_MAX,
                             .names = omap_new()};
-    enum err err = ERR_OK;
 
-    CHECK(survey.names != NULL && buffer_append_be64(&survey.dirs, dir) == ERR_OK);
-    for (size_t i = 0; i < survey.dirs.len && survey.count <= QUOTA_COUNT_MAX; i += 8) {
-        struct row_key key = key_of_children(get_be64(survey.dirs.data + i), 0);
-        row_scan(tree, &key, 9, survey_child, &survey);
-    }
-    if (survey.count > QUOTA_COUNT_MAX) {
-        err = ERR_LIMIT;
-    } else if (omap_count(survey.names) != 0) {
+    CHECK(survey.names != NULL);
+    enum err err = node_walk(tree, dir, survey_node, &survey);
+    if (err == ERR_OK && omap_count(survey.names) != 0) {
         err = ERR_CROSS_HISTORY;
-    } else if (outer != NULL) {
+    }
+    if (err == ERR_OK && outer != NULL) {
         past_hide(tree, outer, dir);
         for (size_t i = 0; i < survey.changed.len; i += 8) {
             past_hide(tree, outer, get_be64(survey.changed.data + i));
         }
     }
     omap_free(survey.names);
-    buffer_done(&survey.dirs);
     buffer_done(&survey.changed);
     return err;
 }
@@ -339,8 +298,8 @@ static enum err draw_border(struct tree *tree, uint64_t dir, const struct histor
 /* Makes the current entry the oldest state. The rows of earlier entries expire in batches. */
 static void forget(const struct apply *apply, struct history *history)
 {
-    history->shown.since_zxid = apply->zxid;
-    history->shown.since_ns = apply->now_ns;
+    history->state.since_zxid = apply->zxid;
+    history->state.since_ns = apply->now_ns;
     history->due_zxid = apply->zxid;
 }
 
@@ -349,15 +308,18 @@ static void switch_to(const struct apply *apply, struct history *history, enum s
     struct histories *all = &apply->tree->histories;
     bool is_on = state == STATE_ON;
 
-    if (history->shown.is_on != is_on) {
+    if (history->state.is_on != is_on) {
         forget(apply, history);
         history->start_zxid = apply->zxid;
-        history->shown.keep_ms = HISTORY_KEEP_MS_DEFAULT;
-        history->shown.bytes_max = HISTORY_BYTES_DEFAULT;
+        history->state.keep_ms = HISTORY_KEEP_MS_DEFAULT;
+        history->state.bytes_max = HISTORY_BYTES_DEFAULT;
         all->on_count = is_on ? all->on_count + 1 : all->on_count - 1;
-        history->drops_reports = !is_on && !rollouts_end(apply->tree, history->shown.ino);
+        if (!is_on) {
+            pins_drop(apply->tree, history->state.ino);
+        }
+        history->drops_reports = !is_on && !reports_drop(apply->tree, history->state.ino);
     }
-    history->shown.is_on = is_on;
+    history->state.is_on = is_on;
     history->is_removed = state == STATE_REMOVED;
 }
 
@@ -377,7 +339,7 @@ static enum err set(const struct apply *apply, const struct node_attr *attr,
         return ERR_LIMIT;
     }
     if (before == NULL ? is_on : before != history) {
-        enum err err = draw_border(tree, attr->ino, before);
+        enum err err = separate_subtree(tree, attr->ino, before);
         if (err != ERR_OK) {
             return err;
         }
@@ -386,8 +348,8 @@ static enum err set(const struct apply *apply, const struct node_attr *attr,
         history = insert(&tree->histories, attr->ino);
     }
     switch_to(apply, history, is_on ? STATE_ON : STATE_NONE);
-    history->shown.keep_ms = op->keep_ms != 0 ? op->keep_ms : history->shown.keep_ms;
-    history->shown.bytes_max = op->bytes_max != 0 ? op->bytes_max : history->shown.bytes_max;
+    history->state.keep_ms = op->keep_ms != 0 ? op->keep_ms : history->state.keep_ms;
+    history->state.bytes_max = op->bytes_max != 0 ? op->bytes_max : history->state.bytes_max;
     expire_batch(apply, history);
     history_store(tree, history);
     return ERR_OK;
@@ -398,15 +360,14 @@ static enum err inherit(const struct apply *apply, const struct node_attr *attr)
 {
     struct tree *tree = apply->tree;
     struct history *history = history_get(tree, attr->ino);
-    const struct history *outer = NULL;
 
     if (history == NULL || history->is_removed) {
         return ERR_OK;
     }
-    outer = attr->ino != ROOT_INO ? history_of_dir(tree, attr->parent) : NULL;
+    const struct history *outer = attr->ino != ROOT_INO ? history_of_dir(tree, attr->parent) : NULL;
     if (outer != NULL) {
         /* An excluded subtree may share hard-linked files with another excluded subtree. */
-        enum err err = history->shown.is_on ? ERR_OK : draw_border(tree, attr->ino, NULL);
+        enum err err = history->state.is_on ? ERR_OK : separate_subtree(tree, attr->ino, NULL);
         if (err != ERR_OK) {
             return err;
         }
@@ -421,7 +382,7 @@ static enum err forget_past(const struct apply *apply, uint64_t ino)
 {
     struct history *history = history_get(apply->tree, ino);
 
-    if (history == NULL || !history->shown.is_on) {
+    if (history == NULL || !history->state.is_on) {
         return ERR_NO_HISTORY;
     }
     forget(apply, history);
@@ -443,8 +404,7 @@ enum err tree_history_set(struct apply *apply, const void *message)
 {
     const Wire__HistoryOp *op = message;
     struct place *at = &apply->tree->scratch.at;
-    struct tree_address address = address_from_wire(op->at);
-    enum err err = place_find(apply->tree, &address, &apply->who, at);
+    enum err err = place_find_wire(apply, op->at, at);
 
     if (err != ERR_OK) {
         return err;
@@ -453,7 +413,7 @@ enum err tree_history_set(struct apply *apply, const void *message)
     if (!apply->who.trusted && apply->who.uid != 0) {
         return ERR_PERM;
     }
-    if (!node_shows_as_dir(attr) && !history_is_border(apply->tree, attr->ino)) {
+    if (!node_shows_as_dir(attr) && !history_has_setting(apply->tree, attr->ino)) {
         return ERR_NOT_DIR;
     }
     if (op->action == WIRE__HISTORY_ACTION__HISTORY_FORGET) {
@@ -474,9 +434,9 @@ static void write_journals(const struct apply *apply)
         struct history *history = history_get(tree, get_be64(row->key));
         uint8_t next[8];
         CHECK(history != NULL);
-        put_be64(next, history->shown.ino + 1);
+        put_be64(next, history->state.ino + 1);
         journal_write(apply, history);
-        if (history->shown.bytes > history->shown.bytes_max) {
+        if (history->state.bytes > history->state.bytes_max) {
             expire_batch(apply, history);
         }
         history_store(tree, history);
@@ -495,7 +455,8 @@ void histories_end_entry(const struct apply *apply)
     for (size_t i = 0; i < tree->output.change_count && tree->histories.count != 0; i++) {
         const struct tree_change *change = &tree->output.changes[i];
         uint64_t ino = change->replaced ? change->replaced_attr.ino : change->ino;
-        if ((change->kind == CHANGE_REMOVED || change->replaced) && history_is_border(tree, ino)) {
+        if ((change->kind == CHANGE_REMOVED || change->replaced) &&
+            history_has_setting(tree, ino)) {
             struct history *history = history_get(tree, ino);
             CHECK(history != NULL);
             switch_to(apply, history, STATE_REMOVED);

@@ -10,12 +10,7 @@
  *      'B' row of that name points to this file, or to a file that vacated the same name later.
  *   2. tree->has_vacated is set if any such row may exist, so that trees without them pay nothing.
  */
-#include "server/tree/tree_inherit.h"
-
-#include "common/check.h"
-#include "common/version.h"
-
-#define MODE_READ_OTHERS 0044u /* read bits of group and others */
+#include "server/tree/tree_internal.h"
 
 /* How long a new file at a vacated name inherits from the old file. An editor creates the new file at once, an
  * administrator soon after; a later file is unrelated. */
@@ -53,95 +48,71 @@ void inherit_from(const struct apply *apply, struct node_attr *successor,
         successor->kind = NODE_PLAIN; /* The application may create children under it. */
         successor->face = FACE_AS_FILE;
     }
-    if (successor->version <= old->version) {
-        successor->version =
-            old->version + 1; /* A conditional write with the old version must fail. */
+    if (successor->version <=
+        old->version) { /* A conditional write with the old version must fail. */
+        successor->version = old->version + 1;
     }
     acl_store(apply->tree, successor, acl, len);
     /* The successor keeps its mode, but a restrictive ACL must not let more users of mounts read it than before. */
-    successor->mode = mode & (successor->mode | old->mode | ~MODE_READ_OTHERS);
+    successor->mode = mode & (successor->mode | old->mode | ~MODE_OTHERS_READ);
 }
 
 /* ---- vacated names ---- */
 
-static bool note_any(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                     size_t value_len)
+static struct row_key key_of_vacated_name(uint64_t parent, struct node_name name)
 {
-    struct tree *tree = arg;
-
-    (void)key, (void)key_len, (void)value, (void)value_len;
-    tree->has_vacated = true;
-    return false;
-}
-
-void inherit_load(struct tree *tree)
-{
-    struct row_key key = key_of_vacated(0);
-
-    tree->has_vacated = false;
-    row_scan(tree, &key, 1, note_any, tree);
+    return key_with_name(key_of(VACATED_ROW, parent), name);
 }
 
 void inherit_forget_vacated(struct tree *tree, const struct node_attr *attr)
 {
-    struct row_key key = key_of_vacated(attr->ino);
-    struct buffer place = {0};
-    struct node_name name;
+    struct buffer name = {0};
+    uint64_t parent = 0;
 
-    if (!tree->has_vacated || attr->moved == 0 || !row_get(tree, &key, &place)) {
-        buffer_done(&place);
-        return;
+    if (tree->has_vacated && attr->moved != 0 &&
+        row_get_numbered(tree, key_of(VACATED_ROW, attr->ino), &parent, &name)) {
+        struct row_key key = key_of_vacated_name(parent, name_of(name.data, name.len));
+        row_remove(tree, key_of(VACATED_ROW, attr->ino));
+        const struct buffer *row = row_read(tree, key);
+        if (row != NULL && get_be64(row->data) == attr->ino) {
+            row_remove(tree, key);
+        }
     }
-    row_remove(tree, &key);
-    name = (struct node_name){.bytes = place.data + 8, .len = place.len - 8};
-    key = key_of_vacated_name(get_be64(place.data), name);
-    if (row_get(tree, &key, &tree->scratch.value) &&
-        get_be64(tree->scratch.value.data) == attr->ino) {
-        row_remove(tree, &key);
-    }
-    buffer_done(&place);
+    buffer_done(&name);
 }
 
 void inherit_note_vacated(const struct apply *apply, const struct node_attr *attr,
                           struct node_name name)
 {
     struct tree *tree = apply->tree;
-    struct buffer *row = &tree->scratch.value;
-    struct row_key key = key_of_vacated(attr->ino);
+    uint8_t now[8];
 
     inherit_forget_vacated(tree, attr);
     if (tree->feature_level < FEATURE_INHERIT || !is_of_application(attr) || node_is_linked(attr)) {
         return;
     }
     tree->has_vacated = true;
-    buffer_clear(row);
-    CHECK(buffer_append_be64(row, attr->parent) == ERR_OK);
-    CHECK(buffer_append(row, name.bytes, name.len) == ERR_OK);
-    row_put(tree, &key, row->data, row->len);
-    buffer_clear(row);
-    CHECK(buffer_append_be64(row, attr->ino) == ERR_OK);
-    CHECK(buffer_append_be64(row, (uint64_t)apply->now_ns) == ERR_OK);
-    key = key_of_vacated_name(attr->parent, name);
-    row_put(tree, &key, row->data, row->len);
+    put_be64(now, (uint64_t)apply->now_ns);
+    row_put_numbered(tree, key_of(VACATED_ROW, attr->ino), attr->parent, name);
+    row_put_numbered(tree, key_of_vacated_name(attr->parent, name), attr->ino,
+                     name_of(now, sizeof(now)));
 }
 
 void inherit_at_name(const struct apply *apply, struct node_attr *successor, uint64_t parent,
                      struct node_name name)
 {
     struct tree *tree = apply->tree;
-    struct row_key key = key_of_vacated_name(parent, name);
     struct node *old = &tree->scratch.walker;
+    struct buffer *acl = &tree->scratch.acl;
+    const struct buffer *row = tree->has_vacated && may_inherit(apply, successor)
+                                   ? row_read(tree, key_of_vacated_name(parent, name))
+                                   : NULL;
 
-    if (!tree->has_vacated || !may_inherit(apply, successor) ||
-        !row_get(tree, &key, &tree->scratch.value) ||
-        apply->now_ns - (int64_t)get_be64(tree->scratch.value.data + 8) > INHERIT_NS) {
+    if (row == NULL || apply->now_ns - (int64_t)get_be64(row->data + 8) > INHERIT_NS) {
         return;
     }
-    CHECK(node_load(tree, get_be64(tree->scratch.value.data), old));
-    buffer_clear(&tree->scratch.acl);
-    if (old->attr.has_acl) {
-        key = key_of_acl(old->attr.ino);
-        CHECK(row_get(tree, &key, &tree->scratch.acl));
-    }
-    inherit_from(apply, successor, &old->attr, tree->scratch.acl.data, tree->scratch.acl.len);
+    CHECK(node_load(tree, get_be64(row->data), old));
+    buffer_clear(acl);
+    CHECK(!old->attr.has_acl || row_get(tree, key_of(ACL_ROW, old->attr.ino), acl));
+    inherit_from(apply, successor, &old->attr, acl->data, acl->len);
 }

@@ -1,31 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * State and functions private to server/tree.
+ * State and functions private to server/tree. This header also includes the headers that all its files need.
  *
  * A function that returns an error has written nothing. Running out of memory would make this replica diverge from the
  * others, so it ends the process (CHECK).
  */
 #pragma once
 
-#include "common/wire.h"
-#include "server/tree/tree.h"
-#include "server/tree/tree_event.h"
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/check.h"
+#include "common/version.h"
+#include "server/tree/tree_access.h"
 #include "server/tree/tree_link.h"
 #include "server/tree/tree_memory.h"
-#include "server/tree/tree_node.h"
 #include "server/tree/tree_past.h"
+#include "server/tree/tree_patch.h"
 #include "server/tree/tree_place.h"
-#include "server/tree/tree_reap.h"
-#include "server/tree/tree_scope.h"
-#include "server/tree/tree_stage.h"
 #include "server/tree/tree_zk_quota.h"
 
-#define MODE_SETUID      04000u
-#define MODE_SETGID      02000u
-#define MODE_STICKY      01000u
-#define MODE_GROUP_EXECS 00010u
-#define MODE_PERMISSIONS 00777u
-#define MODE_MASK        07777u
+/* From entry `from` on, ZooKeeper clients see zxids increased by `added`. */
+struct zxid_base {
+    uint64_t from;
+    uint64_t added;
+};
 
 /* Where to start scanning a set of locks. No row with the set's key prefix sorts before `from` (tree_lock_row.c). */
 struct lock_front {
@@ -97,31 +97,25 @@ struct apply {
     struct node_name note; /* saved with the answer (tree_subtree.c) */
 };
 
-/* ---- tree_access.c ---- */
+/* ---- tree_event.c: the changes and the result that an entry reports ---- */
 
-enum access {
-    ACCESS_READ = 4,
-    ACCESS_WRITE = 2,
-    ACCESS_SEARCH = 1
-};
-
-bool access_in_group(const struct tree_identity *who, uint32_t gid);
-bool access_is_owner(const struct node_attr *attr, const struct tree_identity *who);
-/* ERR_OK or ERR_ACCESS; `wanted` is a sum of enum access, and `perms` is a sum of enum acl_perm. */
-enum err access_check_node(struct tree *tree, const struct node_attr *attr,
-                           const struct tree_identity *who, unsigned wanted, uint32_t perms);
-/* Checks search permission on a node. ERR_ACCESS. */
-enum err access_check_search(struct tree *tree, const struct node_attr *attr,
-                             const struct tree_identity *who);
-/* Checks only the mode and the POSIX ACL. */
-enum err access_check(struct tree *tree, const struct node_attr *attr,
-                      const struct tree_identity *who, unsigned wanted);
-/* Checks that a name may be removed from `parent`. ERR_ACCESS, ERR_PERM (sticky directory). */
-enum err access_check_removal(struct tree *tree, const struct node_attr *parent,
-                              const struct node_attr *node, const struct tree_identity *who);
-/* Checks search permission on all ancestors of `ino`, as a path lookup would. For a hard-linked file, one accessible
- * name is enough. */
-enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tree_identity *who);
+/* Discards the changes and names of the previous entry. */
+void tree_event_clear(struct tree *tree);
+void tree_event_done(struct tree *tree);
+/* Reserves room for `count` changes in advance: copying a long list later would take more than a turn. */
+void tree_event_reserve(struct tree *tree, size_t count);
+/* A copy of the name for the results of this entry. */
+struct node_name tree_event_name(struct tree *tree, struct node_name name);
+/* Appends a change with the fields of the node; all other fields are zero. */
+struct tree_change *tree_event_add(struct apply *apply, enum change_kind kind,
+                                   const struct node *node);
+/* Appends a change of data or attributes for each name of the node. */
+void tree_event_add_each(struct apply *apply, enum change_kind kind, const struct node *node,
+                         bool truncated);
+/* Updates the newest change of the node with the current attributes of the node and its parent. */
+void tree_event_amend(struct tree *tree, const struct node *node, const struct node *parent);
+/* Makes a node the result of the command, and returns ERR_OK. */
+enum err result_set_node(const struct apply *apply, const struct node_attr *attr);
 
 /* ---- tree_absent.c ---- */
 
@@ -134,24 +128,9 @@ void absent_missed(struct tree *tree, const struct row_key *key);
 /* Records that the row of this child is being written. */
 void absent_note_created(struct tree *tree, const struct row_key *key);
 
-/* ---- tree_acl.c ---- */
-
-/* True if tree_guard_opens holds for every ZooKeeper client, at every feature level. */
-bool acl_opens_to_all(const struct node_attr *attr);
-/* As tree_guard_opens. ERR_ACCESS. */
-enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
-                          const struct tree_identity *who);
-/* Checks that a ZooKeeper client with DELETE permission on `parent` may remove this node. ERR_ACCESS. */
-enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
-                           const struct node_attr *node, const struct tree_identity *who);
-/* Saves the ACL of a node that is being removed. `change` reports the removal and gets the position of the copy. */
-void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_change *change);
-/* Sets the node's ACL, or removes it if `list` is empty. A node that is not native also gets the matching mode. Call
- * node_store next. */
-void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len);
-
 /* ---- tree_zookeeper.c ---- */
 
+void zxid_bases_load(struct tree *tree);
 /* Creates /zookeeper and the children that clients expect, where they are missing. */
 void zookeeper_nodes_make(const struct apply *apply);
 
@@ -168,8 +147,14 @@ void dir_time_moves(const struct apply *apply, struct node_attr *attr);
 /* Updates a directory's attributes after a name was added, removed, or given to another node. */
 void dir_changed(const struct apply *apply, struct node *dir, enum dir_step what, bool node_was_dir,
                  bool node_is_dir);
-/* Removes a node without children and reports the change. */
-void tree_dir_drop(struct apply *apply, struct node *node, struct node *parent);
+/* Completes a create or a link: updates the directory, reports the change and fills in the result. `name` must point
+ * into the memory for this entry's results. */
+void dir_add_child(struct apply *apply, struct node *dir, const struct node *node,
+                   struct node_name name);
+/* Removes the name at this place and reports the change. The node must have no children. */
+void tree_dir_drop(struct apply *apply, struct place *at);
+/* Like tree_dir_drop, for a child that a scan has found. Overwrites tree->scratch.at. */
+void tree_dir_drop_child(struct apply *apply, const struct child *child);
 /* Removes the node `ino` and its subtree, children first. Does nothing if the node does not exist. */
 void tree_dir_drop_all(struct apply *apply, uint64_t ino);
 
@@ -190,6 +175,12 @@ enum err ephemeral_check_move(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
 /* Updates node->attr.within and the counts for a move into `to`. Call node_store next. */
 void ephemeral_moved(struct tree *tree, struct node *node, const struct node_attr *to);
+/* Checks that a node may get another name in `to`. ERR_CROSS_EPHEMERAL if a node created in `to` would not have the
+ * same lifetime as this node. Also ERR_EPHEMERAL_CHILDREN, ERR_EPHEMERALS_FULL. */
+enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
+                              const struct node_attr *to);
+/* Updates the session's count when a node gains a name (1), or loses a name other than its last (-1). */
+void ephemeral_count_name(struct tree *tree, const struct node_attr *attr, int more);
 /* Removes a node and its subtree, if the command's session owns it. ERR_NO_NODE. */
 enum err ephemeral_remove(struct apply *apply, uint64_t ino);
 /* On the upgrade to FEATURE_ZOOKEEPER, counts the existing ephemeral nodes and sets their `within`. */
@@ -214,39 +205,30 @@ void quota_remove(struct tree *tree, uint64_t ino);
 /* Checks that a name may move between these directories, or that a file may have a name in each. ERR_CROSS_QUOTA. */
 enum err quota_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir);
 
-/* ---- tree_file.c, tree_xattr.c ---- */
+/* ---- tree_reap.c ---- */
+
+/* Raises the recorded age of the ensemble to at least `age_ms`, and returns the recorded age. */
+uint64_t age_raise(struct tree *tree, uint64_t age_ms);
+/* True if a log entry should record `age_ms` as the ensemble's age, because the recorded age is too far behind. */
+bool age_is_due(struct tree *tree, uint64_t age_ms);
+/* Registers or unregisters a container or a node with a time to live. Ignores other nodes. */
+void reapable_added(struct tree *tree, const struct node_attr *attr);
+void reapable_removed(struct tree *tree, const struct node_attr *attr);
+/* Restarts the node's time to live, if any, after its data was written or its mtime set. */
+void reapable_renew(struct tree *tree, const struct node_attr *attr);
+
+/* ---- tree_file.c, tree_attr.c ---- */
 
 /* True if the node can hold file data. */
 bool file_may_be_written(const struct node *node);
 /* Replaces the node's data with at most FILE_BYTES_MAX bytes, regardless of quotas. */
 void tree_file_replace(struct apply *apply, struct node *node, const struct buffer *bytes);
-enum xattr_view {
-    XATTRS_ACLS, /* POSIX ACLs only, which a kernel needs for its access checks */
-    XATTRS_OPEN, /* all but trusted.* */
-    XATTRS_ALL,
-};
-/* Calls each() for the extended attributes visible in `view`, ascending by name. */
-void xattrs_each(struct tree *tree, const struct node_attr *attr, enum xattr_view view,
-                 tree_xattr_fn *each, void *arg);
-/* Replaces *out with the value of an attribute. False: it does not exist. */
-bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name,
-               struct buffer *out);
-/* Drops security.capability, because the node's content or owner has changed. Call node_store after this function, and
- * also after xattr_give_acl. */
-void xattr_drop_capability(struct tree *tree, struct node_attr *attr);
-/* Gives a new node this valid POSIX ACL; its mode stays. */
-void xattr_give_acl(struct tree *tree, struct node_attr *attr, const uint8_t *acl, size_t len);
-/* Records that these rights (RIGHTS_SET_*) of the node are being set (tree_attr.c). */
+/* Sets the ctime and the azxid of a node whose attributes the entry changes. */
+void attr_touch(const struct apply *apply, struct node_attr *attr);
+/* Stores a node with changed attributes and a new azxid, reports the change and sets the result. Returns ERR_OK. */
+enum err attr_commit(struct apply *apply, struct node *node);
+/* Records that these rights (RIGHTS_SET_*) of the node are being set. */
 void attr_note_rights(const struct tree *tree, struct node_attr *attr, unsigned rights);
-/* Applies the directory's default ACL, if any, to a new node. A default ACL overrides the umask, so `umasked` holds the
- * permissions that the umask removed. */
-void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t umasked,
-                       struct node_attr *attr);
-/* True if a new node may be created with these extended attributes. ACLs are not accepted here. */
-bool xattrs_are_valid(Wire__XattrOp *const *ops, size_t count);
-/* Checks that the creator may set the attributes (ERR_PERM). xattrs_give sets them; call node_store next. */
-enum err xattrs_check_new(const struct apply *apply, Wire__XattrOp *const *ops, size_t count);
-void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops, size_t count);
 
 /* ---- tree_multi.c ---- */
 
@@ -259,15 +241,11 @@ enum err multi_as_one(struct apply *apply,
 /* Returns memory for the results of `count` parts. The tree owns it; it is valid until the next call. */
 struct tree_part *tree_parts_reserve(struct tree *tree, size_t count);
 
-/* ---- tree_session.c ---- */
+/* ---- tree_session.c, tree_staging.c, tree.c ---- */
 
 /* Counts the ZooKeeper sessions and finds a session that is ending. */
 void sessions_load(struct tree *tree);
-
-/* ---- tree_command.c, tree.c ---- */
-
-/* Unpacks a command and runs all checks that need only the feature level. ERR_MALFORMED. *out is set even after an
- * error if the command's session is known; otherwise it is NULL. Release it with wire_free. */
-enum err tree_command_decode(const uint8_t *bytes, size_t len, uint32_t feature_level,
-                             Wire__Command **out);
+/* Removes the contents of a staging directory until the entry has `changes_max` changes. Returns true if the directory
+ * is empty now, and for every other kind of node. */
+bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max);
 void tree_state_store(struct tree *tree);

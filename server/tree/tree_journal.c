@@ -9,9 +9,6 @@
  *     'k' TEXT(key)
  * TEXT is be16(length) and the bytes. All changes of an entry come before its keys.
  */
-#include <string.h>
-
-#include "common/check.h"
 #include "common/path.h"
 #include "server/tree/tree_internal.h"
 
@@ -27,16 +24,19 @@ enum part_offset {
     PART_WRITER = 18,
 };
 
+/* A 'c' record has the kind, the node's kind and the flags at these offsets, and then record_fields. */
 enum record_offset {
     RECORD_KIND = 1,
     RECORD_NODE_KIND = 2,
     RECORD_FLAGS = 3,
-    RECORD_INO = 4,
-    RECORD_DATA_BYTES = 12,
-    RECORD_MODE = 20,
-    RECORD_UID = 22,
-    RECORD_GID = 26,
+    RECORD_FIELDS = 4,
     RECORD_PATHS = 30,
+};
+
+static const struct row_field record_fields[] = {
+    ROW_FIELD(tree_logged, ino, 8),  ROW_FIELD(tree_logged, data_bytes, 8),
+    ROW_FIELD(tree_logged, mode, 2), ROW_FIELD(tree_logged, uid, 4),
+    ROW_FIELD(tree_logged, gid, 4),  {0},
 };
 
 enum record_flag {
@@ -52,12 +52,20 @@ enum index_kind {
 
 /* ---- keys and paths ---- */
 
+struct row_key key_of_journal(uint64_t dir, uint8_t kind, uint64_t number)
+{
+    struct row_key key = key_of(JOURNAL_ROW, dir);
+
+    key_append(&key, kind, 1);
+    key_append(&key, number, 8);
+    return key;
+}
+
 struct row_key journal_key(uint64_t dir, uint64_t zxid, uint32_t number)
 {
     struct row_key key = key_of_journal(dir, 'c', zxid);
 
-    put_be32(key.bytes + key.len, number);
-    key.len += 4;
+    key_append(&key, number, 4);
     return key;
 }
 
@@ -67,7 +75,7 @@ static struct row_key index_key(uint64_t dir, enum index_kind kind, struct node_
 {
     struct row_key key = key_of_journal(dir, (uint8_t)kind, digest_with(0, path.bytes, path.len));
 
-    key_append_be64(&key, ~zxid);
+    key_append(&key, ~zxid, 8);
     return key;
 }
 
@@ -80,22 +88,12 @@ static struct node_name path_head(struct node_name path, size_t depth)
         const uint8_t *slash = memchr(path.bytes + len + 1, '/', path.len - len - 1);
         len = slash != NULL ? (size_t)(slash - path.bytes) : path.len;
     }
-    return (struct node_name){.len = len, .bytes = path.bytes};
+    return name_of(path.bytes, len);
 }
 
 static bool is_at_or_below(struct node_name path, struct node_name top)
 {
     return path_is_within(path.bytes, path.len, top.bytes, top.len);
-}
-
-static void prepend(struct buffer *path, const uint8_t *name, size_t len)
-{
-    CHECK(buffer_reserve(path, len + 1) != NULL);
-    memmove(path->data + len + 1, path->data, path->len);
-    path->data[0] = '/';
-    memcpy(path->data + 1, name, len);
-    path->len += len + 1;
-    path->len = path->len < PATH_BYTES_MAX ? path->len : PATH_BYTES_MAX; /* renames can exceed it */
 }
 
 /* The path of a name relative to the directory `top`, in the memory for this entry's results. */
@@ -104,17 +102,17 @@ static struct node_name path_below(struct tree *tree, uint64_t top, uint64_t dir
 {
     struct buffer *row = &tree->histories.row;
     struct buffer path = {0};
-    struct node_name result;
 
-    prepend(&path, name.bytes, name.len);
-    for (; dir != top; dir = get_be64(row->data)) {
-        struct row_key key = key_of_path(dir);
-        CHECK(row_get(tree, &key, row));
-        prepend(&path, row->data + 8, row->len - 8);
+    CHECK(path_prepend(&path, name));
+    while (dir != top) {
+        CHECK(row_get(tree, key_of(PATH_ROW, dir), row));
+        dir = path_row_decode(row, &name);
+        CHECK(path_prepend(&path, name));
+        path.len = MIN(path.len, PATH_BYTES_MAX); /* renames can exceed the limit */
     }
-    result = tree_event_name(tree, (struct node_name){.len = path.len, .bytes = path.data});
+    name = tree_event_name(tree, name_of(path.data, path.len));
     buffer_done(&path);
-    return result;
+    return name;
 }
 
 /* ---- writing ---- */
@@ -126,9 +124,9 @@ void journal_note(struct tree *tree, struct tree_change *change)
     if (history == NULL) {
         return;
     }
-    bool is_top = change->ino == history->shown.ino;
+    bool is_top = change->ino == history->state.ino;
     change->is_logged = !is_top || change->kind != CHANGE_RENAMED;
-    change->history = history->shown.ino;
+    change->history = history->state.ino;
     if (!is_top) {
         change->path = path_below(tree, change->history, change->parent, change->name);
     }
@@ -139,9 +137,9 @@ static void note_displaced(struct tree *tree, struct tree_change *change)
 {
     const struct history *history = past_history_of(tree, &change->replaced_attr);
 
-    if (history != NULL && history->shown.ino != change->replaced_attr.ino) {
+    if (history != NULL && history->state.ino != change->replaced_attr.ino) {
         change->is_logged = true;
-        change->history = history->shown.ino;
+        change->history = history->state.ino;
         change->path = path_below(tree, change->history, change->parent, change->name);
     }
 }
@@ -161,7 +159,7 @@ void journal_note_target(struct tree *tree, struct tree_change *change)
 
 static bool is_listed(const struct tree_change *change, const struct history *history)
 {
-    return change->is_logged && change->history == history->shown.ino && !change->only_times &&
+    return change->is_logged && change->history == history->state.ino && !change->only_times &&
            (change->attr.within == 0 || change->kind == CHANGE_RENAMED) &&
            !tree_change_is_count(change);
 }
@@ -169,17 +167,15 @@ static bool is_listed(const struct tree_change *change, const struct history *hi
 static void index_path(struct tree *tree, const struct history *history, struct node_name path,
                        bool moves_subtree)
 {
-    uint64_t dir = history->shown.ino;
+    uint64_t dir = history->state.ino;
     struct node_name head = {.len = SIZE_MAX};
 
     for (size_t depth = 0; depth <= INDEX_DEPTH && head.len != path.len; depth++) {
         head = path_head(path, depth);
-        const struct row_key key = index_key(dir, INDEX_BELOW, head, tree->index);
-        past_add(tree, history, &key, "", 0);
+        past_add(tree, history, index_key(dir, INDEX_BELOW, head, tree->index), "", 0);
     }
     if (moves_subtree && head.len == path.len) {
-        const struct row_key key = index_key(dir, INDEX_RENAME, path, tree->index);
-        past_add(tree, history, &key, "", 0);
+        past_add(tree, history, index_key(dir, INDEX_RENAME, path, tree->index), "", 0);
     }
 }
 
@@ -193,26 +189,21 @@ struct writer {
     uint64_t bytes; /* size of the rows that this row lists */
 };
 
-static void append(struct buffer *row, const void *bytes, size_t len)
-{
-    CHECK(buffer_append(row, bytes, len) == ERR_OK);
-}
-
 static void append_text(struct buffer *row, const uint8_t *bytes, size_t len)
 {
-    CHECK(buffer_append_be16(row, (uint16_t)len) == ERR_OK);
+    append_number(row, (uint16_t)len, 2);
     append(row, bytes, len);
 }
 
 static void part_store(struct writer *writer)
 {
     struct history *history = writer->history;
-    struct row_key key = journal_key(history->shown.ino, writer->apply->zxid, writer->number++);
+    struct row_key key = journal_key(history->state.ino, writer->apply->zxid, writer->number++);
     uint64_t bytes = writer->bytes + key.len + writer->row.len;
 
     put_be64(writer->row.data + PART_BYTES, bytes);
-    row_put(writer->apply->tree, &key, writer->row.data, writer->row.len);
-    history->shown.bytes += bytes;
+    row_put(writer->apply->tree, key, writer->row.data, writer->row.len);
+    history->state.bytes += bytes;
     buffer_clear(&writer->row);
     writer->records = 0;
     writer->bytes = 0;
@@ -247,11 +238,12 @@ static void write_change(struct writer *writer, const struct tree_change *change
         (uint8_t)((change->replaced ? FLAG_REPLACED : 0) |
                   (change->exchanged ? FLAG_EXCHANGED : 0) |
                   (change->kind == CHANGE_ATTR && !change->only_xattr ? FLAG_RIGHTS : 0));
-    put_be64(record + RECORD_INO, attr->ino);
-    put_be64(record + RECORD_DATA_BYTES, attr->data_bytes);
-    put_be16(record + RECORD_MODE, (uint16_t)attr->mode);
-    put_be32(record + RECORD_UID, attr->uid);
-    put_be32(record + RECORD_GID, attr->gid);
+    const struct tree_logged fields = {.ino = attr->ino,
+                                       .data_bytes = attr->data_bytes,
+                                       .mode = attr->mode,
+                                       .uid = attr->uid,
+                                       .gid = attr->gid};
+    fields_encode(record_fields, &fields, record + RECORD_FIELDS);
     record_begin(writer);
     append(&writer->row, record, sizeof(record));
     append_text(&writer->row, change->path.bytes, change->path.len);
@@ -273,7 +265,7 @@ void journal_write(const struct apply *apply, struct history *history)
             write_change(&writer, &tree->output.changes[i]);
         }
     }
-    put_be64(dir, history->shown.ino);
+    put_be64(dir, history->state.ino);
     for (const struct omap_entry *row = omap_seek(tree->histories.added, dir, sizeof(dir));
          row != NULL && memcmp(row->key, dir, sizeof(dir)) == 0;
          row = omap_next(tree->histories.added, row)) {
@@ -296,7 +288,7 @@ static const uint8_t *take(struct node_name *rest, size_t len)
     const uint8_t *bytes = rest->bytes;
 
     CHECK_OP(len, <=, rest->len);
-    *rest = (struct node_name){.len = rest->len - len, .bytes = bytes + len};
+    *rest = name_of(bytes + len, rest->len - len);
     return bytes;
 }
 
@@ -336,16 +328,12 @@ static bool next_change(struct journal_part *part, struct tree_logged *out)
         .time_ns = part->time_ns,
         .writer = part->writer,
         .kind = (enum change_kind)record[RECORD_KIND],
-        .ino = get_be64(record + RECORD_INO),
         .node_kind = (enum node_kind)record[RECORD_NODE_KIND],
-        .data_bytes = get_be64(record + RECORD_DATA_BYTES),
-        .mode = get_be16(record + RECORD_MODE),
-        .uid = get_be32(record + RECORD_UID),
-        .gid = get_be32(record + RECORD_GID),
         .replaced = (record[RECORD_FLAGS] & FLAG_REPLACED) != 0,
         .exchanged = (record[RECORD_FLAGS] & FLAG_EXCHANGED) != 0,
         .rights = (record[RECORD_FLAGS] & FLAG_RIGHTS) != 0,
     };
+    fields_decode(record_fields, record + RECORD_FIELDS, RECORD_PATHS - RECORD_FIELDS, out);
     out->path = take_text(&part->records);
     out->to_path = take_text(&part->records);
     return true;
@@ -368,11 +356,9 @@ bool journal_next_key(struct journal_part *part, struct row_key *out)
 
 /* ---- finding a time ---- */
 
-static bool take_part(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                      size_t value_len)
+static bool take_part(void *arg, const struct row *row)
 {
-    (void)key_len;
-    *(struct journal_part *)arg = journal_part_of(key, value, value_len);
+    *(struct journal_part *)arg = journal_part_of(row->key, row->value, row->value_len);
     return false;
 }
 
@@ -387,9 +373,9 @@ enum err tree_history_zxid_at(struct tree *tree, const struct tree_history *hist
     }
     while (low < high) {
         uint64_t middle = high - (high - low) / 2;
-        struct row_key from = journal_key(history->ino, middle, 0);
         struct journal_part next = {.zxid = UINT64_MAX};
-        row_scan(tree, &from, JOURNAL_PREFIX_BYTES, take_part, &next);
+        row_scan(tree, journal_key(history->ino, middle, 0), JOURNAL_PREFIX_BYTES, take_part,
+                 &next);
         if (next.zxid <= high && next.time_ns <= time_ns) {
             low = next.zxid;
         } else {
@@ -402,15 +388,12 @@ enum err tree_history_zxid_at(struct tree *tree, const struct tree_history *hist
 
 /* ---- the log of a path ---- */
 
-static bool take_newer(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                       size_t value_len)
+static bool take_newer(void *arg, const struct row *row)
 {
     uint64_t *newest = arg;
-    uint64_t zxid = ~get_be64(key + key_len - 8);
+    uint64_t zxid = ~get_be64(row->key + row->key_len - 8);
 
-    (void)value;
-    (void)value_len;
-    *newest = zxid > *newest ? zxid : *newest;
+    *newest = MAX(*newest, zxid);
     return false;
 }
 
@@ -420,10 +403,10 @@ static void index_seek(struct tree *tree, const struct tree_history *history, en
                        struct node_name path, uint64_t zxid, uint64_t *newest)
 {
     const struct row_key from = index_key(history->ino, kind, path, zxid);
-    const struct row_key last = index_key(history->ino, kind, path, history->since_zxid + 1);
 
     if (zxid > history->since_zxid) {
-        row_scan_to(tree, &from, &last, from.len - 8, take_newer, newest);
+        row_scan_to(tree, from, index_key(history->ino, kind, path, history->since_zxid + 1),
+                    from.len - 8, take_newer, newest);
     }
 }
 
@@ -466,7 +449,7 @@ static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log
         struct row_key key = journal_key(reader->dir, cursor->zxid, number);
         uint32_t position = number * PART_RECORDS;
         struct tree_logged change;
-        if (!row_get(tree, &key, &reader->row)) {
+        if (!row_get(tree, key, &reader->row)) {
             return true;
         }
         struct journal_part part = journal_part_of(key.bytes, reader->row.data, reader->row.len);

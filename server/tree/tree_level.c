@@ -8,9 +8,6 @@
  * and their trees would diverge. A packed message is a sequence of fields, each a tag (varint of `field << 3 | wire
  * type`) and a value.
  */
-#include <string.h>
-
-#include "common/version.h"
 #include "server/tree/tree_operation.h"
 
 enum wire_type {
@@ -21,14 +18,14 @@ enum wire_type {
 };
 
 /* Fields that were added later to an operation or to the messages around it. */
-struct news {
+struct later_field {
     const ProtobufCMessageDescriptor *message;
     uint32_t level;
     uint32_t field; /* this field number and all higher ones */
     uint64_t value; /* if not 0: only this field, with this value or higher */
 };
 
-static const struct news news[] = {
+static const struct later_field later_fields[] = {
     {&wire__command__descriptor, FEATURE_ZOOKEEPER, 7, 0},
     {&wire__identity__descriptor, FEATURE_ZOOKEEPER, 20, 0},
     {&wire__identity__descriptor, FEATURE_GUARDS, 21, 0},
@@ -106,22 +103,18 @@ static bool skip(struct run *run, uint64_t len)
 static bool take_field(struct run *run, struct field *out)
 {
     uint64_t value = 0;
-    unsigned type = 0;
 
     *out = (struct field){.number = 0};
     if (!take_varint(run, &value)) {
         return false;
     }
     out->number = (uint32_t)(value >> 3);
-    type = (unsigned)(value & 7u);
+    unsigned type = (unsigned)(value & 7u);
     if (type == TYPE_VARINT) {
         return take_varint(run, &out->value);
     }
-    if (type == TYPE_64_BITS) {
-        return skip(run, 8);
-    }
-    if (type == TYPE_32_BITS) {
-        return skip(run, 4);
+    if (type == TYPE_64_BITS || type == TYPE_32_BITS) {
+        return skip(run, type == TYPE_64_BITS ? 8 : 4);
     }
     if (type != TYPE_BYTES || !take_varint(run, &value)) {
         return false;
@@ -130,12 +123,7 @@ static bool take_field(struct run *run, struct field *out)
     return skip(run, value);
 }
 
-static uint32_t higher(uint32_t a, uint32_t b)
-{
-    return a > b ? a : b;
-}
-
-static bool is_new(const struct news *row, const struct field *field)
+static bool is_new(const struct later_field *row, const struct field *field)
 {
     return row->value != 0 ? field->number == row->field && field->value >= row->value
                            : field->number >= row->field;
@@ -145,9 +133,9 @@ static uint32_t level_of_field(const ProtobufCMessageDescriptor *message, const 
 {
     uint32_t level = FEATURE_BASE;
 
-    for (size_t i = 0; i < sizeof(news) / sizeof(news[0]); i++) {
-        if (news[i].message == message && is_new(&news[i], field)) {
-            level = higher(level, news[i].level);
+    for (size_t i = 0; i < sizeof(later_fields) / sizeof(later_fields[0]); i++) {
+        if (later_fields[i].message == message && is_new(&later_fields[i], field)) {
+            level = MAX(level, later_fields[i].level);
         }
     }
     return level;
@@ -162,9 +150,11 @@ static uint32_t level_of_message(const ProtobufCMessageDescriptor *message, stru
     while (take_field(&bytes, &field)) {
         const ProtobufCFieldDescriptor *known =
             protobuf_c_message_descriptor_get_field(message, field.number);
-        level = higher(level, level_of_field(message, &field));
+        uint32_t needed = level_of_field(message, &field);
+        level = MAX(level, needed);
         if (known != NULL && known->type == PROTOBUF_C_TYPE_MESSAGE) {
-            level = higher(level, level_of_message(known->descriptor, field.bytes));
+            needed = level_of_message(known->descriptor, field.bytes);
+            level = MAX(level, needed);
         }
     }
     return level;

@@ -12,45 +12,31 @@
  *   2. Only a node that cannot have children has several names; else a directory could have two parents.
  *   3. All names of a file lie below the same quotas, and end with the same session or with none.
  */
-#include <string.h>
-
-#include "common/check.h"
-#include "common/version.h"
 #include "server/tree/tree_operation.h"
 
-#define LINK_FORMAT 3u /* must differ from the node formats in tree_node.c */
+#define LINK_FORMAT    3u /* must differ from the node formats in tree_node.c */
+#define LINK_ROW_BYTES 18u
 
-enum link_offset {
-    LINK_VERSION_OF_FORMAT = 0,
-    LINK_KIND = 1,
-    LINK_INO = 2,
-    LINK_MOVED = 10,
-    LINK_ROW_BYTES = 18,
-};
+static const struct row_field link_fields[] = {
+    ROW_FIELD(link_row, kind, 1), ROW_FIELD(link_row, ino, 8), ROW_FIELD(link_row, moved, 8), {0}};
 
 /* ---- rows ---- */
 
 bool link_row_decode(const uint8_t *row, size_t len, struct link_row *out)
 {
-    CHECK_OP(len, >, LINK_VERSION_OF_FORMAT);
-    if (row[LINK_VERSION_OF_FORMAT] != LINK_FORMAT) {
+    CHECK_OP(len, >, 0);
+    if (row[0] != LINK_FORMAT) {
         return false;
     }
     CHECK_OP(len, ==, LINK_ROW_BYTES);
-    *out = (struct link_row){
-        .kind = (enum node_kind)row[LINK_KIND],
-        .ino = get_be64(row + LINK_INO),
-        .moved = get_be64(row + LINK_MOVED),
-    };
+    fields_decode(link_fields, row + 1, len - 1, out);
     return true;
 }
 
 void link_load_attr(struct tree *tree, const struct link_row *link, uint64_t parent,
                     struct buffer *row, struct node_attr *out)
 {
-    struct row_key key = key_of_linked(link->ino);
-
-    CHECK(row_get(tree, &key, row));
+    CHECK(row_get(tree, key_of(LINKED_ROW, link->ino), row));
     node_attr_decode(row->data, row->len, parent, out);
     CHECK(node_is_linked(out) && out->ino == link->ino && out->kind == link->kind);
     out->moved = link->moved;
@@ -68,55 +54,71 @@ void link_child_attr(struct tree *tree, uint64_t parent, const uint8_t *row, siz
     }
 }
 
+struct row_key key_of_link(uint64_t ino, uint64_t parent, struct node_name name)
+{
+    return key_with_name(key_of_pair(PATH_ROW, ino, parent), name);
+}
+
 void link_store_name(struct tree *tree, const struct node *node)
 {
-    struct row_key key = key_of_child(node->attr.parent, node->name.bytes, node->name.len);
-    uint8_t row[LINK_ROW_BYTES];
+    const struct node_attr *attr = &node->attr;
+    const struct row_key key = key_of_child(attr->parent, node->name);
+    uint8_t row[LINK_ROW_BYTES] = {LINK_FORMAT};
 
-    row[LINK_VERSION_OF_FORMAT] = LINK_FORMAT;
-    row[LINK_KIND] = (uint8_t)node->attr.kind;
-    put_be64(row + LINK_INO, node->attr.ino);
-    put_be64(row + LINK_MOVED, node->attr.moved);
-    past_keep(tree, &node->attr, &key);
-    row_put(tree, &key, row, sizeof(row));
-    key = key_of_path_name(node->attr.ino, node->attr.parent, node->name);
-    row_put(tree, &key, "", 0);
+    fields_encode(link_fields, &(struct link_row){attr->kind, attr->ino, attr->moved}, row + 1);
+    past_keep(tree, attr, key);
+    row_put(tree, key, row, sizeof(row));
+    row_put(tree, key_of_link(attr->ino, attr->parent, node->name), "", 0);
 }
 
 /* ---- names ---- */
 
-static void add_link(struct tree *tree, uint64_t parent, const uint8_t *name, size_t len)
+static void add_link(struct tree *tree, uint64_t parent, struct node_name name)
 {
-    const struct link_name link = {.parent = parent, .name = {.len = len}};
-
-    CHECK(buffer_append(&tree->links.names, &link, sizeof(link)) == ERR_OK);
-    CHECK(buffer_append(&tree->links.bytes, name, len) == ERR_OK);
+    append(&tree->links.names, &(struct link_name){parent, {.len = name.len}},
+           sizeof(struct link_name));
+    append(&tree->links.bytes, name.bytes, name.len);
 }
 
 /* The 'P' row of a name has all its information in the key. */
-static bool gather_name(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                        size_t value_len)
+static bool gather_name(void *arg, const struct row *row)
 {
-    size_t len = 0;
-    const uint8_t *name = key_name(key, key_len, &len);
-
-    (void)value;
-    (void)value_len;
-    add_link(arg, get_be64(key + 9), name, len);
+    add_link(arg, row_second(row), row_name(row));
     return true;
+}
+
+static bool gather_first(void *arg, const struct row *row)
+{
+    return !gather_name(arg, row);
+}
+
+/* The first name of a hard-linked file, from the directory `parent` on. */
+static struct link_name first_name(struct tree *tree, uint64_t ino, uint64_t parent)
+{
+    buffer_clear(&tree->links.names);
+    buffer_clear(&tree->links.bytes);
+    CHECK(!row_scan(tree, key_of_pair(PATH_ROW, ino, parent), NUMBER_PREFIX_BYTES, gather_first,
+                    tree));
+    return (struct link_name){link_name_at(tree, 0)->parent,
+                              name_of(tree->links.bytes.data, tree->links.bytes.len)};
+}
+
+struct link_name link_first_name(struct tree *tree, uint64_t ino)
+{
+    return first_name(tree, ino, ROOT_INO);
 }
 
 size_t link_names(struct tree *tree, const struct node *node)
 {
-    struct row_key key = key_of_path_in(node->attr.ino, ROOT_INO);
     size_t at = 0;
 
     buffer_clear(&tree->links.names);
     buffer_clear(&tree->links.bytes);
     if (node_is_linked(&node->attr)) {
-        row_scan(tree, &key, 9, gather_name, tree);
+        row_scan(tree, key_of_pair(PATH_ROW, node->attr.ino, ROOT_INO), NUMBER_PREFIX_BYTES,
+                 gather_name, tree);
     } else {
-        add_link(tree, node->attr.parent, node->name.bytes, node->name.len);
+        add_link(tree, node->attr.parent, node->name);
     }
     CHECK_OP(tree->links.names.len, ==, node->attr.links * sizeof(struct link_name));
     for (size_t i = 0; i < node->attr.links; i++) { /* tree->links.bytes no longer moves */
@@ -149,7 +151,7 @@ void tree_names(struct tree *tree, uint64_t ino, tree_name_fn *each, void *arg)
     tree->links.bytes = (struct buffer){0};
     for (size_t i = 0; i < count; i++) {
         const struct link_name *name = (const struct link_name *)(const void *)names.data + i;
-        CHECK(node_load_child(tree, name->parent, name->name.bytes, name->name.len, &node));
+        CHECK(node_load_child(tree, name->parent, name->name, &node));
         each(arg, name->parent, name->name, node.attr.moved);
     }
     buffer_done(&names);
@@ -157,66 +159,20 @@ void tree_names(struct tree *tree, uint64_t ino, tree_name_fn *each, void *arg)
     node_done(&node);
 }
 
-static bool gather_first(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                         size_t value_len)
-{
-    (void)gather_name(arg, key, key_len, value, value_len);
-    return false;
-}
-
-/* The first name of a hard-linked file whose key shares prefix_len bytes with `from`. */
-static struct link_name first_name(struct tree *tree, const struct row_key *from, size_t prefix_len)
-{
-    struct link_name first;
-
-    buffer_clear(&tree->links.names);
-    buffer_clear(&tree->links.bytes);
-    row_scan(tree, from, prefix_len, gather_first, tree);
-    CHECK_OP(tree->links.names.len, ==, sizeof(first));
-    first = *link_name_at(tree, 0);
-    first.name.bytes = tree->links.bytes.data;
-    return first;
-}
-
-static void load_by(struct tree *tree, const struct link_name *name, struct node *out)
-{
-    CHECK(node_load_child(tree, name->parent, name->name.bytes, name->name.len, out));
-}
-
-void link_load_first(struct tree *tree, uint64_t ino, struct node *out)
-{
-    struct row_key key = key_of_path_in(ino, ROOT_INO);
-    struct link_name name = first_name(tree, &key, 9);
-
-    load_by(tree, &name, out);
-}
-
-uint64_t link_first_parent(struct tree *tree, uint64_t ino)
-{
-    struct row_key key = key_of_path_in(ino, ROOT_INO);
-
-    return first_name(tree, &key, 9).parent;
-}
-
 bool link_load_in(struct tree *tree, uint64_t ino, uint64_t parent, struct node *out)
 {
-    struct row_key key = key_of_path_in(ino, parent);
-    struct link_name name;
-
     if (!node_load(tree, ino, out)) {
         return false;
     }
     if (node_is_linked(&out->attr) && out->attr.parent != parent) {
-        name = first_name(tree, &key, key.len);
-        load_by(tree, &name, out);
+        struct link_name first = first_name(tree, ino, parent);
+        CHECK(first.parent == parent && node_load_child(tree, parent, first.name, out));
     }
     return true;
 }
 
 bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node *out)
 {
-    size_t count = 0;
-
     if (!node_load(tree, ino, out)) {
         return false;
     }
@@ -227,31 +183,12 @@ bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node 
     }
     /* The name that a file was created with has `moved` 0. */
     uint64_t moved = out->attr.czxid == zxid ? 0 : zxid;
-    count = link_names(tree, out);
+    size_t count = link_names(tree, out);
     for (size_t i = 0; i < count && out->attr.moved != moved; i++) {
-        load_by(tree, link_name_at(tree, i), out);
+        const struct link_name *link = link_name_at(tree, i);
+        CHECK(node_load_child(tree, link->parent, link->name, out));
     }
     return out->attr.moved == moved;
-}
-
-/* ---- adding a name ---- */
-
-/* Adds a name to a node that was loaded by one of its existing names. */
-static void add_name(struct tree *tree, struct node *node, uint64_t parent, struct node_name name,
-                     uint64_t zxid)
-{
-    struct row_key key = key_of_path(node->attr.ino);
-
-    node->attr.links++;
-    if (node->attr.links == 2) {
-        node_store_path(tree, node);
-        row_put(tree, &key, "", 0);
-    }
-    node->attr.parent = parent;
-    node->attr.moved = zxid;
-    node_set_name(node, name);
-    node_store_path(tree, node);
-    node_store(tree, node);
 }
 
 /* ---- removing a name ---- */
@@ -260,18 +197,13 @@ static void add_name(struct tree *tree, struct node *node, uint64_t parent, stru
 static void move_back(struct tree *tree, struct node *node)
 {
     uint64_t ino = node->attr.ino;
-    struct row_key key = key_of_path_in(ino, ROOT_INO);
-    struct link_name last = first_name(tree, &key, 9);
+    struct link_name last = link_first_name(tree, ino);
+    const struct buffer *row = row_read(tree, key_of_child(last.parent, last.name));
     struct link_row link;
 
-    key = key_of_child(last.parent, last.name.bytes, last.name.len);
-    CHECK(row_get(tree, &key, &tree->scratch.value));
-    CHECK(link_row_decode(tree->scratch.value.data, tree->scratch.value.len, &link));
-    key = key_of_path_name(ino, last.parent, last.name);
-    row_remove(tree, &key);
-    key = key_of_linked(ino);
-    past_keep(tree, &node->attr, &key);
-    row_remove(tree, &key);
+    CHECK(row != NULL && link_row_decode(row->data, row->len, &link));
+    row_remove(tree, key_of_link(ino, last.parent, last.name));
+    past_remove(tree, &node->attr, key_of(LINKED_ROW, ino));
     node->attr.parent = last.parent;
     node->attr.moved = link.moved;
     node_set_name(node, last.name);
@@ -281,7 +213,6 @@ static void move_back(struct tree *tree, struct node *node)
 void link_drop(struct apply *apply, struct node *node)
 {
     struct tree *tree = apply->tree;
-    struct node_name name;
     uint64_t parent = node->attr.parent;
     uint64_t moved = node->attr.moved;
 
@@ -290,12 +221,12 @@ void link_drop(struct apply *apply, struct node *node)
         node->attr.links = 0;
         return;
     }
-    name = tree_event_name(tree, node->name); /* copy the name: it is needed again */
+    struct node_name name =
+        tree_event_name(tree, node->name); /* copy the name: it is needed again */
     node_unlink(tree, node);
-    ephemeral_name_removed(tree, &node->attr);
+    ephemeral_count_name(tree, &node->attr, -1);
     node->attr.links--;
-    node->attr.ctime_ns = apply->now_ns;
-    node->attr.azxid = apply->zxid;
+    attr_touch(apply, &node->attr);
     if (!node_is_linked(&node->attr)) {
         move_back(tree, node);
     }
@@ -344,7 +275,7 @@ static enum err check(struct apply *apply, const struct place *from, const struc
         return err;
     }
     if (node_shows_as_dir(attr) || attr->children != 0 ||
-        history_is_border(apply->tree, attr->ino) ||
+        history_has_setting(apply->tree, attr->ino) ||
         !may_be_linked_by(apply->tree, attr, &apply->who)) {
         return ERR_PERM;
     }
@@ -358,10 +289,7 @@ static enum err check(struct apply *apply, const struct place *from, const struc
     if (err == ERR_OK) {
         err = history_check_move(apply->tree, attr->parent, to->parent->attr.ino);
     }
-    if (err != ERR_OK) {
-        return err;
-    }
-    return zk_quota_check(apply, &step, 1);
+    return err != ERR_OK ? err : zk_quota_check(apply, &step, 1);
 }
 
 /* Turns a PLAIN node into a FILE; else it could get children and be a directory with two parents. `native` is
@@ -377,60 +305,40 @@ static void become_file(struct tree *tree, struct node_attr *attr)
     }
 }
 
-static void fill_in(struct tree *tree, const struct place *from, const struct place *to,
-                    struct tree_result *out)
-{
-    out->ino = from->node->attr.ino;
-    out->has_attr = true;
-    out->attr = from->node->attr;
-    out->has_parent_attr = true;
-    out->parent_attr = to->parent->attr;
-    out->name = tree_event_name(tree, to->name);
-    out->created = true;
-}
-
 enum err tree_link(struct apply *apply, const void *message)
 {
     const Wire__LinkOp *op = message;
     struct tree *tree = apply->tree;
     struct place *from = &tree->scratch.at;
     struct place *to = &tree->scratch.to;
-    struct tree_address from_at = address_from_wire(op->at);
     struct tree_address to_at = address_from_wire(op->to);
-    enum err err = place_find(tree, &from_at, &apply->who, from);
+    enum err err = place_find_wire(apply, op->at, from);
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = place_resolve(tree, &to_at, &apply->who, to);
     }
-    err = place_resolve(tree, &to_at, &apply->who, to);
-    if (err != ERR_OK) {
-        return err;
-    }
-    if (to->has_node) {
-        return ERR_EXISTS;
-    }
-    err = check(apply, from, to);
-    if (err == ERR_OK && to->parent->attr.ino == from->node->attr.ino) {
-        err = ERR_NOT_DIR; /* a PLAIN node, which would be its own directory */
+    if (err == ERR_OK) {
+        err = to->has_node ? ERR_EXISTS : check(apply, from, to);
     }
     if (err != ERR_OK) {
         return err;
     }
-    become_file(tree, &from->node->attr);
-    from->node->attr.ctime_ns = apply->now_ns;
-    from->node->attr.azxid = apply->zxid;
-    add_name(tree, from->node, to->parent->attr.ino, to->name, apply->zxid);
-    ephemeral_name_added(tree, &from->node->attr);
-    dir_changed(apply, to->parent, DIR_ADDED, /* was a directory */ false,
-                /* is a directory */ false);
-    node_store(tree, to->parent);
-    tree_event_add(apply, CHANGE_CREATED, from->node)->parent_attr = to->parent->attr;
-    zk_quota_charge(apply,
-                    &(struct zk_quota_step){.dir = to->parent->attr.ino,
-                                            .name = to->name,
-                                            .nodes = 1,
-                                            .bytes = (int64_t)from->node->attr.data_bytes},
-                    1);
-    fill_in(tree, from, to, apply->out);
+    struct node *node = from->node;
+    if (to->parent->attr.ino == node->attr.ino) {
+        return ERR_NOT_DIR; /* a PLAIN node, which would be its own directory */
+    }
+    become_file(tree, &node->attr);
+    attr_touch(apply, &node->attr);
+    if (++node->attr.links == 2) { /* the first name becomes a link too */
+        node_store_path(tree, node);
+        row_put(tree, key_of(PATH_ROW, node->attr.ino), "", 0);
+    }
+    node->attr.parent = to->parent->attr.ino;
+    node->attr.moved = apply->zxid;
+    node_set_name(node, to->name);
+    node_store_path(tree, node);
+    node_store(tree, node);
+    ephemeral_count_name(tree, &node->attr, 1);
+    dir_add_child(apply, to->parent, node, tree_event_name(tree, to->name));
     return ERR_OK;
 }

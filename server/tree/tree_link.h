@@ -26,9 +26,8 @@ void link_load_attr(struct tree *tree, const struct link_row *link, uint64_t par
 /* Gets the attributes of a child from its 'N' row. */
 void link_child_attr(struct tree *tree, uint64_t parent, const uint8_t *row, size_t len,
                      struct node_attr *out);
-/* Loads a hard-linked file by its first name. Names are ordered by directory, then by name. */
-void link_load_first(struct tree *tree, uint64_t ino, struct node *out);
-uint64_t link_first_parent(struct tree *tree, uint64_t ino);
+/* The key of the 'P' row of one name. */
+struct row_key key_of_link(uint64_t ino, uint64_t parent, struct node_name name);
 /* Writes the rows for the name that is set in `node`. */
 void link_store_name(struct tree *tree, const struct node *node);
 
@@ -40,6 +39,8 @@ struct link_name {
     struct node_name name;
 };
 
+/* The first name of a hard-linked file. Names are ordered by directory, then by name. */
+struct link_name link_first_name(struct tree *tree, uint64_t ino);
 /* Lists the node's names for link_name_at and returns their number. */
 size_t link_names(struct tree *tree, const struct node *node);
 const struct link_name *link_name_at(const struct tree *tree, size_t i);
@@ -51,13 +52,3 @@ bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node 
 /* Removes the name by which the node was loaded, and the node if that was its last name. Afterwards attr.links is the
  * number of names left. The other attributes are current, or the last ones of a removed node. */
 void link_drop(struct apply *apply, struct node *node);
-
-/* ---- tree_ephemeral.c ---- */
-
-/* Checks that a node may get another name in `to`. ERR_CROSS_EPHEMERAL if a node created in `to` would not have the
- * same lifetime as this node. Also ERR_EPHEMERAL_CHILDREN, ERR_EPHEMERALS_FULL. */
-enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
-                              const struct node_attr *to);
-/* Updates the session's count when a node gains a name, or loses a name other than its last. */
-void ephemeral_name_added(struct tree *tree, const struct node_attr *attr);
-void ephemeral_name_removed(struct tree *tree, const struct node_attr *attr);

@@ -11,12 +11,9 @@
  *   2. The held locks of one owner do not overlap, and those of the same type are not adjacent.
  *   3. After each entry, every waiting request is blocked.
  */
-#include <stdlib.h>
-
-#include "common/check.h"
-#include "common/plant.h"
-#include "common/version.h"
 #include "server/tree/tree_lock.h"
+
+#include "common/plant.h"
 #include "server/tree/tree_operation.h"
 
 /* ---- lists of locks in a buffer ---- */
@@ -40,8 +37,19 @@ static bool gather(void *arg, const struct tree_lock *lock)
 {
     struct reading *reading = arg;
 
-    CHECK(buffer_append(reading->list, lock, sizeof(*lock)) == ERR_OK);
+    append(reading->list, lock, sizeof(*lock));
     return --reading->left != 0;
+}
+
+int lock_compare_owners(const void *a, const void *b)
+{
+    const struct tree_lock *left = a;
+    const struct tree_lock *right = b;
+
+    if (left->session != right->session) {
+        return left->session < right->session ? -1 : 1;
+    }
+    return left->owner < right->owner ? -1 : left->owner > right->owner;
 }
 
 void lock_list_read(struct tree *tree, struct lock_set set, enum lock_state state, size_t max,
@@ -62,7 +70,7 @@ struct search {
     bool is_found;
 };
 
-static bool look(void *arg, const struct tree_lock *lock)
+static bool find_conflict(void *arg, const struct tree_lock *lock)
 {
     struct search *search = arg;
 
@@ -78,28 +86,12 @@ static bool look(void *arg, const struct tree_lock *lock)
     return !search->is_flock || lock->type == LOCK_WRITE || search->wanted->type == LOCK_WRITE;
 }
 
-static bool stop_at_first(void *arg, const struct tree_lock *lock)
-{
-    (void)lock;
-    *(bool *)arg = true;
-    return false;
-}
-
-/* True if the owner holds a lock of the set. */
-static bool lock_holds_any(struct tree *tree, struct lock_set set, const struct tree_lock *owner)
-{
-    bool is_found = false;
-
-    lock_each_of_owner(tree, set, owner, stop_at_first, &is_found);
-    return is_found;
-}
-
 /* Searches the held locks for a conflict. */
 static bool search_holders(struct tree *tree, struct lock_set set, struct search *search)
 {
     search->is_flock = set.space == LOCK_FLOCK;
     search->tolerated = set.space == LOCK_SLOTS ? search->wanted->end - 1 : 0;
-    lock_each(tree, set, LOCK_HELD, look, search);
+    lock_each(tree, set, LOCK_HELD, find_conflict, search);
     search->is_flock = false;
     search->tolerated = 0;
     return search->is_found;
@@ -113,8 +105,8 @@ static bool is_blocked(struct tree *tree, struct lock_set set, const struct tree
     if (search_holders(tree, set, &search)) {
         return true;
     }
-    if (!PLANT(QUEUE_SKIPPED, true, lock_holds_any(tree, set, wanted))) {
-        lock_each(tree, set, LOCK_WAITS, look, &search);
+    if (!PLANT(QUEUE_SKIPPED, true, !lock_each_of_owner(tree, set, wanted, lock_stop, NULL))) {
+        lock_each(tree, set, LOCK_WAITS, find_conflict, &search);
     }
     return search.is_found;
 }
@@ -161,8 +153,8 @@ void lock_place(struct tree *tree, struct lock_set set, struct tree_lock wanted)
         old.asked = 0;
         wanted.asked = 0;
         if (is_joined) {
-            wanted.start = old.start < wanted.start ? old.start : wanted.start;
-            wanted.end = old.end > wanted.end ? old.end : wanted.end;
+            wanted.start = MIN(old.start, wanted.start);
+            wanted.end = MAX(old.end, wanted.end);
         } else {
             store_rest(tree, set, &old, &wanted);
         }
@@ -179,7 +171,7 @@ static enum err acquire(struct apply *apply, struct lock_set set, const struct t
     struct tree *tree = apply->tree;
     struct tree_lock held;
 
-    if (lock_count(tree, wanted->session) >= LOCKS_PER_SESSION_MAX) {
+    if (tree_session_locks(tree, wanted->session) >= LOCKS_PER_SESSION_MAX) {
         return ERR_LOCKS_FULL;
     }
     if (set.space != LOCK_RANGE && lock_load(tree, set, LOCK_HELD, wanted, &held)) {
@@ -221,17 +213,14 @@ static enum err cancel(struct apply *apply, struct lock_set set, uint64_t ticket
 /* An untrusted client needs read permission on the node. */
 static enum err check_access(struct apply *apply, uint64_t ino)
 {
-    struct tree_address address = {.ino = ino};
-    enum err err = ERR_OK;
+    struct tree *tree = apply->tree;
+    struct place *at = &tree->scratch.at;
 
     if (apply->who.trusted) {
-        return ino < apply->tree->next_ino ? ERR_OK : ERR_STALE;
+        return ino < tree->next_ino ? ERR_OK : ERR_STALE;
     }
-    err = place_find(apply->tree, &address, &apply->who, &apply->tree->scratch.at);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return access_check(apply->tree, &apply->tree->scratch.at.node->attr, &apply->who, ACCESS_READ);
+    enum err err = place_find(tree, &(struct tree_address){.ino = ino}, &apply->who, at);
+    return err != ERR_OK ? err : access_check(tree, &at->node->attr, &apply->who, ACCESS_READ);
 }
 
 bool lock_is_valid(const void *message)
@@ -270,7 +259,6 @@ enum err tree_lock(struct apply *apply, const void *message)
         .since_ns = apply->now_ns,
         .pid = op->pid,
     };
-    enum err err = ERR_OK;
 
     apply->out->ino = op->ino;
     if (op->cancel != 0) {
@@ -284,103 +272,62 @@ enum err tree_lock(struct apply *apply, const void *message)
         return ERR_OK;
     }
     apply->out->lock_space = (uint8_t)set.space;
-    err = check_access(apply, op->ino);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return acquire(apply, set, &wanted, op->wait);
+    enum err err = check_access(apply, op->ino);
+    return err != ERR_OK ? err : acquire(apply, set, &wanted, op->wait);
 }
 
 /* ---- undo ---- */
 
-struct asked {
-    uint64_t zxid;
-    struct tree_lock found;
-};
-
+/* Stops at the lock with the same `asked` as *arg, and copies it there. */
 static bool match_requested(void *arg, const struct tree_lock *lock)
 {
-    struct asked *asked = arg;
+    struct tree_lock *found = arg;
 
-    if (lock->asked == asked->zxid) {
-        asked->found = *lock;
+    if (lock->asked != found->asked) {
+        return true;
     }
-    return lock->asked != asked->zxid;
+    *found = *lock;
+    return false;
 }
 
 bool tree_lock_undo(struct apply *apply, uint64_t ino, enum lock_space space, uint64_t zxid)
 {
     struct lock_set set = {.ino = ino, .space = space};
-    struct asked asked = {.zxid = zxid};
+    struct tree_lock found = {.asked = zxid};
 
     if (cancel(apply, set, zxid) == ERR_CANCELED) {
         return true;
     }
-    lock_each_of_holder(apply->tree, set, apply->session, match_requested, &asked);
-    if (asked.found.type == LOCK_NONE) {
+    if (lock_each_of_holder(apply->tree, set, apply->session, match_requested, &found)) {
         return false;
     }
-    lock_remove(apply->tree, set, LOCK_HELD, &asked.found);
+    lock_remove(apply->tree, set, LOCK_HELD, &found);
     lock_grant(apply, set);
     return true;
 }
 
 /* ---- the end of a session ---- */
 
-struct found_lock {
-    struct lock_set set;
-    enum lock_state state;
-    struct tree_lock which;
-};
-
 struct of_session {
-    uint64_t session;
     bool waits_only;
-    size_t bytes_max;
-    struct buffer found;
+    size_t count_max;
+    struct buffer found; /* array of struct indexed_lock */
 };
 
-static bool gather_found(void *arg, struct lock_set set, enum lock_state state, uint64_t owner,
-                         uint64_t start_or_ticket)
+static bool gather_found(void *arg, const struct indexed_lock *found)
 {
-    struct of_session *of_session = arg;
-    struct found_lock found = {
-        .set = set,
-        .state = state,
-        .which = {.session = of_session->session,
-                  .owner = owner,
-                  .start = start_or_ticket,
-                  .zxid = start_or_ticket},
-    };
+    struct of_session *batch = arg;
 
-    if (of_session->waits_only && state != LOCK_WAITS) {
-        return true;
+    if (!batch->waits_only || found->state == LOCK_WAITS) {
+        append(&batch->found, found, sizeof(*found));
     }
-    CHECK(buffer_append(&of_session->found, &found, sizeof(found)) == ERR_OK);
-    return of_session->found.len < of_session->bytes_max;
-}
-
-/* Collects the session's locks, or the first batch if there are too many for one entry. Batches take waiting requests
- * before held locks; else the session would be granted its own lock. */
-static void gather_session(struct tree *tree, struct of_session *of_session)
-{
-    bool waits_only = of_session->waits_only;
-    bool is_many = tree->feature_level >= FEATURE_ZOOKEEPER &&
-                   lock_count(tree, of_session->session) > ENDING_LOCKS_MAX;
-
-    of_session->waits_only = is_many || waits_only;
-    of_session->bytes_max = is_many ? ENDING_LOCKS_MAX * sizeof(struct found_lock) : SIZE_MAX;
-    lock_each_of_session(tree, of_session->session, gather_found, of_session);
-    if (is_many && !waits_only && of_session->found.len == 0) {
-        of_session->waits_only = false;
-        lock_each_of_session(tree, of_session->session, gather_found, of_session);
-    }
+    return batch->found.len / sizeof(*found) < batch->count_max;
 }
 
 static int compare_sets(const void *a, const void *b)
 {
-    const struct lock_set *left = &((const struct found_lock *)a)->set;
-    const struct lock_set *right = &((const struct found_lock *)b)->set;
+    const struct lock_set *left = &((const struct indexed_lock *)a)->set;
+    const struct lock_set *right = &((const struct indexed_lock *)b)->set;
 
     if (left->ino != right->ino) {
         return left->ino < right->ino ? -1 : 1;
@@ -390,19 +337,26 @@ static int compare_sets(const void *a, const void *b)
 
 bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only)
 {
-    struct of_session of_session = {.session = session, .waits_only = waits_only};
-    struct found_lock *found = NULL;
-    size_t count = 0;
+    struct tree *tree = apply->tree;
+    bool is_many = tree->feature_level >= FEATURE_ZOOKEEPER &&
+                   tree_session_locks(tree, session) > ENDING_LOCKS_MAX;
+    struct of_session batch = {.waits_only = is_many || waits_only,
+                               .count_max = is_many ? ENDING_LOCKS_MAX : SIZE_MAX};
 
-    gather_session(apply->tree, &of_session);
-    found = (struct found_lock *)(void *)of_session.found.data;
-    count = of_session.found.len / sizeof(*found);
+    /* If the locks need several batches, waiting requests go first; else the session would be granted its own lock. */
+    lock_each_of_session(tree, session, gather_found, &batch);
+    if (is_many && !waits_only && batch.found.len == 0) {
+        batch.waits_only = false;
+        lock_each_of_session(tree, session, gather_found, &batch);
+    }
+    struct indexed_lock *found = (void *)batch.found.data;
+    size_t count = batch.found.len / sizeof(*found);
     for (size_t i = 0; i < count; i++) {
-        lock_remove(apply->tree, found[i].set, found[i].state, &found[i].which);
+        lock_remove(tree, found[i].set, found[i].state, &found[i].lock);
     }
     /* Sort, so that each node's queue is examined once, however many owners the session had there. Below
      * FEATURE_ZOOKEEPER the queue is examined once per run of locks on the same node. */
-    if (count > 1 && apply->tree->feature_level >= FEATURE_ZOOKEEPER) {
+    if (count > 1 && tree->feature_level >= FEATURE_ZOOKEEPER) {
         qsort(found, count, sizeof(*found), compare_sets);
     }
     for (size_t i = 0; i < count; i++) {
@@ -410,16 +364,11 @@ bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only)
             lock_grant(apply, found[i].set);
         }
     }
-    buffer_done(&of_session.found);
-    return lock_count(apply->tree, session) != 0;
+    buffer_done(&batch.found);
+    return tree_session_locks(tree, session) != 0;
 }
 
 /* ---- reading ---- */
-
-uint64_t tree_session_locks(struct tree *tree, uint64_t session)
-{
-    return lock_count(tree, session);
-}
 
 bool tree_lock_conflict(struct tree *tree, uint64_t ino, enum lock_space space,
                         const struct tree_lock *wanted, struct tree_lock *out)
@@ -444,7 +393,7 @@ static bool take_newest(void *arg, const struct tree_lock *lock)
 {
     uint64_t *newest = arg;
 
-    *newest = lock->zxid > *newest ? lock->zxid : *newest;
+    *newest = MAX(*newest, lock->zxid);
     return true;
 }
 
@@ -459,50 +408,31 @@ uint64_t tree_lock_fence(struct tree *tree, uint64_t ino)
     return newest;
 }
 
-static bool stop(void *arg, const struct tree_lock *lock)
-{
-    (void)lock;
-    *(bool *)arg = true;
-    return false;
-}
-
 /* A session's id is the zxid of its first entry, so a smaller fence belongs to an earlier session. Any lock of the
  * session is accepted, because changing a lock gives it a new zxid. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence)
 {
-    bool has_one = false;
-
-    for (enum lock_space space = LOCK_FLOCK; space <= LOCK_SLOTS && !has_one; space++) {
-        lock_each_of_holder(tree, (struct lock_set){.ino = ino, .space = space}, session, stop,
-                            &has_one);
+    for (enum lock_space space = LOCK_FLOCK; space <= LOCK_SLOTS; space++) {
+        if (!lock_each_of_holder(tree, (struct lock_set){ino, space}, session, lock_stop, NULL)) {
+            return fence > session;
+        }
     }
-    return has_one && fence > session;
+    return false;
 }
 
-/* State of a search for a lock of this session. */
-struct party {
-    uint64_t session;
-    bool is_found;
-};
-
-static bool look_for_session(void *arg, const struct tree_lock *lock)
+static bool is_of_other_session(void *arg, const struct tree_lock *lock)
 {
-    struct party *party = arg;
-
-    party->is_found = lock->session == party->session;
-    return !party->is_found;
+    return lock->session != *(const uint64_t *)arg;
 }
 
 bool tree_lock_involves(struct tree *tree, uint64_t ino, uint64_t session)
 {
-    struct party party = {.session = session};
-
-    for (enum lock_space space = LOCK_FLOCK; space <= LOCK_SLOTS && !party.is_found; space++) {
+    for (enum lock_space space = LOCK_FLOCK; space <= LOCK_SLOTS; space++) {
         struct lock_set set = {.ino = ino, .space = space};
-        lock_each(tree, set, LOCK_HELD, look_for_session, &party);
-        if (!party.is_found) {
-            lock_each(tree, set, LOCK_WAITS, look_for_session, &party);
+        if (!lock_each(tree, set, LOCK_HELD, is_of_other_session, &session) ||
+            !lock_each(tree, set, LOCK_WAITS, is_of_other_session, &session)) {
+            return true;
         }
     }
-    return party.is_found;
+    return false;
 }

@@ -27,6 +27,8 @@ static inline bool lock_conflicts(const struct tree_lock *lock, const struct tre
 
 size_t lock_list_count(const struct buffer *list);
 const struct tree_lock *lock_list_at(const struct buffer *list, size_t i);
+/* Orders two struct tree_lock by session and owner, for qsort and bsearch. */
+int lock_compare_owners(const void *a, const void *b);
 /* Appends the first `max` of these locks. */
 void lock_list_read(struct tree *tree, struct lock_set set, enum lock_state state, size_t max,
                     struct buffer *list);

@@ -6,9 +6,6 @@
  * The locks of each node are read once. A blocking lock is visited only once, because its owner is then known. So
  * thousands of locks cost little more than reading them.
  */
-#include <stdlib.h>
-
-#include "common/check.h"
 #include "server/tree/tree_lock.h"
 
 #define OWNERS_MAX   1024u /* owners examined; beyond this, no deadlock is assumed */
@@ -100,17 +97,6 @@ static int compare_tickets(const void *a, const void *b)
     return left->zxid < right->zxid ? -1 : left->zxid > right->zxid;
 }
 
-static int compare_owners(const void *a, const void *b)
-{
-    const struct tree_lock *left = a;
-    const struct tree_lock *right = b;
-
-    if (left->session != right->session) {
-        return left->session < right->session ? -1 : 1;
-    }
-    return left->owner < right->owner ? -1 : left->owner > right->owner;
-}
-
 /* Binary search in the held locks or the waiting requests. lock_each returns both in sorted order. */
 static const struct tree_lock *find(const struct buffer *list, const struct tree_lock *wanted,
                                     int (*compare)(const void *a, const void *b))
@@ -121,27 +107,23 @@ static const struct tree_lock *find(const struct buffer *list, const struct tree
 }
 
 /* Notes the owners that block a waiting or new range request. */
-static void look_at_wait(struct deadlock *deadlock, struct node_locks *node,
-                         const struct tree_lock *wanted)
+static void follow_wait(struct deadlock *deadlock, struct node_locks *node,
+                        const struct tree_lock *wanted)
 {
     note_blockers(deadlock, &node->held, &node->held_spans, wanted, UINT64_MAX);
-    if (find(&node->held, wanted, compare_owners) == NULL) {
+    if (find(&node->held, wanted, lock_compare_owners) == NULL) {
         note_blockers(deadlock, &node->waits, &node->waits_spans, wanted, wanted->zxid);
     }
 }
 
-static bool match_ticket(void *arg, struct lock_set set, enum lock_state state, uint64_t owner,
-                         uint64_t ticket)
+static bool follow_ticket(void *arg, const struct indexed_lock *found)
 {
     struct deadlock *deadlock = arg;
-    struct node_locks *node = locks_of(deadlock, set);
-    const struct tree_lock *wanted =
-        find(&node->waits, &(struct tree_lock){.zxid = ticket}, compare_tickets);
+    struct node_locks *node = locks_of(deadlock, found->set);
+    const struct tree_lock *wanted = find(&node->waits, &found->lock, compare_tickets);
 
-    (void)state;
-    (void)owner;
     CHECK(wanted != NULL);
-    look_at_wait(deadlock, node, wanted);
+    follow_wait(deadlock, node, wanted);
     return !deadlock->is_found;
 }
 
@@ -162,7 +144,6 @@ static void done(struct deadlock *deadlock)
 bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_lock *wanted)
 {
     struct deadlock *deadlock = NULL;
-    bool is_found = false;
 
     if (!lock_owner_is_known(tree, wanted)) {
         return false; /* nobody can be waiting for this owner */
@@ -171,11 +152,11 @@ bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_
     CHECK(deadlock != NULL);
     deadlock->tree = tree;
     deadlock->wanted = wanted;
-    look_at_wait(deadlock, locks_of(deadlock, set), wanted);
+    follow_wait(deadlock, locks_of(deadlock, set), wanted);
     for (size_t i = 0; i < deadlock->owner_count && !deadlock->is_found; i++) {
-        lock_each_range_wait(tree, &deadlock->owners[i], match_ticket, deadlock);
+        lock_each_range_wait(tree, &deadlock->owners[i], follow_ticket, deadlock);
     }
-    is_found = deadlock->is_found;
+    bool is_found = deadlock->is_found;
     done(deadlock);
     return is_found;
 }

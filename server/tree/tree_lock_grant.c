@@ -7,18 +7,15 @@
  * usually passes to just one waiter, so only the head of the queue is read at first. More is read when the head is used
  * up.
  */
-#include <stdlib.h>
-
-#include "common/check.h"
 #include "server/tree/tree_lock.h"
 
 #define FIRST_WAITS 2u /* requests read in the first round */
 #define MORE_WAITS  4u /* growth factor per round */
 
 /* Grants a waiting request. `holds`: its owner already holds a lock of the set. */
-static void give(struct apply *apply, struct lock_set set, struct tree_lock lock, bool holds)
+static void grant_one(struct apply *apply, struct lock_set set, struct tree_lock lock, bool holds)
 {
-    struct tree_grant told = {.session = lock.session, .ino = set.ino, .ticket = lock.zxid};
+    struct tree_grant grant = {.session = lock.session, .ino = set.ino, .ticket = lock.zxid};
 
     lock_remove(apply->tree, set, LOCK_WAITS, &lock);
     lock.asked = lock.zxid;
@@ -29,7 +26,7 @@ static void give(struct apply *apply, struct lock_set set, struct tree_lock lock
     } else {
         lock_store(apply->tree, set, LOCK_HELD, &lock);
     }
-    CHECK(buffer_append(&apply->tree->output.grants, &told, sizeof(told)) == ERR_OK);
+    append(&apply->tree->output.grants, &grant, sizeof(grant));
 }
 
 /* ---- flock and semaphores: all locks of the set are on the same bytes ---- */
@@ -78,7 +75,7 @@ static bool grant_whole(struct apply *apply, struct lock_set set, size_t max, st
         if (is_blocked(&holders, set, holds, wanted)) {
             return false;
         }
-        give(apply, set, *wanted, holds);
+        grant_one(apply, set, *wanted, holds);
         holders.count += holds ? 0 : 1;
         holders.type = wanted->type;
     }
@@ -107,13 +104,7 @@ struct owned {
 
 static int compare_owners(const void *a, const void *b)
 {
-    const struct tree_lock *left = ((const struct owned *)a)->lock;
-    const struct tree_lock *right = ((const struct owned *)b)->lock;
-
-    if (left->session != right->session) {
-        return left->session < right->session ? -1 : 1;
-    }
-    return left->owner < right->owner ? -1 : left->owner > right->owner;
+    return lock_compare_owners(((const struct owned *)a)->lock, ((const struct owned *)b)->lock);
 }
 
 static void owners_init(struct owners *owners, const struct buffer *locks)
@@ -136,70 +127,36 @@ static void owners_init(struct owners *owners, const struct buffer *locks)
     free(sorted);
 }
 
-static void owners_done(struct owners *owners)
-{
-    free(owners->owners);
-    free(owners->of);
-}
-
 static void note_held(struct owner *owner, const struct tree_lock *lock)
 {
     owner->holds = true;
     owner->writes = owner->writes || lock->type == LOCK_WRITE;
 }
 
-struct own {
-    const struct tree_lock *wanted;
-    bool turns;
-};
-
+/* Stops at a write lock that overlaps the range *arg. */
 static bool visit_own_lock(void *arg, const struct tree_lock *held)
 {
-    struct own *own = arg;
-
-    own->turns = held->type == LOCK_WRITE && lock_overlaps(held, own->wanted);
-    return !own->turns;
+    return held->type != LOCK_WRITE || !lock_overlaps(held, arg);
 }
 
 /* True if granting `wanted` may unblock an earlier request. There are two cases. The grant downgrades a write lock,
  * which admits readers. Or the owner gets its first lock, which lets its waiting requests skip the queue. */
-static bool unblocks_others(struct tree *tree, struct lock_set set, const struct tree_lock *wanted,
+static bool unblocks_others(struct tree *tree, struct lock_set set, struct tree_lock wanted,
                             const struct owner *owner)
 {
-    struct own own = {.wanted = wanted};
+    bool downgrades = wanted.type == LOCK_READ && owner->writes &&
+                      !lock_each_of_owner(tree, set, &wanted, visit_own_lock, &wanted);
 
-    if (wanted->type == LOCK_READ && owner->writes) {
-        lock_each_of_owner(tree, set, wanted, visit_own_lock, &own);
-    }
-    return own.turns || (!owner->holds && owner->is_blocked);
-}
-
-static bool stop_at_wait(void *arg, struct lock_set set, enum lock_state state, uint64_t owner,
-                         uint64_t ticket)
-{
-    (void)set;
-    (void)state;
-    (void)owner;
-    (void)ticket;
-    *(bool *)arg = true;
-    return false;
+    return downgrades || (!owner->holds && owner->is_blocked);
 }
 
 /* True if one owner has a write lock on the whole file and waits for no range, so that no request can be granted. */
 static bool is_taken_whole(struct tree *tree, const struct buffer *held)
 {
-    const struct tree_lock *first = NULL;
-    bool waits = false;
+    const struct tree_lock *only = lock_list_count(held) == 1 ? lock_list_at(held, 0) : NULL;
 
-    if (lock_list_count(held) != 1) {
-        return false;
-    }
-    first = lock_list_at(held, 0);
-    if (first->type != LOCK_WRITE || first->start != 0 || first->end != UINT64_MAX) {
-        return false;
-    }
-    lock_each_range_wait(tree, first, stop_at_wait, &waits);
-    return !waits;
+    return only != NULL && only->type == LOCK_WRITE && only->start == 0 &&
+           only->end == UINT64_MAX && !lock_owner_waits_for_range(tree, only);
 }
 
 /* The list has `held_count` held locks, then waiting requests in arrival order. Grants those that are not blocked.
@@ -229,42 +186,31 @@ static bool grant_of_list(struct apply *apply, struct lock_set set, const struct
             owner->is_blocked = true;
             continue;
         }
-        is_again = unblocks_others(apply->tree, set, wanted, owner);
-        give(apply, set, *wanted, owner->holds);
+        is_again = unblocks_others(apply->tree, set, *wanted, owner);
+        grant_one(apply, set, *wanted, owner->holds);
         lock_spans_add(&held, i);
         note_held(owner, wanted);
     }
     lock_spans_done(&before);
     lock_spans_done(&held);
-    owners_done(&owners);
+    free(owners.owners);
+    free(owners.of);
     return is_again;
-}
-
-static bool stop_at_lock(void *arg, const struct tree_lock *lock)
-{
-    (void)lock;
-    *(bool *)arg = true;
-    return false;
 }
 
 /* Like grant_whole, but a blocked request does not block all later ones. */
 static bool grant_ranges(struct apply *apply, struct lock_set set, size_t max, struct buffer *locks)
 {
-    size_t held_count = 0;
-    size_t wait_count = 0;
-    bool has_waits = false;
-
-    lock_each(apply->tree, set, LOCK_WAITS, stop_at_lock, &has_waits);
-    if (!has_waits) {
+    if (lock_each(apply->tree, set, LOCK_WAITS, lock_stop, NULL)) {
         return false; /* the usual case: no need to read the held locks */
     }
     lock_list_read(apply->tree, set, LOCK_HELD, SIZE_MAX, locks);
-    held_count = lock_list_count(locks);
+    size_t held_count = lock_list_count(locks);
     if (is_taken_whole(apply->tree, locks)) {
         return false;
     }
     lock_list_read(apply->tree, set, LOCK_WAITS, max, locks);
-    wait_count = lock_list_count(locks) - held_count;
+    size_t wait_count = lock_list_count(locks) - held_count;
     return wait_count != 0 && (grant_of_list(apply, set, locks, held_count) || wait_count == max);
 }
 

@@ -16,24 +16,35 @@ enum lock_state {
     LOCK_WAITS = 'w',
 };
 
-/* Calls each() until it returns false. Held locks come in order of (session, owner, start), waiting requests in order
- * of their tickets. */
+/* A lock as the index of its session knows it. In `lock`, only the fields that identify it are set. */
+struct indexed_lock {
+    struct lock_set set;
+    enum lock_state state;
+    struct tree_lock lock;
+};
+
+/* The visiting functions call each() until it returns false, and return true if they reached the end. */
 typedef bool lock_fn(void *arg, const struct tree_lock *lock);
-void lock_each(struct tree *tree, struct lock_set set, enum lock_state state, lock_fn *each,
+typedef bool indexed_lock_fn(void *arg, const struct indexed_lock *found);
+
+/* Visits held locks in order of (session, owner, start), or waiting requests in order of their tickets. */
+bool lock_each(struct tree *tree, struct lock_set set, enum lock_state state, lock_fn *each,
                void *arg);
 /* Visits the locks that one owner holds, by start. */
-void lock_each_of_owner(struct tree *tree, struct lock_set set, const struct tree_lock *owner,
+bool lock_each_of_owner(struct tree *tree, struct lock_set set, const struct tree_lock *owner,
                         lock_fn *each, void *arg);
 /* Visits the locks that any owner of a session holds. */
-void lock_each_of_holder(struct tree *tree, struct lock_set set, uint64_t session, lock_fn *each,
+bool lock_each_of_holder(struct tree *tree, struct lock_set set, uint64_t session, lock_fn *each,
                          void *arg);
 /* Visits all held locks and waiting requests of a session, on all nodes. */
-typedef bool lock_of_session_fn(void *arg, struct lock_set set, enum lock_state state,
-                                uint64_t owner, uint64_t start_or_ticket);
-void lock_each_of_session(struct tree *tree, uint64_t session, lock_of_session_fn *each, void *arg);
+void lock_each_of_session(struct tree *tree, uint64_t session, indexed_lock_fn *each, void *arg);
 /* Visits the ranges that one owner waits for, on all nodes. */
-void lock_each_range_wait(struct tree *tree, const struct tree_lock *owner,
-                          lock_of_session_fn *each, void *arg);
+void lock_each_range_wait(struct tree *tree, const struct tree_lock *owner, indexed_lock_fn *each,
+                          void *arg);
+/* A lock_fn that stops at the first lock. With it, a visiting function returns true if there is no lock. */
+bool lock_stop(void *arg, const struct tree_lock *lock);
+/* True if the owner waits for a range on any node. */
+bool lock_owner_waits_for_range(struct tree *tree, const struct tree_lock *owner);
 /* True if the owner holds or waits for any lock. */
 bool lock_owner_is_known(struct tree *tree, const struct tree_lock *owner);
 bool lock_load(struct tree *tree, struct lock_set set, enum lock_state state,
@@ -45,5 +56,3 @@ void lock_remove(struct tree *tree, struct lock_set set, enum lock_state state,
                  const struct tree_lock *lock);
 /* Counts all locks at startup, for tree_lock_count. */
 void locks_load(struct tree *tree);
-/* The number of locks that the session holds or waits for. */
-uint64_t lock_count(struct tree *tree, uint64_t session);

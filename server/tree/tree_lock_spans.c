@@ -9,9 +9,6 @@
  * Invariant: the children of node i are 2i and 2i + 1, and the leaves start at index `leaves`. The leaf of a lock that
  * is not in the tree has NO_ZXID.
  */
-#include <stdlib.h>
-
-#include "common/check.h"
 #include "server/tree/tree_lock.h"
 
 #define ROOT    1u
@@ -88,8 +85,8 @@ static void set(struct span_node *nodes, size_t leaf, struct span_node node)
     for (size_t i = leaf / 2; i >= ROOT; i /= 2) {
         const struct span_node *left = &nodes[2 * i];
         const struct span_node *right = &nodes[2 * i + 1];
-        nodes[i].end = left->end > right->end ? left->end : right->end;
-        nodes[i].zxid = left->zxid < right->zxid ? left->zxid : right->zxid;
+        nodes[i].end = MAX(left->end, right->end);
+        nodes[i].zxid = MIN(left->zxid, right->zxid);
     }
 }
 

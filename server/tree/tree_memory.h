@@ -53,3 +53,13 @@ struct zk_quota_memory {
     struct buffer names;   /* the components of a path */
     struct buffer charges; /* the quota charges of one change */
 };
+
+/* The most recently used client key and its directory (tree_scope.c). Each entry clears `asked`. */
+struct key_scope {
+    uint64_t asked; /* id of the key; 0: the cache is empty */
+    bool is_there;
+    bool is_whole; /* the key is bound to no directory */
+    bool has_top;  /* the key's directory exists */
+    uint64_t top;
+    struct tree_client_key key;
+};

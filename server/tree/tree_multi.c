@@ -5,12 +5,7 @@
  * Invariant: a multi that failed, or waits for its next turn, has changed no row, no counter and not the digest, and
  * has reported no change.
  */
-#include <stdlib.h>
-
-#include "common/check.h"
-#include "common/version.h"
 #include "server/tree/tree_operation.h"
-#include "server/tree/tree_stage.h"
 
 /* The maximum number of changes in one entry. A part reports at most three, except for a hard-linked file, which gets
  * one per name. */
@@ -48,7 +43,7 @@ static struct counters counters_of(const struct tree *tree)
 }
 
 /* Sets the counters and drops the caches, after a draft was attached, detached or discarded. */
-static void count_as(struct tree *tree, const struct counters *counters)
+static void counters_restore(struct tree *tree, const struct counters *counters)
 {
     tree->digest = counters->digest;
     tree->next_ino = counters->next_ino;
@@ -63,32 +58,29 @@ static void count_as(struct tree *tree, const struct counters *counters)
     }
 }
 
-static void roll_back(struct tree *tree, const struct counters *before)
+/* Commits the draft if `err` is ERR_OK, and otherwise rolls the transaction back. */
+static void finish(struct tree *tree, const struct counters *before, enum err err)
 {
-    draft_end(tree, /* keep */ false);
-    count_as(tree, before);
-    past_forget_added(tree);
-    tree_event_clear(tree);
+    draft_end(tree, /* keep */ err == ERR_OK);
+    if (err != ERR_OK) {
+        counters_restore(tree, before);
+        past_forget_added(tree);
+        tree_event_clear(tree);
+    }
 }
 
 enum err multi_as_one(struct apply *apply,
                       enum err (*change)(struct apply *apply, const void *message),
                       const void *message)
 {
-    struct tree *tree = apply->tree;
-    struct counters before = counters_of(tree);
-    enum err err = ERR_OK;
+    struct counters before = counters_of(apply->tree);
 
-    if (tree->draft != NULL) {
+    if (apply->tree->draft != NULL) {
         return change(apply, message); /* already in a transaction, which rolls back on failure */
     }
-    draft_begin(tree);
-    err = change(apply, message);
-    if (err == ERR_OK) {
-        draft_end(tree, /* keep */ true);
-    } else {
-        roll_back(tree, &before);
-    }
+    draft_begin(apply->tree);
+    enum err err = change(apply, message);
+    finish(apply->tree, &before, err);
     return err;
 }
 
@@ -119,7 +111,7 @@ static void suspend(struct tree *tree, const struct counters *before,
     CHECK(tree->multi != NULL);
     *tree->multi = (struct multi){
         .counters = counters_of(tree), .draft = draft_suspend(tree), .progress = *progress};
-    count_as(tree, before);
+    counters_restore(tree, before);
 }
 
 /* Begins the transaction, or resumes it from the previous turn. ERR_STAGE_LOST. */
@@ -141,7 +133,7 @@ static enum err resume(const struct apply *apply, const Wire__MultiOp *op, struc
     }
     *out = multi->progress;
     draft_resume(tree, multi->draft);
-    count_as(tree, &multi->counters);
+    counters_restore(tree, &multi->counters);
     free(multi);
     tree->multi = NULL;
     return ERR_OK;
@@ -167,11 +159,6 @@ void multi_drop(struct tree *tree)
 
 /* ---- parts ---- */
 
-static bool staged_is_valid(const Wire__MultiOp *op, uint32_t level)
-{
-    return op->stage == 0 && multi_is_valid(op) && multi_is_of_level(op, level);
-}
-
 /* Unpacks the transaction parts in the next part of the stage. ERR_MALFORMED. */
 static enum err unpack_staged(struct tree *tree, struct progress *progress)
 {
@@ -184,10 +171,11 @@ static enum err unpack_staged(struct tree *tree, struct progress *progress)
     forget_staged(progress);
     progress->staged = (Wire__MultiOp *)message;
     progress->next = 0;
-    return err == ERR_OK && message_is_known(type, bytes.bytes, bytes.len, tree->feature_level) &&
-                   staged_is_valid(progress->staged, tree->feature_level)
-               ? ERR_OK
-               : ERR_MALFORMED;
+    const Wire__MultiOp *op = progress->staged;
+    bool is_valid =
+        err == ERR_OK && message_is_known(type, bytes.bytes, bytes.len, tree->feature_level) &&
+        op->stage == 0 && multi_is_valid(op) && multi_is_of_level(op, tree->feature_level);
+    return is_valid ? ERR_OK : ERR_MALFORMED;
 }
 
 /* Gets the next part. ERR_MALFORMED: there is none, or it is invalid. */
@@ -226,8 +214,7 @@ enum err tree_multi_check(struct apply *apply, const void *message)
 {
     const Wire__CheckOp *op = message;
     struct place *at = &apply->tree->scratch.at;
-    struct tree_address address = address_from_wire(op->at);
-    enum err err = place_find(apply->tree, &address, &apply->who, at);
+    enum err err = place_find_wire(apply, op->at, at);
 
     if (err == ERR_OK && apply->who.zookeeper_len != 0) {
         err = tree_acl_check(apply->tree, &at->node->attr, &apply->who, ACL_READ);
@@ -235,16 +222,11 @@ enum err tree_multi_check(struct apply *apply, const void *message)
     if (err == ERR_OK && op->if_version && op->version != at->node->attr.version) {
         err = ERR_BAD_VERSION;
     }
-    if (err == ERR_OK) {
-        apply->out->ino = at->node->attr.ino;
-        apply->out->has_attr = true;
-        apply->out->attr = at->node->attr;
-    }
-    return err;
+    return err != ERR_OK ? err : result_set_node(apply, &at->node->attr);
 }
 
 /* True if the parts so far exceed the limits of one entry. Below FEATURE_LINKS there is no limit. */
-static bool is_too_much(const struct tree *tree)
+static bool exceeds_limits(const struct tree *tree)
 {
     return (tree->feature_level >= FEATURE_LINKS &&
             tree->output.change_count > changes_max(tree)) ||
@@ -267,9 +249,7 @@ static void take_result(const struct apply *apply, const Wire__Part *part,
         .kind = part->body_case,
     };
     if (out->created && apply->who.zookeeper_len != 0) {
-        const ProtobufCBinaryData *path = &part->create->at->path;
-        out->path =
-            tree_event_name(apply->tree, (struct node_name){.len = path->len, .bytes = path->data});
+        out->path = tree_event_name(apply->tree, name_from_wire(part->create->at->path));
     }
 }
 
@@ -346,7 +326,7 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
     }
     one.out = &result;
     result.err = operation_do(&one, message_of_part(part));
-    if (result.err == ERR_OK && is_too_much(tree)) {
+    if (result.err == ERR_OK && exceeds_limits(tree)) {
         result.err = ERR_LIMIT;
     }
     take_result(apply, part, &result, out);
@@ -355,7 +335,7 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
 }
 
 /* True if no part is left. A transaction that understates its part count must not be applied partially. */
-static bool is_whole(const Wire__MultiOp *op, const struct progress *progress)
+static bool is_complete(const Wire__MultiOp *op, const struct progress *progress)
 {
     const Wire__MultiOp *last = progress->staged != NULL ? progress->staged : op;
 
@@ -365,7 +345,7 @@ static bool is_whole(const Wire__MultiOp *op, const struct progress *progress)
 
 /* Sets the results of a failed transaction. The last tried part keeps its result. Earlier parts are marked as rolled
  * back, and later parts as not tried. */
-static void take_back(struct tree_part *parts, size_t count, size_t tried)
+static void mark_rolled_back(struct tree_part *parts, size_t count, size_t tried)
 {
     for (size_t i = 0; i < count; i++) {
         if (i + 1 != tried) {
@@ -397,13 +377,11 @@ enum err tree_multi(struct apply *apply, const void *message)
         err = do_part(apply, op, &progress, &parts[progress.tried], &work);
         progress.tried++;
     }
-    err = err == ERR_OK && !is_whole(op, &progress) ? ERR_MALFORMED : err;
+    err = err == ERR_OK && !is_complete(op, &progress) ? ERR_MALFORMED : err;
     forget_staged(&progress);
-    if (err == ERR_OK) {
-        draft_end(tree, /* keep */ true);
-    } else {
-        roll_back(tree, &before);
-        take_back(parts, count, progress.tried);
+    finish(tree, &before, err);
+    if (err != ERR_OK) {
+        mark_rolled_back(parts, count, progress.tried);
     }
     stage_drop(tree, &progress.stage);
     if (count == 1) {

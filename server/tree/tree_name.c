@@ -7,10 +7,7 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
-#include "common/check.h"
-#include "common/version.h"
 #include "server/tree/tree_internal.h"
 
 #define COOKIE_DIGITS 16u
@@ -55,41 +52,34 @@ static bool take_cookie(const uint8_t *name, size_t len, uint64_t *out)
 }
 
 struct search {
-    const uint8_t *name;
-    size_t name_len;
+    struct node_name short_name;
     struct buffer *found; /* the long name */
 };
 
-static bool compare(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                    size_t value_len)
+static bool compare(void *arg, const struct row *row)
 {
     const struct search *search = arg;
-    struct node_name name;
+    struct node_name name = row_name(row);
     char text[SHORT_NAME_BYTES_MAX + 1];
 
-    (void)value;
-    (void)value_len;
-    name.bytes = key_name(key, key_len, &name.len);
-    if (name.len <= NAME_BYTES_OLD || tree_short_name(name, text) != search->name_len ||
-        memcmp(text, search->name, search->name_len) != 0) {
+    if (name.len <= NAME_BYTES_OLD ||
+        !name_equals(name_of(text, tree_short_name(name, text)), search->short_name)) {
         return true;
     }
-    CHECK(buffer_append(search->found, name.bytes, name.len) == ERR_OK);
+    append(search->found, name.bytes, name.len);
     return false;
 }
 
-bool node_load_short(struct tree *tree, uint64_t parent, const uint8_t *name, size_t name_len,
-                     struct node *out)
+bool node_load_short(struct tree *tree, uint64_t parent, struct node_name name, struct node *out)
 {
-    struct search search = {.name = name, .name_len = name_len, .found = &tree->links.bytes};
+    struct buffer *found = &tree->links.bytes;
     uint64_t cookie = 0;
 
-    if (tree->feature_level < FEATURE_POSIX || !take_cookie(name, name_len, &cookie)) {
+    if (tree->feature_level < FEATURE_POSIX || !take_cookie(name.bytes, name.len, &cookie)) {
         return false;
     }
-    struct row_key key = key_of_children(parent, cookie);
-    buffer_clear(search.found);
-    row_scan(tree, &key, key.len, compare, &search);
-    return search.found->len != 0 &&
-           node_load_child(tree, parent, search.found->data, search.found->len, out);
+    struct row_key key = key_of_pair(CHILD_ROW, parent, cookie);
+    buffer_clear(found);
+    return !row_scan(tree, key, key.len, compare, &(struct search){name, found}) &&
+           node_load_child(tree, parent, name_of(found->data, found->len), out);
 }

@@ -16,11 +16,6 @@
  *      names (tree_link.c).
  *   3. tree->data_bytes is the sum of data_bytes over all nodes.
  */
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/check.h"
-#include "server/tree/tree_inherit.h"
 #include "server/tree/tree_internal.h"
 
 #define ROW_FORMAT        1u
@@ -105,21 +100,6 @@ static void owner_decode(uint64_t owner, struct node_attr *out)
     out->container = owner == OWNER_CONTAINER;
     out->ttl_ms = owner >= OWNER_TTL ? owner - OWNER_TTL : 0;
     out->owner = owner < OWNER_CONTAINER ? owner : 0;
-}
-
-static void put_time(uint8_t *to, int64_t time_ns)
-{
-    put_be64(to, (uint64_t)time_ns);
-}
-
-static int64_t get_time(const uint8_t *from)
-{
-    return (int64_t)get_be64(from);
-}
-
-static void append(struct buffer *buffer, const void *bytes, size_t len)
-{
-    CHECK(buffer_append(buffer, bytes, len) == ERR_OK);
 }
 
 bool node_data_is_inline(uint64_t data_bytes)
@@ -266,11 +246,11 @@ static void attr_encode(const struct node_attr *attr, uint8_t *row)
     put_be32(row + ROW_AVERSION, attr->aversion);
     put_be64(row + ROW_INO, attr->ino);
     put_be64(row + ROW_DATA_BYTES, attr->data_bytes);
-    put_time(row + ROW_ATIME, attr->atime_ns);
-    put_time(row + ROW_MTIME, attr->mtime_ns);
-    put_time(row + ROW_CHILDREN_MTIME, attr->children_mtime_ns);
-    put_time(row + ROW_CTIME, attr->ctime_ns);
-    put_time(row + ROW_BIRTH, attr->birth_ns);
+    put_be64(row + ROW_ATIME, (uint64_t)attr->atime_ns);
+    put_be64(row + ROW_MTIME, (uint64_t)attr->mtime_ns);
+    put_be64(row + ROW_CHILDREN_MTIME, (uint64_t)attr->children_mtime_ns);
+    put_be64(row + ROW_CTIME, (uint64_t)attr->ctime_ns);
+    put_be64(row + ROW_BIRTH, (uint64_t)attr->birth_ns);
     put_be64(row + ROW_CZXID, attr->czxid);
     put_be64(row + ROW_MZXID, attr->mzxid);
     put_be64(row + ROW_PZXID, attr->pzxid);
@@ -304,11 +284,11 @@ void node_attr_decode(const uint8_t *row, size_t len, uint64_t parent, struct no
         .gid = get_be32(row + ROW_GID),
         .rdev = get_be32(row + ROW_RDEV),
         .data_bytes = get_be64(row + ROW_DATA_BYTES),
-        .atime_ns = get_time(row + ROW_ATIME),
-        .mtime_ns = get_time(row + ROW_MTIME),
-        .children_mtime_ns = get_time(row + ROW_CHILDREN_MTIME),
-        .ctime_ns = get_time(row + ROW_CTIME),
-        .birth_ns = get_time(row + ROW_BIRTH),
+        .atime_ns = (int64_t)get_be64(row + ROW_ATIME),
+        .mtime_ns = (int64_t)get_be64(row + ROW_MTIME),
+        .children_mtime_ns = (int64_t)get_be64(row + ROW_CHILDREN_MTIME),
+        .ctime_ns = (int64_t)get_be64(row + ROW_CTIME),
+        .birth_ns = (int64_t)get_be64(row + ROW_BIRTH),
         .czxid = get_be64(row + ROW_CZXID),
         .mzxid = get_be64(row + ROW_MZXID),
         .pzxid = get_be64(row + ROW_PZXID),
@@ -348,19 +328,18 @@ void node_set_name(struct node *node, struct node_name name)
     if (name.len != 0) {
         memmove(node->name_bytes, name.bytes, name.len);
     }
-    node->name = (struct node_name){.len = name.len, .bytes = node->name_bytes};
+    node->name = name_of(node->name_bytes, name.len);
 }
 
-bool node_load_child(struct tree *tree, uint64_t parent, const uint8_t *name, size_t name_len,
-                     struct node *out)
+bool node_load_child(struct tree *tree, uint64_t parent, struct node_name name, struct node *out)
 {
-    struct row_key key = key_of_child(parent, name, name_len);
+    struct row_key key = key_of_child(parent, name);
     struct link_row link;
 
     if (absent_is(tree, &key)) {
         return false;
     }
-    if (!row_get(tree, &key, &out->row)) {
+    if (!row_get(tree, key, &out->row)) {
         absent_missed(tree, &key);
         return false;
     }
@@ -369,52 +348,109 @@ bool node_load_child(struct tree *tree, uint64_t parent, const uint8_t *name, si
     } else {
         node_attr_decode(out->row.data, out->row.len, parent, &out->attr);
     }
-    node_set_name(out, key.name);
+    node_set_name(out, name);
     return true;
+}
+
+uint64_t path_row_decode(const struct buffer *row, struct node_name *out_name)
+{
+    CHECK_OP(row->len, >, 8);
+    *out_name = name_of(row->data + 8, row->len - 8);
+    return get_be64(row->data);
+}
+
+/* Finds the first name of a node other than the root. False: there is no such node. */
+static bool find_name(struct tree *tree, uint64_t ino, struct link_name *out)
+{
+    const struct buffer *row = row_read(tree, key_of(PATH_ROW, ino));
+
+    if (row != NULL && row->len == 0) {
+        *out = link_first_name(tree, ino);
+    } else if (row != NULL) {
+        out->parent = path_row_decode(row, &out->name);
+    }
+    return row != NULL;
 }
 
 bool node_load(struct tree *tree, uint64_t ino, struct node *out)
 {
-    struct row_key key = ino == ROOT_INO ? key_of_root() : key_of_path(ino);
+    struct link_name first;
 
     if (ino == ROOT_INO) {
-        CHECK(row_get(tree, &key, &out->row));
+        CHECK(row_get(tree, ROOT_KEY, &out->row));
         node_attr_decode(out->row.data, out->row.len, ROOT_INO, &out->attr);
         out->name.len = 0;
         return true;
     }
-    if (!row_get(tree, &key, &tree->scratch.value)) {
+    if (!find_name(tree, ino, &first)) {
         return false;
     }
-    if (tree->scratch.value.len == 0) {
-        link_load_first(tree, ino, out);
-        return true;
-    }
-    CHECK(tree->scratch.value.len > 8);
-    CHECK(node_load_child(tree, get_be64(tree->scratch.value.data), tree->scratch.value.data + 8,
-                          tree->scratch.value.len - 8, out));
+    CHECK(node_load_child(tree, first.parent, first.name, out));
     CHECK_OP(out->attr.ino, ==, ino);
     return true;
 }
 
 bool node_parent(struct tree *tree, uint64_t ino, uint64_t *out_parent)
 {
-    struct row_key key = key_of_path(ino);
+    struct link_name first = {.parent = ROOT_INO};
+    bool is_found = ino == ROOT_INO || find_name(tree, ino, &first);
 
-    *out_parent = ROOT_INO;
-    if (ino == ROOT_INO) {
+    *out_parent = first.parent;
+    return is_found;
+}
+
+struct child child_of(const struct row *row)
+{
+    struct child child = {.parent = get_be64(row->key + 1), .cookie = row_second(row)};
+    struct node_attr attr;
+    struct link_row link;
+
+    if (link_row_decode(row->value, row->value_len, &link)) {
+        child.ino = link.ino;
+    } else {
+        node_attr_decode(row->value, row->value_len, child.parent, &attr);
+        child.ino = attr.ino;
+        child.has_children = attr.children != 0;
+    }
+    return child;
+}
+
+struct walk {
+    struct tree *tree;
+    bool (*each)(void *arg, const struct node_attr *attr);
+    void *arg;
+    uint64_t count;
+};
+
+static bool walk_child(void *arg, const struct row *row)
+{
+    struct walk *walk = arg;
+    struct node_attr attr;
+
+    link_child_attr(walk->tree, get_be64(row->key + 1), row->value, row->value_len, &attr);
+    if (!walk->each(walk->arg, &attr)) {
         return true;
     }
-    if (!row_get(tree, &key, &tree->scratch.value)) {
-        return false;
+    if (attr.children != 0) {
+        append_number(&walk->tree->scratch.list, attr.ino, 8);
     }
-    if (tree->scratch.value.len == 0) {
-        *out_parent = link_first_parent(tree, ino);
-        return true;
+    return ++walk->count <= QUOTA_COUNT_MAX;
+}
+
+enum err node_walk(struct tree *tree, uint64_t top,
+                   bool (*each)(void *arg, const struct node_attr *attr), void *arg)
+{
+    struct walk walk = {.tree = tree, .each = each, .arg = arg};
+    struct buffer *dirs = &tree->scratch.list;
+
+    buffer_clear(dirs);
+    append_number(dirs, top, 8);
+    for (size_t i = 0; i < dirs->len; i += 8) {
+        if (!row_scan_children(tree, get_be64(dirs->data + i), 0, walk_child, &walk)) {
+            return ERR_LIMIT;
+        }
     }
-    CHECK(tree->scratch.value.len > 8);
-    *out_parent = get_be64(tree->scratch.value.data);
-    return true;
+    return ERR_OK;
 }
 
 void node_init(struct node *node, const uint8_t *holder, size_t holder_len)
@@ -434,22 +470,21 @@ void node_init(struct node *node, const uint8_t *holder, size_t holder_len)
 static struct row_key key_of_node(const struct node *node)
 {
     if (node->attr.ino == ROOT_INO) {
-        return key_of_root();
+        return ROOT_KEY;
     }
-    return node_is_linked(&node->attr)
-               ? key_of_linked(node->attr.ino)
-               : key_of_child(node->attr.parent, node->name.bytes, node->name.len);
+    return node_is_linked(&node->attr) ? key_of(LINKED_ROW, node->attr.ino)
+                                       : key_of_child(node->attr.parent, node->name);
 }
 
 /* Saves the time of writing if the mtime is about to change. The row still has the old mtime. */
 static void keep_time_of_writer(const struct node_attr *attr, struct buffer *row)
 {
-    int64_t time_ns = get_time(row->data + ROW_MTIME);
+    int64_t time_ns = (int64_t)get_be64(row->data + ROW_MTIME);
 
     if (row->data[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_WRITER && attr->mtime_ns != time_ns) {
         size_t at = writer_at(row->data);
         stretch(row, at, 0, sizeof(uint64_t));
-        put_time(row->data + at, time_ns);
+        put_be64(row->data + at, (uint64_t)time_ns);
         row->data[ROW_VERSION_OF_FORMAT] = ROW_FORMAT_TIMED;
     }
 }
@@ -463,14 +498,13 @@ void node_store(struct tree *tree, struct node *node)
     keep_time_of_writer(&node->attr, &node->row);
     flags_encode(&node->attr, &node->row);
     attr_encode(&node->attr, node->row.data);
-    past_keep(tree, &node->attr, &key);
+    past_keep(tree, &node->attr, key);
     path_cache_note_stored(tree, &node->attr);
-    row_put(tree, &key, node->row.data, node->row.len);
+    row_put(tree, key, node->row.data, node->row.len);
 }
 
 void node_store_path(struct tree *tree, const struct node *node)
 {
-    struct row_key key = key_of_path(node->attr.ino);
     uint8_t value[8 + NAME_BYTES_MAX];
 
     CHECK(node->attr.ino != ROOT_INO && node->name.len > 0);
@@ -480,32 +514,26 @@ void node_store_path(struct tree *tree, const struct node *node)
     }
     put_be64(value, node->attr.parent);
     memcpy(value + 8, node->name.bytes, node->name.len);
-    row_put(tree, &key, value, 8 + node->name.len);
+    row_put(tree, key_of(PATH_ROW, node->attr.ino), value, 8 + node->name.len);
 }
 
 void node_unlink(struct tree *tree, const struct node *node)
 {
-    struct row_key key = key_of_child(node->attr.parent, node->name.bytes, node->name.len);
-
     CHECK(node->attr.ino != ROOT_INO);
     if (node_may_have_children(&node->attr)) {
         path_cache_clear(tree);
     }
-    past_keep(tree, &node->attr, &key);
-    row_remove(tree, &key);
+    past_remove(tree, &node->attr, key_of_child(node->attr.parent, node->name));
     if (node_is_linked(&node->attr)) {
-        key = key_of_path_name(node->attr.ino, node->attr.parent, node->name);
-        row_remove(tree, &key);
+        row_remove(tree, key_of_link(node->attr.ino, node->attr.parent, node->name));
     }
 }
 
 void node_remove(struct tree *tree, const struct node *node)
 {
-    struct row_key key = key_of_path(node->attr.ino);
-
     CHECK(node->attr.children == 0 && !node_is_linked(&node->attr));
     node_unlink(tree, node);
-    row_remove(tree, &key);
+    row_remove(tree, key_of(PATH_ROW, node->attr.ino));
     data_remove(tree, node);
     ephemeral_removed(tree, &node->attr);
     reapable_removed(tree, &node->attr);
@@ -513,14 +541,10 @@ void node_remove(struct tree *tree, const struct node *node)
     inherit_forget_vacated(tree, &node->attr);
     quota_charge(tree, node->attr.parent, -1, -(int64_t)node->attr.data_bytes);
     if (node->attr.has_xattrs) {
-        key = key_of_xattrs(node->attr.ino);
-        past_keep(tree, &node->attr, &key);
-        row_remove(tree, &key);
+        past_remove(tree, &node->attr, key_of(XATTRS_ROW, node->attr.ino));
     }
     if (node->attr.has_acl) {
-        key = key_of_acl(node->attr.ino);
-        past_keep(tree, &node->attr, &key);
-        row_remove(tree, &key);
+        past_remove(tree, &node->attr, key_of(ACL_ROW, node->attr.ino));
     }
     CHECK(tree->node_count > 1 && tree->data_bytes >= node->attr.data_bytes);
     tree->node_count--;
@@ -533,26 +557,23 @@ const uint8_t *node_inline_data(const struct node *node)
     return node->row.data + data_at(node->row.data);
 }
 
-const uint8_t *node_holder(const struct node *node, size_t *out_len)
+struct node_name node_holder(const struct node *node)
 {
-    *out_len = node->row.data[ROW_HOLDER_LEN];
-    return node->row.data + holder_at(node->row.data);
+    return name_of(node->row.data + holder_at(node->row.data), node->row.data[ROW_HOLDER_LEN]);
 }
 
-const uint8_t *node_writer(const struct node *node, size_t *out_len, int64_t *out_time_ns)
+struct node_name node_writer(const struct node *node, int64_t *out_time_ns)
 {
     const uint8_t *row = node->row.data;
     size_t at = writer_len_at(row);
     bool is_timed = row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED;
 
-    *out_len = 0;
     *out_time_ns = 0;
     if (!has_writer(row)) {
-        return NULL;
+        return name_of(NULL, 0);
     }
-    *out_len = row[at];
-    *out_time_ns = get_time(is_timed ? row + writer_at(row) : row + ROW_MTIME);
-    return row + at + 1;
+    *out_time_ns = (int64_t)get_be64(is_timed ? row + writer_at(row) : row + ROW_MTIME);
+    return name_of(row + at + 1, row[at]);
 }
 
 void node_set_writer(struct node *node, const uint8_t *writer, size_t len, int64_t time_ns)
@@ -574,7 +595,8 @@ void node_set_writer(struct node *node, const uint8_t *writer, size_t len, int64
     }
     row->data[ROW_VERSION_OF_FORMAT] = len != 0 ? ROW_FORMAT_WRITER : ROW_FORMAT_FLAGS;
     if (len != 0) {
-        put_time(row->data + ROW_MTIME, time_ns); /* node_store compares this with the new mtime */
+        put_be64(row->data + ROW_MTIME,
+                 (uint64_t)time_ns); /* node_store compares this with the new mtime */
         row->data[at] = (uint8_t)len;
         memcpy(row->data + at + 1, writer, len);
     }

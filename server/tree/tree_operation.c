@@ -4,21 +4,12 @@
  */
 #include "server/tree/tree_operation.h"
 
-#include "common/check.h"
-#include "common/version.h"
-
 /* ---- small functions for the table ---- */
 
 static bool always(const void *message)
 {
     (void)message;
     return true;
-}
-
-static bool never(const void *message)
-{
-    (void)message;
-    return false;
 }
 
 static bool stage_grows(const void *message)
@@ -40,12 +31,6 @@ static bool rename_grows(const void *message)
     const Wire__RenameOp *op = message;
 
     return op->whiteout;
-}
-
-static const Wire__Address *no_name(const void *message)
-{
-    (void)message;
-    return NULL;
 }
 
 static const Wire__Address *create_name(const void *message)
@@ -83,57 +68,57 @@ static const struct operation operations[] = {
     {"create", &wire__create_op__descriptor, FEATURE_BASE, IN_SESSION, CHANGES_BELOW,
      create_is_valid, tree_create, always, create_name},
     {"write", &wire__write_op__descriptor, FEATURE_BASE, IN_SESSION, CHANGES, write_is_valid,
-     tree_file_write, always, no_name},
+     tree_file_write, always, NULL},
     {"setattr", &wire__setattr_op__descriptor, FEATURE_BASE, IN_SESSION, CHANGES, setattr_is_valid,
-     tree_attr_set, never, no_name},
+     tree_attr_set, NULL, NULL},
     {"remove", &wire__remove_op__descriptor, FEATURE_BASE, IN_SESSION, CHANGES_BELOW,
-     remove_is_valid, tree_remove, never, no_name},
+     remove_is_valid, tree_remove, NULL, NULL},
     {"rename", &wire__rename_op__descriptor, FEATURE_BASE, IN_SESSION, CHANGES_BELOW,
      rename_is_valid, tree_rename, rename_grows, rename_name},
     {"link", &wire__link_op__descriptor, FEATURE_LINKS, IN_SESSION, CHANGES_BELOW, link_is_valid,
      tree_link, always, link_new_name},
     {"session_open", &wire__session_open_op__descriptor, FEATURE_BASE, NO_SESSION,
-     ADDRESSES_NOTHING, session_open_is_valid, tree_session_open, never, no_name},
+     ADDRESSES_NOTHING, session_open_is_valid, tree_session_open, NULL, NULL},
     {"session_attach", &wire__session_attach_op__descriptor, FEATURE_BASE, NO_SESSION,
-     ADDRESSES_NOTHING, session_attach_is_valid, tree_session_attach, never, no_name},
+     ADDRESSES_NOTHING, session_attach_is_valid, tree_session_attach, NULL, NULL},
     {"session_close", &wire__session_close_op__descriptor, FEATURE_BASE, NO_SESSION,
-     ADDRESSES_NOTHING, always, tree_session_close, never, no_name},
-    {"cancel", &wire__cancel_op__descriptor, FEATURE_BASE, IN_SESSION, ADDRESSES_NOTHING, always,
-     tree_answer_cancel, never, no_name},
+     ADDRESSES_NOTHING, NULL, tree_session_close, NULL, NULL},
+    {"cancel", &wire__cancel_op__descriptor, FEATURE_BASE, IN_SESSION, ADDRESSES_NOTHING, NULL,
+     tree_answer_cancel, NULL, NULL},
     {"feature_level", &wire__feature_level_op__descriptor, FEATURE_BASE, NO_SESSION,
-     ADDRESSES_NOTHING, level_is_valid, tree_level_raise, never, no_name},
+     ADDRESSES_NOTHING, level_is_valid, tree_level_raise, NULL, NULL},
     {"stage", &wire__stage_op__descriptor, FEATURE_FILES, IN_SESSION, CHANGES, stage_is_valid,
-     tree_stage, stage_grows, no_name},
+     tree_stage, stage_grows, NULL},
     {"xattr", &wire__xattr_op__descriptor, FEATURE_FILES, IN_SESSION, CHANGES, xattr_is_valid,
-     tree_xattr_set, xattr_grows, no_name},
+     tree_xattr_set, xattr_grows, NULL},
     {"multi", &wire__multi_op__descriptor, FEATURE_FILES, IN_SESSION, ADDRESSES_NOTHING,
-     multi_is_valid, tree_multi, never, no_name},
+     multi_is_valid, tree_multi, NULL, NULL},
     {"check", &wire__check_op__descriptor, FEATURE_FILES, IN_SESSION, READS, condition_is_valid,
-     tree_multi_check, never, no_name},
+     tree_multi_check, NULL, NULL},
     {"lock", &wire__lock_op__descriptor, FEATURE_FILES, IN_SESSION, LOCKS, lock_is_valid, tree_lock,
-     never, no_name},
+     NULL, NULL},
     {"reap", &wire__reap_op__descriptor, FEATURE_ZOOKEEPER, NO_SESSION, ADDRESSES_NOTHING,
-     reap_is_valid, tree_reap, never, no_name},
+     reap_is_valid, tree_reap, NULL, NULL},
     {"quota", &wire__quota_op__descriptor, FEATURE_ZOOKEEPER, IN_SESSION, CHANGES_BELOW,
-     quota_is_valid, tree_quota_set, never, no_name},
+     quota_is_valid, tree_quota_set, NULL, NULL},
     {"history", &wire__history_op__descriptor, FEATURE_HISTORY, IN_SESSION, CHANGES_BELOW,
-     history_is_valid, tree_history_set, never, no_name},
+     history_is_valid, tree_history_set, NULL, NULL},
     {"expire", &wire__expire_op__descriptor, FEATURE_HISTORY, NO_SESSION, ADDRESSES_NOTHING,
-     expire_is_valid, tree_expire, never, no_name},
+     expire_is_valid, tree_expire, NULL, NULL},
     {"report", &wire__report_op__descriptor, FEATURE_HISTORY, IN_SESSION, READS, report_is_valid,
-     tree_report, always, no_name},
+     tree_report, always, NULL},
     {"rollout", &wire__rollout_op__descriptor, FEATURE_HISTORY, IN_SESSION, CHANGES,
-     rollout_is_valid, tree_rollout, rollout_grows, no_name},
+     rollout_is_valid, tree_rollout, rollout_grows, NULL},
     {"refused", &wire__refused_op__descriptor, FEATURE_ZOOKEEPER, IN_SESSION, ADDRESSES_NOTHING,
-     always, refuse, never, no_name},
+     NULL, refuse, NULL, NULL},
     {"zxid", &wire__zxid_op__descriptor, FEATURE_ZOOKEEPER, IN_SESSION, MANAGES, zxid_is_valid,
-     tree_zxid_raise, never, no_name},
+     tree_zxid_raise, NULL, NULL},
     {"stamp", &wire__stamp_op__descriptor, FEATURE_STAMPS, IN_SESSION, CHANGES, stamp_is_valid,
-     tree_stamp, never, no_name},
+     tree_stamp, NULL, NULL},
     {"key", &wire__key_op__descriptor, FEATURE_KEYS, IN_SESSION, MANAGES, key_is_valid,
-     tree_key_change, always, no_name},
+     tree_key_change, always, NULL},
     {"config", &wire__config_op__descriptor, FEATURE_ZOOKEEPER, NO_SESSION, ADDRESSES_NOTHING,
-     config_is_valid, tree_config_set, never, no_name},
+     config_is_valid, tree_config_set, NULL, NULL},
 };
 
 /* ---- queries ---- */
@@ -158,20 +143,17 @@ const struct operation *operation_row(const ProtobufCMessage *message)
 
 bool operation_is_valid(const ProtobufCMessage *message)
 {
-    return message != NULL && operation_row(message)->is_valid(message);
+    const struct operation *row = message != NULL ? operation_row(message) : NULL;
+
+    return row != NULL && (row->is_valid == NULL || row->is_valid(message));
 }
 
 enum err operation_do(struct apply *apply, const ProtobufCMessage *message)
 {
     const struct operation *row = operation_row(message);
-    enum err err = apply->who.key != 0
-                       ? scope_check_operation(apply->tree, apply->who.key, row->scope, message)
-                       : ERR_OK;
+    enum err err = scope_check_operation(apply->tree, apply->who.key, row->scope, message);
 
-    if (err != ERR_OK) {
-        return err;
-    }
-    return row->apply(apply, message);
+    return err != ERR_OK ? err : row->apply(apply, message);
 }
 
 uint32_t operation_level(const ProtobufCMessageDescriptor *message)
@@ -213,7 +195,8 @@ bool tree_op_grows(const Wire__Op *op)
     const ProtobufCMessage *message = NULL;
 
     for (size_t i = 0; (message = step_at(op, i)) != NULL; i++) {
-        if (operation_row(message)->grows(message)) {
+        const struct operation *row = operation_row(message);
+        if (row->grows != NULL && row->grows(message)) {
             return true;
         }
     }
@@ -225,7 +208,8 @@ bool tree_op_makes_name(const Wire__Op *op, bool (*is_meant)(const Wire__Address
     const ProtobufCMessage *message = NULL;
 
     for (size_t i = 0; (message = step_at(op, i)) != NULL; i++) {
-        const Wire__Address *name = operation_row(message)->new_name(message);
+        const struct operation *row = operation_row(message);
+        const Wire__Address *name = row->new_name != NULL ? row->new_name(message) : NULL;
         if (name != NULL && is_meant(name)) {
             return true;
         }

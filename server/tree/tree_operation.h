@@ -40,10 +40,11 @@ struct operation {
     uint32_t level; /* feature level that introduced it; for later fields see tree_level.c */
     enum operation_session session;
     enum operation_scope scope;
-    operation_check *is_valid; /* all checks that do not need the tree */
+    operation_check *is_valid; /* all checks that do not need the tree; NULL: there are none */
     operation_apply *apply;
-    operation_check *grows;                                /* true if it uses more space */
-    const Wire__Address *(*new_name)(const void *message); /* the name it gives a node, or NULL */
+    operation_check *grows; /* true if it uses more space; NULL: never */
+    const Wire__Address *(*new_name)(
+        const void *message); /* the name it gives a node; NULL: none */
 };
 
 /* The message in an operation, or in a part of a transaction; NULL: there is none. */
@@ -61,89 +62,82 @@ uint32_t operation_level(const ProtobufCMessageDescriptor *message);
 bool message_is_known(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
                       uint32_t level);
 
-/* ---- tree_create.c, tree_dir.c ---- */
+/* ---- nodes: tree_create.c, tree_dir.c, tree_file.c, tree_stage.c, tree_attr.c, tree_xattr.c, ... ---- */
 
-operation_check create_is_valid;
-operation_apply tree_create;
-operation_check remove_is_valid;
-operation_apply tree_remove;
+operation_check create_is_valid, remove_is_valid, write_is_valid, stage_is_valid, setattr_is_valid,
+    stamp_is_valid, xattr_is_valid, rename_is_valid, link_is_valid;
+operation_apply tree_create, tree_remove, tree_file_write, tree_stage, tree_attr_set, tree_stamp,
+    tree_xattr_set, tree_rename, tree_link;
 
-/* ---- tree_file.c, tree_stage.c, tree_attr.c, tree_xattr.c, tree_rename.c, tree_link.c ---- */
+/* ---- tree_subtree.c ---- */
 
-operation_check write_is_valid;
-operation_apply tree_file_write;
-operation_check stage_is_valid;
-operation_apply tree_stage;
-operation_check setattr_is_valid;
-operation_apply tree_attr_set;
-operation_check xattr_is_valid;
-operation_apply tree_xattr_set;
-operation_check rename_is_valid;
-operation_apply tree_rename;
-operation_check link_is_valid;
-operation_apply tree_link;
+/* Applies a recursive RemoveOp and sets apply->note. After an error nothing was removed, and out->name is the path of
+ * the refused node relative to `at`. */
+enum err subtree_remove(struct apply *apply, const Wire__Address *at);
 
-/* ---- tree_stamp.c ---- */
-
-operation_check stamp_is_valid;
-operation_apply tree_stamp;
+/* Fills in the result from a note that subtree_remove wrote. The result points into the note. */
+void subtree_note_read(struct node_name note, struct tree_result *out);
 
 /* ---- tree_multi.c ---- */
 
-operation_check multi_is_valid;
+operation_check multi_is_valid, condition_is_valid;
+operation_apply tree_multi, tree_multi_check;
 /* Before FEATURE_POSIX a transaction has at most MULTI_PARTS_MAX parts, and its writes cannot use staged data. */
 bool multi_is_of_level(const Wire__MultiOp *op, uint32_t level);
-operation_apply tree_multi;
-operation_check condition_is_valid;
-operation_apply tree_multi_check;
 
 /* ---- tree_lock.c, tree_quota.c, tree_reap.c ---- */
 
-operation_check lock_is_valid;
-operation_apply tree_lock;
-operation_check quota_is_valid;
-operation_apply tree_quota_set;
-operation_check reap_is_valid;
-operation_apply tree_reap;
+operation_check lock_is_valid, quota_is_valid, reap_is_valid;
+operation_apply tree_lock, tree_quota_set, tree_reap;
 
-/* ---- tree_history.c, tree_expire.c ---- */
+/* ---- tree_history.c, tree_expire.c, tree_report.c, tree_pin.c ---- */
 
-operation_check history_is_valid;
-operation_apply tree_history_set;
-operation_check expire_is_valid;
-operation_apply tree_expire;
+operation_check history_is_valid, expire_is_valid, report_is_valid, rollout_is_valid, rollout_grows;
+operation_apply tree_history_set, tree_expire, tree_report, tree_rollout;
 
-/* ---- tree_report.c, tree_pin.c ---- */
+/* ---- tree_session.c, tree_zookeeper.c, tree_level.c, tree_client_key.c ---- */
 
-operation_check report_is_valid;
-operation_apply tree_report;
-operation_check rollout_is_valid;
-operation_check rollout_grows;
-operation_apply tree_rollout;
+operation_check session_open_is_valid, session_attach_is_valid, zxid_is_valid, config_is_valid,
+    level_is_valid, key_is_valid;
+operation_apply tree_session_open, tree_session_attach, tree_session_close, tree_zxid_raise,
+    tree_config_set, tree_level_raise, tree_key_change;
 
-/* ---- tree_session.c, tree_answer.c ---- */
+/* ---- tree_scope.c ---- */
 
-operation_check session_open_is_valid;
-operation_apply tree_session_open;
-operation_check session_attach_is_valid;
-operation_apply tree_session_attach;
-operation_apply tree_session_close;
-operation_apply tree_answer_cancel;
-
-/* ---- tree_client_key.c, tree_scope.c ---- */
-
-operation_check key_is_valid;
-operation_apply tree_key_change;
-/* Checks that the key allows this use of the nodes that `message` addresses. ERR_KEY_REMOVED, ERR_KEY_READ_ONLY,
- * ERR_NOT_ADMIN, ERR_ACCESS, ERR_STALE. */
+/* Checks that the key (0: none) allows this use of the nodes that `message` addresses. ERR_KEY_REMOVED,
+ * ERR_KEY_READ_ONLY, ERR_NOT_ADMIN, ERR_ACCESS, ERR_STALE. */
 enum err scope_check_operation(struct tree *tree, uint64_t key, enum operation_scope what,
                                const ProtobufCMessage *message);
 
-/* ---- tree_zxid.c, tree_config.c, tree_level.c ---- */
+/* ---- tree_answer.c: the saved results of commands, which make retries harmless ---- */
 
-operation_check zxid_is_valid;
-operation_apply tree_zxid_raise;
-operation_check config_is_valid;
-operation_apply tree_config_set;
-operation_check level_is_valid;
-operation_apply tree_level_raise;
+struct saved_answer {
+    uint64_t sequence;
+    enum err err;
+    uint64_t zxid;
+    uint64_t ino;
+    bool has_node;
+    bool created;
+    bool in_order; /* the session keeps only this answer */
+    bool removed;
+    uint8_t lock_space; /* set for a lock request that was granted or queued; else 0 */
+    size_t part_count;  /* parts of a transaction; else 0 */
+    /* a lookup fills in err, ino and created of each part; the memory is from tree_parts_reserve */
+    struct tree_part *parts;
+    /* result of a recursive removal; after a lookup it is valid until the next entry */
+    struct node_name note;
+};
+
+/* Looks up a saved answer and sets *out_found. ERR_ANSWER_LOST: the slot holds a newer answer. */
+enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence,
+                          struct saved_answer *out, bool *out_found);
+/* Like tree_answer_find, for an in-order session. Also ERR_OUT_OF_ORDER: an earlier command is still missing. */
+enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t sequence,
+                                   struct saved_answer *out, bool *out_found);
+/* Restarts the sequence numbers of an in-order session. */
+void tree_answer_restart(struct tree *tree, uint64_t session);
+void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_answer *saved);
+void tree_answers_drop(struct tree *tree, uint64_t session);
+/* Fills in the result from a saved answer, with the node's current attributes. */
+void tree_answer_replay(struct apply *apply, const struct saved_answer *saved);
+operation_apply tree_answer_cancel;

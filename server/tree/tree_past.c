@@ -12,9 +12,6 @@
  *   3. A node is never shown if its rows may have been overwritten without being kept. This applies to ephemeral nodes,
  *      directories with a setting, and nodes with an 'H' 'P' row (past_hide).
  */
-#include <string.h>
-
-#include "common/check.h"
 #include "common/path.h"
 #include "common/plant.h"
 #include "server/tree/tree_internal.h"
@@ -24,10 +21,10 @@
 
 /* ---- keys ---- */
 
-/* The bytes of an 'H' key. */
+/* The bytes of an 'H' key, or of its key in histories.added. */
 struct past_key {
     size_t len;
-    uint8_t bytes[PAST_KEY_BYTES_MAX];
+    uint8_t bytes[8 + PAST_KEY_BYTES_MAX];
 };
 
 static void key_add(struct past_key *key, const uint8_t *bytes, size_t len)
@@ -41,15 +38,15 @@ static void key_add(struct past_key *key, const uint8_t *bytes, size_t len)
 
 /* Builds an 'H' key. The versions of one row are adjacent, because the first byte of a zxid is zero and no name
  * contains a zero byte. */
-static struct row_key key_of_version(struct past_key *out, const struct row_key *row, uint64_t zxid)
+static struct row_key key_of_version(struct past_key *out, struct row_key row, uint64_t zxid)
 {
     uint8_t number[ZXID_BYTES] = {0};
 
     out->bytes[0] = 'H';
     out->len = 1;
-    key_add(out, row->bytes, row->len);
-    key_add(out, row->name.bytes, row->name.len);
-    if (row->bytes[0] == 'D' && row->len == 9) {
+    key_add(out, row.bytes, row.len);
+    key_add(out, row.name.bytes, row.name.len);
+    if (row.bytes[0] == DATA_ROW && row.len == NUMBER_PREFIX_BYTES) {
         key_add(out, number, 4); /* chunk 0, whose key is a prefix of the others */
     }
     put_be64(number, zxid);
@@ -59,27 +56,19 @@ static struct row_key key_of_version(struct past_key *out, const struct row_key 
 
 /* ---- keeping ---- */
 
-/* The key of a row in histories.added. */
-struct added_key {
-    size_t len;
-    uint8_t bytes[8 + PAST_KEY_BYTES_MAX];
-};
-
-/* True if the current entry has not yet added this row. */
-static bool is_new(const struct tree *tree, const struct history *history,
-                   const struct row_key *key, struct added_key *out)
+/* True if the current entry has not yet added this row. Sets *out to the row's key in histories.added. */
+static bool is_new(const struct tree *tree, const struct history *history, struct row_key key,
+                   struct past_key *out)
 {
-    put_be64(out->bytes, history->shown.ino);
-    memcpy(out->bytes + 8, key->bytes, key->len);
-    if (key->name.len != 0) {
-        memcpy(out->bytes + 8 + key->len, key->name.bytes, key->name.len);
-    }
-    out->len = 8 + key->len + key->name.len;
+    put_be64(out->bytes, history->state.ino);
+    out->len = 8;
+    key_add(out, key.bytes, key.len);
+    key_add(out, key.name.bytes, key.name.len);
     return tree->histories.added == NULL ||
            omap_get(tree->histories.added, out->bytes, out->len) == NULL;
 }
 
-static void note_added(struct tree *tree, const struct added_key *key, uint64_t value_bytes)
+static void note_added(struct tree *tree, const struct past_key *key, uint64_t value_bytes)
 {
     struct histories *all = &tree->histories;
     uint8_t bytes[8];
@@ -92,10 +81,10 @@ static void note_added(struct tree *tree, const struct added_key *key, uint64_t 
           omap_put(all->added, key->bytes, key->len, bytes, sizeof(bytes)) == ERR_OK);
 }
 
-void past_add(struct tree *tree, const struct history *history, const struct row_key *key,
+void past_add(struct tree *tree, const struct history *history, struct row_key key,
               const void *value, size_t len)
 {
-    struct added_key added;
+    struct past_key added;
 
     if (is_new(tree, history, key, &added)) {
         note_added(tree, &added, len);
@@ -115,43 +104,43 @@ struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
     if (!tree_has_histories(tree) || attr->owner != 0 || (attr->within != 0 && attr->moved == 0)) {
         return NULL;
     }
-    return history_of_dir(tree, history_is_border(tree, attr->ino) ? attr->ino : attr->parent);
+    return history_of_dir(tree, history_has_setting(tree, attr->ino) ? attr->ino : attr->parent);
 }
 
 /* True if the directory's row changes only because a child that the history ignores was added or removed. The history
  * skips such changes, or ephemeral lock nodes would fill it. The child is known to be ignored if this log entry has not
  * added a row to the history yet. */
 static bool counts_hidden_child(const struct tree *tree, const struct node_attr *attr,
-                                const struct row_key *key, const struct buffer *old_row)
+                                struct row_key key, const struct buffer *old_row)
 {
     struct node_attr old;
 
     if (tree->histories.added != NULL || attr->pzxid != tree->index || old_row->len == 0 ||
-        (key->bytes[0] != 'N' && key->bytes[0] != 'R')) {
+        (key.bytes[0] != 'N' && key.bytes[0] != 'R')) {
         return false;
     }
     node_attr_decode(old_row->data, old_row->len, attr->parent, &old);
     return old.children != attr->children && old.face == attr->face;
 }
 
-void past_keep(struct tree *tree, const struct node_attr *attr, const struct row_key *key)
+void past_keep(struct tree *tree, const struct node_attr *attr, struct row_key key)
 {
     const struct history *history = past_history_of(tree, attr);
     struct buffer *row = &tree->histories.row;
-    bool is_name = key->bytes[0] == 'N' || key->bytes[0] == 'R';
+    bool is_name = key.bytes[0] == 'N' || key.bytes[0] == 'R';
     struct past_key bytes;
-    struct added_key added;
+    struct past_key added;
 
     if (history == NULL || (!is_name && attr->czxid == tree->index)) {
         return;
     }
-    const struct row_key own = key_of_linked(attr->ino);
-    const struct row_key version = key_of_version(
-        &bytes, is_name && attr->ino == history->shown.ino ? &own : key, tree->index);
-    if (!is_new(tree, history, &version, &added)) {
+    const struct row_key own = key_of(LINKED_ROW, attr->ino);
+    const struct row_key version =
+        key_of_version(&bytes, is_name && attr->ino == history->state.ino ? own : key, tree->index);
+    if (!is_new(tree, history, version, &added)) {
         return;
     }
-    if (key->bytes[0] == 'N' && absent_is(tree, key)) {
+    if (key.bytes[0] == 'N' && absent_is(tree, &key)) {
         buffer_clear(row);
     } else {
         (void)row_get(tree, key, row);
@@ -161,69 +150,57 @@ void past_keep(struct tree *tree, const struct node_attr *attr, const struct row
         return;
     }
     note_added(tree, &added, row->len);
-    row_put(tree, &version, row->data, row->len);
+    row_put(tree, version, row->data, row->len);
+}
+
+void past_remove(struct tree *tree, const struct node_attr *attr, struct row_key key)
+{
+    past_keep(tree, attr, key);
+    row_remove(tree, key);
 }
 
 bool past_keep_data(struct tree *tree, const struct node_attr *attr)
 {
     const struct history *history = past_history_of(tree, attr);
-    struct row_key key = key_of_past_data(attr->ino);
-    struct added_key added;
-    uint8_t bytes[8];
+    const struct row_key key = key_of(PAST_DATA_ROW, attr->ino);
+    struct past_key added;
 
     if (history == NULL || node_data_is_inline(attr->data_bytes)) {
         return false;
     }
-    CHECK(is_new(tree, history, &key, &added));
+    CHECK(is_new(tree, history, key, &added));
     note_added(tree, &added, attr->data_bytes);
-    put_be64(bytes, attr->data_bytes);
-    row_put(tree, &key, bytes, sizeof(bytes));
+    row_put_number(tree, key, attr->data_bytes);
     return true;
 }
 
 void past_hide(struct tree *tree, const struct history *history, uint64_t ino)
 {
-    const struct row_key path = key_of_path(ino);
     struct past_key bytes;
-    const struct row_key key = key_of_version(&bytes, &path, tree->index);
 
-    past_add(tree, history, &key, "", 0);
+    past_add(tree, history, key_of_version(&bytes, key_of(PATH_ROW, ino), tree->index), "", 0);
 }
 
 /* ---- reading a row ---- */
 
-struct first_version {
-    bool is_found;
-    struct buffer *out;
-};
-
-static bool take_version(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                         size_t value_len)
+static bool take_version(void *arg, const struct row *row)
 {
-    struct first_version *first = arg;
-
-    (void)key;
-    (void)key_len;
-    first->is_found = true;
-    buffer_clear(first->out);
-    CHECK(buffer_append(first->out, value, value_len) == ERR_OK);
+    buffer_clear(arg);
+    append(arg, row->value, row->value_len);
     return false;
 }
 
 /* Replaces *out with the row as of `zxid`. Returns false and leaves *out unchanged if no later entry has kept the
  * row. */
-static bool version_get(struct tree *tree, const struct row_key *key, uint64_t zxid,
-                        struct buffer *out)
+static bool version_get(struct tree *tree, struct row_key key, uint64_t zxid, struct buffer *out)
 {
-    struct first_version first = {.out = out};
     struct past_key bytes;
     const struct row_key from = key_of_version(&bytes, key, zxid + 1);
 
-    row_scan(tree, &from, bytes.len - ZXID_BYTES + 1, take_version, &first);
-    return first.is_found;
+    return !row_scan(tree, from, bytes.len - ZXID_BYTES + 1, take_version, out);
 }
 
-bool past_row_get(struct tree *tree, const struct node_attr *attr, const struct row_key *key,
+bool past_row_get(struct tree *tree, const struct node_attr *attr, struct row_key key,
                   struct buffer *out)
 {
     if (attr->past_zxid != 0 && version_get(tree, key, attr->past_zxid, out)) {
@@ -243,18 +220,15 @@ enum err past_enter(struct tree *tree, const struct tree_address *at,
     if (err != ERR_OK) {
         return err;
     }
-    if (at->zxid < history->shown.since_zxid) {
+    if (at->zxid < history->state.since_zxid) {
         return ERR_HISTORY_EXPIRED;
     }
     if (at->zxid > tree->index) {
         return ERR_HISTORY_FUTURE;
     }
-    const struct row_key own = key_of_linked(history->shown.ino);
-    place_init(place);
+    CHECK(place_load(tree, history->state.ino, place));
     struct node *node = place->node;
-    place->has_node = node_load(tree, history->shown.ino, node);
-    CHECK(place->has_node);
-    if (version_get(tree, &own, at->zxid, &node->row)) {
+    if (version_get(tree, key_of(LINKED_ROW, history->state.ino), at->zxid, &node->row)) {
         node_attr_decode(node->row.data, node->row.len, node->attr.parent, &node->attr);
     }
     node->attr.past_zxid = at->zxid;
@@ -263,25 +237,22 @@ enum err past_enter(struct tree *tree, const struct tree_address *at,
 
 static bool is_hidden(struct tree *tree, const struct node_attr *attr)
 {
-    const struct row_key path = key_of_path(attr->ino);
-
-    return attr->owner != 0 || attr->within != 0 || history_is_border(tree, attr->ino) ||
-           version_get(tree, &path, attr->past_zxid, &tree->histories.row);
+    return attr->owner != 0 || attr->within != 0 || history_has_setting(tree, attr->ino) ||
+           version_get(tree, key_of(PATH_ROW, attr->ino), attr->past_zxid, &tree->histories.row);
 }
 
 bool past_load_child(struct tree *tree, const struct node_attr *dir, struct node_name name,
                      struct node *out)
 {
-    struct row_key key = key_of_child(dir->ino, name.bytes, name.len);
     struct link_row link;
 
-    if (!past_row_get(tree, dir, &key, &out->row)) {
+    if (!past_row_get(tree, dir, key_of_child(dir->ino, name), &out->row)) {
         return false;
     }
     if (link_row_decode(out->row.data, out->row.len, &link)) {
-        key = key_of_linked(link.ino);
         out->attr = (struct node_attr){.ino = link.ino, .past_zxid = dir->past_zxid};
-        if (is_hidden(tree, &out->attr) || !past_row_get(tree, dir, &key, &out->row)) {
+        if (is_hidden(tree, &out->attr) ||
+            !past_row_get(tree, dir, key_of(LINKED_ROW, link.ino), &out->row)) {
             return false;
         }
     }
@@ -294,14 +265,12 @@ bool past_load_child(struct tree *tree, const struct node_attr *dir, struct node
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,
                    size_t dir_len, size_t len)
 {
-    struct node_attr dir = {.ino = history->shown.ino, .past_zxid = at->zxid};
-    const char *name = NULL;
-    size_t name_len = 0;
-    bool is_there = history->shown.is_on && at->zxid >= history->shown.since_zxid;
+    struct node_attr dir = {.ino = history->state.ino, .past_zxid = at->zxid};
+    struct node_name name;
+    bool is_there = history->state.is_on && at->zxid >= history->state.since_zxid;
 
-    while (is_there && path_next((const char *)at->path, len, &dir_len, &name, &name_len)) {
-        is_there = past_load_child(tree, &dir, (struct node_name){name_len, (const uint8_t *)name},
-                                   &tree->scratch.walker);
+    while (is_there && path_next_name(name_of(at->path, len), &dir_len, &name)) {
+        is_there = past_load_child(tree, &dir, name, &tree->scratch.walker);
         dir = tree->scratch.walker.attr;
     }
     return is_there;
@@ -317,36 +286,29 @@ struct cursor {
     struct past_key key; /* up to the end of the name */
 };
 
-static bool take_name(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                      size_t value_len)
+static bool take_name(void *arg, const struct row *row)
 {
     struct cursor *cursor = arg;
 
-    (void)value;
-    (void)value_len;
-    cursor->is_at_end = false;
     cursor->key.len = 0;
-    key_add(&cursor->key, key, key_len - cursor->tail_len);
+    key_add(&cursor->key, row->key, row->key_len - cursor->tail_len);
     return false;
 }
 
 /* Moves to the first name that is not below the cursor's key. */
 static void cursor_seek(struct tree *tree, struct cursor *cursor)
 {
-    const struct row_key from = key_of_bytes(cursor->key.bytes, cursor->key.len);
-
-    cursor->is_at_end = true;
-    row_scan(tree, &from, cursor->head_len, take_name, cursor);
+    cursor->is_at_end = row_scan(tree, key_of_bytes(cursor->key.bytes, cursor->key.len),
+                                 cursor->head_len, take_name, cursor);
 }
 
-static void cursor_open(struct tree *tree, const struct row_key *from, bool is_kept,
-                        struct cursor *out)
+static void cursor_open(struct tree *tree, struct row_key from, bool is_kept, struct cursor *out)
 {
     out->head_len = is_kept ? 10 : 9;
     out->tail_len = is_kept ? ZXID_BYTES : 0;
     out->key.len = 0;
     key_add(&out->key, (const uint8_t *)"H", is_kept ? 1 : 0);
-    key_add(&out->key, from->bytes, from->len);
+    key_add(&out->key, from.bytes, from.len);
     cursor_seek(tree, out);
 }
 
@@ -370,7 +332,7 @@ static int cursor_compare(const struct cursor *a, const struct cursor *b)
 bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t *cookie,
                         tree_child_fn *each, void *arg)
 {
-    const struct row_key from = key_of_children(dir->ino, *cookie + 1);
+    const struct row_key from = key_of_pair(CHILD_ROW, dir->ino, *cookie + 1);
     struct node *child = &tree->scratch.walker;
     struct cursor today;
     struct cursor kept;
@@ -378,8 +340,8 @@ bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t
     if (*cookie == UINT64_MAX) {
         return true;
     }
-    cursor_open(tree, &from, /* is_kept */ false, &today);
-    cursor_open(tree, &from, /* is_kept */ true, &kept);
+    cursor_open(tree, from, /* is_kept */ false, &today);
+    cursor_open(tree, from, /* is_kept */ true, &kept);
     for (size_t count = 0; !today.is_at_end || !kept.is_at_end; count++) {
         int order = cursor_compare(&today, &kept);
         const struct cursor *first = order <= 0 ? &today : &kept;

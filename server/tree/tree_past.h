@@ -16,7 +16,7 @@
 
 /* The setting of a directory: its 'C' row. */
 struct history {
-    struct tree_history shown;
+    struct tree_history state;
     /* the setting has no effect, and is deleted when its journal is empty */
     bool is_removed;
     uint64_t start_zxid;     /* the entry that started the history */
@@ -42,11 +42,10 @@ struct histories {
 /* ---- tree_history.c ---- */
 
 void histories_load(struct tree *tree);
-void histories_done(struct tree *tree);
 /* The setting of this directory, even a removed one; NULL: there is none. */
 struct history *history_get(struct tree *tree, uint64_t ino);
 /* True if the node has a setting that is in effect. */
-bool history_is_border(struct tree *tree, uint64_t ino);
+bool history_has_setting(struct tree *tree, uint64_t ino);
 /* The history that applies to the names in a directory; NULL: there is none. */
 struct history *history_of_dir(struct tree *tree, uint64_t dir);
 /* Writes the row of a setting. If the setting is marked as removed and its history has no rows left, deletes the
@@ -68,19 +67,21 @@ void histories_end_entry(const struct apply *apply);
 /* The history that keeps the rows of this node; NULL: there is none. */
 struct history *past_history_of(struct tree *tree, const struct node_attr *attr);
 /* Keeps a row of this node, if a history applies. Call it before every write of an N, R, F, D, X or A row. */
-void past_keep(struct tree *tree, const struct node_attr *attr, const struct row_key *key);
+void past_keep(struct tree *tree, const struct node_attr *attr, struct row_key key);
+/* Calls past_keep and removes the row. */
+void past_remove(struct tree *tree, const struct node_attr *attr, struct row_key key);
 /* Hands the large data of a node that is being removed to its history. False: the node has no history, or no large
  * data. */
 bool past_keep_data(struct tree *tree, const struct node_attr *attr);
 /* Hides a node in all earlier states of a history. Call it when the history can no longer keep the node's rows. */
 void past_hide(struct tree *tree, const struct history *history, uint64_t ino);
 /* Writes a row that expires with the current entry, unless the entry has written it already. */
-void past_add(struct tree *tree, const struct history *history, const struct row_key *key,
+void past_add(struct tree *tree, const struct history *history, struct row_key key,
               const void *value, size_t len);
 /* Forgets the rows that the current entry has added, at its end or after a rollback. */
 void past_forget_added(struct tree *tree);
 /* Like row_get, for a row of this node. If the node was read from the past, gets the row as of attr->past_zxid. */
-bool past_row_get(struct tree *tree, const struct node_attr *attr, const struct row_key *key,
+bool past_row_get(struct tree *tree, const struct node_attr *attr, struct row_key key,
                   struct buffer *out);
 /* Finds the history that covers an address, and loads its directory as of the address's zxid. Sets *out_dir_len like
  * tree_history_find. Also ERR_HISTORY_EXPIRED, ERR_HISTORY_FUTURE. */
@@ -116,6 +117,8 @@ struct journal_part {
 struct row_key journal_key(uint64_t dir, uint64_t zxid, uint32_t number);
 /* Decodes a row of a journal; the result points into `value`. */
 struct journal_part journal_part_of(const uint8_t *key, const uint8_t *value, size_t value_len);
+/* The key of a 'J' row of this kind, up to its first number. */
+struct row_key key_of_journal(uint64_t dir, uint8_t kind, uint64_t number);
 /* Takes the next key of an added row from part->records. False: there are no more. */
 bool journal_next_key(struct journal_part *part, struct row_key *out);
 

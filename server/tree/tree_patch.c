@@ -9,11 +9,6 @@
  *   1. No other entry is applied while a patch waits, so every turn sees the same tree.
  *   2. Rows and digest are the same as if the patch had been applied at once.
  */
-#include "server/tree/tree_patch.h"
-
-#include <stdlib.h>
-
-#include "common/check.h"
 #include "server/tree/tree_internal.h"
 
 /* Work per turn: bytes of staged parts examined, or chunks written. Each takes about 10 ms. */
@@ -33,40 +28,35 @@ struct patch {
 static void copy(struct data_patch *data, const struct node *from)
 {
     struct buffer *bytes = &data->tree->scratch.part;
-    uint64_t end = data->at + data->len;
+    uint64_t end = MIN(data->at + data->len, from->attr.data_bytes);
 
-    end = end < from->attr.data_bytes ? end : from->attr.data_bytes;
     for (uint64_t at = data->at; at < end; at += DATA_CHUNK_BYTES) {
-        uint64_t len = end - at < DATA_CHUNK_BYTES ? end - at : DATA_CHUNK_BYTES;
         buffer_clear(bytes);
-        CHECK(data_read(data->tree, from, at, (size_t)len, bytes) == ERR_OK);
+        CHECK(data_read(data->tree, from, at, MIN(end - at, DATA_CHUNK_BYTES), bytes) == ERR_OK);
         data_patch_write(data, at, bytes->data, bytes->len);
     }
 }
 
 /* Writes the data window by window, applying all sources to each. Returns false if this turn's budget is used up. */
 static bool write_windows(struct data_patch *data, const struct stage_part *parts,
-                          const Wire__WriteOp *op, const struct sources *sources,
-                          const struct lengths *lengths, size_t touched_max)
+                          const struct write_plan *plan, size_t touched_max)
 {
-    const struct stage *stage = &sources->stage;
-
     if (!data_patch_save(data, touched_max)) {
         return false;
     }
     while (data_patch_next(data)) {
-        if (sources->from != NULL) {
-            copy(data, sources->from);
+        if (plan->from != NULL) {
+            copy(data, plan->from);
         }
-        stage_patch(stage, data, parts);
-        for (size_t i = 0; i < op->n_ranges; i++) {
-            const Wire__Range *range = op->ranges[i];
+        stage_patch(&plan->stage, data, parts);
+        for (size_t i = 0; i < plan->op->n_ranges; i++) {
+            const Wire__Range *range = plan->op->ranges[i];
             data_patch_write(data, range->offset, range->data.data, range->data.len);
         }
-        data_patch_write(data, lengths->append_at + stage->append_bytes, op->append.data,
-                         op->append.len);
+        data_patch_write(data, plan->append_at + plan->stage.append_bytes, plan->op->append.data,
+                         plan->op->append.len);
         if (data->touched >= touched_max) {
-            data_patch_rest(data);
+            data_patch_flush(data);
             return false;
         }
     }
@@ -74,24 +64,18 @@ static bool write_windows(struct data_patch *data, const struct stage_part *part
 }
 
 /* Starts a patch of several turns. */
-static struct patch *patch_new(struct tree *tree, struct node *node, const struct stage *stage,
-                               const struct lengths *lengths)
+static struct patch *patch_new(struct tree *tree, struct node *node, const struct write_plan *plan)
 {
     struct patch *patch = malloc(sizeof(*patch));
 
     CHECK(patch != NULL);
     *patch = (struct patch){.index = tree->index,
-                            .parts = calloc(stage->part_count + 1u, sizeof(*patch->parts)),
+                            .parts = calloc(plan->stage.part_count + 1u, sizeof(*patch->parts)),
                             .rows = omap_new(),
                             .digest = tree->digest};
     CHECK(patch->parts != NULL && patch->rows != NULL);
-    data_patch_begin(&patch->data, tree, node, lengths->kept, lengths->bytes);
+    data_patch_begin(&patch->data, tree, node, plan->kept, plan->bytes);
     return patch;
-}
-
-bool patch_waits(const struct tree *tree)
-{
-    return tree->patch != NULL;
 }
 
 void patch_drop(struct tree *tree)
@@ -104,58 +88,52 @@ void patch_drop(struct tree *tree)
     }
 }
 
-/* The next turn of a patch that may take several. */
-static bool go_on(struct tree *tree, const Wire__WriteOp *op, const struct sources *sources,
-                  const struct lengths *lengths)
+/* Does one turn's share of the patch. Returns true if the patch is complete. */
+static bool write_turn(struct tree *tree, const struct write_plan *plan)
 {
-    const struct stage *stage = &sources->stage;
     struct patch *patch = tree->patch;
-    bool is_done = false;
 
-    if (patch->parts_known < stage->part_count) {
-        patch->parts_known = stage_scan(tree, stage, patch->parts, patch->parts_known,
-                                        lengths->append_at, TURN_PART_BYTES);
+    if (patch->parts_known < plan->stage.part_count) {
+        patch->parts_known = stage_scan(tree, &plan->stage, patch->parts, patch->parts_known,
+                                        plan->append_at, TURN_PART_BYTES);
         return false;
     }
     tree->digest = patch->digest;
     draft_resume(tree, patch->rows);
-    is_done = write_windows(&patch->data, patch->parts, op, sources, lengths,
-                            patch->data.touched + TURN_CHUNKS);
+    bool is_done =
+        write_windows(&patch->data, patch->parts, plan, patch->data.touched + TURN_CHUNKS);
     patch->rows = draft_suspend(tree);
     patch->digest = tree->digest;
     return is_done;
 }
 
-static void do_at_once(struct tree *tree, struct node *node, const Wire__WriteOp *op,
-                       const struct sources *sources, const struct lengths *lengths)
+static void do_at_once(struct tree *tree, struct node *node, const struct write_plan *plan)
 {
-    const struct stage *stage = &sources->stage;
-    struct stage_part *parts = calloc(stage->part_count + 1u, sizeof(*parts));
+    struct stage_part *parts = calloc(plan->stage.part_count + 1u, sizeof(*parts));
     struct data_patch data;
 
     CHECK(parts != NULL);
-    (void)stage_scan(tree, stage, parts, /* known */ 0, lengths->append_at, SIZE_MAX);
-    data_patch_begin(&data, tree, node, lengths->kept, lengths->bytes);
-    CHECK(write_windows(&data, parts, op, sources, lengths, SIZE_MAX));
+    (void)stage_scan(tree, &plan->stage, parts, /* known */ 0, plan->append_at, SIZE_MAX);
+    data_patch_begin(&data, tree, node, plan->kept, plan->bytes);
+    CHECK(write_windows(&data, parts, plan, SIZE_MAX));
     free(parts);
 }
 
-bool patch_do(struct tree *tree, struct node *node, const Wire__WriteOp *op,
-              const struct sources *sources, const struct lengths *lengths)
+bool patch_do(struct tree *tree, struct node *node, const struct write_plan *plan)
 {
-    bool is_little = sources->stage.part_count == 0 &&
-                     lengths->bytes + lengths->saved <= TURN_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
+    bool is_little = plan->stage.part_count == 0 &&
+                     plan->bytes + plan->saved <= TURN_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
 
     if (is_little || tree->draft != NULL) { /* a transaction does not pause within a part */
-        do_at_once(tree, node, op, sources, lengths);
+        do_at_once(tree, node, plan);
         return true;
     }
     if (tree->patch == NULL) {
-        tree->patch = patch_new(tree, node, &sources->stage, lengths);
+        tree->patch = patch_new(tree, node, plan);
     }
     CHECK_OP(tree->patch->index, ==, tree->index);
     tree->patch->data.node = node;
-    if (!go_on(tree, op, sources, lengths)) {
+    if (!write_turn(tree, plan)) {
         return false;
     }
     tree->kv.take(tree->kv.context, tree->patch->rows);

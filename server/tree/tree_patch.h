@@ -1,36 +1,66 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Patches: applying one write to the data of a node. Private to server/tree.
+ * Writes to the data of a node, and stages: writes that arrive in several parts. Private to server/tree.
  */
 #pragma once
 
-#include "common/wire.h"
-#include "server/tree/tree_stage.h"
+#include "server/tree/tree_node.h"
 
-/* The length of the data at each step of a patch. */
-struct lengths {
-    uint64_t kept;      /* old data that is preserved */
-    uint64_t append_at; /* after all writes except the append */
-    uint64_t bytes;     /* final length */
-    uint64_t saved;     /* truncated data that a history has to copy */
+struct apply;
+
+/* A staged write. It is complete if `highest` is part_count - 1, because then no part number is missing. */
+struct stage {
+    uint64_t session;
+    uint64_t id;
+    uint32_t part_count; /* 0: there is no such stage */
+    uint32_t highest;    /* highest part number */
+    uint64_t row_bytes;  /* size counted against STAGED_BYTES_MAX */
+    uint64_t end;        /* offset after the last byte of all ranges */
+    uint64_t append_bytes;
 };
 
-/* The data sources of a patch besides its own bytes. */
-struct sources {
+/* Finds the stage that an operation names and checks that it has `part_count` parts. Id 0 means no stage and gives a
+ * zeroed *out. ERR_STAGE_LOST. */
+enum err stage_find(const struct apply *apply, uint64_t id, uint32_t part_count, struct stage *out);
+/* The offsets that a part writes to in a patch. */
+struct stage_part {
+    uint64_t from; /* [from, to) covers all its ranges */
+    uint64_t to;
+    uint64_t append_at;
+    uint64_t append_to;
+};
+/* Fills in `parts` from index `known` on, until about `bytes` bytes were read. The appended bytes of the first part go
+ * to append_at. Returns the number of parts known now. */
+uint32_t stage_scan(struct tree *tree, const struct stage *stage, struct stage_part *parts,
+                    uint32_t known, uint64_t append_at, size_t bytes);
+/* Writes the staged bytes that fall into the patch's window. `parts` must be complete. */
+void stage_patch(const struct stage *stage, struct data_patch *patch,
+                 const struct stage_part *parts);
+/* The appended bytes of one part; valid until the next part is loaded. */
+struct node_name stage_bytes(struct tree *tree, const struct stage *stage, uint32_t number);
+/* Removes the stage. */
+void stage_drop(struct tree *tree, const struct stage *stage);
+/* Removes all stages of a session. */
+void tree_stages_drop(struct tree *tree, uint64_t session);
+
+/* A write, with the sources of its data and the length of the data at each step. */
+struct write_plan {
+    const Wire__WriteOp *op;
     struct stage stage;
     const struct node *from; /* node whose data is copied first; NULL: none */
+    uint64_t kept;           /* old data that is preserved */
+    uint64_t append_at;      /* after all writes except the append */
+    uint64_t bytes;          /* final length */
+    uint64_t saved;          /* truncated data that a history has to copy */
 };
 
+/* Plans a write to data of old_bytes: finds its stage and source and computes its lengths (tree_file.c).
+ * ERR_STAGE_LOST, ERR_FILE_TOO_BIG, and the errors of reading the source. */
+enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t old_bytes,
+                         struct write_plan *out);
 /* Writes the node's new data, including the staged parts. The caller must then call node_store and stage_drop. Returns
  * false if the work needs another turn: nothing is visible yet, and the same entry must be applied again from its
  * beginning. */
-bool patch_do(struct tree *tree, struct node *node, const Wire__WriteOp *op,
-              const struct sources *sources, const struct lengths *lengths);
-/* Finds the stage and lengths of a new file's initial content. ERR_STAGE_LOST, ERR_FILE_TOO_BIG. In tree_file.c. */
-enum err file_check_first(struct apply *apply, const Wire__WriteOp *op, struct sources *out_sources,
-                          struct lengths *out_lengths);
-
-/* True while a write of several turns is in progress. */
-bool patch_waits(const struct tree *tree);
+bool patch_do(struct tree *tree, struct node *node, const struct write_plan *plan);
 /* Discards the write that is in progress. */
 void patch_drop(struct tree *tree);

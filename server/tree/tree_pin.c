@@ -11,41 +11,33 @@
 #include "server/tree/tree_pin.h"
 
 #include <fnmatch.h>
-#include <string.h>
 
-#include "common/check.h"
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
 
 #define KEY_HEAD_BYTES 10u /* 'Y' 'p' be64(directory) */
+#define PIN_ONLY       24u /* offset of the patterns, after pin_fields */
 
-enum pin_offset {
-    PIN_ZXID = 0,
-    PIN_TIME = 8,
-    PIN_KEY = 16,
-    PIN_ONLY = 24,
-};
+static const struct row_field pin_fields[] = {
+    ROW_FIELD(pin, zxid, 8), ROW_FIELD(pin, time_ns, 8), ROW_FIELD(pin, key, 8), {0}};
 
 /* ---- watched paths ---- */
 
 enum err watched_path_check(struct tree *tree, struct node_name path,
                             const struct tree_identity *who, enum access wanted)
 {
-    const char *text = (const char *)path.bytes;
     struct place *at = &tree->scratch.at;
-    const char *name = NULL;
-    size_t name_len = 0;
+    struct node_name name;
     size_t offset = 0;
-    enum err err = path_check(text, path.len, NAME_BYTES_MAX);
+    enum err err = path_check((const char *)path.bytes, path.len, NAME_BYTES_MAX);
 
     if (err != ERR_OK || who->trusted) {
         return err;
     }
-    place_init(at);
-    at->has_node = node_load(tree, ROOT_INO, at->node);
+    place_load(tree, ROOT_INO, at);
     while (at->has_node && node_may_have_children(&at->node->attr) &&
-           path_next(text, path.len, &offset, &name, &name_len)) {
-        err = place_step(tree, who, at, (const uint8_t *)name, name_len);
+           path_next_name(path, &offset, &name)) {
+        err = place_step(tree, who, at, name);
         if (err != ERR_OK) {
             return err;
         }
@@ -83,39 +75,29 @@ enum err watched_path_find(const struct apply *apply, const Wire__Address *at, e
     return out->path.len <= WATCHED_PATH_BYTES_MAX ? ERR_OK : ERR_NAME_TOO_LONG;
 }
 
-bool watched_path_equals(const struct watched_path *a, const struct watched_path *b)
-{
-    return a->dir == b->dir && a->path.len == b->path.len &&
-           memcmp(a->path.bytes, b->path.bytes, a->path.len) == 0;
-}
-
 /* ---- rows ---- */
 
 static struct row_key key_of_pin(const struct watched_path *at)
 {
     struct row_key key = {.len = 2, .bytes = {'Y', 'p'}, .name = at->path};
 
-    key_append_be64(&key, at->dir);
+    key_append(&key, at->dir, 8);
     return key;
 }
 
 /* Copies a row. pins_load sets the pointers to the names later, because the buffer may still move. */
-static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                   size_t value_len)
+static bool gather(void *arg, const struct row *row)
 {
     struct pins *pins = arg;
 
-    CHECK(pins->count < PINS_MAX && key_len >= KEY_HEAD_BYTES && value_len > PIN_ONLY);
+    CHECK(pins->count < PINS_MAX && row->key_len >= KEY_HEAD_BYTES && row->value_len > PIN_ONLY);
     struct pin *pin = &pins->pin[pins->count++];
     *pin = (struct pin){
-        .at = {.dir = get_be64(key + 2), .path.len = key_len - KEY_HEAD_BYTES},
-        .zxid = get_be64(value + PIN_ZXID),
-        .time_ns = (int64_t)get_be64(value + PIN_TIME),
-        .key = get_be64(value + PIN_KEY),
-        .only.len = value_len - PIN_ONLY,
-    };
-    CHECK(buffer_append(&pins->rows, key + KEY_HEAD_BYTES, pin->at.path.len) == ERR_OK);
-    CHECK(buffer_append(&pins->rows, value + PIN_ONLY, pin->only.len) == ERR_OK);
+        .at = {.dir = get_be64(row->key + 2), .path.len = row->key_len - KEY_HEAD_BYTES},
+        .only.len = row->value_len - PIN_ONLY};
+    fields_decode(pin_fields, row->value, row->value_len, pin);
+    append(&pins->rows, row->key + KEY_HEAD_BYTES, pin->at.path.len);
+    append(&pins->rows, row->value + PIN_ONLY, pin->only.len);
     return true;
 }
 
@@ -124,18 +106,13 @@ void pins_load(struct tree *tree, struct pins *out)
     const struct row_key from = {.len = 2, .bytes = {'Y', 'p'}};
     size_t offset = 0;
 
-    row_scan(tree, &from, from.len, gather, out);
+    row_scan(tree, from, from.len, gather, out);
     for (size_t i = 0; i < out->count; i++) {
         struct pin *pin = &out->pin[i];
         pin->at.path.bytes = out->rows.data + offset;
         pin->only.bytes = pin->at.path.bytes + pin->at.path.len;
         offset += pin->at.path.len + pin->only.len;
     }
-}
-
-void pins_done(struct pins *pins)
-{
-    buffer_done(&pins->rows);
 }
 
 void pins_drop(struct tree *tree, uint64_t dir)
@@ -146,10 +123,10 @@ void pins_drop(struct tree *tree, uint64_t dir)
     for (size_t i = 0; i < pins.count; i++) {
         const struct row_key key = key_of_pin(&pins.pin[i].at);
         if (pins.pin[i].at.dir == dir) {
-            row_remove(tree, &key);
+            row_remove(tree, key);
         }
     }
-    pins_done(&pins);
+    buffer_done(&pins.rows);
 }
 
 /* ---- patterns ---- */
@@ -161,15 +138,10 @@ bool pin_admits(const struct pin *pin, const char *host)
     CHECK_OP(pin->only.len, <, sizeof patterns);
     memcpy(patterns, pin->only.bytes, pin->only.len);
     patterns[pin->only.len] = '\0';
-    for (char *pattern = patterns; pattern != NULL;) {
-        char *comma = strchr(pattern, ',');
-        if (comma != NULL) {
-            *comma = '\0';
-        }
-        if (fnmatch(pattern, host, FNM_CASEFOLD) == 0) {
+    for (char *rest = patterns; rest != NULL;) {
+        if (fnmatch(strsep(&rest, ","), host, FNM_CASEFOLD) == 0) {
             return true;
         }
-        pattern = comma != NULL ? comma + 1 : NULL;
     }
     return false;
 }
@@ -201,7 +173,7 @@ static bool has_room(struct tree *tree, uint64_t dir)
     for (size_t i = 0; i < pins.count; i++) {
         in_history += pins.pin[i].at.dir == dir ? 1 : 0;
     }
-    pins_done(&pins);
+    buffer_done(&pins.rows);
     return pins.count < PINS_MAX && in_history < PINS_PER_HISTORY_MAX;
 }
 
@@ -210,19 +182,19 @@ static enum err pin_set(const struct apply *apply, const struct watched_path *at
 {
     struct tree *tree = apply->tree;
     const struct row_key key = key_of_pin(at);
+    const struct buffer *old = row_read(tree, key);
+    struct pin pin = {.zxid = apply->zxid, .time_ns = apply->now_ns};
     uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX];
 
-    if (row_get(tree, &key, &tree->scratch.value)) {
-        memcpy(row, tree->scratch.value.data, PIN_KEY);
-    } else if (has_room(tree, at->dir)) {
-        put_be64(row + PIN_ZXID, apply->zxid);
-        put_be64(row + PIN_TIME, (uint64_t)apply->now_ns);
-    } else {
+    if (old != NULL) {
+        fields_decode(pin_fields, old->data, old->len, &pin);
+    } else if (!has_room(tree, at->dir)) {
         return ERR_LIMIT;
     }
-    put_be64(row + PIN_KEY, apply->who.key);
+    pin.key = apply->who.key;
+    fields_encode(pin_fields, &pin, row);
     memcpy(row + PIN_ONLY, only.data, only.len);
-    row_put(tree, &key, row, PIN_ONLY + only.len);
+    row_put(tree, key, row, PIN_ONLY + only.len);
     return ERR_OK;
 }
 
@@ -239,14 +211,13 @@ enum err tree_rollout(struct apply *apply, const void *message)
     const struct row_key key = key_of_pin(&at);
     if (op->only.len != 0) {
         err = pin_set(apply, &at, op->only);
-    } else if (row_get(tree, &key, &tree->scratch.value)) {
-        row_remove(tree, &key);
+    } else if (row_get(tree, key, &tree->scratch.value)) {
+        row_remove(tree, key);
     } else {
         return ERR_OK; /* No host needs to be woken. */
     }
     if (err == ERR_OK) {
-        apply->out->pin_path = tree_event_name(
-            tree, (struct node_name){.len = op->at->path.len, .bytes = op->at->path.data});
+        apply->out->pin_path = tree_event_name(tree, name_from_wire(op->at->path));
     }
     return err;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A pin lets only selected hosts take new changes of a path. All other hosts stay at an earlier state. Private to
- * server/tree.
+ * Pins, and the reports of hosts about their reloads. A pin lets only selected hosts take new changes of a path. All
+ * other hosts stay at an earlier state. Private to server/tree.
  */
 #pragma once
 
@@ -22,7 +22,7 @@ struct pin {
     struct node_name only; /* patterns of the host names that may take new changes */
 };
 
-/* All pins of the tree. Must start zeroed. */
+/* All pins of the tree. Must start zeroed; the owner frees `rows`. */
 struct pins {
     size_t count;
     struct pin pin[PINS_MAX];
@@ -30,7 +30,6 @@ struct pins {
 };
 
 void pins_load(struct tree *tree, struct pins *out);
-void pins_done(struct pins *pins);
 /* True if the host may take new changes. `host` ends with a NUL. */
 bool pin_admits(const struct pin *pin, const char *host);
 /* Removes the pins of a history that has ended. */
@@ -46,4 +45,42 @@ struct watched_path watched_path_in(uint64_t dir, struct node_name path, size_t 
  * is not a path. ERR_NO_HISTORY, and the errors of watched_path_check. */
 enum err watched_path_find(const struct apply *apply, const Wire__Address *at, enum access wanted,
                            struct watched_path *out);
-bool watched_path_equals(const struct watched_path *a, const struct watched_path *b);
+
+/* ---- tree_report.c ---- */
+
+#define REPORT_BATCH_MAX 128u
+
+/* A host's last ReportOp. The first four fields are the report's name, so a client cannot replace the report of another
+ * key or user. */
+struct report {
+    struct watched_path at;
+    struct node_name host;
+    uint64_t key;
+    uint32_t uid;
+    uint64_t session;
+    uint64_t zxid;
+    uint64_t running_zxid;
+    int64_t time_ns;
+    uint64_t age_ms; /* age of the ensemble at the time of the report */
+    int32_t exit_status;
+    bool refused;
+    struct node_name output;
+};
+
+/* Some reports, ascending by session. Must start zeroed; the owner frees `rows`. */
+struct report_batch {
+    size_t count;
+    struct report report[REPORT_BATCH_MAX];
+    struct buffer rows; /* holds the names that the reports point to */
+};
+
+/* Replaces the batch with the first count_max reports of sessions above `after`. */
+void reports_load(struct tree *tree, uint64_t after, size_t count_max, struct report_batch *out);
+/* Replaces the batch with the report that has the same name as `name`, or empties it. */
+void reports_find(struct tree *tree, const struct report *name, struct report_batch *out);
+/* True if the report's session has ended. */
+bool report_is_away(struct tree *tree, const struct report *report);
+/* True if a host may report under this name. */
+bool report_host_is_valid(ProtobufCBinaryData host);
+/* Removes a batch of the reports of a history that has ended. Returns true if none are left. */
+bool reports_drop(struct tree *tree, uint64_t dir);

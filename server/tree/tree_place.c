@@ -2,9 +2,6 @@
  *
  * Resolves an address, by path or from an ino, and checks search permission along the way.
  */
-#include <string.h>
-
-#include "common/check.h"
 #include "common/path.h"
 #include "server/tree/tree_internal.h"
 
@@ -16,7 +13,7 @@ void place_init(struct place *place)
     place->has_node = false;
     place->moved = 0;
     place->is_short = false;
-    place->is_shut = false;
+    place->hides_native = false;
     place->name.len = 0;
 }
 
@@ -25,13 +22,37 @@ static void place_set_name(struct place *place, struct node_name name)
     if (name.len != 0) {
         memmove(place->name_bytes, name.bytes, name.len);
     }
-    place->name = (struct node_name){.len = name.len, .bytes = place->name_bytes};
+    place->name = name_of(place->name_bytes, name.len);
 }
 
-void place_done(struct place *place)
+bool place_load(struct tree *tree, uint64_t ino, struct place *out)
 {
-    node_done(&place->slots[0]);
-    node_done(&place->slots[1]);
+    place_init(out);
+    out->has_node = node_load(tree, ino, out->node);
+    return out->has_node;
+}
+
+bool path_prepend(struct buffer *path, struct node_name name)
+{
+    if (buffer_reserve(path, name.len + 1) == NULL) {
+        return false;
+    }
+    memmove(path->data + name.len + 1, path->data, path->len);
+    path->data[0] = '/';
+    memcpy(path->data + 1, name.bytes, name.len);
+    path->len += name.len + 1;
+    return true;
+}
+
+bool path_next_name(struct node_name path, size_t *offset, struct node_name *out)
+{
+    const char *name = NULL;
+
+    if (!path_next((const char *)path.bytes, path.len, offset, &name, &out->len)) {
+        return false;
+    }
+    out->bytes = (const uint8_t *)name;
+    return true;
 }
 
 bool address_is_valid(const Wire__Address *at)
@@ -57,31 +78,30 @@ struct tree_address address_from_wire(const Wire__Address *at)
 }
 
 enum err place_step(struct tree *tree, const struct tree_identity *who, struct place *place,
-                    const uint8_t *name, size_t name_len)
+                    struct node_name name)
 {
     struct node *dir = place->node;
-    enum err err = ERR_OK;
 
     if (!node_may_have_children(&dir->attr)) {
         return ERR_NOT_DIR;
     }
-    err = access_check_search(tree, &dir->attr, who);
+    enum err err = access_check_search(tree, &dir->attr, who);
     if (err == ERR_ACCESS && dir->attr.ino == ROOT_INO && who->zookeeper_len != 0) {
-        place->is_shut = true;
+        place->hides_native = true;
     } else if (err != ERR_OK) {
         return err;
     }
     place->node = place->parent;
     place->parent = dir;
     place->has_parent = true;
-    place_set_name(place, (struct node_name){.len = name_len, .bytes = name});
+    place_set_name(place, name);
     if (dir->attr.past_zxid != 0) {
         place->has_node = past_load_child(tree, &dir->attr, place->name, place->node);
         return ERR_OK;
     }
-    place->has_node = node_load_child(tree, dir->attr.ino, name, name_len, place->node);
+    place->has_node = node_load_child(tree, dir->attr.ino, name, place->node);
     if (!place->has_node && who->zookeeper_len == 0 &&
-        node_load_short(tree, dir->attr.ino, name, name_len, place->node)) {
+        node_load_short(tree, dir->attr.ino, name, place->node)) {
         place->has_node = true;
         place->is_short = true;
         place_set_name(place, place->node->name);
@@ -89,7 +109,7 @@ enum err place_step(struct tree *tree, const struct tree_identity *who, struct p
     if (place->has_node && place->node->attr.moved > place->moved) {
         place->moved = place->node->attr.moved;
     }
-    return place->has_node && place->is_shut && place->node->attr.native ? ERR_ACCESS : ERR_OK;
+    return place->has_node && place->hides_native && place->node->attr.native ? ERR_ACCESS : ERR_OK;
 }
 
 /* ---- by path ---- */
@@ -127,8 +147,8 @@ static size_t start_from_cache(struct tree *tree, const struct tree_address *at,
         return 0;
     }
     const uint8_t *name = (const uint8_t *)memrchr(path, '/', len) + 1;
-    place->has_node =
-        node_load_child(tree, path_cache->parent, name, (size_t)(path + len - name), place->node);
+    place->has_node = node_load_child(tree, path_cache->parent,
+                                      name_of(name, (size_t)(path + len - name)), place->node);
     CHECK(place->has_node);
     place->moved = path_cache->above.moved;
     return len;
@@ -142,7 +162,7 @@ static void cache_path(struct tree *tree, const struct tree_address *at, size_t 
 
     path_cache_clear(tree);
     if (place->has_parent && place->parent->attr.ino != ROOT_INO && !place->is_short) {
-        CHECK(buffer_append(&path_cache->path, at->path, len) == ERR_OK);
+        append(&path_cache->path, at->path, len);
         path_cache->parent = place->parent->attr.parent;
         path_cache->above = above;
     }
@@ -151,11 +171,9 @@ static void cache_path(struct tree *tree, const struct tree_address *at, size_t 
 static enum err resolve_path(struct tree *tree, const struct tree_address *at,
                              const struct tree_identity *who, struct place *place)
 {
-    const char *path = (const char *)at->path;
-    const char *name = NULL;
-    size_t name_len = 0;
+    struct node_name name = {0};
     struct path_above above = {.moved = 0};
-    enum err err = path_check(path, at->path_len, tree_name_bytes_max(tree));
+    enum err err = path_check((const char *)at->path, at->path_len, tree_name_bytes_max(tree));
 
     if (err != ERR_OK) {
         return err;
@@ -163,20 +181,20 @@ static enum err resolve_path(struct tree *tree, const struct tree_address *at,
     size_t passed = start_from_cache(tree, at, who, place);
     size_t offset = passed;
     bool is_open = passed == 0 || tree->path_cache.above.is_open;
-    while (path_next(path, at->path_len, &offset, &name, &name_len)) {
+    while (path_next_name(name_of(at->path, at->path_len), &offset, &name)) {
         if (!place->has_node) {
             place->has_parent = false; /* a directory on the way is missing, not the last name */
             return ERR_NO_NODE;
         }
         above = (struct path_above){.moved = place->moved, .is_open = is_open};
         is_open = is_open && acl_opens_to_all(&place->node->attr);
-        err = place_step(tree, who, place, (const uint8_t *)name, name_len);
+        err = place_step(tree, who, place, name);
         if (err != ERR_OK) {
             place->has_parent = false;
             return err;
         }
     }
-    size_t dir_len = name != NULL ? (size_t)(name - path) - 1 : 0;
+    size_t dir_len = name.bytes != NULL ? (size_t)(name.bytes - at->path) - 1 : 0;
     if (may_skip(&above, who) && dir_len > passed) {
         cache_path(tree, at, dir_len, above, place);
     }
@@ -186,15 +204,12 @@ static enum err resolve_path(struct tree *tree, const struct tree_address *at,
 static enum err resolve_past(struct tree *tree, const struct tree_address *at,
                              const struct tree_identity *who, struct place *place)
 {
-    const char *name = NULL;
-    size_t name_len = 0;
+    struct node_name name;
     size_t offset = 0;
     enum err err = past_enter(tree, at, who, place, &offset);
 
-    while (err == ERR_OK &&
-           path_next((const char *)at->path, at->path_len, &offset, &name, &name_len)) {
-        err = place->has_node ? place_step(tree, who, place, (const uint8_t *)name, name_len)
-                              : ERR_NO_NODE;
+    while (err == ERR_OK && path_next_name(name_of(at->path, at->path_len), &offset, &name)) {
+        err = place->has_node ? place_step(tree, who, place, name) : ERR_NO_NODE;
     }
     return err;
 }
@@ -202,24 +217,22 @@ static enum err resolve_past(struct tree *tree, const struct tree_address *at,
 static enum err resolve_ino(struct tree *tree, const struct tree_address *at,
                             const struct tree_identity *who, struct place *place)
 {
-    enum err err = ERR_OK;
+    enum err err = at->name_len != 0
+                       ? path_name_check(at->name, at->name_len, tree_name_bytes_max(tree))
+                       : ERR_OK;
 
-    if (at->name_len != 0) {
-        err = path_name_check(at->name, at->name_len, tree_name_bytes_max(tree));
-        if (err != ERR_OK) {
-            return err;
-        }
+    if (err != ERR_OK) {
+        return err;
     }
-    if (!node_load(tree, at->ino, place->node)) {
+    if (!place_load(tree, at->ino, place)) {
         return ERR_STALE;
     }
-    place->has_node = true;
     err = access_check_ancestors(tree, at->ino, who);
     if (err != ERR_OK) {
         return err;
     }
     if (at->name_len != 0) {
-        return place_step(tree, who, place, at->name, at->name_len);
+        return place_step(tree, who, place, name_of(at->name, at->name_len));
     }
     place_set_name(place, place->node->name);
     return ERR_OK;
@@ -228,14 +241,13 @@ static enum err resolve_ino(struct tree *tree, const struct tree_address *at,
 enum err place_resolve(struct tree *tree, const struct tree_address *at,
                        const struct tree_identity *who, struct place *out)
 {
-    enum err err = ERR_OK;
-
     place_init(out);
     tree->is_refused_by_mode = false;
     if (at->zxid != 0) {
         return at->path_len != 0 ? resolve_past(tree, at, who, out) : ERR_INVALID;
     }
-    err = at->path_len != 0 ? resolve_path(tree, at, who, out) : resolve_ino(tree, at, who, out);
+    enum err err =
+        at->path_len != 0 ? resolve_path(tree, at, who, out) : resolve_ino(tree, at, who, out);
     if (who->zookeeper_len != 0 &&
         (err == ERR_NOT_DIR || err == ERR_BAD_NAME || err == ERR_NAME_TOO_LONG)) {
         err = ERR_NO_NODE; /* ZooKeeper treats an impossible path as missing */
@@ -248,10 +260,14 @@ enum err place_find(struct tree *tree, const struct tree_address *at,
 {
     enum err err = place_resolve(tree, at, who, out);
 
-    if (err == ERR_OK && !out->has_node) {
-        err = ERR_NO_NODE;
-    }
-    return err;
+    return err == ERR_OK && !out->has_node ? ERR_NO_NODE : err;
+}
+
+enum err place_find_wire(const struct apply *apply, const Wire__Address *at, struct place *out)
+{
+    struct tree_address address = address_from_wire(at);
+
+    return place_find(apply->tree, &address, &apply->who, out);
 }
 
 void place_load_parent(struct tree *tree, struct place *place)
@@ -263,35 +279,28 @@ void place_load_parent(struct tree *tree, struct place *place)
     }
 }
 
-enum err place_split(const struct tree *tree, const Wire__Address *at, struct tree_address *out_dir,
-                     const uint8_t **out_name, size_t *out_name_len)
+enum err place_find_dir(const struct apply *apply, const Wire__Address *at, uint32_t perms,
+                        struct place *out, struct node_name *out_name)
 {
     const uint8_t *path = at->path.data;
-    size_t path_len = at->path.len;
+    struct tree_address dir = {.ino = at->ino};
 
-    *out_dir = (struct tree_address){.ino = at->ino};
-    *out_name = at->name.data;
-    *out_name_len = at->name.len;
-    if (path_len != 0) {
-        const uint8_t *slash = memrchr(path, '/', path_len);
+    *out_name = name_from_wire(at->name);
+    if (at->path.len != 0) {
+        const uint8_t *slash = memrchr(path, '/', at->path.len);
         if (slash == NULL || (slash == path + 1 && *path == '/')) {
             return ERR_BAD_NAME; /* "name", or "//name", which is not a name in "/" */
         }
-        out_dir->path = path;
-        out_dir->path_len = slash == path ? 1 : (size_t)(slash - path);
-        *out_name = slash + 1;
-        *out_name_len = (size_t)(path + path_len - *out_name);
+        dir.path = path;
+        dir.path_len = slash == path ? 1 : (size_t)(slash - path);
+        *out_name = name_of(slash + 1, (size_t)(path + at->path.len - slash - 1));
     }
-    return *out_name_len > tree_name_bytes_max(tree) ? ERR_NAME_TOO_LONG : ERR_OK;
-}
-
-enum err place_find_dir(const struct apply *apply, const struct tree_address *dir_at,
-                        uint32_t perms, struct place *at)
-{
-    enum err err = place_find(apply->tree, dir_at, &apply->who, at);
-
+    if (out_name->len > tree_name_bytes_max(apply->tree)) {
+        return ERR_NAME_TOO_LONG;
+    }
+    enum err err = place_find(apply->tree, &dir, &apply->who, out);
     if (err == ERR_OK && apply->who.zookeeper_len != 0) {
-        err = tree_acl_check(apply->tree, &at->node->attr, &apply->who, perms);
+        err = tree_acl_check(apply->tree, &out->node->attr, &apply->who, perms);
     }
     return err;
 }

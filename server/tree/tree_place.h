@@ -17,7 +17,7 @@ struct place {
     bool has_node;
     uint64_t moved;        /* found by path: the newest `moved` of the nodes on it */
     bool is_short;         /* found by a short name, which a node created later may take over */
-    bool is_shut;          /* the root hides native nodes from this ZooKeeper client */
+    bool hides_native;     /* the root hides native nodes from this ZooKeeper client */
     struct node_name name; /* points into name_bytes */
     uint8_t name_bytes[NAME_BYTES_MAX];
     struct node slots[2];
@@ -41,24 +41,32 @@ void path_cache_clear(struct tree *tree);
 /* Call for each stored node. The node may be on the cached path, and may now deny access to ZooKeeper clients. */
 void path_cache_note_stored(struct tree *tree, const struct node_attr *attr);
 
+/* Loads the child that has this short name (tree_name.c). False: none has. */
+bool node_load_short(struct tree *tree, uint64_t parent, struct node_name name, struct node *out);
+
 void place_init(struct place *place);
-void place_done(struct place *place);
+/* Starts a place at the node `ino`, without permission checks. False: there is no such node. */
+bool place_load(struct tree *tree, uint64_t ino, struct place *out);
+/* Inserts a slash and a name at the start of a path. False: no memory. */
+bool path_prepend(struct buffer *path, struct node_name name);
+/* Like path_next. */
+bool path_next_name(struct node_name path, size_t *offset, struct node_name *out);
 /* ERR_OK also if the last name is missing: then has_node is false (and has_parent true). */
 enum err place_resolve(struct tree *tree, const struct tree_address *at,
                        const struct tree_identity *who, struct place *out);
 /* Like place_resolve, but returns ERR_NO_NODE if the node is missing. */
 enum err place_find(struct tree *tree, const struct tree_address *at,
                     const struct tree_identity *who, struct place *out);
+/* Like place_find, for an address in the command that is being applied. */
+enum err place_find_wire(const struct apply *apply, const Wire__Address *at, struct place *out);
 void place_load_parent(struct tree *tree, struct place *place);
 /* Descends from the current node to the child with this name, which may be missing. */
 enum err place_step(struct tree *tree, const struct tree_identity *who, struct place *place,
-                    const uint8_t *name, size_t name_len);
-/* Splits an address into a directory and a name in it. */
-enum err place_split(const struct tree *tree, const Wire__Address *at, struct tree_address *out_dir,
-                     const uint8_t **out_name, size_t *out_name_len);
-/* Finds the directory in which a name is created or removed. Checks its ZooKeeper ACL before anything else. */
-enum err place_find_dir(const struct apply *apply, const struct tree_address *dir_at,
-                        uint32_t perms, struct place *at);
+                    struct node_name name);
+/* Splits an address into a directory and a name in it, which is not yet checked, and finds the directory. A ZooKeeper
+ * client needs `perms` on the directory. */
+enum err place_find_dir(const struct apply *apply, const Wire__Address *at, uint32_t perms,
+                        struct place *out, struct node_name *out_name);
 bool address_is_valid(const Wire__Address *at);
 /* Like address_is_valid, but allows a zxid. */
 bool past_address_is_valid(const Wire__Address *at);

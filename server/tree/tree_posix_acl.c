@@ -7,9 +7,7 @@
 #include "server/tree/tree_posix_acl.h"
 
 #include <endian.h>
-#include <string.h>
 
-#include "common/check.h"
 #include "server/tree/tree_internal.h"
 
 #define ACL_VERSION 2u
@@ -97,7 +95,10 @@ bool posix_acl_is_valid(const uint8_t *acl, size_t len)
 /* The shift of an entry's permissions in a mode. Not for named users and groups. */
 static unsigned shift_of(uint16_t tag)
 {
-    return tag == TAG_OWNER ? 6 : tag == TAG_OTHER ? 0 : 3;
+    if (tag == TAG_OWNER) {
+        return 6;
+    }
+    return tag == TAG_OTHER ? 0 : 3;
 }
 
 uint32_t posix_acl_mode(const uint8_t *acl, size_t len, bool *out_more)

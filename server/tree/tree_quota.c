@@ -11,21 +11,17 @@
  *   3. No rename moves a node under a different set of quotas.
  *   4. All names of a file are below the same quotas, which count the file once.
  */
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/check.h"
 #include "server/tree/tree_operation.h"
 
-#define QUOTA_FORMAT 1u
+#define QUOTA_FORMAT    1u
+#define QUOTA_ROW_BYTES 33u
 
-enum quota_offset {
-    QUOTA_VERSION_OF_FORMAT = 0,
-    QUOTA_NODES_MAX = 1,
-    QUOTA_BYTES_MAX = 9,
-    QUOTA_NODES = 17,
-    QUOTA_BYTES = 25,
-    QUOTA_ROW_BYTES = 33,
+static const struct row_field quota_fields[] = {
+    ROW_FIELD(tree_quota, nodes_max, 8),
+    ROW_FIELD(tree_quota, bytes_max, 8),
+    ROW_FIELD(tree_quota, nodes, 8),
+    ROW_FIELD(tree_quota, bytes, 8),
+    {0},
 };
 
 /* ---- rows, and the inos in memory ---- */
@@ -54,84 +50,53 @@ static bool has_quota(const struct tree *tree, uint64_t ino)
     return at < tree->quota_count && tree->quotas[at] == ino;
 }
 
-static bool load_one(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                     size_t value_len)
+static bool load_one(void *arg, const struct row *row)
 {
     struct tree *tree = arg;
 
-    (void)value;
-    (void)value_len;
-    CHECK_OP(key_len, ==, 9);
+    CHECK_OP(row->key_len, ==, 9);
     CHECK_OP(tree->quota_count, <, QUOTAS_MAX);
-    tree->quotas[tree->quota_count++] = get_be64(key + 1);
+    tree->quotas[tree->quota_count++] = get_be64(row->key + 1);
     return true;
 }
 
 void quotas_load(struct tree *tree)
 {
-    struct row_key key = key_of_quota(0);
-
     tree->quota_count = 0;
-    row_scan(tree, &key, 1, load_one, tree);
+    row_scan(tree, key_of(QUOTA_ROW, 0), 1, load_one, tree);
 }
 
-static void row_load(struct tree *tree, uint64_t ino, struct tree_quota *out)
+static void quota_load(struct tree *tree, uint64_t ino, struct tree_quota *out)
 {
-    struct row_key key = key_of_quota(ino);
-    const uint8_t *row = NULL;
+    const struct buffer *row = row_read(tree, key_of(QUOTA_ROW, ino));
 
-    CHECK(row_get(tree, &key, &tree->scratch.value));
-    row = tree->scratch.value.data;
-    CHECK_OP(tree->scratch.value.len, ==, QUOTA_ROW_BYTES);
-    CHECK_OP(row[QUOTA_VERSION_OF_FORMAT], ==, QUOTA_FORMAT);
-    *out = (struct tree_quota){
-        .ino = ino,
-        .nodes_max = get_be64(row + QUOTA_NODES_MAX),
-        .bytes_max = get_be64(row + QUOTA_BYTES_MAX),
-        .nodes = get_be64(row + QUOTA_NODES),
-        .bytes = get_be64(row + QUOTA_BYTES),
-    };
+    CHECK(row != NULL && row->len == QUOTA_ROW_BYTES && row->data[0] == QUOTA_FORMAT);
+    *out = (struct tree_quota){.ino = ino};
+    fields_decode(quota_fields, row->data + 1, row->len - 1, out);
 }
 
-static void row_store(struct tree *tree, const struct tree_quota *quota)
+static void quota_store(struct tree *tree, const struct tree_quota *quota)
 {
-    struct row_key key = key_of_quota(quota->ino);
-    uint8_t row[QUOTA_ROW_BYTES];
+    uint8_t row[QUOTA_ROW_BYTES] = {QUOTA_FORMAT};
 
-    row[QUOTA_VERSION_OF_FORMAT] = QUOTA_FORMAT;
-    put_be64(row + QUOTA_NODES_MAX, quota->nodes_max);
-    put_be64(row + QUOTA_BYTES_MAX, quota->bytes_max);
-    put_be64(row + QUOTA_NODES, quota->nodes);
-    put_be64(row + QUOTA_BYTES, quota->bytes);
-    row_put(tree, &key, row, sizeof(row));
-}
-
-static void note(struct tree *tree, uint64_t ino)
-{
-    size_t at = position(tree, ino);
-
-    CHECK_OP(tree->quota_count, <, QUOTAS_MAX);
-    memmove(&tree->quotas[at + 1], &tree->quotas[at],
-            (tree->quota_count - at) * sizeof(tree->quotas[0]));
-    tree->quotas[at] = ino;
-    tree->quota_count++;
+    fields_encode(quota_fields, quota, row + 1);
+    row_put(tree, key_of(QUOTA_ROW, quota->ino), row, sizeof(row));
 }
 
 void quota_remove(struct tree *tree, uint64_t ino)
 {
-    struct row_key key = key_of_quota(ino);
     size_t at = position(tree, ino);
 
     if (!has_quota(tree, ino)) {
         return;
     }
-    row_remove(tree, &key);
+    row_remove(tree, key_of(QUOTA_ROW, ino));
     tree->quota_count--;
     memmove(&tree->quotas[at], &tree->quotas[at + 1],
             (tree->quota_count - at) * sizeof(tree->quotas[0]));
 }
 
-/* ---- the way up ---- */
+/* ---- the quotas above a node ---- */
 
 /* Moves *ino to the nearest directory with a quota at or above it. False: there is none. */
 static bool climb(struct tree *tree, uint64_t *ino)
@@ -166,7 +131,7 @@ enum err quota_check(struct tree *tree, uint64_t ino, int64_t nodes, int64_t byt
     }
     for (bool is_any = climb(tree, &ino); is_any; is_any = climb_on(tree, &ino)) {
         struct tree_quota quota;
-        row_load(tree, ino, &quota);
+        quota_load(tree, ino, &quota);
         if (is_over(quota.nodes_max, quota.nodes, nodes) ||
             is_over(quota.bytes_max, quota.bytes, bytes)) {
             return ERR_QUOTA;
@@ -179,12 +144,12 @@ static void add(struct tree *tree, uint64_t ino, int64_t nodes, int64_t bytes)
 {
     struct tree_quota quota;
 
-    row_load(tree, ino, &quota);
+    quota_load(tree, ino, &quota);
     CHECK(nodes >= 0 || quota.nodes >= (uint64_t)-nodes);
     CHECK(bytes >= 0 || quota.bytes >= (uint64_t)-bytes);
     quota.nodes += (uint64_t)nodes;
     quota.bytes += (uint64_t)bytes;
-    row_store(tree, &quota);
+    quota_store(tree, &quota);
 }
 
 void quota_charge(struct tree *tree, uint64_t dir, int64_t nodes, int64_t bytes)
@@ -220,55 +185,35 @@ bool tree_quota_get(struct tree *tree, uint64_t ino, struct tree_quota *out)
     if (!climb(tree, &ino)) {
         return false;
     }
-    row_load(tree, ino, out);
+    quota_load(tree, ino, out);
     return true;
 }
 
 /* ---- setting a quota ---- */
 
 struct counting {
-    struct tree *tree;
-    struct buffer *inos;   /* be64 of the directories that are still to be counted */
+    struct tree_quota *quota;
     struct buffer *linked; /* inos of hard-linked files, or NULL */
-    uint64_t nodes;
-    uint64_t bytes;
 };
 
-static bool count_child(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                        size_t value_len)
+static bool count_child(void *arg, const struct node_attr *attr)
 {
-    struct counting *counting = arg;
-    struct node_attr attr;
+    const struct counting *counting = arg;
 
-    (void)key;
-    (void)key_len;
-    link_child_attr(counting->tree, ROOT_INO, value, value_len, &attr);
-    counting->nodes++;
-    counting->bytes += attr.data_bytes;
-    if (node_is_linked(&attr) && counting->linked != NULL) {
-        CHECK(buffer_append(counting->linked, &attr.ino, sizeof(attr.ino)) == ERR_OK);
+    counting->quota->nodes++;
+    counting->quota->bytes += attr->data_bytes;
+    if (node_is_linked(attr) && counting->linked != NULL) {
+        append(counting->linked, &attr->ino, sizeof(attr->ino));
     }
-    if (attr.children != 0) {
-        CHECK(buffer_append_be64(counting->inos, attr.ino) == ERR_OK);
-    }
-    return counting->nodes <= QUOTA_COUNT_MAX;
+    return true;
 }
 
 enum err quota_count_below(struct tree *tree, const struct node_attr *attr, struct tree_quota *out,
                            struct buffer *linked)
 {
-    struct counting counting = {
-        .tree = tree, .inos = &tree->scratch.list, .linked = linked, .bytes = attr->data_bytes};
-
-    buffer_clear(counting.inos);
-    CHECK(buffer_append_be64(counting.inos, attr->ino) == ERR_OK);
-    for (size_t i = 0; i < counting.inos->len && counting.nodes <= QUOTA_COUNT_MAX; i += 8) {
-        struct row_key key = key_of_children(get_be64(counting.inos->data + i), 0);
-        row_scan(tree, &key, 9, count_child, &counting);
-    }
-    out->nodes = counting.nodes;
-    out->bytes = counting.bytes;
-    return counting.nodes <= QUOTA_COUNT_MAX ? ERR_OK : ERR_LIMIT;
+    out->nodes = 0;
+    out->bytes = attr->data_bytes;
+    return node_walk(tree, attr->ino, count_child, &(struct counting){out, linked});
 }
 
 static int compare_inos(const void *a, const void *b)
@@ -304,14 +249,21 @@ static enum err count_once(struct tree *tree, const struct buffer *linked, struc
     return ERR_OK;
 }
 
-/* Counts the subtree of a directory that gets a new quota. */
-static enum err count_all(struct tree *tree, const struct node_attr *attr, struct tree_quota *quota)
+/* Counts the subtree of a directory that gets a new quota, and adds the directory to tree->quotas. */
+static enum err add_quota(struct tree *tree, const struct node_attr *attr, struct tree_quota *quota)
 {
     struct buffer linked = {0};
-    enum err err = quota_count_below(tree, attr, quota, &linked);
+    size_t at = position(tree, attr->ino);
+    enum err err =
+        tree->quota_count < QUOTAS_MAX ? quota_count_below(tree, attr, quota, &linked) : ERR_LIMIT;
 
     if (err == ERR_OK) {
         err = count_once(tree, &linked, quota);
+    }
+    if (err == ERR_OK) {
+        memmove(&tree->quotas[at + 1], &tree->quotas[at],
+                (tree->quota_count++ - at) * sizeof(tree->quotas[0]));
+        tree->quotas[at] = attr->ino;
     }
     buffer_done(&linked);
     return err;
@@ -322,10 +274,9 @@ static enum err set(struct tree *tree, const struct node_attr *attr, const Wire_
 {
     struct tree_quota quota = {.ino = attr->ino};
     bool is_new = !has_quota(tree, attr->ino);
-    enum err err = ERR_OK;
 
     if (!is_new) {
-        row_load(tree, attr->ino, &quota);
+        quota_load(tree, attr->ino, &quota);
     }
     quota.nodes_max = op->set_nodes ? op->nodes_max : quota.nodes_max;
     quota.bytes_max = op->set_bytes ? op->bytes_max : quota.bytes_max;
@@ -333,15 +284,11 @@ static enum err set(struct tree *tree, const struct node_attr *attr, const Wire_
         quota_remove(tree, attr->ino);
         return ERR_OK;
     }
-    if (is_new) {
-        err = tree->quota_count < QUOTAS_MAX ? count_all(tree, attr, &quota) : ERR_LIMIT;
-        if (err != ERR_OK) {
-            return err;
-        }
-        note(tree, attr->ino);
+    enum err err = is_new ? add_quota(tree, attr, &quota) : ERR_OK;
+    if (err == ERR_OK) {
+        quota_store(tree, &quota);
     }
-    row_store(tree, &quota);
-    return ERR_OK;
+    return err;
 }
 
 bool quota_is_valid(const void *message)
@@ -356,8 +303,7 @@ enum err tree_quota_set(struct apply *apply, const void *message)
 {
     const Wire__QuotaOp *op = message;
     struct place *at = &apply->tree->scratch.at;
-    struct tree_address address = address_from_wire(op->at);
-    enum err err = place_find(apply->tree, &address, &apply->who, at);
+    enum err err = place_find_wire(apply, op->at, at);
 
     if (err != ERR_OK) {
         return err;
@@ -369,11 +315,5 @@ enum err tree_quota_set(struct apply *apply, const void *message)
         return ERR_NOT_DIR;
     }
     err = set(apply->tree, &at->node->attr, op);
-    if (err != ERR_OK) {
-        return err;
-    }
-    apply->out->ino = at->node->attr.ino;
-    apply->out->has_attr = true;
-    apply->out->attr = at->node->attr;
-    return ERR_OK;
+    return err != ERR_OK ? err : result_set_node(apply, &at->node->attr);
 }

@@ -14,8 +14,6 @@
  *   3. The 'G' row of a node with a time to live holds its birthday, or is empty. Before FEATURE_GUARDS dates are used,
  *      and all 'G' rows are empty.
  */
-#include "common/check.h"
-#include "common/version.h"
 #include "server/tree/tree_operation.h"
 
 #define NS_PER_MS 1000000
@@ -30,19 +28,15 @@ static bool is_reapable(const struct node_attr *attr)
 
 void reapable_added(struct tree *tree, const struct node_attr *attr)
 {
-    struct row_key key = key_of_reapable(attr->ino);
-
     if (is_reapable(attr)) {
-        row_put(tree, &key, "", 0);
+        row_put(tree, key_of(REAPABLE_ROW, attr->ino), "", 0);
     }
 }
 
 void reapable_removed(struct tree *tree, const struct node_attr *attr)
 {
-    struct row_key key = key_of_reapable(attr->ino);
-
     if (is_reapable(attr)) {
-        row_remove(tree, &key);
+        row_remove(tree, key_of(REAPABLE_ROW, attr->ino));
     }
 }
 
@@ -51,27 +45,19 @@ void reapable_removed(struct tree *tree, const struct node_attr *attr)
 /* Reads the age stored in a row. False: the row is missing or empty. */
 static bool get_age(struct tree *tree, struct row_key key, uint64_t *out_ms)
 {
-    if (!row_get(tree, &key, &tree->scratch.value) || tree->scratch.value.len == 0) {
+    const struct buffer *row = row_read(tree, key);
+
+    if (row == NULL || row->len == 0) {
         return false;
     }
-    CHECK_OP(tree->scratch.value.len, ==, 8);
-    *out_ms = get_be64(tree->scratch.value.data);
+    CHECK_OP(row->len, ==, 8);
+    *out_ms = get_be64(row->data);
     return true;
-}
-
-static void put_age(struct tree *tree, struct row_key key, uint64_t age_ms)
-{
-    uint8_t value[8];
-
-    put_be64(value, age_ms);
-    row_put(tree, &key, value, sizeof(value));
 }
 
 uint64_t tree_age_ms(struct tree *tree)
 {
-    uint64_t age_ms = 0;
-
-    return get_age(tree, key_of_age(), &age_ms) ? age_ms : 0;
+    return row_number(tree, AGE_KEY);
 }
 
 uint64_t age_raise(struct tree *tree, uint64_t age_ms)
@@ -81,7 +67,7 @@ uint64_t age_raise(struct tree *tree, uint64_t age_ms)
     if (age_ms <= recorded_ms) {
         return recorded_ms;
     }
-    put_age(tree, key_of_age(), age_ms);
+    row_put_number(tree, AGE_KEY, age_ms);
     return age_ms;
 }
 
@@ -95,7 +81,7 @@ void reapable_renew(struct tree *tree, const struct node_attr *attr)
     uint64_t birthday_ms = 0;
 
     if (tree->feature_level >= FEATURE_GUARDS && attr->ttl_ms != 0 &&
-        get_age(tree, key_of_reapable(attr->ino), &birthday_ms)) {
+        get_age(tree, key_of(REAPABLE_ROW, attr->ino), &birthday_ms)) {
         reapable_added(tree, attr);
     }
 }
@@ -125,7 +111,7 @@ static enum due due_of(struct tree *tree, const struct node_attr *attr, int64_t 
                    ? DUE_REMOVE
                    : DUE_NOT;
     }
-    if (!get_age(tree, key_of_reapable(attr->ino), &birthday_ms)) {
+    if (!get_age(tree, key_of(REAPABLE_ROW, attr->ino), &birthday_ms)) {
         return DUE_BIRTHDAY;
     }
     return attr->children == 0 && (uint64_t)now > birthday_ms + attr->ttl_ms ? DUE_REMOVE : DUE_NOT;
@@ -144,20 +130,15 @@ enum err tree_reap(struct apply *apply, const void *message)
     struct tree *tree = apply->tree;
     struct place *at = &tree->scratch.at;
     uint64_t age_ms = tree->feature_level >= FEATURE_GUARDS ? age_raise(tree, op->age_ms) : 0;
+    int64_t now = tree->feature_level >= FEATURE_GUARDS ? (int64_t)age_ms : apply->now_ns;
 
     for (size_t i = 0; i < op->n_inos; i++) {
-        enum due due = DUE_NOT;
-        place_init(at);
-        at->has_node = node_load(tree, op->inos[i], at->node);
-        if (at->has_node) {
-            due = due_of(tree, &at->node->attr,
-                         tree->feature_level >= FEATURE_GUARDS ? (int64_t)age_ms : apply->now_ns);
-        }
+        enum due due =
+            place_load(tree, op->inos[i], at) ? due_of(tree, &at->node->attr, now) : DUE_NOT;
         if (due == DUE_BIRTHDAY) {
-            put_age(tree, key_of_reapable(op->inos[i]), age_ms);
+            row_put_number(tree, key_of(REAPABLE_ROW, op->inos[i]), age_ms);
         } else if (due == DUE_REMOVE) {
-            place_load_parent(tree, at);
-            tree_dir_drop(apply, at->node, at->parent);
+            tree_dir_drop(apply, at);
         }
     }
     return ERR_OK;
@@ -165,41 +146,22 @@ enum err tree_reap(struct apply *apply, const void *message)
 
 /* ---- for the leader ---- */
 
-struct look {
-    struct buffer *inos;
-    size_t count_max;
-};
-
-static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                   size_t value_len)
-{
-    struct look *look = arg;
-
-    (void)value;
-    (void)value_len;
-    CHECK_OP(key_len, ==, 9);
-    CHECK(buffer_append(look->inos, key + 1, 8) == ERR_OK);
-    return look->inos->len < 8 * look->count_max;
-}
-
 uint64_t tree_due(struct tree *tree, uint64_t after, size_t count_max, int64_t now,
                   void (*each)(void *arg, uint64_t ino), void *arg)
 {
-    struct row_key key = key_of_reapable(after + 1);
-    struct look look = {.inos = &tree->scratch.list, .count_max = count_max};
+    struct buffer *inos = &tree->scratch.list;
+    struct node *node = &tree->scratch.walker;
     bool is_age_due = tree->feature_level >= FEATURE_GUARDS && age_is_due(tree, (uint64_t)now);
     uint64_t last = 0;
 
-    buffer_clear(look.inos);
-    row_scan(tree, &key, 1, gather, &look);
-    for (size_t i = 0; i < look.inos->len; i += 8) {
-        last = get_be64(look.inos->data + i);
-        CHECK(node_load(tree, last, &tree->scratch.walker));
-        if (due_of(tree, &tree->scratch.walker.attr, now) != DUE_NOT ||
-            (is_age_due && tree->scratch.walker.attr.ttl_ms != 0)) {
+    row_scan_numbers(tree, key_of(REAPABLE_ROW, after + 1), count_max, inos);
+    for (size_t i = 0; i < inos->len; i += 8) {
+        last = get_be64(inos->data + i);
+        CHECK(node_load(tree, last, node));
+        if (due_of(tree, &node->attr, now) != DUE_NOT || (is_age_due && node->attr.ttl_ms != 0)) {
             each(arg, last);
             is_age_due = false;
         }
     }
-    return look.inos->len == 8 * count_max ? last : 0;
+    return inos->len == 8 * count_max ? last : 0;
 }

@@ -5,27 +5,19 @@
  *
  * Invariant: no node becomes its own ancestor.
  */
-#include <string.h>
-
-#include "common/check.h"
-#include "common/version.h"
-#include "server/tree/tree_inherit.h"
 #include "server/tree/tree_operation.h"
 
 /* True if `node` is `below` or one of its ancestors. */
 static bool is_above(struct tree *tree, const struct node *node, uint64_t below)
 {
-    uint64_t ino = node->attr.ino;
-    uint64_t at = below;
-
     if (!node_may_have_children(&node->attr)) {
         return false;
     }
-    for (uint64_t steps = 0; at != ino && at != ROOT_INO; steps++) {
+    for (uint64_t steps = 0; below != node->attr.ino && below != ROOT_INO; steps++) {
         CHECK_OP(steps, <=, tree->node_count);
-        CHECK(node_parent(tree, at, &at));
+        CHECK(node_parent(tree, below, &below));
     }
-    return at == ino;
+    return below == node->attr.ino;
 }
 
 /* Moving a directory to another parent changes its "..", which needs write permission on it. */
@@ -80,14 +72,12 @@ static enum err find_both(struct apply *apply, const Wire__RenameOp *op)
     struct tree *tree = apply->tree;
     struct place *from = &tree->scratch.at;
     struct place *to = &tree->scratch.to;
-    struct tree_address from_at = address_from_wire(op->from);
     struct tree_address to_at = address_from_wire(op->to);
-    enum err err = place_find(tree, &from_at, &apply->who, from);
+    enum err err = place_find_wire(apply, op->from, from);
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = place_resolve(tree, &to_at, &apply->who, to);
     }
-    err = place_resolve(tree, &to_at, &apply->who, to);
     if (err != ERR_OK) {
         return err;
     }
@@ -141,10 +131,7 @@ static enum err check_zk_quotas(struct apply *apply, const struct place *from,
         err = zk_quota_check_move(apply->tree, to->node, from->parent->attr.ino, from->name);
     }
     zk_quota_steps(from, to, exchange, steps);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return zk_quota_check(apply, steps, ZK_QUOTA_STEPS_MAX);
+    return err != ERR_OK ? err : zk_quota_check(apply, steps, ZK_QUOTA_STEPS_MAX);
 }
 
 /* True if the contents of this directory are removed when a session ends. */
@@ -183,15 +170,12 @@ static enum err check(struct apply *apply, const Wire__RenameOp *op)
     struct tree *tree = apply->tree;
     struct place *from = &tree->scratch.at;
     struct place *to = &tree->scratch.to;
-    enum err err = ERR_OK;
 
-    if (is_above(tree, from->node, to->parent->attr.ino)) {
+    if (is_above(tree, from->node, to->parent->attr.ino) ||
+        (op->exchange && is_above(tree, to->node, from->parent->attr.ino))) {
         return ERR_LOOP;
     }
-    if (op->exchange && is_above(tree, to->node, from->parent->attr.ino)) {
-        return ERR_LOOP;
-    }
-    err = check_access(apply, from, to, op->exchange);
+    enum err err = check_access(apply, from, to, op->exchange);
     if (err == ERR_OK) {
         err = ephemeral_check_move(tree, &from->node->attr, &to->parent->attr);
     }
@@ -228,22 +212,13 @@ static void put_at(const struct apply *apply, struct node *node, const struct no
 {
     ephemeral_moved(apply->tree, node, parent);
     node->attr.parent = parent->ino;
-    node->attr.ctime_ns = apply->now_ns;
-    node->attr.azxid = apply->zxid;
+    attr_touch(apply, &node->attr);
     if (apply->tree->feature_level >= FEATURE_ZOOKEEPER) {
         node->attr.moved = apply->zxid;
     }
     node_set_name(node, name);
     node_store(apply->tree, node);
     node_store_path(apply->tree, node);
-}
-
-static void store_parents(struct tree *tree, struct place *from, struct place *to)
-{
-    node_store(tree, from->parent);
-    if (to->parent != from->parent) {
-        node_store(tree, to->parent);
-    }
 }
 
 /* `change` locates the ACL of the replaced node. */
@@ -266,7 +241,6 @@ static void move(struct apply *apply, struct place *from, struct place *to,
     put_at(apply, from->node, &to->parent->attr, to->name);
     dir_changed(apply, from->parent, DIR_REMOVED, is_dir, /* is a directory */ false);
     dir_changed(apply, to->parent, to->has_node ? DIR_REPLACED : DIR_ADDED, replaced_dir, is_dir);
-    store_parents(tree, from, to);
 }
 
 static void exchange(struct apply *apply, struct place *from, struct place *to)
@@ -281,14 +255,13 @@ static void exchange(struct apply *apply, struct place *from, struct place *to)
     put_at(apply, to->node, &from->parent->attr, from->name);
     dir_changed(apply, from->parent, DIR_REPLACED, from_is_dir, to_is_dir);
     dir_changed(apply, to->parent, DIR_REPLACED, to_is_dir, from_is_dir);
-    store_parents(tree, from, to);
 }
 
-static void fill_in(const struct place *from, const struct place *to, struct tree_result *out)
+static void fill_in(const struct apply *apply, const struct place *from, const struct place *to)
 {
-    out->ino = from->node->attr.ino;
-    out->has_attr = true;
-    out->attr = from->node->attr;
+    struct tree_result *out = apply->out;
+
+    result_set_node(apply, &from->node->attr);
     out->has_parent_attr = true;
     out->parent_attr = from->parent->attr;
     if (to->parent->attr.ino != from->parent->attr.ino) {
@@ -318,7 +291,6 @@ static enum err leave_whiteout(struct apply *apply, const Wire__RenameOp *op, ui
     struct apply one = *apply;
     Wire__Address at = WIRE__ADDRESS__INIT;
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    enum err err = ERR_OK;
 
     at.ino = dir;
     at.name = wire_bytes(name.bytes, name.len);
@@ -327,7 +299,7 @@ static enum err leave_whiteout(struct apply *apply, const Wire__RenameOp *op, ui
     create.uid = op->uid;
     create.gid = op->gid;
     one.out = &result;
-    err = tree_create(&one, &create);
+    enum err err = tree_create(&one, &create);
     if (err == ERR_OK) {
         apply->out->parent_attr = result.parent_attr;
     } else { /* Nothing was renamed. */
@@ -344,8 +316,6 @@ static enum err rename_node(struct apply *apply, const void *message)
     const Wire__RenameOp *op = message;
     struct place *from = &apply->tree->scratch.at;
     struct place *to = &apply->tree->scratch.to;
-    struct tree_change *change = NULL; /* valid until the next change is added */
-    struct node_name old_name;
     struct zk_quota_step steps[ZK_QUOTA_STEPS_MAX];
     enum err err = find_both(apply, op);
 
@@ -353,7 +323,7 @@ static enum err rename_node(struct apply *apply, const void *message)
         return err;
     }
     if (to->has_node && to->node->attr.ino == from->node->attr.ino) {
-        fill_in(from, to, apply->out);
+        fill_in(apply, from, to);
         return ERR_OK; /* rename(2): the same node, perhaps by two names: nothing to do */
     }
     err = check(apply, op);
@@ -361,8 +331,9 @@ static enum err rename_node(struct apply *apply, const void *message)
         return err;
     }
     zk_quota_steps(from, to, op->exchange, steps);
-    change = tree_event_add(apply, CHANGE_RENAMED, from->node);
-    old_name = change->name;
+    /* `change` is valid until the next change is added. */
+    struct tree_change *change = tree_event_add(apply, CHANGE_RENAMED, from->node);
+    struct node_name old_name = change->name;
     change->to_name = tree_event_name(apply->tree, to->name);
     change->to_moved = to->has_node ? to->node->attr.moved : 0;
     change->replaced = to->has_node && !op->exchange;
@@ -375,6 +346,10 @@ static enum err rename_node(struct apply *apply, const void *message)
     } else {
         move(apply, from, to, change);
     }
+    node_store(apply->tree, from->parent);
+    if (to->parent != from->parent) {
+        node_store(apply->tree, to->parent);
+    }
     change->attr = from->node->attr;
     change->parent_attr = from->parent->attr;
     change->to_parent = to->parent->attr.ino;
@@ -384,7 +359,7 @@ static enum err rename_node(struct apply *apply, const void *message)
     }
     journal_note_target(apply->tree, change);
     zk_quota_charge(apply, steps, ZK_QUOTA_STEPS_MAX);
-    fill_in(from, to, apply->out);
+    fill_in(apply, from, to);
     return op->whiteout ? leave_whiteout(apply, op, from->parent->attr.ino, old_name) : ERR_OK;
 }
 

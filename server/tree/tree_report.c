@@ -12,31 +12,22 @@
  *      ended. The cursor visits twice as many reports as are added. So the count stays below REPORTS_KEPT_MAX +
  *      SESSIONS_MAX, and no report is refused.
  */
-#include "server/tree/tree_report.h"
-
-#include <string.h>
-
-#include "common/check.h"
 #include "server/tree/tree_operation.h"
+#include "server/tree/tree_pin.h"
 
 #define SWEEP_REPORTS    2u
 #define NAME_BYTES       (HOST_NAME_BYTES_MAX + 1 + WATCHED_PATH_BYTES_MAX)
 #define DIR_PREFIX_BYTES 10u /* 'Y' 'n' be64(directory) */
+#define REPORT_NAMES     60u /* offset of the host, the path and the output, after report_fields */
+#define SWEEP_KEY        ((struct row_key){.len = 2, .bytes = "Ys"})
 
-enum report_offset {
-    REPORT_DIR = 0,
-    REPORT_KEY = 8,
-    REPORT_ZXID = 16,
-    REPORT_RUNNING = 24,
-    REPORT_TIME = 32,
-    REPORT_AGE = 40,
-    REPORT_UID = 48,
-    REPORT_STATUS = 52,
-    REPORT_REFUSED = 56,
-    REPORT_HOST_LEN = 57,
-    REPORT_PATH_LEN = 58,
-    REPORT_NAMES = 60, /* host, path, output */
-    REPORT_ROW_BYTES_MAX = REPORT_NAMES + NAME_BYTES + REPORT_OUTPUT_BYTES_MAX,
+static const struct row_field report_fields[] = {
+    ROW_FIELD(report, at.dir, 8),      ROW_FIELD(report, key, 8),
+    ROW_FIELD(report, zxid, 8),        ROW_FIELD(report, running_zxid, 8),
+    ROW_FIELD(report, time_ns, 8),     ROW_FIELD(report, age_ms, 8),
+    ROW_FIELD(report, uid, 4),         ROW_FIELD(report, exit_status, 4),
+    ROW_FIELD(report, refused, 1),     ROW_FIELD(report, host.len, 1),
+    ROW_FIELD(report, at.path.len, 2), {0},
 };
 
 /* The row 'Y' 's'. */
@@ -51,7 +42,7 @@ static struct row_key key_of_kind(uint8_t kind, uint64_t number)
 {
     struct row_key key = {.len = 2, .bytes = {'Y', kind}};
 
-    key_append_be64(&key, number);
+    key_append(&key, number, 8);
     return key;
 }
 
@@ -71,68 +62,52 @@ static struct row_key key_of_name(const struct report *report, uint8_t room[stat
 
     *end = '\0';
     end = put_name(end + 1, report->at.path);
-    key_append_be64(&key, report->key);
-    key_append_be64(&key, report->uid);
-    key.name = (struct node_name){.len = (size_t)(end - room), .bytes = room};
+    key_append(&key, report->key, 8);
+    key_append(&key, report->uid, 8);
+    key.name = name_of(room, (size_t)(end - room));
     return key;
 }
 
 static struct sweep sweep_load(struct tree *tree)
 {
-    const struct row_key key = {.len = 2, .bytes = {'Y', 's'}};
+    const struct buffer *row = row_read(tree, SWEEP_KEY);
 
-    if (!row_get(tree, &key, &tree->scratch.value)) {
+    if (row == NULL) {
         return (struct sweep){.count = 0};
     }
-    CHECK_OP(tree->scratch.value.len, ==, 16);
-    return (struct sweep){get_be64(tree->scratch.value.data),
-                          get_be64(tree->scratch.value.data + 8)};
+    CHECK_OP(row->len, ==, 16);
+    return (struct sweep){get_be64(row->data), get_be64(row->data + 8)};
 }
 
 static void sweep_store(struct tree *tree, const struct sweep *sweep)
 {
-    const struct row_key key = {.len = 2, .bytes = {'Y', 's'}};
     uint8_t row[16];
 
     if (sweep->count == 0) {
-        row_remove(tree, &key);
+        row_remove(tree, SWEEP_KEY);
         return;
     }
     put_be64(row, sweep->count);
     put_be64(row + 8, sweep->after);
-    row_put(tree, &key, row, sizeof row);
+    row_put(tree, SWEEP_KEY, row, sizeof row);
 }
 
 static void report_store(struct tree *tree, const struct report *report)
 {
-    const struct row_key key = key_of_kind('r', report->session);
-    uint8_t row[REPORT_ROW_BYTES_MAX];
+    uint8_t row[REPORT_NAMES + NAME_BYTES + REPORT_OUTPUT_BYTES_MAX];
+    uint8_t *end = fields_encode(report_fields, report, row);
 
-    put_be64(row + REPORT_DIR, report->at.dir);
-    put_be64(row + REPORT_KEY, report->key);
-    put_be64(row + REPORT_ZXID, report->zxid);
-    put_be64(row + REPORT_RUNNING, report->running_zxid);
-    put_be64(row + REPORT_TIME, (uint64_t)report->time_ns);
-    put_be64(row + REPORT_AGE, report->age_ms);
-    put_be32(row + REPORT_UID, report->uid);
-    put_be32(row + REPORT_STATUS, (uint32_t)report->exit_status);
-    row[REPORT_REFUSED] = report->refused ? 1 : 0;
-    row[REPORT_HOST_LEN] = (uint8_t)report->host.len;
-    put_be16(row + REPORT_PATH_LEN, (uint16_t)report->at.path.len);
-    uint8_t *end = put_name(row + REPORT_NAMES, report->host);
-    end = put_name(put_name(end, report->at.path), report->output);
-    row_put(tree, &key, row, (size_t)(end - row));
+    end = put_name(put_name(put_name(end, report->host), report->at.path), report->output);
+    row_put(tree, key_of_kind('r', report->session), row, (size_t)(end - row));
 }
 
 static void report_remove(struct tree *tree, const struct report *report, struct sweep *sweep)
 {
     uint8_t room[NAME_BYTES];
-    const struct row_key name = key_of_name(report, room);
-    const struct row_key key = key_of_kind('r', report->session);
 
     CHECK(sweep->count > 0);
-    row_remove(tree, &name);
-    row_remove(tree, &key);
+    row_remove(tree, key_of_name(report, room));
+    row_remove(tree, key_of_kind('r', report->session));
     sweep->count--;
 }
 
@@ -143,28 +118,11 @@ static void batch_add(struct report_batch *batch, uint64_t session, const uint8_
 {
     CHECK(batch->count < REPORT_BATCH_MAX && len > REPORT_NAMES);
     struct report *report = &batch->report[batch->count++];
-    *report = (struct report){
-        .at = {.dir = get_be64(row + REPORT_DIR), .path.len = get_be16(row + REPORT_PATH_LEN)},
-        .host.len = row[REPORT_HOST_LEN],
-        .key = get_be64(row + REPORT_KEY),
-        .uid = get_be32(row + REPORT_UID),
-        .session = session,
-        .zxid = get_be64(row + REPORT_ZXID),
-        .running_zxid = get_be64(row + REPORT_RUNNING),
-        .time_ns = (int64_t)get_be64(row + REPORT_TIME),
-        .age_ms = get_be64(row + REPORT_AGE),
-        .exit_status = (int32_t)get_be32(row + REPORT_STATUS),
-        .refused = row[REPORT_REFUSED] != 0,
-    };
+    *report = (struct report){.session = session};
+    fields_decode(report_fields, row, len, report);
     CHECK_OP(len, >=, REPORT_NAMES + report->host.len + report->at.path.len);
     report->output.len = len - REPORT_NAMES - report->host.len - report->at.path.len;
-    CHECK(buffer_append(&batch->rows, row + REPORT_NAMES, len - REPORT_NAMES) == ERR_OK);
-}
-
-static void batch_clear(struct report_batch *batch)
-{
-    batch->count = 0;
-    buffer_clear(&batch->rows);
+    append(&batch->rows, row + REPORT_NAMES, len - REPORT_NAMES);
 }
 
 static void batch_finish(struct report_batch *batch)
@@ -183,10 +141,9 @@ static void batch_finish(struct report_batch *batch)
 /* Replaces the batch with the report of a session. False: the session has none. */
 static bool batch_get(struct tree *tree, uint64_t session, struct report_batch *out)
 {
-    const struct row_key key = key_of_kind('r', session);
-
-    batch_clear(out);
-    if (row_get(tree, &key, &tree->scratch.value)) {
+    out->count = 0;
+    buffer_clear(&out->rows);
+    if (row_get(tree, key_of_kind('r', session), &tree->scratch.value)) {
         batch_add(out, session, tree->scratch.value.data, tree->scratch.value.len);
     }
     batch_finish(out);
@@ -198,40 +155,34 @@ struct gathering {
     size_t count_max;
 };
 
-static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                   size_t value_len)
+static bool gather(void *arg, const struct row *row)
 {
     const struct gathering *gathering = arg;
 
-    CHECK_OP(key_len, ==, 10);
-    batch_add(gathering->batch, get_be64(key + 2), value, value_len);
+    CHECK_OP(row->key_len, ==, 10);
+    batch_add(gathering->batch, get_be64(row->key + 2), row->value, row->value_len);
     return gathering->batch->count < gathering->count_max;
 }
 
 void reports_load(struct tree *tree, uint64_t after, size_t count_max, struct report_batch *out)
 {
-    const struct row_key from = key_of_kind('r', after + 1);
     struct gathering gathering = {.batch = out, .count_max = count_max};
 
-    batch_clear(out);
+    out->count = 0;
+    buffer_clear(&out->rows);
     if (after < UINT64_MAX) {
-        row_scan(tree, &from, 2, gather, &gathering);
+        row_scan(tree, key_of_kind('r', after + 1), 2, gather, &gathering);
     }
     batch_finish(out);
-}
-
-void reports_done(struct report_batch *batch)
-{
-    buffer_done(&batch->rows);
 }
 
 void reports_find(struct tree *tree, const struct report *name, struct report_batch *out)
 {
     uint8_t room[NAME_BYTES];
-    const struct row_key key = key_of_name(name, room);
-    uint64_t session = row_count(tree, &key);
+    uint64_t session = row_number(tree, key_of_name(name, room));
 
-    batch_clear(out);
+    out->count = 0;
+    buffer_clear(&out->rows);
     CHECK(session == 0 || batch_get(tree, session, out));
 }
 
@@ -268,25 +219,22 @@ static void sweep_on(struct tree *tree, struct sweep *sweep, uint64_t age_ms,
     }
 }
 
-static bool gather_session(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                           size_t value_len)
+static bool gather_session(void *arg, const struct row *row)
 {
     struct buffer *sessions = arg;
 
-    (void)key;
-    (void)key_len;
-    CHECK(value_len == 8 && buffer_append(sessions, value, value_len) == ERR_OK);
+    CHECK_OP(row->value_len, ==, 8);
+    append(sessions, row->value, 8);
     return sessions->len < 8 * REPORT_BATCH_MAX;
 }
 
 bool reports_drop(struct tree *tree, uint64_t dir)
 {
-    const struct row_key from = key_of_kind('n', dir);
     struct report_batch batch = {.count = 0};
     struct sweep sweep = sweep_load(tree);
     struct buffer sessions = {0};
 
-    row_scan(tree, &from, DIR_PREFIX_BYTES, gather_session, &sessions);
+    row_scan(tree, key_of_kind('n', dir), DIR_PREFIX_BYTES, gather_session, &sessions);
     size_t count = sessions.len / 8;
     for (size_t i = 0; i < count; i++) {
         CHECK(batch_get(tree, get_be64(sessions.data + 8 * i), &batch));
@@ -296,14 +244,8 @@ bool reports_drop(struct tree *tree, uint64_t dir)
         sweep_store(tree, &sweep);
     }
     buffer_done(&sessions);
-    reports_done(&batch);
+    buffer_done(&batch.rows);
     return count < REPORT_BATCH_MAX;
-}
-
-bool rollouts_end(struct tree *tree, uint64_t dir)
-{
-    pins_drop(tree, dir);
-    return reports_drop(tree, dir);
 }
 
 /* ---- the operation ---- */
@@ -328,7 +270,7 @@ static void take_name(struct tree *tree, const struct report *report, struct swe
 {
     uint8_t room[NAME_BYTES];
     const struct row_key name = key_of_name(report, room);
-    const uint64_t sessions[] = {row_count(tree, &name), report->session};
+    const uint64_t sessions[] = {row_number(tree, name), report->session};
 
     if (sessions[0] == report->session) {
         return;
@@ -338,7 +280,7 @@ static void take_name(struct tree *tree, const struct report *report, struct swe
             report_remove(tree, &batch->report[0], sweep);
         }
     }
-    row_count_set(tree, &name, report->session);
+    row_put_count(tree, name, report->session);
     sweep->count++;
 }
 
@@ -374,6 +316,6 @@ enum err tree_report(struct apply *apply, const void *message)
     report_store(tree, &report);
     sweep_on(tree, &sweep, report.age_ms, &batch);
     sweep_store(tree, &sweep);
-    reports_done(&batch);
+    buffer_done(&batch.rows);
     return ERR_OK;
 }

@@ -8,12 +8,8 @@
  */
 #include "server/tree/tree_rollout.h"
 
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/check.h"
 #include "common/path.h"
-#include "server/tree/tree_report.h"
+#include "server/tree/tree_pin.h"
 
 #define obstack_chunk_alloc malloc
 #define obstack_chunk_free  free
@@ -66,7 +62,7 @@ static const struct tree_identity trusted = {.trusted = true};
 
 /* ---- names ---- */
 
-static struct node_name keep(struct page *page, struct node_name name)
+static struct node_name copy_name(struct page *page, struct node_name name)
 {
     uint8_t *bytes = obstack_alloc(&page->memory, (int)name.len + 1);
 
@@ -74,18 +70,12 @@ static struct node_name keep(struct page *page, struct node_name name)
         memcpy(bytes, name.bytes, name.len);
     }
     page->work += name.len / WORK_BYTES;
-    return (struct node_name){.len = name.len, .bytes = bytes};
+    return name_of(bytes, name.len);
 }
 
 static ProtobufCBinaryData to_wire(struct node_name name)
 {
     return wire_bytes(name.bytes, name.len);
-}
-
-static bool is_same(struct node_name name, ProtobufCBinaryData other)
-{
-    return name.len == other.len &&
-           (name.len == 0 || memcmp(name.bytes, other.data, name.len) == 0);
 }
 
 static bool is_within(struct node_name path, struct node_name top)
@@ -104,8 +94,8 @@ static struct node_name absolute(struct page *page, const struct watched_path *a
     if (at->dir == ROOT_INO && at->path.len != 0) {
         buffer_clear(path);
     }
-    CHECK(buffer_append(path, at->path.bytes, at->path.len) == ERR_OK);
-    return keep(page, (struct node_name){.len = path->len, .bytes = path->data});
+    append(path, at->path.bytes, at->path.len);
+    return copy_name(page, name_of(path->data, path->len));
 }
 
 /* ---- access ---- */
@@ -263,12 +253,12 @@ static void examine(struct page *page, struct group *group)
 static struct group *group_of(struct page *page, const struct watched_path *at)
 {
     for (size_t i = 0; i < page->group_count; i++) {
-        if (watched_path_equals(&page->groups[i]->at, at)) {
+        if (page->groups[i]->at.dir == at->dir && name_equals(page->groups[i]->at.path, at->path)) {
             return page->groups[i];
         }
     }
     struct group *group = obstack_alloc(&page->memory, sizeof *group);
-    *group = (struct group){.at = {.dir = at->dir, .path = keep(page, at->path)},
+    *group = (struct group){.at = {.dir = at->dir, .path = copy_name(page, at->path)},
                             .path = absolute(page, at),
                             .rollout = WIRE__ROLLOUT__INIT};
     CHECK_OP(page->group_count, <, GROUPS_PAGE_MAX);
@@ -326,7 +316,7 @@ static void list_report(struct page *page, struct group *group, const struct rep
     wire__host_report__init(listed);
     listed->path = to_wire(group->path);
     if (!is_of_other_key(page, report->key)) {
-        listed->host = to_wire(keep(page, report->host));
+        listed->host = to_wire(copy_name(page, report->host));
     }
     listed->state = state;
     listed->zxid = report->zxid;
@@ -336,7 +326,7 @@ static void list_report(struct page *page, struct group *group, const struct rep
     listed->time_ns = report->time_ns;
     listed->output_hidden = report->output.len != 0 && !shows_output(page, group, report);
     if (!listed->output_hidden) {
-        listed->output = to_wire(keep(page, report->output));
+        listed->output = to_wire(copy_name(page, report->output));
     }
     page->work += group->path.len / WORK_BYTES;
     page->reports[page->out.report_count++] = listed;
@@ -345,8 +335,9 @@ static void list_report(struct page *page, struct group *group, const struct rep
 static bool is_left_out(const struct page *page, const struct group *group,
                         const struct report *report)
 {
-    return !is_of_other_key(page, report->key) && is_same(report->host, page->read->except_host) &&
-           is_same(group->path, page->read->except_path);
+    return !is_of_other_key(page, report->key) &&
+           name_equals(report->host, name_from_wire(page->read->except_host)) &&
+           name_equals(group->path, name_from_wire(page->read->except_path));
 }
 
 static void count_report(struct page *page, const struct report *report)
@@ -462,7 +453,7 @@ static struct page *page_new(struct tree *tree, const Wire__RolloutRead *read,
     page->tree = tree;
     page->read = read;
     page->reader = reader;
-    page->path = (struct node_name){.len = read->at->path.len, .bytes = read->at->path.data};
+    page->path = name_from_wire(read->at->path);
     obstack_init(&page->memory);
     pins_load(tree, &page->pins);
     for (size_t i = 0; i < page->pins.count; i++) {
@@ -504,8 +495,8 @@ void tree_rollout_page_free(struct tree_rollout_page *page)
 
     if (whole != NULL) {
         obstack_free(&whole->memory, NULL);
-        pins_done(&whole->pins);
-        reports_done(&whole->batch);
+        buffer_done(&whole->pins.rows);
+        buffer_done(&whole->batch.rows);
         buffer_done(&whole->scratch);
         free(whole);
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * All access to the rows in the kv, with the digest. tree_key.c builds the keys.
+ * Builds the keys and values of rows. All access to the kv passes through here and updates the digest.
  *
  * A transaction writes into a draft. Reads look there first, so each part sees the parts before it. If all parts
  * succeed, the draft is committed to the kv, each row once; otherwise it is discarded.
@@ -8,22 +8,156 @@
  * Invariant: the digest depends only on the order and the bytes of the writes. So replicas that apply the same entries
  * to the same rows have the same digest.
  */
-#include <string.h>
-
 /* Inline the hash: names and keys are short, so a call would cost as much as hashing them. */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "common/check.h"
-#include "common/omap.h"
 #include "server/tree/tree_internal.h"
 
 /* Distinguishes a removal from writing an empty value. */
 #define DIGEST_REMOVED 0x9e3779b97f4a7c15ULL
 
+#define COOKIE_MIN 16u /* smaller cookies are left to readers, for "." and the like */
+#define NAME_AT    17u /* offset of the name in a key with two numbers */
+
 uint64_t digest_with(uint64_t digest, const void *bytes, size_t len)
 {
     return XXH3_64bits_withSeed(bytes, len, digest);
+}
+
+/* Writes a big-endian number of up to 8 bytes. */
+static void put_number(uint8_t *to, uint64_t number, size_t bytes)
+{
+    for (size_t i = bytes; i > 0; i--, number >>= 8) {
+        to[i - 1] = (uint8_t)number;
+    }
+}
+
+/* ---- keys ---- */
+
+struct row_key key_of(enum row_kind kind, uint64_t number)
+{
+    struct row_key key = {.len = NUMBER_PREFIX_BYTES, .bytes = {(uint8_t)kind}};
+
+    put_be64(key.bytes + 1, number);
+    return key;
+}
+
+struct row_key key_of_pair(enum row_kind kind, uint64_t first, uint64_t second)
+{
+    struct row_key key = key_of(kind, first);
+
+    put_be64(key.bytes + key.len, second);
+    key.len = NAME_AT;
+    return key;
+}
+
+uint64_t tree_cookie(struct node_name name)
+{
+    CHECK(name.len > 0 && name.len <= NAME_BYTES_MAX);
+    uint64_t hash = XXH3_64bits(name.bytes, name.len) & INT64_MAX;
+    return MAX(hash, COOKIE_MIN);
+}
+
+struct row_key key_of_child(uint64_t parent, struct node_name name)
+{
+    return key_with_name(key_of_pair(CHILD_ROW, parent, tree_cookie(name)), name);
+}
+
+struct row_key key_of_chunk(uint64_t ino, uint32_t chunk)
+{
+    struct row_key key = key_of(DATA_ROW, ino);
+
+    if (chunk != 0) {
+        key_append(&key, chunk, 4);
+    }
+    return key;
+}
+
+struct row_key key_of_bytes(const uint8_t *bytes, size_t len)
+{
+    CHECK_OP(len, >, 0);
+    return (struct row_key){.len = 1, .bytes = {bytes[0]}, .name = name_of(bytes + 1, len - 1)};
+}
+
+struct row_key key_with_name(struct row_key key, struct node_name name)
+{
+    key.name = name;
+    return key;
+}
+
+void key_append(struct row_key *key, uint64_t number, size_t bytes)
+{
+    CHECK_OP(key->len + bytes, <=, ROW_HEAD_BYTES);
+    put_number(key->bytes + key->len, number, bytes);
+    key->len += bytes;
+}
+
+struct node_name row_name(const struct row *row)
+{
+    CHECK(row->key_len > NAME_AT && row->key_len <= ROW_KEY_BYTES_MAX);
+    return name_of(row->key + NAME_AT, row->key_len - NAME_AT);
+}
+
+uint64_t row_second(const struct row *row)
+{
+    return get_be64(row_name(row).bytes - 8);
+}
+
+/* ---- values ---- */
+
+uint8_t *fields_encode(const struct row_field *fields, const void *from, uint8_t *to)
+{
+    for (; fields->bytes != 0; to += fields++->bytes) {
+        const void *member = (const char *)from + fields->offset;
+        if (fields->size > 8) {
+            memcpy(to, member, fields->bytes);
+        } else if (fields->size == 8) {
+            put_number(to, *(const uint64_t *)member, fields->bytes);
+        } else if (fields->size == 4) {
+            put_number(to, *(const uint32_t *)member, fields->bytes);
+        } else {
+            put_number(to, *(const uint8_t *)member, fields->bytes);
+        }
+    }
+    return to;
+}
+
+size_t fields_decode(const struct row_field *fields, const uint8_t *from, size_t len, void *out)
+{
+    size_t at = 0;
+
+    for (; fields->bytes != 0 && at < len; at += fields++->bytes) {
+        void *member = (char *)out + fields->offset;
+        uint64_t number = 0;
+        CHECK_OP(at + fields->bytes, <=, len);
+        for (size_t i = 0; i < fields->bytes; i++) {
+            number = number << 8 | from[at + i];
+        }
+        if (fields->size > 8) {
+            memcpy(member, from + at, fields->bytes);
+        } else if (fields->size == 8) {
+            *(uint64_t *)member = number;
+        } else if (fields->size == 4) {
+            *(uint32_t *)member = (uint32_t)number;
+        } else {
+            *(uint8_t *)member = (uint8_t)number;
+        }
+    }
+    return at;
+}
+
+void append(struct buffer *buffer, const void *bytes, size_t len)
+{
+    CHECK(buffer_append(buffer, bytes, len) == ERR_OK);
+}
+
+void append_number(struct buffer *buffer, uint64_t number, size_t bytes)
+{
+    uint8_t encoded[8];
+
+    put_be64(encoded, number);
+    append(buffer, encoded + 8 - bytes, bytes);
 }
 
 /* ---- one row ---- */
@@ -32,17 +166,17 @@ uint64_t digest_with(uint64_t digest, const void *bytes, size_t len)
 static struct node_name whole(struct tree *tree, const struct row_key *key)
 {
     if (key->name.len == 0) {
-        return (struct node_name){.len = key->len, .bytes = key->bytes};
+        return name_of(key->bytes, key->len);
     }
     CHECK_OP(key->len + key->name.len, <=, sizeof(tree->scratch.key));
     memcpy(tree->scratch.key, key->bytes, key->len);
     memcpy(tree->scratch.key + key->len, key->name.bytes, key->name.len);
-    return (struct node_name){.len = key->len + key->name.len, .bytes = tree->scratch.key};
+    return name_of(tree->scratch.key, key->len + key->name.len);
 }
 
-bool row_get(struct tree *tree, const struct row_key *key, struct buffer *out)
+bool row_get(struct tree *tree, struct row_key key, struct buffer *out)
 {
-    const struct node_name row = whole(tree, key);
+    const struct node_name row = whole(tree, &key);
     const struct omap_entry *entry =
         tree->draft != NULL ? omap_get(tree->draft, row.bytes, row.len) : NULL;
 
@@ -50,39 +184,40 @@ bool row_get(struct tree *tree, const struct row_key *key, struct buffer *out)
         return tree->kv.get(tree->kv.context, row.bytes, row.len, out);
     }
     buffer_clear(out);
-    CHECK(buffer_append(out, entry->value, entry->value_len) == ERR_OK);
+    append(out, entry->value, entry->value_len);
     return !entry->deleted;
 }
 
-bool row_is_cached(struct tree *tree, const struct row_key *key)
+const struct buffer *row_read(struct tree *tree, struct row_key key)
 {
-    const struct node_name row = whole(tree, key);
-
-    return tree->kv.is_cached(tree->kv.context, row.bytes, row.len, /* prefix_len */ 0);
+    return row_get(tree, key, &tree->scratch.value) ? &tree->scratch.value : NULL;
 }
 
-bool row_scan_is_cached(struct tree *tree, const struct row_key *from, size_t prefix_len)
+uint64_t row_number(struct tree *tree, struct row_key key)
 {
-    return tree->kv.is_cached(tree->kv.context, from->bytes, from->len, prefix_len);
+    const struct buffer *row = row_read(tree, key);
+
+    CHECK(row == NULL || row->len == 8);
+    return row != NULL ? get_be64(row->data) : 0;
 }
 
-static void put(struct tree *tree, const struct node_name *row, const void *value, size_t len)
+bool row_get_numbered(struct tree *tree, struct row_key key, uint64_t *out_number,
+                      struct buffer *out)
 {
-    if (tree->draft == NULL) {
-        tree->kv.put(tree->kv.context, row->bytes, row->len, value, len);
-        return;
+    if (!row_get(tree, key, out)) {
+        return false;
     }
-    /* In the map, a NULL value is a tombstone; for the tree it is an empty value. */
-    CHECK(omap_put(tree->draft, row->bytes, row->len, value != NULL ? value : "", len) == ERR_OK);
+    CHECK_OP(out->len, >=, 8);
+    *out_number = get_be64(out->data);
+    buffer_consume(out, 8);
+    return true;
 }
 
-static void remove_row(struct tree *tree, const struct node_name *row)
+bool row_is_cached(struct tree *tree, struct row_key key, size_t prefix_len)
 {
-    if (tree->draft == NULL) {
-        tree->kv.remove(tree->kv.context, row->bytes, row->len);
-        return;
-    }
-    CHECK(omap_put(tree->draft, row->bytes, row->len, NULL, 0) == ERR_OK);
+    const struct node_name row = whole(tree, &key);
+
+    return tree->kv.is_cached(tree->kv.context, row.bytes, row.len, prefix_len);
 }
 
 /* Counts a long row in draft_bytes, replacing its old value. Removals subtract nothing. The count must be equal on all
@@ -97,9 +232,21 @@ static void count_draft(struct tree *tree, const struct node_name *row, size_t l
     }
 }
 
-void row_put(struct tree *tree, const struct row_key *key, const void *value, size_t len)
+/* Writes a row to the draft or the kv. A NULL value removes the row. */
+static void write_row(struct tree *tree, struct node_name key, const void *value, size_t len)
 {
-    const struct node_name row = whole(tree, key);
+    if (tree->draft != NULL) {
+        CHECK(omap_put(tree->draft, key.bytes, key.len, value, len) == ERR_OK);
+    } else if (value != NULL) {
+        tree->kv.put(tree->kv.context, key.bytes, key.len, value, len);
+    } else {
+        tree->kv.remove(tree->kv.context, key.bytes, key.len);
+    }
+}
+
+void row_put(struct tree *tree, struct row_key key, const void *value, size_t len)
+{
+    const struct node_name row = whole(tree, &key);
 
     tree->digest = digest_with(tree->digest, row.bytes, row.len);
     tree->digest = digest_with(tree->digest, value, len);
@@ -107,60 +254,71 @@ void row_put(struct tree *tree, const struct row_key *key, const void *value, si
     if (tree->draft != NULL && len > DATA_INLINE_BYTES_MAX) {
         count_draft(tree, &row, len);
     }
-    if (key->bytes[0] == 'N') {
-        absent_note_created(tree, key);
+    if (key.bytes[0] == CHILD_ROW) {
+        absent_note_created(tree, &key);
     }
-    put(tree, &row, value, len);
+    write_row(tree, row, value != NULL ? value : "", len);
 }
 
-void row_remove(struct tree *tree, const struct row_key *key)
+void row_remove(struct tree *tree, struct row_key key)
 {
-    const struct node_name row = whole(tree, key);
+    const struct node_name row = whole(tree, &key);
 
     tree->digest = digest_with(tree->digest ^ DIGEST_REMOVED, row.bytes, row.len);
-    remove_row(tree, &row);
+    write_row(tree, row, NULL, 0);
 }
 
-void row_put_apart(struct tree *tree, const struct row_key *key, const void *value, size_t len)
-{
-    const struct node_name row = whole(tree, key);
-
-    put(tree, &row, value, len);
-}
-
-void row_remove_apart(struct tree *tree, const struct row_key *key)
-{
-    const struct node_name row = whole(tree, key);
-
-    remove_row(tree, &row);
-}
-
-void row_leave(struct tree *tree, const struct row_key *key)
-{
-    const struct node_name row = whole(tree, key);
-
-    tree->digest = digest_with(tree->digest ^ DIGEST_REMOVED, row.bytes, row.len);
-}
-
-uint64_t row_count(struct tree *tree, const struct row_key *key)
-{
-    if (!row_get(tree, key, &tree->scratch.value)) {
-        return 0;
-    }
-    CHECK_OP(tree->scratch.value.len, ==, 8);
-    return get_be64(tree->scratch.value.data);
-}
-
-void row_count_set(struct tree *tree, const struct row_key *key, uint64_t count)
+void row_put_number(struct tree *tree, struct row_key key, uint64_t number)
 {
     uint8_t row[8];
 
+    put_be64(row, number);
+    row_put(tree, key, row, sizeof(row));
+}
+
+void row_put_numbered(struct tree *tree, struct row_key key, uint64_t number,
+                      struct node_name bytes)
+{
+    struct buffer *row = &tree->scratch.value;
+
+    buffer_clear(row);
+    append_number(row, number, 8);
+    append(row, bytes.bytes, bytes.len);
+    row_put(tree, key, row->data, row->len);
+}
+
+void row_put_count(struct tree *tree, struct row_key key, uint64_t count)
+{
     if (count == 0) {
         row_remove(tree, key);
-        return;
+    } else {
+        row_put_number(tree, key, count);
     }
-    put_be64(row, count);
-    row_put(tree, key, row, sizeof(row));
+}
+
+void row_add_count(struct tree *tree, struct row_key key, int64_t more)
+{
+    uint64_t count = row_number(tree, key);
+
+    CHECK(more >= 0 || count >= (uint64_t)-more);
+    row_put_count(tree, key, count + (uint64_t)more);
+}
+
+void row_put_local(struct tree *tree, struct row_key key, const void *value, size_t len)
+{
+    write_row(tree, whole(tree, &key), value, len);
+}
+
+void row_remove_local(struct tree *tree, struct row_key key)
+{
+    write_row(tree, whole(tree, &key), NULL, 0);
+}
+
+void row_make_local(struct tree *tree, struct row_key key)
+{
+    const struct node_name row = whole(tree, &key);
+
+    tree->digest = digest_with(tree->digest ^ DIGEST_REMOVED, row.bytes, row.len);
 }
 
 /* ---- many rows ---- */
@@ -173,7 +331,7 @@ struct merge {
     size_t prefix_len;
     row_fn *each;
     void *arg;
-    bool is_enough;
+    bool is_stopped;
 };
 
 static void merge_move(struct merge *merge, const struct omap_entry *next)
@@ -187,59 +345,116 @@ static void merge_move(struct merge *merge, const struct omap_entry *next)
 /* Emits the draft's rows before `key`, or all remaining ones if `key` is NULL. */
 static void merge_draft(struct merge *merge, const uint8_t *key, size_t key_len)
 {
-    while (merge->next != NULL && !merge->is_enough) {
+    while (merge->next != NULL && !merge->is_stopped) {
         const struct omap_entry *row = merge->next;
         if (key != NULL && omap_compare(row->key, row->key_len, key, key_len) >= 0) {
             return;
         }
         merge_move(merge, omap_next(merge->draft, row));
-        merge->is_enough = !row->deleted && !merge->each(merge->arg, row->key, row->key_len,
-                                                         row->value, row->value_len);
+        const struct row found = {row->key, row->key_len, row->value, row->value_len};
+        merge->is_stopped = !row->deleted && !merge->each(merge->arg, &found);
     }
 }
 
 static bool merge_row(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                      size_t value_len)
+                      size_t len)
 {
     struct merge *merge = arg;
+    const struct row row = {key, key_len, value, len};
 
     merge_draft(merge, key, key_len);
-    if (merge->next != NULL && !merge->is_enough &&
+    if (merge->next != NULL && !merge->is_stopped &&
         omap_compare(merge->next->key, merge->next->key_len, key, key_len) == 0) {
         return true; /* the draft's row replaces this one and comes next */
     }
-    merge->is_enough = merge->is_enough || !merge->each(merge->arg, key, key_len, value, value_len);
-    return !merge->is_enough;
+    merge->is_stopped = merge->is_stopped || !merge->each(merge->arg, &row);
+    return !merge->is_stopped;
 }
 
-void row_scan(struct tree *tree, const struct row_key *from, size_t prefix_len, row_fn *each,
-              void *arg)
+bool row_scan(struct tree *tree, struct row_key from, size_t prefix_len, row_fn *each, void *arg)
 {
-    const struct node_name first = whole(tree, from);
+    const struct node_name first = whole(tree, &from);
     struct merge merge = {.draft = tree->draft,
                           .from = first.bytes,
                           .prefix_len = prefix_len,
                           .each = each,
                           .arg = arg};
 
-    if (tree->draft == NULL) {
-        tree->kv.scan(tree->kv.context, first.bytes, first.len, prefix_len, each, arg);
-        return;
+    if (tree->draft != NULL) {
+        merge_move(&merge, omap_seek(tree->draft, first.bytes, first.len));
     }
-    merge_move(&merge, omap_seek(tree->draft, first.bytes, first.len));
     tree->kv.scan(tree->kv.context, first.bytes, first.len, prefix_len, merge_row, &merge);
     merge_draft(&merge, NULL, 0);
+    return !merge.is_stopped;
 }
 
-void row_scan_to(struct tree *tree, const struct row_key *from, const struct row_key *last,
-                 size_t prefix_len, row_fn *each, void *arg)
+void row_scan_to(struct tree *tree, struct row_key from, struct row_key last, size_t prefix_len,
+                 row_fn *each, void *arg)
 {
-    CHECK(from->name.len == 0 && from->len == last->len);
+    struct merge merge = {.each = each, .arg = arg};
+
+    CHECK(from.name.len == 0 && from.len == last.len);
     if (tree->draft != NULL || tree->kv.scan_to == NULL) {
         row_scan(tree, from, prefix_len, each, arg);
-        return;
+    } else {
+        tree->kv.scan_to(tree->kv.context, from.bytes, last.bytes, from.len, merge_row, &merge);
     }
-    tree->kv.scan_to(tree->kv.context, from->bytes, last->bytes, from->len, each, arg);
+}
+
+bool row_scan_children(struct tree *tree, uint64_t dir, uint64_t cookie, row_fn *each, void *arg)
+{
+    return row_scan(tree, key_of_pair(CHILD_ROW, dir, cookie), NUMBER_PREFIX_BYTES, each, arg);
+}
+
+struct numbers {
+    struct buffer *list;
+    size_t key_len;
+    size_t count_max;
+};
+
+static bool gather_number(void *arg, const struct row *row)
+{
+    const struct numbers *numbers = arg;
+
+    CHECK_OP(row->key_len, ==, numbers->key_len);
+    append(numbers->list, row->key + row->key_len - 8, 8);
+    return numbers->list->len / 8 < numbers->count_max;
+}
+
+void row_scan_numbers(struct tree *tree, struct row_key from, size_t count_max, struct buffer *out)
+{
+    buffer_clear(out);
+    row_scan(tree, from, from.len - 8, gather_number, &(struct numbers){out, from.len, count_max});
+}
+
+static bool stop(void *arg, const struct row *row)
+{
+    (void)arg;
+    (void)row;
+    return false;
+}
+
+bool row_has_prefix(struct tree *tree, struct row_key prefix)
+{
+    return !row_scan(tree, prefix, prefix.len, stop, NULL);
+}
+
+static bool gather_key(void *arg, const struct row *row)
+{
+    append_number(arg, row->key_len, 1);
+    append(arg, row->key, row->key_len);
+    return true;
+}
+
+void row_remove_prefix(struct tree *tree, struct row_key prefix)
+{
+    struct buffer *keys = &tree->scratch.list;
+
+    buffer_clear(keys);
+    row_scan(tree, prefix, prefix.len, gather_key, keys);
+    for (size_t at = 0; at < keys->len; at += 1u + keys->data[at]) {
+        row_remove(tree, key_of_bytes(keys->data + at + 1, keys->data[at]));
+    }
 }
 
 /* ---- the draft ---- */

@@ -8,9 +8,6 @@
  * Invariant: tree->scope is up to date for the most recently used key. Each entry clears it, and a command cannot move
  * the directory of its own key.
  */
-#include <string.h>
-
-#include "common/check.h"
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
 
@@ -19,13 +16,12 @@
 /* Resolves the key's path without permission checks. False: it does not exist. */
 static bool find_top(struct tree *tree, const struct tree_client_key *key, uint64_t *out)
 {
-    const char *name = NULL;
-    size_t name_len = 0;
+    struct node_name name;
     size_t offset = 0;
 
     *out = ROOT_INO;
-    while (path_next(key->path, key->path_len, &offset, &name, &name_len)) {
-        if (!node_load_child(tree, *out, (const uint8_t *)name, name_len, &tree->scratch.walker)) {
+    while (path_next_name(name_of(key->path, key->path_len), &offset, &name)) {
+        if (!node_load_child(tree, *out, name, &tree->scratch.walker)) {
             return false;
         }
         *out = tree->scratch.walker.attr.ino;
@@ -33,11 +29,14 @@ static bool find_top(struct tree *tree, const struct tree_client_key *key, uint6
     return true;
 }
 
+/* NULL: the client has no key. */
 static const struct key_scope *scope_of(struct tree *tree, uint64_t id)
 {
     struct key_scope *scope = &tree->scope;
 
-    CHECK(id != 0);
+    if (id == 0) {
+        return NULL;
+    }
     if (scope->asked != id) {
         scope->asked = id;
         scope->is_there = tree_client_key_get(tree, id, &scope->key);
@@ -47,17 +46,12 @@ static const struct key_scope *scope_of(struct tree *tree, uint64_t id)
     return scope;
 }
 
-void scope_forget(struct tree *tree)
-{
-    tree->scope.asked = 0;
-}
-
 /* ---- nodes ---- */
 
-/* True if the node is the key's directory or lies below it. */
-static bool leads_to_top(struct tree *tree, const struct key_scope *scope, uint64_t ino)
+/* True if the node is `top` or lies below it, by its first name. */
+static bool is_within(struct tree *tree, uint64_t ino, uint64_t top)
 {
-    for (uint64_t steps = 0; ino != scope->top; steps++) {
+    for (uint64_t steps = 0; ino != top; steps++) {
         CHECK_OP(steps, <=, tree->node_count); /* rename prevents cycles */
         if (ino == ROOT_INO || !node_parent(tree, ino, &ino)) {
             return false;
@@ -66,7 +60,7 @@ static bool leads_to_top(struct tree *tree, const struct key_scope *scope, uint6
     return true;
 }
 
-/* Like leads_to_top, but tries every name of the node. */
+/* True if any name of the node is the key's directory or lies below it. */
 static bool is_inside(struct tree *tree, const struct key_scope *scope, uint64_t ino)
 {
     size_t count = 0;
@@ -74,14 +68,14 @@ static bool is_inside(struct tree *tree, const struct key_scope *scope, uint64_t
     if (!scope->has_top) {
         return false;
     }
-    if (leads_to_top(tree, scope, ino)) {
+    if (is_within(tree, ino, scope->top)) {
         return true;
     }
     if (node_load(tree, ino, &tree->scratch.walker)) {
         count = link_names(tree, &tree->scratch.walker);
     }
     for (size_t i = 1; i < count; i++) {
-        if (leads_to_top(tree, scope, link_name_at(tree, i)->parent)) {
+        if (is_within(tree, link_name_at(tree, i)->parent, scope->top)) {
             return true;
         }
     }
@@ -144,7 +138,7 @@ static enum err check_addresses(struct tree *tree, const struct key_scope *scope
 
 enum err tree_scope_check(struct tree *tree, uint64_t key, const struct tree_address *at)
 {
-    const struct key_scope *scope = key != 0 ? scope_of(tree, key) : NULL;
+    const struct key_scope *scope = scope_of(tree, key);
 
     if (scope == NULL) {
         return ERR_OK;
@@ -154,7 +148,7 @@ enum err tree_scope_check(struct tree *tree, uint64_t key, const struct tree_add
 
 enum err tree_scope_check_all(struct tree *tree, uint64_t key, const ProtobufCMessage *message)
 {
-    const struct key_scope *scope = key != 0 ? scope_of(tree, key) : NULL;
+    const struct key_scope *scope = scope_of(tree, key);
 
     if (scope == NULL) {
         return ERR_OK;
@@ -172,14 +166,14 @@ bool tree_scope_has(struct tree *tree, uint64_t key, uint64_t ino)
 
 bool tree_scope_is_top(struct tree *tree, uint64_t key, uint64_t ino)
 {
-    const struct key_scope *scope = key != 0 ? scope_of(tree, key) : NULL;
+    const struct key_scope *scope = scope_of(tree, key);
 
     return scope != NULL && !scope->is_whole && scope->has_top && scope->top == ino;
 }
 
 bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_t *len)
 {
-    const struct key_scope *scope = key != 0 ? scope_of(tree, key) : NULL;
+    const struct key_scope *scope = scope_of(tree, key);
 
     if (scope == NULL || (scope->is_there && path_is_inside(scope, *path, *len))) {
         return true;
@@ -229,6 +223,9 @@ enum err scope_check_operation(struct tree *tree, uint64_t key, enum operation_s
 {
     const struct key_scope *scope = scope_of(tree, key);
 
+    if (scope == NULL) {
+        return ERR_OK;
+    }
     if (!scope->is_there) {
         return ERR_KEY_REMOVED;
     }

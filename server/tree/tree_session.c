@@ -11,15 +11,9 @@
  *   5. No client can use an ending session. It has only ephemeral nodes and locks left, which successive
  *      SessionCloseOps remove.
  */
-#include <string.h>
-
-#include "common/check.h"
 #include "common/plant.h"
-#include "common/version.h"
-#include "server/tree/tree_answer.h"
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_operation.h"
-#include "server/tree/tree_staging.h"
 
 /* All formats have the same layout. */
 #define SESSION_FORMAT                 1u
@@ -27,32 +21,35 @@
 #define SESSION_FORMAT_IN_ORDER_ENDING 3u
 #define SESSION_FORMAT_ENDING          4u
 
-enum session_offset {
-    SESSION_VERSION_OF_FORMAT = 0,
-    SESSION_EPOCH = 1,
-    SESSION_TIMEOUT = 9,
-    SESSION_PASSWORD = 13,
-    SESSION_OPENED_BY = 29, /* nonce of the open entry */
-    SESSION_NONCE = 45,     /* nonce of the newest open or attach */
-    SESSION_ROW_BYTES = 61,
-    SESSION_KEY = 61, /* present if the client has a key or a name */
-    SESSION_ROW_BYTES_KEY = 69,
-    SESSION_NAMES = 69, /* optional: the client's host and program, each after its length */
-    SESSION_ROW_BYTES_MAX = 69 + 1 + HOST_NAME_BYTES_MAX + 1 + PROGRAM_BYTES_MAX,
-};
+/* A row is the format and session_fields. It ends before the key if the client has neither a key nor a name. The
+ * client's host and program may follow, each after its length. */
+#define SESSION_ROW_BYTES     61u
+#define SESSION_ROW_BYTES_KEY 69u
+#define SESSION_ROW_BYTES_MAX \
+    (SESSION_ROW_BYTES_KEY + 1 + HOST_NAME_BYTES_MAX + 1 + PROGRAM_BYTES_MAX)
 
 struct session_row {
-    uint64_t id;
-    uint64_t epoch;
-    uint32_t timeout_ms;
+    struct tree_session info;
     uint8_t password[PASSWORD_BYTES];
-    uint8_t opened_by[NONCE_BYTES];
-    uint8_t nonce[NONCE_BYTES];
-    uint64_t key; /* 0: none */
-    bool in_order;
+    uint8_t opened_by[NONCE_BYTES]; /* nonce of the open entry */
+    uint8_t nonce[NONCE_BYTES];     /* nonce of the newest open or attach */
     bool is_ending;
-    struct client_name client;
 };
+
+static const struct row_field session_fields[] = {
+    ROW_FIELD(session_row, info.epoch, 8),
+    ROW_FIELD(session_row, info.timeout_ms, 4),
+    ROW_FIELD(session_row, password, PASSWORD_BYTES),
+    ROW_FIELD(session_row, opened_by, NONCE_BYTES),
+    ROW_FIELD(session_row, nonce, NONCE_BYTES),
+    ROW_FIELD(session_row, info.key, 8),
+    {0},
+};
+
+static struct row_key key_of_nonce(const uint8_t *nonce)
+{
+    return (struct row_key){.len = 1, .bytes = {'O'}, .name = name_of(nonce, NONCE_BYTES)};
+}
 
 /* Reads a length-prefixed name and returns the position after it. */
 static const uint8_t *take_name(const uint8_t *from, char *to)
@@ -77,32 +74,27 @@ static uint8_t *put_name(uint8_t *to, const char *name)
 static void decode(const uint8_t *row, size_t len, uint64_t id, struct session_row *out)
 {
     CHECK(len == SESSION_ROW_BYTES || len >= SESSION_ROW_BYTES_KEY);
-    uint8_t format = row[SESSION_VERSION_OF_FORMAT];
+    uint8_t format = row[0];
     CHECK(format >= SESSION_FORMAT && format <= SESSION_FORMAT_ENDING);
-    out->in_order = format == SESSION_FORMAT_IN_ORDER || format == SESSION_FORMAT_IN_ORDER_ENDING;
+    out->info = (struct tree_session){.id = id,
+                                      .in_order = format == SESSION_FORMAT_IN_ORDER ||
+                                                  format == SESSION_FORMAT_IN_ORDER_ENDING};
     out->is_ending = format >= SESSION_FORMAT_IN_ORDER_ENDING;
-    out->id = id;
-    out->epoch = get_be64(row + SESSION_EPOCH);
-    out->timeout_ms = get_be32(row + SESSION_TIMEOUT);
-    memcpy(out->password, row + SESSION_PASSWORD, PASSWORD_BYTES);
-    memcpy(out->opened_by, row + SESSION_OPENED_BY, NONCE_BYTES);
-    memcpy(out->nonce, row + SESSION_NONCE, NONCE_BYTES);
-    out->key = len >= SESSION_ROW_BYTES_KEY ? get_be64(row + SESSION_KEY) : 0;
-    out->client = (struct client_name){.host = ""};
+    fields_decode(session_fields, row + 1, len - 1, out);
     if (len > SESSION_ROW_BYTES_KEY) {
-        (void)take_name(take_name(row + SESSION_NAMES, out->client.host), out->client.program);
+        take_name(take_name(row + SESSION_ROW_BYTES_KEY, out->info.client.host),
+                  out->info.client.program);
     }
 }
 
 static bool load_any(struct tree *tree, uint64_t id, struct session_row *out)
 {
-    struct row_key key = key_of_session(id);
+    const struct buffer *row = row_read(tree, key_of(SESSION_ROW, id));
 
-    if (!row_get(tree, &key, &tree->scratch.value)) {
-        return false;
+    if (row != NULL) {
+        decode(row->data, row->len, id, out);
     }
-    decode(tree->scratch.value.data, tree->scratch.value.len, id, out);
-    return true;
+    return row != NULL;
 }
 
 /* Loads a session, unless it is ending. */
@@ -114,30 +106,23 @@ static bool load(struct tree *tree, uint64_t id, struct session_row *out)
 static uint8_t format_of(const struct session_row *session)
 {
     if (session->is_ending) {
-        return session->in_order ? SESSION_FORMAT_IN_ORDER_ENDING : SESSION_FORMAT_ENDING;
+        return session->info.in_order ? SESSION_FORMAT_IN_ORDER_ENDING : SESSION_FORMAT_ENDING;
     }
-    return session->in_order ? SESSION_FORMAT_IN_ORDER : SESSION_FORMAT;
+    return session->info.in_order ? SESSION_FORMAT_IN_ORDER : SESSION_FORMAT;
 }
 
 static void store(struct tree *tree, const struct session_row *session)
 {
-    struct row_key key = key_of_session(session->id);
-    uint8_t row[SESSION_ROW_BYTES_MAX];
-    size_t len = session->key != 0 ? SESSION_ROW_BYTES_KEY : SESSION_ROW_BYTES;
+    const struct client_name *client = &session->info.client;
+    uint8_t row[SESSION_ROW_BYTES_MAX] = {format_of(session)};
+    uint8_t *end = fields_encode(session_fields, session, row + 1);
 
-    row[SESSION_VERSION_OF_FORMAT] = format_of(session);
-    put_be64(row + SESSION_EPOCH, session->epoch);
-    put_be32(row + SESSION_TIMEOUT, session->timeout_ms);
-    memcpy(row + SESSION_PASSWORD, session->password, PASSWORD_BYTES);
-    memcpy(row + SESSION_OPENED_BY, session->opened_by, NONCE_BYTES);
-    memcpy(row + SESSION_NONCE, session->nonce, NONCE_BYTES);
-    put_be64(row + SESSION_KEY, session->key);
-    if (session->client.host[0] != '\0' || session->client.program[0] != '\0') {
-        len = (size_t)(put_name(put_name(row + SESSION_NAMES, session->client.host),
-                                session->client.program) -
-                       row);
+    if (client->host[0] != '\0' || client->program[0] != '\0') {
+        end = put_name(put_name(end, client->host), client->program);
+    } else if (session->info.key == 0) {
+        end = row + SESSION_ROW_BYTES;
     }
-    row_put(tree, &key, row, len);
+    row_put(tree, key_of(SESSION_ROW, session->info.id), row, (size_t)(end - row));
 }
 
 static bool name_is_valid(const Wire__ClientName *name)
@@ -158,8 +143,8 @@ static void copy_name(char *to, const ProtobufCBinaryData *name)
 static void set_client(struct session_row *session, const Wire__ClientName *name)
 {
     if (name != NULL) {
-        copy_name(session->client.host, &name->host);
-        copy_name(session->client.program, &name->program);
+        copy_name(session->info.client.host, &name->host);
+        copy_name(session->info.client.program, &name->program);
     }
 }
 
@@ -172,22 +157,17 @@ static bool key_is_there(struct tree *tree, uint64_t id)
 
 static void fill_in(const struct session_row *session, struct tree_result *out)
 {
-    out->session = session->id;
-    out->epoch = session->epoch;
-    out->timeout_ms = session->timeout_ms;
-    out->key = session->key;
+    out->session = session->info.id;
+    out->epoch = session->info.epoch;
+    out->timeout_ms = session->info.timeout_ms;
+    out->key = session->info.key;
     memcpy(out->password, session->password, PASSWORD_BYTES);
 }
 
 static uint32_t allowed_timeout(uint32_t asked_ms)
 {
-    if (asked_ms == 0) {
-        return SESSION_TIMEOUT_MS_DEFAULT;
-    }
-    if (asked_ms < SESSION_TIMEOUT_MS_MIN) {
-        return SESSION_TIMEOUT_MS_MIN;
-    }
-    return asked_ms > SESSION_TIMEOUT_MS_MAX ? SESSION_TIMEOUT_MS_MAX : asked_ms;
+    return asked_ms == 0 ? SESSION_TIMEOUT_MS_DEFAULT
+                         : MIN(MAX(asked_ms, SESSION_TIMEOUT_MS_MIN), SESSION_TIMEOUT_MS_MAX);
 }
 
 bool session_open_is_valid(const void *message)
@@ -203,25 +183,22 @@ enum err tree_session_open(struct apply *apply, const void *message)
     const Wire__SessionOpenOp *op = message;
     struct tree *tree = apply->tree;
     struct row_key opened_by = key_of_nonce(op->nonce.data);
-    struct session_row session = {
-        .id = apply->zxid,
-        .epoch = 1,
-        .timeout_ms = allowed_timeout(op->timeout_ms),
-        .in_order = op->in_order,
-        .key = op->key,
-    };
-    uint8_t id[8];
+    struct session_row session = {.info = {.id = apply->zxid,
+                                           .epoch = 1,
+                                           .timeout_ms = allowed_timeout(op->timeout_ms),
+                                           .in_order = op->in_order,
+                                           .key = op->key}};
 
     memcpy(apply->out->nonce, op->nonce.data, NONCE_BYTES);
     apply->out->session_open = true;
     if (!key_is_there(tree, op->key)) {
         return ERR_KEY_REMOVED;
     }
-    if (row_get(tree, &opened_by, &tree->scratch.value)) {
-        CHECK_OP(tree->scratch.value.len, ==, sizeof(id));
-        CHECK(load(tree, get_be64(tree->scratch.value.data), &session));
+    uint64_t opened = row_number(tree, opened_by);
+    if (opened != 0) {
+        CHECK(load(tree, opened, &session));
         fill_in(&session, apply->out);
-        apply->out->zxid = session.id;
+        apply->out->zxid = session.info.id;
         apply->out->replayed = true;
         return ERR_OK;
     }
@@ -234,8 +211,7 @@ enum err tree_session_open(struct apply *apply, const void *message)
     memcpy(session.nonce, op->nonce.data, NONCE_BYTES);
     set_client(&session, op->client);
     store(tree, &session);
-    put_be64(id, session.id);
-    row_put(tree, &opened_by, id, sizeof(id));
+    row_put_number(tree, opened_by, session.info.id);
     tree->session_count++;
     tree->zookeeper_session_count += op->in_order ? 1 : 0;
     if (op->in_order) {
@@ -275,17 +251,17 @@ enum err tree_session_attach(struct apply *apply, const void *message)
     if (memcmp(session.nonce, op->nonce.data, NONCE_BYTES) == 0) {
         apply->out->replayed = true; /* a retry: a new epoch would lock out its own sender */
     } else {
-        session.epoch++;
-        session.timeout_ms =
-            op->timeout_ms != 0 ? allowed_timeout(op->timeout_ms) : session.timeout_ms;
-        if (session.in_order) {
-            tree_answer_restart(tree, session.id);
+        session.info.epoch++;
+        session.info.timeout_ms =
+            op->timeout_ms != 0 ? allowed_timeout(op->timeout_ms) : session.info.timeout_ms;
+        if (session.info.in_order) {
+            tree_answer_restart(tree, session.info.id);
         }
-        if (session.in_order && tree->feature_level >= FEATURE_POSIX) {
-            tree_stages_drop(tree, session.id); /* Stage numbers are per connection. */
+        if (session.info.in_order && tree->feature_level >= FEATURE_POSIX) {
+            tree_stages_drop(tree, session.info.id); /* Stage numbers are per connection. */
         }
         memcpy(session.nonce, op->nonce.data, NONCE_BYTES);
-        session.key = op->key;
+        session.info.key = op->key;
         set_client(&session, op->client);
         store(tree, &session);
         apply->out->session_attached = true;
@@ -294,75 +270,44 @@ enum err tree_session_attach(struct apply *apply, const void *message)
     return ERR_OK;
 }
 
-/* A batch of the nodes that a session owns. */
-struct owned_nodes {
-    struct buffer inos;
-    size_t bytes_max;
-    bool is_more;
-};
-
-static bool gather_ephemeral(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                             size_t value_len)
-{
-    struct owned_nodes *owned = arg;
-
-    (void)value;
-    (void)value_len;
-    CHECK_OP(key_len, ==, 17);
-    owned->is_more = owned->inos.len == owned->bytes_max;
-    if (!owned->is_more) {
-        CHECK(buffer_append(&owned->inos, key + 9, 8) == ERR_OK);
-    }
-    return !owned->is_more;
-}
-
-static bool ends_by_parts(const struct tree *tree)
-{
-    return tree->feature_level >= FEATURE_PARTS;
-}
-
 /* Removes as many of the session's nodes as fit into this entry. Returns true if more remain. The next entry resumes
  * where this one ended, because rescanning the tombstones would get slower each time. */
 static bool drop_ephemerals(struct apply *apply, const struct session_row *session)
 {
     struct tree *tree = apply->tree;
-    uint64_t first = tree->ending_place.session == session->id ? tree->ending_place.ino : 0;
-    struct row_key key = key_of_ephemeral(session->id, first);
-    bool by_parts = ends_by_parts(tree);
+    uint64_t first = tree->ending_place.session == session->info.id ? tree->ending_place.ino : 0;
+    bool by_parts = tree->feature_level >= FEATURE_PARTS;
     size_t part = by_parts ? ENDING_NODES_MAX : ENDING_NODES_OLD;
     size_t max = by_parts || session->is_ending ? part : EPHEMERALS_PER_SESSION_MAX;
-    struct owned_nodes owned = {.bytes_max = by_parts || session->in_order ? 8 * max : SIZE_MAX};
-    size_t bytes = 0;
+    bool has_max = by_parts || session->info.in_order;
+    struct buffer inos = {0};
     size_t i = 0;
 
-    row_scan(tree, &key, 9, gather_ephemeral, &owned);
-    bytes = PLANT(EPHEMERALS_STAY, 0, owned.is_more ? 8 * part : owned.inos.len);
+    row_scan_numbers(tree, key_of_pair(EPHEMERAL_ROW, session->info.id, first),
+                     has_max ? max + 1 : SIZE_MAX, &inos);
+    bool is_more = has_max && inos.len / 8 > max;
+    size_t bytes = PLANT(EPHEMERALS_STAY, 0, is_more ? 8 * part : inos.len);
     /* A directory is removed with its whole subtree, so check the number of changes each time. */
     while (i < bytes && !(by_parts && tree->output.change_count >= part) &&
-           staging_drop(apply, get_be64(owned.inos.data + i), part)) {
+           staging_drop(apply, get_be64(inos.data + i), part)) {
         /* The node may already have been removed with an ancestor. */
-        tree_dir_drop_all(apply, get_be64(owned.inos.data + i));
+        tree_dir_drop_all(apply, get_be64(inos.data + i));
+        first = get_be64(inos.data + i) + 1;
         i += 8;
     }
-    if (i != 0) {
-        first = get_be64(owned.inos.data + i - 8) + 1;
-    }
-    tree->ending_place = (struct ending_place){.session = session->id, .ino = first};
-    buffer_done(&owned.inos);
-    return owned.is_more || i < bytes;
+    tree->ending_place = (struct ending_place){.session = session->info.id, .ino = first};
+    buffer_done(&inos);
+    return is_more || i < bytes;
 }
 
 /* Makes the session unusable and drops its locks, except held locks if `keeps` is set. Returns true if any locks
  * remain. One log entry can drop only a limited number. */
 static bool disable_session(struct apply *apply, const struct session_row *session, bool keeps)
 {
-    struct row_key key = key_of_nonce(session->opened_by);
-    bool is_more = false;
-
-    tree_answers_drop(apply->tree, session->id);
-    tree_stages_drop(apply->tree, session->id);
-    is_more = PLANT(LOCKS_STAY, false, tree_locks_drop(apply, session->id, keeps));
-    row_remove(apply->tree, &key);
+    tree_answers_drop(apply->tree, session->info.id);
+    tree_stages_drop(apply->tree, session->info.id);
+    bool is_more = PLANT(LOCKS_STAY, false, tree_locks_drop(apply, session->info.id, keeps));
+    row_remove(apply->tree, key_of_nonce(session->opened_by));
     apply->out->session_closed = true;
     return is_more;
 }
@@ -371,10 +316,7 @@ enum err tree_session_close(struct apply *apply, const void *message)
 {
     const Wire__SessionCloseOp *op = message;
     struct tree *tree = apply->tree;
-    struct row_key key = key_of_session(op->session);
     struct session_row session;
-    bool is_more = false;
-    bool keeps_locks = false;
 
     apply->out->session = op->session;
     apply->out->epoch = op->epoch;
@@ -382,29 +324,29 @@ enum err tree_session_close(struct apply *apply, const void *message)
     if (!load_any(tree, op->session, &session)) {
         return ERR_SESSION_EXPIRED;
     }
-    if (PLANT(CLOSE_OLD_EPOCH, false, session.epoch != op->epoch)) {
+    if (PLANT(CLOSE_OLD_EPOCH, false, session.info.epoch != op->epoch)) {
         return ERR_SESSION_MOVED;
     }
-    is_more = drop_ephemerals(apply, &session);
+    bool is_more = drop_ephemerals(apply, &session);
     /* Keep held locks until the nodes are gone, so that the next holder sees none of these nodes. Waiting requests are
      * dropped now. */
-    keeps_locks = is_more && ends_by_parts(tree);
+    bool keeps_locks = is_more && tree->feature_level >= FEATURE_PARTS;
     if (!session.is_ending) {
         is_more = disable_session(apply, &session, keeps_locks) || is_more;
     } else {
-        is_more = tree_locks_drop(apply, session.id, keeps_locks) || is_more;
+        is_more = tree_locks_drop(apply, session.info.id, keeps_locks) || is_more;
     }
     if (is_more) {
         session.is_ending = true;
         store(tree, &session);
-        tree->ending_session = session.id;
+        tree->ending_session = session.info.id;
         return ERR_OK;
     }
-    row_remove(tree, &key);
+    row_remove(tree, key_of(SESSION_ROW, op->session));
     CHECK(tree->session_count > 0);
     tree->session_count--;
-    tree->zookeeper_session_count -= session.in_order ? 1 : 0;
-    if (tree->ending_session == session.id) {
+    tree->zookeeper_session_count -= session.info.in_order ? 1 : 0;
+    if (tree->ending_session == session.info.id) {
         sessions_load(tree); /* Another session may be ending. */
     }
     return ERR_OK;
@@ -417,12 +359,7 @@ bool tree_session_get(struct tree *tree, uint64_t id, struct tree_session *out)
     if (!load(tree, id, &session)) {
         return false;
     }
-    *out = (struct tree_session){.id = session.id,
-                                 .epoch = session.epoch,
-                                 .timeout_ms = session.timeout_ms,
-                                 .in_order = session.in_order,
-                                 .key = session.key,
-                                 .client = session.client};
+    *out = session.info;
     return true;
 }
 
@@ -430,29 +367,21 @@ bool tree_session_get(struct tree *tree, uint64_t id, struct tree_session *out)
 struct owned {
     bool (*each)(void *arg, uint64_t ino);
     void *arg;
-    bool is_end;
 };
 
-static bool list_owned(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                       size_t value_len)
+static bool list_owned(void *arg, const struct row *row)
 {
-    struct owned *owned = arg;
+    const struct owned *owned = arg;
 
-    (void)value;
-    (void)value_len;
-    CHECK_OP(key_len, ==, 17);
-    owned->is_end = owned->each(owned->arg, get_be64(key + 9));
-    return owned->is_end;
+    CHECK_OP(row->key_len, ==, NUMBER_PREFIX_BYTES + 8);
+    return owned->each(owned->arg, get_be64(row->key + NUMBER_PREFIX_BYTES));
 }
 
 bool tree_ephemerals(struct tree *tree, uint64_t session, uint64_t ino,
                      bool (*each)(void *arg, uint64_t ino), void *arg)
 {
-    struct owned owned = {.each = each, .arg = arg, .is_end = true};
-    struct row_key key = key_of_ephemeral(session, ino + 1);
-
-    row_scan(tree, &key, 9, list_owned, &owned);
-    return owned.is_end;
+    return row_scan(tree, key_of_pair(EPHEMERAL_ROW, session, ino + 1), NUMBER_PREFIX_BYTES,
+                    list_owned, &(struct owned){each, arg});
 }
 
 struct listing {
@@ -460,52 +389,39 @@ struct listing {
     void *arg;
 };
 
-static bool list_one(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                     size_t value_len)
+static bool list_one(void *arg, const struct row *row)
 {
     const struct listing *listing = arg;
     struct session_row session;
 
-    CHECK_OP(key_len, ==, 9);
-    decode(value, value_len, get_be64(key + 1), &session);
-    return session.is_ending ||
-           listing->each(listing->arg, &(struct tree_session){.id = session.id,
-                                                              .epoch = session.epoch,
-                                                              .timeout_ms = session.timeout_ms,
-                                                              .in_order = session.in_order,
-                                                              .key = session.key,
-                                                              .client = session.client});
+    CHECK_OP(row->key_len, ==, 9);
+    decode(row->value, row->value_len, get_be64(row->key + 1), &session);
+    return session.is_ending || listing->each(listing->arg, &session.info);
 }
 
 void tree_sessions(struct tree *tree, uint64_t after,
                    bool (*each)(void *arg, const struct tree_session *session), void *arg)
 {
-    struct listing listing = {.each = each, .arg = arg};
-    struct row_key key = key_of_session(after + 1);
-
-    row_scan(tree, &key, 1, list_one, &listing);
+    row_scan(tree, key_of(SESSION_ROW, after + 1), 1, list_one, &(struct listing){each, arg});
 }
 
-static bool count_one(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                      size_t value_len)
+static bool count_one(void *arg, const struct row *row)
 {
     struct tree *tree = arg;
     struct session_row session;
 
-    CHECK_OP(key_len, ==, 9);
-    decode(value, value_len, get_be64(key + 1), &session);
-    tree->zookeeper_session_count += session.in_order ? 1 : 0;
-    tree->ending_session = session.is_ending ? session.id : tree->ending_session;
+    CHECK_OP(row->key_len, ==, 9);
+    decode(row->value, row->value_len, get_be64(row->key + 1), &session);
+    tree->zookeeper_session_count += session.info.in_order ? 1 : 0;
+    tree->ending_session = session.is_ending ? session.info.id : tree->ending_session;
     return true;
 }
 
 void sessions_load(struct tree *tree)
 {
-    struct row_key key = key_of_session(0);
-
     tree->zookeeper_session_count = 0;
     tree->ending_session = 0;
-    row_scan(tree, &key, 1, count_one, tree);
+    row_scan(tree, key_of(SESSION_ROW, 0), 1, count_one, tree);
 }
 
 bool tree_session_ending(struct tree *tree, struct tree_session *out)
@@ -517,7 +433,7 @@ bool tree_session_ending(struct tree *tree, struct tree_session *out)
     }
     CHECK(load_any(tree, tree->ending_session, &session) && session.is_ending);
     *out = (struct tree_session){
-        .id = session.id, .epoch = session.epoch, .in_order = session.in_order};
+        .id = session.info.id, .epoch = session.info.epoch, .in_order = session.info.in_order};
     return true;
 }
 

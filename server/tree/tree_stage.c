@@ -9,22 +9,16 @@
  *   1. A stage has a row exactly while it has parts. A session has a row with its total exactly while it has stages.
  *   2. No part is empty or written twice, so the part count is always right.
  */
-#include <string.h>
-
-#include "common/check.h"
 #include "server/tree/tree_operation.h"
 
-#define STAGE_FORMAT 1u
-#define PART_FORMAT  1u
+#define STAGE_FORMAT    1u
+#define PART_FORMAT     1u
+#define STAGE_ROW_BYTES 33u
 
-enum stage_offset {
-    STAGE_VERSION_OF_FORMAT = 0,
-    STAGE_PART_COUNT = 1,
-    STAGE_HIGHEST = 5,
-    STAGE_ROW_BYTES_SUM = 9,
-    STAGE_END = 17,
-    STAGE_APPEND_BYTES = 25,
-    STAGE_ROW_BYTES = 33,
+static const struct row_field stage_fields[] = {
+    ROW_FIELD(stage, part_count, 4),   ROW_FIELD(stage, highest, 4),
+    ROW_FIELD(stage, row_bytes, 8),    ROW_FIELD(stage, end, 8),
+    ROW_FIELD(stage, append_bytes, 8), {0},
 };
 
 enum part_offset {
@@ -36,25 +30,25 @@ enum part_offset {
 
 /* ---- the summary of a stage ---- */
 
-/* All zeros if there is no such stage. */
+static struct row_key key_of_part(uint64_t session, uint64_t stage, uint32_t part)
+{
+    struct row_key key = key_of_pair(STAGE_ROW, session, stage);
+
+    key_append(&key, part, 4);
+    return key;
+}
+
+/* Loads the summary of a stage. All counts are 0 if there is no such stage. */
 static void stage_load(struct tree *tree, uint64_t session, uint64_t id, struct stage *out)
 {
-    struct row_key key = key_of_stage(session, id);
-    const uint8_t *row = NULL;
+    const struct buffer *row = row_read(tree, key_of_pair(STAGE_ROW, session, id));
 
     *out = (struct stage){.session = session, .id = id};
-    if (!row_get(tree, &key, &tree->scratch.value)) {
-        return;
+    if (row != NULL) {
+        CHECK(row->len == STAGE_ROW_BYTES && row->data[0] == STAGE_FORMAT);
+        fields_decode(stage_fields, row->data + 1, row->len - 1, out);
+        CHECK(out->part_count > 0 && out->part_count - 1 <= out->highest);
     }
-    row = tree->scratch.value.data;
-    CHECK_OP(tree->scratch.value.len, ==, STAGE_ROW_BYTES);
-    CHECK_OP(row[STAGE_VERSION_OF_FORMAT], ==, STAGE_FORMAT);
-    out->part_count = get_be32(row + STAGE_PART_COUNT);
-    out->highest = get_be32(row + STAGE_HIGHEST);
-    out->row_bytes = get_be64(row + STAGE_ROW_BYTES_SUM);
-    out->end = get_be64(row + STAGE_END);
-    out->append_bytes = get_be64(row + STAGE_APPEND_BYTES);
-    CHECK(out->part_count > 0 && out->part_count - 1 <= out->highest);
 }
 
 enum err stage_find(const struct apply *apply, uint64_t id, uint32_t part_count, struct stage *out)
@@ -70,48 +64,13 @@ enum err stage_find(const struct apply *apply, uint64_t id, uint32_t part_count,
 
 static void stage_store(struct tree *tree, const struct stage *stage)
 {
-    struct row_key key = key_of_stage(stage->session, stage->id);
-    uint8_t row[STAGE_ROW_BYTES];
+    uint8_t row[STAGE_ROW_BYTES] = {STAGE_FORMAT};
 
-    row[STAGE_VERSION_OF_FORMAT] = STAGE_FORMAT;
-    put_be32(row + STAGE_PART_COUNT, stage->part_count);
-    put_be32(row + STAGE_HIGHEST, stage->highest);
-    put_be64(row + STAGE_ROW_BYTES_SUM, stage->row_bytes);
-    put_be64(row + STAGE_END, stage->end);
-    put_be64(row + STAGE_APPEND_BYTES, stage->append_bytes);
-    row_put(tree, &key, row, sizeof(row));
-}
-
-static uint64_t staged_load(struct tree *tree, uint64_t session)
-{
-    struct row_key key = key_of_staged(session);
-
-    if (!row_get(tree, &key, &tree->scratch.value)) {
-        return 0;
-    }
-    CHECK_OP(tree->scratch.value.len, ==, 8);
-    return get_be64(tree->scratch.value.data);
-}
-
-static void staged_store(struct tree *tree, uint64_t session, uint64_t bytes)
-{
-    struct row_key key = key_of_staged(session);
-    uint8_t row[8];
-
-    if (bytes == 0) {
-        row_remove(tree, &key);
-        return;
-    }
-    put_be64(row, bytes);
-    row_put(tree, &key, row, sizeof(row));
+    fields_encode(stage_fields, stage, row + 1);
+    row_put(tree, key_of_pair(STAGE_ROW, stage->session, stage->id), row, sizeof(row));
 }
 
 /* ---- parts ---- */
-
-static void append_bytes(struct buffer *row, const void *bytes, size_t len)
-{
-    CHECK(buffer_append(row, bytes, len) == ERR_OK);
-}
 
 /* Encodes the row of a part into tree->scratch.part and updates the stage's totals. */
 static void part_encode(struct tree *tree, const Wire__StageOp *op, struct stage *stage)
@@ -120,8 +79,8 @@ static void part_encode(struct tree *tree, const Wire__StageOp *op, struct stage
     uint32_t count = 0;
 
     buffer_clear(row);
-    CHECK(buffer_append_u8(row, PART_FORMAT) == ERR_OK);
-    CHECK(buffer_append_be32(row, 0) == ERR_OK);
+    append_number(row, PART_FORMAT, 1);
+    append_number(row, 0, 4);
     for (size_t i = 0; i < op->n_ranges; i++) {
         const Wire__Range *range = op->ranges[i];
         uint64_t end = range->offset + range->data.len;
@@ -129,13 +88,13 @@ static void part_encode(struct tree *tree, const Wire__StageOp *op, struct stage
             continue; /* skip empty ranges, as an unstaged patch does */
         }
         count++;
-        CHECK(buffer_append_be64(row, range->offset) == ERR_OK);
-        CHECK(buffer_append_be32(row, (uint32_t)range->data.len) == ERR_OK);
-        append_bytes(row, range->data.data, range->data.len);
-        stage->end = end > stage->end ? end : stage->end;
+        append_number(row, range->offset, 8);
+        append_number(row, (uint32_t)range->data.len, 4);
+        append(row, range->data.data, range->data.len);
+        stage->end = MAX(stage->end, end);
     }
     put_be32(row->data + PART_RANGE_COUNT, count);
-    append_bytes(row, op->append.data, op->append.len);
+    append(row, op->append.data, op->append.len);
     stage->append_bytes += op->append.len;
 }
 
@@ -163,29 +122,27 @@ static enum err add_part(struct apply *apply, const Wire__StageOp *op)
     struct tree *tree = apply->tree;
     struct row_key key = key_of_part(apply->session, op->stage, op->part);
     struct stage stage;
-    uint64_t staged = 0;
-    uint64_t row_bytes = 0;
     enum err err = check_part(op);
 
     if (err != ERR_OK) {
         return err;
     }
-    if (row_get(tree, &key, &tree->scratch.part)) {
+    if (row_get(tree, key, &tree->scratch.part)) {
         return ERR_EXISTS;
     }
     stage_load(tree, apply->session, op->stage, &stage);
-    staged = staged_load(tree, apply->session);
+    uint64_t staged = row_number(tree, key_of(STAGE_ROW, apply->session));
     part_encode(tree, op, &stage);
-    row_bytes = tree->scratch.part.len + STAGE_PART_BYTES;
+    uint64_t row_bytes = tree->scratch.part.len + STAGE_PART_BYTES;
     if (row_bytes > STAGED_BYTES_MAX - staged) {
         return ERR_LIMIT;
     }
     stage.part_count++;
-    stage.highest = op->part > stage.highest ? op->part : stage.highest;
+    stage.highest = MAX(stage.highest, op->part);
     stage.row_bytes += row_bytes;
-    row_put(tree, &key, tree->scratch.part.data, tree->scratch.part.len);
+    row_put(tree, key, tree->scratch.part.data, tree->scratch.part.len);
     stage_store(tree, &stage);
-    staged_store(tree, apply->session, staged + row_bytes);
+    row_put_count(tree, key_of(STAGE_ROW, apply->session), staged + row_bytes);
     return ERR_OK;
 }
 
@@ -195,25 +152,22 @@ static enum err add_part(struct apply *apply, const Wire__StageOp *op)
 static void part_load(struct tree *tree, const struct stage *stage, uint32_t number,
                       uint64_t append_at, struct stage_part *out)
 {
-    struct row_key key = key_of_part(stage->session, stage->id, number);
-    const uint8_t *row = NULL;
     size_t at = PART_RANGES;
 
-    CHECK(row_get(tree, &key, &tree->scratch.part) && tree->scratch.part.len > PART_RANGES);
-    row = tree->scratch.part.data;
+    CHECK(row_get(tree, key_of_part(stage->session, stage->id, number), &tree->scratch.part) &&
+          tree->scratch.part.len > PART_RANGES);
+    const uint8_t *row = tree->scratch.part.data;
     CHECK_OP(row[PART_VERSION_OF_FORMAT], ==, PART_FORMAT);
     *out = (struct stage_part){.from = UINT64_MAX};
     for (uint32_t left = get_be32(row + PART_RANGE_COUNT); left > 0; left--) {
-        uint64_t from = 0;
-        size_t len = 0;
         CHECK_OP(tree->scratch.part.len - at, >=, PART_RANGE_BYTES);
-        from = get_be64(row + at);
-        len = get_be32(row + at + 8);
+        uint64_t from = get_be64(row + at);
+        size_t len = get_be32(row + at + 8);
         at += PART_RANGE_BYTES;
         CHECK_OP(tree->scratch.part.len - at, >=, len);
         at += len;
-        out->from = from < out->from ? from : out->from;
-        out->to = from + len > out->to ? from + len : out->to;
+        out->from = MIN(out->from, from);
+        out->to = MAX(out->to, from + len);
     }
     out->append_at = append_at;
     out->append_to = append_at + (tree->scratch.part.len - at);
@@ -264,104 +218,59 @@ void stage_patch(const struct stage *stage, struct data_patch *patch,
 struct node_name stage_bytes(struct tree *tree, const struct stage *stage, uint32_t number)
 {
     struct stage_part part;
-    size_t len = 0;
 
     part_load(tree, stage, number, /* append_at */ 0, &part);
-    len = (size_t)part.append_to;
-    return (struct node_name){.len = len,
-                              .bytes = tree->scratch.part.data + tree->scratch.part.len - len};
+    size_t len = (size_t)part.append_to;
+    return name_of(tree->scratch.part.data + tree->scratch.part.len - len, len);
 }
 
 /* ---- removal ---- */
 
-static bool gather_key(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                       size_t value_len)
-{
-    uint8_t len = (uint8_t)key_len;
-
-    (void)value;
-    (void)value_len;
-    append_bytes(arg, &len, sizeof(len));
-    append_bytes(arg, key, key_len);
-    return true;
-}
-
-/* Removes all rows that begin with this key. */
-static void remove_below(struct tree *tree, const struct row_key *prefix)
-{
-    struct buffer *keys = &tree->scratch.list;
-
-    buffer_clear(keys);
-    row_scan(tree, prefix, prefix->len, gather_key, keys);
-    for (size_t at = 0; at < keys->len; at += 1u + keys->data[at]) {
-        struct row_key key = {.len = keys->data[at]};
-        CHECK(key.len <= ROW_HEAD_BYTES);
-        memcpy(key.bytes, keys->data + at + 1, key.len);
-        row_remove(tree, &key);
-    }
-}
-
 /* Removes the rows of one stage. */
 static void remove_stage(struct tree *tree, const struct stage *stage)
 {
-    struct row_key key = key_of_stage(stage->session, stage->id);
+    struct row_key key = key_of_pair(STAGE_ROW, stage->session, stage->id);
 
     if (stage->highest != stage->part_count - 1) {
-        remove_below(tree, &key);
+        row_remove_prefix(tree, key);
         return;
     }
     /* The stage is complete, so its keys are known. A scan would read all its data again. */
-    row_remove(tree, &key);
+    row_remove(tree, key);
     for (uint32_t i = 0; i < stage->part_count; i++) {
         key = key_of_part(stage->session, stage->id, i);
-        row_remove(tree, &key);
+        row_remove(tree, key);
     }
 }
 
 void stage_drop(struct tree *tree, const struct stage *stage)
 {
-    uint64_t staged = 0;
-
-    if (stage->part_count == 0) {
-        return;
+    if (stage->part_count != 0) {
+        remove_stage(tree, stage);
+        row_add_count(tree, key_of(STAGE_ROW, stage->session), -(int64_t)stage->row_bytes);
     }
-    staged = staged_load(tree, stage->session);
-    CHECK_OP(staged, >=, stage->row_bytes);
-    remove_stage(tree, stage);
-    staged_store(tree, stage->session, staged - stage->row_bytes);
-}
-
-static bool take_stage(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                       size_t value_len)
-{
-    (void)value;
-    (void)value_len;
-    CHECK_OP(key_len, ==, 17);
-    *(uint64_t *)arg = get_be64(key + 9);
-    return false;
 }
 
 /* The id of the session's next stage after `id`; 0: there is none. */
 static uint64_t next_stage(struct tree *tree, uint64_t session, uint64_t id)
 {
-    struct row_key key = key_of_stage(session, id + 1);
-    uint64_t next = 0;
+    struct buffer *ids = &tree->scratch.value;
 
-    if (id != UINT64_MAX) {
-        row_scan(tree, &key, 9, take_stage, &next);
+    if (id == UINT64_MAX) {
+        return 0;
     }
-    return next;
+    row_scan_numbers(tree, key_of_pair(STAGE_ROW, session, id + 1), 1, ids);
+    return ids->len != 0 ? get_be64(ids->data) : 0;
 }
 
 void tree_stages_drop(struct tree *tree, uint64_t session)
 {
-    struct row_key key = key_of_staged(session);
     struct stage stage;
 
-    if (staged_load(tree, session) == 0) {
+    if (row_number(tree, key_of(STAGE_ROW, session)) == 0) {
         return;
     }
-    row_remove(tree, &key);
+    row_remove(tree, key_of(STAGE_ROW, session));
     for (uint64_t id = next_stage(tree, session, 0); id != 0; id = next_stage(tree, session, id)) {
         stage_load(tree, session, id, &stage);
         remove_stage(tree, &stage);

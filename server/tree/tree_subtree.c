@@ -14,9 +14,7 @@
  *   1. A batch that has removed a node succeeds. If it stopped at a refusal, the next batch returns the error.
  *   2. The cursor only changes the order: a scan that finds nothing after the cursor starts again at the first child.
  */
-#include "server/tree/tree_subtree.h"
-
-#include "common/check.h"
+#include "server/tree/tree_operation.h"
 
 #define COUNT_BYTES     8u
 #define CURSOR_BYTES    16u /* bytes per directory */
@@ -59,9 +57,7 @@ static struct place *load(const struct removal *removal, uint64_t ino)
 {
     struct place *at = &removal->apply->tree->scratch.at;
 
-    place_init(at);
-    at->has_node = node_load(removal->apply->tree, ino, at->node);
-    CHECK(at->has_node);
+    CHECK(place_load(removal->apply->tree, ino, at));
     return at;
 }
 
@@ -75,8 +71,7 @@ static void cursor_load(struct removal *removal)
 
     (void)tree_answer_find(apply->tree, apply->session, apply->out->sequence - 1, &saved, &found);
     if (found && saved.err == ERR_OK && saved.note.len > COUNT_BYTES) {
-        CHECK(buffer_append(&removal->cursor, saved.note.bytes + COUNT_BYTES,
-                            saved.note.len - COUNT_BYTES) == ERR_OK);
+        append(&removal->cursor, saved.note.bytes + COUNT_BYTES, saved.note.len - COUNT_BYTES);
     }
 }
 
@@ -95,16 +90,15 @@ static void note_write(const struct removal *removal, enum err err)
     struct apply *apply = removal->apply;
     struct buffer note = {0};
 
-    CHECK(buffer_append_be64(&note, removal->nodes) == ERR_OK);
+    append_number(&note, removal->nodes, 8);
     if (err != ERR_OK) {
-        CHECK(buffer_append(&note, removal->path.data, removal->path.len) == ERR_OK);
+        append(&note, removal->path.data, removal->path.len);
     }
     for (size_t i = 0; removal->nodes != 0 && i < depth_of(removal); i++) {
-        CHECK(buffer_append_be64(&note, level_at(removal, i)->ino) == ERR_OK);
-        CHECK(buffer_append_be64(&note, level_at(removal, i)->cookie) == ERR_OK);
+        append_number(&note, level_at(removal, i)->ino, 8);
+        append_number(&note, level_at(removal, i)->cookie, 8);
     }
-    apply->note =
-        tree_event_name(apply->tree, (struct node_name){.len = note.len, .bytes = note.data});
+    apply->note = tree_event_name(apply->tree, name_of(note.data, note.len));
     subtree_note_read(apply->note, apply->out);
     buffer_done(&note);
 }
@@ -114,8 +108,7 @@ void subtree_note_read(struct node_name note, struct tree_result *out)
     CHECK_OP(note.len, >=, COUNT_BYTES);
     out->removed_nodes = get_be64(note.bytes);
     if (out->removed_nodes == 0) {
-        out->name =
-            (struct node_name){.len = note.len - COUNT_BYTES, .bytes = note.bytes + COUNT_BYTES};
+        out->name = name_of(note.bytes + COUNT_BYTES, note.len - COUNT_BYTES);
     }
 }
 
@@ -127,70 +120,54 @@ struct scan {
 };
 
 /* Stops after a child that has children: the removal descends there. */
-static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                   size_t value_len)
+static bool gather(void *arg, const struct row *row)
 {
     struct scan *scan = arg;
-    struct node_attr attr = {.children = 0};
-    struct link_row link;
-    size_t name_len = 0;
-    const uint8_t *name = key_name(key, key_len, &name_len);
+    struct child child = child_of(row);
+    struct node_name name = row_name(row);
 
-    if (!link_row_decode(value, value_len, &link)) {
-        node_attr_decode(value, value_len, ROOT_INO, &attr);
-    }
-    CHECK(buffer_append_be64(scan->children, key_cookie(key, key_len)) == ERR_OK);
-    CHECK(buffer_append_be64(scan->children, name_len) == ERR_OK);
-    CHECK(buffer_append(scan->children, name, name_len) == ERR_OK);
-    return --scan->left > 0 && attr.children == 0;
+    append_number(scan->children, child.cookie, 8);
+    append_number(scan->children, name.len, 8);
+    append(scan->children, name.bytes, name.len);
+    return --scan->left > 0 && !child.has_children;
 }
 
 /* Collects at least one of the `count` children of the deepest directory. */
 static void scan_children(struct removal *removal, uint64_t count)
 {
     const struct level *level = deepest(removal);
-    uint64_t room = REMOVE_NODES_MAX - removal->work;
-    struct scan scan = {.children = &removal->children, .left = count < room ? count : room};
-    struct row_key from = key_of_children(level->ino, level->cookie);
+    struct scan scan = {.children = &removal->children,
+                        .left = MIN(count, REMOVE_NODES_MAX - removal->work)};
 
     buffer_clear(&removal->children);
-    row_scan(removal->apply->tree, &from, 9, gather, &scan);
+    row_scan_children(removal->apply->tree, level->ino, level->cookie, gather, &scan);
     if (removal->children.len == 0) {
-        from = key_of_children(level->ino, 0);
-        row_scan(removal->apply->tree, &from, 9, gather, &scan);
+        row_scan_children(removal->apply->tree, level->ino, 0, gather, &scan);
     }
     CHECK(removal->children.len != 0);
 }
 
 /* ---- removing ---- */
 
-static enum err check_drop(const struct apply *apply, const struct place *at)
-{
-    const struct node_attr *attr = &at->node->attr;
-    enum err err = access_check_removal(apply->tree, &at->parent->attr, attr, &apply->who);
-
-    if (err != ERR_OK) {
-        return err;
-    }
-    if (tree_scope_is_top(apply->tree, apply->who.key, attr->ino)) {
-        return ERR_ACCESS;
-    }
-    return history_check_removal(apply->tree, attr->ino);
-}
-
 static enum err drop(struct removal *removal, struct place *at)
 {
     struct apply *apply = removal->apply;
-    enum err err = check_drop(apply, at);
+    const struct node_attr *attr = &at->node->attr;
 
-    if (err != ERR_OK) {
-        return err;
+    place_load_parent(apply->tree, at);
+    enum err err = access_check_removal(apply->tree, &at->parent->attr, attr, &apply->who);
+    if (err == ERR_OK) {
+        err = tree_scope_is_top(apply->tree, apply->who.key, attr->ino)
+                  ? ERR_ACCESS
+                  : history_check_removal(apply->tree, attr->ino);
     }
-    removal->work +=
-        1 + at->node->attr.data_bytes / DATA_CHUNK_BYTES + depth_of(removal) / LEVELS_PER_WORK;
-    removal->nodes++;
-    tree_dir_drop(apply, at->node, at->parent);
-    return ERR_OK;
+    if (err == ERR_OK) {
+        removal->work +=
+            1 + attr->data_bytes / DATA_CHUNK_BYTES + depth_of(removal) / LEVELS_PER_WORK;
+        removal->nodes++;
+        tree_dir_drop(apply, at);
+    }
+    return err;
 }
 
 static enum err descend(struct removal *removal, const struct node_attr *dir)
@@ -207,7 +184,7 @@ static enum err descend(struct removal *removal, const struct node_attr *dir)
         err = ERR_NAME_TOO_LONG; /* bounds the depth, and so the work of one entry */
     }
     if (err == ERR_OK) {
-        CHECK(buffer_append(&removal->levels, &level, sizeof(level)) == ERR_OK);
+        append(&removal->levels, &level, sizeof(level));
     }
     return err;
 }
@@ -217,12 +194,11 @@ static enum err take_child(struct removal *removal, struct node_name name)
 {
     struct apply *apply = removal->apply;
     struct place *at = load(removal, deepest(removal)->ino);
-    enum err err = ERR_OK;
 
     removal->path.len = deepest(removal)->path_len;
-    CHECK(buffer_append_u8(&removal->path, '/') == ERR_OK);
-    CHECK(buffer_append(&removal->path, name.bytes, name.len) == ERR_OK);
-    err = place_step(apply->tree, &apply->who, at, name.bytes, name.len);
+    append_number(&removal->path, '/', 1);
+    append(&removal->path, name.bytes, name.len);
+    enum err err = place_step(apply->tree, &apply->who, at, name);
     if (err != ERR_OK) {
         return err;
     }
@@ -260,7 +236,6 @@ static enum err empty_top(struct removal *removal)
         removal->path.len = deepest(removal)->path_len;
         removal->levels.len -= sizeof(struct level);
         if (depth_of(removal) > 0) {
-            place_load_parent(removal->apply->tree, at);
             err = drop(removal, at);
         }
     }
@@ -286,7 +261,6 @@ static enum err remove_batch(struct removal *removal, const struct tree_address 
     if (err != ERR_OK || at->node->attr.ino == ROOT_INO) {
         return err;
     }
-    place_load_parent(apply->tree, at);
     err = drop(removal, at);
     if (err == ERR_OK) {
         apply->out->ino = at->node->attr.ino;
@@ -299,13 +273,12 @@ enum err subtree_remove(struct apply *apply, const Wire__Address *at)
 {
     struct removal removal = {.apply = apply};
     struct tree_address top = address_from_wire(at);
-    enum err err = ERR_OK;
 
     if (apply->who.zookeeper_len != 0) {
         return ERR_UNSUPPORTED; /* ZooKeeper has no such request, so ACLs are not checked here. */
     }
     cursor_load(&removal);
-    err = remove_batch(&removal, &top);
+    enum err err = remove_batch(&removal, &top);
     if (removal.nodes != 0) {
         err = ERR_OK;
     }

@@ -8,11 +8,6 @@
  *
  * Invariant: a node has the row exactly while has_xattrs is set.
  */
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/check.h"
-#include "common/version.h"
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_posix_acl.h"
 
@@ -24,63 +19,55 @@ enum xattrs_offset {
     XATTR_HEAD_BYTES = 6, /* size of the two lengths */
 };
 
-#define SPACE          "user."
-#define SPACE_LEN      (sizeof(SPACE) - 1)
-#define SPACE_OWN      "user.znode" /* reserved for the mount's own attributes */
-#define SPACE_OWN_LEN  (sizeof(SPACE_OWN) - 1)
-#define NAME_BYTES_MIN (SPACE_LEN + 1)
+#define SPACE         "user."
+#define SPACE_LEN     (sizeof(SPACE) - 1)
+#define SPACE_OWN     "user.znode" /* reserved for the mount's own attributes */
+#define SPACE_OWN_LEN (sizeof(SPACE_OWN) - 1)
 
 #define SPACE_SECURITY  "security."
 #define SPACE_TRUSTED   "trusted." /* seen by root alone */
 #define NAME_CAPABILITY "security.capability"
 
 struct xattr {
-    const uint8_t *name;
-    size_t name_len;
-    const uint8_t *value;
-    size_t value_len;
+    struct node_name name;
+    struct node_name value;
 };
 
 /* The next attribute of a row; false at its end. */
 static bool next(const struct buffer *row, size_t *at, struct xattr *out)
 {
-    const uint8_t *from = row->data + *at;
-
-    if (*at == row->len) {
+    if (*at >= row->len) {
         return false;
     }
+    const uint8_t *from = row->data + *at;
     CHECK_OP(row->len - *at, >=, XATTR_HEAD_BYTES);
-    out->name_len = get_be16(from);
-    out->value_len = get_be32(from + 2);
-    out->name = from + XATTR_HEAD_BYTES;
-    out->value = out->name + out->name_len;
-    CHECK_OP(row->len - *at - XATTR_HEAD_BYTES, >=, out->name_len + out->value_len);
-    *at += XATTR_HEAD_BYTES + out->name_len + out->value_len;
+    out->name = name_of(from + XATTR_HEAD_BYTES, get_be16(from));
+    out->value = name_of(out->name.bytes + out->name.len, get_be32(from + 2));
+    *at += XATTR_HEAD_BYTES + out->name.len + out->value.len;
+    CHECK_OP(*at, <=, row->len);
     return true;
 }
 
 /* Loads the node's row into tree->scratch.large, which is empty if there is none. */
 static void load(struct tree *tree, const struct node_attr *attr)
 {
-    struct row_key key = key_of_xattrs(attr->ino);
-
     if (!attr->has_xattrs) {
         buffer_clear(&tree->scratch.large);
         return;
     }
-    CHECK(past_row_get(tree, attr, &key, &tree->scratch.large));
+    CHECK(past_row_get(tree, attr, key_of(XATTRS_ROW, attr->ino), &tree->scratch.large));
     CHECK_OP(tree->scratch.large.len, >, XATTRS_FIRST);
     CHECK_OP(tree->scratch.large.data[XATTRS_VERSION_OF_FORMAT], ==, XATTRS_FORMAT);
 }
 
 static bool is_named(const struct xattr *xattr, const char *name)
 {
-    return xattr->name_len == strlen(name) && memcmp(xattr->name, name, xattr->name_len) == 0;
+    return name_equals(xattr->name, name_of(name, strlen(name)));
 }
 
 static bool is_in_space(const struct xattr *xattr, const char *space)
 {
-    return xattr->name_len > strlen(space) && memcmp(xattr->name, space, strlen(space)) == 0;
+    return xattr->name.len > strlen(space) && memcmp(xattr->name.bytes, space, strlen(space)) == 0;
 }
 
 static bool is_acl(const struct xattr *xattr)
@@ -101,8 +88,8 @@ static bool is_shown(const struct node_attr *attr, const struct xattr *xattr, en
 static void refresh(struct tree *tree, const struct node_attr *attr, const struct xattr *xattr)
 {
     if (is_named(xattr, POSIX_ACL_ACCESS)) {
-        posix_acl_show(tree->scratch.large.data + (xattr->value - tree->scratch.large.data),
-                       xattr->value_len, attr->mode,
+        posix_acl_show(tree->scratch.large.data + (xattr->value.bytes - tree->scratch.large.data),
+                       xattr->value.len, attr->mode,
                        attr->kind == NODE_PLAIN && node_shows_as_dir(attr));
     }
 }
@@ -114,10 +101,10 @@ void xattrs_each(struct tree *tree, const struct node_attr *attr, enum xattr_vie
     struct xattr xattr;
 
     load(tree, attr);
-    while (tree->scratch.large.len != 0 && next(&tree->scratch.large, &at, &xattr)) {
+    while (next(&tree->scratch.large, &at, &xattr)) {
         refresh(tree, attr, &xattr);
         if (is_shown(attr, &xattr, view)) {
-            each(arg, xattr.name, xattr.name_len, xattr.value, xattr.value_len);
+            each(arg, xattr.name.bytes, xattr.name.len, xattr.value.bytes, xattr.value.len);
         }
     }
 }
@@ -130,10 +117,10 @@ bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name
 
     buffer_clear(out);
     load(tree, attr);
-    while (tree->scratch.large.len != 0 && next(&tree->scratch.large, &at, &xattr)) {
+    while (next(&tree->scratch.large, &at, &xattr)) {
         if (is_named(&xattr, name)) {
             refresh(tree, attr, &xattr);
-            CHECK(buffer_append(out, xattr.value, xattr.value_len) == ERR_OK);
+            append(out, xattr.value.bytes, xattr.value.len);
             return true;
         }
     }
@@ -142,21 +129,7 @@ bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name
 
 static int compare(const struct xattr *a, const struct xattr *b)
 {
-    size_t len = a->name_len < b->name_len ? a->name_len : b->name_len;
-    int order = memcmp(a->name, b->name, len);
-
-    if (order != 0) {
-        return order;
-    }
-    return (a->name_len > b->name_len) - (a->name_len < b->name_len);
-}
-
-static void add(struct buffer *row, const struct xattr *xattr)
-{
-    CHECK(buffer_append_be16(row, (uint16_t)xattr->name_len) == ERR_OK);
-    CHECK(buffer_append_be32(row, (uint32_t)xattr->value_len) == ERR_OK);
-    CHECK(buffer_append(row, xattr->name, xattr->name_len) == ERR_OK);
-    CHECK(buffer_append(row, xattr->value, xattr->value_len) == ERR_OK);
+    return omap_compare(a->name.bytes, a->name.len, b->name.bytes, b->name.len);
 }
 
 /* Summary of a rewritten row. */
@@ -168,13 +141,17 @@ struct change {
 
 static void add_counted(struct buffer *row, const struct xattr *xattr, struct change *change)
 {
-    add(row, xattr);
+    append_number(row, xattr->name.len, 2);
+    append_number(row, xattr->value.len, 4);
+    append(row, xattr->name.bytes, xattr->name.len);
+    append(row, xattr->value.bytes, xattr->value.len);
     change->count++;
-    change->bytes += xattr->name_len + xattr->value_len;
+    change->bytes += xattr->name.len + xattr->value.len;
 }
 
-/* Copies the row from tree->scratch.large to tree->scratch.data, setting or removing one attribute. */
-static struct change merge(struct tree *tree, const struct xattr *new, bool remove)
+/* Copies the node's row to tree->scratch.data, setting or removing one attribute. */
+static struct change merge(struct tree *tree, const struct node_attr *attr, const struct xattr *new,
+                           bool remove)
 {
     struct change change = {.was_there = false};
     struct buffer *row = &tree->scratch.data;
@@ -182,9 +159,10 @@ static struct change merge(struct tree *tree, const struct xattr *new, bool remo
     struct xattr old;
     bool is_placed = remove;
 
+    load(tree, attr);
     buffer_clear(row);
-    CHECK(buffer_append_u8(row, XATTRS_FORMAT) == ERR_OK);
-    while (tree->scratch.large.len != 0 && next(&tree->scratch.large, &at, &old)) {
+    append_number(row, XATTRS_FORMAT, 1);
+    while (next(&tree->scratch.large, &at, &old)) {
         int order = compare(&old, new);
         change.was_there = change.was_there || order == 0;
         if (!is_placed && order >= 0) {
@@ -204,13 +182,13 @@ static struct change merge(struct tree *tree, const struct xattr *new, bool remo
 /* Stores the row that merge() built. The caller must call node_store. */
 static void replace(struct tree *tree, struct node_attr *attr, size_t count)
 {
-    struct row_key key = key_of_xattrs(attr->ino);
+    struct row_key key = key_of(XATTRS_ROW, attr->ino);
 
-    past_keep(tree, attr, &key);
+    past_keep(tree, attr, key);
     if (count != 0) {
-        row_put(tree, &key, tree->scratch.data.data, tree->scratch.data.len);
+        row_put(tree, key, tree->scratch.data.data, tree->scratch.data.len);
     } else {
-        row_remove(tree, &key);
+        row_remove(tree, key);
     }
     attr->has_xattrs = count != 0;
 }
@@ -219,29 +197,21 @@ static void replace(struct tree *tree, struct node_attr *attr, size_t count)
 
 void xattr_drop_capability(struct tree *tree, struct node_attr *attr)
 {
-    const struct xattr capability = {.name = (const uint8_t *)NAME_CAPABILITY,
-                                     .name_len = strlen(NAME_CAPABILITY)};
-    struct change change;
-
     if (attr->has_xattrs) {
-        load(tree, attr);
-        change = merge(tree, &capability, /* remove */ true);
+        const struct xattr capability = {.name = name_of(NAME_CAPABILITY, strlen(NAME_CAPABILITY))};
+        struct change change = merge(tree, attr, &capability, /* remove */ true);
         if (change.was_there) {
             replace(tree, attr, change.count);
         }
     }
 }
 
-static void give(struct tree *tree, struct node_attr *attr, const char *name,
-                 const struct buffer *value)
+static void set_named(struct tree *tree, struct node_attr *attr, const char *name,
+                      const uint8_t *value, size_t len)
 {
-    const struct xattr new = {.name = (const uint8_t *)name,
-                              .name_len = strlen(name),
-                              .value = value->data,
-                              .value_len = value->len};
+    const struct xattr new = {name_of(name, strlen(name)), name_of(value, len)};
 
-    load(tree, attr);
-    replace(tree, attr, merge(tree, &new, /* remove */ false).count);
+    replace(tree, attr, merge(tree, attr, &new, /* remove */ false).count);
 }
 
 void xattr_give_acl(struct tree *tree, struct node_attr *attr, const uint8_t *acl, size_t len)
@@ -250,9 +220,7 @@ void xattr_give_acl(struct tree *tree, struct node_attr *attr, const uint8_t *ac
 
     (void)posix_acl_mode(acl, len, &has_more);
     if (has_more) {
-        buffer_clear(&tree->scratch.acl);
-        CHECK(buffer_append(&tree->scratch.acl, acl, len) == ERR_OK);
-        give(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl);
+        set_named(tree, attr, POSIX_ACL_ACCESS, acl, len);
     }
 }
 
@@ -260,20 +228,19 @@ void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t 
                        struct node_attr *attr)
 {
     const struct buffer *acl = &tree->scratch.acl;
-    uint32_t permissions = 0;
     bool has_more = false;
 
     if (attr->kind == NODE_SYMLINK ||
         !xattr_get(tree, dir, POSIX_ACL_DEFAULT, &tree->scratch.acl)) {
         return;
     }
-    permissions = posix_acl_mode(acl->data, acl->len, &has_more);
+    uint32_t permissions = posix_acl_mode(acl->data, acl->len, &has_more);
     attr->mode = (attr->mode | umasked) & (permissions | ~MODE_PERMISSIONS);
     if (has_more) {
-        give(tree, attr, POSIX_ACL_ACCESS, acl);
+        set_named(tree, attr, POSIX_ACL_ACCESS, acl->data, acl->len);
     }
     if (node_may_have_children(attr)) {
-        give(tree, attr, POSIX_ACL_DEFAULT, acl);
+        set_named(tree, attr, POSIX_ACL_DEFAULT, acl->data, acl->len);
     }
 }
 
@@ -300,16 +267,17 @@ static enum err check_acl(const struct apply *apply, const struct node_attr *att
     if (!remove && is_named(new, POSIX_ACL_DEFAULT) && !node_shows_as_dir(attr)) {
         return ERR_ACCESS;
     }
-    return remove || posix_acl_is_valid(new->value, new->value_len) ? ERR_OK : ERR_ACL_INVALID;
+    return remove || posix_acl_is_valid(new->value.bytes, new->value.len) ? ERR_OK
+                                                                          : ERR_ACL_INVALID;
 }
 
 static bool name_is_valid(const struct xattr *xattr)
 {
-    bool is_own =
-        xattr->name_len >= SPACE_OWN_LEN && memcmp(xattr->name, SPACE_OWN, SPACE_OWN_LEN) == 0;
+    bool is_own = xattr->name.len >= SPACE_OWN_LEN &&
+                  memcmp(xattr->name.bytes, SPACE_OWN, SPACE_OWN_LEN) == 0;
 
-    return !is_own && xattr->name_len <= SPACE_LEN + XATTR_NAME_BYTES_MAX &&
-           (xattr->name_len == 0 || memchr(xattr->name, '\0', xattr->name_len) == NULL);
+    return !is_own && xattr->name.len <= SPACE_LEN + XATTR_NAME_BYTES_MAX &&
+           (xattr->name.len == 0 || memchr(xattr->name.bytes, '\0', xattr->name.len) == NULL);
 }
 
 static bool is_of_root(const struct xattr *xattr)
@@ -336,8 +304,8 @@ static enum err check(const struct apply *apply, const struct node_attr *attr,
 }
 
 /* Sets the mode from a new ACL. */
-static void take_mode(const struct apply *apply, struct node_attr *attr, uint32_t permissions,
-                      bool kill_sgid)
+static void set_mode_from_acl(const struct apply *apply, struct node_attr *attr,
+                              uint32_t permissions, bool kill_sgid)
 {
     attr->mode = (attr->mode & ~MODE_PERMISSIONS) | permissions;
     attr_note_rights(apply->tree, attr, RIGHTS_SET_MODE);
@@ -346,30 +314,11 @@ static void take_mode(const struct apply *apply, struct node_attr *attr, uint32_
     }
 }
 
-static void changed(struct apply *apply, struct node *node, bool sets_acl)
-{
-    size_t first_change = apply->tree->output.change_count;
-
-    node->attr.ctime_ns = apply->now_ns;
-    node->attr.azxid = apply->zxid;
-    node_store(apply->tree, node);
-    tree_event_add_each(apply, CHANGE_ATTR, node, /* truncated */ false);
-    for (size_t i = first_change; i < apply->tree->output.change_count; i++) {
-        apply->tree->output.changes[i].only_xattr = !sets_acl;
-    }
-    apply->out->ino = node->attr.ino;
-    apply->out->has_attr = true;
-    apply->out->attr = node->attr;
-}
-
 /* ---- attributes of a new file ---- */
 
 static struct xattr xattr_of(const Wire__XattrOp *op)
 {
-    return (struct xattr){.name = op->name.data,
-                          .name_len = op->name.len,
-                          .value = op->value.data,
-                          .value_len = op->value.len};
+    return (struct xattr){name_from_wire(op->name), name_from_wire(op->value)};
 }
 
 bool xattrs_are_valid(Wire__XattrOp *const *ops, size_t count)
@@ -378,7 +327,7 @@ bool xattrs_are_valid(Wire__XattrOp *const *ops, size_t count)
 
     for (size_t i = 0; i < count; i++) {
         const struct xattr new = xattr_of(ops[i]);
-        bytes += new.name_len + new.value_len;
+        bytes += new.name.len + new.value.len;
         if (!(is_in_space(&new, SPACE) || is_of_root(&new)) || !name_is_valid(&new) ||
             bytes > XATTRS_BYTES_MAX) {
             return false;
@@ -427,7 +376,7 @@ static size_t merge_given(struct tree *tree, Wire__XattrOp *const *ops, size_t c
     }
     qsort(given, count, sizeof(*given), compare_given);
     buffer_clear(&tree->scratch.data);
-    CHECK(buffer_append_u8(&tree->scratch.data, XATTRS_FORMAT) == ERR_OK);
+    append_number(&tree->scratch.data, XATTRS_FORMAT, 1);
     for (size_t i = 0; i < count; i++) {
         if (i + 1 == count || compare(&given[i].xattr, &given[i + 1].xattr) != 0) {
             add_counted(&tree->scratch.data, &given[i].xattr, &change);
@@ -447,8 +396,7 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
     /* Below FEATURE_LARGE each attribute is a separate row write, and the digest depends on that. */
     for (size_t i = 0; i < count; i++) {
         const struct xattr new = xattr_of(ops[i]);
-        load(tree, &node->attr);
-        replace(tree, &node->attr, merge(tree, &new, /* remove */ false).count);
+        replace(tree, &node->attr, merge(tree, &node->attr, &new, /* remove */ false).count);
     }
 }
 
@@ -467,13 +415,11 @@ enum err tree_xattr_set(struct apply *apply, const void *message)
     const Wire__XattrOp *op = message;
     struct tree *tree = apply->tree;
     struct place *at = &tree->scratch.at;
-    struct tree_address address = address_from_wire(op->at);
     struct xattr new = xattr_of(op);
     bool sets_mode = !op->remove && is_named(&new, POSIX_ACL_ACCESS);
     bool is_stored = !op->remove;
     uint32_t permissions = 0;
-    struct change change;
-    enum err err = place_find(tree, &address, &apply->who, at);
+    enum err err = place_find_wire(apply, op->at, at);
 
     if (err != ERR_OK) {
         return err;
@@ -485,8 +431,7 @@ enum err tree_xattr_set(struct apply *apply, const void *message)
     if (sets_mode) { /* an ACL that the mode can express is not stored */
         permissions = posix_acl_mode(op->value.data, op->value.len, &is_stored);
     }
-    load(tree, &at->node->attr);
-    change = merge(tree, &new, !is_stored);
+    struct change change = merge(tree, &at->node->attr, &new, !is_stored);
     if (op->create && change.was_there) {
         return ERR_EXISTS;
     }
@@ -500,8 +445,13 @@ enum err tree_xattr_set(struct apply *apply, const void *message)
         replace(tree, &at->node->attr, change.count);
     }
     if (sets_mode) {
-        take_mode(apply, &at->node->attr, permissions, op->kill_sgid);
+        set_mode_from_acl(apply, &at->node->attr, permissions, op->kill_sgid);
     }
-    changed(apply, at->node, is_acl(&new));
+    size_t first_change = tree->output.change_count;
+    at->node->attr.ctime_ns = apply->now_ns;
+    attr_commit(apply, at->node);
+    for (size_t i = first_change; i < tree->output.change_count; i++) {
+        tree->output.changes[i].only_xattr = !is_acl(&new);
+    }
     return ERR_OK;
 }

@@ -18,10 +18,7 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
-#include "common/check.h"
-#include "common/version.h"
 #include "server/tree/tree_internal.h"
 
 static const struct node_name limits_name = {.len = 16,
@@ -44,9 +41,9 @@ static void find_root(struct tree *tree)
     struct node *node = &tree->scratch.walker;
 
     *places = (struct tree_zk_quota){.is_known = true};
-    if (node_load_child(tree, ROOT_INO, (const uint8_t *)"zookeeper", 9, node)) {
+    if (node_load_child(tree, ROOT_INO, name_of("zookeeper", 9), node)) {
         places->zookeeper = node->attr.ino;
-        if (node_load_child(tree, places->zookeeper, (const uint8_t *)"quota", 5, node)) {
+        if (node_load_child(tree, places->zookeeper, name_of("quota", 5), node)) {
             places->quota = node->attr.ino;
             places->root = node->attr.children != 0 ? node->attr.ino : 0;
         }
@@ -76,24 +73,23 @@ void zk_quota_names_changed(struct tree *tree, uint64_t dir)
 
 /* ---- the names on the way to a node ---- */
 
-static void push(struct tree *tree, const void *name, size_t len)
+static void push(struct tree *tree, struct node_name name)
 {
-    CHECK(buffer_append(&tree->zk_quota_memory.names, name, len) == ERR_OK);
-    CHECK(buffer_append_be16(&tree->zk_quota_memory.names, (uint16_t)len) == ERR_OK);
+    append(&tree->zk_quota_memory.names, name.bytes, name.len);
+    append_number(&tree->zk_quota_memory.names, name.len, 2);
 }
 
 /* The name that was pushed last; valid until the next push. */
-static bool pop(struct tree *tree, const uint8_t **out, size_t *out_len)
+static bool pop(struct tree *tree, struct node_name *out)
 {
     struct buffer *names = &tree->zk_quota_memory.names;
 
     if (names->len == 0) {
         return false;
     }
-    names->len -= 2;
-    *out_len = get_be16(names->data + names->len);
-    names->len -= *out_len;
-    *out = names->data + names->len;
+    size_t len = get_be16(names->data + names->len - 2);
+    names->len -= len + 2;
+    *out = name_of(names->data + names->len, len);
     return true;
 }
 
@@ -101,26 +97,19 @@ static bool pop(struct tree *tree, const uint8_t **out, size_t *out_len)
 static bool push_path(struct tree *tree, uint64_t ino, uint64_t top)
 {
     for (uint64_t steps = 0; ino != top; steps++) {
-        struct row_key key = key_of_path(ino);
+        const struct buffer *row = ino != ROOT_INO ? row_read(tree, key_of(PATH_ROW, ino)) : NULL;
+        struct node_name name;
         CHECK_OP(steps, <=, tree->node_count);
-        if (ino == ROOT_INO || !row_get(tree, &key, &tree->scratch.value)) {
+        if (row == NULL) {
             return false;
         }
-        CHECK(tree->scratch.value.len > 8);
-        push(tree, tree->scratch.value.data + 8, tree->scratch.value.len - 8);
-        ino = get_be64(tree->scratch.value.data);
+        ino = path_row_decode(row, &name);
+        push(tree, name);
     }
     return true;
 }
 
 /* ---- the quota of a place ---- */
-
-static bool has_limits(struct tree *tree, const struct node_attr *attr)
-{
-    struct row_key key = key_of_child(attr->ino, limits_name.bytes, limits_name.len);
-
-    return attr->children != 0 && row_get(tree, &key, &tree->scratch.value);
-}
 
 /* Returns the directory of the deepest quota that covers a place; 0: there is none. Sets *out_is_whole if the whole
  * path exists below /zookeeper/quota, so that there may be quotas below the place too. */
@@ -129,22 +118,23 @@ static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, boo
     struct node *node = &tree->scratch.walker;
     uint64_t at = root_of(tree);
     uint64_t found = 0;
-    const uint8_t *next = NULL;
-    size_t len = 0;
+    struct node_name next;
 
     *out_is_whole = false;
     if (at == 0 || name.len == 0) {
         return 0; /* no quota covers the root */
     }
     buffer_clear(&tree->zk_quota_memory.names);
-    push(tree, name.bytes, name.len);
+    push(tree, name);
     CHECK(push_path(tree, dir, ROOT_INO));
-    while (pop(tree, &next, &len)) {
-        if (!node_load_child(tree, at, next, len, node)) {
+    while (pop(tree, &next)) {
+        if (!node_load_child(tree, at, next, node)) {
             return found;
         }
         at = node->attr.ino;
-        found = has_limits(tree, &node->attr) ? at : found;
+        bool has_limits =
+            node->attr.children != 0 && row_read(tree, key_of_child(at, limits_name)) != NULL;
+        found = has_limits ? at : found;
     }
     *out_is_whole = true;
     return found;
@@ -203,31 +193,24 @@ static bool take_pair(const char *text, size_t len, struct numbers *out)
     return true;
 }
 
-static bool is_separator(char letter)
-{
-    return letter == ',' || letter == ';' ||
-           letter == '\n'; /* a newline comes from echo in a mount */
-}
-
 /* Loads the named node of a quota's directory into tree->scratch.walker and parses its numbers. False: the node is
  * missing or its text is invalid. */
 static bool load(struct tree *tree, uint64_t quota, const struct node_name *name,
                  struct numbers *out)
 {
     struct node *node = &tree->scratch.walker;
-    const char *text = NULL;
-    size_t len = 0;
 
     *out = (struct numbers){-1, -1, -1, -1};
-    if (!node_load_child(tree, quota, name->bytes, name->len, node) ||
+    if (!node_load_child(tree, quota, *name, node) ||
         (node->attr.kind != NODE_PLAIN && node->attr.kind != NODE_FILE) ||
         !node_data_is_inline(node->attr.data_bytes)) {
         return false;
     }
-    text = (const char *)node_inline_data(node);
-    len = (size_t)node->attr.data_bytes;
+    const char *text = (const char *)node_inline_data(node);
+    size_t len = (size_t)node->attr.data_bytes;
     for (size_t from = 0, at = 0; at <= len; at++) {
-        if (at == len || is_separator(text[at])) {
+        /* A newline comes from echo in a mount. */
+        if (at == len || text[at] == ',' || text[at] == ';' || text[at] == '\n') {
             if (at > from && !take_pair(text + from, at - from, out)) {
                 return false;
             }
@@ -258,20 +241,19 @@ enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name na
     struct node *node = &tree->scratch.walker;
     struct tree_quota counts = {.ino = ROOT_INO};
     uint64_t root = root_of(tree);
-    const uint8_t *next = NULL;
-    size_t len = 0;
+    struct node_name next;
     bool is_there = true;
     enum err err = ERR_OK;
 
     buffer_clear(&tree->zk_quota_memory.names);
-    *out_is = root != 0 && dir != root && name.len == stats_name.len &&
-              memcmp(name.bytes, stats_name.bytes, name.len) == 0 && push_path(tree, dir, root);
+    *out_is =
+        root != 0 && dir != root && name_equals(name, stats_name) && push_path(tree, dir, root);
     if (!*out_is) {
         return ERR_OK;
     }
     node->attr.ino = ROOT_INO;
-    while (is_there && pop(tree, &next, &len)) {
-        is_there = node_load_child(tree, node->attr.ino, next, len, node);
+    while (is_there && pop(tree, &next)) {
+        is_there = node_load_child(tree, node->attr.ino, next, node);
     }
     if (is_there) {
         err = quota_count_below(tree, &node->attr, &counts, /* linked */ NULL);
@@ -316,7 +298,7 @@ static void add_step(struct tree *tree, const struct zk_quota_step *step)
             return;
         }
     }
-    CHECK(buffer_append(&tree->zk_quota_memory.charges, &charge, sizeof(charge)) == ERR_OK);
+    append(&tree->zk_quota_memory.charges, &charge, sizeof(charge));
 }
 
 static void sum_up(struct tree *tree, const struct zk_quota_step *steps, size_t count)
@@ -346,20 +328,19 @@ static void charge_one(struct apply *apply, const struct charge *charge)
     struct numbers stats;
     struct data_patch patch;
     char text[STATS_TEXT_BYTES];
-    size_t len = 0;
 
     if ((charge->nodes == 0 && charge->bytes == 0) ||
         !load(tree, charge->quota, &stats_name, &stats)) {
         return;
     }
-    len = print_stats(text, sum(stats.count, charge->nodes), sum(stats.bytes, charge->bytes));
+    size_t len =
+        print_stats(text, sum(stats.count, charge->nodes), sum(stats.bytes, charge->bytes));
     data_patch_begin(&patch, tree, node, /* kept */ 0, len);
     while (data_patch_next(&patch)) {
         data_patch_write(&patch, 0, (const uint8_t *)text, len);
     }
     node->attr.counts = true;
-    node->attr.azxid = apply->zxid;
-    node->attr.ctime_ns = apply->now_ns;
+    attr_touch(apply, &node->attr);
     node_store(tree, node);
     tree_event_add_each(apply, CHANGE_DATA, node, /* truncated */ false);
 }
@@ -406,13 +387,12 @@ static enum err check_one(struct tree *tree, const struct charge *charge)
 {
     struct numbers limits;
     struct numbers stats;
-    uint64_t ino = 0;
     enum err err = ERR_OK;
 
     if (charge->nodes < 0 || !load(tree, charge->quota, &limits_name, &limits)) {
         return ERR_OK;
     }
-    ino = tree->scratch.walker.attr.ino;
+    uint64_t ino = tree->scratch.walker.attr.ino;
     if (!load(tree, charge->quota, &stats_name, &stats)) {
         return ERR_OK;
     }
@@ -460,13 +440,11 @@ enum err zk_quota_check_move(struct tree *tree, const struct node *node, uint64_
 {
     bool from_is_whole = false;
     bool to_is_whole = false;
-    uint64_t from = 0;
-    uint64_t to = 0;
 
     if (node->attr.children == 0 || root_of(tree) == 0) {
         return ERR_OK;
     }
-    from = find(tree, node->attr.parent, node->name, &from_is_whole);
-    to = find(tree, to_dir, to_name, &to_is_whole);
+    uint64_t from = find(tree, node->attr.parent, node->name, &from_is_whole);
+    uint64_t to = find(tree, to_dir, to_name, &to_is_whole);
     return from == to && !from_is_whole && !to_is_whole ? ERR_OK : ERR_CROSS_QUOTA;
 }

@@ -1,10 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper's rules for names, and the nodes that its clients expect to exist.
+ * The parts of the tree that exist only for ZooKeeper clients: names, initial nodes, member list and zxids.
+ *
+ * The member list has its own row, because /zookeeper/config need not exist: the first ZooKeeper session creates it,
+ * and a mount may remove it. If the node exists, its data is the text of the list.
+ *
+ * A client from another ensemble has seen larger zxids than ours and would be refused. So the zxids jump above that
+ * ensemble's before its first node is imported. The jump affects only new entries. Older zxids stay valid and later
+ * entries still have larger ones, so all comparisons by clients hold across the jump, even in connected sessions.
+ *
+ * Invariant: each jump is an element of tree->zxid_bases, and both `from` and `added` ascend in that array.
  */
-#include <string.h>
+#include <inttypes.h>
 
-#include "common/check.h"
 #include "server/tree/tree_operation.h"
 
 /* ---- names ---- */
@@ -13,23 +21,24 @@
 static bool take_code_point(const uint8_t *bytes, size_t len, size_t *at, uint32_t *out)
 {
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
-    uint8_t first = bytes[*at];
-    size_t count = first < 0x80 ? 1 : (first >> 5) == 6 ? 2 : (first >> 4) == 14 ? 3 : 4;
+    uint8_t first = bytes[(*at)++];
+    size_t count =
+        2u + (first >= 0xe0) + (first >= 0xf0); /* bytes of the sequence, unless it is ASCII */
 
-    if (count == 4 && (first >> 3) != 30) {
+    *out = first;
+    if (first < 0x80) {
+        return true;
+    }
+    if (first < 0xc0 || first >= 0xf8 || count - 1 > len - *at) {
         return false;
     }
-    if (count > len - *at) {
-        return false;
-    }
-    *out = count == 1 ? first : first & (0x7fu >> count);
-    for (size_t i = 1; i < count; i++) {
-        if ((bytes[*at + i] & 0xc0u) != 0x80u) {
+    *out &= 0x7fu >> count;
+    for (size_t i = 1; i < count; i++, (*at)++) {
+        if ((bytes[*at] & 0xc0u) != 0x80u) {
             return false;
         }
-        *out = *out << 6 | (bytes[*at + i] & 0x3fu);
+        *out = *out << 6 | (bytes[*at] & 0x3fu);
     }
-    *at += count;
     return *out >= least[count];
 }
 
@@ -69,7 +78,6 @@ static void make(const struct apply *apply, const struct first_node *first)
     struct apply own = *apply;
     Wire__Address address = WIRE__ADDRESS__INIT;
     Wire__CreateOp op = WIRE__CREATE_OP__INIT;
-    uint64_t pzxid = 0;
 
     address.path = wire_bytes(first->path, strlen(first->path));
     op.at = &address;
@@ -79,14 +87,11 @@ static void make(const struct apply *apply, const struct first_node *first)
     op.acl = wire_bytes(first->acl.data, first->acl.len);
     own.who = (struct tree_identity){.trusted = true};
     own.out = &result;
-    if (place_resolve(
-            own.tree,
-            &(struct tree_address){.path = address.path.data, .path_len = address.path.len},
-            &own.who, at) != ERR_OK ||
-        at->has_node) {
+    struct tree_address path = address_from_wire(&address);
+    if (place_resolve(own.tree, &path, &own.who, at) != ERR_OK || at->has_node) {
         return;
     }
-    pzxid = at->parent->attr.pzxid;
+    uint64_t pzxid = at->parent->attr.pzxid;
     if (tree_create(&own, &op) != ERR_OK) {
         return;
     }
@@ -122,4 +127,116 @@ void zookeeper_nodes_make(const struct apply *apply)
     make(apply, &(struct first_node){.path = "/zookeeper/quota"});
     buffer_done(&config.data);
     buffer_done(&config.acl);
+}
+
+/* ---- the member list ---- */
+
+bool tree_config_get(struct tree *tree, uint64_t *out_version, struct buffer *out)
+{
+    uint64_t entry = 0;
+    bool is_set = row_get_numbered(tree, CONFIG_KEY, &entry, out);
+
+    *out_version = tree_zookeeper_zxid(tree, entry);
+    return is_set;
+}
+
+uint64_t tree_config_text(struct tree *tree, struct buffer *out)
+{
+    uint64_t entry = 0;
+
+    if (row_get_numbered(tree, CONFIG_KEY, &entry, out)) {
+        CHECK(buffer_printf(out, "version=%" PRIx64, tree_zookeeper_zxid(tree, entry)) == ERR_OK);
+    }
+    return entry;
+}
+
+bool config_is_valid(const void *message)
+{
+    const Wire__ConfigOp *op = message;
+
+    return op->members.len != 0 && op->members.len <= CONFIG_BYTES_MAX;
+}
+
+enum err tree_config_set(struct apply *apply, const void *message)
+{
+    static const struct tree_address at = {.path = (const uint8_t *)ZOOKEEPER_CONFIG_PATH,
+                                           .path_len = sizeof(ZOOKEEPER_CONFIG_PATH) - 1};
+    const struct node_name members = name_from_wire(((const Wire__ConfigOp *)message)->members);
+    struct tree *tree = apply->tree;
+    struct buffer *old = &tree->scratch.value;
+    uint64_t entry = 0;
+
+    if (row_get_numbered(tree, CONFIG_KEY, &entry, old) &&
+        name_equals(name_of(old->data, old->len), members)) {
+        return ERR_OK; /* A leader proposed it twice. */
+    }
+    row_put_numbered(tree, CONFIG_KEY, apply->zxid, members);
+    apply->who = (struct tree_identity){.trusted = true};
+    if (place_find(tree, &at, &apply->who, &tree->scratch.at) == ERR_OK &&
+        file_may_be_written(tree->scratch.at.node)) {
+        struct buffer text = {0};
+        (void)tree_config_text(tree, &text);
+        tree_file_replace(apply, tree->scratch.at.node, &text);
+        buffer_done(&text);
+    }
+    return ERR_OK;
+}
+
+/* ---- zxids ---- */
+
+#define BASE_BYTES 16u
+#define EPOCH_BITS 32u /* the low bits of a ZooKeeper zxid count entries, the high bits leaders */
+
+void zxid_bases_load(struct tree *tree)
+{
+    const struct buffer *row = row_read(tree, ZXID_BASES_KEY);
+
+    CHECK(row == NULL || (row->len % BASE_BYTES == 0 && row->len <= ZXID_BASES_MAX * BASE_BYTES));
+    for (size_t at = 0; row != NULL && at < row->len; at += BASE_BYTES) {
+        tree->zxid_bases[tree->zxid_base_count++] = (struct zxid_base){
+            .from = get_be64(row->data + at), .added = get_be64(row->data + at + 8)};
+    }
+}
+
+uint64_t tree_zookeeper_zxid(const struct tree *tree, uint64_t zxid)
+{
+    for (size_t i = tree->zxid_base_count; i > 0; i--) {
+        if (zxid >= tree->zxid_bases[i - 1].from) {
+            return zxid + tree->zxid_bases[i - 1].added;
+        }
+    }
+    return zxid;
+}
+
+bool zxid_is_valid(const void *message)
+{
+    const Wire__ZxidOp *op = message;
+
+    return op->above <= ZXID_ABOVE_MAX;
+}
+
+enum err tree_zxid_raise(struct apply *apply, const void *message)
+{
+    const Wire__ZxidOp *op = message;
+    struct tree *tree = apply->tree;
+    uint64_t next = ((op->above >> EPOCH_BITS) + 1) << EPOCH_BITS;
+
+    if (!apply->who.trusted) {
+        return ERR_PERM;
+    }
+    if (tree_zookeeper_zxid(tree, apply->zxid) > op->above) {
+        return ERR_OK;
+    }
+    if (tree->zxid_base_count == ZXID_BASES_MAX) {
+        return ERR_LIMIT;
+    }
+    tree->zxid_bases[tree->zxid_base_count++] =
+        (struct zxid_base){.from = apply->zxid, .added = next - apply->zxid};
+    uint8_t row[ZXID_BASES_MAX * BASE_BYTES];
+    for (size_t i = 0; i < tree->zxid_base_count; i++) {
+        put_be64(row + i * BASE_BYTES, tree->zxid_bases[i].from);
+        put_be64(row + i * BASE_BYTES + 8, tree->zxid_bases[i].added);
+    }
+    row_put(tree, ZXID_BASES_KEY, row, tree->zxid_base_count * BASE_BYTES);
+    return ERR_OK;
 }

@@ -24,7 +24,7 @@ int main(int argc, char **argv)
     struct store *store = NULL;
     struct buffer error = {0};
     struct buffer row = {0};
-    struct row_key key = key_of_state();
+    struct row_key key = STATE_KEY;
     struct kv kv;
 
     if (argc != 2) {

@@ -26,19 +26,19 @@ static void copy_rows(const struct omap *rows, struct row_key prefix, uint64_t t
 
 static void copy_node(struct tree_fixture *fixture, uint64_t ino, uint64_t top, struct omap *to)
 {
-    struct row_key children = key_of_children(ino, 0);
+    struct row_key children = key_of_pair(CHILD_ROW, ino, 0);
 
-    copy_rows(fixture->rows, key_of_linked(ino), top, to);
-    copy_rows(fixture->rows, key_of_data(ino), top, to);
-    copy_rows(fixture->rows, key_of_xattrs(ino), top, to);
-    copy_rows(fixture->rows, key_of_acl(ino), top, to);
+    copy_rows(fixture->rows, key_of(LINKED_ROW, ino), top, to);
+    copy_rows(fixture->rows, key_of(DATA_ROW, ino), top, to);
+    copy_rows(fixture->rows, key_of(XATTRS_ROW, ino), top, to);
+    copy_rows(fixture->rows, key_of(ACL_ROW, ino), top, to);
     children.len = 9;
     for (const struct omap_entry *row = omap_seek(fixture->rows, children.bytes, children.len);
          has_prefix(row, &children); row = omap_next(fixture->rows, row)) {
         uint8_t key[8 + ROW_KEY_BYTES_MAX];
         struct node_attr attr;
         link_child_attr(fixture->tree, ino, row->value, row->value_len, &attr);
-        if (attr.owner == 0 && attr.within == 0 && !history_is_border(fixture->tree, attr.ino)) {
+        if (attr.owner == 0 && attr.within == 0 && !history_has_setting(fixture->tree, attr.ino)) {
             put_be64(key, top);
             memcpy(key + 8, row->key, row->key_len);
             assert_int_equal(omap_put(to, key, 8 + row->key_len, row->value, row->value_len),
@@ -94,7 +94,7 @@ void history_rows_expect_kept(struct tree_fixture *fixture, struct omap *before)
         size_t len = old->key_len - 8;
         const struct omap_entry *now = omap_get(fixture->rows, old->key + 8, len);
         uint8_t key[PAST_KEY_BYTES_MAX] = {'H'};
-        if (history == NULL || history->shown.since_zxid == zxid || shows_same(old, now)) {
+        if (history == NULL || history->state.since_zxid == zxid || shows_same(old, now)) {
             continue;
         }
         memcpy(key + 1, old->key + 8, len);
@@ -144,7 +144,7 @@ void history_recount(struct tree_fixture *fixture)
     }
     assert_int_equal(found, listed);
     for (size_t i = 0; i < all->count; i++) {
-        bytes -= all->settings[i].shown.bytes;
+        bytes -= all->settings[i].state.bytes;
     }
     assert_int_equal(bytes, 0);
 }

@@ -19,7 +19,7 @@ static enum err raise_in_session(struct tree_fixture *fixture, uint32_t level)
 /* Reopens the tree with a state row as an older program wrote it: `len` bytes in this format. */
 static void reopen_with_row(struct tree_fixture *fixture, uint8_t format, size_t len)
 {
-    struct row_key key = key_of_state();
+    struct row_key key = STATE_KEY;
     struct kv kv = kv_memory(fixture->rows);
     struct buffer row = {0};
     uint8_t *bytes = NULL;

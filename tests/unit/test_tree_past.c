@@ -101,7 +101,7 @@ static void describe(struct tree *tree, char *path, uint64_t zxid, struct omap *
     bool end = false;
 
     if (zxid == 0 && omap_count(out) != 0 &&
-        (attr.owner != 0 || attr.within != 0 || history_is_border(tree, attr.ino))) {
+        (attr.owner != 0 || attr.within != 0 || history_has_setting(tree, attr.ino))) {
         return;
     }
     assert_int_equal(omap_put(out, path, len, &seen, sizeof(seen)), ERR_OK);

@@ -94,7 +94,7 @@ TEST_F(attributes_are_set_changed_and_removed_in_order_of_their_names)
 TEST_F(the_row_of_a_node_has_flags_only_while_it_has_attributes)
 {
     const struct node_name name = {.len = 1, .bytes = (const uint8_t *)"h"};
-    struct row_key key = key_of_children(ROOT_INO, tree_cookie(name));
+    struct row_key key = key_of_pair(CHILD_ROW, ROOT_INO, tree_cookie(name));
     size_t len = 0;
 
     Wire__CreateOp *create =

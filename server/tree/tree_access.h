@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Permissions of nodes: modes, ACLs and extended attributes. Private to server/tree.
+ */
+#pragma once
+
+#include "server/tree/tree_node.h"
+
+#define MODE_SETUID      04000u
+#define MODE_SETGID      02000u
+#define MODE_STICKY      01000u
+#define MODE_GROUP_EXECS 00010u
+#define MODE_PERMISSIONS 00777u
+#define MODE_MASK        07777u
+#define MODE_OTHERS_READ 00044u /* read bits of group and others */
+
+struct apply;
+
+/* ---- tree_access.c ---- */
+
+enum access {
+    ACCESS_READ = 4,
+    ACCESS_WRITE = 2,
+    ACCESS_SEARCH = 1
+};
+
+bool access_in_group(const struct tree_identity *who, uint32_t gid);
+bool access_is_owner(const struct node_attr *attr, const struct tree_identity *who);
+/* ERR_OK or ERR_ACCESS; `wanted` is a sum of enum access, and `perms` is a sum of enum acl_perm. */
+enum err access_check_node(struct tree *tree, const struct node_attr *attr,
+                           const struct tree_identity *who, unsigned wanted, uint32_t perms);
+/* Checks search permission on a node. ERR_ACCESS. */
+enum err access_check_search(struct tree *tree, const struct node_attr *attr,
+                             const struct tree_identity *who);
+/* Checks only the mode and the POSIX ACL. */
+enum err access_check(struct tree *tree, const struct node_attr *attr,
+                      const struct tree_identity *who, unsigned wanted);
+/* Checks that a name may be removed from `parent`. ERR_ACCESS, ERR_PERM (sticky directory). */
+enum err access_check_removal(struct tree *tree, const struct node_attr *parent,
+                              const struct node_attr *node, const struct tree_identity *who);
+/* Checks search permission on all ancestors of `ino`, as a path lookup would. For a hard-linked file, one accessible
+ * name is enough. */
+enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tree_identity *who);
+
+/* ---- tree_acl.c ---- */
+
+/* True if tree_guard_opens holds for every ZooKeeper client, at every feature level. */
+bool acl_opens_to_all(const struct node_attr *attr);
+/* As tree_guard_opens. ERR_ACCESS. */
+enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
+                          const struct tree_identity *who);
+/* Checks that a ZooKeeper client with DELETE permission on `parent` may remove this node. ERR_ACCESS. */
+enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
+                           const struct node_attr *node, const struct tree_identity *who);
+/* Saves the ACL of a node that is being removed. `change` reports the removal and gets the position of the copy. */
+void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_change *change);
+/* Sets the node's ACL, or removes it if `list` is empty. A node that is not native also gets the matching mode. Call
+ * node_store next. */
+void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len);
+
+/* ---- tree_xattr.c ---- */
+
+enum xattr_view {
+    XATTRS_ACLS, /* POSIX ACLs only, which a kernel needs for its access checks */
+    XATTRS_OPEN, /* all but trusted.* */
+    XATTRS_ALL,
+};
+/* Calls each() for the extended attributes visible in `view`, ascending by name. */
+void xattrs_each(struct tree *tree, const struct node_attr *attr, enum xattr_view view,
+                 tree_xattr_fn *each, void *arg);
+/* Replaces *out with the value of an attribute. False: it does not exist. */
+bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name,
+               struct buffer *out);
+/* Drops security.capability, because the node's content or owner has changed. Call node_store after this function, and
+ * also after xattr_give_acl. */
+void xattr_drop_capability(struct tree *tree, struct node_attr *attr);
+/* Gives a new node this valid POSIX ACL; its mode stays. */
+void xattr_give_acl(struct tree *tree, struct node_attr *attr, const uint8_t *acl, size_t len);
+/* Applies the directory's default ACL, if any, to a new node. A default ACL overrides the umask, so `umasked` holds the
+ * permissions that the umask removed. */
+void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t umasked,
+                       struct node_attr *attr);
+/* True if a new node may be created with these extended attributes. ACLs are not accepted here. */
+bool xattrs_are_valid(Wire__XattrOp *const *ops, size_t count);
+/* Checks that the creator may set the attributes (ERR_PERM). xattrs_give sets them; call node_store next. */
+enum err xattrs_check_new(const struct apply *apply, Wire__XattrOp *const *ops, size_t count);
+void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops, size_t count);
+
+/* ---- tree_inherit.c ---- */
+
+/* Call when `successor` replaces the file `old`, which may already be removed. `acl` is the ACL of `old` (empty: none).
+ * If `old` belonged to a ZooKeeper application, `successor` inherits its properties. The caller must call
+ * node_store. */
+void inherit_from(const struct apply *apply, struct node_attr *successor,
+                  const struct node_attr *old, const uint8_t *acl, size_t len);
+/* Call when `successor` takes a free name. Acts like inherit_from if an application's node recently vacated that
+ * name. */
+void inherit_at_name(const struct apply *apply, struct node_attr *successor, uint64_t parent,
+                     struct node_name name);
+/* Records that a rename takes this name from a node. */
+void inherit_note_vacated(const struct apply *apply, const struct node_attr *attr,
+                          struct node_name name);
+/* Forgets the name that a node has vacated, for example because the node is being removed. */
+void inherit_forget_vacated(struct tree *tree, const struct node_attr *attr);
