@@ -159,21 +159,15 @@ void log_close(struct log *log)
 /* Describes the failed call in `error`, unless `error` already holds a more precise message. */
 static void describe(const struct log *log, enum err err, struct buffer *error)
 {
-    const struct log_failure *failure = &log->disk.failure;
+    const struct log_failure *failure =
+        log->disk.failure.call != NULL ? &log->disk.failure : &log->window.disk.failure;
     char text[LOG_TEXT_BYTES];
 
     if (error == NULL || error->len > 0) {
         return;
     }
-    if (failure->call == NULL) {
-        failure = &log->window.disk.failure;
-    }
-    if (failure->call == NULL) {
-        (void)buffer_printf(error, "%s: %s", log->folder, err_text(err));
-        return;
-    }
     log_failure_text(failure, text);
-    (void)buffer_printf(error, "%s: %s", log->folder, text);
+    (void)buffer_printf(error, "%s: %s", log->folder, failure->call != NULL ? text : err_text(err));
 }
 
 enum err log_open(const struct log_options *options, struct log **out, struct log_state *state,
@@ -197,7 +191,7 @@ enum err log_open(const struct log_options *options, struct log **out, struct lo
         err = log_recover(log, options, state, error);
     }
     if (err == ERR_OK) {
-        err = log_end_catch_up(log);
+        err = log_end_compare(log, state);
     }
     if (err == ERR_OK) {
         err = log_check_space(log, &is_low);
@@ -213,11 +207,6 @@ enum err log_open(const struct log_options *options, struct log **out, struct lo
     state->last_term = log->last.term;
     state->last_time_ns = log->last.time_ns;
     state->before_term = log->before.term;
-    if (log_end_is_ahead(log)) {
-        state->lost_index = log->end.index;
-        state->lost_term = log->end.term;
-        state->members_are_lost = log_end_has_lost_members(log);
-    }
     *out = log;
     return ERR_OK;
 }

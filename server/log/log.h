@@ -6,7 +6,7 @@
  *
  * Layout of `folder`: `vote` (the record in two 512-byte slots, each with counter and checksum),
  * `%020u.log` segments named by their first index, `end` (a second record of where the log ends), `reserve` (space
- * that is given up when the disk is full). A group is one checksummed run of entries.
+ * that is released when the disk is full). A group is one checksummed run of entries.
  *
  * struct log is the synchronous part: one thread at a time (the log thread, or the simulator).
  * struct log_thread runs it on a thread of its own.
@@ -87,7 +87,7 @@ struct log;
  * a new file and synced before it is trusted. ERR_CORRUPT: a group was damaged after it was
  * durable, or entries are missing, so the replica must not vote; `error` (if not NULL) gets one sentence with file,
  * offset and values. ERR_IO, ERR_NO_SPACE, ERR_MEMORY likewise. A full disk is no error if the
- * reserve, or writing in place, is enough. A lost vote record is left untouched until log_save_term: the caller
+ * reserve or writing in place suffices. A lost vote record is left untouched until log_save_term: the caller
  * knows whether other replicas rely on it (state->vote_is_lost). */
 enum err log_open(const struct log_options *options, struct log **out, struct log_state *state,
                   struct buffer *error);

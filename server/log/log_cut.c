@@ -72,42 +72,40 @@ static enum err write_truncation(struct log *log)
     return err == ERR_OK ? log_write_group(log) : err;
 }
 
-enum err log_truncate(struct log *log, uint64_t index)
+/* The steps before the truncation group. ERR_NO_SPACE: nothing has been removed yet. */
+static enum err begin_truncation(struct log *log, uint64_t index)
 {
     struct log_position before = log->before;
-    enum err err = ERR_OK;
+    enum err err =
+        index - 1 > log->before.index ? log_position_of(log, index - 1, &before) : ERR_OK;
 
+    if (err != ERR_OK) {
+        log->disk.failure = log->window.disk.failure;
+        return without_retry(err);
+    }
+    do {
+        err = log_end_cut(log, &before);
+    } while (log_make_room(log, &err));
+    return err == ERR_OK ? truncate_after(log, &before) : err;
+}
+
+enum err log_truncate(struct log *log, uint64_t index)
+{
     if (log->failed) {
         return ERR_IO;
     }
     CHECK_OP(index, >, log->before.index);
     CHECK(!log->truncation_due || index == log->last.index + 1);
-    if (!log->truncation_due) {
-        if (index > log->last.index) {
-            return ERR_OK;
-        }
-        if (index - 1 > log->before.index) {
-            err = without_retry(log_position_of(log, index - 1, &before));
-            log->disk.failure = err != ERR_OK ? log->window.disk.failure : log->disk.failure;
-        }
-        if (err == ERR_OK) {
-            do {
-                err = log_end_cut(log, &before);
-            } while (log_make_room(log, &err));
-            if (err == ERR_NO_SPACE) {
-                return err; /* nothing has been removed yet */
-            }
-        }
-        if (err == ERR_OK) {
-            err = truncate_after(log, &before);
-        }
+    if (!log->truncation_due && index > log->last.index) {
+        return ERR_OK;
     }
+    enum err err = log->truncation_due ? ERR_OK : begin_truncation(log, index);
     if (err == ERR_OK) {
         do {
             err = write_truncation(log);
         } while (log_make_room(log, &err));
+        log->truncation_due = err == ERR_NO_SPACE;
     }
-    log->truncation_due = err == ERR_NO_SPACE;
     log->failed = err != ERR_OK && err != ERR_NO_SPACE;
     return err;
 }

@@ -72,16 +72,10 @@ enum err log_end_open(struct log *log)
     return err;
 }
 
-bool log_end_is_ahead(const struct log *log)
+/* True if the file names entries that the log lacks. */
+static bool is_ahead(const struct log *log)
 {
     return is_older(&log->last, &log->end);
-}
-
-bool log_end_has_lost_members(const struct log *log)
-{
-    /* A lost entry of a newer term may have a lower index than the last entry. */
-    return log_end_is_ahead(log) &&
-           (log->members_index > log->last.index || log->members_index == log->end.index);
 }
 
 void log_end_note_members(struct log *log, uint64_t index)
@@ -89,9 +83,15 @@ void log_end_note_members(struct log *log, uint64_t index)
     log->members_index = MAX(log->members_index, index);
 }
 
-enum err log_end_catch_up(struct log *log)
+enum err log_end_compare(struct log *log, struct log_state *state)
 {
-    if (is_older(&log->end, &log->last)) {
+    if (is_ahead(log)) {
+        state->lost_index = log->end.index;
+        state->lost_term = log->end.term;
+        /* A lost entry of a newer term may have a lower index than the last entry. */
+        state->members_are_lost =
+            log->members_index > log->last.index || log->members_index == log->end.index;
+    } else if (is_older(&log->end, &log->last)) {
         log_end_note_members(log, log->last.index); /* The file has not seen the last entries. */
     }
     return log_end_note(log);
@@ -109,8 +109,7 @@ enum err log_end_note(struct log *log)
 enum err log_end_cut(struct log *log, const struct log_position *before)
 {
     /* Write even if the file seems up to date: a failed sync may have left it in the page cache only. */
-    enum err err =
-        PLANT(END_NOT_CUT, true, log_end_is_ahead(log)) ? ERR_OK : write_end(log, before);
+    enum err err = PLANT(END_NOT_CUT, true, is_ahead(log)) ? ERR_OK : write_end(log, before);
 
     if (err != ERR_OK) {
         return err;

@@ -155,15 +155,11 @@ enum err log_vote_open(struct log *log, struct log_state *state);
 
 /* Reads the file `end`, or makes it. */
 enum err log_end_open(struct log *log);
-/* True if the file `end` names entries that the log lacks. */
-bool log_end_is_ahead(const struct log *log);
-/* True if the log has lost entries, and one of them may have changed the members. */
-bool log_end_has_lost_members(const struct log *log);
 /* Notes that this entry may change the members. The next write of the file `end` records this. */
 void log_end_note_members(struct log *log, uint64_t index);
-/* Like log_end_note, but called after recovery. The file may lag behind the log after a power failure, or if an older
- * release wrote the log. */
-enum err log_end_catch_up(struct log *log);
+/* Call after recovery. Reports lost entries in `state` if the file is ahead of the log. Updates the file if it lags
+ * behind, as after a power failure or if an older release wrote the log. */
+enum err log_end_compare(struct log *log, struct log_state *state);
 /* Records that the log is durable up to log->last. */
 enum err log_end_note(struct log *log);
 /* Call before removing all entries after `before`. ERR_NO_SPACE: try again. */
