@@ -35,7 +35,7 @@
 /* A batch up to this size is reused: allocating its memory takes longer than filling it. */
 #define BATCH_BYTES_KEPT (4u * MIB)
 
-#define STALL_TEXT "Write stall" /* in the status of a write that RocksDB would have held back */
+#define STALL_TEXT "Write stall" /* in the status of a write that RocksDB would have stalled */
 
 struct database_cursor {
     rocksdb_t *db;

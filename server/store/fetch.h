@@ -19,5 +19,5 @@ struct fetch *fetch_new(const struct database *database, void (*wake)(void *arg)
 void fetch_free(struct fetch *fetch);
 
 /* Requests a row that is not in memory or, with a prefix_len, a page of rows (database_read_page). True: the row
- * has been read, or cannot be fetched; go on, and block on the disk if necessary. False: ask again after `wake`. */
+ * has been read, or cannot be fetched; read it now, even if that blocks. False: ask again after `wake`. */
 bool fetch_row(struct fetch *fetch, const void *key, size_t key_len, size_t prefix_len);

@@ -32,7 +32,6 @@ void overlay_done(struct overlay *overlay)
     for (size_t i = 0; i < OVERLAY_FROZEN_MAX; i++) {
         omap_free(overlay->frozen[i]);
     }
-    *overlay = (struct overlay){.active = NULL};
 }
 
 const struct omap_entry *overlay_get(const struct overlay *overlay, const void *key, size_t key_len)
@@ -100,8 +99,7 @@ void overlay_seek(const struct overlay *overlay, const void *key, size_t key_len
     }
 }
 
-/* Compares two positions. The end of a map (NULL) sorts after all keys. */
-static int compare(const struct omap_entry *a, const struct omap_entry *b)
+int overlay_compare(const struct omap_entry *a, const struct omap_entry *b)
 {
     if (a == NULL || b == NULL) {
         return (a == NULL) - (b == NULL);
@@ -114,7 +112,7 @@ const struct omap_entry *overlay_cursor_get(const struct overlay_cursor *cursor)
     const struct omap_entry *first = cursor->place[0];
 
     for (size_t i = 1; i < MAPS; i++) {
-        first = compare(cursor->place[i], first) < 0 ? cursor->place[i] : first;
+        first = overlay_compare(cursor->place[i], first) < 0 ? cursor->place[i] : first;
     }
     return first;
 }
@@ -125,7 +123,7 @@ void overlay_cursor_next(struct overlay_cursor *cursor)
     const struct omap_entry *first = overlay_cursor_get(cursor);
 
     for (size_t i = 0; i < MAPS && first != NULL; i++) {
-        if (cursor->place[i] != NULL && compare(cursor->place[i], first) == 0) {
+        if (cursor->place[i] != NULL && overlay_compare(cursor->place[i], first) == 0) {
             cursor->place[i] = omap_next(map_at(cursor->overlay, i), cursor->place[i]);
         }
     }

@@ -57,6 +57,9 @@ size_t overlay_bytes(const struct overlay *overlay);
 void overlay_seek(const struct overlay *overlay, const void *key, size_t key_len,
                   struct overlay_cursor *out);
 
+/* Compares the keys of two entries like omap_compare. NULL stands for the end, and sorts after all keys. */
+int overlay_compare(const struct omap_entry *a, const struct omap_entry *b);
+
 /* The entry at the cursor, perhaps a tombstone; NULL at the end. */
 const struct omap_entry *overlay_cursor_get(const struct overlay_cursor *cursor);
 

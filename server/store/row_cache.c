@@ -236,7 +236,6 @@ void row_cache_done(struct row_cache *cache)
     if (cache->pages != NULL) {
         CHECK_OP(munmap(cache->pages, bytes_for(cache->pages_max)), ==, 0);
     }
-    *cache = (struct row_cache){.pages = NULL};
 }
 
 const uint8_t *row_cache_get(struct row_cache *cache, const void *key, size_t key_len,

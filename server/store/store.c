@@ -70,7 +70,7 @@ struct store {
 
 /* ---- The rows ---- */
 
-static void read_out(struct buffer *out, const void *value, size_t value_len)
+static void copy_out(struct buffer *out, const void *value, size_t value_len)
 {
     enum err err = buffer_append(out, value, value_len);
 
@@ -93,7 +93,7 @@ static bool row_get_below(struct store *store, const void *key, size_t key_len, 
     const uint8_t *value = row_cache_get(&store->cache, key, key_len, &value_len);
 
     if (value != NULL) {
-        read_out(out, value, value_len);
+        copy_out(out, value, value_len);
         return true;
     }
     if (!database_get_cached(store->database, key, key_len, out, &is_found)) {
@@ -118,7 +118,7 @@ static bool row_get(void *context, const void *key, size_t key_len, struct buffe
     if (entry->deleted) {
         return false;
     }
-    read_out(out, entry->value, entry->value_len);
+    copy_out(out, entry->value, entry->value_len);
     return true;
 }
 
@@ -180,67 +180,41 @@ static void row_take(void *context, struct omap *rows)
     omap_take(store->overlay.active, rows);
 }
 
-/* A position in the merged rows of the overlay and RocksDB. */
-struct merge {
-    struct overlay_cursor upper;
-    struct database_cursor *lower;
-    int order; /* below 0: the row is in the overlay only, above 0: in RocksDB only, 0: in both */
-    struct omap_entry row;
-};
-
-/* Finds the next row of either side; false at the end of both. */
-static bool merge_peek(struct merge *merge)
-{
-    const struct omap_entry *upper = overlay_cursor_get(&merge->upper);
-    struct omap_entry lower;
-    bool has_lower = database_cursor_get(merge->lower, &lower);
-
-    if (upper == NULL && !has_lower) {
-        return false;
-    }
-    if (upper == NULL) {
-        merge->order = 1;
-    } else if (!has_lower) {
-        merge->order = -1;
-    } else {
-        merge->order = omap_compare(upper->key, upper->key_len, lower.key, lower.key_len);
-    }
-    merge->row = merge->order > 0 ? lower : *upper;
-    return true;
-}
-
-static void merge_next(struct merge *merge)
-{
-    if (merge->order <= 0) {
-        overlay_cursor_next(&merge->upper);
-    }
-    if (merge->order >= 0) {
-        database_cursor_next(merge->lower);
-    }
-}
-
 typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                     size_t value_len);
 
-/* Scans from `from` up to the keys that begin with `last`. */
+/* Scans from `from` through the keys that begin with `last`. Merges the overlay with RocksDB; for a key in both, the
+ * overlay wins. */
 static void scan_range(const struct store *store, const void *from, size_t from_len,
                        const void *last, size_t last_len, row_fn *each, void *arg)
 {
-    struct merge merge = {.order = 0};
+    struct overlay_cursor overlay;
+    struct omap_entry stored;
 
-    overlay_seek(&store->overlay, from, from_len, &merge.upper);
-    merge.lower = database_cursor_open(store->database, from, from_len, last, last_len);
-    while (merge_peek(&merge)) {
-        const struct omap_entry *row = &merge.row;
-        if (omap_compare(row->key, MIN(row->key_len, last_len), last, last_len) > 0) {
+    overlay_seek(&store->overlay, from, from_len, &overlay);
+    struct database_cursor *cursor =
+        database_cursor_open(store->database, from, from_len, last, last_len);
+    for (;;) {
+        const struct omap_entry *upper = overlay_cursor_get(&overlay);
+        const struct omap_entry *lower = database_cursor_get(cursor, &stored) ? &stored : NULL;
+        int order = overlay_compare(upper, lower);
+        const struct omap_entry *row = order <= 0 ? upper : lower;
+
+        if (row == NULL ||
+            omap_compare(row->key, MIN(row->key_len, last_len), last, last_len) > 0) {
             break;
         }
         if (!row->deleted && !each(arg, row->key, row->key_len, row->value, row->value_len)) {
             break;
         }
-        merge_next(&merge);
+        if (order <= 0) {
+            overlay_cursor_next(&overlay);
+        }
+        if (order >= 0) {
+            database_cursor_next(cursor);
+        }
     }
-    database_cursor_close(merge.lower);
+    database_cursor_close(cursor);
 }
 
 static void row_scan(void *context, const void *from, size_t from_len, size_t prefix_len,

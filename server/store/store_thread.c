@@ -9,7 +9,7 @@
  *       +---------------------------------------------+
  *                      take_back (loop)
  *
- * IDLE: the thread looks at no map. GIVEN: it reads the map, which nobody may change. DONE: the map's rows are in
+ * IDLE: the thread uses no map. GIVEN: the thread reads the map, which must not change. DONE: the map's rows are in
  * RocksDB, unless the thread gave up at close.
  *
  * The thread retries the same job for as long as a full disk or a stall lasts: later results must not reach RocksDB
@@ -45,7 +45,7 @@
 #define RETRIES_WITH_SPACE_MAX 120
 #define ENOUGH_SPACE_BYTES     (256u * MIB) /* more than a flush of all memtables needs */
 
-/* Retry interval for a write that RocksDB holds back. */
+/* Retry interval for a write that RocksDB stalls. */
 #define STALL_RETRY_MS 10
 /* After this many retries a stall is logged, and a close stops waiting for it. */
 #define STALL_RETRIES_LONG 1000
@@ -76,7 +76,7 @@ struct store_thread {
     struct store_result result;
     struct omap *garbage; /* owned; to be freed */
     bool closing;         /* no wakes, no waiting for space */
-    bool ending;          /* the thread is to end */
+    bool ending;          /* the thread must end */
 };
 
 static void lock(struct store_thread *thread)
