@@ -106,12 +106,11 @@ static enum err from_utf16(struct ini *text, bool big_endian, struct buffer *err
         uint32_t character = unit_at(&text->bytes, at, big_endian);
         uint32_t second = unit_at(&text->bytes, at + 2, big_endian);
         uint8_t bytes[4];
-        size_t len = 0;
         if (character >> 10 == 0xD800 >> 10 && second >> 10 == 0xDC00 >> 10) {
             character = 0x10000 + ((character & 0x3FF) << 10 | (second & 0x3FF));
             at += 2;
         }
-        len = put_utf8(bytes, character);
+        size_t len = put_utf8(bytes, character);
         if (len == 0) {
             (void)buffer_printf(error, "this is not valid UTF-16: save the file as UTF-8");
             err = ERR_CONFIG;

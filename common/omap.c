@@ -186,7 +186,7 @@ static enum err overwrite(struct omap *map, struct node *old, const void *value,
         node = node_new(map, old->entry.key, old->entry.key_len, value_len);
     }
     if (node == NULL) {
-        /* A smaller value must not fail for want of memory. */
+        /* A value that fits the old room must not fail for lack of memory. */
         if (value_len > old->room) {
             return ERR_MEMORY;
         }

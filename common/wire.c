@@ -49,7 +49,7 @@ static size_t aligned(size_t len)
 
 static struct arena *arena_new(size_t message_len)
 {
-    /* Enough for most messages: the structs around the bytes, and the bytes. */
+    /* This is enough for the structs and the bytes of most messages. */
     size_t room = aligned(2048 + message_len + message_len / 2);
     struct chunk *chunk = malloc(sizeof(*chunk) + room);
     struct arena *arena = NULL;

@@ -314,7 +314,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
     uint8_t *room = stream->hub->read_bytes;
 
     (void)suggested;
-    /* The kernel keeps the data and reports the socket again in the next turn, longest waiting first. */
+    /* A skipped read loses nothing: in the next turn the kernel reports the waiting sockets again, oldest first. */
     stream->is_read_skipped = has_to_wait(stream);
     if (stream->is_read_skipped) {
         *buf = uv_buf_init(NULL, 0);

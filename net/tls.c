@@ -117,7 +117,7 @@ static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESS
             return *out != NULL;
         }
     } else if (tls->server->certificates != NULL) {
-        return 1; /* a session ticket of another server: the client goes on with its certificate */
+        return 1; /* another server's session ticket: the client uses its certificate */
     }
     tls->is_unknown = true;
     return 0;

@@ -47,7 +47,7 @@ struct raft_entry {
     uint8_t data[];
 };
 
-/* A new entry with one reference and a copy of `data`, or uninitialized bytes without it. NULL: no memory. */
+/* A new entry with one reference and a copy of `data`, or uninitialized bytes if `data` is NULL. NULL: no memory. */
 struct raft_entry *raft_entry_new(uint8_t type, const void *data, size_t len);
 struct raft_entry *raft_entry_ref(struct raft_entry *entry);
 void raft_entry_unref(struct raft_entry *entry);
@@ -102,9 +102,9 @@ enum raft_message_type {
  *   APPEND             log_index, log_term = entry before the first; commit; entries
  *   APPEND_ANSWER      rejected: log_index as in the APPEND; hint_index, hint_term = the last entry that may match
  *                      accepted: log_index = durable match index; log_term = its term or 0; the sender's commit or 0
- *   HEARTBEAT          commit (never beyond the follower's match), context = round, or 0: no
- *                      answer; log_index = durable at the leader, if leader and receiver are a majority;
- *                      hint_index, hint_term = the last entry that the receiver once had (raft_loss.c), or 0
+ *   HEARTBEAT          commit, at most the follower's match; context = round, or 0 if no answer is wanted;
+ *                      log_index = the leader's durable index, at most its commit index unless the two are a majority;
+ *                      hint_index, hint_term = the last entry that the receiver has stored (raft_loss.c), or 0
  *   HEARTBEAT_ANSWER   context = round */
 struct raft_message {
     enum raft_message_type type;
@@ -129,11 +129,11 @@ struct raft_message {
 /* ---- events ---- */
 
 enum raft_event_type {
-    RAFT_EV_TICK,        /* time has passed (send at effects.deadline_ms, or any time) */
+    RAFT_EV_TICK,        /* time has passed (due at effects.deadline_ms, allowed any time) */
     RAFT_EV_MESSAGE,     /* message: from a member of the right incarnation */
     RAFT_EV_PROPOSE,     /* entry: the leader appends it (takes a reference, sets index and term);
                             time_back_ns */
-    RAFT_EV_READ,        /* context: a read index is wanted; any role; ends in effects.reads */
+    RAFT_EV_READ,        /* context: asks for a read index, in any role; see effects.reads */
     RAFT_EV_TERM_SAVED,  /* term: the {term, vote} record of that save is durable */
     RAFT_EV_LOG_SAVED,   /* index, term of the last durable entry of one save */
     RAFT_EV_APPLIED,     /* index: applied to the tree */
@@ -143,7 +143,7 @@ enum raft_event_type {
     RAFT_EV_PEER_CONNECTED, /* peer: it is reachable again; a leader gets PEER_CLOSED instead */
     RAFT_EV_TRANSFER,       /* peer: hand leadership to this voter */
     RAFT_EV_STALLED,        /* this process was itself stalled: do not campaign on old ticks */
-    RAFT_EV_CHANGE,         /* members: the target, not joint; the leader takes all steps to it */
+    RAFT_EV_CHANGE,         /* members: the target, not joint; the leader reaches it step by step */
     RAFT_EV_COMPACTED,      /* index: the first entry that the log on disk still has */
     RAFT_EV_SNAPSHOT_ENDED, /* peer, index: it installed a snapshot at that index; 0: it failed */
 };
@@ -171,7 +171,7 @@ struct raft_event {
 struct raft_read {
     uint64_t context; /* copied from RAFT_EV_READ */
     uint64_t index;   /* answer when applied >= index */
-    enum err err;     /* ERR_OK, or ERR_NO_LEADER: given up, ask again */
+    enum err err;     /* ERR_OK, or ERR_NO_LEADER: the read has failed; ask again */
 };
 
 struct raft_fetch {

@@ -52,7 +52,7 @@ bool raft_log_term(const struct raft_log *log, uint64_t index, uint64_t *out_ter
 enum err raft_log_append(struct raft_log *log, struct raft_entry *entry);
 /* Removes all entries >= index; `term_before` is the term of index - 1. */
 void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_before);
-/* How many entries from save_next on can be submitted now. */
+/* The number of entries from save_next on that can be submitted now. */
 size_t raft_log_save_count(const struct raft_log *log);
 void raft_log_submitted(struct raft_log *log, size_t count);
 /* Records a completed save. True if durable_index moved. */

@@ -295,7 +295,7 @@ void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *ind
             return;
         }
         if (run->index == 0) {
-            break; /* term 0 always matches, so only a log that began elsewhere gets here */
+            break; /* only a log whose index 0 has a term other than 0 gets here */
         }
         *index = run->index - 1;
     }

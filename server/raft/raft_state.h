@@ -92,9 +92,9 @@ struct raft_progress {
     uint64_t fetch_index;
     /* entries or snapshot were unavailable: do not retry before this time */
     uint64_t fetch_after_ms;
-    uint64_t commit_sent;  /* the peer will know of this commit index */
-    uint64_t durable_sent; /* the peer will know that our log is durable up to here */
-    /* the peer itself commits the entries that we both have (raft_follow.c) */
+    uint64_t commit_sent;  /* the commit index that the peer learns from our messages */
+    uint64_t durable_sent; /* our durable index, as last sent to the peer */
+    /* the peer advances its commit index itself for entries that both of us have (raft_follow.c) */
     bool commits;
     uint64_t round_acked;
     uint64_t heard_ms;
@@ -201,7 +201,7 @@ struct raft {
 
     /* Leader. */
     uint64_t noop_index;        /* the first entry of this term */
-    uint64_t durable_announced; /* a follower may have committed up to here */
+    uint64_t durable_announced; /* the durable index sent to followers, which may commit up to it */
     size_t uncommitted_bytes;
     uint64_t heartbeat_deadline_ms;
     bool heartbeat_wanted;
