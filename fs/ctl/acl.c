@@ -2,66 +2,51 @@
  *
  * quorumctl acl: shows or sets the ZooKeeper ACL of a node.
  */
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/acl.h"
 #include "fs/ctl/ctl.h"
 
-static void print(const struct ctl *ctl, const Wire__Answer *answer)
+static enum err show(struct ctl *ctl)
 {
+    Wire__Answer *answer = NULL;
     struct buffer text = {0};
+    enum err err = ctl_fetch(ctl, REQUEST_XATTRS(AT_TARGET(ctl)), &answer);
 
+    if (err != ERR_OK || answer->attr == NULL) {
+        return err != ERR_OK ? err : ERR_MALFORMED;
+    }
     (void)acl_print(answer->acl.data, answer->acl.len, &text);
     if (ctl->json) {
-        json_t *object = json_object();
-        ctl_json_bytes(object, "path", ctl->path.data, ctl->path.len);
-        ctl_json_bytes(object, "acl", text.data, text.len);
-        ctl_json_number(object, "aversion", answer->attr->aversion);
-        (void)json_object_set_new(object, "of_mode", json_boolean(answer->acl_of_mode));
-        ctl_json_print(object);
+        ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("acl", text),
+                              FIELD("aversion", answer->attr->aversion),
+                              FLAG("of_mode", answer->acl_of_mode)));
     } else {
-        ctl_print_name(text.data, text.len);
-        (void)putchar('\n');
+        (void)puts(ESCAPED(text));
     }
     if (answer->acl_of_mode && !ctl->json && isatty(STDOUT_FILENO) == 1) {
         (void)printf("No ACL is set: the mode of the node, %03o, applies to ZooKeeper clients.\n",
                      answer->attr->mode & 0777u);
     }
     buffer_done(&text);
-}
-
-static enum err show(struct ctl *ctl)
-{
-    Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl, REQUEST_XATTRS(AT_PATH(ctl->path.data, ctl->path.len)), &answer);
-
-    if (err == ERR_OK && answer->attr == NULL) {
-        err = ERR_MALFORMED;
-    }
-    if (err == ERR_OK) {
-        print(ctl, answer);
-    }
-    ctl_free(answer);
-    return err;
+    return ERR_OK;
 }
 
 static enum err change(struct ctl *ctl, const struct buffer *acl)
 {
-    return ctl_ask(ctl,
-                   REQUEST_SETATTR(AT_PATH(ctl->path.data, ctl->path.len), .set_acl = true,
-                                   .acl = wire_bytes(acl->data, acl->len)),
-                   NULL);
+    return ctl_ask(
+        ctl,
+        REQUEST_SETATTR(AT_TARGET(ctl), .set_acl = true, .acl = wire_bytes(acl->data, acl->len)),
+        NULL);
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     const char *text = ctl->value['s'];
     struct buffer acl = {0};
     bool changes = ctl->given['s'] || ctl->given['d'];
     enum ctl_exit code = CTL_FAILED;
-    (void)argc;
 
     if (ctl->given['s'] && ctl->given['d']) {
         return ctl_usage(ctl, "--set and --default cannot be used together");
@@ -71,8 +56,8 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
                          "'%s' is not an ACL: use SCHEME:ID:PERMISSIONS, separated by commas; "
                          "SCHEME is world, digest, ip, sasl or x509",
                          text);
-    } else if (ctl_open(ctl, argv[0], /* session */ changes)) {
-        code = ctl_end(ctl, argv[0], changes ? change(ctl, &acl) : show(ctl));
+    } else if (ctl_open(ctl, ctl->argv[0], /* session */ changes)) {
+        code = ctl_end(ctl, ctl->argv[0], changes ? change(ctl, &acl) : show(ctl));
     }
     buffer_done(&acl);
     return code;

@@ -1,21 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Connects quorumctl to the ensemble and makes blocking requests, one at a time, on its own event
- * loop.
+ * Connects quorumctl to the ensemble and makes blocking requests on its own event loop.
  */
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "common/check.h"
 #include "common/key_file.h"
-#include "common/limits.h"
-#include "fs/client/request.h"
 #include "fs/ctl/ctl.h"
 
-#define READ_BYTES 65536u
-#define PAUSE_MS   100u
+#define READ_BYTES   65536u
+#define PAUSE_MS     100u
+#define PIPELINE_MAX 1024u /* changes in flight */
 
 bool ctl_client_new(struct ctl *ctl, const struct client_options *wanted, struct client **out)
 {
@@ -52,6 +50,7 @@ bool ctl_connect_as(struct ctl *ctl, const struct client_options *options)
         return false;
     }
     ctl->loop_open = true;
+    (void)uv_timer_init(&ctl->loop, &ctl->timer);
     return ctl_client_new(ctl, options, &ctl->client);
 }
 
@@ -79,17 +78,51 @@ static void on_signal(uv_signal_t *handle, int number)
     ctl->interrupted = true;
 }
 
+void ctl_catch_signal(struct ctl *ctl, int number)
+{
+    CHECK(ctl->signal_count < CTL_SIGNALS);
+    uv_signal_t *handle = &ctl->signals[ctl->signal_count++];
+
+    (void)uv_signal_init(&ctl->loop, handle);
+    handle->data = ctl;
+    (void)uv_signal_start(handle, on_signal, number);
+    uv_unref((uv_handle_t *)handle);
+}
+
 void ctl_catch_signals(struct ctl *ctl)
 {
-    static const int numbers[CTL_SIGNALS] = {SIGINT, SIGTERM, SIGHUP};
+    ctl_catch_signal(ctl, SIGINT);
+    ctl_catch_signal(ctl, SIGTERM);
+    ctl_catch_signal(ctl, SIGHUP);
+}
 
-    for (size_t i = 0; i < CTL_SIGNALS; i++) {
-        (void)uv_signal_init(&ctl->loop, &ctl->signals[i]);
-        ctl->signals[i].data = ctl;
-        (void)uv_signal_start(&ctl->signals[i], on_signal, numbers[i]);
-        uv_unref((uv_handle_t *)&ctl->signals[i]);
+static void on_timer(uv_timer_t *timer)
+{
+    uv_stop(timer->loop);
+}
+
+void ctl_wait(struct ctl *ctl, uint64_t until_ms)
+{
+    uint64_t now_ms = uv_now(&ctl->loop);
+
+    if (until_ms != UINT64_MAX) {
+        (void)uv_timer_start(&ctl->timer, on_timer, until_ms > now_ms ? until_ms - now_ms : 0,
+                             /* repeat */ 0);
+    }
+    (void)uv_run(&ctl->loop, UV_RUN_ONCE);
+    (void)uv_timer_stop(&ctl->timer);
+}
+
+void ctl_pause(struct ctl *ctl)
+{
+    uint64_t until_ms = uv_now(&ctl->loop) + PAUSE_MS;
+
+    while (uv_now(&ctl->loop) < until_ms) {
+        ctl_wait(ctl, until_ms);
     }
 }
+
+/* ---- requests ---- */
 
 struct question {
     bool done;
@@ -158,6 +191,35 @@ enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
     return err;
 }
 
+enum err answers_fetch(struct answers *answers, struct ctl *ctl, Wire__Request *request,
+                       Wire__Answer **out)
+{
+    Wire__Answer **items = reallocarray(answers->items, answers->count + 1, sizeof(Wire__Answer *));
+
+    *out = NULL;
+    if (items == NULL) {
+        return ERR_MEMORY;
+    }
+    answers->items = items;
+    enum err err = ctl_ask_details(ctl, request, out);
+    items[answers->count++] = *out;
+    return err;
+}
+
+void answers_done(struct answers *answers)
+{
+    for (size_t i = 0; i < answers->count; i++) {
+        ctl_free(answers->items[i]);
+    }
+    free((void *)answers->items);
+    *answers = (struct answers){0};
+}
+
+enum err ctl_fetch(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
+{
+    return answers_fetch(&ctl->answers, ctl, request, out);
+}
+
 enum err ctl_require_level(struct ctl *ctl, uint32_t level)
 {
     Wire__Answer *answer = NULL;
@@ -182,25 +244,16 @@ bool ctl_is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b)
 
 enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out)
 {
+    bool is_stdin = strcmp(text, "-") == 0;
+    uint8_t bytes[READ_BYTES];
+    ssize_t count = 0;
+
     out->max = bytes_max;
-    if (strcmp(text, "-") != 0) {
-        enum err err = buffer_append(out, text, strlen(text));
-        return err == ERR_TOO_BIG ? ERR_FILE_TOO_BIG : err;
+    enum err err = is_stdin ? ERR_OK : buffer_append(out, text, strlen(text));
+    while (is_stdin && err == ERR_OK && (count = read(STDIN_FILENO, bytes, sizeof bytes)) != 0) {
+        err = count < 0 ? ERR_IO : buffer_append(out, bytes, (size_t)count);
     }
-    for (;;) {
-        uint8_t bytes[READ_BYTES];
-        ssize_t count = read(STDIN_FILENO, bytes, sizeof bytes);
-        if (count < 0) {
-            return ERR_IO;
-        }
-        if (count == 0) {
-            return ERR_OK;
-        }
-        enum err err = buffer_append(out, bytes, (size_t)count);
-        if (err != ERR_OK) {
-            return err == ERR_TOO_BIG ? ERR_FILE_TOO_BIG : err;
-        }
-    }
+    return err == ERR_TOO_BIG ? ERR_FILE_TOO_BIG : err;
 }
 
 static void on_closed(void *arg)
@@ -217,30 +270,56 @@ void ctl_close(struct ctl *ctl)
     if (ctl->client != NULL) {
         client_close(ctl->client, on_closed, ctl);
     }
-    for (size_t i = 0; i < CTL_SIGNALS; i++) {
-        if (ctl->signals[i].data != NULL) {
-            uv_close((uv_handle_t *)&ctl->signals[i], NULL);
-        }
+    while (ctl->signal_count > 0) {
+        uv_close((uv_handle_t *)&ctl->signals[--ctl->signal_count], NULL);
     }
+    uv_close((uv_handle_t *)&ctl->timer, NULL);
     (void)uv_run(&ctl->loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&ctl->loop);
     ctl->loop_open = false;
+    answers_done(&ctl->answers);
     ctl_free(ctl->waiting);
     ctl->waiting = NULL;
 }
 
-static void on_pause_over(uv_timer_t *timer)
+/* ---- pipelines ---- */
+
+static void on_pipelined(void *arg, enum err err, const Wire__Answer *answer)
 {
-    uv_stop(timer->loop);
+    struct pipeline *pipeline = arg;
+    (void)answer;
+
+    pipeline->count--;
+    if (err == ERR_OK) {
+        pipeline->done++;
+    } else if (err == ERR_TIMEOUT || (err != pipeline->harmless && pipeline->err == ERR_OK)) {
+        pipeline->err = err;
+    }
 }
 
-void ctl_pause(struct ctl *ctl)
+static void wait_below(const struct pipeline *pipeline, size_t limit)
 {
-    uv_timer_t timer;
+    while (pipeline->count >= limit) {
+        (void)uv_run(&pipeline->ctl->loop, UV_RUN_ONCE);
+    }
+}
 
-    (void)uv_timer_init(&ctl->loop, &timer);
-    (void)uv_timer_start(&timer, on_pause_over, PAUSE_MS, 0);
-    (void)uv_run(&ctl->loop, UV_RUN_DEFAULT);
-    uv_close((uv_handle_t *)&timer, NULL);
-    (void)uv_run(&ctl->loop, UV_RUN_NOWAIT);
+enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request)
+{
+    struct call_options options = {
+        .timeout_ms = pipeline->ctl->timeout_ms, .done = on_pipelined, .arg = pipeline};
+    enum err err = ERR_OK;
+
+    wait_below(pipeline, PIPELINE_MAX);
+    if (client_call(pipeline->ctl->client, request, &options, &err) == NULL) {
+        return err;
+    }
+    pipeline->count++;
+    return ERR_OK;
+}
+
+enum err pipeline_wait(struct pipeline *pipeline)
+{
+    wait_below(pipeline, 1);
+    return pipeline->err;
 }

@@ -205,27 +205,22 @@ static enum err list_names(int count, char **names, struct buffer *out)
 
 static void print_files(const struct ctl *ctl, const char *folder, const char *name, bool is_server)
 {
-    static const char *const keys[][3] = {{"certfile", "keyfile", "ca"},
-                                          {"tls_cert", "tls_key", "tls_ca"}};
-    const char *const files[][2] = {{name, ".pem"}, {name, ".key"}, {AUTHORITY, ".pem"}};
-    json_t *object = ctl->json ? json_object() : NULL;
+    static const char *const client_keys[] = {"certfile", "keyfile", "ca"};
+    static const char *const server_keys[] = {"tls_cert", "tls_key", "tls_ca"};
+    const char *const *keys = is_server ? server_keys : client_keys;
 
-    if (!ctl->json && is_server) {
-        (void)printf("# For the quorumd.conf of %s:\n", name);
-    } else if (!ctl->json) {
-        (void)printf("# For a ZooKeeper client, which is x509:CN=%s in ACLs:\n", name);
-    }
-    for (size_t i = 0; i < 3; i++) {
-        if (ctl->json) {
-            (void)json_object_set_new(object, keys[is_server][i],
-                                      json_sprintf("%s/%s%s", folder, files[i][0], files[i][1]));
-        } else {
-            (void)printf("%s = %s/%s%s\n", keys[is_server][i], folder, files[i][0], files[i][1]);
-        }
-    }
     if (ctl->json) {
-        ctl_json_print(object);
+        ctl_json_print(OBJECT(FIELD(keys[0], json_sprintf("%s/%s.pem", folder, name)),
+                              FIELD(keys[1], json_sprintf("%s/%s.key", folder, name)),
+                              FIELD(keys[2], json_sprintf("%s/" AUTHORITY ".pem", folder))));
+        return;
     }
+    (void)printf(is_server ? "# For the quorumd.conf of %s:\n"
+                           : "# For a ZooKeeper client, which is x509:CN=%s in ACLs:\n",
+                 name);
+    (void)printf("%s = %s/%s.pem\n", keys[0], folder, name);
+    (void)printf("%s = %s/%s.key\n", keys[1], folder, name);
+    (void)printf("%s = %s/" AUTHORITY ".pem\n", keys[2], folder);
 }
 
 static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
@@ -278,12 +273,12 @@ static bool make(const char *name, const char *names)
     return is_made;
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     char folder[PATH_MAX];
     struct buffer names = {0};
-    bool is_server = strcmp(argv[0], "server") == 0;
-    enum ctl_exit code = check_usage(ctl, argc, argv);
+    bool is_server = strcmp(ctl->argv[0], "server") == 0;
+    enum ctl_exit code = check_usage(ctl, ctl->argc, ctl->argv);
 
     if (code != CTL_OK) {
         return code;
@@ -292,14 +287,14 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
         (void)complain(ctl->given['d'] ? ctl->value['d'] : ".", strerror(errno));
         return ctl_failed(ctl);
     }
-    enum err err = is_server ? list_names(argc - 1, argv + 1, &names) : ERR_OK;
+    enum err err = is_server ? list_names(ctl->argc - 1, ctl->argv + 1, &names) : ERR_OK;
     if (err != ERR_OK) {
         return ctl_fail(ctl, NULL, err);
     }
-    bool is_made = make(argv[1], is_server ? (const char *)names.data : NULL) &&
-                   (!is_server || give_to_service(argv[1]));
+    bool is_made = make(ctl->argv[1], is_server ? (const char *)names.data : NULL) &&
+                   (!is_server || give_to_service(ctl->argv[1]));
     if (is_made) {
-        print_files(ctl, folder, argv[1], is_server);
+        print_files(ctl, folder, ctl->argv[1], is_server);
     }
     buffer_done(&names);
     return is_made ? CTL_OK : ctl_failed(ctl);

@@ -26,9 +26,7 @@ static enum err local_error(const struct ctl *ctl, const struct buffer *path)
 {
     const char *why = strerror(errno);
 
-    (void)fprintf(stderr, "quorumctl: %s: ", ctl->command->name);
-    ctl_write_name(stderr, path->data, path->len);
-    (void)fprintf(stderr, ": %s\n", why);
+    (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name, ESCAPED(*path), why);
     return ERR_IO;
 }
 
@@ -134,9 +132,8 @@ static enum err write_nodes(struct subtree *subtree, const char *top)
 
 static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
 {
-    const char *above = getenv("TMPDIR");
-    enum err err = buffer_printf(&checkout->folder, "%s/quorumctl-XXXXXX",
-                                 above != NULL && above[0] != '\0' ? above : "/tmp");
+    enum err err =
+        buffer_printf(&checkout->folder, "%s/quorumctl-XXXXXX", ctl_temporary_folder("/tmp"));
 
     if (err == ERR_OK && mkdtemp((char *)checkout->folder.data) == NULL) {
         err = local_error(ctl, &checkout->folder);

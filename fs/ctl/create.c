@@ -2,7 +2,6 @@
  *
  * quorumctl create: makes a node, as one entry of the log.
  */
-#include <stdio.h>
 #include <string.h>
 
 #include "common/limits.h"
@@ -30,38 +29,25 @@ static enum err create_parents(struct ctl *ctl, const struct buffer *path, uint3
 }
 
 /* Prints the path of the new node, which with -s ends in the sequence number. */
-static void print_made(const struct ctl *ctl, const struct buffer *path, const Wire__Answer *answer)
+static void print_made(const struct ctl *ctl, const Wire__Answer *answer)
 {
+    const char *path = (const char *)ctl->path.data;
+    size_t kept = answer->name.len > 0 ? (size_t)(strrchr(path, '/') + 1 - path) : ctl->path.len;
     struct buffer made = {0};
-    const char *name = NULL;
-    size_t name_len = 0;
-    size_t parent_len = 0;
 
-    path_split((const char *)path->data, path->len, &parent_len, &name, &name_len);
-    if (answer->name.len > 0) {
-        (void)buffer_append(&made, path->data, (size_t)(name - (const char *)path->data));
-        (void)buffer_append(&made, answer->name.data, answer->name.len);
-    } else {
-        (void)buffer_append(&made, path->data, path->len);
-    }
+    (void)buffer_append(&made, path, kept);
+    (void)buffer_append(&made, answer->name.data, answer->name.len);
     if (ctl->json) {
-        json_t *object = json_object();
-        ctl_json_bytes(object, "path", made.data, made.len);
-        ctl_json_number(object, "zxid", answer->zxid);
-        if (answer->attr != NULL) {
-            (void)json_object_set_new(object, "stat", ctl_json_attr(answer->attr));
-        }
-        ctl_json_print(object);
+        ctl_json_print(OBJECT(FIELD("path", made), FIELD("zxid", answer->zxid),
+                              FIELD_IF(answer->attr != NULL, "stat", ctl_json_attr(answer->attr))));
     } else {
-        ctl_print_name(made.data, made.len);
-        (void)putchar('\n');
+        (void)puts(ESCAPED(made));
     }
     (void)fflush(stdout);
     buffer_done(&made);
 }
 
-/* ---- an ephemeral node lives as long as this command ---- */
-
+/* Keeps the session open, and with it the ephemeral node. */
 static enum ctl_exit keep_until_signal(struct ctl *ctl, const char *argument)
 {
     struct client_status status;
@@ -74,8 +60,6 @@ static enum ctl_exit keep_until_signal(struct ctl *ctl, const char *argument)
     }
     return ctl->interrupted ? CTL_OK : ctl_fail(ctl, argument, ERR_SESSION_EXPIRED);
 }
-
-/* ---- the command ---- */
 
 /* The kind of the new node. A container is a directory; a node with a time to live is a plain node, which may have both
  * data and children. */
@@ -90,82 +74,69 @@ static Wire__Kind kind_of(const struct ctl *ctl)
     return ctl->given['t'] ? WIRE__KIND__KIND_PLAIN : WIRE__KIND__KIND_FILE;
 }
 
-static enum ctl_exit check_options(const struct ctl *ctl, bool has_data)
+/* Fills in the node from the options and the data argument. */
+static enum ctl_exit take_node(struct ctl *ctl, struct node *node)
 {
+    bool has_data = ctl->argc > 1;
+
     if (ctl->given['d'] && ctl->given['l']) {
         return ctl_usage(ctl, "--dir and --plain cannot be used together");
     }
     if (ctl->given['e'] + ctl->given['c'] + ctl->given['t'] > 1) {
         return ctl_usage(ctl, "only one of --ephemeral, --container and --ttl can be used");
     }
-    if (has_data && kind_of(ctl) == WIRE__KIND__KIND_DIR) {
+    if (has_data && node->kind == WIRE__KIND__KIND_DIR) {
         return ctl_usage(
             ctl, "a directory cannot have data; use --plain for a node with data and children");
     }
-    return CTL_OK;
-}
-
-static enum ctl_exit take_node(struct ctl *ctl, int argc, char **argv, struct node *node)
-{
-    const char *text = argc > 1 ? argv[1] : NULL;
-    enum ctl_exit code = check_options(ctl, text != NULL);
-
-    if (code != CTL_OK) {
-        return code;
-    }
-    node->kind = kind_of(ctl);
     node->mode = (node->kind == WIRE__KIND__KIND_DIR ? 0777u : 0666u) & ~node_mask();
-    node->ephemeral = ctl->given['e'];
-    node->sequential = ctl->given['s'];
-    node->container = ctl->given['c'];
     if (ctl->given['m'] && parse_mode(ctl->value['m'], &node->mode) != ERR_OK) {
         return ctl_usage(ctl, "'%s' is not an octal mode", ctl->value['m']);
     }
-    if (ctl->given['t'] && parse_u64(ctl->value['t'], 1, TTL_MS_MAX, &node->ttl_ms) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of milliseconds", ctl->value['t']);
+    if (!ctl_number(ctl, 't', 1, TTL_MS_MAX, &node->ttl_ms, "a number of milliseconds")) {
+        return CTL_USAGE;
     }
-    enum err err = text != NULL ? ctl_data(text, FILE_BYTES_MAX, &node->data) : ERR_OK;
-    return ctl_end(ctl, argv[0], err);
+    enum err err = has_data ? ctl_data(ctl->argv[1], FILE_BYTES_MAX, &node->data) : ERR_OK;
+    return ctl_end(ctl, ctl->argv[0], err);
 }
 
-/* Creates the node in the session of `ctl`. */
-static enum ctl_exit make(struct ctl *ctl, const char *argument, const struct node *node)
+/* Connects and creates the node. */
+static enum ctl_exit make(struct ctl *ctl, const struct node *node)
 {
-    const struct buffer *path = &ctl->path;
     Wire__Answer *answer = NULL;
-    enum err err = path->len == 1 ? ERR_EXISTS /* the root */ : ERR_OK;
 
+    if (!ctl_open(ctl, ctl->argv[0], /* session */ true)) {
+        return CTL_FAILED;
+    }
+    if (node->ephemeral) {
+        ctl_catch_signals(ctl); /* A signal may come as soon as the path is printed. */
+    }
+    enum err err = ctl->path.len == 1 ? ERR_EXISTS /* the root */ : ERR_OK;
     if (err == ERR_OK && ctl->given['p']) {
-        err = create_parents(ctl, path, node_mask());
+        err = create_parents(ctl, &ctl->path, node_mask());
     }
     if (err == ERR_OK) {
-        err = node_create(ctl, AT_PATH(path->data, path->len), node, &answer);
+        err = node_create(ctl, AT_TARGET(ctl), node, &answer);
     }
     if (err != ERR_OK) {
-        return ctl_fail(ctl, argument, err);
+        return ctl_fail(ctl, ctl->argv[0], err);
     }
-    print_made(ctl, path, answer);
+    print_made(ctl, answer);
     ctl_free(answer);
-    return node->ephemeral ? keep_until_signal(ctl, argument) : CTL_OK;
+    return node->ephemeral ? keep_until_signal(ctl, ctl->argv[0]) : CTL_OK;
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    struct node node = {0};
-    enum ctl_exit code = take_node(ctl, argc, argv, &node);
+    struct node node = {.kind = kind_of(ctl),
+                        .ephemeral = ctl->given['e'],
+                        .sequential = ctl->given['s'],
+                        .container = ctl->given['c']};
+    enum ctl_exit code = take_node(ctl, &node);
 
-    if (code != CTL_OK) {
-        goto out;
+    if (code == CTL_OK) {
+        code = make(ctl, &node);
     }
-    code = CTL_FAILED;
-    if (ctl_open(ctl, argv[0], /* session */ true)) {
-        if (node.ephemeral) {
-            ctl_catch_signals(ctl); /* A signal may come as soon as the path is printed. */
-        }
-        code = make(ctl, argv[0], &node);
-    }
-
-out:
     buffer_done(&node.data);
     return code;
 }

@@ -8,14 +8,12 @@
 #include <errno.h>
 #include <getopt.h>
 #include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/check.h"
 #include "common/logging.h"
 #include "common/parse.h"
-#include "common/text.h"
 #include "common/version.h"
 #include "fs/client/servers.h"
 
@@ -125,22 +123,15 @@ static enum err failure_text(const struct ctl *ctl, const char *path, enum err e
 static enum ctl_exit print_failure(const struct ctl *ctl, const char *path, enum err err,
                                    const char *text, json_t *object)
 {
+    ProtobufCBinaryData name = wire_bytes(path, path != NULL ? strlen(path) : 0);
+
     if (ctl->json) {
-        object = object != NULL ? object : json_object();
-        (void)json_object_set_new(object, "error", json_string(err_name(err)));
-        (void)json_object_set_new(object, "text", json_string(text));
-        if (path != NULL) {
-            ctl_json_bytes(object, "path", path, strlen(path));
-        }
-        ctl_json_print(object);
+        ctl_json_print(OBJECT_ADD(object != NULL ? object : json_object(),
+                                  FIELD("error", err_name(err)), FIELD("text", text),
+                                  FIELD_IF(path != NULL, "path", name)));
     }
-    struct buffer name = {0}; /* The path may come from the tree, not from the user. */
-    if (path != NULL && buffer_append_u8(&name, ' ') == ERR_OK) {
-        (void)text_escape(&name, path, strlen(path), /* blanks too */ false);
-    }
-    (void)fprintf(stderr, "quorumctl: %s%.*s: %s (%s)\n", ctl->command->name, (int)name.len,
-                  name.len != 0 ? (const char *)name.data : "", text, err_name(err));
-    buffer_done(&name);
+    (void)fprintf(stderr, "quorumctl: %s%s%s: %s (%s)\n", ctl->command->name,
+                  path != NULL ? " " : "", ESCAPED(name), text, err_name(err));
     return ctl_failed(ctl);
 }
 
@@ -208,17 +199,30 @@ static void print_help(const struct command *command)
 
 /* ---- options ---- */
 
+bool ctl_number(const struct ctl *ctl, int option, uint64_t min, uint64_t max, uint64_t *out,
+                const char *what, ...)
+{
+    char expected[80];
+    va_list arguments;
+
+    if (!ctl->given[option] || parse_u64(ctl->value[option], min, max, out) == ERR_OK) {
+        return true;
+    }
+    va_start(arguments, what);
+    (void)vsnprintf(expected, sizeof expected, what, arguments);
+    va_end(arguments);
+    (void)ctl_usage(ctl, "'%s' is not %s", ctl->value[option], expected);
+    return false;
+}
+
 bool ctl_version(const struct ctl *ctl, protobuf_c_boolean *out_given, uint32_t *out_version)
 {
     uint64_t version = 0;
+    bool is_valid = ctl_number(ctl, 'v', 0, UINT32_MAX, &version, "a version number");
 
     *out_given = ctl->given['v'];
-    if (ctl->given['v'] && parse_u64(ctl->value['v'], 0, UINT32_MAX, &version) != ERR_OK) {
-        (void)ctl_usage(ctl, "'%s' is not a version number", ctl->value['v']);
-        return false;
-    }
     *out_version = (uint32_t)version;
-    return true;
+    return is_valid;
 }
 
 static enum ctl_exit take_servers(struct ctl *ctl)
@@ -308,9 +312,9 @@ static void fill_tables(const struct command *command, struct getopt_tables *out
     }
 }
 
-static enum ctl_exit bad_option(const struct ctl *ctl, int option, char **argv)
+static enum ctl_exit bad_option(const struct ctl *ctl, int option)
 {
-    const char *word = argv[optind - 1];
+    const char *word = ctl->argv[optind - 1];
 
     if (option == ':') {
         return ctl_usage(ctl, "option '%s' needs an argument", word);
@@ -339,9 +343,8 @@ static enum ctl_exit take_own(struct ctl *ctl, int letter)
     return CTL_OK;
 }
 
-/* Parses the options before the command or, once it is known, the command's own. *out_first: the first argument. */
-static enum ctl_exit take_options(struct ctl *ctl, int argc, char **argv, int *out_first,
-                                  bool *out_done)
+/* Parses the options before the command or, once it is known, the command's own. Removes them from ctl->argv. */
+static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
 {
     struct getopt_tables tables;
     int option = 0;
@@ -351,18 +354,15 @@ static enum ctl_exit take_options(struct ctl *ctl, int argc, char **argv, int *o
     optind = 0; /* glibc: restart the scan. */
     opterr = 0;
     while (code == CTL_OK && !*out_done &&
-           (option = getopt_long(argc, argv, tables.letters, tables.longs, NULL)) != -1) {
+           (option = getopt_long(ctl->argc, ctl->argv, tables.letters, tables.longs, NULL)) != -1) {
         if (option == '?' || option == ':') {
-            return bad_option(ctl, option, argv);
+            return bad_option(ctl, option);
         }
-        if (option >= OPTION_SERVER) {
-            code = take_global(ctl, option, out_done);
-        } else {
-            code = take_own(ctl, option);
-        }
+        code = option >= OPTION_SERVER ? take_global(ctl, option, out_done) : take_own(ctl, option);
     }
-    ctl->dashes = strcmp(argv[optind - 1], "--") == 0;
-    *out_first = optind;
+    ctl->dashes = strcmp(ctl->argv[optind - 1], "--") == 0;
+    ctl->argc -= optind;
+    ctl->argv += optind;
     return code;
 }
 
@@ -377,51 +377,49 @@ static const struct command *find_command(const char *name)
 }
 
 /* Parses the options before and after the command's name, then runs the command. */
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    int first = 0;
     bool done = false;
-    enum ctl_exit code = take_options(ctl, argc, argv, &first, &done);
+    enum ctl_exit code = take_options(ctl, &done);
 
     if (code != CTL_OK || done) {
         return code;
     }
-    if (first == argc) {
+    if (ctl->argc == 0) {
         return ctl_usage(ctl, "missing command");
     }
-    argc -= first;
-    argv += first;
-    const struct command *command = find_command(argv[0]);
+    const struct command *command = find_command(ctl->argv[0]);
     if (command == NULL) {
-        return ctl_usage(ctl, "unknown command '%s'", argv[0]);
+        return ctl_usage(ctl, "unknown command '%s'", ctl->argv[0]);
     }
     ctl->command = command;
-    code = take_options(ctl, argc, argv, &first, &done);
+    code = take_options(ctl, &done);
     if (code != CTL_OK || done) {
         return code;
     }
-    argc -= first;
-    argv += first;
-    if (argc < command->arguments_min) {
+    if (ctl->argc < command->arguments_min) {
         return ctl_usage(ctl, "%s needed", command->arguments);
     }
-    if (argc > command->arguments_max) {
+    if (ctl->argc > command->arguments_max) {
         return ctl_usage(ctl, "too many arguments");
     }
     if (ctl->mount != NULL && !ctl_use_mount(ctl, ctl->mount)) {
         return ctl_failed(ctl);
     }
-    return command->run(ctl, argc, argv);
+    return command->run(ctl);
 }
 
 int ctl_main(int argc, char **argv)
 {
-    struct ctl ctl = {.servers = SERVERS_DEFAULT, .timeout_ms = TIMEOUT_S_DEFAULT * 1000u};
+    struct ctl ctl = {.argc = argc,
+                      .argv = argv,
+                      .servers = SERVERS_DEFAULT,
+                      .timeout_ms = TIMEOUT_S_DEFAULT * 1000u};
     const char *key_file = getenv("QUORUMFS_KEY");
 
     ctl.key_file = key_file != NULL && key_file[0] != '\0' ? key_file : NULL;
     logging_set_level(LOG_LEVEL_ERROR);
-    enum ctl_exit code = run(&ctl, argc, argv);
+    enum ctl_exit code = run(&ctl);
     ctl_close(&ctl);
     /* A full disk or a closed pipe is a failure. */
     if (fflush(stdout) != 0 || ferror(stdout)) {

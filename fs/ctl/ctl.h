@@ -4,19 +4,14 @@
  */
 #pragma once
 
+#include <inttypes.h>
 #include <limits.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <jansson.h>
 #include <uv.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/wire.h"
 #include "fs/client/client.h"
+#include "fs/ctl/print.h"
 
 /* Exit codes. */
 enum ctl_exit {
@@ -48,8 +43,16 @@ struct ctl_option {
     bool has_value;
 };
 
+/* Answers that are freed together. Starts zeroed. */
+struct answers {
+    Wire__Answer **items;
+    size_t count;
+};
+
 struct ctl {
     const struct command *command;
+    int argc; /* the arguments of the command, without its name and options */
+    char **argv;
     const char *servers;  /* "" until it is known */
     const char *key_file; /* this host's key; NULL: none */
     bool key_given;       /* --key was given; it overrides a mount's key */
@@ -62,21 +65,27 @@ struct ctl {
     size_t list_count;
     bool dashes;       /* -- preceded the remaining arguments */
     const char *mount; /* the value of --mount */
-    bool
-        interrupted; /* stop waiting: ctl_ask returns ERR_CANCELED, or ERR_OK if the answer came first */
-    uv_signal_t signals[CTL_SIGNALS]; /* signal handles of ctl_catch_signals */
-    struct buffer servers_found;      /* servers of the mount that was named */
-    struct buffer key_found;          /* key file of that mount */
-    struct buffer mountpoint;         /* paths below it are paths of the tree; empty: none */
-    struct buffer subtree;            /* the directory of the tree that is mounted there */
-    struct buffer path;               /* set by ctl_open */
-    bool places_known;                /* --server or --mount has chosen the ensemble */
+    /* stop waiting: ctl_ask returns ERR_CANCELED, or ERR_OK if the answer came first */
+    bool interrupted;
+    struct buffer servers_found; /* servers of the mount that was named */
+    struct buffer key_found;     /* key file of that mount */
+    struct buffer mountpoint;    /* paths below it are paths of the tree; empty: none */
+    struct buffer subtree;       /* the directory of the tree that is mounted there */
+    struct buffer path;          /* set by ctl_open */
+    bool places_known;           /* --server or --mount has chosen the ensemble */
     uv_loop_t loop;
     bool loop_open;
+    uv_timer_t timer; /* ends a ctl_wait */
+    uv_signal_t signals[CTL_SIGNALS];
+    size_t signal_count;
     struct client *client;
+    struct answers answers; /* of ctl_fetch */
     /* for `status`: the health report of a replica that is not serving; NULL: none */
     Wire__Answer *waiting;
 };
+
+/* The address of the node that the command works on. */
+#define AT_TARGET(ctl) AT_PATH((ctl)->path.data, (ctl)->path.len)
 
 /* A command. Each is defined at the end of its file. */
 struct command {
@@ -89,7 +98,7 @@ struct command {
     int arguments_min;
     int arguments_max;
     enum ctl_exit failed; /* exit code of a failure; 0: CTL_FAILED */
-    enum ctl_exit (*run)(struct ctl *ctl, int argc, char **argv); /* the arguments only */
+    enum ctl_exit (*run)(struct ctl *ctl);
 };
 
 extern const struct command command_status;
@@ -150,6 +159,10 @@ enum ctl_exit ctl_failed(const struct ctl *ctl);
 /* CTL_OK if `err` is ERR_OK, else ctl_fail. */
 enum ctl_exit ctl_end(const struct ctl *ctl, const char *path, enum err err);
 
+/* Parses the value of an option, if it was given. False: "'VALUE' is not `what`" was reported; exit with CTL_USAGE. */
+bool ctl_number(const struct ctl *ctl, int option, uint64_t min, uint64_t max, uint64_t *out,
+                const char *what, ...) __attribute__((format(printf, 6, 7)));
+
 /* Parses -v VERSION into the fields of an operation. False: reported on stderr; exit with CTL_USAGE. */
 bool ctl_version(const struct ctl *ctl, protobuf_c_boolean *out_given, uint32_t *out_version);
 
@@ -168,8 +181,12 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *options, struc
  * stderr. */
 bool ctl_open(struct ctl *ctl, const char *argument, bool session);
 
-/* From now on INT, TERM and HUP set ctl->interrupted instead of ending the program. Call after ctl_connect. */
-void ctl_catch_signals(struct ctl *ctl);
+/* From now on the signal sets ctl->interrupted instead of ending the program. Call after ctl_connect. */
+void ctl_catch_signal(struct ctl *ctl, int number);
+void ctl_catch_signals(struct ctl *ctl); /* INT, TERM and HUP */
+
+/* Runs the loop until something happens, or until `until_ms` of the loop's clock. UINT64_MAX: no limit. */
+void ctl_wait(struct ctl *ctl, uint64_t until_ms);
 
 /* Runs the loop for a moment; the pause between two polls. */
 void ctl_pause(struct ctl *ctl);
@@ -179,6 +196,14 @@ enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
 
 /* Like ctl_ask, but *out also gets the answer that came with an error, if any. */
 enum err ctl_ask_details(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
+
+/* Like ctl_ask_details, but the answer lives until the command ends, and the caller does not free it. Not for polls. */
+enum err ctl_fetch(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
+
+/* Like ctl_fetch, but the answer lives until answers_done. */
+enum err answers_fetch(struct answers *answers, struct ctl *ctl, Wire__Request *request,
+                       Wire__Answer **out);
+void answers_done(struct answers *answers);
 
 /* ERR_OLD_REPLICAS if the ensemble is below this feature level; otherwise as ctl_ask. */
 enum err ctl_require_level(struct ctl *ctl, uint32_t level);
@@ -193,17 +218,24 @@ bool ctl_is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b);
 /* Reads standard input if `text` is "-", else takes the text itself. ERR_FILE_TOO_BIG above bytes_max. */
 enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out);
 
-/* Reads all data of one version of a node into `data`. *out: an answer with the node's attr, for
- * ctl_free; it may be set even after an error. (get.c) */
-enum err ctl_read_data(struct ctl *ctl, const struct buffer *path, struct buffer *data,
-                       Wire__Answer **out);
-
-/* Like ctl_read_data, for any address, including an address in the past. */
-enum err ctl_read_data_at(struct ctl *ctl, Wire__Address *at, struct buffer *data,
-                          Wire__Answer **out);
-
 /* Ends the session and the loop. */
 void ctl_close(struct ctl *ctl);
+
+/* Changes that are in flight together, so that they do not each wait for a disk flush. The ensemble applies them in the
+ * order in which they were sent. */
+struct pipeline {
+    struct ctl *ctl;
+    enum err harmless; /* error to ignore: another client has already made the change */
+    size_t count;      /* changes not answered yet */
+    uint64_t done;     /* how many changes were made here */
+    enum err err;      /* the first error; ERR_TIMEOUT (unknown outcome) overrides any other */
+};
+
+/* Sends a change, waiting first if too many are in flight. If this returns an error, the change was not sent. */
+enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request);
+
+/* Waits for all answers. Returns pipeline->err. */
+enum err pipeline_wait(struct pipeline *pipeline);
 
 /* ---- place.c ---- */
 
@@ -215,26 +247,5 @@ bool ctl_use_mount(struct ctl *ctl, const char *path);
  * mount's ensemble. Call before ctl_connect. */
 enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out);
 
-/* ---- print.c ---- */
-
-/* Prints a name on one line: unprintable bytes and backslashes become \xNN, UTF-8 is kept. */
-void ctl_print_name(const void *bytes, size_t len);
-void ctl_write_name(FILE *to, const void *bytes, size_t len);
-
-/* Puts the bytes under `key` as text if they are UTF-8, else under `key`_hex. */
-void ctl_json_bytes(json_t *object, const char *key, const void *bytes, size_t len);
-json_t *ctl_json_attr(const Wire__Attr *attr);
-void ctl_json_number(json_t *object, const char *key, uint64_t value);
-
-/* Prints and frees. */
-void ctl_json_print(json_t *value);
-
-/* Rewrites the progress line, at most five times a second, if stderr is a terminal. ctl_progress_end clears it. */
-void ctl_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
-void ctl_progress_end(void);
-
-/* Formats kind and mode as in "drwxr-xr-x". */
-void ctl_mode_text(const Wire__Attr *attr, char out[11]);
-
-/* Formats a time as in "2026-01-31 12:00:00.123456789 UTC". */
-void ctl_time_text(int64_t time_ns, char out[40]);
+/* Returns $TMPDIR, or `fallback` if that is unset or empty. */
+const char *ctl_temporary_folder(const char *fallback);

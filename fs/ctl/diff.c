@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 #include <spawn.h>
+#include <stdarg.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -12,7 +13,6 @@
 
 #include "common/check.h"
 #include "common/disk.h"
-#include "common/text.h"
 #include "common/word.h"
 #include "fs/ctl/moment.h"
 #include "fs/ctl/subtree.h"
@@ -64,16 +64,8 @@ static int private_copy(const struct buffer *data)
 static enum err make_label(const struct comparison *comparison, const struct side *side,
                            struct buffer *out)
 {
-    const struct buffer *path = &comparison->path;
-    enum err err = buffer_printf(out, "--label=%s", side->node == NULL ? "/dev/null" : "");
-
-    if (err == ERR_OK && side->node != NULL) {
-        err = text_escape(out, path->data, path->len, /* blanks too */ false);
-    }
-    if (err != ERR_OK) {
-        return err;
-    }
-    return buffer_printf(out, "\t%s",
+    return buffer_printf(out, "--label=%s\t%s",
+                         side->node != NULL ? ESCAPED(comparison->path) : "/dev/null",
                          moment_format(side->moment.when.time_ns, side->moment.zxid).text);
 }
 
@@ -131,20 +123,23 @@ static enum err run_diff(struct comparison *comparison)
 
 /* ---- one path ---- */
 
-/* Reports a difference: as the start of a line, or in JSON. True: the caller completes the line. */
-static bool report(struct comparison *comparison, const char *what)
+/* Reports a difference: as a line that ends with the details, or in JSON without them. */
+__attribute__((format(printf, 3, 4))) static void report(struct comparison *comparison,
+                                                         const char *what, const char *details, ...)
 {
+    va_list arguments;
+
     comparison->differs = true;
     if (comparison->paths != NULL) {
-        json_t *object = json_object();
-        ctl_json_bytes(object, "path", comparison->path.data, comparison->path.len);
-        (void)json_object_set_new(object, "what", json_string(what));
-        (void)json_array_append_new(comparison->paths, object);
-        return false;
+        (void)json_array_append_new(comparison->paths,
+                                    OBJECT(FIELD("path", comparison->path), FIELD("what", what)));
+        return;
     }
-    ctl_print_name(comparison->path.data, comparison->path.len);
-    (void)printf(": %s", what);
-    return true;
+    (void)printf("%s: %s ", ESCAPED(comparison->path), what);
+    va_start(arguments, details);
+    (void)vprintf(details, arguments);
+    va_end(arguments);
+    (void)putchar('\n');
 }
 
 static const char *kind_of(const struct subtree_node *node)
@@ -161,17 +156,17 @@ static void compare_attrs(struct comparison *comparison, const struct subtree_no
     const Wire__Attr *a = &old->attr;
     const Wire__Attr *b = &new->attr;
 
-    if (strcmp(kind_of(old), kind_of(new)) != 0 && report(comparison, "kind")) {
-        (void)printf(" %s -> %s\n", kind_of(old), kind_of(new));
+    if (strcmp(kind_of(old), kind_of(new)) != 0) {
+        report(comparison, "kind", "%s -> %s", kind_of(old), kind_of(new));
     }
-    if (a->mode != b->mode && report(comparison, "mode")) {
-        (void)printf(" %04o -> %04o\n", a->mode, b->mode);
+    if (a->mode != b->mode) {
+        report(comparison, "mode", "%04o -> %04o", a->mode, b->mode);
     }
-    if ((a->uid != b->uid || a->gid != b->gid) && report(comparison, "owner")) {
-        (void)printf(" %u:%u -> %u:%u\n", a->uid, a->gid, b->uid, b->gid);
+    if (a->uid != b->uid || a->gid != b->gid) {
+        report(comparison, "owner", "%u:%u -> %u:%u", a->uid, a->gid, b->uid, b->gid);
     }
-    if (a->rdev != b->rdev && report(comparison, "device number")) {
-        (void)printf(" %u -> %u\n", a->rdev, b->rdev);
+    if (a->rdev != b->rdev) {
+        report(comparison, "device number", "%u -> %u", a->rdev, b->rdev);
     }
 }
 
@@ -201,9 +196,8 @@ static enum err compare_xattrs(struct comparison *comparison)
         struct side *side = &comparison->sides[i];
         err = subtree_xattrs(&side->subtree, side->node, &answers[i]);
     }
-    if (err == ERR_OK && !are_xattrs_equal(answers[0], answers[1]) &&
-        report(comparison, "ACL or extended attributes")) {
-        (void)printf(" differ\n");
+    if (err == ERR_OK && !are_xattrs_equal(answers[0], answers[1])) {
+        report(comparison, "ACL or extended attributes", "differ");
     }
     ctl_free(answers[0]);
     ctl_free(answers[1]);
@@ -227,18 +221,15 @@ static enum err compare_data(struct comparison *comparison)
     if (err != ERR_OK) {
         return read_failed(comparison, err);
     }
-    if (sides[0].data.len == sides[1].data.len &&
-        (sides[0].data.len == 0 ||
-         memcmp(sides[0].data.data, sides[1].data.data, sides[0].data.len) == 0)) {
+    if (ctl_is_equal(wire_bytes(sides[0].data.data, sides[0].data.len),
+                     wire_bytes(sides[1].data.data, sides[1].data.len))) {
         return ERR_OK;
     }
     comparison->differs = true;
     if (comparison->paths == NULL && !comparison->ctl->given['q']) {
         return run_diff(comparison);
     }
-    if (report(comparison, "data")) {
-        (void)printf(" %zu -> %zu bytes\n", sides[0].data.len, sides[1].data.len);
-    }
+    report(comparison, "data", "%zu -> %zu bytes", sides[0].data.len, sides[1].data.len);
     return ERR_OK;
 }
 
@@ -255,9 +246,7 @@ static enum err compare_path(struct comparison *comparison)
         return err;
     }
     if (old == NULL || new == NULL) {
-        if (report(comparison, old == NULL ? "created" : "removed")) {
-            (void)printf(" (%s)\n", kind_of(either));
-        }
+        report(comparison, old == NULL ? "created" : "removed", "(%s)", kind_of(either));
         bool is_brief = comparison->paths != NULL || comparison->ctl->given['q'];
         return is_brief ? ERR_OK : compare_data(comparison);
     }
@@ -319,10 +308,9 @@ static enum ctl_exit read_and_compare(struct comparison *comparison, const char 
     return comparison->differs ? EXIT_DIFFERS : CTL_OK;
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     struct comparison comparison = {.ctl = ctl};
-    (void)argc;
 
     if (!ctl->given[MOMENT_AT]) {
         return ctl_usage(ctl, "--at WHEN is needed");
@@ -331,11 +319,11 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
         !moment_parse(ctl, TO, &comparison.sides[1].moment)) {
         return CTL_USAGE;
     }
-    if (!ctl_open(ctl, argv[0], /* session */ false)) {
+    if (!ctl_open(ctl, ctl->argv[0], /* session */ false)) {
         return EXIT_TROUBLE;
     }
     comparison.paths = ctl->json ? json_array() : NULL;
-    enum ctl_exit code = read_and_compare(&comparison, argv[0]);
+    enum ctl_exit code = read_and_compare(&comparison, ctl->argv[0]);
     for (size_t i = 0; i < 2; i++) {
         subtree_done(&comparison.sides[i].subtree);
         buffer_done(&comparison.sides[i].data);

@@ -5,51 +5,38 @@
  * The holder of the directory's lock is the leader and announces itself in the node `leader` there.
  * Lock and node belong to one session, so they disappear together.
  */
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
+#include "fs/ctl/node.h"
 #include "fs/ctl/queue.h"
 #include "fs/ctl/register.h"
 
-enum {
-    SESSION_TIMEOUT = 1, /* an option without a letter */
-};
-
 struct electing {
     struct keeper keeper; /* must be first: campaign_and_run casts it back */
-    struct queue_wanted wanted;
     struct registration leader;
 };
-
-static enum err fill_leader(struct electing *electing, uint64_t fence)
-{
-    char host[65] = "";
-
-    (void)gethostname(host, sizeof host - 1);
-    buffer_clear(&electing->leader.data);
-    return buffer_printf(&electing->leader.data, "%s %ld %llu\n", host,
-                         (long)electing->keeper.launcher.pid, (unsigned long long)fence);
-}
 
 /* Acquires the lock and creates the node `leader`. After ERR_SESSION_EXPIRED the caller starts over. */
 static enum err campaign(struct electing *electing, struct queue_lock *lock)
 {
+    static const struct queue_wanted wanted = {.kind = WIRE__KIND__KIND_DIR,
+                                               .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
+                                               .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE};
     struct keeper *keeper = &electing->keeper;
-    enum err err = queue_acquire(keeper, &electing->wanted, lock);
+    char host[65] = "";
+    enum err err = queue_acquire(keeper, &wanted, lock);
 
     if (err != ERR_OK) {
         return err;
     }
-    err = fill_leader(electing, lock->fence);
-    if (err != ERR_OK) {
-        return err;
+    (void)gethostname(host, sizeof host - 1);
+    buffer_clear(&electing->leader.data);
+    err = buffer_printf(&electing->leader.data, "%s %ld %" PRIu64 "\n", host,
+                        (long)keeper->launcher.pid, lock->fence);
+    if (err == ERR_OK) {
+        err = register_make(keeper, &electing->leader);
     }
-    err = register_make(keeper, &electing->leader);
-    if (err == ERR_OK && !queue_holds(keeper, lock)) {
-        err = ERR_SESSION_EXPIRED;
-    }
-    return err;
+    return err == ERR_OK && !queue_holds(keeper, lock) ? ERR_SESSION_EXPIRED : err;
 }
 
 static enum ctl_exit campaign_and_run(struct keeper *keeper)
@@ -61,13 +48,10 @@ static enum ctl_exit campaign_and_run(struct keeper *keeper)
     while (err == ERR_SESSION_EXPIRED) {
         err = campaign(electing, &lock);
     }
-    enum ctl_exit code = keeper_stop_code(keeper);
     if (err != ERR_OK) {
-        return code != CTL_OK ? code : ctl_fail(keeper->ctl, keeper->path, err);
+        return keeper_fail(keeper, keeper->path, err);
     }
-    if (code == CTL_OK) {
-        code = keeper_run(keeper);
-    }
+    enum ctl_exit code = keeper_run(keeper);
     if (code == CTL_LOST) {
         (void)fprintf(stderr, "quorumctl: elect %s: joining the queue again\n", keeper->path);
         return code;
@@ -82,71 +66,50 @@ static enum ctl_exit campaign_and_run(struct keeper *keeper)
 static enum ctl_exit show(struct ctl *ctl, const struct buffer *path)
 {
     struct buffer data = {0};
-    Wire__Answer *answer = NULL;
-    enum ctl_exit code = CTL_OK;
+    struct node_version version;
 
     if (!ctl_connect(ctl, /* session */ false)) {
         return CTL_BROKEN;
     }
-    enum err err = ctl_read_data(ctl, path, &data, &answer);
-    if (err == ERR_NO_NODE) {
-        code = CTL_FAILED;
-    } else if (err != ERR_OK) {
-        code = ctl_fail(ctl, (const char *)path->data, err);
+    enum err err = node_read(ctl, AT_PATH(path->data, path->len), &data, &version);
+    if (data.len > 0 && data.data[data.len - 1] == '\n') {
+        data.len--;
     }
-    size_t len = data.len > 0 && data.data[data.len - 1] == '\n' ? data.len - 1 : data.len;
     if (ctl->json && (err == ERR_OK || err == ERR_NO_NODE)) {
-        json_t *object = json_object();
-        (void)json_object_set_new(object, "leader", json_null());
-        if (err == ERR_OK) {
-            ctl_json_bytes(object, "leader", data.data, len);
-        }
-        ctl_json_print(object);
+        /* The null remains if there is no leader, or if the line needs the key leader_hex. */
+        ctl_json_print(
+            OBJECT(FIELD("leader", json_null()), FIELD_IF(err == ERR_OK, "leader", data)));
     } else if (err == ERR_OK) {
-        ctl_print_name(data.data, len);
-        (void)putchar('\n');
+        (void)puts(ESCAPED(data));
     }
-    ctl_free(answer);
     buffer_done(&data);
-    return code;
+    return err == ERR_NO_NODE ? CTL_FAILED : ctl_end(ctl, (const char *)path->data, err);
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    struct buffer path = {0};
     struct electing electing = {
-        .keeper = {.ctl = ctl,
-                   .needs_session = true,
-                   .program = argv + 1,
-                   .work = campaign_and_run},
-        .wanted = {.path = &path,
-                   .kind = WIRE__KIND__KIND_DIR,
-                   .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
-                   .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE},
-    };
-    enum ctl_exit code = keeper_take_options(&electing.keeper, ctl, SESSION_TIMEOUT);
-
-    if (code == CTL_OK && argc > 1 && !ctl->dashes) {
-        code = ctl_usage(ctl, "put -- before the program");
-    }
-    if (code != CTL_OK) {
-        return code;
-    }
+        .keeper = {
+            .ctl = ctl, .needs_session = true, .program = ctl->argv + 1, .work = campaign_and_run}};
     struct buffer *leader = &electing.leader.path;
-    enum err err = ctl_path(ctl, argv[0], &path);
+
+    if (!keeper_take_options(&electing.keeper)) {
+        return CTL_USAGE;
+    }
+    if (ctl->argc > 1 && !ctl->dashes) {
+        return ctl_usage(ctl, "put -- before the program");
+    }
+    enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
     if (err == ERR_OK) {
-        electing.keeper.path = (const char *)path.data;
-        err = buffer_printf(leader, "%s/leader", path.len == 1 ? "" : electing.keeper.path);
+        electing.keeper.path = (const char *)ctl->path.data;
+        err = buffer_printf(leader, "%s/leader", ctl->path.len == 1 ? "" : electing.keeper.path);
     }
     if (err != ERR_OK) {
-        code = ctl_fail(ctl, argv[0], err);
-    } else if (argc == 1) {
-        code = show(ctl, leader);
-    } else {
-        code = launcher_run(ctl, keeper_main, &electing.keeper, /* again */ true);
+        return ctl_fail(ctl, ctl->argv[0], err);
     }
+    enum ctl_exit code =
+        ctl->argc == 1 ? show(ctl, leader) : keeper_launch(&electing.keeper, /* again */ true);
     register_done(&electing.leader);
-    buffer_done(&path);
     return code;
 }
 
@@ -169,7 +132,7 @@ const struct command command_elect = {
             "the queue again. If quorumctl is killed, the program is killed too. Exit status:\n"
             "that of the program (128+N: signal N), 125 quorumctl failed, 126 the program\n"
             "cannot be run, 127 there is no such program.\n",
-    .options = {{SESSION_TIMEOUT, "session-timeout", true}},
+    .options = {{KEEPER_TIMEOUT, "session-timeout", true}},
     .arguments_min = 1,
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,

@@ -17,9 +17,9 @@
 #include "common/parse.h"
 #include "fs/ctl/ctl.h"
 
-/* Calls `each` for every child of the main thread, which is the only thread that forks or adopts orphans. Returns the
+/* Sends a signal (0: none) to every child of the main thread, the only thread that forks or adopts orphans. Returns the
  * number of children, or -1 if the kernel lacks CONFIG_PROC_CHILDREN. */
-static int each_child(void (*each)(pid_t child))
+static int signal_children(int number)
 {
     char path[64];
     char *word = NULL;
@@ -35,7 +35,7 @@ static int each_child(void (*each)(pid_t child))
         uint64_t child = 0;
         word[strcspn(word, " ")] = '\0';
         if (parse_u64(word, 1, INT_MAX, &child) == ERR_OK) {
-            each((pid_t)child);
+            (void)kill((pid_t)child, number);
             count++;
         }
     }
@@ -44,20 +44,10 @@ static int each_child(void (*each)(pid_t child))
     return count;
 }
 
-static void count_only(pid_t child)
-{
-    (void)child;
-}
-
-static void kill_one(pid_t child)
-{
-    (void)kill(child, SIGKILL);
-}
-
 void family_begin(struct family *family)
 {
     CHECK(prctl(PR_SET_CHILD_SUBREAPER, 1) == 0);
-    *family = (struct family){.alone = each_child(count_only) == 0};
+    *family = (struct family){.alone = signal_children(0) == 0};
 }
 
 void family_reap(struct family *family)
@@ -85,7 +75,7 @@ void family_kill(struct family *family)
         (void)kill(-family->head, SIGKILL);
     }
     if (family->alone) {
-        (void)each_child(kill_one);
+        (void)signal_children(SIGKILL);
     }
     family_reap(family);
 }

@@ -18,7 +18,7 @@ struct family {
     bool ended; /* the program has ended; `status` is from waitpid */
     int status;
     int stopped;   /* the signal that stopped the program since the last check; 0: none */
-    bool is_empty; /* nothing of the family is left */
+    bool is_empty; /* no process of the family is left */
 };
 
 /* Makes this process a subreaper. Call before the program is started. */

@@ -2,7 +2,6 @@
  *
  * quorumctl history: shows or changes the history setting of a directory.
  */
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "common/omap.h"
@@ -15,10 +14,10 @@
 #define SAMPLE_MIN 100u  /* below this many changes, no busiest path is reported */
 
 enum {
-    NONE = 1,
+    NONE = 1, /* options without a letter */
     INHERIT,
-    FORGET
-}; /* options without a letter */
+    FORGET,
+};
 
 /* The path with the most changes in a sample. */
 struct busiest {
@@ -64,62 +63,52 @@ static void print_text(const struct ctl *ctl, const Wire__History *history,
                        const struct busiest *busiest)
 {
     if (history == NULL) {
-        ctl_print_name(ctl->path.data, ctl->path.len);
-        (void)printf(" has no history\n");
+        (void)printf("%s has no history\n", ESCAPED(ctl->path));
         return;
     }
-    ctl_print_name(history->path.data, history->path.len);
     if (history->none) {
-        (void)printf(" is set to keep no history\n");
+        (void)printf("%s is set to keep no history\n", ESCAPED(history->path));
         return;
     }
-    (void)printf(" keeps %s, at most %s; uses %s, since %s\n",
+    (void)printf("%s keeps %s, at most %s; uses %s, since %s\n", ESCAPED(history->path),
                  when_format_duration(history->keep_ms).text,
                  text_of_bytes(history->bytes_max).text, text_of_bytes(history->bytes).text,
                  moment_format(history->since_ns, history->since_zxid).text);
     if (busiest->sample != 0 && 100 * busiest->changes >= busiest->sample) {
-        (void)printf("%zu %% of the last %zu changes: ", 100 * busiest->changes / busiest->sample,
-                     busiest->sample);
-        ctl_print_name(busiest->path.data, busiest->path.len);
-        (void)putchar('\n');
+        (void)printf("%zu %% of the last %zu changes: %s\n",
+                     100 * busiest->changes / busiest->sample, busiest->sample,
+                     ESCAPED(busiest->path));
     }
 }
 
 static void print_json(const Wire__History *history, const struct busiest *busiest)
 {
-    json_t *object = json_object();
     bool keeps = history != NULL && !history->none;
+    json_t *object =
+        OBJECT(FLAG("keeps", keeps), FIELD_IF(history != NULL, "directory", history->path));
 
-    (void)json_object_set_new(object, "keeps", json_boolean(keeps));
-    if (history != NULL) {
-        ctl_json_bytes(object, "directory", history->path.data, history->path.len);
-    }
     if (keeps) {
-        ctl_json_number(object, "keep_ms", history->keep_ms);
-        ctl_json_number(object, "bytes_max", history->bytes_max);
-        ctl_json_number(object, "bytes", history->bytes);
-        ctl_json_number(object, "since_zxid", history->since_zxid);
-        (void)json_object_set_new(object, "since_ns", json_integer(history->since_ns));
+        OBJECT_ADD(object, FIELD("keep_ms", history->keep_ms),
+                   FIELD("bytes_max", history->bytes_max), FIELD("bytes", history->bytes),
+                   FIELD("since_zxid", history->since_zxid), FIELD("since_ns", history->since_ns));
     }
     if (busiest->sample != 0) {
-        ctl_json_bytes(object, "busiest", busiest->path.data, busiest->path.len);
-        ctl_json_number(object, "busiest_changes", busiest->changes);
-        ctl_json_number(object, "sampled_changes", busiest->sample);
+        OBJECT_ADD(object, FIELD("busiest", busiest->path),
+                   FIELD("busiest_changes", busiest->changes),
+                   FIELD("sampled_changes", busiest->sample));
     }
     ctl_json_print(object);
 }
 
 static enum err show(struct ctl *ctl)
 {
-    const struct buffer *path = &ctl->path;
-    struct journal journal = {.ctl = ctl, .scope = (const char *)path->data};
+    struct journal journal = {.ctl = ctl, .scope = (const char *)ctl->path.data};
     Wire__Answer *answer = NULL;
-    enum err err =
-        ctl_ask_details(ctl, REQUEST_HISTORY_READ(AT_PATH(path->data, path->len)), &answer);
+    enum err err = ctl_fetch(ctl, REQUEST_HISTORY_READ(AT_TARGET(ctl)), &answer);
 
     if (err == ERR_NO_HISTORY) {
         /* Report a path that does not exist. */
-        err = ctl_ask(ctl, REQUEST_LOOKUP(AT_PATH(path->data, path->len)), NULL);
+        err = ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL);
     } else if (err == ERR_OK) {
         err = journal_read(&journal, SAMPLE_MAX);
     }
@@ -133,7 +122,6 @@ static enum err show(struct ctl *ctl)
         }
     }
     journal_done(&journal);
-    ctl_free(answer);
     return err;
 }
 
@@ -168,24 +156,19 @@ static enum ctl_exit take_options(const struct ctl *ctl, Wire__HistoryOp *out, b
 
 static enum ctl_exit refused(const struct ctl *ctl, const char *path, enum err err)
 {
-    static const struct {
-        enum err err;
-        const char *why;
-    } reasons[] = {
-        {ERR_PERM, "only root may change the setting"},
-        {ERR_NOT_DIR, "not a directory: set the history of the directory that contains it"},
-        {ERR_INVALID, "an ephemeral directory, a container or a node with a time to live cannot "
-                      "have this setting"},
-        {ERR_NO_HISTORY, "the directory has no history of its own: quorumctl history shows which "
-                         "one applies"},
-        {ERR_CROSS_HISTORY, "a file has names inside and outside the directory: replace one of "
-                            "them with a copy"},
+    static const char *const reasons[] = {
+        [ERR_PERM] = "only root may change the setting",
+        [ERR_NOT_DIR] = "not a directory: set the history of the directory that contains it",
+        [ERR_INVALID] = "an ephemeral directory, a container or a node with a time to live cannot "
+                        "have this setting",
+        [ERR_NO_HISTORY] = "the directory has no history of its own: quorumctl history shows which "
+                           "one applies",
+        [ERR_CROSS_HISTORY] = "a file has names inside and outside the directory: replace one of "
+                              "them with a copy",
     };
 
-    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
-        if (reasons[i].err == err) {
-            return ctl_fail_because(ctl, path, err, "%s", reasons[i].why);
-        }
+    if ((size_t)err < sizeof reasons / sizeof reasons[0] && reasons[err] != NULL) {
+        return ctl_fail_because(ctl, path, err, "%s", reasons[err]);
     }
     if (err == ERR_LIMIT) {
         return ctl_fail_because(ctl, path, err,
@@ -196,25 +179,24 @@ static enum ctl_exit refused(const struct ctl *ctl, const char *path, enum err e
     return ctl_fail(ctl, path, err);
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     Wire__Request *request = REQUEST_HISTORY(NULL);
     bool sets = false;
     enum ctl_exit code = take_options(ctl, request->op->history, &sets);
-    (void)argc;
 
     if (code != CTL_OK) {
         return code;
     }
-    if (!ctl_open(ctl, argv[0], /* session */ sets)) {
+    if (!ctl_open(ctl, ctl->argv[0], /* session */ sets)) {
         return ctl_failed(ctl);
     }
     if (!sets) {
-        return ctl_end(ctl, argv[0], show(ctl));
+        return ctl_end(ctl, ctl->argv[0], show(ctl));
     }
-    request->op->history->at = AT_PATH(ctl->path.data, ctl->path.len);
+    request->op->history->at = AT_TARGET(ctl);
     enum err err = ctl_ask(ctl, request, NULL);
-    return err == ERR_OK ? CTL_OK : refused(ctl, argv[0], err);
+    return err == ERR_OK ? CTL_OK : refused(ctl, ctl->argv[0], err);
 }
 
 const struct command command_history = {

@@ -14,37 +14,6 @@
 /* limit of renames followed within one entry, which may rename back and forth */
 #define RENAMES_MAX 16u
 
-static enum err keep(struct buffer *pointers, void *pointer)
-{
-    return buffer_append(pointers, &pointer, sizeof pointer);
-}
-
-static void *kept(const struct buffer *pointers, size_t offset)
-{
-    void *pointer = NULL;
-
-    memcpy(&pointer, pointers->data + offset, sizeof pointer);
-    return pointer;
-}
-
-static enum err add(struct journal *journal, const Wire__LoggedChange *logged)
-{
-    size_t used = journal->count + journal->pending;
-
-    if (used == journal->capacity) {
-        size_t capacity = 2 * journal->capacity + LOG_PAGE_MAX;
-        struct journal_change *changes = reallocarray(journal->changes, capacity, sizeof *changes);
-        if (changes == NULL) {
-            return ERR_MEMORY;
-        }
-        journal->changes = changes;
-        journal->capacity = capacity;
-    }
-    journal->changes[used] = (struct journal_change){.logged = logged, .scope = journal->scope};
-    journal->pending++;
-    return ERR_OK;
-}
-
 /* ---- renamed directories ---- */
 
 /* True if the rename only replaces the content at its target path, so the journal must stay at that path. This applies
@@ -79,7 +48,7 @@ static enum err follow(struct journal *journal, const Wire__LoggedChange *logged
         0) {
         return ERR_MEMORY;
     }
-    if (keep(&journal->scopes, old) != ERR_OK) {
+    if (buffer_append(&journal->scopes, &old, sizeof old) != ERR_OK) {
         free(old);
         return ERR_MEMORY;
     }
@@ -128,21 +97,28 @@ static enum err end_entry(struct journal *journal)
 static enum err take_page(struct journal *journal, const Wire__Answer *page)
 {
     const char *scope = journal->scope;
+    struct journal_change *changes = reallocarray(
+        journal->changes, journal->count + journal->pending + page->n_changes + 1, sizeof *changes);
     enum err err = ERR_OK;
 
+    if (changes == NULL) {
+        return ERR_MEMORY;
+    }
+    journal->changes = changes;
     journal->next_zxid = page->next_zxid;
     journal->next_skip = page->next_skip;
-    for (size_t i = 0; err == ERR_OK && i < page->n_changes; i++) {
+    for (size_t i = 0; i < page->n_changes; i++) {
         if (journal->pending != 0 &&
-            journal->changes[journal->count].logged->zxid != page->changes[i]->zxid) {
+            changes[journal->count].logged->zxid != page->changes[i]->zxid) {
             err = end_entry(journal);
         }
         if (err != ERR_OK || journal->scope != scope) {
             return err;
         }
-        err = add(journal, page->changes[i]);
+        changes[journal->count + journal->pending++] =
+            (struct journal_change){.logged = page->changes[i], .scope = scope};
     }
-    if (err == ERR_OK && page->end && journal->pending != 0) {
+    if (page->end && journal->pending != 0) {
         err = end_entry(journal);
     }
     journal->is_complete = page->end && journal->scope == scope;
@@ -162,16 +138,13 @@ static bool advances(const struct journal *journal, const Wire__Answer *page)
 static enum err read_page(struct journal *journal)
 {
     Wire__Answer *page = NULL;
-    enum err err = ctl_ask(journal->ctl,
-                           REQUEST_LOG(AT_PATH(journal->scope, strlen(journal->scope)),
-                                       .zxid = journal->next_zxid, .skip = journal->next_skip),
-                           &page);
+    enum err err =
+        answers_fetch(&journal->pages, journal->ctl,
+                      REQUEST_LOG(AT_PATH(journal->scope, strlen(journal->scope)),
+                                  .zxid = journal->next_zxid, .skip = journal->next_skip),
+                      &page);
 
-    if (err == ERR_OK) {
-        err = keep(&journal->pages, page);
-    }
     if (err != ERR_OK) {
-        ctl_free(page);
         return err;
     }
     if (page->history == NULL || (!page->end && !advances(journal, page))) {
@@ -198,13 +171,12 @@ enum err journal_read(struct journal *journal, size_t count)
 
 void journal_done(struct journal *journal)
 {
-    for (size_t at = 0; at < journal->pages.len; at += sizeof(void *)) {
-        ctl_free(kept(&journal->pages, at));
+    char **scopes = (void *)journal->scopes.data;
+
+    for (size_t i = 0; i < journal->scopes.len / sizeof *scopes; i++) {
+        free(scopes[i]);
     }
-    for (size_t at = 0; at < journal->scopes.len; at += sizeof(void *)) {
-        free(kept(&journal->scopes, at));
-    }
-    buffer_done(&journal->pages);
+    answers_done(&journal->pages);
     buffer_done(&journal->scopes);
     free(journal->changes);
     *journal = (struct journal){0};

@@ -23,13 +23,12 @@ struct journal {
     /* Private. */
     /* changes stored after the first `count`; their entry may continue in the next page */
     size_t pending;
-    size_t capacity;
     uint64_t next_zxid;
     uint32_t next_skip;
     const Wire__LoggedChange *rename; /* the last rename that changed the scope */
-    unsigned renames;     /* renames that changed the scope within the entry of `rename` */
-    struct buffer pages;  /* pointers to answers, owned */
-    struct buffer scopes; /* pointers to strings, owned */
+    unsigned renames; /* renames that changed the scope within the entry of `rename` */
+    struct answers pages;
+    struct buffer scopes; /* array of the old paths (char *), owned */
 };
 
 /* Reads until the journal has at least `count` changes or is complete. May be called again for more. */

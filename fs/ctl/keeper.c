@@ -9,18 +9,12 @@
  */
 #include "fs/ctl/keeper.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/check.h"
 #include "common/clock.h"
 #include "common/limits.h"
-#include "common/parse.h"
-#include "fs/ctl/program.h"
 
 #define NAME              "quorum-keeper"
 #define LOOKS_PER_TIMEOUT 40u /* checks of the lease in one session timeout */
@@ -83,16 +77,13 @@ static void on_child(struct keeper *keeper)
 
 /* ---- signals ---- */
 
-static bool ends_a_wait(int number)
-{
-    return number == SIGINT || number == SIGTERM || number == SIGHUP || number == SIGQUIT;
-}
-
 static void before_program(struct keeper *keeper, int number)
 {
+    bool ends_wait = number == SIGINT || number == SIGTERM || number == SIGHUP || number == SIGQUIT;
+
     if (number == SIGTSTP && is_job(&keeper->launcher)) {
         (void)kill(keeper->launcher.pid, SIGSTOP);
-    } else if (ends_a_wait(number) && keeper->stop_signal == 0) {
+    } else if (ends_wait && keeper->stop_signal == 0) {
         keeper->stop_signal = number;
         keeper->ctl->interrupted = true;
     }
@@ -171,8 +162,8 @@ static void notify_launcher(struct keeper *keeper, uint64_t kill_at_ms)
     uint64_t before = atomic_exchange(&keeper->launcher.shared->kill_at_ms, kill_at_ms);
 
     if (before > kill_at_ms && !keeper->orphaned) {
-        (void)kill(keeper->launcher.pid,
-                   SIGCHLD); /* Wake the launcher: it sleeps until the old, later deadline. */
+        /* Wake the launcher: it sleeps until the old, later deadline. */
+        (void)kill(keeper->launcher.pid, SIGCHLD);
     }
 }
 
@@ -243,52 +234,37 @@ static void on_state(void *arg, enum client_state state)
 
 /* ---- setup and waiting ---- */
 
-static void own_handle(struct keeper *keeper, uv_handle_t *handle)
-{
-    handle->data = keeper;
-}
-
 /* These calls fail only if memory runs out. */
 static void handles_open(struct keeper *keeper)
 {
-    static const int numbers[] = LAUNCHER_SIGNALS;
     uv_loop_t *loop = &keeper->ctl->loop;
 
-    for (size_t i = 0; i < LAUNCHER_SIGNALS_COUNT + 1; i++) {
-        int number = i < LAUNCHER_SIGNALS_COUNT ? numbers[i] : SIGCHLD;
-        struct sigaction action;
+    for (size_t i = 0; i < LAUNCHER_SIGNALS; i++) {
         (void)uv_signal_init(loop, &keeper->signals[i]);
-        own_handle(keeper, (uv_handle_t *)&keeper->signals[i]);
-        if (sigaction(number, NULL, &action) == 0 && action.sa_handler != SIG_IGN) {
-            (void)uv_signal_start(&keeper->signals[i], on_signal, number);
+        keeper->signals[i].data = keeper;
+        if (!launcher_ignores(launcher_signal_numbers[i])) {
+            (void)uv_signal_start(&keeper->signals[i], on_signal, launcher_signal_numbers[i]);
         }
     }
     (void)uv_poll_init(loop, &keeper->alive, keeper->launcher.alive);
     (void)uv_timer_init(loop, &keeper->check_lease);
     (void)uv_timer_init(loop, &keeper->deadline);
-    own_handle(keeper, (uv_handle_t *)&keeper->alive);
-    own_handle(keeper, (uv_handle_t *)&keeper->check_lease);
-    own_handle(keeper, (uv_handle_t *)&keeper->deadline);
+    keeper->alive.data = keeper;
+    keeper->check_lease.data = keeper;
+    keeper->deadline.data = keeper;
     (void)uv_poll_start(&keeper->alive, UV_READABLE | UV_DISCONNECT, on_launcher_gone);
 }
 
-enum ctl_exit keeper_take_options(struct keeper *keeper, struct ctl *ctl, char session_timeout)
+bool keeper_take_options(struct keeper *keeper)
 {
-    const char *text = ctl->value[(unsigned char)session_timeout];
+    const unsigned min_s = SESSION_TIMEOUT_MS_MIN / 1000u;
+    const unsigned max_s = SESSION_TIMEOUT_MS_MAX / 1000u;
     uint64_t seconds = SESSION_TIMEOUT_MS_DEFAULT / 1000u;
+    bool is_valid = ctl_number(keeper->ctl, KEEPER_TIMEOUT, min_s, max_s, &seconds,
+                               "a number of seconds from %u to %u", min_s, max_s);
 
-    if (text != NULL && parse_u64(text, SESSION_TIMEOUT_MS_MIN / 1000u,
-                                  SESSION_TIMEOUT_MS_MAX / 1000u, &seconds) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of seconds from %u to %u", text,
-                         SESSION_TIMEOUT_MS_MIN / 1000u, SESSION_TIMEOUT_MS_MAX / 1000u);
-    }
     keeper->session_ms = (uint32_t)seconds * 1000u;
-    return CTL_OK;
-}
-
-void keeper_wait(struct keeper *keeper)
-{
-    (void)uv_run(&keeper->ctl->loop, UV_RUN_ONCE);
+    return is_valid;
 }
 
 enum ctl_exit keeper_stop_code(const struct keeper *keeper)
@@ -300,6 +276,13 @@ enum ctl_exit keeper_stop_code(const struct keeper *keeper)
         return (enum ctl_exit)(CTL_SIGNAL + keeper->stop_signal);
     }
     return keeper->late ? CTL_NOT_ACQUIRED : CTL_OK;
+}
+
+enum ctl_exit keeper_fail(const struct keeper *keeper, const char *path, enum err err)
+{
+    enum ctl_exit code = keeper_stop_code(keeper);
+
+    return code != CTL_OK ? code : ctl_fail(keeper->ctl, path, err);
 }
 
 void keeper_limit_wait(struct keeper *keeper, uint64_t wait_ms)
@@ -355,7 +338,7 @@ static void supervise_program(struct keeper *keeper)
     atomic_store(&keeper->launcher.shared->program, family->head);
     check_lease(keeper); /* Starting the program may have taken long. */
     while (!family->ended || (keeper->kills && !family->is_empty)) {
-        keeper_wait(keeper);
+        ctl_wait(keeper->ctl, UINT64_MAX);
         if (keeper->turn != NULL && !family->ended) {
             keeper->turn(keeper);
         }
@@ -365,12 +348,17 @@ static void supervise_program(struct keeper *keeper)
 
 enum ctl_exit keeper_run(struct keeper *keeper)
 {
+    enum ctl_exit code = keeper_stop_code(keeper);
+
+    if (code != CTL_OK) {
+        return code;
+    }
     if (keeper->needs_session && !watch_lease(keeper)) {
         report_loss(keeper, "the ensemble does not answer");
         return code_of(keeper);
     }
-    enum ctl_exit code =
-        program_start(keeper->ctl, &keeper->launcher, keeper->program, &keeper->family.head);
+    code = launcher_start_program(keeper->ctl, &keeper->launcher, keeper->program,
+                                  &keeper->family.head);
     if (code == CTL_OK) {
         supervise_program(keeper);
         code = code_of(keeper);
@@ -398,9 +386,34 @@ static void take_name(const struct keeper *keeper)
     (void)prctl(PR_SET_NAME, NAME);
 }
 
-/* False: reported on stderr. */
-static bool begin(struct keeper *keeper)
+static void on_closed(uv_handle_t *handle)
 {
+    struct keeper *keeper = handle->data;
+    keeper->closing--;
+}
+
+static void close_handle(struct keeper *keeper, uv_handle_t *handle)
+{
+    keeper->closing++;
+    uv_close(handle, on_closed);
+}
+
+static void handles_close(struct keeper *keeper)
+{
+    for (size_t i = 0; i < LAUNCHER_SIGNALS; i++) {
+        close_handle(keeper, (uv_handle_t *)&keeper->signals[i]);
+    }
+    close_handle(keeper, (uv_handle_t *)&keeper->alive);
+    close_handle(keeper, (uv_handle_t *)&keeper->check_lease);
+    close_handle(keeper, (uv_handle_t *)&keeper->deadline);
+    while (keeper->closing > 0) {
+        (void)uv_run(&keeper->ctl->loop, UV_RUN_NOWAIT);
+    }
+}
+
+static enum ctl_exit keeper_main(const struct launcher *launcher, void *arg)
+{
+    struct keeper *keeper = arg;
     const struct client_options options = {.session = true,
                                            .timeout_ms = keeper->session_ms,
                                            .event = on_event,
@@ -408,52 +421,21 @@ static bool begin(struct keeper *keeper)
                                            .arg = keeper};
     const sigset_t signals = launcher_signals();
 
+    keeper->launcher = *launcher;
     take_name(keeper);
     family_begin(&keeper->family);
     if (!ctl_connect_as(keeper->ctl, &options)) {
-        return false;
+        return CTL_BROKEN;
     }
     handles_open(keeper);
     /* Signals that the launcher had blocked are delivered now. */
     (void)sigprocmask(SIG_UNBLOCK, &signals, NULL);
-    return true;
-}
-
-static void on_closed(uv_handle_t *handle)
-{
-    struct keeper *keeper = handle->data;
-    keeper->handles--;
-}
-
-static void close_handle(struct keeper *keeper, uv_handle_t *handle)
-{
-    keeper->handles++;
-    uv_close(handle, on_closed);
-}
-
-/* Closes all handles except the connection. */
-static void end(struct keeper *keeper)
-{
-    for (size_t i = 0; i < LAUNCHER_SIGNALS_COUNT + 1; i++) {
-        close_handle(keeper, (uv_handle_t *)&keeper->signals[i]);
-    }
-    close_handle(keeper, (uv_handle_t *)&keeper->alive);
-    close_handle(keeper, (uv_handle_t *)&keeper->check_lease);
-    close_handle(keeper, (uv_handle_t *)&keeper->deadline);
-    while (keeper->handles > 0) {
-        (void)uv_run(&keeper->ctl->loop, UV_RUN_NOWAIT);
-    }
-}
-
-enum ctl_exit keeper_main(const struct launcher *launcher, void *arg)
-{
-    struct keeper *keeper = arg;
-
-    keeper->launcher = *launcher;
-    if (!begin(keeper)) {
-        return CTL_BROKEN;
-    }
     enum ctl_exit code = keeper->work(keeper);
-    end(keeper);
+    handles_close(keeper);
     return code;
+}
+
+enum ctl_exit keeper_launch(struct keeper *keeper, bool again)
+{
+    return launcher_run(keeper->ctl, keeper_main, keeper, again);
 }

@@ -2,7 +2,7 @@
  *
  * The keeper: the process that holds a session for a program (launcher.h). A command uses it like this:
  *
- *   launcher_run(ctl, keeper_main, &keeper, again);
+ *   keeper_take_options; keeper_launch
  *   in keeper.work:  request locks, create nodes; keeper_run; keeper_begin_cleanup; release them
  *
  * Before keeper_run, a terminating signal, the death of the launcher or the timeout of keeper_limit_wait sets
@@ -13,6 +13,9 @@
 #include "fs/ctl/family.h"
 #include "fs/ctl/launcher.h"
 #include "fs/ctl/lease_guard.h"
+
+/* The option --session-timeout, which has no letter. */
+#define KEEPER_TIMEOUT 1
 
 struct keeper {
     /* Set by the command. */
@@ -42,25 +45,25 @@ struct keeper {
     uint64_t losses_at_start; /* `losses` when the program began */
     struct lease_guard lease_guard;
     struct family family;
-    size_t handles;
-    uv_signal_t signals[LAUNCHER_SIGNALS_COUNT + 1];
+    size_t closing; /* handles that are being closed */
+    uv_signal_t signals[LAUNCHER_SIGNALS];
     uv_poll_t alive;
     uv_timer_t check_lease;
     uv_timer_t deadline;
 };
 
-/* Parses the session timeout from the option `session_timeout`. CTL_USAGE: reported on stderr. */
-enum ctl_exit keeper_take_options(struct keeper *keeper, struct ctl *ctl, char session_timeout);
+/* Parses --session-timeout. False: reported on stderr; exit with CTL_USAGE. */
+bool keeper_take_options(struct keeper *keeper);
 
-/* The `keep` function for launcher_run; `arg` is the keeper. Connects and calls keeper.work. */
-enum ctl_exit keeper_main(const struct launcher *launcher, void *arg);
+/* Forks as launcher_run does. The keeper process connects and calls keeper.work. */
+enum ctl_exit keeper_launch(struct keeper *keeper, bool again);
 
-/* Waits for the next event. The caller then rechecks its condition. */
-void keeper_wait(struct keeper *keeper);
-
-/* Returns CTL_OK to continue, else the exit code for the reason to stop. For CTL_NOT_ACQUIRED the caller
- * prints the message. */
+/* Returns the exit code for the reason to stop, or CTL_OK if there is none. For CTL_NOT_ACQUIRED the caller prints the
+ * message. */
 enum ctl_exit keeper_stop_code(const struct keeper *keeper);
+
+/* Returns the exit code for the reason to stop. If there is none, reports the error as ctl_fail does. */
+enum ctl_exit keeper_fail(const struct keeper *keeper, const char *path, enum err err);
 
 /* Limits the wait to wait_ms from now, until keeper_end_wait. */
 void keeper_limit_wait(struct keeper *keeper, uint64_t wait_ms);
@@ -71,9 +74,9 @@ void keeper_end_wait(struct keeper *keeper);
 /* True if the session's lease is valid now. */
 bool keeper_has_lease(const struct keeper *keeper);
 
-/* Runs the program to its end. Returns the exit code for the launcher: the program's own, or the reason why it did not
- * run or was terminated (CTL_LOST: already reported on stderr and to the launcher). No descendant is left running,
- * unless the program exited by itself and left some behind. */
+/* Runs the program to its end, unless there is a reason to stop. Returns the exit code for the launcher: the program's
+ * own, or the reason why it did not run or was terminated (CTL_LOST: already reported on stderr and to the launcher).
+ * No descendant is left running, unless the program exited by itself and left some behind. */
 enum ctl_exit keeper_run(struct keeper *keeper);
 
 /* Call after the program has ended. Later requests wait for up to one session timeout. */

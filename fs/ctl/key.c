@@ -4,13 +4,13 @@
  * the ensemble once and printed once: no command shows it again.
  */
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/key_file.h"
+#include "common/parse.h"
 #include "common/version.h"
 #include "fs/ctl/ctl.h"
 
@@ -45,10 +45,7 @@ static enum err print_key(const struct ctl *ctl, const char *name, const uint8_t
     }
     close_to_others(STDOUT_FILENO);
     if (ctl->json) {
-        json_t *object = json_object();
-        (void)json_object_set_new(object, "name", json_string(name));
-        ctl_json_bytes(object, "file", text.data, text.len);
-        ctl_json_print(object);
+        ctl_json_print(OBJECT(FIELD("name", name), FIELD("file", text)));
     } else {
         (void)fwrite(text.data, 1, text.len, stdout);
     }
@@ -117,29 +114,18 @@ static enum ctl_exit add_key(struct ctl *ctl, const char *name)
 
 static void print_one(const Wire__Key *key)
 {
-    char added[40];
-
-    ctl_time_text(key->added_ns, added);
-    (void)printf("%-24.*s %.19s %8llu  ", (int)key->name.len, (const char *)key->name.data, added,
-                 (unsigned long long)key->sessions);
-    ctl_print_name(key->path.data, key->path.len);
-    (void)printf("%s%s%s\n", key->read_only ? " read-only" : "", key->no_root ? " no-root" : "",
-                 key->admin ? " admin" : "");
+    (void)printf("%-24.*s %.19s %8" PRIu64 "  %s%s%s%s\n", (int)key->name.len,
+                 (const char *)key->name.data, ctl_time_text(key->added_ns).text, key->sessions,
+                 ESCAPED(key->path), key->read_only ? " read-only" : "",
+                 key->no_root ? " no-root" : "", key->admin ? " admin" : "");
 }
 
 static json_t *key_json(const Wire__Key *key)
 {
-    json_t *object = json_object();
-
-    ctl_json_bytes(object, "name", key->name.data, key->name.len);
-    ctl_json_number(object, "id", key->id);
-    ctl_json_bytes(object, "path", key->path.data, key->path.len);
-    (void)json_object_set_new(object, "read_only", json_boolean(key->read_only));
-    (void)json_object_set_new(object, "no_root", json_boolean(key->no_root));
-    (void)json_object_set_new(object, "admin", json_boolean(key->admin));
-    ctl_json_number(object, "added_ns", (uint64_t)key->added_ns);
-    ctl_json_number(object, "sessions", key->sessions);
-    return object;
+    return OBJECT(FIELD("name", key->name), FIELD("id", key->id), FIELD("path", key->path),
+                  FLAG("read_only", key->read_only), FLAG("no_root", key->no_root),
+                  FLAG("admin", key->admin), FIELD("added_ns", (uint64_t)key->added_ns),
+                  FIELD("sessions", key->sessions));
 }
 
 static enum ctl_exit list_keys(struct ctl *ctl)
@@ -197,19 +183,17 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
     if (ctl->given[ADMIN] && has_limit) {
         return ctl_usage(ctl, "--admin cannot be used with --path, --read-only or --no-root");
     }
-    size_t name_len = lists ? 1 : strlen(argv[1]);
-    if (!lists && (name_len == 0 || name_len > KEY_NAME_BYTES_MAX ||
-                   strspn(argv[1], KEY_NAME_CHARACTERS) != name_len)) {
+    if (!lists && !parse_is_key_name(argv[1], strlen(argv[1]))) {
         return ctl_usage(ctl, "'%s' is not a name of up to %u letters, digits and .-_@", argv[1],
                          KEY_NAME_BYTES_MAX);
     }
     return CTL_OK;
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    enum ctl_exit code = check_usage(ctl, argc, argv);
-    bool lists = strcmp(argv[0], "ls") == 0;
+    enum ctl_exit code = check_usage(ctl, ctl->argc, ctl->argv);
+    bool lists = strcmp(ctl->argv[0], "ls") == 0;
 
     if (code != CTL_OK) {
         return code;
@@ -225,8 +209,9 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     if (lists) {
         return list_keys(ctl);
     }
-    return strcmp(argv[0], "add") == 0 ? add_key(ctl, argv[1])
-                                       : ctl_end(ctl, argv[1], remove_key(ctl, argv[1]));
+    return strcmp(ctl->argv[0], "add") == 0
+               ? add_key(ctl, ctl->argv[1])
+               : ctl_end(ctl, ctl->argv[1], remove_key(ctl, ctl->argv[1]));
 }
 
 const struct command command_key = {

@@ -7,9 +7,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -22,23 +22,30 @@
 
 #define END_SESSION_MS 3000u /* time to reach the ensemble and close the session */
 
-/* How a keeper ended. */
+const int launcher_signal_numbers[LAUNCHER_SIGNALS] = {
+    SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH, SIGCONT, SIGTSTP, SIGCHLD};
+
 struct outcome {
-    int status; /* the keeper's status from waitpid */
-    bool frozen;
+    int status;  /* the keeper's status from waitpid */
+    bool frozen; /* the launcher has killed the keeper */
 };
 
 sigset_t launcher_signals(void)
 {
-    static const int numbers[] = LAUNCHER_SIGNALS;
     sigset_t set;
 
     (void)sigemptyset(&set);
-    for (size_t i = 0; i < LAUNCHER_SIGNALS_COUNT; i++) {
-        (void)sigaddset(&set, numbers[i]);
+    for (size_t i = 0; i < LAUNCHER_SIGNALS; i++) {
+        (void)sigaddset(&set, launcher_signal_numbers[i]);
     }
-    (void)sigaddset(&set, SIGCHLD);
     return set;
+}
+
+bool launcher_ignores(int number)
+{
+    struct sigaction action;
+
+    return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
 }
 
 /* Waits for a signal of `set`, which must be blocked. 0: none came before `until_ms` (CLOCK_BOOTTIME). */
@@ -97,12 +104,6 @@ static void on_state(void *arg, enum client_state state)
     *seen = state;
 }
 
-static void on_timer(uv_timer_t *timer)
-{
-    bool *over = timer->data;
-    *over = true;
-}
-
 /* Ends the session of a keeper that is gone. If that fails, the session ends at its timeout. */
 static void end_session(struct ctl *ctl, const struct launcher *launcher)
 {
@@ -111,20 +112,15 @@ static void end_session(struct ctl *ctl, const struct launcher *launcher)
     const struct client_options options = {
         .session = true, .resume = &key, .state = on_state, .arg = &seen};
     struct client_status status = {.stale_since_ms = 1};
-    uv_timer_t timer;
-    bool over = false;
 
     if (key.session == 0 || !ctl_connect_as(ctl, &options)) {
         return;
     }
-    (void)uv_timer_init(&ctl->loop, &timer);
-    timer.data = &over;
-    (void)uv_timer_start(&timer, on_timer, END_SESSION_MS, /* repeat */ 0);
-    while (!over && seen != CLIENT_LOST && status.stale_since_ms != 0) {
-        (void)uv_run(&ctl->loop, UV_RUN_ONCE);
+    uint64_t until_ms = uv_now(&ctl->loop) + END_SESSION_MS;
+    while (uv_now(&ctl->loop) < until_ms && seen != CLIENT_LOST && status.stale_since_ms != 0) {
+        ctl_wait(ctl, until_ms);
         client_status(ctl->client, &status);
     }
-    uv_close((uv_handle_t *)&timer, NULL);
     ctl_close(ctl);
 }
 
@@ -182,13 +178,11 @@ static pid_t fork_keeper(struct launcher *launcher, int *out_alive_end)
 static void launcher_init(struct launcher *launcher)
 {
     sigset_t blocked = launcher_signals();
-    struct sigaction pipe_action;
 
     launcher->pid = getpid();
     launcher->group = getpgrp();
     launcher->has_terminal = tcgetpgrp(STDIN_FILENO) == launcher->group;
-    launcher->ignores_pipe =
-        sigaction(SIGPIPE, NULL, &pipe_action) == 0 && pipe_action.sa_handler == SIG_IGN;
+    launcher->ignores_pipe = launcher_ignores(SIGPIPE);
     (void)signal(SIGCHLD, SIG_DFL);
     /* Block SIGTTOU, so that launcher and keeper can take the terminal and write from the background. */
     (void)sigaddset(&blocked, SIGTTOU);
@@ -230,4 +224,87 @@ void launcher_take_terminal(const struct launcher *launcher, pid_t program)
     if (program != 0 && tcgetpgrp(STDIN_FILENO) == program) {
         (void)tcsetpgrp(STDIN_FILENO, launcher->group);
     }
+}
+
+/* ---- the program ---- */
+
+/* Resets our handlers. Signals that were ignored at the start stay ignored. */
+static void reset_signals(const struct launcher *launcher)
+{
+    for (size_t i = 0; i < LAUNCHER_SIGNALS; i++) {
+        if (!launcher_ignores(launcher_signal_numbers[i])) {
+            (void)signal(launcher_signal_numbers[i], SIG_DFL);
+        }
+    }
+    if (!launcher->ignores_pipe) {
+        (void)signal(SIGPIPE, SIG_DFL); /* fs/client ignores it. */
+    }
+    (void)sigprocmask(SIG_SETMASK, &launcher->mask, NULL);
+}
+
+/* Runs in the child. May call only functions that are safe between fork and exec. */
+static void exec_program(const struct launcher *launcher, char *const *arguments, pid_t keeper,
+                         int error_pipe)
+{
+    (void)setpgid(0, 0);
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != keeper) {
+        _exit(CTL_BROKEN); /* The keeper died before the prctl. */
+    }
+    if (launcher->has_terminal) {
+        (void)tcsetpgrp(STDIN_FILENO, getpid());
+    }
+    reset_signals(launcher);
+    (void)execvp(arguments[0], arguments);
+    int error = errno;
+    (void)!write(error_pipe, &error, sizeof error);
+    _exit(CTL_NOT_RUN);
+}
+
+/* Returns the errno that the child sends after a failed exec; 0: the exec has succeeded. */
+static int read_error(int error_pipe)
+{
+    int error = 0;
+    ssize_t len = TEMP_FAILURE_RETRY(read(error_pipe, &error, sizeof error));
+
+    return len == (ssize_t)sizeof error ? error : 0;
+}
+
+enum ctl_exit launcher_start_program(const struct ctl *ctl, const struct launcher *launcher,
+                                     char *const *arguments, pid_t *out)
+{
+    int ends[2] = {-1, -1};
+    sigset_t all;
+    sigset_t before;
+    pid_t keeper = getpid();
+
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return ctl_fail(ctl, arguments[0], err_from_errno(errno));
+    }
+    /* Block signals, so that the child runs none of our handlers before the exec. */
+    (void)sigfillset(&all);
+    (void)sigprocmask(SIG_SETMASK, &all, &before);
+    pid_t program = fork();
+    if (program == 0) {
+        exec_program(launcher, arguments, keeper, ends[1]);
+    }
+    int error = program < 0 ? errno : 0;
+    (void)sigprocmask(SIG_SETMASK, &before, NULL);
+    (void)close(ends[1]);
+    error = program > 0 ? read_error(ends[0]) : error;
+    (void)close(ends[0]);
+    if (error == 0) {
+        *out = program;
+        return CTL_OK;
+    }
+    if (program > 0) {
+        (void)waitpid(program, NULL, 0);
+        launcher_take_terminal(launcher, program);
+    }
+    (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name, arguments[0],
+                  strerror(error));
+    if (program < 0) {
+        return CTL_BROKEN;
+    }
+    return error == ENOENT || error == ENOTDIR ? CTL_NOT_FOUND : CTL_NOT_RUN;
 }

@@ -25,19 +25,13 @@
 
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdbool.h>
-#include <stdint.h>
-
-#include <sys/types.h>
 
 #include "fs/ctl/ctl.h"
 
-/* Signals that are passed on to the program. One that was ignored at the start stays ignored. */
-#define LAUNCHER_SIGNALS                                                               \
-    {                                                                                  \
-        SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH, SIGCONT, SIGTSTP \
-    }
-#define LAUNCHER_SIGNALS_COUNT 9u
+/* The signals that launcher and keeper handle. They pass all but SIGCHLD on to the program. A signal that was ignored at
+ * the start stays ignored. */
+#define LAUNCHER_SIGNALS 10u
+extern const int launcher_signal_numbers[LAUNCHER_SIGNALS];
 
 /* State that the keeper shares with the launcher in memory. The keeper sends SIGCHLD to wake the launcher
  * after a change. */
@@ -70,9 +64,18 @@ typedef enum ctl_exit launcher_keeper_fn(const struct launcher *launcher, void *
  * loss (shared->lost). */
 enum ctl_exit launcher_run(struct ctl *ctl, launcher_keeper_fn *keep, void *arg, bool again);
 
-/* The signals that launcher and keeper handle: LAUNCHER_SIGNALS and SIGCHLD. */
+/* Returns launcher_signal_numbers as a set. */
 sigset_t launcher_signals(void);
+
+/* True if this process ignores the signal. */
+bool launcher_ignores(int number);
 
 /* Returns the terminal to the launcher's process group if the program's group has it. Keeper or launcher
  * may call this. */
 void launcher_take_terminal(const struct launcher *launcher, pid_t program);
+
+/* The keeper calls this to start the program as leader of a new process group. The program gets the terminal if the
+ * launcher has it, and the original signal settings. It is killed when the keeper ends. Returns after the exec: CTL_OK
+ * with the pid in *out, else the exit code for the failure, which was reported on stderr. */
+enum ctl_exit launcher_start_program(const struct ctl *ctl, const struct launcher *launcher,
+                                     char *const *arguments, pid_t *out);

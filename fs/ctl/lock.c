@@ -2,15 +2,9 @@
  *
  * quorumctl lock: runs a program while a lock of the ensemble is held.
  */
-#include "common/limits.h"
-#include "common/parse.h"
 #include "fs/ctl/queue.h"
 
-enum {
-    NOWAIT = 1, /* options without a letter */
-    SESSION_TIMEOUT = 2,
-};
-
+#define NOWAIT     2         /* an option without a letter */
 #define WAIT_S_MAX 31536000u /* a year */
 
 struct locking {
@@ -18,22 +12,6 @@ struct locking {
     struct queue_wanted wanted;
     uint64_t wait_s; /* with -w */
 };
-
-static enum ctl_exit not_acquired(const struct locking *locking, enum err err)
-{
-    const struct keeper *keeper = &locking->keeper;
-    enum ctl_exit stops = keeper_stop_code(keeper);
-
-    if (err == ERR_LOCKED) {
-        (void)ctl_fail(keeper->ctl, keeper->path, err);
-        return CTL_NOT_ACQUIRED;
-    }
-    if (stops == CTL_NOT_ACQUIRED) {
-        (void)fprintf(stderr, "quorumctl: lock %s: timed out after %llu s\n", keeper->path,
-                      (unsigned long long)locking->wait_s);
-    }
-    return stops != CTL_OK ? stops : ctl_fail(keeper->ctl, keeper->path, err);
-}
 
 static enum ctl_exit take_and_run(struct keeper *keeper)
 {
@@ -44,14 +22,18 @@ static enum ctl_exit take_and_run(struct keeper *keeper)
         keeper_limit_wait(keeper, locking->wait_s * 1000u);
     }
     enum err err = queue_acquire(keeper, &locking->wanted, &lock);
-
+    if (err == ERR_LOCKED) {
+        (void)ctl_fail(keeper->ctl, keeper->path, err);
+        return CTL_NOT_ACQUIRED;
+    }
     if (err != ERR_OK) {
-        return not_acquired(locking, err);
+        if (keeper_stop_code(keeper) == CTL_NOT_ACQUIRED) {
+            (void)fprintf(stderr, "quorumctl: lock %s: timed out after %" PRIu64 " s\n",
+                          keeper->path, locking->wait_s);
+        }
+        return keeper_fail(keeper, keeper->path, err);
     }
-    enum ctl_exit code = keeper_stop_code(keeper);
-    if (code == CTL_OK) {
-        code = keeper_run(keeper);
-    }
+    enum ctl_exit code = keeper_run(keeper);
     if (code != CTL_LOST) {
         keeper_begin_cleanup(keeper);
         queue_release(keeper, &lock);
@@ -59,53 +41,43 @@ static enum ctl_exit take_and_run(struct keeper *keeper)
     return code;
 }
 
-static enum ctl_exit take_options(struct ctl *ctl, struct locking *locking)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    struct keeper *keeper = &locking->keeper;
-    struct queue_wanted *wanted = &locking->wanted;
+    const bool *given = ctl->given;
+    struct locking locking = {
+        .keeper = {.ctl = ctl,
+                   .needs_session = true,
+                   .program = ctl->argv + 1,
+                   .work = take_and_run},
+        .wanted = {.kind = WIRE__KIND__KIND_FILE,
+                   .space = given['n'] ? WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS
+                                       : WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
+                   .type = given['s'] ? WIRE__LOCK_TYPE__LOCK_TYPE_READ
+                                      : WIRE__LOCK_TYPE__LOCK_TYPE_WRITE},
+    };
 
-    if (ctl->given['n'] && parse_u64(ctl->value['n'], 1, UINT32_MAX, &wanted->slots) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of holders", ctl->value['n']);
+    if (!ctl_number(ctl, 'n', 1, UINT32_MAX, &locking.wanted.slots, "a number of holders") ||
+        !ctl_number(ctl, 'w', 0, WAIT_S_MAX, &locking.wait_s, "a number of seconds")) {
+        return CTL_USAGE;
     }
-    if (ctl->given['w'] && parse_u64(ctl->value['w'], 0, WAIT_S_MAX, &locking->wait_s) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of seconds", ctl->value['w']);
-    }
-    if (ctl->given['n'] && ctl->given['s']) {
+    if (given['n'] && given['s']) {
         return ctl_usage(ctl, "--shared and --slots cannot be used together");
     }
-    if (ctl->given['w'] && ctl->given[NOWAIT]) {
+    if (given['w'] && given[NOWAIT]) {
         return ctl_usage(ctl, "--wait and --nowait cannot be used together");
     }
+    if (!keeper_take_options(&locking.keeper)) {
+        return CTL_USAGE;
+    }
+    if (!ctl->dashes || ctl->argc < 2) {
+        return ctl_usage(ctl, "missing program after --");
+    }
     /* As with flock(1), a wait of 0 means to try once. */
-    wanted->nowait = ctl->given[NOWAIT] || (ctl->given['w'] && locking->wait_s == 0);
-    wanted->space =
-        ctl->given['n'] ? WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS : WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK;
-    wanted->type =
-        ctl->given['s'] ? WIRE__LOCK_TYPE__LOCK_TYPE_READ : WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
-    return keeper_take_options(keeper, ctl, SESSION_TIMEOUT);
-}
-
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
-{
-    struct buffer path = {0};
-    struct locking locking = {
-        .keeper = {.ctl = ctl, .needs_session = true, .program = argv + 1, .work = take_and_run},
-        .wanted = {.path = &path, .kind = WIRE__KIND__KIND_FILE},
-    };
-    enum ctl_exit code = take_options(ctl, &locking);
-
-    if (code == CTL_OK && (!ctl->dashes || argc < 2)) {
-        code = ctl_usage(ctl, "missing program after --");
-    }
-    if (code != CTL_OK) {
-        return code;
-    }
-    enum err err = ctl_path(ctl, argv[0], &path);
-    locking.keeper.path = (const char *)path.data;
-    code = err != ERR_OK ? ctl_fail(ctl, argv[0], err)
-                         : launcher_run(ctl, keeper_main, &locking.keeper, /* again */ false);
-    buffer_done(&path);
-    return code;
+    locking.wanted.nowait = given[NOWAIT] || (given['w'] && locking.wait_s == 0);
+    enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
+    locking.keeper.path = (const char *)ctl->path.data;
+    return err == ERR_OK ? keeper_launch(&locking.keeper, /* again */ false)
+                         : ctl_fail(ctl, ctl->argv[0], err);
 }
 
 const struct command command_lock = {
@@ -134,7 +106,7 @@ const struct command command_lock = {
                 {'n', "slots", true},
                 {'w', "wait", true},
                 {NOWAIT, "nowait", false},
-                {SESSION_TIMEOUT, "session-timeout", true}},
+                {KEEPER_TIMEOUT, "session-timeout", true}},
     .arguments_min = 1,
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,

@@ -3,15 +3,21 @@
  * quorumctl locks: shows the holders of and waiters for a node's locks (flock, fcntl, `quorumctl
  * lock`). Also shows the node's creator, because mkdir can serve as a lock too.
  */
-#include <stdio.h>
-
 #include "fs/ctl/ctl.h"
+
+#define ROW "%-5s  %-5s  %-5s  %-19.19s  "
+
+static const char *state_of(const Wire__Lock *lock)
+{
+    return lock->waits ? "waits" : "holds";
+}
 
 static const char *kind_of(const Wire__Lock *lock)
 {
-    return lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_RANGE   ? "fcntl"
-           : lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS ? "slot"
-                                                               : "flock";
+    if (lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_RANGE) {
+        return "fcntl";
+    }
+    return lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS ? "slot" : "flock";
 }
 
 static const char *type_of(const Wire__Lock *lock)
@@ -19,117 +25,79 @@ static const char *type_of(const Wire__Lock *lock)
     return lock->type == WIRE__LOCK_TYPE__LOCK_TYPE_READ ? "read" : "write";
 }
 
-/* "2026-01-31 12:00:00" */
-static void print_since(int64_t since_ns)
+static struct ctl_text since_text(int64_t since_ns)
 {
-    char text[40] = "unknown";
-
-    if (since_ns != 0) {
-        ctl_time_text(since_ns, text);
-    }
-    (void)printf("%-19.19s  ", text);
-}
-
-/* ---- as text ---- */
-
-static void print_maker(const Wire__Answer *node)
-{
-    if (node->holder.len != 0) {
-        (void)printf("%-5s  %-5s  %-5s  ", "made", "node", "-");
-        print_since(node->attr->birth_ns);
-        ctl_print_name(node->holder.data, node->holder.len);
-        (void)putchar('\n');
-    }
+    return since_ns != 0 ? ctl_time_text(since_ns) : (struct ctl_text){"unknown"};
 }
 
 static void print_lock(const Wire__Lock *lock)
 {
     bool is_range = lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_RANGE;
 
-    (void)printf("%-5s  %-5s  %-5s  ", lock->waits ? "waits" : "holds", kind_of(lock),
-                 type_of(lock));
-    print_since(lock->since_ns);
+    (void)printf(ROW, state_of(lock), kind_of(lock), type_of(lock),
+                 since_text(lock->since_ns).text);
     if (lock->client != NULL && lock->client->host.len != 0) {
-        ctl_print_name(lock->client->host.data, lock->client->host.len);
-        (void)printf(" %u ", lock->pid);
-        ctl_print_name(lock->client->program.data, lock->client->program.len);
+        (void)printf("%s %u %s", ESCAPED(lock->client->host), lock->pid,
+                     ESCAPED(lock->client->program));
     } else {
-        (void)printf("session %llu, pid %u", (unsigned long long)lock->session, lock->pid);
+        (void)printf("session %" PRIu64 ", pid %u", lock->session, lock->pid);
     }
     if (is_range && lock->end == UINT64_MAX) {
-        (void)printf(" (from byte %llu)", (unsigned long long)lock->start);
+        (void)printf(" (from byte %" PRIu64 ")", lock->start);
     } else if (is_range) {
-        (void)printf(" (bytes %llu to %llu)", (unsigned long long)lock->start,
-                     (unsigned long long)lock->end);
+        (void)printf(" (bytes %" PRIu64 " to %" PRIu64 ")", lock->start, lock->end);
     }
     (void)putchar('\n');
 }
 
 static void print_text(const Wire__Answer *node, const Wire__Answer *locks)
 {
-    (void)printf("%-5s  %-5s  %-5s  %-19s  %s\n", "STATE", "KIND", "TYPE", "SINCE (UTC)",
-                 "HOST PID PROGRAM");
-    print_maker(node);
+    (void)printf(ROW "HOST PID PROGRAM\n", "STATE", "KIND", "TYPE", "SINCE (UTC)");
+    if (node->holder.len != 0) {
+        (void)printf(ROW "%s\n", "made", "node", "-", since_text(node->attr->birth_ns).text,
+                     ESCAPED(node->holder));
+    }
     for (size_t i = 0; i < locks->n_locks; i++) {
         print_lock(locks->locks[i]);
     }
 }
 
-/* ---- as JSON ---- */
-
 static json_t *lock_json(const Wire__Lock *lock)
 {
-    json_t *object = json_object();
+    bool is_range = lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_RANGE;
 
-    (void)json_object_set_new(object, "state", json_string(lock->waits ? "waits" : "holds"));
-    (void)json_object_set_new(object, "kind", json_string(kind_of(lock)));
-    (void)json_object_set_new(object, "type", json_string(type_of(lock)));
-    (void)json_object_set_new(object, "since_ns", json_integer((json_int_t)lock->since_ns));
-    if (lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_RANGE) {
-        ctl_json_number(object, "start", lock->start);
-        ctl_json_number(object, "end", lock->end);
-    }
-    ctl_json_number(object, "session", lock->session);
-    ctl_json_number(object, "pid", lock->pid);
-    if (lock->client != NULL) {
-        ctl_json_bytes(object, "host", lock->client->host.data, lock->client->host.len);
-        ctl_json_bytes(object, "program", lock->client->program.data, lock->client->program.len);
-    }
-    return object;
+    return OBJECT(FIELD("state", state_of(lock)), FIELD("kind", kind_of(lock)),
+                  FIELD("type", type_of(lock)), FIELD("since_ns", lock->since_ns),
+                  FIELD_IF(is_range, "start", lock->start), FIELD_IF(is_range, "end", lock->end),
+                  FIELD("session", lock->session), FIELD("pid", lock->pid),
+                  FIELD_IF(lock->client != NULL, "host", lock->client->host),
+                  FIELD_IF(lock->client != NULL, "program", lock->client->program));
 }
 
 static void print_json(const Wire__Answer *node, const Wire__Answer *locks)
 {
-    json_t *object = json_object();
     json_t *list = json_array();
 
-    if (node->holder.len != 0) {
-        ctl_json_bytes(object, "maker", node->holder.data, node->holder.len);
-    }
-    (void)json_object_set_new(object, "made_ns", json_integer((json_int_t)node->attr->birth_ns));
-    ctl_json_number(object, "session", node->attr->owner);
     for (size_t i = 0; i < locks->n_locks; i++) {
         (void)json_array_append_new(list, lock_json(locks->locks[i]));
     }
-    (void)json_object_set_new(object, "locks", list);
-    ctl_json_print(object);
+    ctl_json_print(OBJECT(FIELD_IF(node->holder.len != 0, "maker", node->holder),
+                          FIELD("made_ns", node->attr->birth_ns),
+                          FIELD("session", node->attr->owner), FIELD("locks", list)));
 }
 
-/* ---- the command ---- */
-
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     Wire__Answer *node = NULL;
     Wire__Answer *locks = NULL;
-    (void)argc;
 
-    if (!ctl_open(ctl, argv[0], /* session */ false)) {
+    if (!ctl_open(ctl, ctl->argv[0], /* session */ false)) {
         return ctl_failed(ctl);
     }
-    Wire__Address *at = AT_PATH(ctl->path.data, ctl->path.len);
-    enum err err = ctl_ask(ctl, REQUEST_XATTRS(at), &node);
+    Wire__Address *at = AT_TARGET(ctl);
+    enum err err = ctl_fetch(ctl, REQUEST_XATTRS(at), &node);
     if (err == ERR_OK) {
-        err = ctl_ask(ctl, REQUEST_LOCKS(at), &locks);
+        err = ctl_fetch(ctl, REQUEST_LOCKS(at), &locks);
     }
     if (err == ERR_OK && node->attr == NULL) {
         err = ERR_MALFORMED;
@@ -139,9 +107,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     } else if (err == ERR_OK) {
         print_text(node, locks);
     }
-    ctl_free(locks);
-    ctl_free(node);
-    return ctl_end(ctl, argv[0], err);
+    return ctl_end(ctl, ctl->argv[0], err);
 }
 
 const struct command command_locks = {

@@ -2,12 +2,9 @@
  *
  * quorumctl log: prints who changed what at and below a path, oldest first.
  */
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/parse.h"
-#include "common/text.h"
 #include "common/word.h"
 #include "fs/ctl/log_lines.h"
 #include "fs/ctl/moment.h"
@@ -28,7 +25,7 @@ struct log {
     struct log_line *lines; /* owned */
     size_t first;           /* the first line to print */
     size_t count;
-    struct buffer cell; /* the text of one column */
+    struct buffer cell; /* the result of path_cell */
 };
 
 /* Reads changes until they yield more lines than are wanted. The extra line is needed because the oldest line may lack
@@ -59,20 +56,9 @@ static bool is_complete(const struct log *log)
 
 /* ---- text ---- */
 
-/* Escapes a text into log->cell and returns it. */
-static const char *cell(struct log *log, ProtobufCBinaryData text, const char *end)
+static const char *writer_cell(const struct log_line *line)
 {
-    buffer_clear(&log->cell);
-    if (text_escape(&log->cell, text.data, text.len, /* blanks too */ false) != ERR_OK ||
-        buffer_printf(&log->cell, "%s", end) != ERR_OK) {
-        return "?";
-    }
-    return (const char *)log->cell.data;
-}
-
-static const char *writer_cell(struct log *log, const struct log_line *line)
-{
-    return cell(log, line->last->writer, line->last->writer.len == 0 ? "- - quorumd" : "");
+    return line->last->writer.len != 0 ? ESCAPED(line->last->writer) : "- - quorumd";
 }
 
 /* A path of the line, relative to the directory with the history. */
@@ -86,7 +72,10 @@ static const char *path_cell(struct log *log, const struct log_line *line, Proto
     } else if (journal_is_within(path, dir)) {
         path = wire_bytes(path.data + skip, path.len - skip);
     }
-    return cell(log, path, line->last->node_kind == WIRE__KIND__KIND_DIR ? "/" : "");
+    buffer_clear(&log->cell);
+    enum err err = buffer_printf(&log->cell, "%s%s", ESCAPED(path),
+                                 line->last->node_kind == WIRE__KIND__KIND_DIR ? "/" : "");
+    return err == ERR_OK ? (const char *)log->cell.data : "?";
 }
 
 static void print_rights(const Wire__LoggedChange *change)
@@ -159,7 +148,7 @@ static void print_table(struct log *log)
 
     for (size_t i = log->first; i < log->count; i++) {
         const struct log_line *line = &log->lines[i];
-        writer_width = widen(writer_width, writer_cell(log, line));
+        writer_width = widen(writer_width, writer_cell(line));
         path_width = widen(path_width, path_cell(log, line, line->path));
     }
     (void)printf("%-*s  %-*s  %-*s  WHAT\n", zxid_width, "ZXID", WHEN_DATE_BYTES,
@@ -167,7 +156,7 @@ static void print_table(struct log *log)
     for (size_t i = log->first; i < log->count; i++) {
         const struct log_line *line = &log->lines[i];
         (void)printf("%-*" PRIu64 "  %.*s  %-*s  ", zxid_width, line->last->zxid, WHEN_DATE_BYTES,
-                     when_format(line->last->time_ns).text, writer_width, writer_cell(log, line));
+                     when_format(line->last->time_ns).text, writer_width, writer_cell(line));
         (void)printf("%-*s  ", path_width, path_cell(log, line, line->path));
         print_what(log, line);
         (void)putchar('\n');
@@ -178,7 +167,7 @@ static void print_text(struct log *log)
 {
     const Wire__History *history = log->journal.history;
 
-    (void)printf("The history of %s begins at %s.\n", cell(log, history->path, ""),
+    (void)printf("The history of %s begins at %s.\n", ESCAPED(history->path),
                  moment_format(history->since_ns, history->since_zxid).text);
     if (!is_complete(log)) {
         (void)printf("Older lines are left out: --lines shows more.\n");
@@ -195,55 +184,42 @@ static void print_text(struct log *log)
 static json_t *line_json(const struct log_line *line)
 {
     const Wire__LoggedChange *last = line->last;
-    json_t *object = json_object();
+    const char *other_key = line->kind == LOG_LINE_REPLACED ? "backup" : "to";
 
-    ctl_json_number(object, "zxid", last->zxid);
-    ctl_json_number(object, "first_zxid", line->first->zxid);
-    (void)json_object_set_new(object, "time_ns", json_integer(last->time_ns));
-    ctl_json_bytes(object, "writer", last->writer.data, last->writer.len);
-    (void)json_object_set_new(object, "what", json_string(words[line->kind]));
-    ctl_json_bytes(object, "path", line->path.data, line->path.len);
-    if (line->other.len != 0) {
-        ctl_json_bytes(object, line->kind == LOG_LINE_REPLACED ? "backup" : "to", line->other.data,
-                       line->other.len);
-    }
-    (void)json_object_set_new(object, "kind", json_string(word_of_kind(last->node_kind)));
-    ctl_json_number(object, "bytes", last->data_bytes);
-    (void)json_object_set_new(object, "mode", json_sprintf("%04o", last->mode));
-    ctl_json_number(object, "uid", last->uid);
-    ctl_json_number(object, "gid", last->gid);
-    return object;
+    return OBJECT(FIELD("zxid", last->zxid), FIELD("first_zxid", line->first->zxid),
+                  FIELD("time_ns", last->time_ns), FIELD("writer", last->writer),
+                  FIELD("what", words[line->kind]), FIELD("path", line->path),
+                  FIELD_IF(line->other.len != 0, other_key, line->other),
+                  FIELD("kind", word_of_kind(last->node_kind)), FIELD("bytes", last->data_bytes),
+                  FIELD("mode", json_sprintf("%04o", last->mode)), FIELD("uid", last->uid),
+                  FIELD("gid", last->gid));
 }
 
 static void print_json(const struct log *log)
 {
     const Wire__History *history = log->journal.history;
-    json_t *object = json_object();
     json_t *changes = json_array();
 
-    ctl_json_bytes(object, "directory", history->path.data, history->path.len);
-    ctl_json_number(object, "since_zxid", history->since_zxid);
-    (void)json_object_set_new(object, "since_ns", json_integer(history->since_ns));
-    (void)json_object_set_new(object, "complete", json_boolean(is_complete(log)));
     for (size_t i = log->first; i < log->count; i++) {
         (void)json_array_append_new(changes, line_json(&log->lines[i]));
     }
-    (void)json_object_set_new(object, "changes", changes);
-    ctl_json_print(object);
+    ctl_json_print(OBJECT(FIELD("directory", history->path),
+                          FIELD("since_zxid", history->since_zxid),
+                          FIELD("since_ns", history->since_ns), FLAG("complete", is_complete(log)),
+                          FIELD("changes", changes)));
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     uint64_t wanted = LINES_DEFAULT;
     struct moment newest = {0};
-    (void)argc;
 
-    if (ctl->given['n'] && parse_u64(ctl->value['n'], 1, LOG_CHANGES_MAX, &wanted) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of lines from 1 to %u", ctl->value['n'],
-                         LOG_CHANGES_MAX);
+    if (!ctl_number(ctl, 'n', 1, LOG_CHANGES_MAX, &wanted, "a number of lines from 1 to %u",
+                    LOG_CHANGES_MAX)) {
+        return CTL_USAGE;
     }
-    if (!ctl_open(ctl, argv[0], /* session */ false) ||
-        !moment_find(ctl, &ctl->path, argv[0], &newest)) {
+    if (!ctl_open(ctl, ctl->argv[0], /* session */ false) ||
+        !moment_find(ctl, &ctl->path, ctl->argv[0], &newest)) {
         return ctl_failed(ctl);
     }
     struct log log = {.journal = {.ctl = ctl, .scope = (const char *)ctl->path.data}};
@@ -256,7 +232,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     free(log.lines);
     buffer_done(&log.cell);
     journal_done(&log.journal);
-    return ctl_end(ctl, argv[0], err);
+    return ctl_end(ctl, ctl->argv[0], err);
 }
 
 const struct command command_log = {

@@ -2,85 +2,69 @@
  *
  * quorumctl ls: lists the children of a node, sorted bytewise.
  */
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "common/omap.h"
 #include "common/word.h"
-#include "fs/ctl/ctl.h"
-#include "fs/ctl/list.h"
 #include "fs/ctl/moment.h"
+#include "fs/ctl/node.h"
 
 static int compare_names(const void *a, const void *b)
 {
-    const struct list_entry *left = a;
-    const struct list_entry *right = b;
-    size_t shorter = left->name_len < right->name_len ? left->name_len : right->name_len;
-    int order = memcmp(left->name, right->name, shorter);
+    ProtobufCBinaryData left = (*(Wire__Entry *const *)a)->name;
+    ProtobufCBinaryData right = (*(Wire__Entry *const *)b)->name;
 
-    if (order != 0) {
-        return order;
-    }
-    return (left->name_len > right->name_len) - (left->name_len < right->name_len);
+    return omap_compare(left.data, left.len, right.data, right.len);
 }
 
-static void print_entry(const struct ctl *ctl, const struct list_entry *entry)
+static void print_entries(const struct ctl *ctl, Wire__Entry *const *entries, size_t count)
 {
-    char mode[11];
-    char changed[40];
+    json_t *array = ctl->json ? json_array() : NULL;
 
-    if (ctl->given['l']) {
-        ctl_mode_text(entry->attr, mode);
-        ctl_time_text(entry->attr->mtime_ns, changed);
-        changed[19] = '\0'; /* Drop the fraction of a second and the zone. */
-        (void)printf("%s %6u %6u %9llu %s %6u ", mode, entry->attr->uid, entry->attr->gid,
-                     (unsigned long long)entry->attr->data_bytes, changed, entry->attr->version);
+    for (size_t i = 0; i < count; i++) {
+        const Wire__Attr *attr = entries[i]->attr;
+        ProtobufCBinaryData name = entries[i]->name;
+        if (ctl->json && ctl->given['l']) {
+            (void)json_array_append_new(array,
+                                        OBJECT_ADD(ctl_json_attr(attr), FIELD("name", name)));
+        } else if (ctl->json) {
+            (void)json_array_append_new(
+                array, OBJECT(FIELD("name", name), FIELD("kind", word_of_kind(attr->kind))));
+        } else if (ctl->given['l']) {
+            (void)printf("%s %6u %6u %9" PRIu64 " %.19s %6u %s\n", ctl_mode_text(attr).text,
+                         attr->uid, attr->gid, attr->data_bytes, ctl_time_text(attr->mtime_ns).text,
+                         attr->version, ESCAPED(name));
+        } else {
+            (void)puts(ESCAPED(name));
+        }
     }
-    ctl_print_name(entry->name, entry->name_len);
-    (void)putchar('\n');
+    if (ctl->json) {
+        ctl_json_print(array);
+    }
 }
 
-static void print_list(const struct ctl *ctl, const struct list *list)
-{
-    if (!ctl->json) {
-        for (size_t i = 0; i < list->count; i++) {
-            print_entry(ctl, &list->entries[i]);
-        }
-        return;
-    }
-    json_t *array = json_array();
-    for (size_t i = 0; i < list->count; i++) {
-        const struct list_entry *entry = &list->entries[i];
-        json_t *object = ctl->given['l'] ? ctl_json_attr(entry->attr) : json_object();
-        ctl_json_bytes(object, "name", entry->name, entry->name_len);
-        if (!ctl->given['l']) {
-            (void)json_object_set_new(object, "kind", json_string(word_of_kind(entry->attr->kind)));
-        }
-        (void)json_array_append_new(array, object);
-    }
-    ctl_json_print(array);
-}
-
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     struct list list = {0};
-    const char *argument = argc > 0 ? argv[0] : "/";
-
+    const char *argument = ctl->argc > 0 ? ctl->argv[0] : "/";
     uint64_t zxid = 0;
     enum ctl_exit code = moment_open(ctl, argument, &zxid);
+
     if (code != CTL_OK) {
         return code;
     }
     Wire__Address *at = AT_PAST(ctl->path.data, ctl->path.len, zxid);
     enum err err = list_read(ctl, at, &list);
-    if (err == ERR_NOT_DIR) {
-        err = list_self(ctl, at, &list);
-    }
     if (err == ERR_OK) {
-        if (list.count > 0) {
-            qsort(list.entries, list.count, sizeof *list.entries, compare_names);
+        qsort((void *)list.entries, list.count, sizeof(Wire__Entry *), compare_names);
+        print_entries(ctl, list.entries, list.count);
+    } else if (err == ERR_NOT_DIR) {
+        Wire__Attr attr;
+        Wire__Entry *self = WIRE(Entry, entry, .name = at->path, .attr = &attr);
+        err = node_stat(ctl, at, &attr);
+        if (err == ERR_OK) {
+            print_entries(ctl, &self, 1);
         }
-        print_list(ctl, &list);
     }
     list_done(&list);
     return moment_end(ctl, argument, zxid, err);

@@ -3,7 +3,6 @@
  * quorumctl members: shows the members as the answering replica sees them, or changes them. A
  * change is retried until it is accepted, then polled until it is complete.
  */
-#include <stdio.h>
 #include <string.h>
 
 #include "common/clock.h"
@@ -30,57 +29,46 @@ static const char *role_of(const Wire__Member *member)
     return member->joining ? "joining" : "learner";
 }
 
-static void print_text(const Wire__Answer *answer)
+static void print_member(const Wire__Member *member)
 {
-    (void)printf("%-4s %-8s %-10s %12s  %s\n", "ID", "ROLE", "CONNECTED", "MATCH", "ADDRESS");
-    for (size_t i = 0; i < answer->n_members; i++) {
-        const Wire__Member *member = answer->members[i];
-        char match[24] = "-"; /* only the leader knows the others' match index */
-        if (member->match_index != 0) {
-            (void)snprintf(match, sizeof match, "%llu", (unsigned long long)member->match_index);
-        }
-        (void)printf("%-4llu %-8s %-10s %12s  ", (unsigned long long)member->id, role_of(member),
-                     member->connected ? "yes" : "no", match);
-        ctl_print_name(member->address.data, member->address.len);
-        (void)putchar('\n');
+    char match[24] = "-"; /* only the leader knows the others' match index */
+
+    if (member->match_index != 0) {
+        (void)snprintf(match, sizeof match, "%" PRIu64, member->match_index);
     }
+    (void)printf("%-4" PRIu64 " %-8s %-10s %12s  %s\n", member->id, role_of(member),
+                 member->connected ? "yes" : "no", match, ESCAPED(member->address));
 }
 
-static void print_json(const Wire__Answer *answer)
+static json_t *member_json(const Wire__Member *member)
 {
-    json_t *list = json_array();
-
-    for (size_t i = 0; i < answer->n_members; i++) {
-        const Wire__Member *member = answer->members[i];
-        json_t *object = json_object();
-        ctl_json_number(object, "id", member->id);
-        ctl_json_bytes(object, "address", member->address.data, member->address.len);
-        (void)json_object_set_new(object, "role", json_string(role_of(member)));
-        (void)json_object_set_new(object, "voter", json_boolean(member->voter));
-        (void)json_object_set_new(object, "connected", json_boolean(member->connected));
-        ctl_json_number(object, "match_index", member->match_index);
-        (void)json_object_set_new(object, "incarnation",
-                                  json_sprintf("%llu", (unsigned long long)member->incarnation));
-        (void)json_array_append_new(list, object);
-    }
-    ctl_json_print(list);
+    return OBJECT(FIELD("id", member->id), FIELD("address", member->address),
+                  FIELD("role", role_of(member)), FLAG("voter", member->voter),
+                  FLAG("connected", member->connected), FIELD("match_index", member->match_index),
+                  FIELD("incarnation", json_sprintf("%" PRIu64, member->incarnation)));
 }
 
 /* Prints the members; also called after a change. */
 static enum ctl_exit show(struct ctl *ctl)
 {
     Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl, REQUEST_MEMBERS(), &answer);
+    enum err err = ctl_fetch(ctl, REQUEST_MEMBERS(), &answer);
 
     if (err != ERR_OK) {
         return ctl_fail(ctl, NULL, err);
     }
     if (ctl->json) {
-        print_json(answer);
-    } else {
-        print_text(answer);
+        json_t *list = json_array();
+        for (size_t i = 0; i < answer->n_members; i++) {
+            (void)json_array_append_new(list, member_json(answer->members[i]));
+        }
+        ctl_json_print(list);
+        return CTL_OK;
     }
-    ctl_free(answer);
+    (void)printf("%-4s %-8s %-10s %12s  %s\n", "ID", "ROLE", "CONNECTED", "MATCH", "ADDRESS");
+    for (size_t i = 0; i < answer->n_members; i++) {
+        print_member(answer->members[i]);
+    }
     return CTL_OK;
 }
 
@@ -166,10 +154,8 @@ static bool is_applied(const struct wanted *wanted, const Wire__Answer *answer)
         return member == NULL;
     }
     if (wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_MOVE) {
-        const ProtobufCBinaryData *address = &wanted->message.address;
-        return member != NULL && member->connected && address->data != NULL &&
-               member->address.len == address->len &&
-               memcmp(member->address.data, address->data, address->len) == 0;
+        return member != NULL && member->connected &&
+               ctl_is_equal(member->address, wanted->message.address);
     }
     return member != NULL && !member->changing &&
            member->voter == (wanted->message.action != WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE);
@@ -187,21 +173,19 @@ static bool has_ended(struct ctl *ctl, const struct wanted *wanted)
     Wire__Answer *answer = NULL;
     uint64_t replica = 0;
     uint64_t leader = 0;
-    bool ended = false;
 
     if (wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER) {
         return ask_leader(ctl, &replica, &leader) == ERR_OK && leader != 0 &&
                (wanted->message.id != 0 ? leader == wanted->message.id
                                         : leader != wanted->leader_before);
     }
-    if (ctl_ask(ctl, REQUEST_MEMBERS(), &answer) == ERR_OK) {
-        /* Confirm with a sync: this replica may show an uncommitted change that never reaches the others. */
-        ended = is_applied(wanted, answer) &&
-                (ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK || removes_connected_replica(wanted));
-        ctl_free(answer);
-    } else {
-        ended = removes_connected_replica(wanted);
+    if (ctl_ask(ctl, REQUEST_MEMBERS(), &answer) != ERR_OK) {
+        return removes_connected_replica(wanted);
     }
+    /* Confirm with a sync: this replica may show an uncommitted change that never reaches the others. */
+    bool ended = is_applied(wanted, answer) && (ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK ||
+                                                removes_connected_replica(wanted));
+    ctl_free(answer);
     return ended;
 }
 
@@ -212,9 +196,9 @@ static enum err explain(struct ctl *ctl, const struct wanted *wanted, enum err e
     Wire__Answer *answer = NULL;
 
     if (err == ERR_INVALID && wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER &&
-        ctl_ask(ctl, REQUEST_MEMBERS(), &answer) == ERR_OK) {
-        err = find(answer, wanted->message.id) == NULL ? ERR_MEMBER_NONE : err;
-        ctl_free(answer);
+        ctl_fetch(ctl, REQUEST_MEMBERS(), &answer) == ERR_OK &&
+        find(answer, wanted->message.id) == NULL) {
+        return ERR_MEMBER_NONE;
     }
     return err;
 }
@@ -292,27 +276,27 @@ static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, in
         }
         wanted.message.address = wire_bytes(argv[2], strlen(argv[2]));
     }
-    if (ctl->given['w'] && parse_u64(ctl->value['w'], 0, WAIT_S_MAX, &wait_s) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of seconds", ctl->value['w']);
+    if (!ctl_number(ctl, 'w', 0, WAIT_S_MAX, &wait_s, "a number of seconds")) {
+        return CTL_USAGE;
     }
     wanted.until_ms = clock_monotonic_ms() + wait_s * 1000u;
     return ctl_connect(ctl, /* session */ false) ? apply_change(ctl, &wanted) : CTL_FAILED;
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    if (argc == 0 && ctl->given['w']) {
+    if (ctl->argc == 0 && ctl->given['w']) {
         return ctl_usage(ctl, "--wait requires a change");
     }
-    if (argc == 0) {
+    if (ctl->argc == 0) {
         return ctl_connect(ctl, /* session */ false) ? show(ctl) : CTL_FAILED;
     }
     for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
-        if (strcmp(argv[0], changes[i].name) == 0) {
-            return run_change(ctl, &changes[i], argc, argv);
+        if (strcmp(ctl->argv[0], changes[i].name) == 0) {
+            return run_change(ctl, &changes[i], ctl->argc, ctl->argv);
         }
     }
-    return ctl_usage(ctl, "unknown change '%s'", argv[0]);
+    return ctl_usage(ctl, "unknown change '%s'", ctl->argv[0]);
 }
 
 const struct command command_members = {
@@ -338,7 +322,6 @@ const struct command command_members = {
             "  -w, --wait SECONDS     stop waiting after this time (default 60); the change\n"
             "                         continues\n",
     .options = {{'w', "wait", true}},
-    .arguments_min = 0,
     .arguments_max = 3,
     .run = run,
 };

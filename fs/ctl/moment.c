@@ -4,10 +4,7 @@
  */
 #include "fs/ctl/moment.h"
 
-#include <inttypes.h>
-
 #include "common/clock.h"
-#include "common/text.h"
 
 bool moment_parse(const struct ctl *ctl, char option, struct moment *out)
 {
@@ -29,7 +26,7 @@ static enum err ask(struct ctl *ctl, const struct buffer *path, struct moment *m
                     Wire__Answer **out)
 {
     const struct when *when = &moment->when;
-    enum err err = ctl_ask_details(
+    enum err err = ctl_fetch(
         ctl, REQUEST_HISTORY_READ(AT_PATH(path->data, path->len), .time_ns = when->time_ns), out);
 
     if (err != ERR_OK) {
@@ -51,33 +48,22 @@ static void explain(const struct ctl *ctl, const char *argument, enum err err,
                     const Wire__Answer *answer)
 {
     const Wire__History *history = answer != NULL ? answer->history : NULL;
-    struct buffer dir = {0};
-    struct buffer text = {0};
 
-    if (history != NULL && text_escape(&dir, history->path.data, history->path.len,
-                                       /* blanks too */ false) == ERR_OK) {
-        if (err == ERR_HISTORY_EXPIRED) {
-            (void)buffer_printf(
-                &text,
-                "the history of %.*s begins later, at %s; --at %" PRIu64 " names its oldest state",
-                (int)dir.len, (const char *)dir.data,
-                moment_format(history->since_ns, history->since_zxid).text, history->since_zxid);
-        } else if (err == ERR_NO_HISTORY && history->none) {
-            (void)buffer_printf(&text, "%.*s is set to keep no history", (int)dir.len,
-                                (const char *)dir.data);
-        }
-    }
-    if (err == ERR_HISTORY_FUTURE && answer != NULL) {
-        (void)buffer_printf(&text, "that moment has not come yet: it is now %s",
-                            moment_format(clock_realtime_ns(), answer->zxid).text);
-    }
-    if (text.len != 0) {
-        (void)ctl_fail_because(ctl, argument, err, "%s", (const char *)text.data);
+    if (err == ERR_HISTORY_EXPIRED && history != NULL) {
+        (void)ctl_fail_because(
+            ctl, argument, err,
+            "the history of %s begins later, at %s; --at %" PRIu64 " names its oldest state",
+            ESCAPED(history->path), moment_format(history->since_ns, history->since_zxid).text,
+            history->since_zxid);
+    } else if (err == ERR_NO_HISTORY && history != NULL && history->none) {
+        (void)ctl_fail_because(ctl, argument, err, "%s is set to keep no history",
+                               ESCAPED(history->path));
+    } else if (err == ERR_HISTORY_FUTURE && answer != NULL) {
+        (void)ctl_fail_because(ctl, argument, err, "that moment has not come yet: it is now %s",
+                               moment_format(clock_realtime_ns(), answer->zxid).text);
     } else {
         (void)ctl_fail(ctl, argument, err);
     }
-    buffer_done(&dir);
-    buffer_done(&text);
 }
 
 bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argument,
@@ -88,13 +74,11 @@ bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argumen
 
     /* This replica may be behind the one that named the moment. */
     if (err == ERR_HISTORY_FUTURE && ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK) {
-        ctl_free(answer);
         err = ask(ctl, path, moment, &answer);
     }
     if (err != ERR_OK) {
         explain(ctl, argument, err, answer);
     }
-    ctl_free(answer);
     return err == ERR_OK;
 }
 

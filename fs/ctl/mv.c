@@ -2,65 +2,42 @@
  *
  * quorumctl mv: gives a node another name or another parent, as one entry of the log.
  */
-#include <stdio.h>
-
 #include "fs/ctl/node.h"
 
-/* Returns the argument to name in the error message. EXISTS and NOT_EMPTY concern the target.
- * NO_NODE concerns the source or, if that exists, the target's directory. */
-static const char *failed_argument(struct ctl *ctl, enum err err, const struct buffer *from,
-                                   char **argv)
+/* Renames ctl->path to `to`. */
+static enum ctl_exit move(struct ctl *ctl, const struct buffer *to)
 {
     Wire__Answer *answer = NULL;
-    bool is_target = err == ERR_EXISTS || err == ERR_NOT_EMPTY ||
-                     (err == ERR_NO_NODE && node_lookup(ctl, from, &answer) == ERR_OK);
+    Wire__Attr attr;
 
-    ctl_free(answer);
-    return is_target ? argv[1] : argv[0];
+    if (!ctl_connect(ctl, /* session */ true)) {
+        return CTL_FAILED;
+    }
+    enum err err = ctl_fetch(ctl,
+                             REQUEST_RENAME(AT_TARGET(ctl), .to = AT_PATH(to->data, to->len),
+                                            .no_replace = ctl->given['n']),
+                             &answer);
+    if (err == ERR_OK && ctl->json) {
+        ctl_json_print(
+            OBJECT(FIELD("from", ctl->path), FIELD("path", *to), FIELD("zxid", answer->zxid)));
+    }
+    /* NO_NODE concerns the source or, if the source exists, the directory of TO. */
+    bool is_about_to = err == ERR_EXISTS || err == ERR_NOT_EMPTY ||
+                       (err == ERR_NO_NODE && node_stat(ctl, AT_TARGET(ctl), &attr) == ERR_OK);
+    return ctl_end(ctl, ctl->argv[is_about_to ? 1 : 0], err);
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    struct buffer from = {0};
     struct buffer to = {0};
-    Wire__Answer *answer = NULL;
-    enum ctl_exit code = CTL_FAILED;
-    const char *failed = argv[0];
-    enum err err = ctl_path(ctl, argv[0], &from);
-    (void)argc;
+    enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
 
-    if (err == ERR_OK) {
-        failed = argv[1];
-        err = ctl_path(ctl, argv[1], &to);
-    }
     if (err != ERR_OK) {
-        code = ctl_fail(ctl, failed, err);
-        goto out;
+        return ctl_fail(ctl, ctl->argv[0], err);
     }
-    if (!ctl_connect(ctl, /* session */ true)) {
-        goto out;
-    }
-    err = ctl_ask(ctl,
-                  REQUEST_RENAME(AT_PATH(from.data, from.len), .to = AT_PATH(to.data, to.len),
-                                 .no_replace = ctl->given['n']),
-                  &answer);
-    if (err != ERR_OK) {
-        code = ctl_fail(ctl, failed_argument(ctl, err, &from, argv), err);
-        goto out;
-    }
-    if (ctl->json) {
-        json_t *object = json_object();
-        ctl_json_bytes(object, "from", from.data, from.len);
-        ctl_json_bytes(object, "path", to.data, to.len);
-        ctl_json_number(object, "zxid", answer->zxid);
-        ctl_json_print(object);
-    }
-    code = CTL_OK;
-
-out:
-    ctl_free(answer);
+    err = ctl_path(ctl, ctl->argv[1], &to);
+    enum ctl_exit code = err == ERR_OK ? move(ctl, &to) : ctl_fail(ctl, ctl->argv[1], err);
     buffer_done(&to);
-    buffer_done(&from);
     return code;
 }
 

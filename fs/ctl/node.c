@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Builds the requests that look up and create nodes. See node.h.
+ * Builds the requests that read and create nodes. See node.h.
  */
 #include "fs/ctl/node.h"
 
-#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define ENSURE_TRIES 16 /* others may make and remove the node meanwhile */
+#define ENSURE_TRIES      16   /* others may make and remove the node meanwhile */
+#define READ_TRIES        100u /* restarts because the node changed between two parts */
+#define HOLDER_TEXT_BYTES 160u
 
 uint32_t node_mask(void)
 {
@@ -17,8 +19,6 @@ uint32_t node_mask(void)
     (void)umask(mask);
     return (uint32_t)mask;
 }
-
-#define HOLDER_TEXT_BYTES 160u
 
 /* Formats "host pid command" for this process. */
 static ProtobufCBinaryData holder(char text[HOLDER_TEXT_BYTES])
@@ -51,7 +51,7 @@ enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct n
     return pipeline_send(pipeline, REQUEST_MAKE(at, node, holder(text)));
 }
 
-enum err node_lookup_at(struct ctl *ctl, Wire__Address *at, Wire__Answer **out)
+enum err node_lookup(struct ctl *ctl, Wire__Address *at, Wire__Answer **out)
 {
     enum err err = ctl_ask(ctl, REQUEST_LOOKUP(at), out);
 
@@ -63,29 +63,147 @@ enum err node_lookup_at(struct ctl *ctl, Wire__Address *at, Wire__Answer **out)
     return err;
 }
 
-enum err node_lookup(struct ctl *ctl, const struct buffer *path, Wire__Answer **out)
+enum err node_stat(struct ctl *ctl, Wire__Address *at, Wire__Attr *out)
 {
-    return node_lookup_at(ctl, AT_PATH(path->data, path->len), out);
+    Wire__Answer *answer = NULL;
+    enum err err = node_lookup(ctl, at, &answer);
+
+    if (err == ERR_OK) {
+        *out = node_copy_attr(answer->attr);
+    }
+    ctl_free(answer);
+    return err;
 }
 
-enum err node_ensure(struct ctl *ctl, const struct buffer *path, Wire__Kind kind,
-                     Wire__Answer **out)
+enum err node_ensure(struct ctl *ctl, Wire__Address *at, Wire__Kind kind, Wire__Attr *out)
 {
     uint32_t mode = kind == WIRE__KIND__KIND_DIR ? 0777 : 0666;
     const struct node node = {.kind = kind, .mode = mode & ~node_mask()};
-    enum err err = ERR_NO_NODE;
 
-    for (int i = 0; i < ENSURE_TRIES && err == ERR_NO_NODE; i++) {
-        err = node_lookup(ctl, path, out);
+    for (int i = 0; i < ENSURE_TRIES; i++) {
+        enum err err = node_stat(ctl, at, out);
         if (err != ERR_NO_NODE) {
-            break;
+            return err;
         }
-        err = node_create(ctl, AT_PATH(path->data, path->len), &node, NULL);
-        /* The node exists now, whoever created it: look it up again. Any other error is final. */
+        err = node_create(ctl, at, &node, NULL);
         if (err != ERR_OK && err != ERR_EXISTS) {
-            break;
+            return err;
         }
-        err = ERR_NO_NODE;
     }
+    return ERR_NO_NODE;
+}
+
+Wire__Attr node_copy_attr(const Wire__Attr *attr)
+{
+    Wire__Attr copy = *attr;
+
+    copy.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&wire__attr__descriptor);
+    return copy;
+}
+
+/* ---- data ---- */
+
+/* Reads the next part. ERR_BAD_VERSION: the node has changed since the earlier parts. */
+static enum err read_part(struct ctl *ctl, Wire__Address *at, struct buffer *data,
+                          struct node_version *version)
+{
+    Wire__Answer *answer = NULL;
+    enum err err =
+        ctl_ask(ctl, REQUEST_DATA(at, .offset = data->len, .bytes_max = FILE_BYTES_MAX), &answer);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (answer->attr == NULL) {
+        err = ERR_MALFORMED;
+    } else if (data->len != 0 && version->attr.mzxid != answer->attr->mzxid) {
+        err = ERR_BAD_VERSION;
+    } else {
+        *version = (struct node_version){node_copy_attr(answer->attr), answer->zxid};
+        err = buffer_append(data, answer->data.data, answer->data.len);
+    }
+    if (err == ERR_OK && answer->data.len == 0 && data->len < version->attr.data_bytes) {
+        err = ERR_MALFORMED; /* Without progress the loop would never end. */
+    }
+    ctl_free(answer);
     return err;
+}
+
+enum err node_read(struct ctl *ctl, Wire__Address *at, struct buffer *data,
+                   struct node_version *out)
+{
+    for (unsigned tries = 0; tries < READ_TRIES;) {
+        enum err err = read_part(ctl, at, data, out);
+
+        if (err == ERR_BAD_VERSION) {
+            buffer_clear(data);
+            tries++;
+        } else if (err != ERR_OK || data->len >= out->attr.data_bytes) {
+            return err;
+        }
+    }
+    return ERR_BAD_VERSION;
+}
+
+/* ---- children ---- */
+
+static enum err add_entries(struct list *list, const Wire__Answer *page)
+{
+    Wire__Entry **entries =
+        reallocarray(list->entries, list->count + page->n_entries + 1, sizeof(Wire__Entry *));
+
+    if (entries == NULL) {
+        return ERR_MEMORY;
+    }
+    list->entries = entries;
+    for (size_t i = 0; i < page->n_entries; i++) {
+        if (page->entries[i]->attr == NULL) {
+            return ERR_MALFORMED;
+        }
+        entries[list->count++] = page->entries[i];
+    }
+    return ERR_OK;
+}
+
+/* Returns the cookie after which the next page begins; 0: the page names none. */
+static uint64_t next_cookie(const Wire__Answer *page)
+{
+    if (page->past) {
+        return page->next_cookie;
+    }
+    return page->n_entries != 0 ? page->entries[page->n_entries - 1]->cookie : 0;
+}
+
+enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list)
+{
+    for (uint64_t cookie = 0;;) {
+        Wire__Answer *page = NULL;
+        enum err err = answers_fetch(
+            &list->pages, ctl,
+            REQUEST_CHILDREN(at, .cookie = cookie, .bytes_max = READDIR_BYTES_MAX), &page);
+
+        if (err == ERR_OK) {
+            err = add_entries(list, page);
+        }
+        if (err != ERR_OK || page->end) {
+            return err;
+        }
+        if (next_cookie(page) <= cookie) {
+            return ERR_MALFORMED; /* Without progress the loop would never end. */
+        }
+        cookie = next_cookie(page);
+    }
+}
+
+void list_done(struct list *list)
+{
+    answers_done(&list->pages);
+    free((void *)list->entries);
+    *list = (struct list){0};
+}
+
+/* Concatenated protobuf messages parse as one message with their lists merged. */
+enum err node_pack_part(Wire__Part *part, struct buffer *packed)
+{
+    return wire_pack(&WIRE(MultiOp, multi_op, .parts = &part, .n_parts = 1)->base, packed);
 }

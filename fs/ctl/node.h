@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Helpers that look up or create one node.
+ * Looks up, reads, lists and creates nodes.
  */
 #pragma once
 
-#include "fs/ctl/pipeline.h"
+#include "fs/ctl/ctl.h"
 
 /* The properties of a new node. */
 struct node {
@@ -28,11 +28,41 @@ enum err node_create(struct ctl *ctl, Wire__Address *at, const struct node *node
 enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct node *node);
 
 /* Looks up a node. With ERR_OK *out is an answer with its attr, for ctl_free; else NULL. */
-enum err node_lookup(struct ctl *ctl, const struct buffer *path, Wire__Answer **out);
+enum err node_lookup(struct ctl *ctl, Wire__Address *at, Wire__Answer **out);
 
-/* Like node_lookup, for any address, including an address in the past. */
-enum err node_lookup_at(struct ctl *ctl, Wire__Address *at, Wire__Answer **out);
+/* Like node_lookup, for the attributes alone. An error leaves *out unchanged. */
+enum err node_stat(struct ctl *ctl, Wire__Address *at, Wire__Attr *out);
 
-/* Looks up a node, creating it empty and of this kind if it is missing. */
-enum err node_ensure(struct ctl *ctl, const struct buffer *path, Wire__Kind kind,
-                     Wire__Answer **out);
+/* Like node_stat, but creates an empty node of this kind if there is none. */
+enum err node_ensure(struct ctl *ctl, Wire__Address *at, Wire__Kind kind, Wire__Attr *out);
+
+/* Returns a copy of the attributes that may outlive their answer. */
+Wire__Attr node_copy_attr(const Wire__Attr *attr);
+
+struct node_version {
+    Wire__Attr attr;
+    uint64_t zxid; /* of the replica's state at the read */
+};
+
+/* Reads all data of one version of a node into the empty buffer `data`. */
+enum err node_read(struct ctl *ctl, Wire__Address *at, struct buffer *data,
+                   struct node_version *out);
+
+/* The children of a node. Starts zeroed. */
+struct list {
+    Wire__Entry **entries; /* they point into `pages`, and each has an attr */
+    size_t count;
+    struct answers pages;
+};
+
+/* Reads all children of a node, in the order of the replica. */
+enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list);
+void list_done(struct list *list);
+
+/* One operation of a transaction, as an expression: PART(LINK, Link, link, .at = from, .to = to). */
+#define PART(kind, type, name, ...)                        \
+    WIRE(Part, part, .body_case = WIRE__PART__BODY_##kind, \
+         .name = WIRE(type##Op, name##_op, __VA_ARGS__))
+
+/* Appends a part to a packed MultiOp. Errors of wire_pack. */
+enum err node_pack_part(Wire__Part *part, struct buffer *packed);

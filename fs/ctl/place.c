@@ -4,12 +4,10 @@
  * inside a quorumfs mount is accessed: that would hang if the mount's ensemble is gone.
  */
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
 #include "common/limits.h"
 #include "common/mounted.h"
 #include "common/parse.h"
@@ -40,10 +38,7 @@ static enum err append_clean(const char *path, struct buffer *out)
             }
             out->len -= out->len > 0 ? 1 : 0;
         } else if (len > 0 && !(len == 1 && path[0] == '.')) {
-            err = buffer_append_u8(out, '/');
-            if (err == ERR_OK) {
-                err = buffer_append(out, path, len);
-            }
+            err = buffer_printf(out, "/%.*s", (int)len, path);
         }
         if (err != ERR_OK) {
             return err;
@@ -53,24 +48,12 @@ static enum err append_clean(const char *path, struct buffer *out)
     return ERR_OK;
 }
 
-/* Terminates `out` as a C string, "/" for the root. */
-static enum err finish(struct buffer *out)
+/* Appends a path as append_clean does, and makes `out` a C string; "/" for the root. */
+static enum err append_last(const char *path, struct buffer *out)
 {
-    return buffer_printf(out, "%s", out->len == 0 ? "/" : "");
-}
+    enum err err = append_clean(path, out);
 
-/* Makes a local path absolute without resolving it. */
-static enum err host_path(const char *path, struct buffer *out)
-{
-    char folder[PATH_BYTES_MAX];
-
-    if (path[0] == '/') {
-        return buffer_printf(out, "%s", path);
-    }
-    if (getcwd(folder, sizeof folder) == NULL) {
-        return err_from_errno(errno);
-    }
-    return buffer_printf(out, "%s/%s", folder, path);
+    return err == ERR_OK ? buffer_printf(out, "%s", out->len == 0 ? "/" : "") : err;
 }
 
 /* Moves the first name of `rest` to the end of `real`, which has no links. If the name is a link, its target is
@@ -124,10 +107,7 @@ static enum err find_real(struct buffer *path, struct mounted *out, bool *out_fo
         *out_found = err == ERR_OK && find_mount(&real, out);
     }
     if (err == ERR_OK) {
-        err = append_clean((const char *)path->data, &real);
-    }
-    if (err == ERR_OK) {
-        err = finish(&real);
+        err = append_last((const char *)path->data, &real);
     }
     /* Another filesystem may be mounted further down. */
     *out_found = err == ERR_OK && *out_found && find_mount(&real, out);
@@ -139,37 +119,37 @@ static enum err find_real(struct buffer *path, struct mounted *out, bool *out_fo
 static enum err take_source(struct ctl *ctl, const struct mounted *found)
 {
     struct source source;
-    parse_source(found->source, &source);
-    enum err err =
-        buffer_printf(&ctl->servers_found, "%.*s", (int)source.servers_len, found->source);
 
-    if (err == ERR_OK) {
-        err = buffer_printf(&ctl->mountpoint, "%s", found->path);
+    parse_source(found->source, &source);
+    if (buffer_printf(&ctl->servers_found, "%.*s", (int)source.servers_len, found->source) !=
+            ERR_OK ||
+        buffer_printf(&ctl->mountpoint, "%s", found->path) != ERR_OK ||
+        (source.subtree != NULL && append_clean(source.subtree, &ctl->subtree) != ERR_OK) ||
+        append_clean(found->root, &ctl->subtree) != ERR_OK ||
+        (source.key != NULL &&
+         buffer_printf(&ctl->key_found, "%.*s", (int)source.key_len, source.key) != ERR_OK)) {
+        return ERR_MEMORY;
     }
-    if (err == ERR_OK && source.subtree != NULL) {
-        err = append_clean(source.subtree, &ctl->subtree);
-    }
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = append_clean(found->root, &ctl->subtree);
-    if (err == ERR_OK && source.key != NULL) {
-        err = buffer_printf(&ctl->key_found, "%.*s", (int)source.key_len, source.key);
-    }
-    if (err == ERR_OK) {
-        ctl->servers = (const char *)ctl->servers_found.data;
-        ctl->key_file = ctl->key_given ? ctl->key_file : (const char *)ctl->key_found.data;
-    }
-    return err;
+    ctl->servers = (const char *)ctl->servers_found.data;
+    ctl->key_file = ctl->key_given ? ctl->key_file : (const char *)ctl->key_found.data;
+    return ERR_OK;
 }
 
-/* Resolves the absolute `path` and selects the quorumfs mount that contains it, if any.
- * ERR_INVALID: another mount is already selected. */
-static enum err use_mount_of(struct ctl *ctl, struct buffer *path, bool *out_found)
+/* Resolves the local path into `real` and selects the quorumfs mount that contains it, if any. ERR_INVALID: another
+ * mount is already selected. */
+static enum err use_mount_of(struct ctl *ctl, const char *path, struct buffer *real,
+                             bool *out_found)
 {
+    char folder[PATH_BYTES_MAX] = "";
     struct mounted found = {0};
-    enum err err = find_real(path, &found, out_found);
 
+    if (path[0] != '/' && getcwd(folder, sizeof folder) == NULL) {
+        return err_from_errno(errno);
+    }
+    enum err err = buffer_printf(real, "%s/%s", folder, path);
+    if (err == ERR_OK) {
+        err = find_real(real, &found, out_found);
+    }
     if (*out_found && ctl->mountpoint.len == 0) {
         err = take_source(ctl, &found);
     } else if (*out_found && strcmp(found.path, (const char *)ctl->mountpoint.data) != 0) {
@@ -181,15 +161,11 @@ static enum err use_mount_of(struct ctl *ctl, struct buffer *path, bool *out_fou
 
 bool ctl_use_mount(struct ctl *ctl, const char *path)
 {
-    struct buffer absolute = {0};
+    struct buffer real = {0};
     bool found = false;
-    enum err err = host_path(path, &absolute);
+    enum err err = use_mount_of(ctl, path, &real, &found);
 
-    if (err == ERR_OK) {
-        CHECK(absolute.data != NULL);
-        err = use_mount_of(ctl, &absolute, &found);
-    }
-    buffer_done(&absolute);
+    buffer_done(&real);
     buffer_done(&ctl->mountpoint); /* With --mount, arguments are paths in the tree. */
     buffer_done(&ctl->subtree);
     if (err == ERR_OK && found) {
@@ -202,34 +178,28 @@ bool ctl_use_mount(struct ctl *ctl, const char *path)
 
 enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
 {
-    struct buffer absolute = {0};
+    struct buffer real = {0};
     const char *rest = argument;
     bool found = false;
-    enum err err = ERR_OK;
+    enum err err = ctl->places_known ? ERR_OK : use_mount_of(ctl, argument, &real, &found);
 
     buffer_clear(out);
-    if (!ctl->places_known) {
-        err = host_path(argument, &absolute);
-        if (err == ERR_OK) {
-            CHECK(absolute.data != NULL);
-            err = use_mount_of(ctl, &absolute, &found);
-        }
-    }
     if (err == ERR_OK && found) {
-        rest = (const char *)absolute.data + ctl->mountpoint.len;
+        rest = (const char *)real.data + ctl->mountpoint.len;
         err = buffer_append(out, ctl->subtree.data, ctl->subtree.len);
     } else if (err == ERR_OK && argument[0] != '/') {
         err = ERR_BAD_NAME;
     }
     if (err == ERR_OK) {
-        err = append_clean(rest, out);
+        err = append_last(rest, out);
     }
-    if (err == ERR_OK) {
-        err = finish(out);
-    }
-    if (err == ERR_OK) {
-        err = path_check((const char *)out->data, out->len, NAME_BYTES_MAX);
-    }
-    buffer_done(&absolute);
-    return err;
+    buffer_done(&real);
+    return err == ERR_OK ? path_check((const char *)out->data, out->len, NAME_BYTES_MAX) : err;
+}
+
+const char *ctl_temporary_folder(const char *fallback)
+{
+    const char *folder = getenv("TMPDIR");
+
+    return folder != NULL && folder[0] != '\0' ? folder : fallback;
 }

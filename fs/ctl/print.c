@@ -1,122 +1,102 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Formats names, attributes and times as text and as JSON.
+ * Formats values for the output of commands. See print.h.
  */
+#include "fs/ctl/print.h"
+
+#include <inttypes.h>
 #include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "common/buffer.h"
 #include "common/clock.h"
 #include "common/text.h"
 #include "common/word.h"
-#include "fs/ctl/ctl.h"
 
 #define NS_PER_S    1000000000
+#define ESCAPED_MAX 4u /* results of ctl_escape that are valid at once */
 #define PROGRESS_MS 200u
 #define CLEAR_LINE  "\r\033[K"
 
 static uint64_t progress_ms; /* when the progress line was written; 0: there is none */
 
-void ctl_write_name(FILE *to, const void *bytes, size_t len)
-{
-    struct buffer text = {0};
+/* ---- JSON ---- */
 
-    if (text_escape(&text, bytes, len, /* blanks too */ false) == ERR_OK) {
-        (void)fwrite(text.data, 1, text.len, to);
-    }
-    buffer_done(&text);
+struct field field_json(const char *key, json_t *value)
+{
+    return (struct field){.key = key, .value = value};
 }
 
-void ctl_print_name(const void *bytes, size_t len)
+struct field field_string(const char *key, const char *value)
 {
-    ctl_write_name(stdout, bytes, len);
+    return field_json(key, json_string(value));
 }
 
-void ctl_json_number(json_t *object, const char *key, uint64_t value)
+struct field field_real(const char *key, double value)
 {
-    /* JSON integers of jansson are signed. */
-    char text[24];
-
-    if (value <= INT64_MAX) {
-        (void)json_object_set_new(object, key, json_integer((json_int_t)value));
-    } else {
-        (void)snprintf(text, sizeof text, "%llu", (unsigned long long)value);
-        (void)json_object_set_new(object, key, json_string(text));
-    }
+    return field_json(key, json_real(value));
 }
 
-void ctl_json_bytes(json_t *object, const char *key, const void *bytes, size_t len)
+struct field field_signed(const char *key, int64_t value)
 {
-    const uint8_t *from = bytes;
-    json_t *text = json_stringn(len > 0 ? bytes : "", len);
+    return field_json(key, json_integer(value));
+}
+
+struct field field_unsigned(const char *key, uint64_t value)
+{
+    return value <= INT64_MAX ? field_signed(key, (int64_t)value)
+                              : field_json(key, json_sprintf("%" PRIu64, value));
+}
+
+struct field field_bytes(const char *key, ProtobufCBinaryData value)
+{
+    struct field field =
+        field_json(key, json_stringn(value.len > 0 ? (const char *)value.data : "", value.len));
     struct buffer hex = {0};
-    char hex_key[64];
 
-    if (text != NULL) {
-        (void)json_object_set_new(object, key, text);
-        return;
+    if (field.value != NULL) {
+        return field;
     }
-    for (size_t i = 0; i < len; i++) {
-        (void)buffer_printf(&hex, "%02x", from[i]);
+    for (size_t i = 0; i < value.len; i++) {
+        (void)buffer_printf(&hex, "%02x", value.data[i]);
     }
-    (void)snprintf(hex_key, sizeof hex_key, "%s_hex", key);
-    (void)json_object_set_new(object, hex_key, json_stringn((const char *)hex.data, hex.len));
+    field.value = json_stringn((const char *)hex.data, hex.len);
+    field.is_hex = true;
     buffer_done(&hex);
+    return field;
+}
+
+struct field field_buffer(const char *key, struct buffer value)
+{
+    return field_bytes(key, wire_bytes(value.data, value.len));
+}
+
+json_t *ctl_json_add(json_t *object, const struct field *fields)
+{
+    for (; fields->key != NULL; fields++) {
+        char key[64];
+        (void)snprintf(key, sizeof key, "%s%s", fields->key, fields->is_hex ? "_hex" : "");
+        (void)json_object_set_new(object, key, fields->value); /* It ignores a NULL value. */
+    }
+    return object;
 }
 
 json_t *ctl_json_attr(const Wire__Attr *attr)
 {
-    json_t *object = json_object();
-    char mode[16];
-    const struct {
-        const char *key;
-        uint64_t value;
-    } numbers[] = {
-        {"uid", attr->uid},
-        {"gid", attr->gid},
-        {"bytes", attr->data_bytes},
-        {"version", attr->version},
-        {"cversion", attr->cversion},
-        {"aversion", attr->aversion},
-        {"czxid", attr->czxid},
-        {"mzxid", attr->mzxid},
-        {"pzxid", attr->pzxid},
-        {"azxid", attr->azxid},
-        {"children", attr->children},
-        {"subdirs", attr->subdirs},
-        {"owner", attr->owner},
-        {"ino", attr->ino},
-        {"parent", attr->parent},
-        {"ttl_ms", attr->ttl_ms},
-        {"links", attr->links > 1 ? attr->links : 1},
-    };
-    const struct {
-        const char *key;
-        int64_t value;
-    } times[] = {
-        {"atime_ns", attr->atime_ns},
-        {"mtime_ns", attr->mtime_ns},
-        {"children_mtime_ns", attr->children_mtime_ns},
-        {"ctime_ns", attr->ctime_ns},
-        {"birth_ns", attr->birth_ns},
-    };
-
-    (void)json_object_set_new(object, "kind", json_string(word_of_kind(attr->kind)));
-    (void)snprintf(mode, sizeof mode, "%04o", attr->mode);
-    (void)json_object_set_new(object, "mode", json_string(mode));
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
-        ctl_json_number(object, numbers[i].key, numbers[i].value);
-    }
-    (void)json_object_set_new(object, "lifetime", json_string(word_of_lifetime(attr->lifetime)));
-    (void)json_object_set_new(object, "container", json_boolean(attr->container));
-    (void)json_object_set_new(object, "has_xattrs", json_boolean(attr->has_xattrs));
-    for (size_t i = 0; i < sizeof times / sizeof times[0]; i++) {
-        (void)json_object_set_new(object, times[i].key, json_integer(times[i].value));
-    }
-    return object;
+    return OBJECT(
+        FIELD("kind", word_of_kind(attr->kind)), FIELD("mode", json_sprintf("%04o", attr->mode)),
+        FIELD("uid", attr->uid), FIELD("gid", attr->gid), FIELD("bytes", attr->data_bytes),
+        FIELD("version", attr->version), FIELD("cversion", attr->cversion),
+        FIELD("aversion", attr->aversion), FIELD("czxid", attr->czxid), FIELD("mzxid", attr->mzxid),
+        FIELD("pzxid", attr->pzxid), FIELD("azxid", attr->azxid), FIELD("children", attr->children),
+        FIELD("subdirs", attr->subdirs), FIELD("owner", attr->owner), FIELD("ino", attr->ino),
+        FIELD("parent", attr->parent), FIELD("ttl_ms", attr->ttl_ms),
+        FIELD("links", attr->links > 1 ? attr->links : 1),
+        FIELD("lifetime", word_of_lifetime(attr->lifetime)), FLAG("container", attr->container),
+        FLAG("has_xattrs", attr->has_xattrs), FIELD("atime_ns", attr->atime_ns),
+        FIELD("mtime_ns", attr->mtime_ns), FIELD("children_mtime_ns", attr->children_mtime_ns),
+        FIELD("ctime_ns", attr->ctime_ns), FIELD("birth_ns", attr->birth_ns));
 }
 
 void ctl_json_print(json_t *value)
@@ -126,77 +106,84 @@ void ctl_json_print(json_t *value)
     json_decref(value);
 }
 
-static char kind_letter(Wire__Kind kind)
+/* ---- text ---- */
+
+const char *ctl_escape(const void *bytes, size_t len)
 {
-    switch (kind) {
-    case WIRE__KIND__KIND_PLAIN:
-        return 'z'; /* made by a ZooKeeper client: both file and directory */
-    case WIRE__KIND__KIND_FILE:
-        return '-';
-    case WIRE__KIND__KIND_DIR:
-        return 'd';
-    case WIRE__KIND__KIND_SYMLINK:
-        return 'l';
-    case WIRE__KIND__KIND_FIFO:
-        return 'p';
-    case WIRE__KIND__KIND_SOCKET:
-        return 's';
-    case WIRE__KIND__KIND_CHAR_DEVICE:
-        return 'c';
-    case WIRE__KIND__KIND_BLOCK_DEVICE:
-        return 'b';
-    case WIRE__KIND__KIND_NONE:
-    case _WIRE__KIND_IS_INT_SIZE:
-        break;
+    static struct buffer texts[ESCAPED_MAX];
+    static unsigned calls;
+    struct buffer *text = &texts[calls++ % ESCAPED_MAX];
+
+    buffer_clear(text);
+    if (text_escape(text, bytes, len, /* blanks too */ false) != ERR_OK ||
+        buffer_append_u8(text, '\0') != ERR_OK) {
+        return "";
     }
-    return '?';
+    return (const char *)text->data;
 }
 
-void ctl_mode_text(const Wire__Attr *attr, char out[11])
+struct ctl_text ctl_mode_text(const Wire__Attr *attr)
 {
-    static const char letters[] = "rwxrwxrwx";
-    static const struct {
-        uint32_t bit;
-        size_t at;
-        char with_x, without_x;
-    } special[] = {{04000, 3, 's', 'S'}, {02000, 6, 's', 'S'}, {01000, 9, 't', 'T'}};
+    static const char kinds[] = {[WIRE__KIND__KIND_NONE] = '?',
+                                 [WIRE__KIND__KIND_PLAIN] =
+                                     'z', /* made by a ZooKeeper client: both file and directory */
+                                 [WIRE__KIND__KIND_FILE] = '-',
+                                 [WIRE__KIND__KIND_DIR] = 'd',
+                                 [WIRE__KIND__KIND_SYMLINK] = 'l',
+                                 [WIRE__KIND__KIND_FIFO] = 'p',
+                                 [WIRE__KIND__KIND_SOCKET] = 's',
+                                 [WIRE__KIND__KIND_CHAR_DEVICE] = 'c',
+                                 [WIRE__KIND__KIND_BLOCK_DEVICE] = 'b'};
+    struct ctl_text out = {"?rwxrwxrwx"};
 
-    memcpy(out, "----------", 11);
-    out[0] = kind_letter(attr->kind);
+    if ((size_t)attr->kind < sizeof kinds) {
+        out.text[0] = kinds[attr->kind];
+    }
     for (size_t i = 0; i < 9; i++) {
-        if ((attr->mode & (0400u >> i)) != 0) {
-            out[i + 1] = letters[i];
+        if ((attr->mode & (0400u >> i)) == 0) {
+            out.text[i + 1] = '-';
         }
     }
+    /* Set-user-ID, set-group-ID and sticky each replace an x. A capital letter says that the x is not set. */
     for (size_t i = 0; i < 3; i++) {
-        char *to = &out[special[i].at];
-        if ((attr->mode & special[i].bit) == 0) {
-            continue;
-        }
-        if (*to == 'x') {
-            *to = special[i].with_x;
-        } else {
-            *to = special[i].without_x;
+        char *x = &out.text[3 + 3 * i];
+        const char *letters = *x == 'x' ? "sst" : "SST";
+        if ((attr->mode & (04000u >> i)) != 0) {
+            *x = letters[i];
         }
     }
+    return out;
 }
 
-void ctl_time_text(int64_t time_ns, char out[40])
+struct ctl_text ctl_time_text(int64_t time_ns)
 {
-    int64_t seconds = time_ns / NS_PER_S;
-    int64_t rest_ns = time_ns % NS_PER_S;
+    int64_t rest_ns = (time_ns % NS_PER_S + NS_PER_S) % NS_PER_S;
+    time_t seconds = (time_t)(time_ns / NS_PER_S - (time_ns % NS_PER_S < 0));
     struct tm parts;
     char date[24] = "?";
+    struct ctl_text out;
 
-    if (rest_ns < 0) {
-        rest_ns += NS_PER_S;
-        seconds--;
-    }
-    time_t when = (time_t)seconds;
-    if (gmtime_r(&when, &parts) != NULL) {
+    if (gmtime_r(&seconds, &parts) != NULL) {
         (void)strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S", &parts);
     }
-    (void)snprintf(out, 40, "%s.%09u UTC", date, (unsigned)rest_ns);
+    (void)snprintf(out.text, sizeof out.text, "%s.%09u UTC", date, (unsigned)rest_ns);
+    return out;
+}
+
+void ctl_row(const char *label, const char *format, ...)
+{
+    va_list arguments;
+
+    (void)printf("%-14s ", label);
+    va_start(arguments, format);
+    (void)vprintf(format, arguments);
+    va_end(arguments);
+    (void)putchar('\n');
+}
+
+void ctl_row_number(const char *label, uint64_t value)
+{
+    ctl_row(label, "%" PRIu64, value);
 }
 
 void ctl_progress(const char *format, ...)

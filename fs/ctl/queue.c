@@ -62,7 +62,7 @@ static enum err await_grant(struct keeper *keeper, struct queue_lock *lock, uint
             return ERR_OK;
         }
         if (!keeper->attached) {
-            keeper_wait(keeper);
+            ctl_wait(keeper->ctl, UINT64_MAX);
             continue;
         }
         enum err err = look_again(keeper, lock, ticket);
@@ -88,35 +88,18 @@ static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock
         if (keeper->ctl->interrupted) {
             return ERR_CANCELED;
         }
-        keeper_wait(keeper);
+        ctl_wait(keeper->ctl, UINT64_MAX);
     }
     return ERR_OK;
 }
 
 /* ERR_STALE: the path now leads to another node. */
-static enum err check_path(struct keeper *keeper, const struct queue_wanted *wanted, uint64_t ino)
+static enum err check_path(struct ctl *ctl, uint64_t ino)
 {
-    Wire__Answer *answer = NULL;
-    enum err err = node_lookup(keeper->ctl, wanted->path, &answer);
+    Wire__Attr attr;
+    enum err err = node_stat(ctl, AT_TARGET(ctl), &attr);
 
-    if (err == ERR_NO_NODE || (err == ERR_OK && answer->attr->ino != ino)) {
-        err = ERR_STALE;
-    }
-    ctl_free(answer);
-    return err;
-}
-
-static enum err find_node(struct keeper *keeper, const struct queue_wanted *wanted,
-                          uint64_t *out_ino)
-{
-    Wire__Answer *answer = NULL;
-    enum err err = node_ensure(keeper->ctl, wanted->path, wanted->kind, &answer);
-
-    if (err == ERR_OK) {
-        *out_ino = answer->attr->ino;
-        ctl_free(answer);
-    }
-    return err;
+    return err == ERR_NO_NODE || (err == ERR_OK && attr.ino != ino) ? ERR_STALE : err;
 }
 
 /* Makes one attempt to get the lock. After ERR_SESSION_EXPIRED or ERR_STALE the caller starts over. *old is the lock on
@@ -125,13 +108,14 @@ static enum err take_once(struct keeper *keeper, const struct queue_wanted *want
                           struct queue_lock *old, struct queue_lock *lock)
 {
     Wire__Answer *answer = NULL;
+    Wire__Attr attr;
 
     lock->losses = keeper->losses;
-    enum err err = find_node(keeper, wanted, &lock->ino);
-
+    enum err err = node_ensure(keeper->ctl, AT_TARGET(keeper->ctl), wanted->kind, &attr);
     if (err != ERR_OK) {
         return err;
     }
+    lock->ino = attr.ino;
     keeper->attached = false;
     err = lock_change(keeper->ctl, lock, wanted, &answer);
     if (err != ERR_OK) {
@@ -152,7 +136,7 @@ static enum err take_once(struct keeper *keeper, const struct queue_wanted *want
         err = await_lease(keeper, lock);
     }
     if (err == ERR_OK) {
-        err = check_path(keeper, wanted, lock->ino);
+        err = check_path(keeper->ctl, lock->ino);
     }
     if (err == ERR_STALE) {
         *old = *lock;
@@ -165,7 +149,7 @@ static void set_environment(const struct keeper *keeper, const struct queue_lock
 {
     char fence[24];
 
-    (void)snprintf(fence, sizeof fence, "%llu", (unsigned long long)lock->fence);
+    (void)snprintf(fence, sizeof fence, "%" PRIu64, lock->fence);
     CHECK(setenv("QUORUMFS_LOCK", keeper->path, /* overwrite */ 1) == 0);
     CHECK(setenv("QUORUMFS_FENCE", fence, /* overwrite */ 1) == 0);
 }

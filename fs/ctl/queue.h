@@ -8,8 +8,7 @@
 #include "fs/ctl/keeper.h"
 
 struct queue_wanted {
-    const struct buffer *path; /* path of the node to lock */
-    Wire__Kind kind;           /* the kind to create if the node is missing */
+    Wire__Kind kind; /* the kind to create if the node is missing */
     Wire__LockSpace space;
     Wire__LockType type;
     uint64_t slots; /* LOCK_SPACE_SLOTS: how many may hold it at once */
@@ -25,7 +24,7 @@ struct queue_lock {
     uint64_t losses; /* keeper->losses before the request */
 };
 
-/* Acquires the lock. ERR_OK: a session with a valid lease holds it, and the path still names the
+/* Acquires the lock of ctl->path. ERR_OK: a session with a valid lease holds it, and the path still names the
  * node. The timeout of keeper_limit_wait is then canceled, and QUORUMFS_LOCK and QUORUMFS_FENCE are set
  * for the program. ERR_LOCKED: nowait. ERR_CANCELED: keeper_stop_code has the reason; closing the
  * session withdraws the request. Other errors are passed on. */

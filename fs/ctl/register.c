@@ -7,9 +7,9 @@
 #include "fs/client/watch.h"
 #include "fs/ctl/node.h"
 
-/* Waits for changes of the node. */
+/* A watch on a path that another session has taken. */
 struct waiting {
-    struct client_watch *watch; /* NULL: not begun */
+    struct client_watch *watch; /* NULL: not started yet */
     bool changed;
     enum err err;
 };
@@ -70,21 +70,20 @@ static enum err wait_for_change(struct keeper *keeper, struct waiting *waiting,
         if (keeper->losses != losses) {
             return ERR_SESSION_EXPIRED;
         }
-        keeper_wait(keeper);
+        ctl_wait(keeper->ctl, UINT64_MAX);
     }
     return waiting->err;
 }
 
 /* ERR_OK if the node is ephemeral or already gone; ERR_EXISTS if it will stay. */
-static enum err check_ephemeral(struct keeper *keeper, const struct buffer *path)
+static enum err check_ephemeral(struct ctl *ctl, const struct buffer *path)
 {
-    Wire__Answer *answer = NULL;
-    enum err err = node_lookup(keeper->ctl, path, &answer);
+    Wire__Attr attr;
+    enum err err = node_stat(ctl, AT_PATH(path->data, path->len), &attr);
 
-    if (err == ERR_OK && answer->attr->owner == 0) {
-        err = ERR_EXISTS;
+    if (err == ERR_OK && attr.owner == 0) {
+        return ERR_EXISTS;
     }
-    ctl_free(answer);
     return err == ERR_NO_NODE ? ERR_OK : err;
 }
 
@@ -114,12 +113,8 @@ enum err register_make(struct keeper *keeper, struct registration *registration)
     enum err err = ERR_OK;
 
     registration->ino = 0;
-    for (;;) {
-        err = make_once(keeper, registration);
-        if (err != ERR_EXISTS) {
-            break;
-        }
-        err = check_ephemeral(keeper, &registration->path);
+    while ((err = make_once(keeper, registration)) == ERR_EXISTS) {
+        err = check_ephemeral(keeper->ctl, &registration->path);
         if (waiting.watch == NULL && registration->wait_ms_max != 0 && !keeper->running) {
             keeper_limit_wait(keeper, registration->wait_ms_max);
         }

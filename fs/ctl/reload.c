@@ -2,24 +2,426 @@
  *
  * quorumctl watch --exec: runs a command for each new state of a node.
  *
- * A round (reload_round.c) reads the node and runs the commands once. This file starts a round when changes have
- * paused. A change during a round causes another round.
+ * A round reads the state that this host may take, runs the commands once and reports the result. A round starts when
+ * changes have paused. A change during a round causes another round.
  *
  * Invariants:
  *   1. Commands run one after the other, and none is left running.
  *   2. A round never reads a state older than the newest change that triggered it, unless the host is pinned. This
  *      holds because a client's reads wait for the changes that its watch has delivered.
  *   3. `pending` is cleared only by a state that includes the newest change.
+ *   4. A host never applies a state newer than its pin, because it asks for the pin after it has read the current
+ *      state.
+ *   5. If the path has a history, every new state is reported, even if no command ran. `rollout wait` waits for that
+ *      report.
+ *   6. `running_content` is set only while the last command has succeeded. A failed command may have installed half of
+ *      its state, so the command runs for the next state even if that equals the last state that worked.
  */
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/check.h"
+#include "common/version.h"
 #include "fs/client/jitter.h"
-#include "fs/ctl/reload_round.h"
+#include "fs/ctl/reload_report.h"
+#include "fs/ctl/reload_shell.h"
+#include "fs/ctl/reload_state.h"
+#include "fs/ctl/watch.h"
 
 #define WAIT_FACTOR   10u   /* constant changes delay a round by at most this many debounce times */
 #define READ_AGAIN_MS 500u  /* after a state could not be read */
-#define POLL_MS       5000u /* on average, between two calls of rounds_poll */
+#define POLL_MS       5000u /* on average, between two calls of poll_rollout */
+
+enum round {
+    ROUND_RAN,     /* rounds.status is the exit status of the command */
+    ROUND_SKIPPED, /* the check refused the state, or there is no state to take */
+    ROUND_FAILED,  /* reported on stderr; try again */
+};
+
+/* The state that lasts from round to round. */
+struct rounds {
+    struct ctl *ctl;
+    const char *path; /* the watched path */
+    struct watching *watching;
+    const struct reload_options *options;
+    struct shell shell;
+    struct reporter reporter;
+    bool has_level;       /* all replicas support histories */
+    bool has_history;     /* the path had a history at the last query */
+    uint64_t asked_zxid;  /* the ensemble's zxid at the last query */
+    uint64_t pinned_zxid; /* the state to which this host is pinned; 0: not pinned */
+    bool is_waiting; /* the ensemble has no report of this host that covers the newest change */
+
+    struct report report; /* result of the last round */
+    int status;           /* exit status of the last --exec command */
+    /* state.version of the last state, if it must not be tried again; else 0 */
+    uint64_t refused_version;
+    uint64_t running_content; /* state.content of the state that the host runs; 0: unknown */
+    struct state running;     /* with --back: the last state that worked */
+    bool is_directory;        /* the last state may have children */
+    enum err idle_reported;   /* why there was no state to apply, as last printed */
+    enum err copy_reported;   /* why there was no copy, as last printed */
+};
+
+static bool is_missing(enum err err)
+{
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR;
+}
+
+/* ---- reports ---- */
+
+static void report_send(struct rounds *rounds, uint64_t zxid)
+{
+    struct report *report = &rounds->report;
+
+    report->zxid = zxid;
+    if (rounds->has_history) {
+        reporter_send(&rounds->reporter, report);
+    }
+}
+
+/* Records a refusal in the report. Long output is cut to its end, at a line boundary if possible. */
+static void report_refusal(struct rounds *rounds, int status, const uint8_t *text, size_t len)
+{
+    struct report *report = &rounds->report;
+    size_t from = 0;
+
+    while (len > 0 && text[len - 1] == '\n') {
+        len--;
+    }
+    if (len > sizeof report->output) {
+        from = len - sizeof report->output;
+        const uint8_t *newline = memchr(text + from - 1, '\n', len - from);
+        from = newline != NULL ? (size_t)(newline + 1 - text) : from;
+    }
+    report->refused = true;
+    report->exit_status = status;
+    report->output_len = len - from;
+    if (len > from) {
+        memcpy(report->output, text + from, len - from);
+    }
+}
+
+/* ---- reading ---- */
+
+static void take_rollout(struct rounds *rounds, const Wire__Answer *answer)
+{
+    const Wire__HostReport *own = answer->n_reports != 0 ? answer->reports[0] : NULL;
+    struct report *report = &rounds->report;
+
+    rounds->asked_zxid = answer->zxid;
+    rounds->pinned_zxid = answer->allowed_zxid;
+    rounds->is_waiting = own == NULL || own->state == WIRE__HOST_STATE__HOST_WAITING;
+    if (report->running_zxid > answer->zxid) {
+        report->running_zxid = 0; /* The ensemble was restored from an older copy. */
+    }
+    if (report->running_zxid == 0 && own != NULL) {
+        report->running_zxid = own->running_zxid; /* reported before this process started */
+    }
+}
+
+/* Asks whether the path has a history, and which state this host may take. */
+static enum err ask_rollout(struct rounds *rounds)
+{
+    struct ctl *ctl = rounds->ctl;
+    const char *host = rounds->options->host;
+    Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
+                                   .host = wire_bytes(host, strlen(host)));
+    Wire__Answer *answer = NULL;
+    /* An older replica ends the connection when it gets a request that it does not know. */
+    enum err err = rounds->has_level ? ERR_OK : ctl_require_level(ctl, FEATURE_HISTORY);
+
+    if (err == ERR_OK) {
+        rounds->has_level = true;
+        err = ctl_ask(ctl, REQUEST(ROLLOUT, rollout, read), &answer);
+    }
+    if (err == ERR_OK) {
+        rounds->has_history = true;
+        take_rollout(rounds, answer);
+    } else if (err == ERR_OLD_REPLICAS || err == ERR_NO_HISTORY || err == ERR_ACCESS) {
+        rounds->has_history = false;
+        rounds->pinned_zxid = 0;
+        err = ERR_OK;
+    }
+    ctl_free(answer);
+    return err;
+}
+
+/* True if retrying the copy is pointless: the error is permanent, or the directory changes too often. */
+static bool prevents_copy(enum err err)
+{
+    return err == ERR_ACCESS || err == ERR_TOO_BIG || err == ERR_IO || err == ERR_NAME_TOO_LONG ||
+           err == ERR_BAD_VERSION;
+}
+
+static void print_no_copy(const struct rounds *rounds, enum err err)
+{
+    (void)fprintf(stderr, "quorumctl: watch %s: the commands run without a copy in QUORUMFS_DIR: ",
+                  rounds->path);
+    if (err == ERR_TOO_BIG) {
+        (void)fprintf(stderr, "the directory has more than %u nodes or %u MiB\n", RELOAD_NODES_MAX,
+                      (unsigned)(RELOAD_BYTES_MAX / MIB));
+    } else {
+        (void)fprintf(stderr, "%s\n",
+                      err == ERR_BAD_VERSION ? "the directory keeps changing; give it a history"
+                                             : err_text(err));
+    }
+}
+
+/* Adds a copy of the directory to the state. If no copy is possible, the commands still run, because many need none. */
+static enum err add_copy(struct rounds *rounds, struct state *state)
+{
+    enum err err =
+        rounds->options->copies ? state_copy(rounds->ctl, state, rounds->has_history) : ERR_OK;
+
+    if (err != ERR_OK && !prevents_copy(err)) {
+        return err;
+    }
+    if (err != ERR_OK && err != rounds->copy_reported) {
+        print_no_copy(rounds, err);
+    }
+    rounds->copy_reported = err;
+    return ERR_OK;
+}
+
+/* Reads the node in its pinned state, or in its current state if the host is not pinned. If the path has a history,
+ * *out_zxid is the zxid of that state even after an error. */
+static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t *out_zxid)
+{
+    struct ctl *ctl = rounds->ctl;
+    enum err err = state_read(ctl, 0, out);
+    enum err asked = err == ERR_OK || is_missing(err) ? ask_rollout(rounds) : err;
+
+    *out_zxid = out->zxid;
+    if (asked != ERR_OK) {
+        return asked;
+    }
+    if (rounds->pinned_zxid != 0 || (rounds->has_history && is_missing(err))) {
+        *out_zxid = rounds->pinned_zxid != 0 ? rounds->pinned_zxid : rounds->asked_zxid;
+        state_done(out);
+        err = state_read(ctl, *out_zxid, out);
+    }
+    return err;
+}
+
+/* ---- commands ---- */
+
+/* Prints one line on stderr about this version. */
+static void print_status(const struct rounds *rounds, const struct state *state, const char *what,
+                         int status, const char *then)
+{
+    (void)fprintf(stderr,
+                  "quorumctl: watch %s: version %u (zxid %" PRIu64
+                  "): %s exited with status %d; %s\n",
+                  rounds->path, state->attr.version, state->zxid, what, status, then);
+}
+
+/* Returns the exit status. If it is not 0, the report is a refusal. */
+static int try_command(struct rounds *rounds, const struct state *state, const char *command)
+{
+    int status = shell_run(&rounds->shell, command, /* captures */ rounds->has_history);
+    struct buffer output = {0};
+    struct buffer text = {0};
+
+    if (status != 0) {
+        shell_tail(&rounds->shell, &output);
+        state_explain(rounds->ctl, state, output.data, output.len, &text);
+        report_refusal(rounds, status, text.data, text.len);
+    }
+    buffer_done(&output);
+    buffer_done(&text);
+    return status;
+}
+
+/* Makes sure that rounds->running can be used. The state is read from the history again if a restart has lost it, or if
+ * a command or a cleaner of /tmp has changed its copy. */
+static bool find_running(struct rounds *rounds)
+{
+    struct state *running = &rounds->running;
+    uint64_t zxid = rounds->report.running_zxid;
+
+    if (state_is_intact(running)) {
+        return true;
+    }
+    state_done(running);
+    return rounds->has_history && zxid != 0 && state_read(rounds->ctl, zxid, running) == ERR_OK &&
+           add_copy(rounds, running) == ERR_OK && running->content != 0;
+}
+
+static void go_back(struct rounds *rounds, const struct state *failed)
+{
+    struct state *running = &rounds->running;
+
+    if (!find_running(rounds) || !state_export(rounds->ctl, running)) {
+        print_status(rounds, failed, "the command", rounds->status,
+                     "there is no earlier state to go back to");
+        return;
+    }
+    print_status(rounds, failed, "the command", rounds->status,
+                 "it runs again with the last state that worked");
+    int status = shell_run(&rounds->shell, rounds->options->exec, rounds->has_history);
+    state_unexport(running);
+    if (status == 0) {
+        rounds->running_content = running->content;
+    } else {
+        print_status(rounds, running, "the command", status, "going back has failed too");
+    }
+}
+
+/* Records that the host runs this state. With --back, moves the state into rounds->running. */
+static void adopt(struct rounds *rounds, struct state *state)
+{
+    rounds->report = (struct report){.running_zxid = state->zxid};
+    rounds->running_content = state->content;
+    rounds->refused_version = 0;
+    rounds->status = 0;
+    if (rounds->options->goes_back) {
+        state_unexport(state);
+        state_done(&rounds->running);
+        rounds->running = *state;
+        *state = (struct state){0};
+    }
+}
+
+static enum round run_commands(struct rounds *rounds, struct state *state)
+{
+    const struct reload_options *options = rounds->options;
+    int status = options->check != NULL ? try_command(rounds, state, options->check) : 0;
+
+    if (status != 0) {
+        print_status(rounds, state, "the check", status, "this version is skipped");
+        rounds->refused_version =
+            rounds->has_history || state->attr.kind != WIRE__KIND__KIND_DIR ? state->version : 0;
+        return ROUND_SKIPPED;
+    }
+    if (rounds->ctl->interrupted) {
+        return ROUND_FAILED; /* Start no command after a signal. */
+    }
+    rounds->status = try_command(rounds, state, options->exec);
+    if (rounds->status == 0) {
+        adopt(rounds, state);
+        return ROUND_RAN;
+    }
+    rounds->running_content = 0;
+    rounds->refused_version = rounds->has_history ? state->version : 0;
+    if (options->goes_back) {
+        go_back(rounds, state);
+    } else {
+        print_status(rounds, state, "the command", rounds->status,
+                     "it runs again at the next change");
+    }
+    return ROUND_RAN;
+}
+
+/* ---- a round ---- */
+
+static enum round take_state(struct rounds *rounds, struct state *state)
+{
+    rounds->idle_reported = ERR_OK;
+    rounds->is_directory = state->attr.kind == WIRE__KIND__KIND_DIR || state->attr.children != 0;
+    if (state->version != 0 && state->version == rounds->refused_version) {
+        return ROUND_SKIPPED;
+    }
+    if (rounds->has_history && state->content != 0 && state->content == rounds->running_content) {
+        adopt(rounds, state);
+        return ROUND_RAN;
+    }
+    return state_export(rounds->ctl, state) ? run_commands(rounds, state) : ROUND_FAILED;
+}
+
+/* Leaves the host at its current state, because `err` prevents it from taking another. */
+static void stay(struct rounds *rounds, enum err err, uint64_t zxid)
+{
+    static const char gone[] = "the node does not exist";
+    uint64_t running_zxid = rounds->report.running_zxid;
+
+    if (rounds->idle_reported != err) {
+        (void)fprintf(stderr, "quorumctl: watch %s: %s\n", rounds->path,
+                      is_missing(err) ? "the node does not exist; waiting for it"
+                                      : "'rollout only' keeps this host at a state that no history "
+                                        "has; the host keeps its files until 'rollout all'");
+    }
+    rounds->idle_reported = err;
+    rounds->refused_version = 0;
+    rounds->report = (struct report){.running_zxid = running_zxid};
+    if (is_missing(err) && running_zxid != 0) {
+        report_refusal(rounds, 0, (const uint8_t *)gone, sizeof gone - 1);
+    }
+    report_send(rounds, is_missing(err) ? zxid : running_zxid);
+}
+
+/* True if the host is pinned and the last round has already handled the pinned state. */
+static bool is_at_pin(const struct rounds *rounds)
+{
+    return rounds->pinned_zxid != 0 && rounds->pinned_zxid == rounds->report.zxid &&
+           rounds->idle_reported == ERR_OK;
+}
+
+static enum round fail(const struct rounds *rounds, enum err err)
+{
+    if (!rounds->ctl->interrupted) {
+        (void)ctl_fail(rounds->ctl, rounds->path, err);
+    }
+    return ROUND_FAILED;
+}
+
+static enum round run_round(struct rounds *rounds, struct state *state)
+{
+    struct watching *watching = rounds->watching;
+    uint64_t zxid = 0;
+    enum err err = read_allowed(rounds, state, &zxid);
+    bool is_pin_lost =
+        rounds->pinned_zxid != 0 && (err == ERR_HISTORY_EXPIRED || err == ERR_NO_HISTORY);
+
+    if (is_missing(err) || is_pin_lost) {
+        stay(rounds, is_missing(err) ? ERR_NO_NODE : err, zxid);
+        return ROUND_SKIPPED;
+    }
+    if (err != ERR_OK) {
+        return fail(rounds, err);
+    }
+    if (is_at_pin(rounds)) {
+        return ROUND_SKIPPED;
+    }
+    /* The state includes all changes up to its zxid: these need no further round. */
+    watching->pending = watching->pending && watching->changed_zxid > zxid;
+    err = add_copy(rounds, state);
+    enum round round = err == ERR_OK ? take_state(rounds, state) : fail(rounds, err);
+    /* Report no refusal after a signal, which may have killed the command too. Otherwise `rollout wait --undo` would
+     * undo a good change. */
+    if (round != ROUND_FAILED && !(watching->ctl->interrupted && rounds->report.refused)) {
+        report_send(rounds, zxid);
+    }
+    return round;
+}
+
+/* ---- between rounds ---- */
+
+/* True if a report may become due although the watch delivers no change. This happens when the path gets a history, or
+ * when a directory watched without -r changes below its children. */
+static bool needs_polls(const struct rounds *rounds)
+{
+    return rounds->report.zxid != 0 &&
+           (!rounds->has_history || (rounds->is_directory && !rounds->ctl->given['r']));
+}
+
+/* Sends such a report if it is due. Call it only while no change is pending. */
+static void poll_rollout(struct rounds *rounds)
+{
+    struct report *report = &rounds->report;
+    /* Between the last round and this zxid nothing has changed that concerns the commands. */
+    uint64_t zxid = client_watch_zxid(rounds->watching->watch);
+
+    if (ask_rollout(rounds) != ERR_OK || !rounds->has_history || !rounds->is_waiting ||
+        rounds->pinned_zxid != 0) {
+        return;
+    }
+    zxid = zxid > report->zxid && zxid <= rounds->asked_zxid ? zxid : report->zxid;
+    if (report->running_zxid == report->zxid) {
+        report->running_zxid = zxid;
+    }
+    report_send(rounds, zxid);
+}
 
 /* ---- changes ---- */
 
@@ -47,7 +449,7 @@ void reload_gap(void *arg, uint64_t from, uint64_t to)
     changed(arg, to);
 }
 
-/* ---- rounds ---- */
+/* ---- the loop ---- */
 
 static uint64_t now_ms_of(struct watching *watching)
 {
@@ -63,15 +465,14 @@ static void wait_for_change(struct rounds *rounds)
     while (!watching->pending && !watching_is_over(watching)) {
         uint64_t now_ms = now_ms_of(watching);
         if (now_ms < poll_ms) {
-            watching_wait(watching, poll_ms);
+            ctl_wait(watching->ctl, poll_ms);
             continue;
         }
         if (poll_ms != 0) {
-            rounds_poll(rounds);
+            poll_rollout(rounds);
         }
-        poll_ms = rounds_need_polls(rounds)
-                      ? now_ms_of(watching) + POLL_MS / 2 + jitter_below(POLL_MS)
-                      : UINT64_MAX;
+        poll_ms = needs_polls(rounds) ? now_ms_of(watching) + POLL_MS / 2 + jitter_below(POLL_MS)
+                                      : UINT64_MAX;
     }
 }
 
@@ -85,7 +486,7 @@ static void debounce(struct watching *watching, uint64_t debounce_ms)
         if (uv_now(&watching->ctl->loop) >= until_ms) {
             return;
         }
-        watching_wait(watching, until_ms);
+        ctl_wait(watching->ctl, until_ms);
     }
 }
 
@@ -94,7 +495,7 @@ static void pause_for(struct watching *watching, uint64_t pause_ms)
     uint64_t until_ms = now_ms_of(watching) + pause_ms;
 
     while (!watching_is_over(watching) && uv_now(&watching->ctl->loop) < until_ms) {
-        watching_wait(watching, until_ms);
+        ctl_wait(watching->ctl, until_ms);
     }
 }
 
@@ -114,7 +515,9 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
             return CTL_OK;
         }
         watching->pending = false;
-        enum round round = round_run(rounds);
+        struct state state = {0};
+        enum round round = run_round(rounds, &state);
+        state_done(&state);
         splays = round != ROUND_FAILED;
         if (round == ROUND_FAILED && !watching_is_over(watching)) {
             pause_for(watching, READ_AGAIN_MS);
@@ -127,15 +530,22 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
 
 enum ctl_exit reload_run(struct watching *watching, const struct reload_options *options)
 {
-    struct rounds rounds;
+    struct ctl *ctl = watching->ctl;
+    struct rounds rounds = {.ctl = ctl,
+                            .path = (const char *)ctl->path.data,
+                            .watching = watching,
+                            .options = options,
+                            .shell = {.loop = &ctl->loop},
+                            .reporter = {.ctl = ctl, .host = options->host}};
 
     CHECK(setenv("QUORUMFS_HOST", options->host, /* overwrite */ 1) == 0);
-    rounds_init(&rounds, watching, options);
     client_watch_more(watching->watch);
     if (!watching->once) {
         changed(watching, 0);
     }
     enum ctl_exit code = run_rounds(&rounds);
-    rounds_done(&rounds);
+    state_done(&rounds.running);
+    reporter_done(&rounds.reporter);
+    shell_done(&rounds.shell);
     return code;
 }

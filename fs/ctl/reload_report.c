@@ -17,14 +17,14 @@
 #define RETRY_FIRST_MS 1000u /* doubles with each failure */
 #define LAST_WAIT_MS   2000u
 
-static void pump(struct reporter *reporter);
+static void send_if_due(struct reporter *reporter);
 
 static void on_timer(uv_timer_t *timer)
 {
     struct reporter *reporter = timer->data;
 
     reporter->is_due = true;
-    pump(reporter);
+    send_if_due(reporter);
 }
 
 /* Schedules the next report after a random 50 to 100 % of wait_ms, so that the hosts do not all report at once. */
@@ -62,12 +62,11 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
     } else {
         reporter->is_due = true;
     }
-    pump(reporter);
+    send_if_due(reporter);
 }
 
-static void pump(struct reporter *reporter)
+static void send_if_due(struct reporter *reporter)
 {
-    const struct buffer *path = &reporter->ctl->path;
     const struct report *report = &reporter->report;
     const struct call_options options = {.done = on_answer, .arg = reporter};
     struct client_status status;
@@ -79,7 +78,7 @@ static void pump(struct reporter *reporter)
         return;
     }
     Wire__ReportOp *op =
-        WIRE(ReportOp, report_op, .at = AT_PATH(path->data, path->len),
+        WIRE(ReportOp, report_op, .at = AT_TARGET(reporter->ctl),
              .host = wire_bytes(reporter->host, strlen(reporter->host)), .zxid = report->zxid,
              .refused = report->refused, .running_zxid = report->running_zxid,
              .exit_status = report->exit_status,
@@ -100,7 +99,7 @@ static void on_state(void *arg, enum client_state state)
     if (state == CLIENT_LOST) {
         reporter->is_due = true;
     } else if (state == CLIENT_READY) {
-        pump(reporter);
+        send_if_due(reporter);
     }
 }
 
@@ -118,14 +117,7 @@ void reporter_send(struct reporter *reporter, const struct report *report)
     }
     reporter->report = *report;
     reporter->is_due = true;
-    pump(reporter);
-}
-
-static void on_last_wait_over(uv_timer_t *timer)
-{
-    struct reporter *reporter = timer->data;
-
-    reporter->is_closing = true;
+    send_if_due(reporter);
 }
 
 static void on_closed(void *arg)
@@ -138,18 +130,15 @@ static void on_closed(void *arg)
 void reporter_done(struct reporter *reporter)
 {
     uv_loop_t *loop = &reporter->ctl->loop;
-    uv_timer_t limit = {.data = reporter};
+    uint64_t until_ms = uv_now(loop) + LAST_WAIT_MS;
 
     if (reporter->client == NULL) {
         return;
     }
-    (void)uv_timer_init(loop, &limit);
-    (void)uv_timer_start(&limit, on_last_wait_over, LAST_WAIT_MS, /* repeat */ 0);
-    while (reporter->is_sending && !reporter->is_closing) {
-        (void)uv_run(loop, UV_RUN_ONCE);
+    while (reporter->is_sending && uv_now(loop) < until_ms) {
+        ctl_wait(reporter->ctl, until_ms);
     }
     reporter->is_closing = true;
-    uv_close((uv_handle_t *)&limit, NULL);
     uv_close((uv_handle_t *)&reporter->timer, NULL);
     client_close(reporter->client, on_closed, reporter);
     do {

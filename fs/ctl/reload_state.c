@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fts.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -18,6 +17,7 @@
 #include "common/check.h"
 #include "common/disk.h"
 #include "common/limits.h"
+#include "fs/ctl/node.h"
 #include "fs/ctl/subtree.h"
 
 #define COPY_TRIES 3u
@@ -118,17 +118,15 @@ static bool has_copy(const struct state *state)
 
 enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out)
 {
-    Wire__Answer *answer = NULL;
+    struct node_version version;
     enum err err =
-        ctl_read_data_at(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &out->data, &answer);
+        node_read(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &out->data, &version);
 
     if (err == ERR_OK) {
-        out->zxid = zxid != 0 ? zxid : answer->zxid;
-        out->attr = *answer->attr;
-        out->attr.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&wire__attr__descriptor);
+        out->zxid = zxid != 0 ? zxid : version.zxid;
+        out->attr = version.attr;
         set_content(out, has_data(out) && out->attr.children == 0 ? hash_of_data(out) : 0);
     }
-    ctl_free(answer);
     return err;
 }
 
@@ -177,11 +175,9 @@ bool state_is_intact(const struct state *state)
 /* Writes the data to a new private file in $TMPDIR. False: reported on stderr, and no file is left. */
 static bool make_file(const struct buffer *data, struct buffer *out_name)
 {
-    const char *folder = getenv("TMPDIR");
     bool done = false;
 
-    folder = folder != NULL && folder[0] != '\0' ? folder : "/tmp";
-    if (buffer_printf(out_name, "%s/quorumctl-XXXXXX", folder) != ERR_OK) {
+    if (buffer_printf(out_name, "%s/quorumctl-XXXXXX", ctl_temporary_folder("/tmp")) != ERR_OK) {
         return false;
     }
     char *name = (char *)out_name->data;

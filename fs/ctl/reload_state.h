@@ -21,7 +21,7 @@ struct state {
 };
 
 /* Reads the node at ctl->path as it was after the entry `zxid`; 0: as it is now. *out must be zeroed, and needs
- * state_done also after an error. Errors of ctl_read_data_at. */
+ * state_done also after an error. Errors of node_read. */
 enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out);
 
 /* Adds a copy of the subtree, if the node is a directory. With `is_past` the copy is read from the history at

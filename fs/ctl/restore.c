@@ -4,14 +4,10 @@
  * built in a staging directory (server/tree/tree_staging.c) and then renamed into place. A replaced node moves to the
  * staging directory, which is removed with the session, however this command ends. For --at, see restore_past.h.
  */
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
-#include <unistd.h>
 
 #include "common/limits.h"
-#include "common/path.h"
 #include "common/version.h"
 #include "fs/ctl/moment.h"
 #include "fs/ctl/node.h"
@@ -25,8 +21,7 @@ struct restore {
     struct buffer from; /* path in the snapshot */
     const char *to;     /* the target as the user gave it; ctl->path is its path in the ensemble */
     uint64_t parent;    /* inode number of the target's directory */
-    uint64_t place;     /* inode number of the staging directory */
-    bool replaces;
+    uint64_t staging;   /* inode number of the staging directory */
 };
 
 static enum ctl_exit complain(const char *path, const char *why)
@@ -35,9 +30,7 @@ static enum ctl_exit complain(const char *path, const char *why)
     return CTL_FAILED;
 }
 
-/* ---- progress ---- */
-
-/* Runs the loop, which keeps the session alive. */
+/* Shows the progress and runs the loop, which keeps the session alive. */
 static void on_read(void *arg)
 {
     static uint64_t mib;
@@ -48,22 +41,15 @@ static void on_read(void *arg)
     ctl_progress("reading the snapshot: %" PRIu64 " MiB", mib);
 }
 
-static void on_made(const struct restore_copy_counts *counts)
-{
-    ctl_progress("restoring: %" PRIu64 " nodes, %" PRIu64 " MiB", counts->nodes,
-                 counts->bytes / MIB);
-}
-
 /* ---- the target ---- */
 
+/* The length of the path of the target's directory. */
 static size_t parent_len(const struct ctl *ctl)
 {
-    const char *name = NULL;
-    size_t name_len = 0;
-    size_t len = 0;
+    const char *path = (const char *)ctl->path.data;
+    const char *slash = strrchr(path, '/');
 
-    path_split((const char *)ctl->path.data, ctl->path.len, &len, &name, &name_len);
-    return len;
+    return slash != path ? (size_t)(slash - path) : 1;
 }
 
 /* Finds the nearest directory with a history setting at or above the first `len` bytes of the target's path. *out is 0
@@ -71,104 +57,82 @@ static size_t parent_len(const struct ctl *ctl)
 static enum err find_setting(struct ctl *ctl, size_t len, uint64_t *out)
 {
     Wire__Answer *answer = NULL;
-    enum err err =
-        ctl_ask_details(ctl, REQUEST_HISTORY_READ(AT_PATH(ctl->path.data, len)), &answer);
+    enum err err = ctl_fetch(ctl, REQUEST_HISTORY_READ(AT_PATH(ctl->path.data, len)), &answer);
 
     *out = answer != NULL && answer->history != NULL ? answer->history->ino : 0;
-    ctl_free(answer);
     return err == ERR_NO_HISTORY || err == ERR_OLD_REPLICAS ? ERR_OK : err;
 }
 
-/* Checks the target as far as possible in advance. False: reported on stderr. */
-static bool check_target(struct restore *restore)
+/* Checks the target as far as possible in advance, and sets restore->parent. */
+static enum ctl_exit check_target(struct restore *restore)
 {
     struct ctl *ctl = restore->ctl;
-    const struct buffer parent = {.data = ctl->path.data, .len = parent_len(ctl)};
-    Wire__Answer *answer = NULL;
-    enum err err = node_lookup(ctl, &parent, &answer);
+    Wire__Attr attr;
+    uint64_t setting = 0;
+    enum err err = node_stat(ctl, AT_PATH(ctl->path.data, parent_len(ctl)), &attr);
 
     if (err != ERR_OK) {
-        (void)complain(restore->to, err == ERR_NO_NODE
-                                        ? "the parent directory does not exist; create it first"
-                                        : err_text(err));
-        return false;
+        return complain(restore->to, err == ERR_NO_NODE
+                                         ? "the parent directory does not exist; create it first"
+                                         : err_text(err));
     }
-    restore->parent = answer->attr->ino;
-    ctl_free(answer);
-    err = node_lookup(ctl, &ctl->path, &answer);
-    uint64_t ino = err == ERR_OK ? answer->attr->ino : 0;
-    uint64_t setting = 0;
-    ctl_free(answer);
-    if (err == ERR_OK && !restore->replaces) {
-        (void)complain(restore->to, "already exists; restore to another path, or use --replace");
-        return false;
+    restore->parent = attr.ino;
+    err = node_stat(ctl, AT_TARGET(ctl), &attr);
+    if (err == ERR_OK && !ctl->given['r']) {
+        return complain(restore->to, "already exists; restore to another path, or use --replace");
     }
     if (err == ERR_OK) {
         err = find_setting(ctl, ctl->path.len, &setting);
     }
-    if (err == ERR_OK && setting == ino) {
-        (void)complain(restore->to,
-                       "has a history setting, which would go with it; restore what it "
-                       "contains, or remove the setting with quorumctl history --inherit");
-        return false;
+    if (err == ERR_OK && setting == attr.ino) {
+        return complain(restore->to,
+                        "has a history setting, which would go with it; restore what it "
+                        "contains, or remove the setting with quorumctl history --inherit");
     }
-    if (err != ERR_OK && err != ERR_NO_NODE) {
-        (void)ctl_fail(ctl, restore->to, err);
-        return false;
-    }
-    return true;
+    return err == ERR_NO_NODE ? CTL_OK : ctl_end(ctl, restore->to, err);
 }
 
 /* Finds the nearest directory with a quota at or above a directory. *out is 0, the root, if there is none. */
 static enum err find_quota(struct ctl *ctl, uint64_t directory, uint64_t *out)
 {
     Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl, REQUEST_STATFS(AT_INO(directory)), &answer);
+    enum err err = ctl_fetch(ctl, REQUEST_STATFS(AT_INO(directory)), &answer);
 
     *out = err == ERR_OK && answer->quota != NULL ? answer->quota->ino : 0;
-    ctl_free(answer);
     return err;
 }
 
-/* Finds the nearest directory above the target that has a quota or a history setting, or else the root. */
-static enum err find_border(const struct restore *restore, uint64_t *out)
-{
-    uint64_t setting = 0;
-    uint64_t quota_of_setting = 0;
-    enum err err = find_quota(restore->ctl, restore->parent, out);
-
-    if (err == ERR_OK) {
-        err = find_setting(restore->ctl, parent_len(restore->ctl), &setting);
-    }
-    if (err != ERR_OK || setting == 0) {
-        return err;
-    }
-    err = find_quota(restore->ctl, setting, &quota_of_setting);
-    if (err == ERR_OK && quota_of_setting == *out) {
-        *out = setting; /* There is no quota between that directory and the target. */
-    }
-    return err;
-}
-
-/* Chooses the parent of the staging directory. This is the nearest directory with a quota or a history setting, because
- * a rename cannot cross such a border. If ZooKeeper quotas exist, it is the target's parent, because they count by
- * path. */
+/* Chooses the parent of the staging directory. This is the nearest directory with a quota or a history setting, or else
+ * the root, because a rename cannot cross such a border. If ZooKeeper quotas exist, it is the target's parent, because
+ * they count by path. */
 static enum err choose_directory(const struct restore *restore, uint64_t *out)
 {
     static const char limits[] = "/zookeeper/quota";
     struct ctl *ctl = restore->ctl;
-    Wire__Answer *answer = NULL;
-    enum err err = find_border(restore, out);
+    Wire__Attr attr;
+    uint64_t setting = 0;
+    uint64_t quota_of_setting = 0;
+    enum err err = find_quota(ctl, restore->parent, out);
 
-    if (err == ERR_OK &&
-        ctl_ask(ctl, REQUEST_LOOKUP(AT_PATH(limits, strlen(limits))), &answer) == ERR_OK) {
-        *out = answer->attr != NULL && answer->attr->children != 0 ? restore->parent : *out;
-        ctl_free(answer);
+    if (err == ERR_OK) {
+        err = find_setting(ctl, parent_len(ctl), &setting);
     }
-    return err;
+    if (err == ERR_OK && setting != 0) {
+        err = find_quota(ctl, setting, &quota_of_setting);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (setting != 0 && quota_of_setting == *out) {
+        *out = setting; /* There is no quota between that directory and the target. */
+    }
+    if (node_stat(ctl, AT_PATH(limits, strlen(limits)), &attr) == ERR_OK && attr.children != 0) {
+        *out = restore->parent;
+    }
+    return ERR_OK;
 }
 
-static enum err make_place(struct restore *restore)
+static enum err make_staging(struct restore *restore)
 {
     Wire__Answer *answer = NULL;
     uint64_t directory = 0;
@@ -181,16 +145,15 @@ static enum err make_place(struct restore *restore)
     }
     (void)snprintf(name, sizeof name, ".quorumctl-restore-%016" PRIx64, random);
     if (err == ERR_OK) {
-        err = ctl_ask(restore->ctl,
-                      REQUEST_CREATE(AT_NAME(directory, name, strlen(name)),
-                                     .kind = WIRE__KIND__KIND_DIR, .mode = 0700, .ephemeral = true,
-                                     .staging = true),
-                      &answer);
+        err = ctl_fetch(restore->ctl,
+                        REQUEST_CREATE(AT_NAME(directory, name, strlen(name)),
+                                       .kind = WIRE__KIND__KIND_DIR, .mode = 0700,
+                                       .ephemeral = true, .staging = true),
+                        &answer);
     }
     if (err == ERR_OK) {
-        restore->place = answer->attr != NULL ? answer->attr->ino : 0;
-        err = restore->place != 0 ? ERR_OK : ERR_MALFORMED;
-        ctl_free(answer);
+        restore->staging = answer->attr != NULL ? answer->attr->ino : 0;
+        err = restore->staging != 0 ? ERR_OK : ERR_MALFORMED;
     }
     return err == ERR_PERM || err == ERR_ACCESS ? ERR_NOT_ADMIN : err;
 }
@@ -200,11 +163,11 @@ static enum err make_place(struct restore *restore)
 static enum err put_in_place(const struct restore *restore)
 {
     struct ctl *ctl = restore->ctl;
-    Wire__Address *from = AT_NAME(restore->place, NEW_NAME, strlen(NEW_NAME));
-    Wire__Address *to = AT_PATH(ctl->path.data, ctl->path.len);
+    Wire__Address *from = AT_NAME(restore->staging, NEW_NAME, strlen(NEW_NAME));
+    Wire__Address *to = AT_TARGET(ctl);
     enum err err = ERR_NO_NODE;
 
-    if (restore->replaces) {
+    if (ctl->given['r']) {
         err = ctl_ask(ctl, REQUEST_RENAME(from, .to = to, .exchange = true), NULL);
     }
     return err == ERR_NO_NODE
@@ -215,12 +178,9 @@ static enum err put_in_place(const struct restore *restore)
 static void print_counts(const struct ctl *ctl, const struct restore_copy_counts *counts)
 {
     if (ctl->json) {
-        json_t *object = json_object();
-        ctl_json_number(object, "nodes", counts->nodes);
-        ctl_json_number(object, "bytes", counts->bytes);
-        ctl_json_number(object, "ephemeral_nodes_left_out", counts->ephemerals);
-        ctl_json_number(object, "locked_nodes_without_locks", counts->locked);
-        ctl_json_print(object);
+        ctl_json_print(OBJECT(FIELD("nodes", counts->nodes), FIELD("bytes", counts->bytes),
+                              FIELD("ephemeral_nodes_left_out", counts->ephemerals),
+                              FIELD("locked_nodes_without_locks", counts->locked)));
         return;
     }
     (void)printf("%" PRIu64 " nodes with %" PRIu64 " bytes restored\n", counts->nodes,
@@ -237,7 +197,7 @@ static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tr
 {
     const struct tree_identity everything = {.trusted = true};
     const struct tree_address from = {.path = restore->from.data, .path_len = restore->from.len};
-    struct restore_copy copy = {.ctl = restore->ctl, .tree = tree, .progress = on_made};
+    struct restore_copy copy = {.ctl = restore->ctl, .tree = tree};
     const char *path = (const char *)restore->from.data;
     struct node_attr attr;
     enum err err = tree_lookup(tree, &from, &everything, &attr, /* parent */ NULL);
@@ -248,7 +208,7 @@ static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tr
     if (attr.owner != 0 || attr.within != 0) {
         return complain(path, "is ephemeral and cannot be restored without its session");
     }
-    err = restore_copy_run(&copy, &attr, restore->place, NEW_NAME);
+    err = restore_copy_run(&copy, &attr, restore->staging, NEW_NAME);
     if (err == ERR_OK) {
         err = put_in_place(restore);
     }
@@ -269,7 +229,6 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
     struct buffer error = {0};
     struct saved *saved = NULL;
     enum ctl_exit code = CTL_FAILED;
-    enum err err = ERR_OK;
 
     if (!ctl_open(ctl, restore->to, /* session */ true)) {
         return CTL_FAILED;
@@ -278,15 +237,10 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
         return complain(restore->to, "the root cannot be replaced: restore to another path");
     }
     ctl_catch_signals(ctl);
-    err = ctl_require_level(ctl, FEATURE_WRITERS);
-    if (err == ERR_OK && !check_target(restore)) {
+    if (ctl_end(ctl, restore->to, ctl_require_level(ctl, FEATURE_WRITERS)) != CTL_OK ||
+        check_target(restore) != CTL_OK ||
+        ctl_end(ctl, restore->to, make_staging(restore)) != CTL_OK) {
         return CTL_FAILED;
-    }
-    if (err == ERR_OK) {
-        err = make_place(restore);
-    }
-    if (err != ERR_OK) {
-        return ctl_fail(ctl, restore->to, err);
     }
     if (saved_open(file, on_read, ctl, &saved, &error) == ERR_OK) {
         code = copy_subtree(restore, saved_tree(saved));
@@ -299,29 +253,24 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
     return code;
 }
 
-static enum ctl_exit restore_snapshot(struct ctl *ctl, int argc, char **argv)
-{
-    struct restore restore = {.ctl = ctl, .to = argv[argc - 1], .replaces = ctl->given['r']};
-    enum err err = ctl_path(ctl, argv[1], &restore.from);
-    enum ctl_exit code = err == ERR_OK ? run_to(&restore, argv[0]) : ctl_fail(ctl, argv[1], err);
-
-    buffer_done(&restore.from);
-    return code;
-}
-
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     if (ctl->given[MOMENT_AT]) {
-        return argc <= 2 ? restore_past(ctl, argc, argv)
-                         : ctl_usage(ctl, "--at takes PATH [TO], and no FILE");
+        return ctl->argc <= 2 ? restore_past(ctl)
+                              : ctl_usage(ctl, "--at takes PATH [TO], and no FILE");
     }
-    if (argc < 2) {
+    if (ctl->argc < 2) {
         return ctl_usage(ctl, "--at WHEN PATH or FILE PATH needed");
     }
     if (ctl->given['n']) {
         return ctl_usage(ctl, "--dry-run needs --at");
     }
-    return restore_snapshot(ctl, argc, argv);
+    struct restore restore = {.ctl = ctl, .to = ctl->argv[ctl->argc - 1]};
+    enum err err = ctl_path(ctl, ctl->argv[1], &restore.from);
+    enum ctl_exit code =
+        err == ERR_OK ? run_to(&restore, ctl->argv[0]) : ctl_fail(ctl, ctl->argv[1], err);
+    buffer_done(&restore.from);
+    return code;
 }
 
 const struct command command_restore = {

@@ -7,7 +7,6 @@
  * file capabilities, and setting an ACL changes the mode. Times are not restored, so that make and rsync notice the
  * change.
  */
-#include <inttypes.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -52,7 +51,8 @@ static void add_setattr(const struct content *content, Wire__SetattrOp *op)
     Wire__Address at = address_of(content);
 
     op->at = &at;
-    plan_add(content->plan, content->index, PLAN_PART(SETATTR, setattr, op));
+    plan_add(content->plan, content->index,
+             WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR, .setattr = op));
     op->at = NULL;
 }
 
@@ -99,14 +99,13 @@ void plan_create(struct plan *plan, size_t index)
     }
     predict(plan, past, node);
     plan_add(plan, index,
-             PLAN_PART(CREATE, create,
-                       WIRE(CreateOp, create_op, .at = PLAN_AT(plan, index, 0),
-                            .kind = is_emptied ? WIRE__KIND__KIND_FILE : attr->kind,
-                            .mode = node->mode, .uid = node->uid, .gid = node->gid,
-                            .rdev = attr->rdev, .data = wire_bytes(target, strlen(target)),
-                            .container = attr->container && !is_emptied,
-                            .ttl_ms = is_emptied ? 0 : attr->ttl_ms, .null_data = attr->null_data,
-                            .acl = xattrs->acl_of_mode ? wire_bytes(NULL, 0) : xattrs->acl)));
+             PART(CREATE, Create, create, .at = PLAN_AT(plan, index, 0),
+                  .kind = is_emptied ? WIRE__KIND__KIND_FILE : attr->kind, .mode = node->mode,
+                  .uid = node->uid, .gid = node->gid, .rdev = attr->rdev,
+                  .data = wire_bytes(target, strlen(target)),
+                  .container = attr->container && !is_emptied,
+                  .ttl_ms = is_emptied ? 0 : attr->ttl_ms, .null_data = attr->null_data,
+                  .acl = xattrs->acl_of_mode ? wire_bytes(NULL, 0) : xattrs->acl));
     ctl_free(xattrs);
     plan_tell(plan, index, "created");
     if (attr->kind > WIRE__KIND__KIND_DIR) {
@@ -163,11 +162,10 @@ static void restore_data(struct content *content)
     Wire__Address at = address_of(content);
     Wire__Address *from = AT_PAST(path.data, path.len, plan->past->zxid);
     plan_add(plan, content->index,
-             PLAN_PART(WRITE, write,
-                       WIRE(WriteOp, write_op, .at = &at, .truncate = true,
-                            .from = attr->data_bytes != 0 ? from : NULL,
-                            .null_data = attr->null_data, .if_version = !is_new(content),
-                            .version = is_new(content) ? 0 : content->today->attr.version)));
+             PART(WRITE, Write, write, .at = &at, .truncate = true,
+                  .from = attr->data_bytes != 0 ? from : NULL, .null_data = attr->null_data,
+                  .if_version = !is_new(content),
+                  .version = is_new(content) ? 0 : content->today->attr.version));
     buffer_done(&path);
     content->loses_privileges = true;
     if (!is_new(content)) {
@@ -229,10 +227,8 @@ static bool add_xattr(const struct content *content, ProtobufCBinaryData name,
     content->node->is_mode_off = content->node->is_mode_off || begins_with(name, ACL_ACCESS);
     Wire__Address at = address_of(content);
     plan_add(plan, content->index,
-             PLAN_PART(XATTR, xattr,
-                       WIRE(XattrOp, xattr_op, .at = &at, .name = name, .remove = value == NULL,
-                            .value = value != NULL ? *value : wire_bytes(NULL, 0),
-                            .beyond_user = true)));
+             PART(XATTR, Xattr, xattr, .at = &at, .name = name, .remove = value == NULL,
+                  .value = value != NULL ? *value : wire_bytes(NULL, 0), .beyond_user = true));
     return true;
 }
 

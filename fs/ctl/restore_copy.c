@@ -11,11 +11,11 @@
  */
 #include "fs/ctl/restore_copy.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/limits.h"
 #include "common/omap.h"
+#include "fs/ctl/node.h"
 
 #define BATCH_PARTS      400u /* changes in one transaction: about 10 ms */
 #define BATCH_BYTES      (512u * KIB)
@@ -31,11 +31,12 @@ struct dir {
     uint64_t saved; /* inode number in the snapshot */
     uint64_t made;  /* inode number in the ensemble; known when its transaction is done */
     uint64_t parent;
-    size_t name; /* offset in `names` of be16(length) and the bytes */
+    size_t name; /* offset in `names` */
+    size_t name_len;
 };
 
-/* A request to record the inode number of a new node. */
-struct asker {
+/* A new node whose inode number is needed later. */
+struct wanted_inode {
     size_t part; /* the part of the transaction that creates the node */
     /* true: `what` is an index into `dirs`; false: the snapshot's inode number of a hard-linked file */
     bool is_dir;
@@ -46,7 +47,7 @@ struct asker {
 struct transaction {
     struct work *work;
     struct call *call;    /* NULL: it has ended */
-    struct buffer askers; /* array of struct asker */
+    struct buffer wanted; /* array of struct wanted_inode */
 };
 
 struct work {
@@ -56,10 +57,10 @@ struct work {
     enum err failed;      /* the first error of a transaction */
     struct buffer packed; /* the next transaction */
     size_t parts;
-    struct buffer askers; /* array of struct asker */
+    struct buffer wanted; /* array of struct wanted_inode */
     struct buffer dirs;   /* array of struct dir */
     struct buffer names;
-    struct omap *linked; /* maps be64(ino) in the snapshot to be64(ino) in the ensemble */
+    struct omap *linked; /* maps a file's ino in the snapshot to be64(its ino in the ensemble) */
     struct buffer data;
     struct buffer acl;
     struct buffer holder;
@@ -74,34 +75,31 @@ static struct dir *dir_at(const struct work *work, size_t i)
     return (struct dir *)(void *)work->dirs.data + i;
 }
 
-static enum err record_inode(struct work *work, const struct asker *asker,
+static enum err record_inode(struct work *work, const struct wanted_inode *node,
                              const Wire__Answer *answer)
 {
-    const Wire__Attr *attr =
-        asker->part < answer->n_parts ? answer->parts[asker->part]->attr : NULL;
-    uint8_t saved[8];
+    const Wire__Attr *attr = node->part < answer->n_parts ? answer->parts[node->part]->attr : NULL;
     uint8_t made[8];
 
     if (attr == NULL) {
         return ERR_MALFORMED;
     }
-    if (asker->is_dir) {
-        dir_at(work, asker->what)->made = attr->ino;
+    if (node->is_dir) {
+        dir_at(work, node->what)->made = attr->ino;
         return ERR_OK;
     }
-    put_be64(saved, asker->what);
     put_be64(made, attr->ino);
-    return omap_put(work->linked, saved, sizeof saved, made, sizeof made);
+    return omap_put(work->linked, &node->what, sizeof node->what, made, sizeof made);
 }
 
 static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct transaction *transaction = arg;
     struct work *work = transaction->work;
-    const struct asker *askers = (const void *)transaction->askers.data;
+    const struct wanted_inode *wanted = (const void *)transaction->wanted.data;
 
-    for (size_t i = 0; err == ERR_OK && i < transaction->askers.len / sizeof *askers; i++) {
-        err = answer != NULL ? record_inode(work, &askers[i], answer) : ERR_MALFORMED;
+    for (size_t i = 0; err == ERR_OK && i < transaction->wanted.len / sizeof *wanted; i++) {
+        err = answer != NULL ? record_inode(work, &wanted[i], answer) : ERR_MALFORMED;
     }
     work->failed = work->failed == ERR_OK ? err : work->failed;
     transaction->call = NULL;
@@ -151,21 +149,22 @@ static enum err flush(struct work *work)
     if (err == ERR_OK) {
         const Wire__MultiOp *multi = (const Wire__MultiOp *)message;
         struct transaction *transaction = free_transaction(work);
-        const struct buffer askers = transaction->askers;
+        const struct buffer wanted = transaction->wanted;
         const struct call_options options = {
             .timeout_ms = ctl->timeout_ms, .done = on_answer, .arg = transaction};
         transaction->work = work;
-        transaction->askers = work->askers;
-        work->askers = askers;
+        transaction->wanted = work->wanted;
+        work->wanted = wanted;
         transaction->call =
             client_call(ctl->client, REQUEST_MULTI(multi->parts, multi->n_parts), &options, &err);
         work->in_flight += transaction->call != NULL ? 1 : 0;
     }
     wire_free(message);
     buffer_clear(&work->packed);
-    buffer_clear(&work->askers);
+    buffer_clear(&work->wanted);
     work->parts = 0;
-    work->copy->progress(&work->copy->counts);
+    ctl_progress("restoring: %" PRIu64 " nodes, %" PRIu64 " MiB", work->copy->counts.nodes,
+                 work->copy->counts.bytes / MIB);
     return err;
 }
 
@@ -177,13 +176,14 @@ static enum err drain(struct work *work)
     return err == ERR_OK ? wait_for_transactions(work, 0) : err;
 }
 
-/* Appends a part to the batch. Concatenated protobuf messages parse as one message with their lists merged. */
+/* Appends a part to the batch. */
 static enum err add(struct work *work, Wire__Part *part)
 {
-    return wire_pack(&WIRE(MultiOp, multi_op, .parts = &part, .n_parts = 1)->base, &work->packed) ==
-                   ERR_OK
-               ? (work->parts++, ERR_OK)
-               : ERR_MEMORY;
+    if (node_pack_part(part, &work->packed) != ERR_OK) {
+        return ERR_MEMORY;
+    }
+    work->parts++;
+    return ERR_OK;
 }
 
 /* Call only between two nodes. */
@@ -191,9 +191,6 @@ static enum err flush_if_full(struct work *work)
 {
     return work->parts >= BATCH_PARTS || work->packed.len >= BATCH_BYTES ? flush(work) : ERR_OK;
 }
-
-#define PART(kind, field, message) \
-    WIRE(Part, part, .body_case = WIRE__PART__BODY_##kind, .field = (message))
 
 /* ---- metadata ---- */
 
@@ -207,9 +204,8 @@ static void add_attribute(void *arg, const uint8_t *name, size_t name_len, const
 {
     const struct attributes *to = arg;
     enum err err =
-        add(to->work, PART(XATTR, xattr,
-                           WIRE(XattrOp, xattr_op, .at = to->at, .name = wire_bytes(name, name_len),
-                                .value = wire_bytes(value, value_len), .beyond_user = true)));
+        add(to->work, PART(XATTR, Xattr, xattr, .at = to->at, .name = wire_bytes(name, name_len),
+                           .value = wire_bytes(value, value_len), .beyond_user = true));
 
     to->work->err = to->work->err == ERR_OK ? err : to->work->err;
 }
@@ -223,10 +219,9 @@ static enum err restore_metadata(struct work *work, uint64_t saved, Wire__Addres
     struct buffer writer = {0};
     int64_t written_ns = 0;
     struct node_attr attr;
-    enum err err = ERR_OK;
 
     work->err = ERR_OK;
-    err = tree_xattrs(tree, &from, &everything, add_attribute, &to, &attr, &work->data);
+    enum err err = tree_xattrs(tree, &from, &everything, add_attribute, &to, &attr, &work->data);
     if (err == ERR_OK) {
         err = work->err;
     }
@@ -235,16 +230,14 @@ static enum err restore_metadata(struct work *work, uint64_t saved, Wire__Addres
     }
     if (err == ERR_OK) {
         err =
-            add(work,
-                PART(STAMP, stamp,
-                     WIRE(StampOp, stamp_op, .at = at, .version = attr.version,
-                          .aversion = attr.aversion, .birth_ns = attr.birth_ns,
-                          .mtime_ns = attr.mtime_ns, .whole = true, .mode = attr.mode,
-                          .uid = attr.uid, .gid = attr.gid, .atime_ns = attr.atime_ns,
-                          .children_mtime_ns = attr.children_mtime_ns, .creates = attr.creates,
-                          .lifetime = (Wire__Lifetime)attr.lifetime, .face = (Wire__Face)attr.face,
-                          .open = !attr.native, .writer = wire_bytes(writer.data, writer.len),
-                          .written_ns = written_ns)));
+            add(work, PART(STAMP, Stamp, stamp, .at = at, .version = attr.version,
+                           .aversion = attr.aversion, .birth_ns = attr.birth_ns,
+                           .mtime_ns = attr.mtime_ns, .whole = true, .mode = attr.mode,
+                           .uid = attr.uid, .gid = attr.gid, .atime_ns = attr.atime_ns,
+                           .children_mtime_ns = attr.children_mtime_ns, .creates = attr.creates,
+                           .lifetime = (Wire__Lifetime)attr.lifetime, .face = (Wire__Face)attr.face,
+                           .open = !attr.native, .writer = wire_bytes(writer.data, writer.len),
+                           .written_ns = written_ns));
     }
     buffer_done(&writer);
     return err;
@@ -258,31 +251,25 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
 {
     struct ctl *ctl = work->copy->ctl;
     const struct tree_address from = {.ino = attr->ino};
+    Wire__Request *request = REQUEST_WRITE(at, .truncate = true);
+    Wire__WriteOp *write = request->op->write;
     struct node_attr now;
-    uint32_t parts = 0;
     enum err err = drain(work);
 
     for (uint64_t done = 0; err == ERR_OK && done < attr->data_bytes; done += FILE_BYTES_MAX) {
         buffer_clear(&work->data);
         err = tree_read(work->copy->tree, &from, &everything, done, FILE_BYTES_MAX, &now,
                         &work->data);
-        if (err == ERR_OK && attr->data_bytes > FILE_BYTES_MAX) {
-            err = ctl_ask(ctl,
-                          REQUEST_STAGE(STAGE, .part = parts++,
-                                        .append = wire_bytes(work->data.data, work->data.len)),
+        ProtobufCBinaryData data = wire_bytes(work->data.data, work->data.len);
+        if (attr->data_bytes <= FILE_BYTES_MAX) {
+            write->append = data;
+        } else if (err == ERR_OK) {
+            write->stage = STAGE;
+            err = ctl_ask(ctl, REQUEST_STAGE(STAGE, .part = write->stage_parts++, .append = data),
                           NULL);
         }
     }
-    if (err == ERR_OK && parts != 0) {
-        return ctl_ask(
-            ctl, REQUEST_WRITE(at, .truncate = true, .stage = STAGE, .stage_parts = parts), NULL);
-    }
-    return err == ERR_OK
-               ? ctl_ask(ctl,
-                         REQUEST_WRITE(at, .truncate = true,
-                                       .append = wire_bytes(work->data.data, work->data.len)),
-                         NULL)
-               : err;
+    return err == ERR_OK ? ctl_ask(ctl, request, NULL) : err;
 }
 
 /* ---- nodes ---- */
@@ -328,117 +315,90 @@ static enum err add_create(struct work *work, const struct node_attr *attr, Wire
         err = tree_read(work->copy->tree, &from, &everything, 0, SHORT_BYTES, &now, &work->data);
     }
     if (err == ERR_OK) {
-        err = add(work, PART(CREATE, create,
-                             WIRE(CreateOp, create_op, .at = at, .kind = (Wire__Kind)attr->kind,
-                                  .mode = attr->mode, .uid = attr->uid, .gid = attr->gid,
-                                  .rdev = attr->rdev, .container = attr->container,
-                                  .ttl_ms = attr->ttl_ms, .null_data = attr->null_data,
-                                  .data = wire_bytes(work->data.data, work->data.len),
-                                  .holder = wire_bytes(work->holder.data, work->holder.len),
-                                  .acl = wire_bytes(work->acl.data, work->acl.len))));
+        err = add(work, PART(CREATE, Create, create, .at = at, .kind = (Wire__Kind)attr->kind,
+                             .mode = attr->mode, .uid = attr->uid, .gid = attr->gid,
+                             .rdev = attr->rdev, .container = attr->container,
+                             .ttl_ms = attr->ttl_ms, .null_data = attr->null_data,
+                             .data = wire_bytes(work->data.data, work->data.len),
+                             .holder = wire_bytes(work->holder.data, work->holder.len),
+                             .acl = wire_bytes(work->acl.data, work->acl.len)));
     }
     return err == ERR_OK && is_long ? write_long(work, attr, at) : err;
 }
 
-static enum err ask_for(struct work *work, bool is_dir, uint64_t what)
+/* Asks for the inode number of the node that the next part creates. */
+static enum err want_inode(struct work *work, bool is_dir, uint64_t what)
 {
-    const struct asker asker = {.part = work->parts, .is_dir = is_dir, .what = what};
+    const struct wanted_inode node = {.part = work->parts, .is_dir = is_dir, .what = what};
 
-    return buffer_append(&work->askers, &asker, sizeof asker);
+    return buffer_append(&work->wanted, &node, sizeof node);
 }
 
 /* Queues a directory; its children are created later. */
 static enum err add_dir(struct work *work, const struct node_attr *attr, const Wire__Address *at)
 {
-    const struct dir dir = {.saved = attr->ino, .parent = at->ino, .name = work->names.len};
-    enum err err = ask_for(work, /* is_dir */ true, work->dirs.len / sizeof dir);
+    const struct dir dir = {
+        .saved = attr->ino, .parent = at->ino, .name = work->names.len, .name_len = at->name.len};
+    enum err err = want_inode(work, /* is_dir */ true, work->dirs.len / sizeof dir);
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = buffer_append(&work->dirs, &dir, sizeof dir);
     }
-    err = buffer_append(&work->dirs, &dir, sizeof dir);
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = buffer_append_be16(&work->names, (uint16_t)at->name.len);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return buffer_append(&work->names, at->name.data, at->name.len);
+    return err == ERR_OK ? buffer_append(&work->names, at->name.data, at->name.len) : err;
 }
 
-/* A hard-linked file is created under the first name found; later names become links (*out_is_done). */
-static enum err add_link(struct work *work, const struct node_attr *attr, Wire__Address *at,
-                         bool *out_is_done)
+static bool has_own_quota(const struct work *work, uint64_t ino, struct tree_quota *out)
 {
-    const struct omap_entry *known = NULL;
-    enum err err = drain(work); /* The file's creation may still be pending. */
-    uint8_t saved[8];
-
-    put_be64(saved, attr->ino);
-    known = omap_get(work->linked, saved, sizeof saved);
-    *out_is_done = err == ERR_OK && known != NULL;
-    if (*out_is_done) {
-        return add(work,
-                   PART(LINK, link,
-                        WIRE(LinkOp, link_op, .at = AT_INO(get_be64(known->value)), .to = at)));
-    }
-    return err == ERR_OK ? ask_for(work, /* is_dir */ false, attr->ino) : err;
-}
-
-static bool has_own_quota(const struct work *work, const struct node_attr *attr,
-                          struct tree_quota *out)
-{
-    return tree_has_quotas(work->copy->tree) && tree_quota_get(work->copy->tree, attr->ino, out) &&
-           out->ino == attr->ino;
-}
-
-static void count(struct work *work, const struct node_attr *attr)
-{
-    struct restore_copy_counts *counts = &work->copy->counts;
-
-    counts->nodes++;
-    counts->bytes += attr->data_bytes;
-    counts->locked += work->has_locks && tree_lock_fence(work->copy->tree, attr->ino) != 0;
+    return tree_has_quotas(work->copy->tree) && tree_quota_get(work->copy->tree, ino, out) &&
+           out->ino == ino;
 }
 
 static enum err make_node(struct work *work, const struct node_attr *attr, Wire__Address *at)
 {
+    struct restore_copy_counts *counts = &work->copy->counts;
     struct tree_quota quota;
-    bool is_done = false;
-    bool is_dir = attr->children != 0 || has_own_quota(work, attr, &quota);
+    bool is_dir = attr->children != 0 || has_own_quota(work, attr->ino, &quota);
     enum err err = flush_if_full(work);
 
     if (attr->owner != 0 || attr->within != 0) {
-        work->copy->counts.ephemerals++;
+        counts->ephemerals++;
         return err;
     }
+    /* A hard-linked file is created under the first name found. Its later names become links. */
     if (err == ERR_OK && attr->links > 1) {
-        err = add_link(work, attr, at, &is_done);
+        err = drain(work); /* The file's creation may still be pending. */
+        const struct omap_entry *made = omap_get(work->linked, &attr->ino, sizeof attr->ino);
+        if (err == ERR_OK && made != NULL) {
+            return add(work, PART(LINK, Link, link, .at = AT_INO(get_be64(made->value)), .to = at));
+        }
+        if (err == ERR_OK) {
+            err = want_inode(work, /* is_dir */ false, attr->ino);
+        }
     }
-    if (err != ERR_OK || is_done) {
-        return err;
+    if (err == ERR_OK && is_dir) {
+        err = add_dir(work, attr, at);
     }
-    count(work, attr);
-    err = is_dir ? add_dir(work, attr, at) : ERR_OK;
     if (err != ERR_OK) {
         return err;
     }
+    counts->nodes++;
+    counts->bytes += attr->data_bytes;
+    counts->locked += work->has_locks && tree_lock_fence(work->copy->tree, attr->ino) != 0;
     err = add_create(work, attr, at);
     return err == ERR_OK && !is_dir ? restore_metadata(work, attr->ino, at) : err;
 }
 
 /* ---- directories ---- */
 
+struct child {
+    struct node_attr attr;
+    size_t name; /* offset in the `names` of its page */
+    size_t name_len;
+};
+
 struct page {
-    struct child {
-        struct node_attr attr;
-        size_t name; /* offset in `names` */
-        size_t name_len;
-    } * children;
-    size_t count;
-    size_t capacity;
-    uint64_t cookie; /* of the last child */
+    struct buffer children; /* array of struct child */
+    uint64_t cookie;        /* of the last child */
     struct buffer names;
     enum err err;
 };
@@ -448,24 +408,16 @@ static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t
                        const struct node_attr *attr)
 {
     struct page *page = arg;
+    const struct child child = {.attr = *attr, .name = page->names.len, .name_len = name_len};
 
-    if (page->count >= PAGE_MAX && !same) {
+    if (page->children.len >= PAGE_MAX * sizeof child && !same) {
         return false;
     }
-    if (page->count == page->capacity) {
-        size_t capacity = page->capacity == 0 ? PAGE_MAX : 2 * page->capacity;
-        struct child *children = realloc(page->children, capacity * sizeof *children);
-        if (children == NULL) {
-            page->err = ERR_MEMORY;
-            return false;
-        }
-        page->children = children;
-        page->capacity = capacity;
-    }
-    page->children[page->count++] =
-        (struct child){.attr = *attr, .name = page->names.len, .name_len = name_len};
     page->cookie = cookie;
-    page->err = buffer_append(&page->names, name, name_len);
+    page->err = buffer_append(&page->children, &child, sizeof child);
+    if (page->err == ERR_OK) {
+        page->err = buffer_append(&page->names, name, name_len);
+    }
     return page->err == ERR_OK;
 }
 
@@ -480,28 +432,28 @@ static bool is_zookeepers(const struct dir *dir, const uint8_t *name, size_t len
 static enum err make_children(struct work *work, const struct dir *dir)
 {
     const struct tree_address from = {.ino = dir->saved};
-    struct page page = {.count = 0};
+    struct page page = {.cookie = 0};
     struct node_attr attr;
     bool is_end = false;
     enum err err = ERR_OK;
 
     while (err == ERR_OK && !is_end) {
-        page.count = 0;
+        buffer_clear(&page.children);
         buffer_clear(&page.names);
         err = tree_children(work->copy->tree, &from, &everything, page.cookie, take_child, &page,
                             &attr, &is_end);
         if (err == ERR_OK) {
             err = page.err;
         }
-        for (size_t i = 0; err == ERR_OK && i < page.count; i++) {
-            const struct child *child = &page.children[i];
+        for (size_t i = 0; err == ERR_OK && i < page.children.len / sizeof(struct child); i++) {
+            const struct child *child = (const struct child *)(void *)page.children.data + i;
             const uint8_t *name = page.names.data + child->name;
             if (!is_zookeepers(dir, name, child->name_len)) {
                 err = make_node(work, &child->attr, AT_NAME(dir->made, name, child->name_len));
             }
         }
     }
-    free(page.children);
+    buffer_done(&page.children);
     buffer_done(&page.names);
     return err;
 }
@@ -523,17 +475,12 @@ static enum err set_quota(struct work *work, uint64_t made, const struct tree_qu
 static enum err fill_dir(struct work *work, size_t i)
 {
     static const struct tree_quota open = {.nodes_max = UINT64_MAX, .bytes_max = UINT64_MAX};
-    /* Copy it: the list of directories may be reallocated. */
-    struct dir dir = *dir_at(work, i);
-    const struct node_attr attr = {.ino = dir.saved};
     struct tree_quota quota;
-    enum err err = ERR_OK;
+    enum err err = dir_at(work, i)->made == 0 ? drain(work) : ERR_OK;
+    /* Copy it: the list of directories may be reallocated. */
+    const struct dir dir = *dir_at(work, i);
 
-    if (dir.made == 0) {
-        err = drain(work);
-        dir = *dir_at(work, i);
-    }
-    if (err == ERR_OK && has_own_quota(work, &attr, &quota)) {
+    if (err == ERR_OK && has_own_quota(work, dir.saved, &quota)) {
         err = set_quota(work, dir.made, &open);
     }
     return err == ERR_OK ? make_children(work, &dir) : err;
@@ -543,22 +490,21 @@ static enum err fill_dir(struct work *work, size_t i)
 static enum err finish_dir(struct work *work, size_t i)
 {
     const struct dir *dir = dir_at(work, i);
-    const struct node_attr attr = {.ino = dir->saved};
-    const uint8_t *name = work->names.data + dir->name;
     struct tree_quota quota;
     enum err err = flush_if_full(work);
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = restore_metadata(work, dir->saved,
+                               AT_NAME(dir->parent, work->names.data + dir->name, dir->name_len));
     }
-    err = restore_metadata(work, dir->saved, AT_NAME(dir->parent, name + 2, get_be16(name)));
-    return err == ERR_OK && has_own_quota(work, &attr, &quota) ? set_quota(work, dir->made, &quota)
-                                                               : err;
+    return err == ERR_OK && has_own_quota(work, dir->saved, &quota)
+               ? set_quota(work, dir->made, &quota)
+               : err;
 }
 
 /* ---- the whole copy ---- */
 
-static bool look_for_locks(void *arg, const struct tree_session *session)
+static bool add_session_id(void *arg, const struct tree_session *session)
 {
     struct work *work = arg;
 
@@ -570,7 +516,7 @@ static bool has_locks(struct work *work)
 {
     bool is_any = false;
 
-    tree_sessions(work->copy->tree, 0, look_for_locks, work);
+    tree_sessions(work->copy->tree, 0, add_session_id, work);
     for (size_t i = 0; !is_any && i < work->data.len; i += 8) {
         is_any = tree_session_locks(work->copy->tree, get_be64(work->data.data + i)) != 0;
     }
@@ -601,10 +547,10 @@ enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *fro
     }
     (void)wait_for_transactions(&work, 0); /* Their callbacks point to `work`. */
     for (size_t i = 0; i < TRANSACTIONS_MAX; i++) {
-        buffer_done(&work.transactions[i].askers);
+        buffer_done(&work.transactions[i].wanted);
     }
     buffer_done(&work.packed);
-    buffer_done(&work.askers);
+    buffer_done(&work.wanted);
     buffer_done(&work.dirs);
     buffer_done(&work.names);
     buffer_done(&work.data);

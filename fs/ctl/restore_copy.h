@@ -19,7 +19,6 @@ struct restore_copy_counts {
 struct restore_copy {
     struct ctl *ctl;   /* connected, with a session */
     struct tree *tree; /* the snapshot's tree */
-    void (*progress)(const struct restore_copy_counts *counts);
     struct restore_copy_counts counts;
 };
 

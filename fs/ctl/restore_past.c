@@ -5,16 +5,14 @@
  */
 #include "fs/ctl/restore_past.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "common/text.h"
+#include "common/omap.h"
+#include "fs/ctl/journal.h"
 #include "fs/ctl/moment.h"
-#include "fs/ctl/node.h"
 #include "fs/ctl/restore_plan.h"
-#include "fs/ctl/restore_unseen.h"
 
 #define TRIES_MAX 20u
 /* maximum width of the name column; longer names shift the rest of their line */
@@ -32,6 +30,65 @@ struct restore {
     struct plan plan;
     uint64_t zxid; /* zxid of the transaction; 0: none was applied */
 };
+
+/* ---- unseen directories ----
+ *
+ * A directory is unseen if it existed at the moment, but is missing from the history. It had its own history setting,
+ * which was removed later. A restore must not mistake it for a newer directory and delete it. A directory may also be
+ * missing from the past subtree because it had another path at that time; the journal tells which.
+ */
+
+/* Follows the renames of a path back to the moment, and looks it up there. */
+static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool *out)
+{
+    struct journal journal = {.ctl = ctl, .scope = path};
+    size_t later = 0; /* changes after the moment */
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK && later == journal.count && !journal.is_complete) {
+        err = journal_read(&journal, journal.count + 1);
+        while (later < journal.count && journal.changes[later].logged->zxid > zxid) {
+            later++;
+        }
+    }
+    if (err == ERR_OK) {
+        const char *then = later < journal.count ? journal.changes[later].scope : journal.scope;
+        err = ctl_ask(ctl, REQUEST_LOOKUP(AT_PAST(then, strlen(then), zxid)), NULL);
+    }
+    journal_done(&journal);
+    *out = err == ERR_NO_NODE || err == ERR_NOT_DIR;
+    return *out || err == ERR_ACCESS ? ERR_OK : err;
+}
+
+/* Marks today's unseen directories, and all that they contain, as pastless. Both subtrees have the same top. */
+static enum err mark_unseen(const struct subtree *past, struct subtree *today)
+{
+    /* the inode numbers of the past nodes that may be directories today */
+    struct omap *seen = omap_new();
+    enum err err = seen != NULL ? ERR_OK : ERR_MEMORY;
+
+    for (size_t i = 0; err == ERR_OK && i < past->count; i++) {
+        const Wire__Attr *attr = &past->nodes[i].attr;
+        if (attr->kind == WIRE__KIND__KIND_DIR || attr->kind == WIRE__KIND__KIND_PLAIN) {
+            err = omap_put(seen, &attr->ino, sizeof attr->ino, "", 0);
+        }
+    }
+    for (size_t i = 1; err == ERR_OK && i < today->count; i++) {
+        struct subtree_node *node = &today->nodes[i];
+        node->is_pastless = node->is_pastless || today->nodes[node->parent].is_pastless;
+        if (node->is_pastless || !subtree_is_dir(node) || node->attr.czxid > past->zxid ||
+            omap_get(seen, &node->attr.ino, sizeof node->attr.ino) != NULL) {
+            continue;
+        }
+        err = subtree_join(today->top, node->path, &today->path);
+        if (err == ERR_OK) {
+            err = is_unseen(today->ctl, (const char *)today->path.data, past->zxid,
+                            &node->is_pastless);
+        }
+    }
+    omap_free(seen);
+    return err;
+}
 
 /* ---- the report ---- */
 
@@ -80,8 +137,7 @@ static void name_row(const struct restore *restore, const struct row *row, struc
 
     name = row->path[0] == '\0' && row->is_dir ? "." : name;
     buffer_clear(out);
-    (void)text_escape(out, name, strlen(name), /* blanks too */ false);
-    (void)buffer_printf(out, "%s", row->is_dir ? "/" : "");
+    (void)buffer_printf(out, "%s%s", ctl_escape(name, strlen(name)), row->is_dir ? "/" : "");
 }
 
 static void print_text(const struct restore *restore, const struct row *rows, size_t count)
@@ -112,22 +168,18 @@ static void print_text(const struct restore *restore, const struct row *rows, si
 
 static void print_json(const struct restore *restore, const struct row *rows, size_t count)
 {
-    json_t *object = json_object();
     json_t *changes = json_array();
     struct buffer path = {0};
 
     for (size_t i = 0; i < count && subtree_join(restore->today.top, rows[i].path, &path) == ERR_OK;
          i++) {
-        json_t *change = json_object();
-        ctl_json_bytes(change, "path", path.data, path.len);
-        ctl_json_bytes(change, "what", rows[i].why, strlen(rows[i].why));
-        (void)json_array_append_new(changes, change);
+        (void)json_array_append_new(
+            changes, OBJECT(FIELD("path", path),
+                            FIELD("what", wire_bytes(rows[i].why, strlen(rows[i].why)))));
     }
     buffer_done(&path);
-    ctl_json_number(object, "at_zxid", restore->moment.zxid);
-    ctl_json_number(object, "zxid", restore->zxid);
-    (void)json_object_set_new(object, "changes", changes);
-    ctl_json_print(object);
+    ctl_json_print(OBJECT(FIELD("at_zxid", restore->moment.zxid), FIELD("zxid", restore->zxid),
+                          FIELD("changes", changes)));
 }
 
 static enum ctl_exit report(const struct restore *restore)
@@ -231,23 +283,19 @@ static bool check_target(const struct restore *restore, Wire__Attr *out_above)
     struct ctl *ctl = restore->ctl;
     const char *top = restore->today.top;
     size_t above_len = (size_t)(strrchr(top, '/') - top);
-    Wire__Answer *answer = NULL;
 
     if (restore->today.count != 0 && !ctl->given['r'] && !is_in_place(restore)) {
         (void)ctl_fail_because(ctl, restore->to, ERR_EXISTS,
                                "already exists; restore to another path, or use --replace");
         return false;
     }
-    enum err err = node_lookup_at(ctl, AT_PATH(top, above_len != 0 ? above_len : 1), &answer);
-    if (err == ERR_OK) {
-        *out_above = *answer->attr;
-        if (out_above->kind != WIRE__KIND__KIND_DIR && out_above->kind != WIRE__KIND__KIND_PLAIN) {
-            err = ERR_NOT_DIR;
-        }
+    enum err err = node_stat(ctl, AT_PATH(top, above_len != 0 ? above_len : 1), out_above);
+    if (err == ERR_OK && out_above->kind != WIRE__KIND__KIND_DIR &&
+        out_above->kind != WIRE__KIND__KIND_PLAIN) {
+        err = ERR_NOT_DIR;
     } else if (restore->today.count != 0 && err == ERR_ACCESS) {
         err = ERR_OK; /* The client's key is confined to the top, so it cannot read the parent. */
     }
-    ctl_free(answer);
     if (err == ERR_NO_NODE) {
         (void)ctl_fail_because(ctl, restore->to, err,
                                "the parent directory does not exist; restore or create it first");
@@ -267,7 +315,7 @@ static enum ctl_exit compare_and_send(struct restore *restore)
         subtree_done(&restore->today);
         enum err err = subtree_read(&restore->today);
         if (err == ERR_OK && is_in_place(restore)) {
-            err = restore_unseen_mark(&restore->past, &restore->today);
+            err = mark_unseen(&restore->past, &restore->today);
         }
         if (err == ERR_BAD_VERSION && tries < TRIES_MAX) {
             continue;
@@ -335,14 +383,15 @@ static void restore_done(struct restore *restore)
     buffer_done(&restore->from);
 }
 
-enum ctl_exit restore_past(struct ctl *ctl, int argc, char **argv)
+enum ctl_exit restore_past(struct ctl *ctl)
 {
-    struct restore restore = {.ctl = ctl, .to = argv[argc - 1], .is_dry_run = ctl->given['n']};
+    struct restore restore = {
+        .ctl = ctl, .to = ctl->argv[ctl->argc - 1], .is_dry_run = ctl->given['n']};
 
     if (!moment_parse(ctl, MOMENT_AT, &restore.moment)) {
         return CTL_USAGE;
     }
-    enum ctl_exit code = run(&restore, argv[0]);
+    enum ctl_exit code = run(&restore, ctl->argv[0]);
     restore_done(&restore);
     return code;
 }

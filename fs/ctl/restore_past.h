@@ -7,7 +7,7 @@
 #include "fs/ctl/ctl.h"
 
 /* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run) and -r (replace). */
-enum ctl_exit restore_past(struct ctl *ctl, int argc, char **argv);
+enum ctl_exit restore_past(struct ctl *ctl);
 
 /* A restore that another command makes. */
 struct restore_request {

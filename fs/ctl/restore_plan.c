@@ -10,13 +10,121 @@
  */
 #include "fs/ctl/restore_plan.h"
 
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/text.h"
+#define CHANGES_DIR    (S_IWUSR | S_IXUSR)
+#define TEMPORARY_NAME ".quorumctl-restore-%zu"
 
-#define CHANGES_DIR (S_IWUSR | S_IXUSR)
+/* ---- the model ---- */
+
+bool plan_check(struct plan *plan, size_t node, enum err err)
+{
+    if (plan->err == ERR_OK && err != ERR_OK) {
+        plan->err = err;
+        plan->failed = node;
+    }
+    return plan->err == ERR_OK;
+}
+
+void plan_add(struct plan *plan, size_t node, Wire__Part *part)
+{
+    if (plan->err != ERR_OK) {
+        return;
+    }
+    (void)plan_check(plan, node, node_pack_part(part, &plan->packed));
+    (void)plan_check(plan, node, buffer_append_be64(&plan->subjects, node));
+    if (plan->packed.len > FILE_BYTES_MAX || plan->subjects.len / 8 > MULTI_PARTS_LIMIT) {
+        (void)plan_check(plan, SUBTREE_NONE, ERR_TOO_BIG);
+    }
+}
+
+/* Puts a slash and a name before the text. */
+static enum err prepend(struct buffer *path, const char *name, size_t len)
+{
+    if (buffer_reserve(path, len + 1) == NULL) {
+        return ERR_MEMORY;
+    }
+    memmove(path->data + len + 1, path->data, path->len);
+    path->data[0] = '/';
+    memcpy(path->data + 1, name, len);
+    path->len += len + 1;
+    return ERR_OK;
+}
+
+ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot)
+{
+    struct buffer *path = &plan->paths[slot];
+    const char *top = plan->today->top;
+    size_t above_len = (size_t)(strrchr(top, '/') - top);
+    enum err err = ERR_OK;
+
+    buffer_clear(path);
+    for (size_t at = node; err == ERR_OK && at != SUBTREE_NONE; at = plan->nodes[at].parent) {
+        const char *name = plan->nodes[at].name;
+        char temporary[48];
+        if (name == NULL) {
+            (void)snprintf(temporary, sizeof temporary, TEMPORARY_NAME, at);
+            name = temporary;
+        }
+        if (name[0] != '\0' || at == node) { /* Only the root has an empty name. */
+            err = prepend(path, name, strlen(name));
+        }
+    }
+    if (err == ERR_OK && above_len != 0) {
+        err = prepend(path, top + 1, above_len - 1);
+    }
+    (void)plan_check(plan, node, err);
+    return wire_bytes(path->data, path->len);
+}
+
+void plan_tell(struct plan *plan, size_t node, const char *format, ...)
+{
+    struct buffer *why = &plan->nodes[node].why;
+    char *text = NULL;
+    va_list arguments;
+
+    va_start(arguments, format);
+    int len = vasprintf(&text, format, arguments);
+    va_end(arguments);
+    if (plan_check(plan, node, len < 0 ? ERR_MEMORY : ERR_OK)) {
+        (void)plan_check(plan, node, buffer_printf(why, "%s%s", why->len != 0 ? ", " : "", text));
+    }
+    free(len < 0 ? NULL : text);
+}
+
+void plan_unlock(struct plan *plan, size_t node, uint32_t bits)
+{
+    if (node == SUBTREE_NONE || plan->user.is_root) {
+        return;
+    }
+    struct plan_node *model = &plan->nodes[node];
+    if (model->uid == plan->user.uid && (model->mode & bits) != bits) {
+        model->mode |= bits;
+        plan_add(plan, node,
+                 PART(SETATTR, Setattr, setattr, .at = PLAN_AT(plan, node, 0), .set_mode = true,
+                      .mode = model->mode));
+    }
+}
+
+const char *plan_path(const struct plan *plan, size_t node)
+{
+    size_t past = plan->nodes[node].past;
+
+    return past != SUBTREE_NONE ? plan->past->nodes[past].path : plan->today->nodes[node].path;
+}
+
+/* Makes the transaction fail unless an existing node still has the same inode number and data version. */
+static void guard(struct plan *plan, size_t node)
+{
+    const Wire__Attr *attr = &plan->today->nodes[node].attr;
+
+    plan_add(plan, node,
+             PART(CHECK, Check, check, .at = AT_INO(attr->ino), .if_version = true,
+                  .version = attr->version));
+}
 
 static const char *name_of(const struct plan *plan, const struct subtree_node *node)
 {
@@ -75,11 +183,10 @@ static void remove_unneeded(struct plan *plan)
             continue;
         }
         plan_unlock(plan, node->parent, CHANGES_DIR);
-        plan_guard(plan, i);
+        guard(plan, i);
         plan_add(plan, i,
-                 PLAN_PART(REMOVE, remove,
-                           WIRE(RemoveOp, remove_op, .at = PLAN_AT(plan, i, 0), .if_version = true,
-                                .version = plan->today->nodes[i].attr.version)));
+                 PART(REMOVE, Remove, remove, .at = PLAN_AT(plan, i, 0), .if_version = true,
+                      .version = plan->today->nodes[i].attr.version));
         node->is_removed = true;
     }
 }
@@ -100,9 +207,8 @@ static void finish_unneeded(struct plan *plan, size_t index)
     }
     if (node->mode != today->attr.mode) {
         plan_add(plan, index,
-                 PLAN_PART(SETATTR, setattr,
-                           WIRE(SetattrOp, setattr_op, .at = PLAN_AT(plan, index, 0),
-                                .set_mode = true, .mode = today->attr.mode)));
+                 PART(SETATTR, Setattr, setattr, .at = PLAN_AT(plan, index, 0), .set_mode = true,
+                      .mode = today->attr.mode));
     }
     if (!today->is_pastless) {
         plan_tell(plan, index, "stays: it contains nodes that have no past");
@@ -120,14 +226,13 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
     if (parent != node->parent && subtree_is_dir(&plan->today->nodes[index])) {
         plan_unlock(plan, index, S_IWUSR); /* Moving a directory changes its "..". */
     }
-    plan_guard(plan, index);
+    guard(plan, index);
     Wire__Address *from = PLAN_AT(plan, index, 0);
     node->parent = parent;
     node->name = name;
     plan_add(plan, index,
-             PLAN_PART(RENAME, rename,
-                       WIRE(RenameOp, rename_op, .from = from, .to = PLAN_AT(plan, index, 1),
-                            .no_replace = true)));
+             PART(RENAME, Rename, rename, .from = from, .to = PLAN_AT(plan, index, 1),
+                  .no_replace = true));
 }
 
 /* Finds the node that currently has the past name in the directory `parent`. Only an existing node that the plan has
@@ -149,15 +254,10 @@ static size_t find_occupant(struct plan *plan, size_t past, size_t parent)
     return is_there ? found : SUBTREE_NONE;
 }
 
-static void tell_with_path(struct plan *plan, size_t node, const char *what, const char *path)
+/* The escaped path of a node other than the top, without its first slash. */
+static const char *relative(const struct subtree_node *node)
 {
-    struct buffer text = {0};
-
-    if (plan_check(plan, node,
-                   text_escape(&text, path + 1, strlen(path + 1), /* blanks too */ false))) {
-        plan_tell(plan, node, "%s %.*s", what, (int)text.len, (const char *)text.data);
-    }
-    buffer_done(&text);
+    return ctl_escape(node->path + 1, strlen(node->path + 1));
 }
 
 static void add_name(struct plan *plan, size_t past, size_t parent)
@@ -174,10 +274,9 @@ static void add_name(struct plan *plan, size_t past, size_t parent)
         return;
     }
     plan_add(plan, index,
-             PLAN_PART(LINK, link,
-                       WIRE(LinkOp, link_op, .at = PLAN_AT(plan, plan->node_of[first], 0),
-                            .to = PLAN_AT(plan, index, 1))));
-    tell_with_path(plan, index, "hard link to", plan->past->nodes[first].path);
+             PART(LINK, Link, link, .at = PLAN_AT(plan, plan->node_of[first], 0),
+                  .to = PLAN_AT(plan, index, 1)));
+    plan_tell(plan, index, "hard link to %s", relative(&plan->past->nodes[first]));
 }
 
 static void place(struct plan *plan, size_t past)
@@ -203,7 +302,7 @@ static void place(struct plan *plan, size_t past)
         add_name(plan, past, parent);
     } else if (node != occupant) {
         move(plan, node, parent, name_of(plan, wanted));
-        tell_with_path(plan, node, "renamed back from", plan->today->nodes[node].path);
+        plan_tell(plan, node, "renamed back from %s", relative(&plan->today->nodes[node]));
     }
 }
 

@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "fs/ctl/node.h"
 #include "fs/ctl/restore_match.h"
 
 /* One name in the model. The first ones are today's nodes, with the same indexes; the created ones follow. */
@@ -43,9 +44,6 @@ struct plan {
     size_t failed;          /* the node that caused `err`; SUBTREE_NONE: none */
 };
 
-#define PLAN_PART(kind, field, message) \
-    WIRE(Part, part, .body_case = WIRE__PART__BODY_##kind, .field = (message))
-
 /* Makes the plan; this reads data and attributes that may differ. ERR_TOO_BIG: too many changes for one transaction.
  * ERR_NOT_EMPTY: a directory that contains pastless nodes is in the way. Errors of reads. */
 enum err plan_make(struct plan *plan);
@@ -54,7 +52,7 @@ void plan_done(struct plan *plan);
 /* The path of a node for the user, below the top: its past path or, if it has none, today's. */
 const char *plan_path(const struct plan *plan, size_t node);
 
-/* ---- restore_model.c: for the two files that add parts ---- */
+/* ---- for restore_content.c ---- */
 
 /* Records the first error. Returns true if there is none so far. */
 bool plan_check(struct plan *plan, size_t node, enum err err);
@@ -69,9 +67,6 @@ ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot);
 /* Appends to the text that tells the user what happens to the node. */
 void plan_tell(struct plan *plan, size_t node, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-
-/* Makes the transaction fail unless an existing node still has the same inode number and data version. */
-void plan_guard(struct plan *plan, size_t node);
 
 /* Temporarily adds missing permission `bits` to a node that the user owns. plan_content sets the final mode. */
 void plan_unlock(struct plan *plan, size_t node, uint32_t bits);

@@ -5,13 +5,10 @@
  * The replicas remove a batch of nodes with each entry. Below FEATURE_SUBTREES the command lists the subtree itself and
  * pipelines the removes of each directory, so that they do not each wait for a disk flush.
  */
-#include <inttypes.h>
-#include <stdio.h>
 
 #include "common/limits.h"
 #include "common/version.h"
-#include "fs/ctl/list.h"
-#include "fs/ctl/pipeline.h"
+#include "fs/ctl/node.h"
 
 #define DEPTH_MAX (PATH_BYTES_MAX / 2) /* maximum number of names in a path */
 
@@ -42,9 +39,7 @@ static enum err remove_batches(struct removal *removal)
 
     for (bool is_done = false; !is_done;) {
         Wire__Answer *answer = NULL;
-        err = ctl_ask_details(
-            ctl, REQUEST_REMOVE(AT_PATH(ctl->path.data, ctl->path.len), .recursive = true),
-            &answer);
+        err = ctl_ask_details(ctl, REQUEST_REMOVE(AT_TARGET(ctl), .recursive = true), &answer);
         is_done = err != ERR_OK || answer->removed_ino != 0 || answer->removed_nodes == 0;
         if (err == ERR_OK) {
             removal->pipeline.done += answer->removed_nodes;
@@ -62,14 +57,14 @@ static enum err remove_batches(struct removal *removal)
 static enum err remove_children(struct removal *removal, struct buffer *path, unsigned depth);
 
 /* Removes a child after its own children. */
-static enum err remove_child(struct removal *removal, struct buffer *path,
-                             const struct list_entry *child, unsigned depth)
+static enum err remove_child(struct removal *removal, struct buffer *path, const Wire__Entry *child,
+                             unsigned depth)
 {
     size_t len = path->len;
     enum err err = len == 1 ? ERR_OK : buffer_append_u8(path, '/');
 
     if (err == ERR_OK) {
-        err = buffer_append(path, child->name, child->name_len);
+        err = buffer_append(path, child->name.data, child->name.len);
     }
     if (err == ERR_OK && child->attr->children > 0) {
         err = depth < DEPTH_MAX ? remove_children(removal, path, depth + 1) : ERR_LOOP;
@@ -94,7 +89,7 @@ static enum err remove_children(struct removal *removal, struct buffer *path, un
         err = ERR_OK; /* It is a file, or others have removed it: there are no children. */
     }
     for (size_t i = 0; err == ERR_OK && removal->pipeline.err == ERR_OK && i < list.count; i++) {
-        err = remove_child(removal, path, &list.entries[i], depth);
+        err = remove_child(removal, path, list.entries[i], depth);
     }
     enum err failed = pipeline_wait(&removal->pipeline);
     list_done(&list);
@@ -125,7 +120,6 @@ static enum err remove_singly(struct removal *removal, Wire__Request *remove)
 
 static enum ctl_exit remove_all(struct ctl *ctl, const char *argument, Wire__Request *remove)
 {
-    const struct buffer *path = &ctl->path;
     struct removal removal = {.pipeline = {.ctl = ctl, .harmless = ERR_NO_NODE}};
     enum err err = ctl->given['r'] ? ctl_require_level(ctl, FEATURE_SUBTREES) : ERR_OK;
 
@@ -139,20 +133,16 @@ static enum ctl_exit remove_all(struct ctl *ctl, const char *argument, Wire__Req
         const char *where = removal.where.len > 0 ? (const char *)removal.where.data : argument;
         (void)ctl_fail(ctl, where, err);
     } else if (ctl->json) {
-        json_t *object = json_object();
-        ctl_json_bytes(object, "path", path->data, path->len);
-        ctl_json_number(object, "removed", removal.pipeline.done);
-        ctl_json_print(object);
+        ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("removed", removal.pipeline.done)));
     }
     buffer_done(&removal.where);
     return err == ERR_OK ? CTL_OK : CTL_FAILED;
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     Wire__Request *request = REQUEST_REMOVE(NULL);
     Wire__RemoveOp *remove = request->op->remove;
-    (void)argc;
 
     if (!ctl_version(ctl, &remove->if_version, &remove->version)) {
         return CTL_USAGE;
@@ -160,8 +150,8 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     if (remove->if_version && ctl->given['r']) {
         return ctl_usage(ctl, "-r and -v cannot be used together");
     }
-    return ctl_open(ctl, argv[0], /* session */ true) ? remove_all(ctl, argv[0], request)
-                                                      : ctl_failed(ctl);
+    return ctl_open(ctl, ctl->argv[0], /* session */ true) ? remove_all(ctl, ctl->argv[0], request)
+                                                           : ctl_failed(ctl);
 }
 
 const struct command command_rm = {

@@ -11,14 +11,10 @@
 #include "common/parse.h"
 #include "common/version.h"
 #include "fs/ctl/rollout_table.h"
-#include "fs/ctl/rollout_undo.h"
 
 #define WAIT_S_MAX      (366u * 86400u)
 #define PAGES_PER_PAUSE 4u /* a long table is read less often */
-
-enum {
-    UNDO = 1, /* an option without a letter */
-};
+#define UNDO            1  /* an option without a letter */
 
 /* The number of hosts that must have a change. */
 struct goal {
@@ -146,9 +142,8 @@ static enum err read_table(struct ctl *ctl, struct rollout_table *table)
 {
     return rollout_table_read(
         ctl,
-        WIRE(RolloutRead, rollout_read, .at = AT_PATH(ctl->path.data, ctl->path.len),
-             .all_reports = ctl->given['l'], .except_path = variable("QUORUMFS_PATH"),
-             .except_host = variable("QUORUMFS_HOST")),
+        WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl), .all_reports = ctl->given['l'],
+             .except_path = variable("QUORUMFS_PATH"), .except_host = variable("QUORUMFS_HOST")),
         table);
 }
 
@@ -167,7 +162,7 @@ static enum err poll_table(struct ctl *ctl, const struct goal *goal, uint64_t un
         if (clock_monotonic_ms() >= until_ms) {
             return ERR_OK;
         }
-        for (size_t i = 0; i <= table->page_count / PAGES_PER_PAUSE; i++) {
+        for (size_t i = 0; i <= table->pages.count / PAGES_PER_PAUSE; i++) {
             ctl_pause(ctl);
         }
     }
@@ -223,8 +218,8 @@ static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
 {
     uint64_t wait_s = WAIT_S_MAX;
 
-    if (ctl->given['w'] && parse_u64(ctl->value['w'], 0, WAIT_S_MAX, &wait_s) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of seconds", ctl->value['w']);
+    if (!ctl_number(ctl, 'w', 0, WAIT_S_MAX, &wait_s, "a number of seconds")) {
+        return CTL_USAGE;
     }
     return run_until(ctl, argv[0], clock_monotonic_ms() + wait_s * 1000u);
 }
@@ -234,7 +229,7 @@ static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
 /* A pin may precede its file. But after a typing error, all hosts would take the change that was meant for a few. */
 static void warn_if_missing(struct ctl *ctl)
 {
-    if (ctl_ask(ctl, REQUEST_LOOKUP(AT_PATH(ctl->path.data, ctl->path.len)), NULL) == ERR_NO_NODE) {
+    if (ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL) == ERR_NO_NODE) {
         (void)fprintf(stderr, "quorumctl: rollout %s: warning: this path does not exist\n",
                       (const char *)ctl->path.data);
     }
@@ -248,8 +243,7 @@ static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryD
     if (!open_synced(ctl, argument, /* session */ true)) {
         return CTL_FAILED;
     }
-    Wire__RolloutOp *op =
-        WIRE(RolloutOp, rollout_op, .at = AT_PATH(ctl->path.data, ctl->path.len), .only = only);
+    Wire__RolloutOp *op = WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .only = only);
     enum err err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), NULL);
     if (err == ERR_LIMIT) {
         (void)fprintf(stderr,
@@ -340,14 +334,14 @@ static enum ctl_exit run_action(struct ctl *ctl, const struct action *action, in
     return action->run(ctl, argv);
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
-        if (strcmp(argv[0], actions[i].name) == 0) {
-            return run_action(ctl, &actions[i], argc - 1, argv + 1);
+        if (strcmp(ctl->argv[0], actions[i].name) == 0) {
+            return run_action(ctl, &actions[i], ctl->argc - 1, ctl->argv + 1);
         }
     }
-    return ctl_usage(ctl, "status, wait, only or all, not '%s'", argv[0]);
+    return ctl_usage(ctl, "status, wait, only or all, not '%s'", ctl->argv[0]);
 }
 
 const struct command command_rollout = {

@@ -2,7 +2,6 @@
  *
  * Prints the state of rollouts as text or JSON. Names and output come from other hosts, so they are escaped.
  */
-#include <inttypes.h>
 #include <string.h>
 
 #include "common/text.h"
@@ -65,7 +64,6 @@ void rollout_print_pins(const struct rollout_table *table)
     for (size_t i = 0; i < table->row_count && count < PINS_MAX; i++) {
         const Wire__Rollout *row = table->rows[i];
         size_t same = 0;
-        char time[40];
         while (same < count && shown[same]->only_zxid != row->only_zxid) {
             same++;
         }
@@ -73,10 +71,9 @@ void rollout_print_pins(const struct rollout_table *table)
             continue;
         }
         shown[count++] = row;
-        ctl_time_text(row->only_ns, time);
         print_word(row->only_path, 0);
         (void)printf(" is pinned at zxid %" PRIu64 " (%.19s UTC), except on ", row->only_zxid,
-                     time);
+                     ctl_time_text(row->only_ns).text);
         print_word(row->only, 0);
         (void)putchar('\n');
     }
@@ -95,13 +92,11 @@ static void print_hosts(const struct rollout_table *table)
                  path_width, "PATH", "READ", "RUNS");
     for (size_t i = 0; i < table->report_count; i++) {
         const Wire__HostReport *report = table->reports[i];
-        char time[40];
-        ctl_time_text(report->time_ns, time);
         print_word(report->host, host_width);
         (void)fputs("  ", stdout);
         print_word(report->path, path_width);
         (void)printf("  %-7s  %10" PRIu64 "  %10" PRIu64 "  %.19s\n", state_name(report->state),
-                     report->zxid, report->running_zxid, time);
+                     report->zxid, report->running_zxid, ctl_time_text(report->time_ns).text);
     }
 }
 
@@ -112,9 +107,7 @@ static void print_output(ProtobufCBinaryData output)
         const uint8_t *end = memchr(output.data + at, '\n', output.len - at);
         size_t len = end != NULL ? (size_t)(end - output.data) - at : output.len - at;
         if (len != 0) {
-            (void)fputs("    ", stdout);
-            ctl_print_name(output.data + at, len);
-            (void)putchar('\n');
+            (void)printf("    %s\n", ctl_escape(output.data + at, len));
         }
         at += len + 1;
     }
@@ -170,50 +163,29 @@ void rollout_print(const struct rollout_table *table, bool is_long)
 
 /* ---- as JSON ---- */
 
-static void put_bytes(json_t *object, const char *key, ProtobufCBinaryData bytes)
-{
-    ctl_json_bytes(object, key, bytes.data, bytes.len);
-}
-
 static json_t *row_json(const Wire__Rollout *row)
 {
-    json_t *object = json_object();
+    json_t *object =
+        OBJECT(FIELD("path", row->path), FIELD("zxid", row->zxid), FIELD("applied", row->applied),
+               FIELD("refused", row->refused), FIELD("waiting", row->waiting),
+               FIELD("pinned", row->pinned), FIELD("away", row->away));
 
-    put_bytes(object, "path", row->path);
-    ctl_json_number(object, "zxid", row->zxid);
-    ctl_json_number(object, "applied", row->applied);
-    ctl_json_number(object, "refused", row->refused);
-    ctl_json_number(object, "waiting", row->waiting);
-    ctl_json_number(object, "pinned", row->pinned);
-    ctl_json_number(object, "away", row->away);
     if (row->only_zxid != 0) {
-        json_t *pin = json_object();
-        put_bytes(pin, "path", row->only_path);
-        put_bytes(pin, "only", row->only);
-        ctl_json_number(pin, "zxid", row->only_zxid);
-        (void)json_object_set_new(pin, "time_ns", json_integer(row->only_ns));
-        (void)json_object_set_new(object, "pin", pin);
+        json_t *pin = OBJECT(FIELD("path", row->only_path), FIELD("only", row->only),
+                             FIELD("zxid", row->only_zxid), FIELD("time_ns", row->only_ns));
+        OBJECT_ADD(object, FIELD("pin", pin));
     }
     return object;
 }
 
 static json_t *report_json(const Wire__HostReport *report)
 {
-    json_t *object = json_object();
-
-    put_bytes(object, "host", report->host);
-    put_bytes(object, "path", report->path);
-    (void)json_object_set_new(object, "state", json_string(state_name(report->state)));
-    ctl_json_number(object, "zxid", report->zxid);
-    ctl_json_number(object, "running_zxid", report->running_zxid);
-    (void)json_object_set_new(object, "time_ns", json_integer(report->time_ns));
-    if (report->refused && report->exit_status != 0) {
-        (void)json_object_set_new(object, "exit_status", json_integer(report->exit_status));
-    }
-    if (report->refused && !report->output_hidden) {
-        put_bytes(object, "output", report->output);
-    }
-    return object;
+    return OBJECT(FIELD("host", report->host), FIELD("path", report->path),
+                  FIELD("state", state_name(report->state)), FIELD("zxid", report->zxid),
+                  FIELD("running_zxid", report->running_zxid), FIELD("time_ns", report->time_ns),
+                  FIELD_IF(report->refused && report->exit_status != 0, "exit_status",
+                           (int64_t)report->exit_status),
+                  FIELD_IF(report->refused && !report->output_hidden, "output", report->output));
 }
 
 json_t *rollout_json(const struct rollout_table *table)
@@ -227,5 +199,5 @@ json_t *rollout_json(const struct rollout_table *table)
     for (size_t i = 0; i < table->report_count; i++) {
         (void)json_array_append_new(hosts, report_json(table->reports[i]));
     }
-    return json_pack("{s:o, s:o}", "paths", paths, "hosts", hosts);
+    return OBJECT(FIELD("paths", paths), FIELD("hosts", hosts));
 }

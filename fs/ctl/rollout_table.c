@@ -31,38 +31,23 @@ static int compare_reports(const void *a, const void *b)
     return order != 0 ? order : compare_bytes(left->host, right->host);
 }
 
-/* Takes ownership of the page, also after an error. */
-static enum err add_page(struct rollout_table *table, Wire__Answer *page)
-{
-    Wire__Answer **pages =
-        reallocarray(table->pages, table->page_count + 1, sizeof(Wire__Answer *));
-
-    if (pages == NULL) {
-        ctl_free(page);
-        return ERR_MEMORY;
-    }
-    pages[table->page_count++] = page;
-    table->pages = pages;
-    return ERR_OK;
-}
-
 /* Lists the rows and reports of all pages, sorted. */
 static enum err collect(struct rollout_table *table)
 {
     size_t rows = 1;
     size_t reports = 1;
 
-    for (size_t i = 0; i < table->page_count; i++) {
-        rows += table->pages[i]->n_rollouts;
-        reports += table->pages[i]->n_reports;
+    for (size_t i = 0; i < table->pages.count; i++) {
+        rows += table->pages.items[i]->n_rollouts;
+        reports += table->pages.items[i]->n_reports;
     }
     table->rows = calloc(rows, sizeof(Wire__Rollout *));
     table->reports = calloc(reports, sizeof(Wire__HostReport *));
     if (table->rows == NULL || table->reports == NULL) {
         return ERR_MEMORY;
     }
-    for (size_t i = 0; i < table->page_count; i++) {
-        const Wire__Answer *page = table->pages[i];
+    for (size_t i = 0; i < table->pages.count; i++) {
+        const Wire__Answer *page = table->pages.items[i];
         for (size_t row = 0; row < page->n_rollouts; row++) {
             table->rows[table->row_count++] = page->rollouts[row];
         }
@@ -124,10 +109,7 @@ enum err rollout_table_read(struct ctl *ctl, Wire__RolloutRead *read, struct rol
     read->after = 0;
     while (!is_end) {
         Wire__Answer *page = NULL;
-        enum err err = ctl_ask(ctl, REQUEST(ROLLOUT, rollout, read), &page);
-        if (err == ERR_OK) {
-            err = add_page(table, page);
-        }
+        enum err err = answers_fetch(&table->pages, ctl, REQUEST(ROLLOUT, rollout, read), &page);
         if (err != ERR_OK) {
             return err;
         }
@@ -146,10 +128,7 @@ enum err rollout_table_read(struct ctl *ctl, Wire__RolloutRead *read, struct rol
 
 void rollout_table_done(struct rollout_table *table)
 {
-    for (size_t i = 0; i < table->page_count; i++) {
-        ctl_free(table->pages[i]);
-    }
-    free((void *)table->pages);
+    answers_done(&table->pages);
     free((void *)table->rows);
     free((void *)table->reports);
     *table = (struct rollout_table){.row_count = 0};

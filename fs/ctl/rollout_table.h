@@ -12,8 +12,7 @@ struct rollout_table {
     Wire__Rollout **rows; /* one for each path, sorted by path */
     size_t report_count;
     Wire__HostReport **reports; /* sorted by path and host */
-    size_t page_count;
-    Wire__Answer **pages; /* the answers that `rows` and `reports` point into; owned */
+    struct answers pages;       /* `rows` and `reports` point into them */
 };
 
 /* Reads all pages into `table`, replacing its content. Overwrites read->after. Errors as ctl_ask. */
@@ -32,3 +31,10 @@ void rollout_print(const struct rollout_table *table, bool is_long);
 void rollout_print_pins(const struct rollout_table *table);
 /* An object with the lists "paths" and "hosts". */
 json_t *rollout_json(const struct rollout_table *table);
+
+/* ---- rollout_undo.c ---- */
+
+/* Restores each refused path of the table, unless it has changed after `begin_zxid`. Prints the outcome for each path,
+ * or adds the list "undo" to `json` if that is not NULL. Needs a session. */
+void rollout_undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
+                  json_t *json);

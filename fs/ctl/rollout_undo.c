@@ -7,14 +7,11 @@
  *      wait.
  *   2. An undo is never undone. Two hosts that refuse each other's state would otherwise change the path for ever.
  */
-#include "fs/ctl/rollout_undo.h"
-
-#include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/path.h"
 #include "fs/ctl/restore_past.h"
+#include "fs/ctl/rollout_table.h"
 
 #define PROGRAM "quorumctl undo" /* the history shows this writer */
 
@@ -118,26 +115,23 @@ static void undo_path(struct ctl *ctl, struct undo *undo)
 static void print_outcome(const struct undo *undo)
 {
     const struct restore_request *request = &undo->request;
+    const char *path = ctl_escape(request->path, strlen(request->path));
 
-    (void)fputs(undo->outcome == UNDO_RESTORED ? "Undone: " : "Not undone: ", stdout);
-    ctl_print_name(request->path, strlen(request->path));
     if (undo->outcome == UNDO_RESTORED) {
-        (void)printf(" is back at the state of zxid %" PRIu64 ", as zxid %" PRIu64 ".\n",
-                     request->at_zxid, request->zxid);
+        (void)printf("Undone: %s is back at the state of zxid %" PRIu64 ", as zxid %" PRIu64 ".\n",
+                     path, request->at_zxid, request->zxid);
     } else {
-        (void)printf(": %s.\n", outcomes[undo->outcome].why);
+        (void)printf("Not undone: %s: %s.\n", path, outcomes[undo->outcome].why);
     }
 }
 
 static json_t *outcome_json(const struct undo *undo)
 {
-    json_t *object = json_object();
+    const struct restore_request *request = &undo->request;
 
-    ctl_json_bytes(object, "path", undo->request.path, strlen(undo->request.path));
-    (void)json_object_set_new(object, "result", json_string(outcomes[undo->outcome].name));
-    ctl_json_number(object, "at_zxid", undo->request.at_zxid);
-    ctl_json_number(object, "zxid", undo->request.zxid);
-    return object;
+    return OBJECT(FIELD("path", wire_bytes(request->path, strlen(request->path))),
+                  FIELD("result", outcomes[undo->outcome].name), FIELD("at_zxid", request->at_zxid),
+                  FIELD("zxid", request->zxid));
 }
 
 void rollout_undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,

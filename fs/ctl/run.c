@@ -2,34 +2,29 @@
  *
  * quorumctl run: runs a program and registers it with ephemeral nodes while it runs.
  */
+#include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
 #include "common/limits.h"
 #include "fs/ctl/register.h"
-
-enum {
-    SESSION_TIMEOUT = 1, /* an option without a letter */
-};
 
 #define WAIT_MS_MAX 1000u /* extra time for the ensemble to expire a session */
 
 struct running {
     struct keeper keeper; /* must be first: register_and_run and turn cast it back */
     struct registration list[CTL_LIST_MAX];
-    size_t count;
-    uint64_t losses; /* keeper.losses at the last full registration */
+    const char *failed; /* the path of the registration that has failed */
+    uint64_t losses;    /* keeper.losses at the last full registration */
 };
 
-/* ERR_CANCELED, ERR_SESSION_EXPIRED: some nodes may have been created. *out_failed: the node that
- * failed. */
-static enum err register_all(struct running *running, const struct registration **out_failed)
+/* After an error some nodes may have been created. */
+static enum err register_all(struct running *running)
 {
     struct keeper *keeper = &running->keeper;
     uint64_t losses = keeper->losses;
 
-    for (size_t i = 0; i < running->count; i++) {
-        *out_failed = &running->list[i];
+    for (size_t i = 0; i < keeper->ctl->list_count; i++) {
+        running->failed = (const char *)running->list[i].path.data;
         enum err err = register_make(keeper, &running->list[i]);
         if (err != ERR_OK) {
             return err;
@@ -46,54 +41,40 @@ static enum err register_all(struct running *running, const struct registration 
 static void turn(struct keeper *keeper)
 {
     struct running *running = (struct running *)keeper;
-    const struct registration *failed = NULL;
 
     if (keeper->losses == running->losses || !keeper->attached) {
         return;
     }
     keeper->attached = false;
-    enum err err = register_all(running, &failed);
+    enum err err = register_all(running);
     if (err == ERR_OK) {
         (void)fprintf(stderr, "quorumctl: run: the session was lost; registered again\n");
     } else if (err != ERR_CANCELED && err != ERR_SESSION_EXPIRED) {
         running->losses = keeper->losses; /* Do not retry: this needs an operator. */
-        (void)ctl_fail(keeper->ctl, (const char *)failed->path.data, err);
+        (void)ctl_fail(keeper->ctl, running->failed, err);
     }
-}
-
-static enum ctl_exit not_registered(struct running *running, const struct registration *failed,
-                                    enum err err)
-{
-    struct keeper *keeper = &running->keeper;
-    enum ctl_exit stops = keeper_stop_code(keeper);
-
-    if (stops == CTL_NOT_ACQUIRED) {
-        stops = CTL_OK;
-        err = ERR_EXISTS; /* Another session still owns the node. */
-    }
-    return stops != CTL_OK ? stops : ctl_fail(keeper->ctl, (const char *)failed->path.data, err);
 }
 
 static enum ctl_exit register_and_run(struct keeper *keeper)
 {
     struct running *running = (struct running *)keeper;
-    const struct registration *failed = NULL;
     enum err err = ERR_SESSION_EXPIRED;
 
     while (err == ERR_SESSION_EXPIRED) {
-        err = register_all(running, &failed);
+        err = register_all(running);
+    }
+    if (err != ERR_OK && keeper_stop_code(keeper) == CTL_NOT_ACQUIRED) {
+        /* Another session still owns the node. */
+        return ctl_fail(keeper->ctl, running->failed, ERR_EXISTS);
     }
     if (err != ERR_OK) {
-        return not_registered(running, failed, err);
+        return keeper_fail(keeper, running->failed, err);
     }
     keeper_end_wait(keeper);
-    enum ctl_exit code = keeper_stop_code(keeper);
-    if (code == CTL_OK) {
-        keeper->ctl->timeout_ms = 0; /* There is no time limit for registering again. */
-        code = keeper_run(keeper);
-    }
+    keeper->ctl->timeout_ms = 0; /* There is no time limit for registering again. */
+    enum ctl_exit code = keeper_run(keeper);
     keeper_begin_cleanup(keeper);
-    for (size_t i = 0; i < running->count; i++) {
+    for (size_t i = 0; i < keeper->ctl->list_count; i++) {
         register_remove(keeper, &running->list[i]);
     }
     return code;
@@ -102,57 +83,43 @@ static enum ctl_exit register_and_run(struct keeper *keeper)
 /* Parses PATH or PATH=DATA, split at the first =. */
 static enum err take_registration(struct ctl *ctl, const char *text, struct registration *out)
 {
-    const char *equals = strchr(text, '=');
-    struct buffer path = {0};
-    size_t len = equals != NULL ? (size_t)(equals - text) : strlen(text);
-    enum err err = buffer_printf(&path, "%.*s", (int)len, text);
+    size_t len = strcspn(text, "=");
+    char *path = strndup(text, len);
+    enum err err = path != NULL ? ctl_path(ctl, path, &out->path) : ERR_MEMORY;
 
-    if (err == ERR_OK) {
-        CHECK(path.data != NULL);
-        err = ctl_path(ctl, (const char *)path.data, &out->path);
-    }
-    if (err == ERR_OK && equals != NULL) {
+    free(path);
+    if (err == ERR_OK && text[len] == '=') {
         out->data.max = FILE_BYTES_MAX;
-        err = buffer_append(&out->data, equals + 1, strlen(equals + 1));
+        err = buffer_append(&out->data, text + len + 1, strlen(text + len + 1));
     }
-    buffer_done(&path);
     return err;
 }
 
-static enum ctl_exit take_all(struct ctl *ctl, struct running *running)
-{
-    for (size_t i = 0; i < ctl->list_count; i++) {
-        enum err err = take_registration(ctl, ctl->list[i], &running->list[i]);
-        if (err != ERR_OK) {
-            return ctl_fail(ctl, ctl->list[i], err);
-        }
-        /* The node of a host that has died stays until its session times out. */
-        running->list[i].wait_ms_max = running->keeper.session_ms + WAIT_MS_MAX;
-        running->count++;
-    }
-    return CTL_OK;
-}
-
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     struct running running = {
-        .keeper = {.ctl = ctl, .program = argv, .work = register_and_run, .turn = turn}};
-    enum ctl_exit code = keeper_take_options(&running.keeper, ctl, SESSION_TIMEOUT);
+        .keeper = {.ctl = ctl, .program = ctl->argv, .work = register_and_run, .turn = turn}};
+    enum ctl_exit code = CTL_OK;
 
-    if (code == CTL_OK && ctl->list_count == 0) {
-        code = ctl_usage(ctl, "missing --register PATH[=DATA]");
-    } else if (code == CTL_OK && (!ctl->dashes || argc < 1)) {
-        code = ctl_usage(ctl, "missing program after --");
+    if (!keeper_take_options(&running.keeper)) {
+        return CTL_USAGE;
     }
-    if (code != CTL_OK) {
-        return code;
+    if (ctl->list_count == 0) {
+        return ctl_usage(ctl, "missing --register PATH[=DATA]");
     }
-    code = take_all(ctl, &running);
+    if (!ctl->dashes || ctl->argc < 1) {
+        return ctl_usage(ctl, "missing program after --");
+    }
+    for (size_t i = 0; code == CTL_OK && i < ctl->list_count; i++) {
+        /* The node of a host that has died stays until its session times out. */
+        running.list[i].wait_ms_max = running.keeper.session_ms + WAIT_MS_MAX;
+        code = ctl_end(ctl, ctl->list[i], take_registration(ctl, ctl->list[i], &running.list[i]));
+    }
     if (code == CTL_OK) {
         running.keeper.path = (const char *)running.list[0].path.data;
-        code = launcher_run(ctl, keeper_main, &running.keeper, /* again */ false);
+        code = keeper_launch(&running.keeper, /* again */ false);
     }
-    for (size_t i = 0; i < CTL_LIST_MAX; i++) {
+    for (size_t i = 0; i < ctl->list_count; i++) {
         register_done(&running.list[i]);
     }
     return code;
@@ -177,7 +144,7 @@ const struct command command_run = {
             "If quorumctl is killed, the program is killed too. Exit status: that of the\n"
             "program (128+N: signal N), 125 quorumctl failed, 126 the program cannot be run,\n"
             "127 there is no such program.\n",
-    .options = {{'r', "register", true}, {SESSION_TIMEOUT, "session-timeout", true}},
+    .options = {{'r', "register", true}, {KEEPER_TIMEOUT, "session-timeout", true}},
     .many = 'r',
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,

@@ -16,6 +16,8 @@
 
 #include "common/check.h"
 #include "common/limits.h"
+#include "common/omap.h"
+#include "fs/ctl/ctl.h"
 #include "server/host/backup.h"
 
 #define ROW_HEAD_BYTES 8u
@@ -127,14 +129,6 @@ static uint64_t row_at(const struct saved *saved, struct window *window, uint64_
     return at + len;
 }
 
-static int compare(const uint8_t *a, size_t a_len, const uint8_t *b, size_t b_len)
-{
-    size_t len = a_len < b_len ? a_len : b_len;
-    int order = len != 0 ? memcmp(a, b, len) : 0;
-
-    return order != 0 ? order : (a_len > b_len) - (a_len < b_len);
-}
-
 /* Returns the offset of the last block whose first key is <= `key`. */
 static uint64_t find_block(const struct saved *saved, const uint8_t *key, size_t key_len)
 {
@@ -145,7 +139,7 @@ static uint64_t find_block(const struct saved *saved, const uint8_t *key, size_t
     while (to - from > 1) {
         size_t middle = from + (to - from) / 2;
         const uint8_t *first = saved->keys.data + blocks[middle].key;
-        if (compare(first + 4, get_be32(first), key, key_len) <= 0) {
+        if (omap_compare(first + 4, get_be32(first), key, key_len) <= 0) {
             from = middle;
         } else {
             to = middle;
@@ -162,7 +156,7 @@ static uint64_t seek(const struct saved *saved, struct window *window, const uin
 
     while (at < saved->bytes) {
         at = row_at(saved, window, at, out);
-        if (compare(out->key, out->key_len, key, key_len) >= 0) {
+        if (omap_compare(out->key, out->key_len, key, key_len) >= 0) {
             return at;
         }
     }
@@ -177,7 +171,7 @@ static bool get(void *context, const void *key, size_t key_len, struct buffer *o
 
     buffer_clear(out);
     if (seek(saved, window, key, key_len, &row) == 0 ||
-        compare(row.key, row.key_len, key, key_len) != 0) {
+        omap_compare(row.key, row.key_len, key, key_len) != 0) {
         return false;
     }
     CHECK(buffer_append(out, row.value, row.value_len) == ERR_OK);
@@ -218,62 +212,50 @@ static void remove_nothing(void *context, const void *key, size_t key_len)
 
 /* ---- opening and closing ---- */
 
-static const char *temporary_folder(void)
+/* Unpacks the rows into an unlinked file, and makes the tree. */
+static enum err load(struct saved *saved, const char *path, void (*each_mib)(void *arg), void *arg,
+                     struct buffer *error)
 {
-    const char *folder = getenv("TMPDIR");
-
-    return folder != NULL && folder[0] != '\0' ? folder : "/var/tmp";
-}
-
-static FILE *open_nameless(struct buffer *error)
-{
-    const char *folder = temporary_folder();
+    const char *folder = ctl_temporary_folder("/var/tmp");
     int fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    struct kv kv = {.context = saved, .put = put};
 
     if (fd < 0) {
         (void)buffer_printf(error, "cannot create a temporary file in %s (TMPDIR): %s", folder,
                             strerror(errno));
-        return NULL;
+        return ERR_IO;
     }
-    return fdopen(fd, "w+b");
+    saved->file = fdopen(fd, "w+b");
+    enum err err = saved->file != NULL ? backup_read(path, &kv, each_mib, arg, error) : ERR_IO;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = saved->err == ERR_OK && fflush(saved->file) != 0 ? err_from_errno(errno) : saved->err;
+    if (err != ERR_OK && err != ERR_MEMORY) {
+        (void)buffer_printf(error, "cannot unpack the snapshot in %s (TMPDIR): %s", folder,
+                            err_text(err));
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    kv = (struct kv){.context = saved,
+                     .get = get,
+                     .get_durable = get,
+                     .put = put_nothing,
+                     .remove = remove_nothing,
+                     .scan = scan};
+    saved->tree = tree_new(&kv);
+    return saved->tree != NULL ? ERR_OK : ERR_MEMORY;
 }
 
 enum err saved_open(const char *path, void (*each_mib)(void *arg), void *arg, struct saved **out,
                     struct buffer *error)
 {
-    struct saved *saved = calloc(1, sizeof *saved);
-    struct kv kv = {.context = saved, .put = put};
-    enum err err = saved != NULL ? ERR_OK : ERR_MEMORY;
+    *out = calloc(1, sizeof **out);
+    enum err err = *out != NULL ? load(*out, path, each_mib, arg, error) : ERR_MEMORY;
 
-    *out = NULL;
-    if (err == ERR_OK) {
-        saved->file = open_nameless(error);
-        err = saved->file != NULL ? backup_read(path, &kv, each_mib, arg, error) : ERR_IO;
-    }
-    if (err == ERR_OK) {
-        err = saved->err == ERR_OK && fflush(saved->file) != 0 ? err_from_errno(errno) : saved->err;
-        if (err != ERR_OK && err != ERR_MEMORY) {
-            (void)buffer_printf(error, "cannot unpack the snapshot in %s (TMPDIR): %s",
-                                temporary_folder(), err_text(err));
-        }
-    }
-    if (err == ERR_OK) {
-        kv = (struct kv){.context = saved,
-                         .get = get,
-                         .get_durable = get,
-                         .put = put_nothing,
-                         .remove = remove_nothing,
-                         .scan = scan};
-        saved->tree = tree_new(&kv);
-        err = saved->tree != NULL ? ERR_OK : ERR_MEMORY;
-    }
     if (err != ERR_OK && error->len == 0) {
         (void)buffer_printf(error, "%s: %s", path, err_text(err));
-    }
-    if (err == ERR_OK) {
-        *out = saved;
-    } else {
-        saved_close(saved);
     }
     return err;
 }

@@ -19,7 +19,7 @@
 
 struct saved;
 
-/* Calls each_mib() periodically while reading. On failure `error` gets a message and *out is NULL. */
+/* Calls each_mib() periodically while reading. On failure `error` gets a message. *out always needs saved_close. */
 enum err saved_open(const char *path, void (*each_mib)(void *arg), void *arg, struct saved **out,
                     struct buffer *error);
 /* The tree is read-only: changes are discarded. */

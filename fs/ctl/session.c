@@ -4,21 +4,19 @@
  */
 #include "fs/ctl/session.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/parse.h"
 
-enum err session_page(struct ctl *ctl, uint64_t after, Wire__Answer **out)
+enum err session_page(struct ctl *ctl, uint64_t after, struct answers *pages, Wire__Answer **out)
 {
-    enum err err = ctl_ask(ctl, REQUEST_SESSIONS(after), out);
+    enum err err = answers_fetch(pages, ctl, REQUEST_SESSIONS(after), out);
+    const Wire__Answer *page = *out;
 
-    if (err == ERR_OK && !(*out)->end &&
-        ((*out)->n_sessions == 0 || (*out)->sessions[(*out)->n_sessions - 1]->id <= after)) {
-        ctl_free(*out);
-        *out = NULL;
-        err = ERR_MALFORMED;
+    if (err == ERR_OK && !page->end &&
+        (page->n_sessions == 0 || page->sessions[page->n_sessions - 1]->id <= after)) {
+        return ERR_MALFORMED;
     }
     return err;
 }
@@ -26,42 +24,30 @@ enum err session_page(struct ctl *ctl, uint64_t after, Wire__Answer **out)
 void session_print_client(const Wire__Session *session)
 {
     if (session->host.len == 0 && session->program.len == 0) {
-        (void)putchar('-');
-        return;
-    }
-    ctl_print_name(session->host.data, session->host.len);
-    (void)putchar(' ');
-    ctl_print_name(session->program.data, session->program.len);
-    if (session->is_here) {
-        (void)putchar(' ');
-        ctl_print_name(session->address.data, session->address.len);
+        (void)puts("-");
+    } else if (session->is_here) {
+        (void)printf("%s %s %s\n", ESCAPED(session->host), ESCAPED(session->program),
+                     ESCAPED(session->address));
+    } else {
+        (void)printf("%s %s\n", ESCAPED(session->host), ESCAPED(session->program));
     }
 }
 
 static void print_session(const Wire__Session *session)
 {
-    (void)printf("%-20llu %8u %10llu %6llu  ", (unsigned long long)session->id, session->timeout_ms,
-                 (unsigned long long)session->ephemerals, (unsigned long long)session->locks);
+    (void)printf("%-20" PRIu64 " %8u %10" PRIu64 " %6" PRIu64 "  ", session->id,
+                 session->timeout_ms, session->ephemerals, session->locks);
     session_print_client(session);
-    (void)putchar('\n');
 }
 
 static json_t *session_json(const Wire__Session *session)
 {
-    json_t *object = json_object();
-
-    ctl_json_number(object, "id", session->id);
-    ctl_json_number(object, "epoch", session->epoch);
-    ctl_json_number(object, "timeout_ms", session->timeout_ms);
-    ctl_json_number(object, "ephemerals", session->ephemerals);
-    ctl_json_number(object, "locks", session->locks);
-    ctl_json_bytes(object, "host", session->host.data, session->host.len);
-    ctl_json_bytes(object, "program", session->program.data, session->program.len);
-    (void)json_object_set_new(object, "is_here", json_boolean(session->is_here));
-    if (session->is_here) {
-        ctl_json_bytes(object, "address", session->address.data, session->address.len);
-    }
-    return object;
+    return OBJECT(FIELD("id", session->id), FIELD("epoch", session->epoch),
+                  FIELD("timeout_ms", session->timeout_ms),
+                  FIELD("ephemerals", session->ephemerals), FIELD("locks", session->locks),
+                  FIELD("host", session->host), FIELD("program", session->program),
+                  FLAG("is_here", session->is_here),
+                  FIELD_IF(session->is_here, "address", session->address));
 }
 
 static enum ctl_exit list_sessions(struct ctl *ctl)
@@ -76,7 +62,7 @@ static enum ctl_exit list_sessions(struct ctl *ctl)
     }
     while (!end) {
         Wire__Answer *page = NULL;
-        enum err err = session_page(ctl, after, &page);
+        enum err err = session_page(ctl, after, &ctl->answers, &page);
         if (err != ERR_OK) {
             json_decref(all);
             return ctl_fail(ctl, NULL, err);
@@ -90,19 +76,11 @@ static enum ctl_exit list_sessions(struct ctl *ctl)
             }
         }
         end = page->end;
-        ctl_free(page);
     }
     if (ctl->json) {
         ctl_json_print(all);
     }
     return CTL_OK;
-}
-
-static enum ctl_exit kill_session(struct ctl *ctl, const char *argument, uint64_t id)
-{
-    enum err err = ctl_ask(ctl, REQUEST_SESSION_KILL(id), NULL);
-
-    return ctl_end(ctl, argument, err);
 }
 
 /* Decimal as this program prints it, or with 0x as ZooKeeper's tools do. */
@@ -116,24 +94,25 @@ static bool parse_id(const char *text, uint64_t *out)
     return text[2 + digits] == '\0' && digits <= 16 && *out != 0;
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    bool kills = strcmp(argv[0], "kill") == 0;
+    bool kills = strcmp(ctl->argv[0], "kill") == 0;
     uint64_t id = 0;
 
-    if (!kills && strcmp(argv[0], "ls") != 0) {
-        return ctl_usage(ctl, "expected ls or kill, not '%s'", argv[0]);
+    if (!kills && strcmp(ctl->argv[0], "ls") != 0) {
+        return ctl_usage(ctl, "expected ls or kill, not '%s'", ctl->argv[0]);
     }
-    if (argc != (kills ? 2 : 1)) {
+    if (ctl->argc != (kills ? 2 : 1)) {
         return ctl_usage(ctl, kills ? "kill needs a session id" : "too many arguments");
     }
-    if (kills && !parse_id(argv[1], &id)) {
-        return ctl_usage(ctl, "'%s' is not a session id", argv[1]);
+    if (kills && !parse_id(ctl->argv[1], &id)) {
+        return ctl_usage(ctl, "'%s' is not a session id", ctl->argv[1]);
     }
     if (!ctl_connect(ctl, /* session */ false)) {
         return CTL_FAILED;
     }
-    return kills ? kill_session(ctl, argv[1], id) : list_sessions(ctl);
+    return kills ? ctl_end(ctl, ctl->argv[1], ctl_ask(ctl, REQUEST_SESSION_KILL(id), NULL))
+                 : list_sessions(ctl);
 }
 
 const struct command command_session = {

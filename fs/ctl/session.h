@@ -6,9 +6,9 @@
 
 #include "fs/ctl/ctl.h"
 
-/* Reads a page of sessions with ids above `after`, for ctl_free. The last page has `end`. ERR_MALFORMED: the page makes
- * no progress. */
-enum err session_page(struct ctl *ctl, uint64_t after, Wire__Answer **out);
+/* Reads a page of sessions with ids above `after` into `pages`. The last page has `end`. ERR_MALFORMED: the page
+ * makes no progress. */
+enum err session_page(struct ctl *ctl, uint64_t after, struct answers *pages, Wire__Answer **out);
 
-/* Prints "web1 quorumfs 192.0.2.1:4711", or the parts that are known. */
+/* Prints "web1 quorumfs 192.0.2.1:4711", or the parts that are known, and ends the line. */
 void session_print_client(const Wire__Session *session);

@@ -3,7 +3,6 @@
  * quorumctl set: replaces the data of a node atomically. Large data is staged in parts, invisible
  * to readers, and then replaces the old data in one step.
  */
-#include <stdio.h>
 
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
@@ -27,56 +26,44 @@ static enum err stage_data(struct ctl *ctl, const struct buffer *data, Wire__Wri
     return err;
 }
 
-/* `write` already has the address and the condition. */
-static enum err write_data(struct ctl *ctl, Wire__Request *write, const struct buffer *data,
-                           Wire__Answer **out)
+/* `request` already has the address and the condition of -v. */
+static enum err write_data(struct ctl *ctl, Wire__Request *request, const struct buffer *data)
 {
+    Wire__WriteOp *write = request->op->write;
+    Wire__Answer *answer = NULL;
     enum err err = ERR_OK;
 
     if (data->len > FILE_BYTES_MAX) {
-        err = stage_data(ctl, data, write->op->write);
+        err = stage_data(ctl, data, write);
     } else {
-        write->op->write->append = wire_bytes(data->data, data->len);
+        write->append = wire_bytes(data->data, data->len);
     }
-    return err == ERR_OK ? ctl_ask(ctl, write, out) : err;
+    if (err == ERR_OK) {
+        err = ctl_fetch(ctl, request, &answer);
+    }
+    if (err == ERR_OK && ctl->json) {
+        ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("zxid", answer->zxid),
+                              FIELD_IF(answer->attr != NULL, "stat", ctl_json_attr(answer->attr))));
+    }
+    return err;
 }
 
-static void print_json(const struct buffer *path, const Wire__Answer *answer)
-{
-    json_t *object = json_object();
-
-    ctl_json_bytes(object, "path", path->data, path->len);
-    ctl_json_number(object, "zxid", answer->zxid);
-    if (answer->attr != NULL) {
-        (void)json_object_set_new(object, "stat", ctl_json_attr(answer->attr));
-    }
-    ctl_json_print(object);
-}
-
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     struct buffer data = {0};
-    Wire__Answer *answer = NULL;
     enum ctl_exit code = CTL_FAILED;
     Wire__Request *request = REQUEST_WRITE(NULL, .truncate = true);
-    Wire__WriteOp *write = request->op->write;
-    (void)argc;
 
-    if (!ctl_version(ctl, &write->if_version, &write->version)) {
+    if (!ctl_version(ctl, &request->op->write->if_version, &request->op->write->version)) {
         return CTL_USAGE;
     }
-    enum err err = ctl_data(argv[1], FILE_BYTES_LIMIT, &data);
+    enum err err = ctl_data(ctl->argv[1], FILE_BYTES_LIMIT, &data);
     if (err != ERR_OK) {
-        code = ctl_fail(ctl, argv[0], err);
-    } else if (ctl_open(ctl, argv[0], /* session */ true)) {
-        write->at = AT_PATH(ctl->path.data, ctl->path.len);
-        err = write_data(ctl, request, &data, &answer);
-        if (err == ERR_OK && ctl->json) {
-            print_json(&ctl->path, answer);
-        }
-        code = ctl_end(ctl, argv[0], err);
+        code = ctl_fail(ctl, ctl->argv[0], err);
+    } else if (ctl_open(ctl, ctl->argv[0], /* session */ true)) {
+        request->op->write->at = AT_TARGET(ctl);
+        code = ctl_end(ctl, ctl->argv[0], write_data(ctl, request, &data));
     }
-    ctl_free(answer);
     buffer_done(&data);
     return code;
 }

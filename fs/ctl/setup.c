@@ -352,10 +352,10 @@ static bool set_up(struct setup *setup)
            (!is_first || setup->count == 1 || setup_give_key(setup)) && start_replica();
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     struct setup setup = {.ctl = ctl};
-    enum ctl_exit code = take_hosts(&setup, argc, argv);
+    enum ctl_exit code = take_hosts(&setup, ctl->argc, ctl->argv);
 
     if (code == CTL_OK && !set_up(&setup)) {
         code = ctl_failed(ctl);

@@ -5,10 +5,8 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <libgen.h>
-#include <limits.h>
-#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -24,10 +22,6 @@
 /* one ctl_pause each; together longer than a replica takes to forget a killed client */
 #define BUSY_TRIES 30u
 
-enum {
-    WITH_KEYS = 'k'
-};
-
 static enum ctl_exit complain(const char *what, const char *path, const char *why)
 {
     (void)fprintf(stderr, "quorumctl: snapshot: cannot %s '%s': %s\n", what, path, why);
@@ -39,7 +33,7 @@ static enum ctl_exit complain(const char *what, const char *path, const char *wh
 static void show_progress(uint64_t bytes)
 {
     if (isatty(STDERR_FILENO)) {
-        (void)fprintf(stderr, "\r%llu KiB", (unsigned long long)(bytes / KIB));
+        (void)fprintf(stderr, "\r%" PRIu64 " KiB", bytes / KIB);
     }
 }
 
@@ -50,14 +44,7 @@ static bool copy(struct ctl *ctl, int from, int to)
     ssize_t len = 0;
 
     while ((len = read(from, bytes, sizeof bytes)) > 0) {
-        for (ssize_t done = 0; done < len;) {
-            ssize_t written = write(to, bytes + done, (size_t)(len - done));
-            if (written < 0) {
-                return false;
-            }
-            done += written;
-        }
-        if (disk_flow(to) != 0) {
+        if (disk_write_all(to, bytes, (size_t)len) != 0 || disk_flow(to) != 0) {
             return false;
         }
         (void)uv_run(&ctl->loop, UV_RUN_NOWAIT);
@@ -112,34 +99,29 @@ static bool rename_durably(int file, const char *name, const char *path)
  * save, because other hosts may save to the same path on a shared disk. */
 static enum ctl_exit take_to_file(struct ctl *ctl, uint64_t id, int from, const char *path)
 {
-    struct buffer partial = {0};
+    char *name = NULL;
     enum ctl_exit code = CTL_OK;
-    int to = -1;
+    int to = from;
 
-    if (buffer_printf(&partial, "%s.%016" PRIx64 ".partial", path, id) != ERR_OK) {
+    if (asprintf(&name, "%s.%016" PRIx64 ".partial", path, id) < 0) {
         return complain("write", path, err_text(ERR_MEMORY));
     }
-    const char *name = (const char *)partial.data;
-    if (take_name(from, name)) {
-        if (!rename_durably(from, name, path)) {
-            code = complain("write", path, strerror(errno));
-            (void)unlink(name);
-        }
-        goto out;
+    bool is_linked = take_name(from, name);
+    if (!is_linked) {
+        ctl_catch_signals(ctl); /* Nobody else would remove the partial file. */
+        to = open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     }
-    ctl_catch_signals(ctl); /* Nobody else would remove the partial file. */
-    to = open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (to < 0) {
         code = complain("write", name, strerror(errno));
-        goto out;
-    }
-    if (!copy(ctl, from, to) || fsync(to) != 0 || !rename_durably(to, name, path)) {
+    } else if ((!is_linked && (!copy(ctl, from, to) || fsync(to) != 0)) ||
+               !rename_durably(to, name, path)) {
         code = complain("write", path, strerror(errno));
         (void)unlink(name);
     }
-    (void)close(to);
-out:
-    buffer_done(&partial);
+    if (!is_linked && to >= 0) {
+        (void)close(to);
+    }
+    free(name);
     return code;
 }
 
@@ -176,11 +158,10 @@ static enum ctl_exit take(struct ctl *ctl, uint64_t id, const Wire__Saved *saved
 {
     char source[PATH_BYTES_MAX];
     enum ctl_exit code = CTL_OK;
-    int from = -1;
 
     (void)snprintf(source, sizeof source, "%.*s", (int)saved->path.len,
                    (const char *)saved->path.data);
-    from = open(source, O_RDONLY | O_CLOEXEC);
+    int from = open(source, O_RDONLY | O_CLOEXEC);
     if (from < 0 || !has_saved_size(from, saved)) {
         (void)complain("read", source,
                        from < 0 ? strerror(errno) : "the file belongs to another replica");
@@ -203,52 +184,48 @@ static enum ctl_exit take(struct ctl *ctl, uint64_t id, const Wire__Saved *saved
     return code;
 }
 
-/* True if the save should start again: another client is saving, the replica has restarted, or this client was silent
- * for so long that another took over. */
-static bool begins_again(enum err err, bool *begin, unsigned *tries)
+/* Starts the save and polls until its file is ready. *out is the last answer, for ctl_free. */
+static enum err await_file(struct ctl *ctl, uint64_t id, Wire__Answer **out)
 {
-    if (err == ERR_NO_NODE && !*begin) {
-        *begin = true;
-        return true;
+    bool begin = true;
+
+    for (unsigned tries = 0;; ctl_pause(ctl)) {
+        ctl_free(*out);
+        enum err err =
+            ctl_ask(ctl, REQUEST_SAVE(id, .begin = begin, .with_keys = ctl->given['k']), out);
+        if (err == ERR_NO_NODE && !begin) {
+            /* The replica has restarted, or this client was silent for so long that another took over. */
+            begin = true;
+            continue;
+        }
+        if (err == ERR_BUSY && begin && tries++ < BUSY_TRIES) {
+            continue; /* Another client is saving. */
+        }
+        if (err != ERR_OK) {
+            return err;
+        }
+        const Wire__Saved *saved = (*out)->saved;
+        show_progress(saved != NULL ? saved->bytes : 0);
+        if (saved == NULL || saved->ready) {
+            return saved != NULL ? ERR_OK : ERR_UNSUPPORTED;
+        }
+        begin = false;
     }
-    return err == ERR_BUSY && *begin && (*tries)++ < BUSY_TRIES;
 }
 
 static enum ctl_exit save(struct ctl *ctl, const char *path)
 {
     Wire__Answer *answer = NULL;
-    enum ctl_exit code = CTL_OK;
     uint64_t id = 0;
-    bool begin = true;
-    unsigned tries = 0;
-    enum err err = getrandom(&id, sizeof id, 0) == (ssize_t)sizeof id ? ERR_OK : ERR_IO;
+    enum err err =
+        getrandom(&id, sizeof id, 0) == (ssize_t)sizeof id ? await_file(ctl, id, &answer) : ERR_IO;
+    enum ctl_exit code =
+        err == ERR_OK ? take(ctl, id, answer->saved, path) : ctl_fail(ctl, NULL, err);
 
-    while (err == ERR_OK) {
-        err = ctl_ask(ctl, REQUEST_SAVE(id, .begin = begin, .with_keys = ctl->given[WITH_KEYS]),
-                      &answer);
-        if (begins_again(err, &begin, &tries)) {
-            ctl_pause(ctl);
-            err = ERR_OK;
-            continue;
-        }
-        if (err != ERR_OK || (answer->saved != NULL && answer->saved->ready)) {
-            break;
-        }
-        err = answer->saved != NULL ? ERR_OK : ERR_UNSUPPORTED;
-        show_progress(answer->saved != NULL ? answer->saved->bytes : 0);
-        ctl_free(answer);
-        answer = NULL;
-        begin = false;
-        ctl_pause(ctl);
-    }
-    if (err != ERR_OK) {
-        ctl_free(answer);
-        return ctl_fail(ctl, NULL, err);
-    }
-    show_progress(answer->saved->bytes);
-    code = take(ctl, id, answer->saved, path);
     ctl_free(answer);
-    (void)ctl_ask(ctl, REQUEST_SAVE(id, .taken = true), NULL);
+    if (err == ERR_OK) {
+        (void)ctl_ask(ctl, REQUEST_SAVE(id, .taken = true), NULL);
+    }
     return code;
 }
 
@@ -281,16 +258,15 @@ static enum ctl_exit show(const char *path)
     return is_good ? CTL_OK : complain("read", path, "the file is damaged or is not a snapshot");
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    (void)argc;
-    if (strcmp(argv[0], "show") == 0) {
-        return show(argv[1]);
+    if (strcmp(ctl->argv[0], "show") == 0) {
+        return show(ctl->argv[1]);
     }
-    if (strcmp(argv[0], "save") != 0) {
-        return ctl_usage(ctl, "expected save or show, not '%s'", argv[0]);
+    if (strcmp(ctl->argv[0], "save") != 0) {
+        return ctl_usage(ctl, "expected save or show, not '%s'", ctl->argv[0]);
     }
-    return ctl_connect(ctl, /* session */ false) ? save(ctl, argv[1]) : CTL_FAILED;
+    return ctl_connect(ctl, /* session */ false) ? save(ctl, ctl->argv[1]) : CTL_FAILED;
 }
 
 const struct command command_snapshot = {
@@ -306,7 +282,7 @@ const struct command command_snapshot = {
             "starts a new ensemble from a snapshot.\n"
             "\n"
             "  -k, --with-keys        also save the keys of hosts, which are secret\n",
-    .options = {{WITH_KEYS, "with-keys", false}},
+    .options = {{'k', "with-keys", false}},
     .arguments_min = 2,
     .arguments_max = 2,
     .run = run,

@@ -2,119 +2,78 @@
  *
  * quorumctl stat: shows everything about a node except its data.
  */
-#include <stdio.h>
-
 #include "common/word.h"
 #include "fs/ctl/moment.h"
 #include "fs/ctl/node.h"
 
-struct row {
-    const char *key;
-    uint64_t value;
-};
-
-static void print_rows(const struct row *rows, size_t count)
+static void print_text(const struct ctl *ctl, const Wire__Answer *answer)
 {
-    for (size_t i = 0; i < count; i++) {
-        (void)printf("%-14s %llu\n", rows[i].key, (unsigned long long)rows[i].value);
-    }
-}
-
-/* Prints the lifetime of the node and of nodes created in it. */
-static void print_life(const Wire__Attr *attr)
-{
+    const Wire__Attr *attr = answer->attr;
+    bool is_link = attr->kind == WIRE__KIND__KIND_SYMLINK;
     bool may_have_children =
         attr->kind == WIRE__KIND__KIND_DIR || attr->kind == WIRE__KIND__KIND_PLAIN;
 
-    if (attr->owner != 0) {
-        (void)printf("%-14s %llu\n", "session", (unsigned long long)attr->owner);
-    }
-    if (attr->container) {
-        (void)printf("%-14s %s\n", "container", "yes");
-    }
-    if (attr->ttl_ms != 0) {
-        (void)printf("%-14s %llu ms\n", "time to live", (unsigned long long)attr->ttl_ms);
-    }
-    if (may_have_children || attr->lifetime != WIRE__LIFETIME__LIFETIME_PERSISTENT) {
-        (void)printf("%-14s %s\n", may_have_children ? "lifetime below" : "lifetime",
-                     word_of_lifetime(attr->lifetime));
-    }
-}
-
-static void print_text(const struct buffer *path, const Wire__Answer *answer)
-{
-    const Wire__Attr *attr = answer->attr;
-    const struct row numbers[] = {
-        {"version", attr->version}, {"cversion", attr->cversion}, {"aversion", attr->aversion},
-        {"czxid", attr->czxid},     {"mzxid", attr->mzxid},       {"pzxid", attr->pzxid},
-        {"azxid", attr->azxid},     {"children", attr->children}, {"subdirs", attr->subdirs},
-        {"ino", attr->ino},
-    };
-    const struct {
-        const char *key;
-        int64_t value;
-    } times[] = {{"born", attr->birth_ns},
-                 {"data changed", attr->mtime_ns},
-                 {"names changed", attr->children_mtime_ns},
-                 {"node changed", attr->ctime_ns},
-                 {"read", attr->atime_ns}};
-    char text[40];
-
-    (void)printf("%-14s ", "path");
-    ctl_print_name(path->data, path->len);
-    if (attr->kind == WIRE__KIND__KIND_SYMLINK) {
-        (void)printf(" -> ");
-        ctl_print_name(answer->data.data, answer->data.len);
-    }
-    (void)printf("\n%-14s %s\n", "kind", word_of_kind(attr->kind));
-    ctl_mode_text(attr, text);
-    (void)printf("%-14s %04o (%s)\n", "mode", attr->mode, text);
-    (void)printf("%-14s %u:%u\n", "owner", attr->uid, attr->gid);
-    (void)printf("%-14s %llu\n", "bytes", (unsigned long long)attr->data_bytes);
-    print_rows(numbers, sizeof numbers / sizeof numbers[0]);
+    ctl_row("path", "%s%s%s", ESCAPED(ctl->path), is_link ? " -> " : "",
+            is_link ? ESCAPED(answer->data) : "");
+    ctl_row("kind", "%s", word_of_kind(attr->kind));
+    ctl_row("mode", "%04o (%s)", attr->mode, ctl_mode_text(attr).text);
+    ctl_row("owner", "%u:%u", attr->uid, attr->gid);
+    ctl_row_number("bytes", attr->data_bytes);
+    ctl_row_number("version", attr->version);
+    ctl_row_number("cversion", attr->cversion);
+    ctl_row_number("aversion", attr->aversion);
+    ctl_row_number("czxid", attr->czxid);
+    ctl_row_number("mzxid", attr->mzxid);
+    ctl_row_number("pzxid", attr->pzxid);
+    ctl_row_number("azxid", attr->azxid);
+    ctl_row_number("children", attr->children);
+    ctl_row_number("subdirs", attr->subdirs);
+    ctl_row_number("ino", attr->ino);
     if (attr->links > 1) {
-        (void)printf("%-14s %llu\n", "links", (unsigned long long)attr->links);
+        ctl_row_number("links", attr->links);
     }
     if (attr->has_xattrs) {
-        (void)printf("%-14s %s\n", "attributes", "yes");
+        ctl_row("attributes", "yes");
     }
-    print_life(attr);
-    for (size_t i = 0; i < sizeof times / sizeof times[0]; i++) {
-        ctl_time_text(times[i].value, text);
-        (void)printf("%-14s %s\n", times[i].key, text);
+    if (attr->owner != 0) {
+        ctl_row_number("session", attr->owner);
     }
+    if (attr->container) {
+        ctl_row("container", "yes");
+    }
+    if (attr->ttl_ms != 0) {
+        ctl_row("time to live", "%" PRIu64 " ms", attr->ttl_ms);
+    }
+    if (may_have_children || attr->lifetime != WIRE__LIFETIME__LIFETIME_PERSISTENT) {
+        ctl_row(may_have_children ? "lifetime below" : "lifetime", "%s",
+                word_of_lifetime(attr->lifetime));
+    }
+    ctl_row("born", "%s", ctl_time_text(attr->birth_ns).text);
+    ctl_row("data changed", "%s", ctl_time_text(attr->mtime_ns).text);
+    ctl_row("names changed", "%s", ctl_time_text(attr->children_mtime_ns).text);
+    ctl_row("node changed", "%s", ctl_time_text(attr->ctime_ns).text);
+    ctl_row("read", "%s", ctl_time_text(attr->atime_ns).text);
 }
 
-static void print_json(const struct buffer *path, const Wire__Answer *answer)
-{
-    json_t *object = ctl_json_attr(answer->attr);
-
-    ctl_json_bytes(object, "path", path->data, path->len);
-    if (answer->attr->kind == WIRE__KIND__KIND_SYMLINK) {
-        ctl_json_bytes(object, "target", answer->data.data, answer->data.len);
-    }
-    ctl_json_print(object);
-}
-
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     Wire__Answer *answer = NULL;
-    (void)argc;
-
     uint64_t zxid = 0;
-    enum ctl_exit code = moment_open(ctl, argv[0], &zxid);
+    enum ctl_exit code = moment_open(ctl, ctl->argv[0], &zxid);
+
     if (code != CTL_OK) {
         return code;
     }
-    Wire__Address *at = AT_PAST(ctl->path.data, ctl->path.len, zxid);
-    enum err err = node_lookup_at(ctl, at, &answer);
+    enum err err = node_lookup(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &answer);
     if (err == ERR_OK && ctl->json) {
-        print_json(&ctl->path, answer);
+        bool is_link = answer->attr->kind == WIRE__KIND__KIND_SYMLINK;
+        ctl_json_print(OBJECT_ADD(ctl_json_attr(answer->attr), FIELD("path", ctl->path),
+                                  FIELD_IF(is_link, "target", answer->data)));
     } else if (err == ERR_OK) {
-        print_text(&ctl->path, answer);
+        print_text(ctl, answer);
     }
     ctl_free(answer);
-    return moment_end(ctl, argv[0], zxid, err);
+    return moment_end(ctl, ctl->argv[0], zxid, err);
 }
 
 const struct command command_stat = {

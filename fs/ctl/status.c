@@ -1,93 +1,171 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl status: shows the state that the answering replica reports.
+ * quorumctl status: shows the state that the answering replica reports. The replica evaluates the health of the
+ * ensemble. Each `health` here is NULL if the replica is too old to do that.
  */
-#include <stdio.h>
+#include <string.h>
 
+#include "common/text.h"
 #include "fs/ctl/ctl.h"
-#include "fs/ctl/health.h"
 
-struct number {
-    const char *key;
-    uint64_t value;
-};
+#define ROW "%-6s %-8s %-5s %9s %8s %7s  %-*s  %s\n"
+
+static struct ctl_text ensemble_text(const Wire__Status *status)
+{
+    struct ctl_text out = {""};
+
+    for (size_t i = 0; i < status->ensemble.len && i < 16; i++) {
+        (void)snprintf(&out.text[2 * i], 3, "%02x", status->ensemble.data[i]);
+    }
+    return out;
+}
+
+/* ---- text ---- */
+
+static void print_summary(const Wire__Health *health)
+{
+    if (health == NULL) {
+        ctl_row("health", "not reported: this replica runs an older release");
+    } else {
+        ctl_row("health", "%s",
+                health->summary.len != 0 ? ESCAPED(health->summary) : ESCAPED(health->state));
+    }
+}
+
+static void print_member(const Wire__MemberHealth *member, int version_width)
+{
+    bool reports = member->version.len != 0;
+    char id[24];
+    char role[16];
+    char version[64];
+    char clock[40] = "-";
+    char lag[24] = "-";
+
+    (void)snprintf(id, sizeof id, "%" PRIu64, member->id);
+    text_plain(role, sizeof role, member->role.data, member->role.len);
+    text_plain(version, sizeof version, member->version.data, member->version.len);
+    if (!reports) {
+        (void)snprintf(version, sizeof version, "%s", member->unreachable ? "-" : "not reported");
+    }
+    if (member->clock_known) {
+        int64_t ms = member->clock_ahead_ms;
+        (void)snprintf(clock, sizeof clock, "%c%s", ms < 0 ? '-' : '+',
+                       text_of_ms(ms < 0 ? -(uint64_t)ms : (uint64_t)ms).text);
+    }
+    if (member->lag_known) {
+        (void)snprintf(lag, sizeof lag, "%" PRIu64, member->lag_entries);
+    }
+    (void)printf(ROW, id, role, member->unreachable ? "down" : "up",
+                 reports ? text_of_bytes(member->disk_free_bytes).text : "-", clock, lag,
+                 version_width, version, ESCAPED(member->address));
+}
+
+/* Prints an empty line and a table of the members, if the report lists any. */
+static void print_members(const Wire__Health *health)
+{
+    size_t width = strlen("not reported");
+
+    if (health == NULL || health->n_members == 0) {
+        return;
+    }
+    for (size_t i = 0; i < health->n_members; i++) {
+        size_t len = health->members[i]->version.len;
+        width = len > width && len < 64 ? len : width;
+    }
+    (void)printf("\n" ROW, "MEMBER", "ROLE", "STATE", "DISK FREE", "CLOCK", "LAG", (int)width,
+                 "VERSION", "ADDRESS");
+    for (size_t i = 0; i < health->n_members; i++) {
+        print_member(health->members[i], (int)width);
+    }
+}
 
 static void print_text(const Wire__Status *status)
 {
-    const struct number numbers[] = {
-        {"term", status->term},
-        {"commit index", status->commit_index},
-        {"applied index", status->applied_index},
-        {"durable index", status->durable_index},
-        {"sessions", status->sessions},
-        {"connections", status->connections},
-        {"nodes", status->nodes},
-        {"data bytes", status->data_bytes},
-        {"promises", status->promises},
-    };
-
-    health_print_summary(status->health);
-    (void)printf("%-14s %llu\n", "replica", (unsigned long long)status->replica);
-    (void)printf("%-14s ", "role");
-    ctl_print_name(status->role.data, status->role.len);
+    print_summary(status->health);
+    ctl_row_number("replica", status->replica);
+    ctl_row("role", "%s", ESCAPED(status->role));
     if (status->leader != 0) {
-        (void)printf("\n%-14s %llu\n", "leader", (unsigned long long)status->leader);
+        ctl_row_number("leader", status->leader);
     } else {
-        (void)printf("\n%-14s none known\n", "leader");
+        ctl_row("leader", "none known");
     }
     if (status->refusal.len != 0) {
-        (void)printf("%-14s none: ", "changes");
-        ctl_print_name(status->refusal.data, status->refusal.len);
-        (void)putchar('\n');
+        ctl_row("changes", "none: %s", ESCAPED(status->refusal));
     }
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
-        (void)printf("%-14s %llu\n", numbers[i].key, (unsigned long long)numbers[i].value);
-    }
-    (void)printf("%-14s %llu.%03u s\n", "uptime", (unsigned long long)(status->uptime_ms / 1000),
-                 (unsigned)(status->uptime_ms % 1000));
-    (void)printf("%-14s %u (this replica knows %u)\n", "feature level", status->feature_level,
-                 status->feature_level_known);
-    (void)printf("%-14s ", "ensemble");
-    for (size_t i = 0; i < status->ensemble.len; i++) {
-        (void)printf("%02x", status->ensemble.data[i]);
-    }
-    (void)putchar('\n');
-    health_print_members(status->health);
+    ctl_row_number("term", status->term);
+    ctl_row_number("commit index", status->commit_index);
+    ctl_row_number("applied index", status->applied_index);
+    ctl_row_number("durable index", status->durable_index);
+    ctl_row_number("sessions", status->sessions);
+    ctl_row_number("connections", status->connections);
+    ctl_row_number("nodes", status->nodes);
+    ctl_row_number("data bytes", status->data_bytes);
+    ctl_row_number("promises", status->promises);
+    ctl_row("uptime", "%" PRIu64 ".%03" PRIu64 " s", status->uptime_ms / 1000,
+            status->uptime_ms % 1000);
+    ctl_row("feature level", "%u (this replica knows %u)", status->feature_level,
+            status->feature_level_known);
+    ctl_row("ensemble", "%s", ensemble_text(status).text);
+    print_members(status->health);
 }
 
-static void print_json(const Wire__Status *status)
+/* ---- JSON ---- */
+
+static json_t *member_json(const Wire__MemberHealth *member)
 {
-    json_t *object = json_object();
-    char ensemble[2 * 16 + 1] = "";
-    const struct number numbers[] = {
-        {"replica", status->replica},
-        {"leader", status->leader},
-        {"term", status->term},
-        {"commit_index", status->commit_index},
-        {"applied_index", status->applied_index},
-        {"durable_index", status->durable_index},
-        {"sessions", status->sessions},
-        {"connections", status->connections},
-        {"nodes", status->nodes},
-        {"data_bytes", status->data_bytes},
-        {"promises", status->promises},
-        {"uptime_ms", status->uptime_ms},
-        {"feature_level", status->feature_level},
-        {"feature_level_known", status->feature_level_known},
-    };
+    bool reports = member->version.len != 0;
 
-    ctl_json_bytes(object, "role", status->role.data, status->role.len);
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
-        ctl_json_number(object, numbers[i].key, numbers[i].value);
-    }
-    ctl_json_bytes(object, "refusal", status->refusal.data, status->refusal.len);
-    for (size_t i = 0; i < status->ensemble.len && i < 16; i++) {
-        (void)snprintf(&ensemble[2 * i], 3, "%02x", status->ensemble.data[i]);
-    }
-    (void)json_object_set_new(object, "ensemble", json_string(ensemble));
-    health_put_json(object, status->health);
-    ctl_json_print(object);
+    return OBJECT(FIELD("id", member->id), FIELD("address", member->address),
+                  FIELD("role", member->role), FLAG("is_up", !member->unreachable),
+                  FIELD_OR_NULL(member->unreachable, "unreachable_since_s",
+                                (int64_t)member->unreachable_since_s),
+                  FIELD_OR_NULL(reports, "version", member->version),
+                  FIELD_OR_NULL(reports, "disk_bytes", (int64_t)member->disk_bytes),
+                  FIELD_OR_NULL(reports, "disk_free_bytes", (int64_t)member->disk_free_bytes),
+                  FIELD_OR_NULL(member->clock_known, "clock_ahead_ms", member->clock_ahead_ms),
+                  FIELD_OR_NULL(member->lag_known, "lag", (int64_t)member->lag_entries));
 }
+
+static json_t *verdict_json(const Wire__Health *health)
+{
+    json_t *reasons = json_array();
+
+    for (size_t i = 0; i < health->n_reasons; i++) {
+        const Wire__HealthReason *reason = health->reasons[i];
+        (void)json_array_append_new(reasons, OBJECT(FIELD("kind", reason->kind),
+                                                    FIELD("member", reason->member),
+                                                    FIELD("text", reason->text)));
+    }
+    return OBJECT(FIELD("state", health->state), FIELD("summary", health->summary),
+                  FIELD("spare_voters", (int64_t)health->spare_voters), FIELD("reasons", reasons));
+}
+
+static json_t *add_health(json_t *object, const Wire__Health *health)
+{
+    json_t *members = json_array();
+
+    for (size_t i = 0; health != NULL && i < health->n_members; i++) {
+        (void)json_array_append_new(members, member_json(health->members[i]));
+    }
+    return OBJECT_ADD(object, FIELD_OR_NULL(health != NULL, "health", verdict_json(health)),
+                      FIELD("members", members));
+}
+
+static json_t *status_json(const Wire__Status *status)
+{
+    return OBJECT(
+        FIELD("role", status->role), FIELD("replica", status->replica),
+        FIELD("leader", status->leader), FIELD("term", status->term),
+        FIELD("commit_index", status->commit_index), FIELD("applied_index", status->applied_index),
+        FIELD("durable_index", status->durable_index), FIELD("sessions", status->sessions),
+        FIELD("connections", status->connections), FIELD("nodes", status->nodes),
+        FIELD("data_bytes", status->data_bytes), FIELD("promises", status->promises),
+        FIELD("uptime_ms", status->uptime_ms), FIELD("feature_level", status->feature_level),
+        FIELD("feature_level_known", status->feature_level_known),
+        FIELD("refusal", status->refusal), field_string("ensemble", ensemble_text(status).text));
+}
+
+/* ---- the command ---- */
 
 static void keep_health(void *arg, const Wire__Health *health)
 {
@@ -99,56 +177,41 @@ static void keep_health(void *arg, const Wire__Health *health)
                    out_answer);
 }
 
-/* No replica is serving, but one has reported why. */
+/* Reports that no replica is serving, with the reason that one of them has given. */
 static enum ctl_exit fail_with_health(const struct ctl *ctl, enum err err,
                                       const Wire__Health *health)
 {
-    json_t *object = ctl->json ? json_object() : NULL;
-
-    if (ctl->json) {
-        health_put_json(object, health);
-    } else {
-        health_print_summary(health);
-        health_print_members(health);
+    if (!ctl->json) {
+        print_summary(health);
+        print_members(health);
     }
-    return ctl_fail_with(ctl, NULL, err, object);
+    return ctl_fail_with(ctl, NULL, err, ctl->json ? add_health(json_object(), health) : NULL);
 }
 
-static enum ctl_exit show(const struct ctl *ctl, const Wire__Status *status)
+static enum ctl_exit run(struct ctl *ctl)
 {
+    const struct client_options options = {.health = keep_health, .arg = &ctl->waiting};
+    Wire__Answer *answer = NULL;
+
+    if (!ctl_connect_as(ctl, &options)) {
+        return CTL_FAILED;
+    }
+    enum err err = ctl_fetch(ctl, REQUEST_STATUS(), &answer);
+    if (err != ERR_OK) {
+        return ctl->waiting != NULL ? fail_with_health(ctl, err, ctl->waiting->status->health)
+                                    : ctl_fail(ctl, NULL, err);
+    }
+    const Wire__Status *status = answer->status;
     if (status == NULL) {
         return ctl_fail(ctl, NULL, ERR_MALFORMED);
     }
     if (ctl->json) {
-        print_json(status);
+        ctl_json_print(add_health(status_json(status), status->health));
     } else {
         print_text(status);
     }
     /* Older replicas send no refusal, so check the leader too. */
     return status->refusal.len == 0 && status->leader != 0 ? CTL_OK : CTL_FAILED;
-}
-
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
-{
-    Wire__Answer *answer = NULL;
-    enum ctl_exit code = CTL_FAILED;
-    (void)argc;
-    (void)argv;
-
-    if (!ctl_connect_as(ctl,
-                        &(struct client_options){.health = keep_health, .arg = &ctl->waiting})) {
-        return CTL_FAILED;
-    }
-    enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
-    if (err == ERR_OK) {
-        code = show(ctl, answer->status);
-    } else if (ctl->waiting != NULL) {
-        code = fail_with_health(ctl, err, ctl->waiting->status->health);
-    } else {
-        code = ctl_fail(ctl, NULL, err);
-    }
-    ctl_free(answer);
-    return code;
 }
 
 const struct command command_status = {

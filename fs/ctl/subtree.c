@@ -12,7 +12,6 @@
 
 #include "common/limits.h"
 #include "common/path.h"
-#include "fs/ctl/list.h"
 #include "fs/ctl/node.h"
 
 /* The address that the last subtree_join has built in subtree->path. */
@@ -41,20 +40,19 @@ static enum err add(struct subtree *subtree, char *path, const Wire__Attr *attr)
         subtree->nodes = nodes;
         subtree->capacity = capacity;
     }
-    struct subtree_node *node = &subtree->nodes[subtree->count++];
-    *node = (struct subtree_node){.path = path, .parent = SUBTREE_NONE, .attr = *attr};
-    node->attr.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&wire__attr__descriptor);
+    subtree->nodes[subtree->count++] =
+        (struct subtree_node){.path = path, .parent = SUBTREE_NONE, .attr = node_copy_attr(attr)};
     return ERR_OK;
 }
 
-static enum err add_child(struct subtree *subtree, const char *dir, const struct list_entry *entry)
+static enum err add_child(struct subtree *subtree, const char *dir, const Wire__Entry *entry)
 {
     char *path = NULL;
 
-    if (path_name_check(entry->name, entry->name_len, NAME_BYTES_MAX) != ERR_OK) {
+    if (path_name_check(entry->name.data, entry->name.len, NAME_BYTES_MAX) != ERR_OK) {
         return ERR_MALFORMED;
     }
-    if (asprintf(&path, "%s/%.*s", dir, (int)entry->name_len, (const char *)entry->name) < 0) {
+    if (asprintf(&path, "%s/%.*s", dir, (int)entry->name.len, (const char *)entry->name.data) < 0) {
         return ERR_MEMORY;
     }
     return add(subtree, path, entry->attr);
@@ -89,7 +87,7 @@ static bool has_children(const struct subtree_node *node)
 static enum err read_target(struct subtree *subtree, struct subtree_node *node)
 {
     Wire__Answer *answer = NULL;
-    enum err err = node_lookup_at(subtree->ctl, AT_JOINED(subtree), &answer);
+    enum err err = node_lookup(subtree->ctl, AT_JOINED(subtree), &answer);
 
     if (err != ERR_OK) {
         return err;
@@ -123,7 +121,7 @@ static enum err visit(struct subtree *subtree, size_t index)
         err = fits ? list_read(subtree->ctl, AT_JOINED(subtree), &list) : ERR_TOO_BIG;
     }
     for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
-        err = add_child(subtree, dir, &list.entries[i]);
+        err = add_child(subtree, dir, list.entries[i]);
     }
     list_done(&list);
     return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
@@ -158,17 +156,16 @@ static enum err arrange(struct subtree *subtree)
 
 enum err subtree_read(struct subtree *subtree)
 {
-    Wire__Answer *answer = NULL;
+    Wire__Attr attr;
     enum err err = subtree_join(subtree->top, "", &subtree->path);
 
     if (err == ERR_OK) {
-        err = node_lookup_at(subtree->ctl, AT_JOINED(subtree), &answer);
+        err = node_stat(subtree->ctl, AT_JOINED(subtree), &attr);
     }
     if (err != ERR_OK) {
         return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
     }
-    err = add(subtree, strdup(""), answer->attr);
-    ctl_free(answer);
+    err = add(subtree, strdup(""), &attr);
     for (size_t i = 0; err == ERR_OK && i < subtree->count; i++) {
         err = visit(subtree, i);
     }
@@ -238,7 +235,7 @@ enum err subtree_join(const char *top, const char *path, struct buffer *out)
 
 enum err subtree_data(struct subtree *subtree, const struct subtree_node *node, struct buffer *out)
 {
-    Wire__Answer *answer = NULL;
+    struct node_version version;
     enum err err = subtree_join(subtree->top, node->path, &subtree->path);
 
     buffer_clear(out);
@@ -248,9 +245,7 @@ enum err subtree_data(struct subtree *subtree, const struct subtree_node *node, 
     if (node->target != NULL) {
         return buffer_append(out, node->target, strlen(node->target));
     }
-    err = ctl_read_data_at(subtree->ctl, AT_JOINED(subtree), out, &answer);
-    ctl_free(answer);
-    return err;
+    return node_read(subtree->ctl, AT_JOINED(subtree), out, &version);
 }
 
 enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node,

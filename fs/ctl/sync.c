@@ -2,32 +2,22 @@
  *
  * quorumctl sync: a read barrier.
  */
-#include <stdio.h>
-
 #include "fs/ctl/ctl.h"
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
     Wire__Answer *answer = NULL;
-    (void)argc;
-    (void)argv;
 
     if (!ctl_connect(ctl, /* session */ false)) {
         return CTL_FAILED;
     }
-    enum err err = ctl_ask(ctl, REQUEST_SYNC(), &answer);
-    if (err != ERR_OK) {
-        return ctl_fail(ctl, NULL, err);
+    enum err err = ctl_fetch(ctl, REQUEST_SYNC(), &answer);
+    if (err == ERR_OK && ctl->json) {
+        ctl_json_print(OBJECT(FIELD("zxid", answer->zxid)));
+    } else if (err == ERR_OK) {
+        (void)printf("%" PRIu64 "\n", answer->zxid);
     }
-    if (ctl->json) {
-        json_t *object = json_object();
-        ctl_json_number(object, "zxid", answer->zxid);
-        ctl_json_print(object);
-    } else {
-        (void)printf("%llu\n", (unsigned long long)answer->zxid);
-    }
-    ctl_free(answer);
-    return CTL_OK;
+    return ctl_end(ctl, NULL, err);
 }
 
 const struct command command_sync = {

@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/parse.h"
 #include "fs/ctl/session.h"
 
 #define DELAY_S_DEFAULT 2u
@@ -24,133 +23,91 @@ struct load {
     double reads;
 };
 
-/* All sessions at one moment, ascending by id until they are sorted. */
+/* All sessions at one moment. */
 struct sample {
-    Wire__Answer **pages;
-    size_t page_count;
+    struct answers pages;
     struct load *loads;
     size_t count;
 };
 
-/* A session's counters at the previous poll. */
-struct past {
-    uint64_t id;
-    uint64_t changes;
-    uint64_t reads;
+enum order {
+    BY_TOTAL,
+    BY_CHANGES,
+    BY_READS,
+    BY_LOCKS,
+    BY_EPHEMERALS,
+    ORDERS
 };
 
-/* A sort order. */
-struct order {
-    char key; /* the key that selects this order in the terminal */
-    const char *name;
-    double (*value)(const struct load *load);
-};
+/* In a terminal, the first letter of a name selects the order. */
+static const char *const order_names[ORDERS] = {"total", "changes", "reads", "locks", "ephemerals"};
 
 struct top {
     struct ctl *ctl;
     uint64_t delay_s;
     uint64_t rounds; /* rounds to show; 0: no limit */
-    const struct order *order;
-    uint64_t past_ms;
-    struct past *past; /* ascending by id */
-    size_t past_count;
+    enum order order;
+    struct sample previous; /* ascending by id */
+    uint64_t previous_ms;
     bool is_terminal;
     struct termios terminal; /* original settings */
 };
 
 /* ---- orders ---- */
 
-static double by_load(const struct load *load)
+static double value_of(const struct load *load, enum order order)
 {
-    return load->changes + load->reads;
+    const double values[ORDERS] = {load->changes + load->reads, load->changes, load->reads,
+                                   (double)load->session->locks, (double)load->session->ephemerals};
+
+    return values[order];
 }
 
-static double by_changes(const struct load *load)
+/* Sorts the highest value first. */
+static int compare_values(const void *a, const void *b, void *arg)
 {
-    return load->changes;
+    const struct top *top = arg;
+    double left = value_of(a, top->order);
+    double right = value_of(b, top->order);
+
+    return (left < right) - (left > right);
 }
 
-static double by_reads(const struct load *load)
+static int compare_ids(const void *a, const void *b)
 {
-    return load->reads;
+    uint64_t left = ((const struct load *)a)->session->id;
+    uint64_t right = ((const struct load *)b)->session->id;
+
+    return (left > right) - (left < right);
 }
 
-static double by_locks(const struct load *load)
-{
-    return (double)load->session->locks;
-}
-
-static double by_ephemerals(const struct load *load)
-{
-    return (double)load->session->ephemerals;
-}
-
-static const struct order orders[] = {
-    {'t', "total", by_load},  {'c', "changes", by_changes},       {'r', "reads", by_reads},
-    {'l', "locks", by_locks}, {'e', "ephemerals", by_ephemerals},
-};
-#define ORDERS (sizeof orders / sizeof orders[0])
-
-static int compare(const void *a, const void *b, void *arg)
-{
-    const struct order *order = arg;
-    double left = order->value(a);
-    double right = order->value(b);
-
-    return left < right ? 1 : left > right ? -1 : 0;
-}
-
-/* ---- looking ---- */
+/* ---- samples ---- */
 
 static void sample_done(struct sample *sample)
 {
-    for (size_t i = 0; i < sample->page_count; i++) {
-        ctl_free(sample->pages[i]);
-    }
-    free(sample->pages);
+    answers_done(&sample->pages);
     free(sample->loads);
-    *sample = (struct sample){.count = 0};
-}
-
-/* Takes ownership of the page. */
-static enum err add_page(struct sample *sample, Wire__Answer *page)
-{
-    Wire__Answer **pages = realloc(sample->pages, (sample->page_count + 1) * sizeof *pages);
-
-    if (pages == NULL) {
-        ctl_free(page);
-        return ERR_MEMORY;
-    }
-    sample->pages = pages;
-    sample->pages[sample->page_count++] = page;
-    struct load *loads =
-        realloc(sample->loads, (sample->count + page->n_sessions + 1) * sizeof *loads);
-    if (loads == NULL) {
-        return ERR_MEMORY;
-    }
-    sample->loads = loads;
-    for (size_t i = 0; i < page->n_sessions; i++) {
-        sample->loads[sample->count++] = (struct load){.session = page->sessions[i]};
-    }
-    return ERR_OK;
 }
 
 static enum err take_sample(struct ctl *ctl, struct sample *sample)
 {
-    enum err err = ERR_OK;
-    bool end = false;
-
-    *sample = (struct sample){.count = 0};
-    while (err == ERR_OK && !end) {
-        Wire__Answer *page = NULL;
+    for (Wire__Answer *page = NULL; page == NULL || !page->end;) {
         uint64_t after = sample->count != 0 ? sample->loads[sample->count - 1].session->id : 0;
-        err = session_page(ctl, after, &page);
-        if (err == ERR_OK) {
-            end = page->end;
-            err = add_page(sample, page);
+        enum err err = session_page(ctl, after, &sample->pages, &page);
+        if (err != ERR_OK) {
+            return err;
+        }
+        struct load *loads =
+            reallocarray(sample->loads, sample->count + page->n_sessions + 1, sizeof *loads);
+        if (loads == NULL) {
+            return ERR_MEMORY;
+        }
+        sample->loads = loads;
+        for (size_t i = 0; i < page->n_sessions; i++) {
+            loads[sample->count++] = (struct load){.session = page->sessions[i]};
         }
     }
-    return err;
+    return ERR_OK;
 }
 
 /* A restarted replica counts from 0. */
@@ -159,37 +116,19 @@ static double rate(uint64_t now, uint64_t before, double seconds)
     return (double)(now >= before ? now - before : now) / seconds;
 }
 
-/* Computes the rates since the previous poll and saves the new counters. */
-static enum err set_rates(struct top *top, const struct sample *sample)
+/* Computes the rates since the previous sample. A new session counts from 0. */
+static void set_rates(const struct top *top, const struct sample *sample, uint64_t now_ms)
 {
-    uint64_t now_ms = clock_monotonic_ms();
-    double seconds = now_ms > top->past_ms ? (double)(now_ms - top->past_ms) / 1000 : 1;
-    struct past *past = calloc(sample->count + 1, sizeof *past);
-    size_t at = 0;
+    double seconds = now_ms > top->previous_ms ? (double)(now_ms - top->previous_ms) / 1000 : 1;
 
-    if (past == NULL) {
-        return ERR_MEMORY;
-    }
     for (size_t i = 0; i < sample->count; i++) {
         struct load *load = &sample->loads[i];
-        const Wire__Session *session = load->session;
-        const struct past *before = &(struct past){.id = 0}; /* a new session */
-        while (at < top->past_count && top->past[at].id < session->id) {
-            at++;
-        }
-        if (at < top->past_count && top->past[at].id == session->id) {
-            before = &top->past[at];
-        }
-        load->changes = rate(session->changes, before->changes, seconds);
-        load->reads = rate(session->reads, before->reads, seconds);
-        past[i] =
-            (struct past){.id = session->id, .changes = session->changes, .reads = session->reads};
+        const struct load *old =
+            bsearch(load, top->previous.loads, top->previous.count, sizeof *load, compare_ids);
+        load->changes =
+            rate(load->session->changes, old != NULL ? old->session->changes : 0, seconds);
+        load->reads = rate(load->session->reads, old != NULL ? old->session->reads : 0, seconds);
     }
-    free(top->past);
-    top->past = past;
-    top->past_count = sample->count;
-    top->past_ms = now_ms;
-    return ERR_OK;
 }
 
 /* ---- showing ---- */
@@ -200,16 +139,13 @@ static void print_json(const struct sample *sample)
 
     for (size_t i = 0; i < sample->count; i++) {
         const struct load *load = &sample->loads[i];
-        json_t *object = json_object();
-        ctl_json_number(object, "session", load->session->id);
-        ctl_json_bytes(object, "host", load->session->host.data, load->session->host.len);
-        ctl_json_bytes(object, "program", load->session->program.data, load->session->program.len);
-        (void)json_object_set_new(object, "is_here", json_boolean(load->session->is_here));
-        (void)json_object_set_new(object, "changes_per_second", json_real(load->changes));
-        (void)json_object_set_new(object, "reads_per_second", json_real(load->reads));
-        ctl_json_number(object, "locks", load->session->locks);
-        ctl_json_number(object, "ephemerals", load->session->ephemerals);
-        (void)json_array_append_new(list, object);
+        const Wire__Session *session = load->session;
+        (void)json_array_append_new(
+            list, OBJECT(FIELD("session", session->id), FIELD("host", session->host),
+                         FIELD("program", session->program), FLAG("is_here", session->is_here),
+                         FIELD("changes_per_second", load->changes),
+                         FIELD("reads_per_second", load->reads), FIELD("locks", session->locks),
+                         FIELD("ephemerals", session->ephemerals)));
     }
     ctl_json_print(list);
 }
@@ -237,9 +173,9 @@ static void print_text(const struct top *top, const struct sample *sample)
     }
     if (top->is_terminal) {
         (void)printf("\033[H\033[J%zu sessions, %.0f changes/s, %.0f reads/s. By %s; keys:",
-                     sample->count, changes, reads, top->order->name);
+                     sample->count, changes, reads, order_names[top->order]);
         for (size_t i = 0; i < ORDERS; i++) {
-            (void)printf(" %c=%s", orders[i].key, orders[i].name);
+            (void)printf(" %c=%s", order_names[i][0], order_names[i]);
         }
         (void)printf(" q=end\n");
     }
@@ -253,10 +189,9 @@ static void print_text(const struct top *top, const struct sample *sample)
         } else {
             (void)printf("%10s", "-"); /* only the session's own replica counts its reads */
         }
-        (void)printf(" %6llu %10llu  ", (unsigned long long)load->session->locks,
-                     (unsigned long long)load->session->ephemerals);
+        (void)printf(" %6" PRIu64 " %10" PRIu64 "  ", load->session->locks,
+                     load->session->ephemerals);
         session_print_client(load->session);
-        (void)putchar('\n');
     }
     (void)fflush(stdout);
 }
@@ -285,8 +220,8 @@ static bool take_key(struct top *top)
     }
     top->ctl->interrupted = top->ctl->interrupted || key == 'q';
     for (size_t i = 0; i < ORDERS; i++) {
-        if (orders[i].key == key) {
-            top->order = &orders[i];
+        if (order_names[i][0] == key) {
+            top->order = (enum order)i;
             return true;
         }
     }
@@ -307,58 +242,41 @@ static void wait_for_time(struct top *top)
 /* The first round only counts: rates are known from the second one on. */
 static enum err show_round(struct top *top, bool is_first)
 {
-    struct sample sample;
+    struct sample sample = {0};
     enum err err = take_sample(top->ctl, &sample);
+    uint64_t now_ms = clock_monotonic_ms();
 
-    if (err == ERR_OK) {
-        err = set_rates(top, &sample);
-    }
     if (err == ERR_OK && !is_first) {
-        qsort_r(sample.loads, sample.count, sizeof *sample.loads, compare,
-                (void *)(uintptr_t)top->order);
+        set_rates(top, &sample, now_ms);
+        qsort_r(sample.loads, sample.count, sizeof *sample.loads, compare_values, top);
         if (top->ctl->json) {
             print_json(&sample);
         } else {
             print_text(top, &sample);
         }
+        qsort(sample.loads, sample.count, sizeof *sample.loads, compare_ids);
     }
-    sample_done(&sample);
+    sample_done(&top->previous);
+    top->previous = sample;
+    top->previous_ms = now_ms;
     return err;
 }
 
-static enum ctl_exit take_options(struct top *top)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    const struct ctl *ctl = top->ctl;
+    struct top top = {.ctl = ctl, .delay_s = DELAY_S_DEFAULT};
 
-    if (ctl->given['d'] && parse_u64(ctl->value['d'], 1, DELAY_S_MAX, &top->delay_s) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of seconds from 1 to %u", ctl->value['d'],
-                         DELAY_S_MAX);
+    if (!ctl_number(ctl, 'd', 1, DELAY_S_MAX, &top.delay_s, "a number of seconds from 1 to %u",
+                    DELAY_S_MAX) ||
+        !ctl_number(ctl, 'n', 1, UINT32_MAX, &top.rounds, "a number of updates")) {
+        return CTL_USAGE;
     }
-    if (ctl->given['n'] && parse_u64(ctl->value['n'], 1, UINT32_MAX, &top->rounds) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of updates", ctl->value['n']);
-    }
-    for (size_t i = 0; ctl->given['s'] && i < ORDERS; i++) {
-        if (strcmp(orders[i].name, ctl->value['s']) == 0) {
-            top->order = &orders[i];
-            return CTL_OK;
+    while (ctl->given['s'] && strcmp(order_names[top.order], ctl->value['s']) != 0) {
+        if (++top.order == ORDERS) {
+            return ctl_usage(ctl,
+                             "cannot sort by '%s': use total, changes, reads, locks or ephemerals",
+                             ctl->value['s']);
         }
-    }
-    return ctl->given['s']
-               ? ctl_usage(ctl,
-                           "cannot sort by '%s': use total, changes, reads, locks or ephemerals",
-                           ctl->value['s'])
-               : CTL_OK;
-}
-
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
-{
-    struct top top = {.ctl = ctl, .delay_s = DELAY_S_DEFAULT, .order = &orders[0]};
-    enum ctl_exit code = take_options(&top);
-    (void)argc;
-    (void)argv;
-
-    if (code != CTL_OK) {
-        return code;
     }
     if (!ctl_connect(ctl, /* session */ false)) {
         return ctl_failed(ctl);
@@ -373,7 +291,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     if (top.is_terminal) {
         (void)tcsetattr(STDIN_FILENO, TCSANOW, &top.terminal);
     }
-    free(top.past);
+    sample_done(&top.previous);
     return ctl->interrupted ? CTL_OK : ctl_end(ctl, NULL, err);
 }
 

@@ -9,11 +9,11 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "common/parse.h"
 #include "common/word.h"
 #include "fs/client/watch_text.h"
 
@@ -34,32 +34,7 @@ enum {
 
 bool watching_is_over(const struct watching *watching)
 {
-    return watching->stopped || watching->err != ERR_OK;
-}
-
-static void on_timer(uv_timer_t *timer)
-{
-    (void)timer; /* The timer only wakes the loop. */
-}
-
-void watching_wait(struct watching *watching, uint64_t until_ms)
-{
-    uint64_t now_ms = uv_now(&watching->ctl->loop);
-
-    if (until_ms != UINT64_MAX) {
-        (void)uv_timer_start(&watching->timer, on_timer, until_ms > now_ms ? until_ms - now_ms : 0,
-                             /* repeat */ 0);
-    }
-    (void)uv_run(&watching->ctl->loop, UV_RUN_ONCE);
-    (void)uv_timer_stop(&watching->timer);
-}
-
-static void on_signal(uv_signal_t *handle, int number)
-{
-    struct watching *watching = handle->data;
-    (void)number;
-    watching->stopped = true;
-    watching->ctl->interrupted = true;
+    return watching->ctl->interrupted || watching->err != ERR_OK;
 }
 
 static void on_progress(void *arg, uint64_t zxid)
@@ -77,94 +52,51 @@ static void on_failed(void *arg, enum err err)
 
 /* ---- printing ---- */
 
-static void put_json(FILE *to, json_t *object)
+/* Appends an object as one line, and frees it. */
+static enum err append_json(struct buffer *lines, json_t *object)
 {
     char *text = json_dumps(object, JSON_COMPACT | JSON_PRESERVE_ORDER);
+    enum err err = text != NULL ? buffer_printf(lines, "%s\n", text) : ERR_MEMORY;
 
-    if (text != NULL) {
-        (void)fprintf(to, "%s\n", text);
-    }
     free(text);
     json_decref(object);
+    return err;
 }
 
-static void put_change_json(FILE *to, const Wire__Change *change)
+static json_t *change_json(const Wire__Change *change)
 {
-    json_t *object = json_object();
-
-    ctl_json_number(object, "zxid", change->zxid);
-    (void)json_object_set_new(object, "event", json_string(watch_text_event(change)));
-    ctl_json_bytes(object, "path", change->path.data, change->path.len);
-    if (change->to_path.len > 0) {
-        ctl_json_bytes(object, "to", change->to_path.data, change->to_path.len);
-    }
-    ctl_json_number(object, "version", change->version);
-    (void)json_object_set_new(object, "kind", json_string(word_of_kind(change->node_kind)));
-    if (change->truncated) {
-        (void)json_object_set_new(object, "truncated", json_true());
-    }
-    put_json(to, object);
-}
-
-static void put_change(FILE *to, const Wire__Change *change)
-{
-    struct buffer line = {0};
-
-    if (watch_text_change(change, "/", &line) == ERR_OK) {
-        (void)fwrite(line.data, 1, line.len, to);
-    }
-    buffer_done(&line);
-}
-
-/* Returns the stream that buffers the lines; NULL: out of memory. */
-static FILE *lines_begin(struct watching *watching)
-{
-    if (watching->lines == NULL) {
-        watching->lines = open_memstream(&watching->text, &watching->text_len);
-    }
-    if (watching->lines == NULL) {
-        watching->err = ERR_MEMORY;
-    }
-    return watching->lines;
+    return OBJECT(FIELD("zxid", change->zxid), FIELD("event", watch_text_event(change)),
+                  FIELD("path", change->path),
+                  FIELD_IF(change->to_path.len > 0, "to", change->to_path),
+                  FIELD("version", change->version), FIELD("kind", word_of_kind(change->node_kind)),
+                  FIELD_IF(change->truncated, "truncated", json_true()));
 }
 
 static void print_changes(void *arg, Wire__Change *const *changes, size_t count)
 {
     struct watching *watching = arg;
-    FILE *to = lines_begin(watching);
 
-    for (size_t i = 0; to != NULL && i < (watching->once ? 1 : count); i++) {
-        if (watching->ctl->json) {
-            put_change_json(to, changes[i]);
-        } else {
-            put_change(to, changes[i]);
-        }
+    for (size_t i = 0; watching->err == ERR_OK && i < (watching->once ? 1 : count); i++) {
+        watching->err = watching->ctl->json ? append_json(&watching->lines, change_json(changes[i]))
+                                            : watch_text_change(changes[i], "/", &watching->lines);
     }
 }
 
-static void print_gap(void *arg, uint64_t from, uint64_t to_zxid)
+static void print_gap(void *arg, uint64_t from, uint64_t to)
 {
     struct watching *watching = arg;
-    FILE *to = lines_begin(watching);
 
-    if (to != NULL && watching->ctl->json) {
-        json_t *object = json_object();
-        ctl_json_number(object, "zxid", to_zxid);
-        (void)json_object_set_new(object, "event", json_string("gap"));
-        ctl_json_number(object, "from", from);
-        ctl_json_number(object, "to", to_zxid);
-        put_json(to, object);
-    } else if (to != NULL) {
-        struct buffer line = {0};
-        if (watch_text_gap(from, to_zxid, &line) == ERR_OK) {
-            (void)fwrite(line.data, 1, line.len, to);
-        }
-        buffer_done(&line);
+    if (watching->err == ERR_OK && watching->ctl->json) {
+        watching->err =
+            append_json(&watching->lines, OBJECT(FIELD("zxid", to), FIELD("event", "gap"),
+                                                 FIELD("from", from), FIELD("to", to)));
+    } else if (watching->err == ERR_OK) {
+        watching->err = watch_text_gap(from, to, &watching->lines);
     }
 }
 
-/* Writes what can be written without waiting. False: the reader has gone, or another error. */
-static bool write_some(const char *text, size_t len, size_t *at)
+/* Writes as much as stdout takes without blocking, and advances *at. Returns false with errno. */
+static bool write_some(const struct buffer *lines, size_t *at)
 {
     struct pollfd out = {.fd = STDOUT_FILENO, .events = POLLOUT};
     int ready = poll(&out, 1, WRITE_POLL_MS);
@@ -172,8 +104,8 @@ static bool write_some(const char *text, size_t len, size_t *at)
     if (ready <= 0) {
         return ready == 0 || errno == EINTR;
     }
-    size_t part = len - *at < WRITE_BYTES ? len - *at : WRITE_BYTES;
-    ssize_t count = write(STDOUT_FILENO, text + *at, part);
+    size_t part = lines->len - *at < WRITE_BYTES ? lines->len - *at : WRITE_BYTES;
+    ssize_t count = write(STDOUT_FILENO, lines->data + *at, part);
     if (count < 0) {
         return errno == EINTR || errno == EAGAIN;
     }
@@ -184,25 +116,17 @@ static bool write_some(const char *text, size_t len, size_t *at)
 /* Writes the buffered lines, keeping the connection alive meanwhile. */
 static enum ctl_exit write_lines(struct watching *watching)
 {
-    enum ctl_exit code = CTL_OK;
-    size_t at = 0;
-
-    if (fclose(watching->lines) != 0) {
-        watching->err = ERR_MEMORY;
-    }
-    watching->lines = NULL;
-    while (code == CTL_OK && at < watching->text_len && !watching_is_over(watching)) {
-        if (!write_some(watching->text, watching->text_len, &at)) {
+    for (size_t at = 0; at < watching->lines.len && !watching_is_over(watching);) {
+        if (!write_some(&watching->lines, &at)) {
             if (errno != EPIPE) {
                 (void)fprintf(stderr, "quorumctl: standard output: %s\n", strerror(errno));
             }
-            code = CTL_FAILED;
+            return CTL_FAILED;
         }
         (void)uv_run(&watching->ctl->loop, UV_RUN_NOWAIT);
     }
-    free(watching->text);
-    watching->text = NULL;
-    return code;
+    buffer_clear(&watching->lines);
+    return CTL_OK;
 }
 
 static enum ctl_exit print_run(struct watching *watching)
@@ -210,9 +134,9 @@ static enum ctl_exit print_run(struct watching *watching)
     enum ctl_exit code = CTL_OK;
 
     while (code == CTL_OK && !watching_is_over(watching)) {
-        if (watching->lines == NULL) {
+        if (watching->lines.len == 0) {
             client_watch_more(watching->watch);
-            watching_wait(watching, UINT64_MAX);
+            ctl_wait(watching->ctl, UINT64_MAX);
             continue;
         }
         code = write_lines(watching);
@@ -225,27 +149,6 @@ static enum ctl_exit print_run(struct watching *watching)
 
 /* ---- the command ---- */
 
-/* Starts signals and timer. These calls fail only if memory runs out. */
-static void handles_open(struct watching *watching)
-{
-    static const int numbers[2] = {SIGTERM, SIGINT};
-
-    for (size_t i = 0; i < 2; i++) {
-        (void)uv_signal_init(&watching->ctl->loop, &watching->signal[i]);
-        watching->signal[i].data = watching;
-        (void)uv_signal_start(&watching->signal[i], on_signal, numbers[i]);
-    }
-    (void)uv_timer_init(&watching->ctl->loop, &watching->timer);
-}
-
-static void handles_close(struct watching *watching)
-{
-    uv_close((uv_handle_t *)&watching->signal[0], NULL);
-    uv_close((uv_handle_t *)&watching->signal[1], NULL);
-    uv_close((uv_handle_t *)&watching->timer, NULL);
-    (void)uv_run(&watching->ctl->loop, UV_RUN_NOWAIT);
-}
-
 /* Waits for a replica that says where the stream begins. */
 static void wait_for_start(struct watching *watching)
 {
@@ -256,7 +159,7 @@ static void wait_for_start(struct watching *watching)
             watching->err = ERR_TIMEOUT;
             return;
         }
-        watching_wait(watching, until_ms);
+        ctl_wait(watching->ctl, until_ms);
     }
 }
 
@@ -266,8 +169,8 @@ static enum ctl_exit watch_path(struct watching *watching, uint64_t since_zxid,
     struct ctl *ctl = watching->ctl;
     bool reloads = reload->exec != NULL;
     struct client_watch_options options = {
-        .path = (const char *)watching->path->data,
-        .path_len = watching->path->len,
+        .path = (const char *)ctl->path.data,
+        .path_len = ctl->path.len,
         .recursive = ctl->given['r'],
         .rollouts = reloads,
         .has_since = ctl->given['s'],
@@ -284,7 +187,8 @@ static enum ctl_exit watch_path(struct watching *watching, uint64_t since_zxid,
     if (watching->err != ERR_OK) {
         return ctl_fail(ctl, options.path, watching->err);
     }
-    handles_open(watching);
+    ctl_catch_signal(ctl, SIGTERM);
+    ctl_catch_signal(ctl, SIGINT);
     wait_for_start(watching);
     if (!watching_is_over(watching)) {
         code = reloads ? reload_run(watching, reload) : print_run(watching);
@@ -293,11 +197,7 @@ static enum ctl_exit watch_path(struct watching *watching, uint64_t since_zxid,
         code = ctl_fail(ctl, options.path, watching->err);
     }
     client_watch_end(watching->watch);
-    handles_close(watching);
-    if (watching->lines != NULL) {
-        (void)fclose(watching->lines);
-    }
-    free(watching->text);
+    buffer_done(&watching->lines);
     return code;
 }
 
@@ -336,13 +236,10 @@ static enum ctl_exit take_reload_options(const struct ctl *ctl, struct reload_op
                                    .debounce_ms = DEBOUNCE_MS_DEFAULT,
                                    .copies = ctl->given['r'] && !ctl->given[NO_COPY],
                                    .goes_back = ctl->given[BACK]};
-    if (ctl->given['d'] &&
-        parse_u64(ctl->value['d'], 0, DEBOUNCE_MS_MAX, &out->debounce_ms) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of milliseconds", ctl->value['d']);
-    }
-    if (ctl->given[SPLAY] && parse_u64(ctl->value[SPLAY], 0, SPLAY_S_MAX, &splay_s) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of seconds up to %u", ctl->value[SPLAY],
-                         SPLAY_S_MAX);
+    if (!ctl_number(ctl, 'd', 0, DEBOUNCE_MS_MAX, &out->debounce_ms, "a number of milliseconds") ||
+        !ctl_number(ctl, SPLAY, 0, SPLAY_S_MAX, &splay_s, "a number of seconds up to %u",
+                    SPLAY_S_MAX)) {
+        return CTL_USAGE;
     }
     out->splay_ms = splay_s * 1000u;
     if (!take_host(ctl, out->host)) {
@@ -360,21 +257,19 @@ static enum ctl_exit take_reload_options(const struct ctl *ctl, struct reload_op
     return CTL_OK;
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    struct watching watching = {.ctl = ctl, .path = &ctl->path, .once = ctl->given['o']};
+    struct watching watching = {.ctl = ctl, .once = ctl->given['o']};
     struct reload_options reload;
     uint64_t since_zxid = 0;
-    (void)argc;
 
-    if (ctl->given['s'] && parse_u64(ctl->value['s'], 0, UINT64_MAX - 1, &since_zxid) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a zxid", ctl->value['s']);
-    }
-    if (take_reload_options(ctl, &reload) != CTL_OK) {
+    if (!ctl_number(ctl, 's', 0, UINT64_MAX - 1, &since_zxid, "a zxid") ||
+        take_reload_options(ctl, &reload) != CTL_OK) {
         return CTL_USAGE;
     }
-    return ctl_open(ctl, argv[0], /* session */ false) ? watch_path(&watching, since_zxid, &reload)
-                                                       : ctl_failed(ctl);
+    return ctl_open(ctl, ctl->argv[0], /* session */ false)
+               ? watch_path(&watching, since_zxid, &reload)
+               : ctl_failed(ctl);
 }
 
 const struct command command_watch = {

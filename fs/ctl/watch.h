@@ -4,27 +4,18 @@
  */
 #pragma once
 
-#include <signal.h>
-
 #include "fs/client/watch.h"
 #include "fs/ctl/ctl.h"
 
 /* One run of the command. */
 struct watching {
-    struct ctl *ctl;
-    const struct buffer *path; /* the watched path in the tree */
+    struct ctl *ctl; /* ctl->path is the watched path */
     struct client_watch *watch;
     bool once;
     bool started; /* a replica has said where the stream begins */
-    bool stopped; /* a signal has stopped the watch */
     enum err err; /* not OK: the watch has ended */
-    uv_signal_t signal[2];
-    uv_timer_t timer;
 
-    /* Printing: lines that are not yet written. */
-    FILE *lines;
-    char *text; /* the buffer of `lines` */
-    size_t text_len;
+    struct buffer lines; /* without --exec: output that is not written yet */
 
     /* --exec */
     bool pending;          /* a change has not been passed to the command yet */
@@ -35,9 +26,6 @@ struct watching {
 
 /* True if a signal or an error has ended the watch. */
 bool watching_is_over(const struct watching *watching);
-
-/* Runs the loop until something happens, or until `until_ms` of the loop's clock. */
-void watching_wait(struct watching *watching, uint64_t until_ms);
 
 /* ---- reload.c ---- */
 

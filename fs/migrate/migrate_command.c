@@ -137,19 +137,20 @@ static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const
     return code;
 }
 
-static enum ctl_exit run_import(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run_import(struct ctl *ctl)
 {
-    return run(ctl, /* imports */ true, argc > 0 ? argv[0] : NULL, argc > 1 ? argv[1] : NULL);
+    return run(ctl, /* imports */ true, ctl->argc > 0 ? ctl->argv[0] : NULL,
+               ctl->argc > 1 ? ctl->argv[1] : NULL);
 }
 
-static enum ctl_exit run_export(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit run_export(struct ctl *ctl)
 {
-    const char *first = argc > 0 ? argv[0] : NULL;
+    const char *first = ctl->argc > 0 ? ctl->argv[0] : NULL;
 
-    if (argc < 2 && !ctl->given[OPTION_FILES]) {
+    if (ctl->argc < 2 && !ctl->given[OPTION_FILES]) {
         return run(ctl, /* imports */ false, first, NULL);
     }
-    return run(ctl, /* imports */ false, argc > 1 ? argv[1] : NULL, first);
+    return run(ctl, /* imports */ false, ctl->argc > 1 ? ctl->argv[1] : NULL, first);
 }
 
 #define COMMON_OPTIONS                                                                \

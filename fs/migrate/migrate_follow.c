@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "fs/ctl/list.h"
+#include "fs/ctl/node.h"
 #include "fs/migrate/migrate.h"
 
 #define PAUSE_MS   1000u
@@ -75,10 +75,11 @@ static enum err remove_copied(struct migration *migration, struct buffer *path,
                        : ERR_LOOP;
 
     for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
-        const struct list_entry *child = &list.entries[i];
-        err = buffer_printf(path, "/%.*s", (int)child->name_len, (const char *)child->name);
+        const Wire__Entry *child = list.entries[i];
+        err = buffer_printf(path, "/%.*s", (int)child->name.len, (const char *)child->name.data);
         if (err == ERR_OK) {
-            err = buffer_printf(source, "/%.*s", (int)child->name_len, (const char *)child->name);
+            err = buffer_printf(source, "/%.*s", (int)child->name.len,
+                                (const char *)child->name.data);
         }
         if (err == ERR_OK && is_copied(migration, source->data, source->len)) {
             err = remove_copied(migration, path, source, depth + 1);

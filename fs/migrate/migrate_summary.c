@@ -81,7 +81,7 @@ void migrate_fail(struct migration *migration, const char *path, const char *sid
         (void)json_object_set_new(object, "error", json_string(err_name(err)));
         (void)json_object_set_new(object, "text", json_string(hint != NULL ? hint : text));
         if (path != NULL) {
-            ctl_json_bytes(object, "path", path, strlen(path));
+            OBJECT_ADD(object, FIELD("path", wire_bytes(path, strlen(path))));
         }
         ctl_json_print(object);
     }
@@ -165,8 +165,7 @@ static void print_losses(const struct migration *migration)
         }
         (void)printf("%" PRIu64 " %s:", lost->count, losses[i].text);
         for (size_t n = 0; n < lost->example_count; n++, path += strlen(path) + 1) {
-            (void)putchar(' ');
-            ctl_print_name(path, strlen(path));
+            (void)printf(" %s", ctl_escape(path, strlen(path)));
         }
         (void)puts(lost->count > lost->example_count ? " ..." : "");
     }
@@ -183,7 +182,7 @@ static json_t *json_examples(const struct migrate_lost *lost)
 
     for (size_t n = 0; n < lost->example_count; n++, path += strlen(path) + 1) {
         json_t *node = json_object();
-        ctl_json_bytes(node, "path", path, strlen(path));
+        OBJECT_ADD(node, FIELD("path", wire_bytes(path, strlen(path))));
         (void)json_array_append_new(array, node);
     }
     return array;
@@ -197,21 +196,18 @@ static void print_json(const struct migration *migration)
     json_t *object = json_object();
     json_t *examples = json_object();
 
-    ctl_json_number(object, "nodes", counts->nodes);
-    ctl_json_number(object, "changed", counts->changed);
-    ctl_json_number(object, "unchanged", counts->same);
-    ctl_json_number(object, "removed", counts->removed);
-    ctl_json_number(object, "bytes", counts->bytes);
-    ctl_json_number(object, "acls", counts->acls);
+    OBJECT_ADD(object, FIELD("nodes", counts->nodes), FIELD("changed", counts->changed),
+               FIELD("unchanged", counts->same), FIELD("removed", counts->removed),
+               FIELD("bytes", counts->bytes), FIELD("acls", counts->acls));
     for (size_t i = 0; i < LOST_KINDS; i++) {
-        ctl_json_number(object, losses[i].key, migration->lost[i].count);
+        OBJECT_ADD(object, FIELD(losses[i].key, migration->lost[i].count));
         if (migration->lost[i].count != 0) {
             (void)json_object_set_new(examples, losses[i].key, json_examples(&migration->lost[i]));
         }
     }
     (void)json_object_set_new(object, "examples", examples);
     if (migration->packet_bytes_max != 0) {
-        ctl_json_number(object, "jute_maxbuffer", maxbuffer(migration));
+        OBJECT_ADD(object, FIELD("jute_maxbuffer", maxbuffer(migration)));
     }
     (void)json_object_set_new(object, "dry_run", json_boolean(migration->dry));
     (void)json_object_set_new(object, "complete", json_boolean(!migrate_is_stopped(migration)));

@@ -365,20 +365,15 @@ TEST(unprintable_bytes_of_names_are_escaped)
         {"\xff\xfe", 2, "\\xff\\xfe"},
     };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        capture_begin();
-        ctl_print_name(names[i].name, names[i].len);
-        capture_end();
-        assert_string_equal(names[i].shown, output);
+        assert_string_equal(names[i].shown, ctl_escape(names[i].name, names[i].len));
     }
 }
 
 TEST(json_keeps_bytes_that_are_no_text)
 {
-    json_t *object = json_object();
-    ctl_json_bytes(object, "name", "text", 4);
-    ctl_json_bytes(object, "data", "\xff\x00\x10", 3);
-    ctl_json_number(object, "big", UINT64_MAX);
-    ctl_json_number(object, "small", 12);
+    json_t *object =
+        OBJECT(FIELD("name", wire_bytes("text", 4)), FIELD("data", wire_bytes("\xff\x00\x10", 3)),
+               FIELD("big", UINT64_MAX), FIELD("small", 12u));
     assert_string_equal("text", json_string_value(json_object_get(object, "name")));
     assert_string_equal("ff0010", json_string_value(json_object_get(object, "data_hex")));
     assert_null(json_object_get(object, "data"));
@@ -389,16 +384,11 @@ TEST(json_keeps_bytes_that_are_no_text)
 
 TEST(modes_and_times_look_as_ls_shows_them)
 {
-    char text[40];
     Wire__Attr *attr = WIRE(Attr, attr, .kind = WIRE__KIND__KIND_DIR, .mode = 01755);
-    ctl_mode_text(attr, text);
-    assert_string_equal("drwxr-xr-t", text);
+    assert_string_equal("drwxr-xr-t", ctl_mode_text(attr).text);
     attr->kind = WIRE__KIND__KIND_FILE;
     attr->mode = 06640;
-    ctl_mode_text(attr, text);
-    assert_string_equal("-rwSr-S---", text);
-    ctl_time_text(0, text);
-    assert_string_equal("1970-01-01 00:00:00.000000000 UTC", text);
-    ctl_time_text(-1, text);
-    assert_string_equal("1969-12-31 23:59:59.999999999 UTC", text);
+    assert_string_equal("-rwSr-S---", ctl_mode_text(attr).text);
+    assert_string_equal("1970-01-01 00:00:00.000000000 UTC", ctl_time_text(0).text);
+    assert_string_equal("1969-12-31 23:59:59.999999999 UTC", ctl_time_text(-1).text);
 }
