@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The connection to a replica and the session on it: tries the servers in turn, opens or attaches the session, pings and renews the lease.
+ * The connection to a replica and the session on it: tries the servers in turn, opens or attaches the
+ * session, pings and renews the lease.
  *
  * Invariants:
  *   1. `link` is NULL exactly in PHASE_IDLE.
@@ -22,7 +23,7 @@
 #include "fs/client/jitter.h"
 
 #define NONCE_BYTES   16u
-#define DOUBLINGS_MAX 3u /* doublings of a timeout */
+#define DOUBLINGS_MAX 3u /* failures double a timeout at most this often */
 #define SLOW_PONGS    4u /* a pong may take this many times as long as recent pongs */
 /* After this many pong limits the client leaves a replica even if no other one answers. */
 #define OVERDUE_PONGS_MAX 4u
@@ -50,21 +51,21 @@ static uint64_t within_timeout(const struct client *client, uint64_t ms, uint32_
 
 /* ---- sending ---- */
 
-/* Stretches a timeout: it grows with the number of clients, as the replicas report it, and doubles with each failure
- * until a connection has been good for a while. A replica is slow when thousands connect at once. If all gave up early
+/* Scales a timeout. It grows with the ping interval that the replica requests under load, and doubles with each failure
+ * until a connection has lasted for good_ms. A replica is slow when thousands connect at once. If all gave up early
  * and retried, none would get in, and the load would move from one replica to the next. */
-static uint64_t stretched_ms(const struct client *client, uint64_t ms)
+static uint64_t scaled_ms(const struct client *client, uint64_t ms)
 {
-    uint64_t crowded_ms = ms * client->asked_ping_ms / client->timers.ping_ms;
+    uint64_t loaded_ms = ms * client->asked_ping_ms / client->timers.ping_ms;
 
-    return MAX(crowded_ms, ms << MIN(client->failures, DOUBLINGS_MAX));
+    return MAX(loaded_ms, ms << MIN(client->failures, DOUBLINGS_MAX));
 }
 
 /* How long a pong may take. The limit grows when the replica gets slow: leaving it would only slow
  * down the others. */
 static uint64_t pong_limit_ms(const struct client *client)
 {
-    uint64_t limit_ms = stretched_ms(client, client->timers.pong_limit_ms);
+    uint64_t limit_ms = scaled_ms(client, client->timers.pong_limit_ms);
 
     return within_timeout(client, MAX(limit_ms, SLOW_PONGS * client->slow_ms), 4);
 }
@@ -86,13 +87,13 @@ static void send_open(struct client *client)
              .marked_zxid = client->marked_zxid, .mark = client->mark);
     link_send(client->link, TO_REPLICA(OPEN, open, open));
     client->open_boot_ms = clock_boottime_ms();
-    client->deadline_ms = uv_now(client->loop) + stretched_ms(client, client->timers.open_ms);
+    client->deadline_ms = uv_now(client->loop) + scaled_ms(client, client->timers.open_ms);
     phase_set(client, PHASE_OPENING);
 }
 
 static uint64_t ping_interval_ms(const struct client *client)
 {
-    /* Replicas announce a new leader unasked, except those older than feature level 7. */
+    /* Ping often while no leader is known: a replica below feature level 7 does not announce a new leader by itself. */
     bool is_busy = client->leader == 0 || client->sent_reads != NULL || client->sent_writes != NULL;
     uint64_t interval = is_busy ? client->timers.ping_busy_ms : client->timers.ping_ms;
 
@@ -136,7 +137,8 @@ static uint64_t backoff_ms(const struct client *client)
     return wait - jitter_below(wait / 2 + 1);
 }
 
-static void stale_begins(struct client *client)
+/* Records since when reads may be stale. */
+static void note_stale(struct client *client)
 {
     if (client->stale_since_ms == 0) {
         client->stale_since_ms = clock_boottime_ms();
@@ -157,14 +159,14 @@ static void link_drop(struct client *client)
     client->silent_since_ms = 0;
     client->is_pong_overdue = false;
     client->close_call = 0;
-    stale_begins(client);
+    note_stale(client);
 }
 
-/* Notifies calls, events, watches and the owner that the link is gone. */
+/* Notifies calls, promises, watches and the owner that the link is gone. */
 static void notify_detached(struct client *client)
 {
     calls_detached(client);
-    events_detached(client);
+    promises_detached(client);
     watches_detached(client);
     if (client->state == CLIENT_READY) {
         client_notify_state(client, CLIENT_CONNECTING);
@@ -245,7 +247,7 @@ static void attach_try(struct client *client, uint64_t now_ms)
 static void set_leader(struct client *client, uint64_t leader)
 {
     uint64_t now_ms = uv_now(client->loop);
-    bool had_one = client->leader != 0;
+    bool had_leader = client->leader != 0;
 
     client->leader = leader;
     if (leader != 0) {
@@ -257,19 +259,19 @@ static void set_leader(struct client *client, uint64_t leader)
         }
         if (client->options.session && client->phase == PHASE_WELCOMED && !client->closing) {
             send_open(client);
-        } else if (client->phase == PHASE_OPENING && !had_one) {
-            client->deadline_ms = now_ms + stretched_ms(client, client->timers.open_ms);
+        } else if (client->phase == PHASE_OPENING && !had_leader) {
+            client->deadline_ms = now_ms + scaled_ms(client, client->timers.open_ms);
         }
         return;
     }
     server_note(client_server(client), "the replica has no leader");
-    stale_begins(client);
+    note_stale(client);
     if (client->leaderless_ms == 0) {
         client->leaderless_ms = now_ms;
         /* An unattached client probes other replicas sooner, but not before an election can finish. */
         uint32_t wait_ms =
             client->phase == PHASE_OPENED ? client->timers.probe_after_ms : client->timers.probe_ms;
-        client->probe_next_ms = now_ms + stretched_ms(client, wait_ms);
+        client->probe_next_ms = now_ms + scaled_ms(client, wait_ms);
     }
     /* A client whose session was attached before can read from this replica. Its writes wait. */
     if (client->session != 0 && client->phase != PHASE_OPENED && client->state != CLIENT_READY) {
@@ -317,17 +319,17 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
     phase_set(client, PHASE_WELCOMED);
     client_server(client)->health[0] = '\0';
     client->replica = welcome->replica;
-    client->replica_zxid = welcome->applied_zxid;
-    client->file_bytes_max = welcome->file_bytes_max;
-    client->trusted = welcome->trusted;
-    client->read_only = welcome->read_only;
-    client->no_root = welcome->no_root;
+    client->status.replica_zxid = welcome->applied_zxid;
+    client->status.file_bytes_max = welcome->file_bytes_max;
+    client->status.trusted = welcome->trusted;
+    client->status.read_only = welcome->read_only;
+    client->status.no_root = welcome->no_root;
     client->replica_level = welcome->feature_level;
     free(client->root);
     client->root = welcome->root.len != 0
                        ? strndup((const char *)welcome->root.data, welcome->root.len)
                        : NULL;
-    client->watches_known = welcome->watches;
+    client->has_watches = welcome->watches;
     client->ping_last_ms = 0; /* ping at once */
     if (!client->options.session) {
         client->good_ms = uv_now(client->loop) + client->timers.good_ms;
@@ -347,7 +349,7 @@ static bool opened_is_valid(const struct client *client, const Wire__Opened *ope
 }
 
 /* Records the mark (the identifying hash) of the entry `zxid`. Mark 0: the replica does not support marks. */
-static void mark_take(struct client *client, uint64_t zxid, uint64_t mark)
+static void note_mark(struct client *client, uint64_t zxid, uint64_t mark)
 {
     if (mark != 0 && zxid >= client->marked_zxid) {
         client->marked_zxid = zxid;
@@ -362,7 +364,7 @@ static void state_restored(struct client *client, const Wire__Opened *opened)
     log_error("client", "ensemble_restored",
               "zxid_seen=%llu zxid=%llu action=\"continuing with the older data\"",
               (unsigned long long)client->zxid_seen, (unsigned long long)opened->zxid);
-    client->restores++;
+    client->status.restores++;
     client->zxid_seen = opened->zxid;
     client->marked_zxid = 0;
     client->is_restored = client->options.promises;
@@ -381,7 +383,7 @@ static void session_attached(struct client *client, const Wire__Opened *opened)
         memcpy(client->password, opened->password.data, PASSWORD_BYTES);
     }
     client->zxid_seen = MAX(client->zxid_seen, opened->zxid);
-    mark_take(client, opened->zxid, opened->mark);
+    note_mark(client, opened->zxid, opened->mark);
     client->lease_until_ms = client->open_boot_ms + (uint64_t)client->timeout_ms * 3 / 4;
     phase_set(client, PHASE_OPENED);
     client->good_ms = uv_now(client->loop) + client->timers.good_ms;
@@ -425,7 +427,8 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     }
 }
 
-/* Returns false if the lease had already ended. Only an attach can renew it then. */
+/* Extends the lease after a quorum has confirmed a ping. Returns false if the lease had already ended: only an
+ * attach can renew it then. */
 static bool lease_renew(struct client *client, uint64_t confirmed_ping)
 {
     if (confirmed_ping <= client->confirmed_ping || client->phase != PHASE_OPENED) {
@@ -461,13 +464,13 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
     if (uv_now(client->loop) >= client->good_ms) {
         client->failures = 0;
     }
-    client->replica_zxid = pong->applied_zxid;
+    client->status.replica_zxid = pong->applied_zxid;
     if (client->phase == PHASE_OPENED) {
         /* Until the attach has checked the replica, the replica may have a different history. */
-        mark_take(client, pong->applied_zxid, pong->mark);
+        note_mark(client, pong->applied_zxid, pong->mark);
     }
     if (pong->file_bytes_max != 0) { /* An older replica does not send it. */
-        client->file_bytes_max = pong->file_bytes_max;
+        client->status.file_bytes_max = pong->file_bytes_max;
     }
     if (!lease_renew(client, pong->confirmed_ping)) {
         attach_leave(client, "the lease has ended", LEAVE_FOR_SAME);
@@ -524,7 +527,8 @@ void attach_message(struct client *client, Wire__ToClient *message)
         on_opened(client, message->opened);
         break;
     case WIRE__TO_CLIENT__BODY_ANSWER:
-        if (client->phase == PHASE_CONNECTING) { /* instead of the Welcome */
+        if (client->phase ==
+            PHASE_CONNECTING) { /* The replica sends an error instead of the Welcome. */
             attach_leave(client, err_text(err_from_number(message->answer->err)), LEAVE_REFUSED);
         } else {
             calls_answer(client, message->answer);
@@ -537,7 +541,7 @@ void attach_message(struct client *client, Wire__ToClient *message)
         on_pong(client, message->pong);
         break;
     case WIRE__TO_CLIENT__BODY_RECLAIMED:
-        events_reclaimed(client, message->reclaimed);
+        promises_reclaimed(client, message->reclaimed);
         break;
     case WIRE__TO_CLIENT__BODY_WATCH_CHANGES:
         watches_changes(client, message->watch_changes);
@@ -579,7 +583,7 @@ static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
     log_info("client", "replica_silent", "server=%s replica=%llu action=\"trying other replicas\"",
              client_server(client)->address, (unsigned long long)client->replica);
     server_note(client_server(client), "no answer to a ping");
-    stale_begins(client);
+    note_stale(client);
     return true;
 }
 
@@ -607,7 +611,7 @@ static void connecting_tick(struct client *client, uint64_t now_ms)
         stream_is_reached(client->link->stream)) {
         client->is_deadline_extended = true;
         client->deadline_ms +=
-            stretched_ms(client, client->timers.connect_ms) - client->timers.connect_ms;
+            scaled_ms(client, client->timers.connect_ms) - client->timers.connect_ms;
     }
     if (now_ms >= client->deadline_ms) {
         attach_leave(client, "no answer", LEAVE_FOR_NEXT);
@@ -666,5 +670,5 @@ void attach_stop(struct client *client)
         calls_detached(client);
         watches_detached(client);
     }
-    events_detached(client);
+    promises_detached(client);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The table of calls in flight: assigns sequence numbers, limits writes to the window, resends
- * after a reconnect and matches answers to calls. Adapts requests to older replicas, which a client meets during an upgrade.
+ * after a reconnect and matches answers to calls. Adapts requests to older replicas, which a client meets during an
+ * upgrade.
  *
  * Invariants: see struct client.
  */
@@ -114,7 +115,7 @@ void call_wake(struct client *client, uint64_t at_ms)
  * caller would get no answer until that replica is upgraded. Newer replicas refuse such an operation themselves. */
 
 /* True if an operation, or a part of a transaction, uses fields that old replicas do not know. */
-static bool is_new(const ProtobufCMessage *message)
+static bool has_new_fields(const ProtobufCMessage *message)
 {
     if (message->descriptor == &wire__create_op__descriptor) {
         const Wire__CreateOp *op = (const void *)message;
@@ -145,11 +146,11 @@ static enum err downgrade_op(Wire__Op *op)
     }
     for (size_t i = 0; op->body_case == WIRE__OP__BODY_MULTI && i < op->multi->n_parts; i++) {
         const Wire__Part *part = op->multi->parts[i];
-        if (part->body_case == WIRE__PART__BODY_LINK || is_new(&part->create->base)) {
+        if (part->body_case == WIRE__PART__BODY_LINK || has_new_fields(&part->create->base)) {
             return ERR_OLD_REPLICAS;
         }
     }
-    return is_new(&op->create->base) ? ERR_OLD_REPLICAS : ERR_OK;
+    return has_new_fields(&op->create->base) ? ERR_OLD_REPLICAS : ERR_OK;
 }
 
 /* Downgrades a request for the current replica. ERR_OLD_REPLICAS if that is impossible. */
@@ -172,7 +173,7 @@ static uint64_t answered_below(const struct client *client)
     return client->sent_writes != NULL ? client->sent_writes->sequence : client->next_sequence;
 }
 
-/* True if the session has a free slot for the next write. A slot is kept free for the cancel of each write in flight. */
+/* True if the session has a free slot for the next write. Each write in flight reserves one for its cancel. */
 static bool call_window_is_open(const struct client *client)
 {
     bool is_cancel = client->waiting_writes != NULL && client->waiting_writes->target != NULL;
@@ -277,7 +278,7 @@ static bool send_waiting(struct client *client, struct call **list)
     return err != ERR_MEMORY;
 }
 
-void calls_pump(struct client *client)
+void calls_send(struct client *client)
 {
     if (send_waiting(client, &client->waiting_reads)) {
         (void)send_waiting(client, &client->waiting_writes);
@@ -356,7 +357,7 @@ static enum err call_admit(const struct client *client, Wire__Request *request)
     return downgrade(client, request);
 }
 
-/* Returns the error with which a new call fails at once, or ERR_OK. */
+/* Returns the error with which an admitted call ends in the next turn without being sent, or ERR_OK. */
 static enum err call_early_error(const struct client *client, bool write, uint32_t timeout_ms)
 {
     if (write && client->is_restored) {
@@ -389,7 +390,7 @@ struct call *client_call(struct client *client, Wire__Request *request,
         call_free(call);
         return NULL;
     }
-    client->calls++;
+    client->status.calls++;
     call_enter(client, call);
     struct call **list = call_list(client, call);
     DL_APPEND(*list, call);
@@ -412,8 +413,8 @@ void calls_answer(struct client *client, Wire__Answer *answer)
     enum err err = err_from_number(answer->err);
 
     client->zxid_seen = MAX(client->zxid_seen, answer->zxid);
-    client->quotas = answer->quotas;
-    client->histories = answer->histories;
+    client->status.quotas = answer->quotas;
+    client->status.histories = answer->histories;
     if (client->close_call != 0 && answer->call == client->close_call) {
         client->close_call = 0;
         return;
@@ -468,7 +469,7 @@ void calls_end_all(struct client *client, enum err err)
     list_end(client, client->sent_writes, err);
 }
 
-void calls_drain(struct client *client)
+void calls_deliver(struct client *client)
 {
     struct call *ending = client->ending;
 

@@ -36,17 +36,19 @@ struct call {
 
 /* ---- call.c ---- */
 
+/* Matches an answer to its call. */
 void calls_answer(struct client *client, Wire__Answer *answer);
 /* Sends waiting calls as long as the link takes them. */
-void calls_pump(struct client *client);
+void calls_send(struct client *client);
 /* Call after an attach. Resends the unanswered writes in order, with their original sequence numbers. */
 void calls_resend(struct client *client);
-void calls_detached(struct client *client); /* Requeues the sent reads after a disconnect. */
+/* Requeues the sent reads after a disconnect. */
+void calls_detached(struct client *client);
 /* Ends all writes with ERR_SESSION_EXPIRED; numbering starts anew. */
 void calls_expired(struct client *client);
 void calls_end_all(struct client *client, enum err err);
 /* Calls `done` of all calls that were in `ending` at the start. */
-void calls_drain(struct client *client);
+void calls_deliver(struct client *client);
 
 /* Creates a waiting call that is in no list or table yet. NULL: no memory. */
 struct call *call_new(struct client *client, bool write, const struct call_options *options);

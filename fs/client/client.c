@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Creates and closes a client, and drives attach.c, call.c and events.c from the event loop.
+ * Creates and closes a client, and drives the other files of this folder from the event loop.
  *
  * A turn is one iteration of the loop. The timer and incoming frames change state and deliver
  * answers. Then client_turn completes the calls that ended without an answer, sends pending
@@ -98,7 +98,7 @@ static void client_turn(struct client *client)
     if (client->torn_down) {
         return;
     }
-    calls_drain(client);
+    calls_deliver(client);
     if (client->closing && close_is_over(client)) {
         attach_stop(client);
         client->torn_down = true;
@@ -108,9 +108,9 @@ static void client_turn(struct client *client)
         uv_close((uv_handle_t *)&client->idle, on_handle_closed);
         return;
     }
-    calls_pump(client);
-    events_pump(client);
-    watches_pump(client);
+    calls_send(client);
+    promises_send(client);
+    watches_send(client);
     (void)stream_hub_flush(&client->hub);
     if (client->ending != NULL) {
         (void)uv_idle_start(&client->idle, on_idle);
@@ -266,32 +266,21 @@ void client_close(struct client *client, void (*done)(void *arg), void *arg)
 
 void client_status(const struct client *client, struct client_status *out)
 {
-    bool connected = client->phase >= PHASE_WELCOMED;
-
-    *out = (struct client_status){
-        .state = client->state,
-        .session = client->session,
-        .epoch = client->epoch,
-        .replica = client->replica,
-        .leader = client->leader,
-        .zxid_seen = client->zxid_seen,
-        .replica_zxid = client->replica_zxid,
-        .calls = client->calls,
-        .reconnects = client->reconnects,
-        .restores = client->restores,
-        .file_bytes_max = client->file_bytes_max,
-        .quotas = client->quotas,
-        .histories = client->histories,
-        .lease_valid = client->session != 0 && clock_boottime_ms() < client->lease_until_ms,
-        .lease_until_ms = client->lease_until_ms,
-        .timeout_ms = client->timeout_ms,
-        .stale_since_ms = client->stale_since_ms,
-        .server = connected ? client->servers.list[client->server].address : "",
-        .trusted = client->trusted,
-        .read_only = client->read_only,
-        .no_root = client->no_root,
-        .root = client->root != NULL ? client->root : "/",
-    };
+    *out = client->status;
+    out->state = client->state;
+    out->session = client->session;
+    out->epoch = client->epoch;
+    out->replica = client->replica;
+    out->leader = client->leader;
+    out->zxid_seen = client->zxid_seen;
+    out->reconnects = client->reconnects;
+    out->lease_until_ms = client->lease_until_ms;
+    out->timeout_ms = client->timeout_ms;
+    out->stale_since_ms = client->stale_since_ms;
+    out->lease_valid = client->session != 0 && clock_boottime_ms() < client->lease_until_ms;
+    out->server =
+        client->phase >= PHASE_WELCOMED ? client->servers.list[client->server].address : "";
+    out->root = client->root != NULL ? client->root : "/";
 }
 
 uint64_t client_zxid_seen(const struct client *client)

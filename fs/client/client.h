@@ -34,7 +34,7 @@ enum client_state {
     CLIENT_LOST,
 };
 
-/* Proves that a client may use a session. */
+/* The credentials of a session. */
 struct client_key {
     uint64_t session; /* 0: none */
     uint8_t password[PASSWORD_BYTES];
@@ -76,10 +76,10 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
  * the client and calls `done`. */
 void client_close(struct client *client, void (*done)(void *arg), void *arg);
 
-/* The one answer of a call. err: ERR_OK or the precise cause, from the replica or from here:
+/* Is called exactly once for each call. err: ERR_OK or the precise cause, from the replica or from here:
  *   ERR_NO_LEADER  no leader for the whole deadline and certainly not applied (never sent, or the
  *                  cancel that followed it was applied first)
- *   ERR_TIMEOUT    the outcome is unknown (the session itself could not be asked)
+ *   ERR_TIMEOUT    the outcome is unknown, because the cancel got no answer in time either
  *   ERR_CANCELED   client_cancel, certainly not applied
  *   ERR_SESSION_EXPIRED (also for writes after a restore, until client_reclaim has ended), ERR_CLOSED
  * answer: NULL unless err came with an answer; valid during the callback. */
@@ -133,13 +133,11 @@ struct client_status {
      * wrong. */
     uint64_t restores;
     uint64_t file_bytes_max;
-    bool quotas;    /* the newest answer says that there are quotas */
-    bool histories; /* the newest answer says that there are histories */
-    /* the lease is valid at this moment, so no other session has our locks */
-    bool lease_valid;
+    bool quotas;             /* the newest answer says that there are quotas */
+    bool histories;          /* the newest answer says that there are histories */
+    bool lease_valid;        /* no other session can have our locks at this moment */
     uint64_t lease_until_ms; /* CLOCK_BOOTTIME; 0: no session */
-    /* session timeout as granted; the session lasts at least until lease_until_ms plus a quarter of
-     * this */
+    /* The granted session timeout. The session outlasts the lease by at least a quarter of it. */
     uint32_t timeout_ms;
     uint64_t stale_since_ms; /* CLOCK_BOOTTIME; 0: connected and a leader is known */
     const char *server;      /* the address in use, "" if none; valid until the next turn */

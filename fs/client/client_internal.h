@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * State and functions shared by the files of fs/client: client.c (lifetime, timer, turn), attach.c (session, pings,
- * lease), probe.c (other replicas), call.c and giveup.c (requests), events.c (forgets, reclaims), watch.c
+ * lease), probe.c (other replicas), call.c and giveup.c (requests), promises.c (forgets, reclaims), watch.c
  * (streams of changes), link.c (connections), servers.c (addresses). Outside this folder only tests include it.
  */
 #pragma once
@@ -94,6 +94,8 @@ struct client {
     uint64_t timer_ms; /* when the timer fires; UINT64_MAX: stopped */
     size_t handles;    /* handles and links not yet closed */
     enum client_state state;
+    struct client_status
+        status; /* only the fields that the client just reports; client_status adds the others */
 
     /* Connection. */
     enum phase phase;
@@ -111,17 +113,11 @@ struct client {
     uint64_t learn_ms;      /* earliest time to ask for the members again */
     uint64_t replica;
     uint64_t leader;
-    uint64_t replica_zxid;
-    uint64_t file_bytes_max;
-    bool quotas, histories;              /* the newest answer says that such settings exist */
     uint8_t ensemble[ENSEMBLE_ID_BYTES]; /* the first replica's; other ensembles are skipped */
     bool has_ensemble;
     bool other_ensemble_logged; /* a replica of another ensemble was met and logged */
     uint64_t reconnects;
     uint64_t stale_since_ms;
-    bool trusted;
-    bool read_only;
-    bool no_root;
     uint32_t replica_level; /* feature level from Welcome; initially FEATURE_LEVEL_MAX */
     char *root; /* directory to which the key is confined, owned; NULL: the whole tree */
 
@@ -145,11 +141,9 @@ struct client {
     uint64_t zxid_seen;
     uint64_t marked_zxid; /* newest entry whose hash is known, in `mark`; 0: none */
     uint64_t mark;
-    uint64_t restores;
     bool is_restored; /* restored and not yet reclaimed: inode numbers may be stale */
 
     /* Calls. */
-    uint64_t calls; /* total number made */
     struct call *waiting_reads;
     struct call *waiting_writes;
     struct call *sent_reads;
@@ -163,7 +157,7 @@ struct client {
     size_t call_bytes;
     bool no_leader_failed; /* a write has failed with ERR_NO_LEADER; cleared by a leader */
 
-    /* Events. */
+    /* Promises. */
     Wire__Forget__One *forgets;
     size_t forget_count;
     size_t forget_capacity;
@@ -173,7 +167,7 @@ struct client {
     /* Watches. */
     struct client_watch *watches;
     uint64_t last_watch;
-    bool watches_known; /* the replica of this link supports watches */
+    bool has_watches; /* the replica of this link supports watches */
 
     /* Closing. */
     bool closing;
@@ -236,11 +230,11 @@ void probe_close(struct client *client);
 /* Asks the replica for the client addresses of all members. Rate-limited. */
 void probe_learn_servers(struct client *client);
 
-/* ---- events.c ---- */
-void events_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed);
-void events_detached(struct client *client);
+/* ---- promises.c ---- */
+void promises_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed);
+void promises_detached(struct client *client);
 /* Sends forgets and the next part of a reclaim. */
-void events_pump(struct client *client);
+void promises_send(struct client *client);
 
 /* ---- watch.c ---- */
 void watches_changes(struct client *client, const Wire__WatchChanges *message);
@@ -249,4 +243,4 @@ void watches_detached(struct client *client);
 /* Call after the ensemble was restored from an older copy. Watches restart, and the replica reports a gap. */
 void watches_restored(struct client *client);
 /* Sends the watches that the replica of this link does not have yet. */
-void watches_pump(struct client *client);
+void watches_send(struct client *client);

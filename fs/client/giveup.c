@@ -96,22 +96,22 @@ bool giveup_may_end(struct client *client, struct call *call, enum err err)
 
 /* Tells the caller that the outcome is unknown. A copy of the call without `done` keeps the
  * sequence number in use until the ensemble has answered the cancel. */
-static void abandon(struct client *client, struct call *call)
+static void end_with_timeout(struct client *client, struct call *call)
 {
-    struct call *rest = calloc(1, sizeof *rest);
+    struct call *copy = calloc(1, sizeof *copy);
 
-    if (rest == NULL) {
+    if (copy == NULL) {
         call->deadline_ms = uv_now(client->loop) + TRY_AGAIN_MS;
         call_wake(client, call->deadline_ms);
         return;
     }
     call_leave(client, call);
-    *rest = *call;
-    rest->done = NULL;
-    rest->deadline_ms = UINT64_MAX;
-    rest->cancel->target = rest;
-    call_enter(client, rest);
-    DL_REPLACE_ELEM(client->sent_writes, call, rest);
+    *copy = *call;
+    copy->done = NULL;
+    copy->deadline_ms = UINT64_MAX;
+    copy->cancel->target = copy;
+    call_enter(client, copy);
+    DL_REPLACE_ELEM(client->sent_writes, call, copy);
     call->frame = (struct buffer){0};
     call->cancel = NULL;
     call->state = CALL_ENDING;
@@ -135,7 +135,7 @@ static void deadline_passed(struct client *client, struct call *call)
     } else if (call->give_up == ERR_OK) {
         giveup_write(client, call, ERR_NO_LEADER);
     } else {
-        abandon(client, call);
+        end_with_timeout(client, call);
     }
 }
 

@@ -2,9 +2,9 @@
  *
  * Looks for other replicas. After an attach, a mount learns the addresses of all members from its replica.
  *
- * The probe is a second connection that asks another server for a leader while our replica knows none or does not answer
- * (docs/consensus.md, "Without a leader"). The client switches to the probe's link if that server knows a leader, and
- * otherwise stays with its replica.
+ * The probe is a second connection that asks another server for a leader while our replica knows none or does not
+ * answer (docs/consensus.md, "Without a leader"). The client switches to the probe's link if that server knows a
+ * leader, and otherwise stays with its replica.
  *
  * Invariant: a probe exists only while our link is welcomed and its replica knows no leader or is suspect (its pong is
  * overdue).

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The requests of client_call, as expressions: one macro for each kind. The first argument is the
+ * Builds the requests of client_call, with one macro for each kind. The first argument is the
  * target; the others set fields of the request's message in wire.proto:
  *
  *     client_call(client, REQUEST_LOOKUP(AT_NAME(directory, name, len)), &options, &err);

@@ -86,7 +86,7 @@ void servers_done(struct servers *servers)
 /* ---- order ---- */
 
 /* True if `host`, as parse_address returns it, is this host's name or one of its IP addresses. */
-static bool is_own(const char *host)
+static bool is_this_host(const char *host)
 {
     char name[HOST_NAME_MAX + 1] = "";
     char text[INET6_ADDRSTRLEN];
@@ -107,19 +107,19 @@ static bool is_own(const char *host)
 
 static void swap(struct server *a, struct server *b)
 {
-    struct server kept = *a;
+    struct server first = *a;
 
     *a = *b;
-    *b = kept;
+    *b = first;
 }
 
 void servers_spread(struct servers *servers)
 {
-    size_t here = 0;
+    size_t here = 0; /* servers on this host found so far */
 
     for (size_t i = 0; i < servers->count; i++) {
         const char *host = servers->list[i].host;
-        if (host[0] == '/' || parse_is_loopback(host) || is_own(host)) {
+        if (host[0] == '/' || parse_is_loopback(host) || is_this_host(host)) {
             for (size_t to = i; to > here; to--) {
                 swap(&servers->list[to], &servers->list[to - 1]);
             }
@@ -163,8 +163,8 @@ void server_note(struct server *server, const char *reason)
 {
     /* These messages of libc and libuv mean little to a user who has mistyped an address. */
     static const struct {
-        const char *said;
-        const char *meant;
+        const char *library;
+        const char *plain;
     } texts[] = {
         {"no such file or directory", "no such socket"},
         {"unknown node or service", "unknown host"},
@@ -172,7 +172,7 @@ void server_note(struct server *server, const char *reason)
     };
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        reason = strcmp(reason, texts[i].said) == 0 ? texts[i].meant : reason;
+        reason = strcmp(reason, texts[i].library) == 0 ? texts[i].plain : reason;
     }
     (void)snprintf(server->reason, sizeof server->reason, "%s", reason);
 }

@@ -24,7 +24,7 @@ struct client_watch {
     struct client_watch *prev;
     struct client_watch *next;
     struct client *client;
-    struct client_watch_options options; /* options.path is not used; see `path` below */
+    struct client_watch_options options; /* options.path is NULL: the copy is in `path` */
     uint64_t number;
     uint64_t zxid;
     uint32_t skip;
@@ -89,12 +89,12 @@ void client_watch_end(struct client_watch *watch)
 
 static void send_watch(struct client *client, struct client_watch *watch)
 {
-    Wire__Watch *wish = WIRE(
+    Wire__Watch *request = WIRE(
         Watch, watch, .watch = watch->number, .path = wire_bytes(watch->path, watch->path_len),
         .recursive = watch->options.recursive, .rollouts = watch->options.rollouts,
         .has_since = watch->has_position, .since_zxid = watch->zxid, .since_skip = watch->skip);
 
-    link_send(client->link, TO_REPLICA(WATCH, watch, wish));
+    link_send(client->link, TO_REPLICA(WATCH, watch, request));
     watch->asked = true;
 }
 
@@ -119,12 +119,12 @@ static void fail_unsupported(struct client *client)
     }
 }
 
-void watches_pump(struct client *client)
+void watches_send(struct client *client)
 {
     if (client->phase < PHASE_WELCOMED || client->closing) {
         return;
     }
-    if (!client->watches_known) {
+    if (!client->has_watches) {
         fail_unsupported(client);
     }
     for (struct client_watch *watch = client->watches; watch != NULL; watch = watch->next) {

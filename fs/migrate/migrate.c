@@ -39,12 +39,12 @@ struct migrate_dir {
     SLIST_ENTRY(migrate_dir) link;
     struct buffer from; /* source path; `to` is the target path */
     struct buffer to;
-    struct buffer names; /* as in migrate_node */
-    size_t at;           /* offset of the next child in `names` */
-    uint64_t more_names; /* as in migrate_node; also 0 while they are being fetched */
-    size_t pending;      /* tasks in progress */
-    uint64_t creates;    /* next sequence number at the source */
-    uint64_t have;       /* next sequence number at the target */
+    struct buffer names;     /* as in migrate_node */
+    size_t at;               /* offset of the next child in `names` */
+    uint64_t more_names;     /* as in migrate_node; also 0 while they are being fetched */
+    size_t pending;          /* tasks in progress */
+    uint64_t creates;        /* next sequence number at the source */
+    uint64_t target_creates; /* next sequence number at the target */
 };
 
 static const char *text(const struct buffer *path)
@@ -271,12 +271,13 @@ static void dir_end(struct migration *migration, struct migrate_dir *dir)
     if (dir->pending > 0 || (!is_whole && !migrate_is_stopped(migration))) {
         return;
     }
-    bool raises = !migration->dry && !migrate_is_stopped(migration) && dir->creates > dir->have;
+    bool raises =
+        !migration->dry && !migrate_is_stopped(migration) && dir->creates > dir->target_creates;
     struct migrate_task *task = raises ? task_new(migration, NULL) : NULL;
     if (task != NULL) {
         task->to = take(&dir->to);
         task->node.creates = dir->creates;
-        task->there.creates = dir->have;
+        task->there.creates = dir->target_creates;
         ask(task, migration->target, OP_RAISE, after_raise);
     }
     dir_free(migration, dir);
@@ -299,7 +300,7 @@ static void descend(struct migrate_task *task)
         .names = take(&task->node.names),
         .more_names = task->node.more_names,
         .creates = task->node.creates,
-        .have = task->there.creates,
+        .target_creates = task->there.creates,
     };
     SLIST_INSERT_HEAD(&migration->dirs, dir, link);
     task_end(task);
@@ -317,7 +318,7 @@ static void skip_node(struct migrate_task *task)
 static void keep_system_node(struct migrate_task *task)
 {
     if (is_quota(&task->to) && task->node.data.len > 0 && !is_quota_named(&task->to, USAGE_NAME)) {
-        migrate_note_loss(task->migration, LOST_OWN, text(&task->to));
+        migrate_note_loss(task->migration, LOST_SYSTEM, text(&task->to));
     }
     skip_node(task);
 }
@@ -457,7 +458,7 @@ static void after_make(struct migrate_task *task)
         task_end(task);
     } else if (err == ERR_OK) {
         if (task->dir != NULL) {
-            task->dir->have++;
+            task->dir->target_creates++;
         }
         stamp(task);
     } else if (err == ERR_EXISTS && (is_system || (is_quota(&task->to) && !may_be_there))) {
@@ -596,7 +597,7 @@ static void begin_child(struct migrate_task *task)
         task_end(task);
     } else if (is_per_ensemble(migration, text(&task->from), text(&task->to))) {
         if (migration->pass != PASS_LIMITS) { /* PASS_QUOTAS has reported the loss. */
-            migrate_note_loss(migration, LOST_OWN, text(&task->from));
+            migrate_note_loss(migration, LOST_SYSTEM, text(&task->from));
         }
         task_end(task);
     } else if (is_in_other_pass(task)) {
@@ -666,7 +667,7 @@ static void begin_more(struct migration *migration)
 static void begin_top(struct migration *migration, const char *from, const char *to)
 {
     if (migration->imports && strcmp(from, to) == 0 && is_per_ensemble(migration, from, to)) {
-        migrate_note_loss(migration, LOST_OWN, from);
+        migrate_note_loss(migration, LOST_SYSTEM, from);
         return;
     }
     struct migrate_task *task = task_new(migration, NULL);

@@ -121,12 +121,12 @@ struct migrate_counts {
     uint64_t removed; /* nodes that --follow has removed */
 };
 
-/* Things that cannot be copied or need attention. Each has a row in migrate_summary.c. */
+/* The kinds of nodes that cannot be copied exactly or need attention. Each has a row in migrate_summary.c. */
 enum migrate_loss {
     LOST_EPHEMERALS,
     LOST_SPECIAL,
-    LOST_NODES, /* nodes that the target cannot store; each is reported on stderr */
-    LOST_OWN,   /* nodes below /zookeeper */
+    LOST_NODES,  /* nodes that the target cannot store; each is reported on stderr */
+    LOST_SYSTEM, /* nodes below /zookeeper */
     LOST_NUMBERS,
     LOST_VERSIONS,
     LOST_MODES,

@@ -130,29 +130,22 @@ static void remove_gone(struct migration *migration)
 
 static void on_timer(uv_timer_t *timer)
 {
-    *(bool *)timer->data = true;
+    (void)timer; /* wait_a_little tests whether the timer is still active. */
 }
 
-static void on_closed(uv_handle_t *handle)
-{
-    *(bool *)handle->data = true;
-}
-
+/* Runs the loop for PAUSE_MS, or until a signal. */
 static void wait_a_little(const struct migration *migration)
 {
-    bool is_over = false;
-    uv_timer_t timer = {.data = &is_over};
+    uv_loop_t *loop = &migration->ctl->loop;
+    uv_timer_t timer;
 
-    (void)uv_timer_init(&migration->ctl->loop, &timer);
+    (void)uv_timer_init(loop, &timer);
     (void)uv_timer_start(&timer, on_timer, PAUSE_MS, 0);
-    while (!is_over && !migration->ctl->interrupted) {
-        (void)uv_run(&migration->ctl->loop, UV_RUN_ONCE);
+    while (uv_is_active((uv_handle_t *)&timer) && !migration->ctl->interrupted) {
+        (void)uv_run(loop, UV_RUN_ONCE);
     }
-    is_over = false;
-    uv_close((uv_handle_t *)&timer, on_closed);
-    while (!is_over) {
-        (void)uv_run(&migration->ctl->loop, UV_RUN_ONCE);
-    }
+    uv_close((uv_handle_t *)&timer, NULL);
+    (void)uv_run(loop, UV_RUN_NOWAIT);
 }
 
 /* Retries migrate_place_ask for up to migration->unreachable_ms_max. */
@@ -186,11 +179,11 @@ static uint64_t count_clients(struct migration *migration, uint64_t own)
     if (place->clients > own) {
         return place->clients - own;
     }
-    if (place->disturbed_ms == 0 || clock_monotonic_ms() - place->disturbed_ms >= SESSION_MS) {
+    if (place->restarted_ms == 0 || clock_monotonic_ms() - place->restarted_ms >= SESSION_MS) {
         return 0;
     }
-    if (place->reported_ms != place->disturbed_ms) {
-        place->reported_ms = place->disturbed_ms;
+    if (place->reported_ms != place->restarted_ms) {
+        place->reported_ms = place->restarted_ms;
         (void)fprintf(stderr,
                       "quorumctl: import: a server of the source started or stopped; waiting "
                       "%u s for its clients to reconnect\n",

@@ -148,9 +148,9 @@ static void note_server(struct migrate_place *place, size_t i, const char *answe
     if (i >= MIGRATE_HOSTS_MAX) {
         return;
     }
-    if (place->is_known && (received < place->received[i] || place->received[i] == 0) &&
+    if (place->was_asked && (received < place->received[i] || place->received[i] == 0) &&
         received != place->received[i]) {
-        place->disturbed_ms = clock_monotonic_ms();
+        place->restarted_ms = clock_monotonic_ms();
     }
     place->received[i] = received;
 }
@@ -179,6 +179,6 @@ enum err migrate_place_ask(struct migrate_place *place, uint32_t timeout_ms)
             err = ERR_UNSUPPORTED; /* A server that forbids srvr answers without a zxid. */
         }
     }
-    place->is_known = true;
+    place->was_asked = true;
     return err;
 }

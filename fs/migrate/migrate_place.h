@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A place is a location in ZooKeeper: zk://HOST:PORT[,HOST:PORT...]/PATH. Also holds what its servers last reported.
- * One thread.
+ * A place is a location in ZooKeeper: zk://HOST:PORT[,HOST:PORT...]/PATH. The struct also holds the last reports of
+ * those servers. One thread.
  */
 #pragma once
 
@@ -15,10 +15,10 @@ struct migrate_place {
     uint64_t zxid;                        /* the newest zxid of any server */
     uint64_t clients;                     /* the total of all servers */
     uint64_t received[MIGRATE_HOSTS_MAX]; /* each server's last count of packets; 0: no answer */
-    bool is_known;                        /* the servers have been queried before */
+    bool was_asked;                       /* the servers have been queried before */
     /* When a server was last seen to appear, disappear or restart; 0: never. `reported_ms`: the last value reported to
      * the user. */
-    uint64_t disturbed_ms;
+    uint64_t restarted_ms;
     uint64_t reported_ms;
 };
 

@@ -90,7 +90,7 @@ uint64_t migrate_hash_node(const char *path, const struct migrate_node *node)
     return hash_of(path, strlen(path), XXH3_64bits(state, sizeof state));
 }
 
-/* A new child raises `creates`; a removed child shortens `names`. */
+/* The hash changes with the children: a new child raises `creates`, and a removed child shortens `names`. */
 uint64_t migrate_hash_names(const char *path, const struct migrate_node *node)
 {
     const uint64_t state[] = {2, node->creates, node->names.len};

@@ -21,7 +21,7 @@ static const struct {
     [LOST_EPHEMERALS] = {"skipped_ephemerals", "ephemeral nodes, which their clients create again"},
     [LOST_SPECIAL] = {"skipped_special", "links and special files"},
     [LOST_NODES] = {"left_out", "nodes that the target cannot store, with their subtrees"},
-    [LOST_OWN] = {"skipped_own", "system nodes, which each ensemble maintains itself"},
+    [LOST_SYSTEM] = {"skipped_own", "system nodes, which each ensemble maintains itself"},
     [LOST_NUMBERS] = {"counters_lower", "nodes whose sequence numbers stay lower"},
     [LOST_VERSIONS] = {"versions_lost", "nodes whose versions and times are reset"},
     [LOST_MODES] = {"modes_lost", "nodes without an ACL, which are open to everybody there"},

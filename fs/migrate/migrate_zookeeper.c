@@ -11,6 +11,7 @@
  *   2. An operation ends when its last request has ended.
  */
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -22,12 +23,12 @@
 #include "common/acl.h"
 #include "fs/migrate/migrate.h"
 
-#define SESSION_TIMEOUT_MS  30000
-#define PACKET_BYTES_AROUND 256u /* bytes of a create besides path, data and ACL */
-#define SCHEME_BYTES        16u  /* size of the scheme of an --auth, with its NUL */
-#define COUNTER_NAME        "/quorumctl-counter"
-#define COUNTER_PAIRS       100u /* create/delete pairs in one transaction */
-#define COUNTER_BUFFER      8    /* the created path is not needed */
+#define SESSION_TIMEOUT_MS    30000
+#define PACKET_OVERHEAD_BYTES 256u /* bytes of a create besides path, data and ACL */
+#define SCHEME_BYTES          16u  /* size of the scheme of an --auth, with its NUL */
+#define COUNTER_NAME          "/quorumctl-counter"
+#define COUNTER_PAIRS         100u /* create/delete pairs in one transaction */
+#define COUNTER_BUFFER        8    /* room for the created path, which is not needed */
 
 /* One packet to ZooKeeper, which is sent again if its connection is lost. */
 struct request {
@@ -60,16 +61,14 @@ struct side {
     zhandle_t *handle;
     LIST_HEAD(, request) sent;
     uv_async_t woken;
-    uv_timer_t timer;             /* runs from the loss of the connection */
+    uv_timer_t timer;             /* runs while no server answers */
     const char *const *all_auths; /* SCHEME:PROOF each */
     const char *const *auths;     /* the credentials that the library has not accepted yet */
-    struct requests lost;
-    bool is_lost;          /* no server answers */
-    size_t closing;        /* handles of the loop that are not closed yet */
-    pthread_mutex_t mutex; /* protects the fields below */
+    struct requests lost;         /* requests that wait for a connection */
+    atomic_int state;             /* last reported state of the session */
+    atomic_bool auth_refused;
+    pthread_mutex_t mutex; /* protects `answered` */
     struct requests answered;
-    int state; /* last reported state of the session */
-    bool auth_refused;
 };
 
 static const struct {
@@ -93,6 +92,7 @@ static const struct {
     {ZINVALIDSTATE, ERR_SESSION_EXPIRED},
     {ZCLOSING, ERR_CLOSED},
     {ZMARSHALLINGERROR, ERR_MALFORMED},
+    {-125, ERR_QUOTA}, /* QuotaExceeded, which has no name in the library */
 };
 
 static enum err err_of(int rc)
@@ -102,8 +102,7 @@ static enum err err_of(int rc)
             return codes[i].err;
         }
     }
-    return rc == -125 /* QuotaExceeded, which the library has no name for */ ? ERR_QUOTA
-                                                                             : ERR_INTERNAL;
+    return ERR_INTERNAL;
 }
 
 /* ---- on the threads of the library ---- */
@@ -128,12 +127,9 @@ static void on_watch(zhandle_t *handle, int type, int state, const char *path, v
 {
     struct side *side = context;
 
-    (void)handle;
-    (void)path;
+    (void)handle, (void)path;
     if (type == ZOO_SESSION_EVENT) {
-        (void)pthread_mutex_lock(&side->mutex);
         side->state = state;
-        (void)pthread_mutex_unlock(&side->mutex);
         (void)uv_async_send(&side->woken);
     }
 }
@@ -143,9 +139,7 @@ static void on_auth(int rc, const void *data)
     struct side *side = (struct side *)(uintptr_t)data;
 
     if (rc == ZAUTHFAILED) {
-        (void)pthread_mutex_lock(&side->mutex);
         side->auth_refused = true;
-        (void)pthread_mutex_unlock(&side->mutex);
         (void)uv_async_send(&side->woken);
     }
 }
@@ -192,7 +186,7 @@ static void on_data(int rc, const char *value, int len, const struct Stat *stat,
 }
 
 /* True if ZooKeeper has masked the password hash with an x, as it does for clients that may not set the ACL. */
-static bool is_hidden(const struct acl_line *line)
+static bool is_masked(const struct acl_line *line)
 {
     return acl_is_scheme(line, "digest") && line->id_len >= 2 &&
            memcmp(line->id + line->id_len - 2, ":x", 2) == 0;
@@ -211,7 +205,7 @@ static enum err take_line(const struct ACL *acl, struct buffer *out)
     if (scheme_len > UINT8_MAX || id_len > UINT16_MAX) {
         return ERR_ACL_INVALID;
     }
-    return is_hidden(&line) ? ERR_ACCESS : acl_append(out, &line);
+    return is_masked(&line) ? ERR_ACCESS : acl_append(out, &line);
 }
 
 static void on_acl(int rc, struct ACL_vector *acl, struct Stat *stat, const void *data)
@@ -347,7 +341,7 @@ static void end(struct request *request, enum err err)
 }
 
 /* True if the error concerns the connection or the session rather than the node. */
-static bool is_loss(enum err err)
+static bool is_connection_error(enum err err)
 {
     return err == ERR_CLOSED || err == ERR_SESSION_EXPIRED;
 }
@@ -372,7 +366,7 @@ static void send_request(struct request *request)
     if (err != ERR_OK) {
         LIST_REMOVE(request, in_sent);
     }
-    if (is_loss(err) && !request->side->migration->failed) {
+    if (is_connection_error(err) && !request->side->migration->failed) {
         STAILQ_INSERT_TAIL(&request->side->lost, request, link);
     } else if (err != ERR_OK) {
         end(request, err);
@@ -392,24 +386,13 @@ static struct request *pop(struct requests *requests)
     return request;
 }
 
-static void on_lost_for_long(uv_timer_t *timer);
-
-static void take_loss(struct side *side)
-{
-    if (!side->is_lost) {
-        side->is_lost = true;
-        (void)uv_timer_start(&side->timer, on_lost_for_long, side->migration->unreachable_ms_max,
-                             0);
-    }
-}
-
 static void take_answer(struct request *request)
 {
     struct side *side = request->side;
     enum err err = err_of(request->rc);
 
     LIST_REMOVE(request, in_sent);
-    if (is_loss(err) && !side->migration->failed) {
+    if (is_connection_error(err) && !side->migration->failed) {
         request->task->uncertain = request->task->uncertain || request->task->op == OP_MAKE;
         STAILQ_INSERT_TAIL(&side->lost, request, link);
         return;
@@ -434,12 +417,20 @@ static void end_lost(struct side *side, enum err err)
     }
 }
 
-static void on_lost_for_long(uv_timer_t *timer)
+static void on_deadline(uv_timer_t *timer)
 {
     struct side *side = timer->data;
 
     migrate_fail(side->migration, NULL, side->side.name, ERR_CLOSED, "no server answers");
     end_lost(side, ERR_CLOSED);
+}
+
+/* Limits how long ZooKeeper may stay unreachable. */
+static void start_deadline(struct side *side)
+{
+    if (!uv_is_active((uv_handle_t *)&side->timer)) {
+        (void)uv_timer_start(&side->timer, on_deadline, side->migration->unreachable_ms_max, 0);
+    }
 }
 
 static void send_lost(struct side *side)
@@ -469,7 +460,7 @@ static bool parse_auth(const char *auth, char scheme[SCHEME_BYTES], const char *
 
 /* Passes the credentials to the library, which accepts them only while connected or connecting and
  * then sends them to each server itself. False: some are still pending. */
-static bool take_auths(struct side *side)
+static bool send_auths(struct side *side)
 {
     char scheme[SCHEME_BYTES];
     const char *proof = NULL;
@@ -519,7 +510,7 @@ static void renew_session(struct side *side)
 {
     struct request *request = NULL;
 
-    take_loss(side);
+    start_deadline(side);
     (void)zookeeper_close(side->handle); /* No callback comes after this. */
     side->handle = NULL;
     take_answers(side);
@@ -530,8 +521,13 @@ static void renew_session(struct side *side)
     (void)open_session(side);
 }
 
-static void take_state(struct side *side, int state, bool auth_refused)
+static void on_woken(uv_async_t *async)
 {
+    struct side *side = async->data;
+    int state = side->state;
+    bool auth_refused = side->auth_refused;
+
+    take_answers(side);
     if (auth_refused || state == ZOO_AUTH_FAILED_STATE) {
         migrate_fail(side->migration, NULL, side->side.name, ERR_ACCESS,
                      "ZooKeeper refused the credentials of --auth");
@@ -540,25 +536,12 @@ static void take_state(struct side *side, int state, bool auth_refused)
     }
     if (side->migration->failed) {
         end_lost(side, ERR_CLOSED);
-    } else if ((state == ZOO_CONNECTED_STATE || state == ZOO_READONLY_STATE) && take_auths(side)) {
-        side->is_lost = false;
+    } else if ((state == ZOO_CONNECTED_STATE || state == ZOO_READONLY_STATE) && send_auths(side)) {
         (void)uv_timer_stop(&side->timer);
         send_lost(side);
     } else {
-        take_loss(side);
+        start_deadline(side);
     }
-}
-
-static void on_woken(uv_async_t *async)
-{
-    struct side *side = async->data;
-
-    (void)pthread_mutex_lock(&side->mutex);
-    int state = side->state;
-    bool auth_refused = side->auth_refused;
-    (void)pthread_mutex_unlock(&side->mutex);
-    take_answers(side);
-    take_state(side, state, auth_refused);
 }
 
 /* ---- the side ---- */
@@ -602,20 +585,13 @@ static void start(struct migrate_task *task)
 
 uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node)
 {
-    return strlen(path) + node->data.len + 2 * node->acl.len + PACKET_BYTES_AROUND;
+    return strlen(path) + node->data.len + 2 * node->acl.len + PACKET_OVERHEAD_BYTES;
 }
 
 /* ZooKeeper closes the connection on a packet above its limit. */
 static bool fits(const char *path, const struct migrate_node *node)
 {
     return migrate_packet_bytes(path, node) <= ZK_PACKET_BYTES_MAX;
-}
-
-static void on_closed(uv_handle_t *handle)
-{
-    struct side *side = handle->data;
-
-    side->closing--;
 }
 
 static void side_free(struct migrate_side *base)
@@ -625,12 +601,9 @@ static void side_free(struct migrate_side *base)
     if (side->handle != NULL) {
         (void)zookeeper_close(side->handle); /* No callback comes after this. */
     }
-    side->closing = 2;
-    uv_close((uv_handle_t *)&side->woken, on_closed);
-    uv_close((uv_handle_t *)&side->timer, on_closed);
-    while (side->closing > 0) {
-        (void)uv_run(&side->migration->ctl->loop, UV_RUN_ONCE);
-    }
+    uv_close((uv_handle_t *)&side->woken, NULL);
+    uv_close((uv_handle_t *)&side->timer, NULL);
+    (void)uv_run(&side->migration->ctl->loop, UV_RUN_NOWAIT); /* completes the closes */
     (void)pthread_mutex_destroy(&side->mutex);
     free(side);
 }
@@ -650,22 +623,23 @@ struct migrate_side *migrate_zookeeper_new(struct migration *migration, const ch
 {
     struct side *side = calloc(1, sizeof *side);
 
-    if (side == NULL || pthread_mutex_init(&side->mutex, NULL) != 0) {
-        free(side);
+    if (side == NULL) {
         migrate_no_memory(migration);
         return NULL;
     }
-    side->migration = migration;
-    side->all_auths = auths;
-    side->side =
-        (struct migrate_side){.name = "ZooKeeper", .fits = fits, .start = start, .free = side_free};
-    STAILQ_INIT(&side->lost);
-    STAILQ_INIT(&side->answered);
-    side->woken.data = side;
-    side->timer.data = side;
+    *side = (struct side){
+        .side = {.name = "ZooKeeper", .fits = fits, .start = start, .free = side_free},
+        .migration = migration,
+        .woken.data = side,
+        .timer.data = side,
+        .all_auths = auths,
+        .lost = STAILQ_HEAD_INITIALIZER(side->lost),
+        .mutex = PTHREAD_MUTEX_INITIALIZER,
+        .answered = STAILQ_HEAD_INITIALIZER(side->answered),
+    };
     (void)uv_async_init(&migration->ctl->loop, &side->woken, on_woken);
     (void)uv_timer_init(&migration->ctl->loop, &side->timer);
-    take_loss(side);
+    start_deadline(side);
     if (!are_auths(auths)) {
         migrate_fail(migration, NULL, side->side.name, ERR_INVALID, "--auth needs SCHEME:PROOF");
     } else if (open_session(side)) {

@@ -136,8 +136,8 @@ static void kill_handles(struct inode *inode)
     publish_drop_pending(inode);
 }
 
-/* The node has changed, but only its new state is known. */
-static void node_unknown(struct mount *mount, const Wire__Event *event)
+/* Handles a node whose events were missed, or whose promise was revoked. At most its new state is known. */
+static void node_resynced(struct mount *mount, const Wire__Event *event)
 {
     struct inode *inode = inode_find(mount, event->ino);
     if (inode == NULL) {
@@ -228,9 +228,9 @@ void changes_event(struct mount *mount, const Wire__Event *event)
         break;
     case WIRE__EVENT_KIND__EVENT_RESYNC:
     case WIRE__EVENT_KIND__EVENT_REVOKED:
-        node_unknown(mount, event);
+        node_resynced(mount, event);
         break;
-    case WIRE__EVENT_KIND__EVENT_LOCK_GRANTED: /* life.c */
+    case WIRE__EVENT_KIND__EVENT_LOCK_GRANTED: /* life.c handles it. */
     case WIRE__EVENT_KIND__EVENT_NONE:
     case _WIRE__EVENT_KIND_IS_INT_SIZE:
         break;

@@ -33,7 +33,7 @@
 #define FAILURES_MAX 10u /* consecutive kills before we give up */
 /* After this many kills the FUSE connection is dropped, because a resent request may be causing the crashes. */
 #define ADOPTIONS_MAX 5u
-#define RENEW_CODE    33     /* exit code that asks for a restart */
+#define RESTART_CODE  33     /* exit code that asks for a restart */
 #define STEADY_MS     60000u /* serving this long resets the failure count */
 #define PAUSE_MS      100u   /* pause before the second attempt; doubles with each failure */
 #define PAUSE_MS_MAX  30000u
@@ -42,10 +42,10 @@
 static struct {
     char **argv;
     char program[PATH_MAX];
-    int folder;        /* working directory, for relative paths on the command line */
-    bool again;        /* this program was restarted */
-    unsigned failures; /* consecutive failures before this start */
-    int ends[2];       /* socket pair for the ready message, which carries the device */
+    int folder;         /* working directory, for relative paths on the command line */
+    bool has_restarted; /* a holder has executed this program */
+    unsigned failures;  /* consecutive failures before this start */
+    int ends[2];        /* socket pair for the ready message, which carries the device */
     int memory;
     int device;
 } holder = {.folder = -1, .memory = -1, .device = -1};
@@ -64,7 +64,7 @@ void holder_prepare(char **argv)
     holder.program[len > 0 ? len : 0] = '\0';
     holder.argv = argv;
     holder.folder = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    holder.again = state != NULL;
+    holder.has_restarted = state != NULL;
     if (state != NULL) {
         holder.failures = (unsigned)strtoul(state, &state, 10);
         holder.memory = (int)strtoul(state, &state, 10);
@@ -85,9 +85,9 @@ int holder_device(void)
     return holder.device;
 }
 
-bool holder_is_again(void)
+bool holder_has_restarted(void)
 {
-    return holder.again;
+    return holder.has_restarted;
 }
 
 static sigset_t ending_signals(void)
@@ -136,11 +136,11 @@ void holder_serving(int device)
     }
 }
 
-void holder_renew(void)
+void holder_restart(void)
 {
     struct pollfd end = {.fd = holder.ends[1]}; /* POLLHUP: no holder is left to restart us. */
     if (poll(&end, 1, 0) == 0) {
-        _exit(RENEW_CODE);
+        _exit(RESTART_CODE);
     }
 }
 
@@ -263,7 +263,7 @@ static void restart(unsigned failures)
  * device the mount is dead. */
 static bool needs_restart(const struct watch *watch, bool is_killed, const char *mountpoint)
 {
-    bool has_begun = watch->served_ms != 0 || holder.again;
+    bool has_begun = watch->served_ms != 0 || holder.has_restarted;
     bool is_taken_over = has_begun && is_killed && !watch->asked_to_end && holder.device >= 0 &&
                          holder.failures < ADOPTIONS_MAX;
     if (is_taken_over) {
@@ -285,11 +285,11 @@ int holder_wait(pid_t pid, const char *mountpoint)
     const sigset_t set = watched_signals();
     struct watch watch = {.pid = pid, .signals = signalfd(-1, &set, SFD_CLOEXEC)};
     int status = wait_for_end(&watch);
-    bool is_renewed = WIFEXITED(status) && WEXITSTATUS(status) == RENEW_CODE;
-    bool is_killed = WIFSIGNALED(status) || is_renewed;
+    bool is_reloaded = WIFEXITED(status) && WEXITSTATUS(status) == RESTART_CODE;
+    bool is_killed = WIFSIGNALED(status) || is_reloaded;
     int code = is_killed ? 1 : WEXITSTATUS(status);
     bool was_steady = watch.served_ms != 0 && clock_monotonic_ms() - watch.served_ms >= STEADY_MS;
-    holder.failures = was_steady || is_renewed ? 0 : holder.failures;
+    holder.failures = was_steady || is_reloaded ? 0 : holder.failures;
     if (!needs_restart(&watch, is_killed, mountpoint)) {
         return code;
     }
@@ -298,7 +298,7 @@ int holder_wait(pid_t pid, const char *mountpoint)
                   mountpoint, holder.failures);
         return code;
     }
-    if (is_renewed) {
+    if (is_reloaded) {
         log_info("holder", "renewed", "mountpoint=%s", mountpoint);
         restart(0);
         return code;

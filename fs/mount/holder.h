@@ -14,7 +14,7 @@
 void holder_prepare(char **argv);
 
 /* True if a holder has restarted this program, so no parent waits for it. */
-bool holder_is_again(void);
+bool holder_has_restarted(void);
 
 /* Forks the serving process. Returns 0 in that process; -1: see errno. */
 pid_t holder_fork(void);
@@ -30,7 +30,7 @@ void holder_serving(int device);
 
 /* In the serving process: exits so that a new process takes over, as after a kill. Returns only if the holder is
  * gone. */
-void holder_renew(void);
+void holder_restart(void);
 
 /* In the holder: waits until the mount on this absolute path has ended, and returns the exit code. Forwards SIGTERM,
  * SIGINT and SIGHUP. Does not return if the program has to be restarted. */

@@ -39,10 +39,10 @@
 #include "fs/mount/replay/replay.h"
 
 #define START_DEADLINE_MS 10000u
-#define DETACH_MS         3000u /* files still open after this are cut off */
-#define CUT_MS            1000u /* after this further time we exit without waiting for the kernel */
+#define DETACH_MS         3000u /* wait after a signal; then the unmount is forced */
+#define CUT_MS            1000u /* further wait; then the process ends without the kernel */
 #define DRAIN_TICK_MS     20u
-#define RENEW_TICK_MS     100u
+#define RELOAD_TICK_MS    100u
 #define ROOT_TICK_MS      1000u
 
 enum phase {
@@ -63,9 +63,9 @@ struct life {
     life_started_fn *started; /* NULL: already called */
     void *started_arg;
     int exit_code;
-    uint64_t former;   /* session of the killed previous process; 0: none */
-    uint64_t restores; /* restores of the ensemble that the mount has handled */
-    uv_timer_t timer;  /* deadline for starting, and later for shutting down */
+    uint64_t previous_session; /* session of the killed previous process; 0: none */
+    uint64_t restores;         /* restores of the ensemble that the mount has handled */
+    uv_timer_t timer;          /* deadline for starting, and later for shutting down */
     uint64_t drain_until_ms;
     uv_timer_t root_timer; /* timer for look_for_root */
     bool looks_for_root;   /* a lookup of the root is in flight */
@@ -151,28 +151,28 @@ static void on_ended(void *arg)
 /* ---- restart ---- */
 
 /* Hands over to a new process as soon as nothing would be lost. */
-static void on_renew(uv_timer_t *timer)
+static void on_reload_tick(uv_timer_t *timer)
 {
     const struct life *life = timer->data;
     const struct mount *mount = &life->mount;
     if (device_descriptor(mount->device) >= 0 && device_is_idle(mount->device) &&
         mount->publishes->first == NULL && mount->streams == NULL && !lease_is_needed(mount) &&
         !version_is_any_old(mount)) {
-        holder_renew();
+        holder_restart();
         log_warn("life", "no_holder", "%s", "action=\"mount again to load the new program\"");
         CHECK(uv_timer_stop(timer) == 0);
     }
 }
 
 /* Schedules a restart. The restart is delayed so that this process can notice if the holder was killed just now. */
-static void renew(struct life *life)
+static void reload(struct life *life)
 {
     if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
         if (version_is_any_old(&life->mount)) {
             log_warn("life", "reload_waits", "%s",
                      "action=\"close the files that have changed since they were opened\"");
         }
-        CHECK(uv_timer_start(&life->timer, on_renew, RENEW_TICK_MS, RENEW_TICK_MS) == 0);
+        CHECK(uv_timer_start(&life->timer, on_reload_tick, RELOAD_TICK_MS, RELOAD_TICK_MS) == 0);
     }
 }
 
@@ -187,7 +187,7 @@ static void on_root_seen(void *arg, enum err err, const Wire__Answer *answer)
     (void)inode_take(mount, answer->attr, answer->grant, false /* make */);
     if (answer->attr->ino != mount->root_ino) {
         CHECK(uv_timer_stop(&life->root_timer) == 0);
-        renew(life);
+        reload(life);
     }
 }
 
@@ -227,12 +227,12 @@ static void fail_start(struct life *life)
     }
 }
 
-static void on_former_ended(void *arg, enum err err, const Wire__Answer *answer)
+static void on_previous_session_ended(void *arg, enum err err, const Wire__Answer *answer)
 {
     const struct life *life = arg;
     (void)answer;
-    log_info("life", "former_session", "session=%llu end=%s", (unsigned long long)life->former,
-             err_name(err));
+    log_info("life", "former_session", "session=%llu end=%s",
+             (unsigned long long)life->previous_session, err_name(err));
 }
 
 /* INIT is done: the mount is ready for programs. */
@@ -250,8 +250,9 @@ static void on_serving(void *arg)
     report_start(life, "");
     /* End the previous process's session, so that other clients need not wait for its orphaned locks. Only root on a
      * replica's host may do this; otherwise the session ends at its timeout. */
-    if (life->former != 0) {
-        (void)mount_ask(&life->mount, REQUEST_SESSION_KILL(life->former), on_former_ended, life);
+    if (life->previous_session != 0) {
+        (void)mount_ask(&life->mount, REQUEST_SESSION_KILL(life->previous_session),
+                        on_previous_session_ended, life);
     }
     if (strcmp(mount_status(&life->mount).root, "/") != 0) {
         CHECK(uv_timer_start(&life->root_timer, look_for_root, ROOT_TICK_MS, ROOT_TICK_MS) == 0);
@@ -338,7 +339,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
 }
 
 /* Applies the key's limits: a key for one directory mounts that directory, and a read-only key mounts read-only. */
-static void follow_key(struct life *life)
+static void apply_key_limits(struct life *life)
 {
     struct mount_options *options = life->options;
     struct client_status status = mount_status(&life->mount);
@@ -352,7 +353,7 @@ static void follow_key(struct life *life)
 
 static void find_root(struct life *life)
 {
-    follow_key(life);
+    apply_key_limits(life);
     const char *path = life->options->subtree;
     struct call_options options = {.timeout_ms = START_DEADLINE_MS, .done = on_root, .arg = life};
     enum err err = ERR_OK;
@@ -418,7 +419,7 @@ static void on_cut_deadline(uv_timer_t *timer)
     device_stop(life->mount.device);
 }
 
-/* Programs still use the mount. */
+/* Forces the unmount, because programs still use the mount. */
 static void on_detach_deadline(uv_timer_t *timer)
 {
     struct life *life = timer->data;
@@ -431,7 +432,7 @@ static void on_signal(uv_signal_t *signal, int number)
     struct life *life = signal->data;
     log_info("life", "signal", "number=%d", number);
     if (number == SIGHUP) {
-        renew(life);
+        reload(life);
     } else if (life->phase == LIFE_CONNECT || life->phase == LIFE_ROOT) {
         (void)buffer_printf(&life->error, "%s", "interrupted");
         fail_start(life);
@@ -476,7 +477,7 @@ static enum err start(struct life *life, int replay_fd)
     if (mount->handover == NULL) {
         return ERR_MEMORY;
     }
-    life->former = mount->handover->head->session;
+    life->previous_session = mount->handover->head->session;
     enum remounted remounted = mount->handover->head->remounted;
     if (holder_device() < 0) {
         handover_clear(mount->handover);

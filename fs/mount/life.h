@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The life of one mount, from the first connection to the last publish.
+ * Runs the serving process of a mount, from the first connection to the last publish.
  */
 #pragma once
 

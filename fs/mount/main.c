@@ -78,7 +78,7 @@ static bool redirect_descriptors(struct program *program)
     return true;
 }
 
-/* The parent: waits until the child is ready or has failed. */
+/* Runs in the parent. Waits until the child is ready or has failed, and returns the exit code. */
 static int wait_for_child(int fd)
 {
     char text[1024];
@@ -152,7 +152,7 @@ static int serve(struct program *program)
 static char *find_mountpoint(struct program *program)
 {
     char *absolute = NULL;
-    if (holder_is_again()) {
+    if (holder_has_restarted()) {
         absolute = mountpoint_find(program->options.mountpoint);
         if (absolute == NULL) {
             log_info("main", "unmounted", "mountpoint=%s", program->options.mountpoint);
@@ -176,11 +176,11 @@ static int start_and_run(struct program *program)
     }
     char *absolute = find_mountpoint(program);
     if (absolute == NULL) {
-        return holder_is_again() ? 0 : 1;
+        return holder_has_restarted() ? 0 : 1;
     }
     free(program->options.mountpoint);
     program->options.mountpoint = absolute;
-    if (!program->options.foreground && !holder_is_again()) {
+    if (!program->options.foreground && !holder_has_restarted()) {
         int code = go_to_background(program);
         if (code >= 0) {
             return code;

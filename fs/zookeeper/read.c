@@ -148,8 +148,8 @@ static enum err refuse_gap(const char *folder, const struct found *log, const st
 
 /* Warns if the last log of an epoch ends in an incomplete entry. This is not an error, because a crash also leaves such
  * an entry, and zxids do not show where an epoch ended. */
-static void warn_of_cut(const char *folder, const struct found *log, const struct image *image,
-                        struct buffer *message)
+static void warn_if_truncated(const char *folder, const struct found *log,
+                              const struct image *image, struct buffer *message)
 {
     if (image->log_is_cut && is_later_epoch(log->zxid, image->zxid) && message->len == 0) {
         (void)buffer_printf(message,
@@ -193,7 +193,7 @@ static enum err read_logs(const char *folder, struct image *image, struct buffer
         if (i + 1 < list.count && list.files[i + 1].zxid <= first) {
             continue; /* the snapshot covers this whole log */
         }
-        warn_of_cut(folder, &list.files[i], image, message);
+        warn_if_truncated(folder, &list.files[i], image, message);
         err = refuse_gap(folder, &list.files[i], image, message);
         if (err == ERR_OK) {
             err = read_log(folder, &list.files[i], image, message);

@@ -167,7 +167,7 @@ static enum err put_summed(struct files_writer *writer, FILE *to, uLong *sum)
     return put(writer, to);
 }
 
-static enum err put_part(struct files_writer *writer, FILE *from, FILE *to, uLong *sum)
+static enum err copy_file(struct files_writer *writer, FILE *from, FILE *to, uLong *sum)
 {
     enum err err = fseek(from, 0, SEEK_SET) == 0 ? ERR_OK : err_from_errno(errno);
     size_t count = 1;
@@ -196,10 +196,10 @@ static enum err put_snapshot(struct files_writer *writer, FILE *to)
     jute_put_int(out, writer->acl_count);
     enum err err = put_summed(writer, to, &sum);
     if (err == ERR_OK) {
-        err = put_part(writer, writer->acls, to, &sum);
+        err = copy_file(writer, writer->acls, to, &sum);
     }
     if (err == ERR_OK) {
-        err = put_part(writer, writer->nodes, to, &sum);
+        err = copy_file(writer, writer->nodes, to, &sum);
     }
     jute_put_bytes(out, "/", 1);
     if (err == ERR_OK) {
@@ -227,7 +227,7 @@ static enum err write_file(struct files_writer *writer, const char *path)
 
 /* ---- the folder ---- */
 
-static FILE *open_part(const struct files_writer *writer)
+static FILE *open_temporary(const struct files_writer *writer)
 {
     int fd = scratch_open_unlinked(writer->version);
 
@@ -260,8 +260,8 @@ enum err files_write_begin(const char *folder, struct files_writer **out, struct
         free(writer);
         return err;
     }
-    writer->acls = open_part(writer);
-    writer->nodes = open_part(writer);
+    writer->acls = open_temporary(writer);
+    writer->nodes = open_temporary(writer);
     if (writer->acls == NULL || writer->nodes == NULL) {
         err = err_from_errno(errno);
         (void)buffer_printf(error, "%s: %s", writer->version, strerror(errno));

@@ -39,14 +39,14 @@ struct worker {
     struct job *job;        /* NULL: idle */
 };
 
-static pthread_mutex_t one_by_one = PTHREAD_MUTEX_INITIALIZER; /* held for a whole job */
-static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;      /* guards all workers and jobs */
-static struct worker *worker; /* NULL: the next job needs a new one */
+static pthread_mutex_t callers = PTHREAD_MUTEX_INITIALIZER; /* admits one job at a time */
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;   /* guards all workers and jobs */
+static struct worker *worker;                               /* NULL: the next job needs a new one */
 
-static void worker_free(struct worker *gone)
+static void worker_free(struct worker *self)
 {
-    (void)pthread_cond_destroy(&gone->changed);
-    free(gone);
+    (void)pthread_cond_destroy(&self->changed);
+    free(self);
 }
 
 static void *work(void *arg)
@@ -124,7 +124,7 @@ static void wait_a_moment(const struct job *job)
     }
 }
 
-/* Called with the mutex; returns whether the job is done. */
+/* The caller holds the mutex. True if the job is done. */
 static bool wait_for(const struct job *job)
 {
     uint64_t until_ms = clock_monotonic_ms() + OFFLOAD_MS;
@@ -148,7 +148,7 @@ bool offload_run(void (*run)(void *job), void *job, size_t job_bytes)
     }
     copy->run = run;
     memcpy(copy->data, job, job_bytes);
-    (void)pthread_mutex_lock(&one_by_one);
+    (void)pthread_mutex_lock(&callers);
     (void)pthread_mutex_lock(&mutex);
     if (worker == NULL || worker->process != getpid()) {
         worker = worker_new();
@@ -168,6 +168,6 @@ bool offload_run(void (*run)(void *job), void *job, size_t job_bytes)
         free(copy);
     }
     (void)pthread_mutex_unlock(&mutex);
-    (void)pthread_mutex_unlock(&one_by_one);
+    (void)pthread_mutex_unlock(&callers);
     return is_done;
 }

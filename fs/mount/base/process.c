@@ -97,22 +97,22 @@ pid_t process_tgid(pid_t tid)
 }
 
 /* A query about a process that is not blocked on this mount, and its result. */
-struct question {
+struct query {
     pid_t tid;
-    unsigned blanks; /* position of the field in /proc/TID/stat */
+    unsigned field_number; /* position of the field in /proc/TID/stat */
     uint64_t st_ino;
     uint64_t answer;
 };
 
 /* Returns `unknown` if no result comes in time. */
-static uint64_t ask_on_helper_thread(void (*find)(void *question), struct question question,
-                                     uint64_t unknown)
+static uint64_t query_on_helper_thread(void (*find)(void *query), struct query query,
+                                       uint64_t unknown)
 {
-    return offload_run(find, &question, sizeof question) ? question.answer : unknown;
+    return offload_run(find, &query, sizeof query) ? query.answer : unknown;
 }
 
-/* Returns the field of /proc/TID/stat that is `blanks` spaces after the name; 0: no such thread, or a zombie. */
-static uint64_t stat_number(pid_t tid, unsigned blanks)
+/* Returns the field of /proc/TID/stat that is `field_number` spaces after the name; 0: no such thread, or a zombie. */
+static uint64_t stat_number(pid_t tid, unsigned field_number)
 {
     char text[512];
     if (!read_proc(tid, "stat", text, sizeof text)) {
@@ -123,7 +123,7 @@ static uint64_t stat_number(pid_t tid, unsigned blanks)
     if (field == NULL || strncmp(field, ") Z", 3) == 0) {
         return 0;
     }
-    for (unsigned i = 0; i < blanks && field != NULL; i++) {
+    for (unsigned i = 0; i < field_number && field != NULL; i++) {
         field = strchr(field + 1, ' ');
     }
     return field == NULL ? 0 : strtoull(field, NULL, 10);
@@ -131,15 +131,15 @@ static uint64_t stat_number(pid_t tid, unsigned blanks)
 
 static void find_stat(void *arg)
 {
-    struct question *question = arg;
-    question->answer = stat_number(question->tid, question->blanks);
+    struct query *query = arg;
+    query->answer = stat_number(query->tid, query->field_number);
 }
 
 /* Like stat_number, for a thread that is not blocked on this mount. */
-static uint64_t read_stat(pid_t tid, unsigned blanks)
+static uint64_t read_stat(pid_t tid, unsigned field_number)
 {
-    const struct question question = {.tid = tid, .blanks = blanks};
-    return tid == 0 ? 0 : ask_on_helper_thread(find_stat, question, 0);
+    const struct query query = {.tid = tid, .field_number = field_number};
+    return tid == 0 ? 0 : query_on_helper_thread(find_stat, query, 0);
 }
 
 bool process_is_ending(pid_t tid)
@@ -193,8 +193,8 @@ bool process_will_continue(pid_t tid)
     return fatal == 0;
 }
 
-/* proc(5): fdinfo has the open(2) flags in octal and, since Linux 5.14, the inode. If the inode is missing, any file
- * matches. */
+/* True if the descriptor writes to the file. proc(5): fdinfo has the open(2) flags in octal and, since Linux 5.14, the
+ * inode. If the inode is missing, any file matches. */
 static bool is_writer(pid_t tgid, const char *descriptor, uint64_t st_ino)
 {
     char file[64];
@@ -209,7 +209,8 @@ static bool is_writer(pid_t tgid, const char *descriptor, uint64_t st_ino)
            (ino == NULL || strtoull(ino + 5, NULL, 10) == st_ino);
 }
 
-/* Subtracts the examined descriptors from *left. SIZE_MAX: not all could be examined. */
+/* Counts the descriptors of the process that write to the file. Subtracts the examined descriptors from *left.
+ * SIZE_MAX: not all could be examined. */
 static size_t count_writers(pid_t tgid, uint64_t st_ino, size_t *left)
 {
     char path[64];
@@ -269,26 +270,26 @@ static size_t find_most_writers(pid_t tgid, uint64_t st_ino)
 
 static void find_writers(void *arg)
 {
-    struct question *question = arg;
-    question->answer = find_most_writers(question->tid, question->st_ino);
+    struct query *query = arg;
+    query->answer = find_most_writers(query->tid, query->st_ino);
 }
 
 size_t process_writers(pid_t tgid, uint64_t st_ino)
 {
-    return ask_on_helper_thread(find_writers, (struct question){.tid = tgid, .st_ino = st_ino},
-                                SIZE_MAX);
+    return query_on_helper_thread(find_writers, (struct query){.tid = tgid, .st_ino = st_ino},
+                                  SIZE_MAX);
 }
 
 static void find_parent(void *arg)
 {
-    struct question *question = arg;
-    question->answer = (uint64_t)process_family(question->tid).parent;
+    struct query *query = arg;
+    query->answer = (uint64_t)process_family(query->tid).parent;
 }
 
 pid_t process_parent(pid_t tgid)
 {
     return tgid == 0 ? 0
-                     : (pid_t)ask_on_helper_thread(find_parent, (struct question){.tid = tgid}, 0);
+                     : (pid_t)query_on_helper_thread(find_parent, (struct query){.tid = tgid}, 0);
 }
 
 struct system_call {
@@ -376,7 +377,7 @@ struct process process_open(pid_t tid)
     if (tid == 0) {
         return process;
     }
-    /* Works only for the leader of a thread group: then no file of /proc is needed. */
+    /* pidfd_open accepts only the leader of a thread group. Trying it first saves reading /proc. */
     process.pidfd = pidfd_open(tid);
     process.tgid = tid;
     if (process.pidfd < 0 && !has_no_descriptor()) {
@@ -447,10 +448,10 @@ struct process process_open_relative(pid_t tid, enum process_relative relative)
         return process;
     }
     struct process found = {.tgid = other, .pidfd = pidfd_open(other)};
-    bool is_other = found.pidfd < 0
-                        ? !has_no_descriptor()
+    bool is_replaced =
+        found.pidfd < 0 ? !has_no_descriptor()
                         : process_is_gone(&found) || relative_of(process.tgid, relative) != other;
-    if (is_other) {
+    if (is_replaced) {
         process_close(&found);
         return process;
     }

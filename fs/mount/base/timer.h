@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Timers of the loop that run only while there is something to do.
+ * Repeating timers on the event loop. Their owners run them only while there is work.
  */
 #pragma once
 

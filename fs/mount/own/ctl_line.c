@@ -135,15 +135,15 @@ static enum err check_created(const char *path, size_t len, bool sequential)
 
 /* Confines a line to the mount's root and below. The root itself cannot be created or deleted, because that would
  * change its parent directory. */
-static enum err keep_inside(const struct ctl_line *line, const struct buffer *name,
-                            const char **out_reason)
+static enum err check_inside(const struct ctl_line *line, const struct buffer *name,
+                             const char **out_reason)
 {
     const char *path = (const char *)name->data;
     size_t len = name->len;
     enum err err = line->verb == CTL_CREATE ? check_created(path, len, line->sequential)
                                             : path_check(path, len, NAME_BYTES_MAX);
     if (err == ERR_OK && len > PATH_BYTES_MAX) {
-        err = ERR_NAME_TOO_LONG; /* counting the name of a create */
+        err = ERR_NAME_TOO_LONG; /* check_created has not counted the name. */
     }
     *out_reason = err_text(err);
     if (err == ERR_OK && len == 1 && line->verb == CTL_DELETE) {
@@ -153,7 +153,7 @@ static enum err keep_inside(const struct ctl_line *line, const struct buffer *na
     return err;
 }
 
-/* Options, path and data. ERR_INVALID with the reason. */
+/* Parses the options, paths and data after the verb. On an error *out_reason says why. */
 static enum err take_words(const struct verb *verb, struct word *rest, struct ctl_line *out,
                            const char **out_reason)
 {
@@ -184,9 +184,9 @@ static enum err take_words(const struct verb *verb, struct word *rest, struct ct
         err = ERR_INVALID;
     }
     if (err == ERR_OK && out->path.len > 0) {
-        err = keep_inside(out, &out->path, out_reason);
+        err = check_inside(out, &out->path, out_reason);
     }
-    return err == ERR_OK && out->to.len > 0 ? keep_inside(out, &out->to, out_reason) : err;
+    return err == ERR_OK && out->to.len > 0 ? check_inside(out, &out->to, out_reason) : err;
 }
 
 enum err ctl_line_parse(const char *text, size_t len, struct ctl_line *out, const char **out_reason)

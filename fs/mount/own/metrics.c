@@ -11,7 +11,7 @@
 #include "fs/mount/kernel/latency.h"
 #include "fs/mount/locks/lease.h"
 
-/* `mountpoint="/mnt/q"`, as a C string. */
+/* Writes the label `mountpoint="/mnt/q"` as a C string. */
 static enum err put_label(const struct mount *mount, struct buffer *out)
 {
     enum err err = buffer_printf(out, "mountpoint=\"");

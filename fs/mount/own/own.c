@@ -65,7 +65,7 @@ fuse_ino_t own_folder(uint64_t number)
     return nodeid_of(&files[0], number & NUMBER_MAX);
 }
 
-/* NULL: there is none. */
+/* Returns the file with this name, or NULL. */
 static const struct own_file *find(const char *name)
 {
     for (size_t i = 1; i < FILE_COUNT; i++) {

@@ -5,7 +5,7 @@
  * the zxid given in the file name or the first write.
  *
  * A read blocks until the next line, without a timeout. The next batch of the client's watch is requested when
- * all lines have been read. So a slow reader holds one batch in memory, and eventually gets a line that reports the gap.
+ * all lines have been read. So a slow reader holds one batch in memory, and eventually gets a gap line.
  */
 #include "fs/mount/own/own.h"
 

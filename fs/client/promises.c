@@ -112,7 +112,7 @@ static void send_reclaim(struct client *client)
     reclaim->unanswered++;
 }
 
-void events_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed)
+void promises_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed)
 {
     if (!client->reclaim.active || client->reclaim.unanswered == 0) {
         attach_leave(client, "unexpected answer to a reclaim", LEAVE_FOR_NEXT);
@@ -122,7 +122,7 @@ void events_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed)
     client->zxid_seen = MAX(client->zxid_seen, reclaimed->zxid);
 }
 
-void events_pump(struct client *client)
+void promises_send(struct client *client)
 {
     struct reclaim *reclaim = &client->reclaim;
 
@@ -140,7 +140,7 @@ void events_pump(struct client *client)
     }
 }
 
-void events_detached(struct client *client)
+void promises_detached(struct client *client)
 {
     client->forget_count = 0;
     reclaim_end(client, ERR_CLOSED);
