@@ -19,13 +19,21 @@
 #define TURN_CHANGES 5000u /* changes per turn: about 5 ms */
 #define WATCHERS     8u    /* this many watch events cost as much as one change */
 
-static void note_directories(struct replica *replica, const struct tree_result *result)
+/* Records a directory's number of children in the list of the largest directories. */
+static void note_directory(struct stats *stats, uint64_t ino, uint64_t children)
 {
-    for (size_t i = 0; i < result->change_count; i++) {
-        const struct node_attr *parent = &result->changes[i].parent_attr;
-        if (parent->children >= STATS_LARGE_MIN) {
-            stats_note_directory(&replica->stats, parent->ino, parent->children);
+    struct stats_large *to = &stats->large[0];
+
+    for (size_t i = 0; i < STATS_LARGE; i++) {
+        struct stats_large *large = &stats->large[i];
+        if (large->ino == ino && large->children != 0) {
+            large->children = children;
+            return;
         }
+        to = large->children < to->children ? large : to;
+    }
+    if (children > to->children) {
+        *to = (struct stats_large){.ino = ino, .children = children};
     }
 }
 
@@ -33,7 +41,12 @@ void notify_begin(struct replica *replica, uint64_t index, const struct tree_res
 {
     replica->loop->notifier = (struct notifier){
         .index = index, .result = *result, .maker = native_maker(replica, result)};
-    note_directories(replica, result);
+    for (size_t i = 0; i < result->change_count; i++) {
+        const struct node_attr *parent = &result->changes[i].parent_attr;
+        if (parent->children >= STATS_LARGE_MIN) {
+            note_directory(&replica->stats, parent->ino, parent->children);
+        }
+    }
     if (result->pin_path.len != 0) {
         recent_changes_add_pin(replica->recent_changes, index, result->pin_path);
     }

@@ -12,25 +12,20 @@
 #include "server/replica.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/check.h"
 #include "common/logging.h"
 #include "common/plant.h"
-#include "server/base/state.h"
 #include "server/clients/client.h"
-#include "server/clients/command.h"
 #include "server/clients/leases.h"
 #include "server/clients/member_requests.h"
 #include "server/clients/proposal.h"
-#include "server/clients/recent_changes.h"
 #include "server/clients/session.h"
 #include "server/clients/wait.h"
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/agreement.h"
 #include "server/ensemble/forming.h"
-#include "server/ensemble/handover.h"
 #include "server/ensemble/member_changes.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reap.h"
@@ -40,7 +35,6 @@
 #include "server/native/feed.h"
 #include "server/native/native.h"
 #include "server/native/removed_nodes.h"
-#include "server/native/watch.h"
 #include "server/replica_internal.h"
 #include "server/zk/zk.h"
 
@@ -65,27 +59,24 @@ void replica_log_saved(struct replica *replica, const struct log_saved *saved)
     if (replica->raft == NULL) {
         return;
     }
-    if (saved->log_saved) {
-        histogram_add(&replica->stats.sync, saved->sync_us_max);
-    }
+
     if (saved->term_saved) {
-        struct raft_event event = {.type = RAFT_EV_TERM_SAVED, .term = saved->term};
-        (void)replica_step(replica, &event);
+        replica_signal(replica,
+                       (struct raft_event){.type = RAFT_EV_TERM_SAVED, .term = saved->term});
     }
     if (saved->log_saved) {
         struct raft_event event = {
             .type = RAFT_EV_LOG_SAVED, .index = saved->index, .term = saved->entry_term};
-        (void)replica_step(replica, &event);
+        histogram_add(&replica->stats.sync, saved->sync_us_max);
+        replica_signal(replica, event);
     }
     upkeep_log_saved(replica, saved);
 }
 
 void replica_snapshot_ended(struct replica *replica, uint64_t id, uint64_t index)
 {
-    if (replica->raft != NULL) {
-        struct raft_event event = {.type = RAFT_EV_SNAPSHOT_ENDED, .peer = id, .index = index};
-        (void)replica_step(replica, &event);
-    }
+    replica_signal(replica,
+                   (struct raft_event){.type = RAFT_EV_SNAPSHOT_ENDED, .peer = id, .index = index});
 }
 
 bool replica_is_serving(const struct replica *replica)
@@ -95,7 +86,7 @@ bool replica_is_serving(const struct replica *replica)
 
 void replica_transfer_leader(struct replica *replica)
 {
-    if (replica->raft != NULL && replica->role == RAFT_LEADER) {
+    if (replica->role == RAFT_LEADER) {
         handover(replica, members_now(replica));
     }
 }
@@ -211,7 +202,7 @@ static void apply_committed(struct replica *replica)
     if (replica->applied_index != first) {
         histogram_add(&replica->stats.apply, replica_clock_us(replica) - begin_us);
         struct raft_event event = {.type = RAFT_EV_APPLIED, .index = replica->applied_index};
-        (void)replica_step(replica, &event);
+        replica_signal(replica, event);
     }
 }
 
@@ -232,10 +223,15 @@ static void sample_commit(struct replica *replica, const struct raft_effects *ef
     }
 }
 
+static bool has_log_work(const struct raft_effects *effects)
+{
+    return effects->save_term || effects->truncate || effects->save_count > 0 ||
+           effects->lost_index != 0;
+}
+
 static void save(struct replica *replica, const struct raft_effects *effects)
 {
-    if (!effects->save_term && !effects->truncate && effects->save_count == 0 &&
-        effects->lost_index == 0) {
+    if (!has_log_work(effects)) {
         return;
     }
     if (effects->lost_index != 0) {
@@ -284,7 +280,7 @@ static void fetch(struct replica *replica, const struct raft_fetch *wanted)
         .entries = entries,
         .entry_count = count,
     };
-    (void)replica_step(replica, &event);
+    replica_signal(replica, event);
     for (size_t i = 0; i < count; i++) {
         raft_entry_unref(entries[i]);
     }
@@ -292,9 +288,8 @@ static void fetch(struct replica *replica, const struct raft_fetch *wanted)
 
 static void read_done(struct replica *replica, const struct raft_read *read)
 {
-    uint64_t number = read->context & (((uint64_t)1 << 56) - 1);
-    enum read_purpose purpose = (enum read_purpose)(read->context >> 56);
-    switch (purpose) {
+    uint64_t number = read->context & (((uint64_t)1 << READ_PURPOSE_SHIFT) - 1);
+    switch ((enum read_purpose)(read->context >> READ_PURPOSE_SHIFT)) {
     case READ_FOR_SERVING:
         replica->loop->serving_asked_ms = read->err == ERR_OK ? replica->loop->serving_asked_ms : 0;
         replica->loop->serving_index = read->err == ERR_OK ? read->index : UINT64_MAX;
@@ -310,8 +305,7 @@ static void read_done(struct replica *replica, const struct raft_read *read)
 
 static bool effects_any(const struct replica *replica, const struct raft_effects *effects)
 {
-    return effects->save_term || effects->truncate || effects->save_count > 0 ||
-           effects->lost_index != 0 || effects->message_count > 0 || effects->fetch_count > 0 ||
+    return has_log_work(effects) || effects->message_count > 0 || effects->fetch_count > 0 ||
            effects->read_count > 0 || effects->snapshot_count > 0 ||
            effects->apply_index > replica->loop->apply_index;
 }
@@ -340,7 +334,10 @@ static void effects_round(struct replica *replica)
     for (size_t i = 0; i < effects->read_count; i++) {
         read_done(replica, &effects->reads[i]);
     }
-    upkeep_snapshots(replica, effects);
+    for (size_t i = 0; i < effects->snapshot_count; i++) {
+        log_info("replica", "snapshot_needed", "peer=%" PRIu64, effects->snapshots[i]);
+        replica->env.snapshot_wanted(replica->env.context, effects->snapshots[i]);
+    }
     CHECK_OP(effects->apply_index, >=, replica->loop->apply_index);
     replica->loop->apply_index = effects->apply_index;
     raft_effects_done(replica->raft);
@@ -357,11 +354,7 @@ void replica_follow_role(struct replica *replica)
         status.term != replica->term) {
         log_info("replica", "leader_change",
                  "term=%" PRIu64 " leader=%" PRIu64 " role=%s commit=%" PRIu64, status.term,
-                 status.leader,
-                 status.role == RAFT_LEADER     ? "leader"
-                 : status.role == RAFT_FOLLOWER ? "follower"
-                                                : "candidate",
-                 status.commit_index);
+                 status.leader, replica_role_name(status.role), status.commit_index);
         replica->role = status.role;
         replica->leader = status.leader;
         replica->term = status.term;
@@ -383,18 +376,16 @@ void replica_follow_role(struct replica *replica)
     replica->leader_ready = ready;
 }
 
-/* Serve only when caught up with a commit index that the leader confirmed. */
+/* The replica begins to serve when it has applied a commit index that the leader confirmed. */
 static void follow_serving(struct replica *replica)
 {
     if (replica->serving || members_has_left(replica)) {
         return;
     }
-    bool lately = replica->loop->serving_asked_ms != 0 &&
-                  replica->now_ms - replica->loop->serving_asked_ms < READ_AGAIN_MS;
-    if (replica->loop->serving_index == UINT64_MAX && !lately && replica->leader != 0) {
-        struct raft_event event = {.type = RAFT_EV_READ,
-                                   .context = READ_CONTEXT(READ_FOR_SERVING, 0)};
-        bool asked = replica_step(replica, &event) == ERR_OK;
+    bool is_asked = replica->loop->serving_asked_ms != 0 &&
+                    replica->now_ms - replica->loop->serving_asked_ms < READ_AGAIN_MS;
+    if (replica->loop->serving_index == UINT64_MAX && !is_asked && replica->leader != 0) {
+        bool asked = replica_ask_read_index(replica, READ_FOR_SERVING, 0) == ERR_OK;
         replica->loop->serving_asked_ms = asked ? replica->now_ms : 0;
     }
     if (PLANT(SERVE_EARLY, true, replica->loop->serving_index <= replica->applied_index)) {
@@ -416,8 +407,7 @@ void replica_time(struct replica *replica, uint64_t now_ms)
     }
     log_warn("replica", "stalled", "gap_ms=%" PRIu64, late);
     replica->loop->deadline_ms = now_ms;
-    struct raft_event event = {.type = RAFT_EV_STALLED};
-    (void)replica_step(replica, &event);
+    replica_signal(replica, (struct raft_event){.type = RAFT_EV_STALLED});
     sessions_shift(replica->sessions, late);
 }
 
@@ -445,44 +435,24 @@ void replica_follow_members(struct replica *replica)
     }
 }
 
-void replica_set_formed(struct replica *replica, const struct replica_identity *identity)
-{
-    replica->identity = *identity;
-    replica->env.formed(replica->env.context, identity);
-}
-
-static void form(struct replica *replica)
-{
-    struct replica_identity identity;
-    if (forming_found(replica, &identity)) {
-        replica_set_formed(replica, &identity);
-    } else {
-        forming_turn(replica);
-    }
-}
-
+/* Tells clients that there is no leader, when that is due. Returns the time at which it will be due. */
 static uint64_t announce_leaderless(struct replica *replica)
 {
     struct replica_loop *loop = replica->loop;
-    if (loop->leaderless_ms == 0) {
-        return UINT64_MAX;
-    }
-    if (replica->now_ms >= loop->leaderless_ms) {
+    if (loop->leaderless_ms != 0 && replica->now_ms >= loop->leaderless_ms) {
         loop->leaderless_ms = 0;
         native_leader_changed(replica);
-        return UINT64_MAX;
     }
-    return loop->leaderless_ms;
+    return loop->leaderless_ms != 0 ? loop->leaderless_ms : UINT64_MAX;
 }
 
 /* All steps of a turn, in their order. Returns the time of the next turn. */
 static uint64_t run_steps(struct replica *replica)
 {
-    struct raft_event tick = {.type = RAFT_EV_TICK};
     uint64_t deadline = UINT64_MAX;
     bool more = true;
 
-    (void)replica_step(replica, &tick);
+    replica_signal(replica, (struct raft_event){.type = RAFT_EV_TICK});
     replica->loop->work_left = TURN_WORK_MAX;
 
     /* These steps create work for each other, so they repeat until the core has no more effects. */
@@ -492,7 +462,7 @@ static uint64_t run_steps(struct replica *replica)
         replica_follow_members(replica);
         member_requests_turn(replica);
         member_changes_turn(replica);
-        form(replica);
+        forming_turn(replica);
         deadline = proposals_turn(replica);
         deadline = least(deadline, leases_turn(replica));
         effects_round(replica);
@@ -535,7 +505,7 @@ uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
     if (replica->raft != NULL) {
         deadline = run_steps(replica);
     } else {
-        form(replica);
+        forming_turn(replica);
     }
     reports_turn(replica, time_ns);
     replica->loop->deadline_ms = least(deadline, now_ms + 1000u);

@@ -16,7 +16,7 @@
 struct notifier {
     uint64_t index; /* index of the entry; 0: there is none */
     struct tree_result result;
-    uint64_t maker; /* the session that learns the changes from its answer; 0: none */
+    uint64_t maker; /* the session that needs no events (native_maker); 0: none */
     size_t sent;    /* changes notified so far */
 };
 
@@ -42,8 +42,6 @@ struct replica_loop {
 void replica_follow_role(struct replica *replica);
 /* Stops serving if this replica was removed from the ensemble. */
 void replica_follow_members(struct replica *replica);
-/* This replica belongs to an ensemble from now on. */
-void replica_set_formed(struct replica *replica, const struct replica_identity *identity);
 
 /* ---- losses.c ---- */
 

@@ -10,22 +10,16 @@
 
 #include "common/check.h"
 #include "common/logging.h"
-#include "server/base/newest_members.h"
 #include "server/clients/client.h"
 #include "server/clients/leases.h"
-#include "server/clients/member_requests.h"
 #include "server/clients/proposal.h"
 #include "server/clients/recent_changes.h"
 #include "server/clients/session.h"
 #include "server/clients/wait.h"
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/agreement.h"
-#include "server/ensemble/member_changes.h"
 #include "server/ensemble/members.h"
-#include "server/ensemble/reap.h"
-#include "server/ensemble/reconfig.h"
 #include "server/ensemble/reports.h"
-#include "server/ensemble/upkeep.h"
 #include "server/native/feed.h"
 #include "server/native/removed_nodes.h"
 #include "server/native/watch.h"
@@ -46,13 +40,12 @@ static bool make_modules(struct replica *replica)
 {
     const struct replica_options *options = &replica->options;
     return (replica->loop = calloc(1, sizeof *replica->loop)) != NULL &&
-           (replica->agreed_time = agreed_time_new()) != NULL &&
-           (replica->agreement = agreement_new()) != NULL &&
+           (replica->agreed_time = calloc(1, sizeof *replica->agreed_time)) != NULL &&
+           (replica->agreement = calloc(1, sizeof *replica->agreement)) != NULL &&
            (replica->peers = calloc(1, sizeof *replica->peers)) != NULL &&
-           (replica->reaper = reaper_new()) != NULL && (replica->reports = reports_new()) != NULL &&
+           (replica->reports = calloc(1, sizeof *replica->reports)) != NULL &&
            (replica->clients = clients_new()) != NULL && (replica->waits = waits_new()) != NULL &&
            (replica->leases = leases_new()) != NULL &&
-           (replica->member_requests = member_requests_new()) != NULL &&
            (replica->sessions = sessions_new()) != NULL &&
            (replica->watches = watches_new()) != NULL &&
            (replica->proposals = proposals_new(options->seed)) != NULL &&
@@ -111,14 +104,12 @@ void replica_free(struct replica *replica)
     removed_nodes_free(replica->removed_nodes);
     watches_free(replica->watches);
     sessions_free(replica->sessions);
-    member_requests_free(replica->member_requests);
     leases_free(replica->leases);
     waits_free(replica->waits);
-    reports_free(replica->reports);
-    reaper_free(replica->reaper);
+    free(replica->reports);
     free(replica->peers);
-    agreement_free(replica->agreement);
-    agreed_time_free(replica->agreed_time);
+    free(replica->agreement);
+    free(replica->agreed_time);
     free(replica->loop);
     tree_free(replica->tree);
     raft_free(replica->raft);
@@ -133,35 +124,18 @@ static bool session_found(void *arg, const struct tree_session *session)
     return leases_take_session(arg, session) == ERR_OK;
 }
 
-/* Checks that the log matches the tree: it begins at applied + 1 or earlier, ends at applied or later, and has the
- * applied term at the applied index. */
-static enum err log_fits_tree(struct replica *replica, const struct log_state *state)
+/* True if the log matches the tree: it begins at applied + 1 or earlier, ends at applied or later, and has the applied
+ * term at the applied index. */
+static bool log_fits_tree(struct replica *replica, const struct log_state *state)
 {
     uint64_t applied = replica->applied_index;
     uint64_t term = 0;
     if (state->first_index > applied + 1 || state->last_index < applied) {
-        return ERR_CORRUPT;
+        return false;
     }
-    if (applied >= state->first_index) {
-        if (replica->env.log_term(replica->env.context, applied, &term) != ERR_OK ||
-            term != tree_applied_term(replica->tree)) {
-            return ERR_CORRUPT;
-        }
-    }
-    return ERR_OK;
-}
-
-static struct raft *raft_of(const struct replica *replica, const struct raft_start *start)
-{
-    struct raft_config config = {
-        .id = replica->identity.id,
-        .incarnation = replica->identity.incarnation,
-        .seed = replica->options.seed,
-        .heartbeat_ms = replica->options.heartbeat_ms,
-        .election_min_ms = replica->options.election_min_ms,
-        .election_max_ms = replica->options.election_max_ms,
-    };
-    return raft_new(&config, start);
+    return applied < state->first_index ||
+           (replica->env.log_term(replica->env.context, applied, &term) == ERR_OK &&
+            term == tree_applied_term(replica->tree));
 }
 
 enum err replica_start(struct replica *replica, const struct log_state *state, uint64_t now_ms)
@@ -171,12 +145,17 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
     if (!agreement_knows_level(replica)) {
         return ERR_UNSUPPORTED;
     }
-    struct newest_members newest;
-    enum err err = log_fits_tree(replica, state);
-    if (err != ERR_OK) {
+    if (!log_fits_tree(replica, state)) {
         log_error("replica", "log_does_not_fit",
                   "applied=%" PRIu64 " first=%" PRIu64 " last=%" PRIu64 " action=\"does not vote\"",
                   replica->applied_index, state->first_index, state->last_index);
+        return ERR_CORRUPT;
+    }
+    struct newest_members newest;
+    enum err err =
+        newest_members_find(replica->tree, &replica->identity.founders, state->last_index,
+                            replica->env.log_read, replica->env.context, &newest);
+    if (err != ERR_OK) {
         return err;
     }
     struct raft_start start = {
@@ -188,26 +167,29 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
         .last_time_ns =
             state->last_time_ns != 0 ? state->last_time_ns : tree_applied_time_ns(replica->tree),
         .applied_index = replica->applied_index,
+        .members = newest.members,
+        .members_index = newest.index,
+        .members_before = newest.before,
+        .members_before_index = newest.before_index,
         .now_ms = now_ms,
     };
-    err = newest_members_find(replica->tree, &replica->identity.founders, state->last_index,
-                              replica->env.log_read, replica->env.context, &newest);
-    if (err != ERR_OK) {
-        return err;
-    }
     err = losses_check(replica, state, &newest, &start);
     if (err != ERR_OK) {
         return err;
     }
-    start.members = newest.members;
-    start.members_index = newest.index;
-    start.members_before = newest.before;
-    start.members_before_index = newest.before_index;
+    const struct raft_config config = {
+        .id = replica->identity.id,
+        .incarnation = replica->identity.incarnation,
+        .seed = replica->options.seed,
+        .heartbeat_ms = replica->options.heartbeat_ms,
+        .election_min_ms = replica->options.election_min_ms,
+        .election_max_ms = replica->options.election_max_ms,
+    };
     replica->now_ms = now_ms;
     replica->loop->apply_index = replica->applied_index;
     tree_sessions(replica->tree, 0, session_found, replica);
     leases_check_keys(replica);
-    replica->raft = raft_of(replica, &start);
+    replica->raft = raft_new(&config, &start);
     if (replica->raft == NULL) {
         return ERR_MEMORY;
     }

@@ -20,7 +20,7 @@
 #include "server/replica.h"
 #include "server/replica_internal.h"
 
-/* Why a replica is refused, and what its operator can do. */
+/* The reasons for refusing a replica, with advice for its operator. */
 #define ID_IS_OURS "it has the id of another replica: give it one of its own"
 #define ID_IS_USED                                                                             \
     "a replica with this id is already running: if its host was replaced, wait; else give it " \
@@ -34,7 +34,6 @@ void replica_own_hello(const struct replica *replica, struct replica_hello *out)
 {
     const struct replica_identity *identity = &replica->identity;
     const struct raft_member *self = raft_members_find(members_now(replica), identity->id);
-    const struct raft_members *members = NULL;
 
     if (self == NULL) {
         self = raft_members_find(&replica->options.configured, identity->id);
@@ -47,7 +46,7 @@ void replica_own_hello(const struct replica *replica, struct replica_hello *out)
     };
     memcpy(out->ensemble, identity->ensemble, out->ensemble_len);
     memcpy(out->clients, replica->options.clients_at, sizeof out->clients);
-    members = members_committed(replica, &out->members_index);
+    const struct raft_members *members = members_committed(replica, &out->members_index);
     for (size_t i = 0; i < members->count; i++) {
         out->member[out->member_count++] = members->member[i].id;
     }
@@ -76,7 +75,7 @@ static bool is_second(const struct replica *replica, const struct peer *peer,
                       const struct replica_hello *hello)
 {
     return peer != NULL && peer->known && peer->incarnation != hello->incarnation &&
-           replica->env.peer_is_connected(replica->env.context, peer->id);
+           replica_is_connected(replica, peer->id);
 }
 
 enum err replica_peer_hello(struct replica *replica, const struct replica_hello *hello,
@@ -125,14 +124,6 @@ bool replica_must_encrypt(const struct replica *replica)
 
 /* ---- connections and messages ---- */
 
-static void report_peer_closed(struct replica *replica, uint64_t id)
-{
-    if (replica->raft != NULL) {
-        struct raft_event event = {.type = RAFT_EV_PEER_CLOSED, .peer = id};
-        (void)replica_step(replica, &event);
-    }
-}
-
 void replica_peer_connected(struct replica *replica, uint64_t id)
 {
     struct peer *peer = peers_find(replica->peers, id);
@@ -141,12 +132,12 @@ void replica_peer_connected(struct replica *replica, uint64_t id)
         reports_heard(replica, peer);
     }
     if (replica->role == RAFT_LEADER) {
-        report_peer_closed(replica, id); /* Resend the messages of the old connection. */
+        /* The core then resends the messages of the old connection. */
+        replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = id});
     } else if (id == replica->leader) {
         proposals_offer_again(replica); /* Messages on the old connection may be lost. */
-    } else if (replica->raft != NULL) {
-        struct raft_event event = {.type = RAFT_EV_PEER_CONNECTED, .peer = id};
-        (void)replica_step(replica, &event);
+    } else {
+        replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CONNECTED, .peer = id});
     }
     reports_send_soon(replica);
 }
@@ -158,7 +149,7 @@ void replica_peer_closed(struct replica *replica, uint64_t id)
     if (peer != NULL) {
         peer->version[0] = '\0'; /* The peer may return with a release that reports nothing. */
     }
-    report_peer_closed(replica, id);
+    replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = id});
 }
 
 /* True if the message counts towards a majority. */
@@ -197,23 +188,7 @@ enum err replica_peer_raft(struct replica *replica, const struct raft_message *m
     if (message->clock_ns > 0 && members_is_member(replica, peer)) {
         agreed_time_heard(replica->agreed_time, peer->id, message->clock_ns, replica->now_ms);
     }
-    struct raft_event event = {.type = RAFT_EV_MESSAGE, .message = message};
-    return replica_step(replica, &event);
-}
-
-/* Joins the ensemble that a peer announces, if this replica is still empty. */
-static enum err take_form(struct replica *replica, const Wire__Form *form)
-{
-    struct replica_identity identity;
-    enum err err = ERR_OK;
-
-    if (!replica->identity.formed) { /* Otherwise the Form is a duplicate. */
-        err = forming_join(replica, form, &identity);
-        if (err == ERR_OK) {
-            replica_set_formed(replica, &identity);
-        }
-    }
-    return err;
+    return replica_step(replica, &(struct raft_event){.type = RAFT_EV_MESSAGE, .message = message});
 }
 
 enum err replica_peer_message(struct replica *replica, uint64_t from,
@@ -228,7 +203,7 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
         return reports_take(replica, peer, message->report);
     }
     if (message->body_case == WIRE__PEER_MESSAGE__BODY_FORM) {
-        return take_form(replica, message->form);
+        return forming_join(replica, message->form);
     }
     if (replica->raft == NULL) {
         return ERR_OK;

@@ -45,12 +45,10 @@ enum err newest_members_find(struct tree *tree, const struct raft_members *found
 {
     struct buffer bytes = {0};
     uint64_t index = 0;
-    enum err err = ERR_OK;
 
     *out = (struct newest_members){.members = *founders, .index = 1};
-    if (tree_members_get(tree, &index, &bytes)) {
-        err = take(out, index, bytes.data, bytes.len);
-    }
+    enum err err =
+        tree_members_get(tree, &index, &bytes) ? take(out, index, bytes.data, bytes.len) : ERR_OK;
     buffer_done(&bytes);
     out->before.count = 0; /* Applied entries are never truncated. */
     if (err != ERR_OK) {

@@ -25,8 +25,8 @@ enum err newest_members_find(struct tree *tree, const struct raft_members *found
                              uint64_t last_index, log_read_fn *read, void *context,
                              struct newest_members *out);
 
-/* True if this folder belongs to the only voter, so that no other replica relies on its
- * promises. False if the log has lost an entry that may have added voters. */
+/* True if this folder belongs to the only voter, so that no other replica relies on its votes and
+ * acknowledgements. False if the log has lost an entry that may have added voters. */
 bool newest_members_is_alone(const struct newest_members *newest, const struct log_state *state,
                              const struct replica_identity *identity);
 

@@ -19,6 +19,21 @@ enum err replica_step(const struct replica *replica, struct raft_event *event)
     return err;
 }
 
+void replica_signal(const struct replica *replica, struct raft_event event)
+{
+    if (replica->raft != NULL) {
+        (void)replica_step(replica, &event);
+    }
+}
+
+enum err replica_ask_read_index(const struct replica *replica, enum read_purpose purpose,
+                                uint64_t number)
+{
+    uint64_t context = (uint64_t)purpose << READ_PURPOSE_SHIFT | number;
+
+    return replica_step(replica, &(struct raft_event){.type = RAFT_EV_READ, .context = context});
+}
+
 enum err replica_pack(const Wire__Command *command, struct raft_entry **out)
 {
     size_t len = wire__command__get_packed_size(command);
@@ -67,11 +82,9 @@ enum err replica_propose_entry(const struct replica *replica, struct raft_entry 
 
 enum err replica_propose_op(const struct replica *replica, Wire__Op *op)
 {
-    Wire__Command command = WIRE__COMMAND__INIT;
     struct raft_entry *entry = NULL;
+    enum err err = replica_pack(WIRE(Command, command, .op = op), &entry);
 
-    command.op = op;
-    enum err err = replica_pack(&command, &entry);
     if (err != ERR_OK) {
         replica->env.fail(replica->env.context, err, "packing an operation of the ensemble");
         return err;
@@ -85,6 +98,11 @@ uint64_t replica_clock_us(const struct replica *replica)
 {
     return replica->env.clock_us != NULL ? replica->env.clock_us(replica->env.context)
                                          : replica->now_ms * 1000;
+}
+
+bool replica_is_connected(const struct replica *replica, uint64_t id)
+{
+    return replica->env.peer_is_connected(replica->env.context, id);
 }
 
 uint64_t replica_read_begins(struct replica *replica)
@@ -106,4 +124,12 @@ void replica_raft_status(const struct replica *replica, struct raft_status *out)
     if (replica->raft != NULL) {
         raft_status(replica->raft, out);
     }
+}
+
+const char *replica_role_name(enum raft_role role)
+{
+    if (role == RAFT_LEADER) {
+        return "leader";
+    }
+    return role == RAFT_FOLLOWER ? "follower" : "candidate";
 }

@@ -25,6 +25,17 @@ struct members {
     bool has_left;
 };
 
+/* server/ensemble/reap.c */
+struct reaper {
+    uint64_t expire_ms;     /* time of the next check of the histories */
+    uint64_t expire_ino;    /* that check begins at this ino, so that every history is checked */
+    uint64_t expire_age_ms; /* age in the proposed ExpireOp; 0: none is pending */
+    uint64_t due_ms;        /* time of the next part of a search */
+    uint64_t after;         /* the search continues after this ino */
+    uint64_t age_ms;        /* the ensemble's age as last read from the tree */
+    uint64_t age_seen_ms;   /* when that value was first seen; 0: not yet */
+};
+
 /* server/ensemble/reconfig.c */
 struct reconfig {
     uint64_t due_ms;
@@ -40,6 +51,18 @@ struct upkeep {
     uint64_t leader_commit; /* the commit index at the last check */
     uint64_t stuck_index;   /* the applied index, unchanged since stuck_ms */
     uint64_t stuck_ms;
+};
+
+/* server/clients/member_requests.c */
+#define MEMBER_REQUESTS_MAX 16u
+struct member_requests {
+    uint64_t last_number;
+    struct member_request {
+        uint64_t number;       /* 0: the slot is free */
+        struct client *client; /* NULL: disconnected */
+        uint64_t call;
+        uint64_t until_ms;
+    } slot[MEMBER_REQUESTS_MAX];
 };
 
 struct replica {
@@ -66,7 +89,7 @@ struct replica {
     struct member_changes member_changes;
     struct members members;
     struct peers *peers;
-    struct reaper *reaper;
+    struct reaper reaper;
     struct reconfig reconfig;
     struct reports *reports;
     struct upkeep upkeep;
@@ -75,7 +98,7 @@ struct replica {
     struct clients *clients;
     struct waits *waits;
     struct leases *leases;
-    struct member_requests *member_requests;
+    struct member_requests member_requests;
     struct sessions *sessions;
     struct proposals *proposals;
     struct recent_changes *recent_changes;
@@ -95,6 +118,8 @@ struct replica {
 
 /* The clock for metrics only; all decisions use now_ms. */
 uint64_t replica_clock_us(const struct replica *replica);
+/* True if the connection to the replica `id` is up. */
+bool replica_is_connected(const struct replica *replica, uint64_t id);
 /* Call when a read arrives and when it is answered; `kind` is its number in Request. Only some reads are timed,
  * because reading the clock is slow compared with a read. */
 uint64_t replica_read_begins(struct replica *replica);
@@ -102,7 +127,8 @@ void replica_read_ends(struct replica *replica, unsigned kind, uint64_t begin_us
 
 /* ---- access to the consensus core ---- */
 
-/* An entry keeps a time before the previous entry's only if it is at least this much earlier (raft_event). */
+/* An entry's time may be earlier than the previous entry's only by this much or more. A smaller step back is replaced
+ * by the previous entry's time (raft_event). */
 #define TIME_BACK_NS INT64_C(1000000000)
 
 /* The purpose of a read index request, stored in the top byte of its context. */
@@ -111,12 +137,18 @@ enum read_purpose {
     READ_FOR_CLIENT = 2,  /* a SyncRead; the rest of the context is the number of the wait */
     READ_FOR_TOUCH = 3,   /* the rest is the number of the touch round */
 };
-/* retry interval, in case the request or its answer was lost */
-#define READ_AGAIN_MS                 500u
-#define READ_CONTEXT(purpose, number) ((uint64_t)(purpose) << 56 | (number))
+/* A read index is requested again after this time, because the request or its answer may be lost. */
+#define READ_AGAIN_MS      500u
+#define READ_PURPOSE_SHIFT 56u
 
 /* Hands one event to the core with the time of this turn; ERR_MEMORY ends the process. */
 enum err replica_step(const struct replica *replica, struct raft_event *event);
+/* Like replica_step, for an event that the core cannot refuse or whose refusal needs no reaction. Does nothing before
+ * replica_start. */
+void replica_signal(const struct replica *replica, struct raft_event event);
+/* Asks the core for a read index. */
+enum err replica_ask_read_index(const struct replica *replica, enum read_purpose purpose,
+                                uint64_t number);
 /* Packs a command into a new log entry, with one reference for the caller. ERR_TOO_BIG, ERR_MEMORY. */
 enum err replica_pack(const Wire__Command *command, struct raft_entry **out);
 /* Appends a packed command to the log if this is the leader. */
@@ -128,3 +160,5 @@ enum err replica_propose_entry(const struct replica *replica, struct raft_entry 
 enum err replica_propose_op(const struct replica *replica, Wire__Op *op);
 /* Gets the status of the core. Before replica_start, reports a follower with an empty log. */
 void replica_raft_status(const struct replica *replica, struct raft_status *out);
+/* Returns "leader", "follower" or "candidate". */
+const char *replica_role_name(enum raft_role role);

@@ -52,6 +52,3 @@ static inline const struct stats_slow *stats_slow(const struct stats *stats, uin
 {
     return &stats->slow[(stats->slow_next - 1 - i) % STATS_SLOW];
 }
-
-/* Records a directory's current number of children. */
-void stats_note_directory(struct stats *stats, uint64_t ino, uint64_t children);

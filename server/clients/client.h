@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A client of this replica, of any protocol: its connection, its session and its pending requests. A protocol
- * (server/native, server/zk) only parses requests and builds replies. It opens sessions through session_open.h,
- * changes the tree through command.h, waits through wait.h, and gets the outcomes through the callbacks of struct
- * client_protocol. Event loop thread only.
+ * (server/native, server/zk) only parses requests and builds replies. It opens sessions and changes the tree through
+ * command.h, waits through wait.h, and gets the outcomes through the callbacks of struct client_protocol. Event loop
+ * thread only.
  */
 #pragma once
 

@@ -6,7 +6,6 @@
  * Invariant: a proposal counts against its client (client_add_pending) until its outcome is reported.
  */
 #include "server/clients/command.h"
-#include "server/clients/writer.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -19,14 +18,15 @@
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
-#include "server/clients/session_open.h"
+#include "server/clients/writer.h"
 #include "server/ensemble/upkeep.h"
 
 #define FULL_AGAIN_MS 10000u /* interval between warnings about too many sessions */
 
 /* ---- admission ---- */
 
-bool command_may_open_session(struct replica *replica, bool is_zookeeper)
+/* True if one more session may be opened; otherwise logs a warning. */
+static bool may_open_session(struct replica *replica, bool is_zookeeper)
 {
     uint64_t all = sessions_count(replica->sessions);
     uint64_t zookeeper = tree_zookeeper_sessions(replica->tree);
@@ -182,45 +182,79 @@ enum err command_change(struct replica *replica, struct client *client, const st
     };
     char writer[WRITER_BYTES_MAX];
     Wire__Identity identity = *change->identity;
-    Wire__Command command = WIRE__COMMAND__INIT;
     identity.key = client->origin.key;
     identity.writer = writer_of(replica, client, change, writer);
-    command.session = client->session;
-    command.epoch = client->epoch;
-    command.sequence = change->sequence;
-    command.answered_below = change->answered_below;
-    command.identity = &identity;
-    command.op = change->op;
+    Wire__Command *command =
+        WIRE(Command, command, .session = client->session, .epoch = client->epoch,
+             .sequence = change->sequence, .answered_below = change->answered_below,
+             .identity = &identity, .op = change->op);
     enum err err = change->is_checked ? ERR_OK : command_check_op(replica, change->op);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return propose(replica, &proposal, &command);
+    return err == ERR_OK ? propose(replica, &proposal, command) : err;
 }
 
-enum err command_open(struct replica *replica, struct client *client,
-                      const ProtobufCBinaryData *nonce, Wire__Op *op)
+uint32_t session_clamp(uint32_t wanted_ms, const struct session_limits *limits)
 {
-    struct proposal proposal = {
-        .client = client,
-        .key = {.kind = PROPOSAL_OPEN, .a = get_be64(nonce->data), .b = get_be64(nonce->data + 8)}};
-    Wire__Command command = WIRE__COMMAND__INIT;
-    command.op = op;
+    wanted_ms = wanted_ms == 0 ? limits->default_ms : wanted_ms;
+    wanted_ms = wanted_ms < limits->min_ms ? limits->min_ms : wanted_ms;
+    return wanted_ms > limits->max_ms ? limits->max_ms : wanted_ms;
+}
+
+static struct proposal_key key_of_nonce(const uint8_t *nonce)
+{
+    return (struct proposal_key){PROPOSAL_OPEN, get_be64(nonce), get_be64(nonce + 8)};
+}
+
+static enum err propose_open(struct replica *replica, struct client *client, const uint8_t *nonce,
+                             Wire__Op *op)
+{
+    struct proposal proposal = {.key = key_of_nonce(nonce), .client = client};
+
     client->opening = true;
-    return propose(replica, &proposal, &command);
+    return propose(replica, &proposal, WIRE(Command, command, .op = op));
+}
+
+enum err session_begin(struct replica *replica, struct client *client,
+                       const struct session_request *request)
+{
+    uint8_t random_nonce[NONCE_BYTES];
+    uint8_t password[PASSWORD_BYTES];
+    ProtobufCBinaryData nonce = request->nonce;
+    Wire__ClientName *name = WIRE(ClientName, client_name, .host = wire_text(client->name.host),
+                                  .program = wire_text(client->name.program));
+
+    if (tree_feature_level(replica->tree) < FEATURE_CLIENTS) {
+        name = NULL; /* Some replicas may not understand client names. */
+    }
+    if (nonce.len == 0) {
+        replica->env.random(replica->env.context, random_nonce, sizeof random_nonce);
+        nonce = wire_bytes(random_nonce, sizeof random_nonce);
+    }
+    if (request->session != 0) {
+        Wire__SessionAttachOp *attach =
+            WIRE(SessionAttachOp, session_attach_op, .session = request->session,
+                 .password = request->password, .nonce = nonce, .timeout_ms = request->timeout_ms,
+                 .key = client->origin.key, .client = name);
+        return propose_open(replica, client, nonce.data,
+                            WIRE_OP(SESSION_ATTACH, .session_attach = attach));
+    }
+    if (!may_open_session(replica, request->is_zookeeper)) {
+        return ERR_LIMIT;
+    }
+    replica->env.random(replica->env.context, password, sizeof password);
+    Wire__SessionOpenOp *open =
+        WIRE(SessionOpenOp, session_open_op, .timeout_ms = request->timeout_ms,
+             .password = wire_bytes(password, sizeof password), .nonce = nonce,
+             .in_order = request->is_zookeeper, .key = client->origin.key, .client = name);
+    return propose_open(replica, client, nonce.data, WIRE_OP(SESSION_OPEN, .session_open = open));
 }
 
 static enum err propose_end(struct replica *replica, struct proposal *proposal)
 {
-    Wire__SessionCloseOp close = WIRE__SESSION_CLOSE_OP__INIT;
-    close.session = proposal->key.a;
-    close.epoch = proposal->key.b;
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_SESSION_CLOSE;
-    op.session_close = &close;
-    Wire__Command command = WIRE__COMMAND__INIT;
-    command.op = &op;
-    return propose(replica, proposal, &command);
+    Wire__SessionCloseOp *close = WIRE(SessionCloseOp, session_close_op, .session = proposal->key.a,
+                                       .epoch = proposal->key.b);
+
+    return propose(replica, proposal,
+                   WIRE(Command, command, .op = WIRE_OP(SESSION_CLOSE, .session_close = close)));
 }
 
 enum err command_close(struct replica *replica, struct client *client, uint64_t call)
@@ -256,16 +290,14 @@ static struct proposal_key key_of(const struct tree_result *result)
             .kind = PROPOSAL_CLOSE, .a = result->session, .b = result->epoch};
     }
     if (result->session_open) {
-        return (struct proposal_key){
-            .kind = PROPOSAL_OPEN, .a = get_be64(result->nonce), .b = get_be64(result->nonce + 8)};
+        return key_of_nonce(result->nonce);
     }
     return (struct proposal_key){
         .kind = PROPOSAL_COMMAND, .a = result->session, .b = result->sequence};
 }
 
-/* Records the latency of the command. */
-static void count(struct replica *replica, const struct proposal *proposal,
-                  const struct tree_result *result)
+static void record_latency(struct replica *replica, const struct proposal *proposal,
+                           const struct tree_result *result)
 {
     struct stats *stats = &replica->stats;
     uint64_t us = replica_clock_us(replica) - proposal->since_us;
@@ -289,6 +321,31 @@ static void count(struct replica *replica, const struct proposal *proposal,
     (void)snprintf(slow->client, sizeof slow->client, "%s", proposal->client->origin.address);
 }
 
+/* Binds client and session together after the open or attach was applied. */
+static void session_opened(struct replica *replica, struct client *client,
+                           const struct tree_result *result)
+{
+    client->opening = false;
+    struct session *session =
+        result->err == ERR_OK ? sessions_find(replica->sessions, result->session) : NULL;
+    if (session != NULL && session->epoch == result->epoch) {
+        client->phase = CLIENT_ATTACHED;
+        client->session = result->session;
+        client->epoch = result->epoch;
+        client->sequence = 0;
+        /* A new epoch has disconnected the session's previous client, but a resent open or attach keeps the epoch. */
+        if (session->client != NULL && session->client != client) {
+            session->client->session = 0;
+            client_end(replica, session->client, "session attached again");
+        }
+        session->client = client;
+        session->attachment = ++replica->clients->last_attachment;
+        session->ping = client->ping;
+        session_touch(replica->sessions, session);
+    }
+    client->protocol->opened(replica, client, result);
+}
+
 /* Completes the proposal with this key, if a client of this replica has one. */
 static void complete(struct replica *replica, const struct proposal_key *key,
                      const struct tree_result *result)
@@ -309,7 +366,7 @@ static void complete(struct replica *replica, const struct proposal_key *key,
     if (result->err == ERR_OUT_OF_ORDER) {
         return; /* The proposal is offered again, after the missing one. */
     }
-    count(replica, proposal, result);
+    record_latency(replica, proposal, result);
     proposals_remove(replica->proposals, proposal);
     if (key->kind == PROPOSAL_OPEN) {
         session_opened(replica, client, result);

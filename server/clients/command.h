@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Checks, numbers and packs the commands of clients for the log, and returns each outcome to the client's protocol.
- * Event loop thread only.
+ * The first command of a client opens a session or attaches to an existing one. Event loop thread only.
  */
 #pragma once
 
@@ -15,6 +15,31 @@
 struct client;
 struct replica;
 struct tree_result;
+
+#define NONCE_BYTES 16u
+
+/* The allowed range of session timeouts. */
+struct session_limits {
+    uint32_t min_ms;
+    uint32_t max_ms;
+    uint32_t default_ms; /* used if the client requests no timeout */
+};
+
+uint32_t session_clamp(uint32_t wanted_ms, const struct session_limits *limits);
+
+struct session_request {
+    uint64_t session;             /* 0: open a new session */
+    ProtobufCBinaryData password; /* the existing session's password; PASSWORD_BYTES */
+    /* NONCE_BYTES that identify this request if the client repeats it on another connection. Empty: it never does. */
+    ProtobufCBinaryData nonce;
+    uint32_t timeout_ms; /* clamped; 0: the existing session keeps its timeout */
+    bool is_zookeeper;   /* replicas number the commands, which are applied in that order */
+};
+
+/* Proposes the open or attach; client_protocol.opened reports the outcome. ERR_LIMIT: too many sessions.
+ * ERR_UNSUPPORTED, ERR_MEMORY. */
+enum err session_begin(struct replica *replica, struct client *client,
+                       const struct session_request *request);
 
 /* A change of the tree that an attached client asks for. */
 struct change {
@@ -30,8 +55,6 @@ struct change {
     uint32_t program_uid;
 };
 
-/* True if one more session may be opened; otherwise logs a warning. */
-bool command_may_open_session(struct replica *replica, bool is_zookeeper);
 /* The largest data size that a client may give a node. */
 uint64_t command_file_bytes_max(const struct replica *replica);
 /* Checks the names and size of the operation, and the free disk space. ERR_BAD_NAME, ERR_FILE_TOO_BIG, ERR_LIMIT,
@@ -42,9 +65,6 @@ enum err command_check_op(struct replica *replica, const Wire__Op *op);
  * ERR_FILE_TOO_BIG, ERR_LIMIT, ERR_DISK_LOW, ERR_UNSUPPORTED, ERR_MEMORY. */
 enum err command_change(struct replica *replica, struct client *client,
                         const struct change *change);
-/* Opens a session or attaches to one; `nonce` has 16 bytes. client_protocol.opened reports the outcome. */
-enum err command_open(struct replica *replica, struct client *client,
-                      const ProtobufCBinaryData *nonce, Wire__Op *op);
 /* Closes the client's session, and its connection once the close is applied. */
 enum err command_close(struct replica *replica, struct client *client, uint64_t call);
 /* Closes another client's session at the given epoch. If that client attaches again before the close is applied, the

@@ -10,7 +10,6 @@
 
 #include "common/logging.h"
 #include "common/version.h"
-#include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
@@ -78,18 +77,15 @@ void leases_take_touch(const struct replica *replica, uint64_t from, const Wire_
             return;
         }
     }
-    struct raft_event event = {.type = RAFT_EV_READ,
-                               .context = READ_CONTEXT(READ_FOR_TOUCH, number)};
-    (void)replica_step(replica, &event); /* If refused, the next touch confirms the sessions. */
+    /* If the core refuses, the next touch confirms the sessions. */
+    (void)replica_ask_read_index(replica, READ_FOR_TOUCH, number);
 }
 
 /* Tells a client of this replica which of its pings is confirmed. */
 static void ping_confirmed(void *arg, struct session *session, uint64_t ping)
 {
-    struct replica *replica = arg;
-    struct client *client = session->client;
-    if (client->protocol->confirmed != NULL) {
-        client->protocol->confirmed(replica, client, ping);
+    if (session->client->protocol->confirmed != NULL) {
+        session->client->protocol->confirmed(arg, session->client, ping);
     }
 }
 
@@ -106,19 +102,16 @@ void leases_confirmed(struct replica *replica, uint64_t number, enum err err)
         number + TOUCH_ROUNDS_MAX <= replica->leases->last_round) {
         return;
     }
-    Wire__Touched touched = WIRE__TOUCHED__INIT;
-    touched.batch = round->batch;
-    touched.n_except = round->except.len / sizeof(uint64_t);
-    touched.except = (uint64_t *)(void *)round->except.data;
+    Wire__Touched touched = *WIRE(Touched, touched, .batch = round->batch,
+                                  .n_except = round->except.len / sizeof(uint64_t),
+                                  .except = (uint64_t *)(void *)round->except.data);
     if (round->replica == replica->identity.id) {
         leases_take_touched(replica, &touched);
     } else if (touched.n_except == 0 || tree_feature_level(replica->tree) >= FEATURE_ZOOKEEPER) {
         /* Below FEATURE_ZOOKEEPER a replica may ignore `except`, so an answer with exceptions is not sent. The next
          * touch then confirms the live sessions. */
-        Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
-        message.body_case = WIRE__PEER_MESSAGE__BODY_TOUCHED;
-        message.touched = &touched;
-        replica->env.peer_send(replica->env.context, round->replica, &message);
+        replica->env.peer_send(replica->env.context, round->replica,
+                               WIRE_TO_PEER(TOUCHED, .touched = &touched));
     }
     buffer_done(&round->except);
     round->replica = 0;
@@ -136,31 +129,23 @@ static void send_touches(struct replica *replica)
     if (count == 0) {
         return;
     }
-    Wire__Touch touch = WIRE__TOUCH__INIT;
-    touch.batch = batch;
-    touch.n_sessions = count;
-    touch.sessions = ids;
+    Wire__Touch *touch = WIRE(Touch, touch, .batch = batch, .n_sessions = count, .sessions = ids);
     if (replica->role == RAFT_LEADER) {
-        leases_take_touch(replica, replica->identity.id, &touch);
-        return;
+        leases_take_touch(replica, replica->identity.id, touch);
+    } else {
+        replica->env.peer_send(replica->env.context, replica->leader,
+                               WIRE_TO_PEER(TOUCH, .touch = touch));
     }
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
-    message.body_case = WIRE__PEER_MESSAGE__BODY_TOUCH;
-    message.touch = &touch;
-    replica->env.peer_send(replica->env.context, replica->leader, &message);
 }
 
 /* ---- the end of sessions ---- */
 
 static enum err propose_close(struct replica *replica, uint64_t session, uint64_t epoch)
 {
-    Wire__SessionCloseOp close = WIRE__SESSION_CLOSE_OP__INIT;
-    close.session = session;
-    close.epoch = epoch;
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_SESSION_CLOSE;
-    op.session_close = &close;
-    return replica_propose_op(replica, &op);
+    Wire__SessionCloseOp *close =
+        WIRE(SessionCloseOp, session_close_op, .session = session, .epoch = epoch);
+
+    return replica_propose_op(replica, WIRE_OP(SESSION_CLOSE, .session_close = close));
 }
 
 /* Leader: proposes to close the session. The entry has no effect if the epoch has changed by then. */
@@ -200,9 +185,8 @@ static void end_sessions(struct replica *replica)
 
 static bool key_is_there(void *arg, uint64_t id)
 {
-    struct tree *tree = arg;
     struct tree_client_key key;
-    return tree_client_key_get(tree, id, &key);
+    return tree_client_key_get(arg, id, &key);
 }
 
 void leases_check_keys(struct replica *replica)

@@ -6,11 +6,6 @@
 
 #include "server/base/state.h"
 
-struct member_requests;
-
-struct member_requests *member_requests_new(void); /* NULL: no memory */
-void member_requests_free(struct member_requests *requests);
-
 /* Asks the leader for `change` or `reconfig` on behalf of a client; the other must be NULL.
  * client_protocol.members_told reports the outcome, possibly before this call returns. ERR_NO_LEADER, ERR_LIMIT:
  * nothing was sent. */

@@ -19,7 +19,7 @@
 #include "common/table.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
-#include "server/ensemble/peer.h"
+#include "server/ensemble/members.h"
 
 #define OFFER_AGAIN_MS       1000u /* retry interval for a command whose outcome is unknown */
 #define REFUSED_PAUSE_MS     20u   /* retry delay when the leader had no room */
@@ -216,13 +216,11 @@ enum err proposals_take_forward(const struct replica *replica, struct peer *peer
     }
     /* Repeat the refusal for each message, because an earlier refusal may have been lost. */
     if (is_refused && forward->round != 0) {
-        Wire__ForwardRefused refused = WIRE__FORWARD_REFUSED__INIT;
-        refused.round = peer->refused_round;
-        refused.first = peer->refused_first;
-        Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
-        message.body_case = WIRE__PEER_MESSAGE__BODY_FORWARD_REFUSED;
-        message.forward_refused = &refused;
-        replica->env.peer_send(replica->env.context, peer->id, &message);
+        Wire__ForwardRefused *refused =
+            WIRE(ForwardRefused, forward_refused, .round = peer->refused_round,
+                 .first = peer->refused_first);
+        replica->env.peer_send(replica->env.context, peer->id,
+                               WIRE_TO_PEER(FORWARD_REFUSED, .forward_refused = refused));
     }
     return ERR_OK;
 }
@@ -278,20 +276,15 @@ static bool add_to_page(void *arg, const struct proposal *proposal)
 static void send_to_leader(const struct replica *replica)
 {
     struct page page = {.count = 0};
-    Wire__Forward body = WIRE__FORWARD__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
 
     proposals_offer(replica->proposals, replica->now_ms, OFFER_AGAIN_MS, add_to_page, &page);
-    if (page.count == 0) {
-        return;
+    if (page.count > 0) {
+        Wire__Forward *forward =
+            WIRE(Forward, forward, .n_commands = page.count, .commands = page.commands,
+                 .round = replica->proposals->round, .first = page.first);
+        replica->env.peer_send(replica->env.context, replica->leader,
+                               WIRE_TO_PEER(FORWARD, .forward = forward));
     }
-    body.n_commands = page.count;
-    body.commands = page.commands;
-    body.round = replica->proposals->round;
-    body.first = page.first;
-    message.body_case = WIRE__PEER_MESSAGE__BODY_FORWARD;
-    message.forward = &body;
-    replica->env.peer_send(replica->env.context, replica->leader, &message);
 }
 
 uint64_t proposals_turn(struct replica *replica)
@@ -304,7 +297,7 @@ uint64_t proposals_turn(struct replica *replica)
     if (proposals->all != NULL && replica->role == RAFT_LEADER) {
         proposals_offer(proposals, replica->now_ms, OFFER_AGAIN_MS, offer_here, replica);
     } else if (proposals->all != NULL && leader != 0 && !is_paused &&
-               replica->env.peer_is_connected(replica->env.context, leader) &&
+               replica_is_connected(replica, leader) &&
                replica->env.peer_has_room(replica->env.context, leader)) {
         send_to_leader(replica);
     }

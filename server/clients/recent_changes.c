@@ -2,7 +2,7 @@
  *
  * The most recent changes, with their paths.
  *
- * A change names its directory by inode number. A small cache (`places`) holds the paths of recently used
+ * A change names its directory by inode number. A small cache holds the paths of recently used
  * directories, so the tree is asked only once for each. A write then costs one lookup and one copy.
  *
  * Invariants:
@@ -20,11 +20,11 @@
 #include "common/check.h"
 #include "common/limits.h"
 
-#define PLACES        1024u /* slots in the path cache */
+#define CACHE_SLOTS   1024u /* slots in the path cache */
 #define RECORD_AROUND 16u   /* malloc overhead per record, in bytes */
 
 /* A slot of the path cache. */
-struct place {
+struct cached_path {
     uint64_t ino;
     uint8_t *path; /* owned; NULL: free. "" is the root */
     size_t len;
@@ -39,7 +39,7 @@ struct recent_changes {
     uint64_t first;
     uint64_t end;
     struct change_position begin;
-    struct place places[PLACES];
+    struct cached_path cache[CACHE_SLOTS];
     struct buffer path; /* scratch space for the path being built */
     struct buffer to_path;
 };
@@ -71,7 +71,7 @@ bool change_position_is_before(const struct change_position *a, const struct cha
 }
 
 /* True if the record comes after the position. */
-static bool is_behind(const struct change_record *record, const struct change_position *position)
+static bool is_after(const struct change_record *record, const struct change_position *position)
 {
     uint64_t before = record->zxid - 1;
 
@@ -98,7 +98,7 @@ uint64_t recent_changes_seek(const struct recent_changes *recent,
     CHECK(!change_position_is_before(position, &recent->begin));
     while (low < high) {
         uint64_t middle = low + (high - low) / 2;
-        if (is_behind(recent->ring[middle % recent->slots], position)) {
+        if (is_after(recent->ring[middle % recent->slots], position)) {
             high = middle;
         } else {
             low = middle + 1;
@@ -137,12 +137,22 @@ static void drop_oldest(struct recent_changes *recent)
     free(record);
 }
 
-static void places_clear(struct recent_changes *recent)
+static void cache_clear(struct recent_changes *recent)
 {
-    for (size_t i = 0; i < PLACES; i++) {
-        free(recent->places[i].path);
-        recent->places[i] = (struct place){0};
+    for (size_t i = 0; i < CACHE_SLOTS; i++) {
+        free(recent->cache[i].path);
+        recent->cache[i] = (struct cached_path){0};
     }
+}
+
+/* Empties the list, which then begins after the entry `zxid`. */
+static void restart_after(struct recent_changes *recent, uint64_t zxid)
+{
+    while (recent->first < recent->end) {
+        drop_oldest(recent);
+    }
+    cache_clear(recent);
+    recent->begin = (struct change_position){.zxid = zxid};
 }
 
 void recent_changes_free(struct recent_changes *recent)
@@ -150,24 +160,11 @@ void recent_changes_free(struct recent_changes *recent)
     if (recent == NULL) {
         return;
     }
-    while (recent->first < recent->end) {
-        drop_oldest(recent);
-    }
-    places_clear(recent);
+    restart_after(recent, 0);
     buffer_done(&recent->path);
     buffer_done(&recent->to_path);
     free((void *)recent->ring);
     free(recent);
-}
-
-/* Empties the list, because memory ran out for a change of the entry `zxid`. */
-static void lose(struct recent_changes *recent, uint64_t zxid)
-{
-    while (recent->first < recent->end) {
-        drop_oldest(recent);
-    }
-    places_clear(recent);
-    recent->begin = (struct change_position){.zxid = zxid};
 }
 
 /* ---- paths ---- */
@@ -180,26 +177,27 @@ struct entry {
     size_t count;
 };
 
-static struct place *place_of(struct recent_changes *recent, uint64_t ino)
+static struct cached_path *cache_slot(struct recent_changes *recent, uint64_t ino)
 {
-    return &recent->places[(ino * 0x9E3779B97F4A7C15u >> 32) % PLACES];
+    return &recent->cache[(ino * 0x9E3779B97F4A7C15u >> 32) % CACHE_SLOTS];
 }
 
-static void place_keep(struct recent_changes *recent, uint64_t ino, const struct buffer *path)
+static void cache_put(struct recent_changes *recent, uint64_t ino, const struct buffer *path)
 {
-    struct place *place = place_of(recent, ino);
+    struct cached_path *slot = cache_slot(recent, ino);
     size_t len = path->len < PATH_BYTES_MAX ? path->len : PATH_BYTES_MAX;
     uint8_t *copy = malloc(len > 0 ? len : 1);
 
-    free(place->path);
-    *place = (struct place){0};
+    free(slot->path);
+    *slot = (struct cached_path){0};
     if (copy == NULL) {
         return; /* The next use looks the path up again. */
     }
     if (len > 0) {
         memcpy(copy, path->data, len);
     }
-    *place = (struct place){.ino = ino, .path = copy, .len = len, .truncated = len < path->len};
+    *slot =
+        (struct cached_path){.ino = ino, .path = copy, .len = len, .truncated = len < path->len};
 }
 
 static enum err prepend(struct buffer *path, const uint8_t *bytes, size_t len)
@@ -263,19 +261,19 @@ static enum err path_make(const struct entry *entry, size_t change, uint64_t ino
                           struct node_name name, struct buffer *out, bool *out_truncated)
 {
     struct recent_changes *recent = entry->recent;
-    struct place *place = place_of(recent, ino);
+    struct cached_path *slot = cache_slot(recent, ino);
     enum err err = ERR_OK;
 
     buffer_clear(out);
-    if (place->path == NULL || place->ino != ino) {
+    if (slot->path == NULL || slot->ino != ino) {
         err = path_ask(entry, change + 1, ino, out);
         if (err != ERR_OK) {
             return err;
         }
-        place_keep(recent, ino, out);
+        cache_put(recent, ino, out);
     } else {
-        err = buffer_append(out, place->path, place->len);
-        *out_truncated = *out_truncated || place->truncated;
+        err = buffer_append(out, slot->path, slot->len);
+        *out_truncated = *out_truncated || slot->truncated;
     }
     if (err == ERR_OK && (name.len > 0 || out->len == 0)) {
         err = buffer_append_u8(out, '/');
@@ -291,36 +289,6 @@ static enum err path_make(const struct entry *entry, size_t change, uint64_t ino
 }
 
 /* ---- adding ---- */
-
-static enum err record_new(const struct recent_changes *recent, const struct tree_change *change,
-                           bool truncated, struct change_record **out)
-{
-    const struct buffer *path = &recent->path;
-    const struct buffer *to_path = &recent->to_path;
-    struct change_record *record = malloc(sizeof *record + path->len + to_path->len);
-
-    if (record == NULL) {
-        return ERR_MEMORY;
-    }
-    *record = (struct change_record){
-        .zxid = change->zxid,
-        .parent = change->parent,
-        .to_parent = change->to_parent,
-        .version = change->attr.version,
-        .kind = change->kind,
-        .node_kind = change->attr.kind,
-        .path_len = (uint16_t)path->len,
-        .to_path_len = (uint16_t)to_path->len,
-        .exchanged = change->exchanged,
-        .truncated = truncated,
-    };
-    memcpy(record->bytes, path->data, path->len);
-    if (to_path->len > 0) {
-        memcpy(record->bytes + path->len, to_path->data, to_path->len);
-    }
-    *out = record;
-    return ERR_OK;
-}
 
 static void put(struct recent_changes *recent, struct change_record *record)
 {
@@ -350,32 +318,48 @@ static enum err add_one(const struct entry *entry, size_t number)
 {
     struct recent_changes *recent = entry->recent;
     const struct tree_change *change = &entry->changes[number];
-    struct change_record *record = NULL;
+    struct buffer *path = &recent->path;
+    struct buffer *to_path = &recent->to_path;
     bool truncated = false;
 
     if (moves_directory(change)) {
-        places_clear(recent);
+        cache_clear(recent);
     }
-    buffer_clear(&recent->to_path);
-    enum err err =
-        path_make(entry, number, change->parent, change->name, &recent->path, &truncated);
+    buffer_clear(to_path);
+    enum err err = path_make(entry, number, change->parent, change->name, path, &truncated);
     if (err == ERR_OK && change->kind == CHANGE_RENAMED) {
-        err = path_make(entry, number, change->to_parent, change->to_name, &recent->to_path,
-                        &truncated);
+        err = path_make(entry, number, change->to_parent, change->to_name, to_path, &truncated);
     }
-    if (err == ERR_OK) {
-        err = record_new(recent, change, truncated, &record);
+    if (err != ERR_OK) {
+        return err;
     }
-    if (err == ERR_OK) {
-        record->number = (uint32_t)number + 1;
-        put(recent, record);
+    struct change_record *record = malloc(sizeof *record + path->len + to_path->len);
+    if (record == NULL) {
+        return ERR_MEMORY;
     }
+    *record = (struct change_record){
+        .zxid = change->zxid,
+        .parent = change->parent,
+        .to_parent = change->to_parent,
+        .number = (uint32_t)number + 1,
+        .version = change->attr.version,
+        .kind = change->kind,
+        .node_kind = change->attr.kind,
+        .path_len = (uint16_t)path->len,
+        .to_path_len = (uint16_t)to_path->len,
+        .exchanged = change->exchanged,
+        .truncated = truncated,
+    };
+    memcpy(record->bytes, path->data, path->len);
+    if (to_path->len > 0) {
+        memcpy(record->bytes + path->len, to_path->data, to_path->len);
+    }
+    put(recent, record);
     /* Cache a new directory: files are likely to be created in it next, and a lookup visits every ancestor. */
-    if (err == ERR_OK && change->kind == CHANGE_CREATED && change->attr.kind == NODE_DIR &&
-        !truncated) {
-        place_keep(recent, change->ino, &recent->path);
+    if (change->kind == CHANGE_CREATED && change->attr.kind == NODE_DIR && !truncated) {
+        cache_put(recent, change->ino, path);
     }
-    return err;
+    return ERR_OK;
 }
 
 void recent_changes_add(struct recent_changes *recent, struct tree *tree,
@@ -385,7 +369,7 @@ void recent_changes_add(struct recent_changes *recent, struct tree *tree,
     bool is_lost = changes[at].zxid <= recent->begin.zxid;
 
     if (!is_lost && add_one(&entry, at) != ERR_OK) {
-        lose(recent, changes[at].zxid);
+        restart_after(recent, changes[at].zxid);
     }
 }
 
@@ -394,7 +378,7 @@ void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct
     struct change_record *record = malloc(sizeof *record + path.len);
 
     if (record == NULL) {
-        lose(recent, zxid);
+        restart_after(recent, zxid);
         return;
     }
     *record = (struct change_record){.zxid = zxid,

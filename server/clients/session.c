@@ -9,18 +9,11 @@
 #include "server/clients/session.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/check.h"
-#include "common/table.h"
 
 #define BATCHES_MAX    64u
 #define CLOSE_AGAIN_MS 1000u
-
-struct session_row {
-    struct session session;
-    UT_hash_handle hh;
-};
 
 /* The sessions that one Touch message listed, each with its newest ping number at that time. */
 struct batch {
@@ -34,9 +27,9 @@ struct batch {
 };
 
 struct sessions {
-    struct session_row *rows;
+    struct session *all;
     size_t touched_count;
-    struct session_row *next_row; /* where the next batch begins; NULL: with the first */
+    struct session *next; /* where the next batch begins; NULL: with the first */
     uint64_t last_batch;
     struct batch batch[BATCHES_MAX];
 };
@@ -57,12 +50,12 @@ void sessions_free(struct sessions *sessions)
     if (sessions == NULL) {
         return;
     }
-    struct session_row *row = NULL;
-    struct session_row *next = NULL;
-    HASH_ITER(hh, sessions->rows, row, next)
+    struct session *session = NULL;
+    struct session *next = NULL;
+    HASH_ITER(hh, sessions->all, session, next)
     {
-        HASH_DEL(sessions->rows, row);
-        free(row);
+        HASH_DEL(sessions->all, session);
+        free(session);
     }
     for (size_t i = 0; i < BATCHES_MAX; i++) {
         batch_clear(&sessions->batch[i]);
@@ -70,63 +63,57 @@ void sessions_free(struct sessions *sessions)
     free(sessions);
 }
 
-static struct session_row *row_find(struct sessions *sessions, uint64_t id)
-{
-    struct session_row *row = NULL;
-    HASH_FIND(hh, sessions->rows, &id, sizeof id, row);
-    return row;
-}
-
 struct session *sessions_find(struct sessions *sessions, uint64_t id)
 {
-    struct session_row *row = row_find(sessions, id);
-    return row != NULL ? &row->session : NULL;
+    struct session *session = NULL;
+    HASH_FIND(hh, sessions->all, &id, sizeof id, session);
+    return session;
 }
 
 enum err sessions_set(struct sessions *sessions, uint64_t id, uint64_t epoch, uint32_t timeout_ms,
                       uint64_t now_ms)
 {
-    struct session_row *row = row_find(sessions, id);
-    if (row == NULL) {
-        row = calloc(1, sizeof *row);
-        if (row == NULL) {
+    struct session *session = sessions_find(sessions, id);
+    if (session == NULL) {
+        session = calloc(1, sizeof *session);
+        if (session == NULL) {
             return ERR_MEMORY;
         }
-        row->session.id = id;
-        HASH_ADD(hh, sessions->rows, session.id, sizeof row->session.id, row);
-        if (row->hh.tbl == NULL) {
-            free(row);
+        session->id = id;
+        HASH_ADD(hh, sessions->all, id, sizeof session->id, session);
+        if (session->hh.tbl == NULL) {
+            free(session);
             return ERR_MEMORY;
         }
     }
-    row->session.epoch = epoch;
-    row->session.timeout_ms = timeout_ms;
-    row->session.deadline_ms = now_ms + timeout_ms;
-    row->session.close_asked_ms = 0;
-    row->session.key = 0;
-    row->session.has_lost_key = false;
+    session->epoch = epoch;
+    session->timeout_ms = timeout_ms;
+    session->deadline_ms = now_ms + timeout_ms;
+    session->close_asked_ms = 0;
+    session->key = 0;
+    session->has_lost_key = false;
     return ERR_OK;
 }
 
 void sessions_remove(struct sessions *sessions, uint64_t id)
 {
-    struct session_row *row = row_find(sessions, id);
-    if (row == NULL) {
+    struct session *session = sessions_find(sessions, id);
+    if (session == NULL) {
         return;
     }
-    if (row->session.touched) {
+    if (session->touched) {
         sessions->touched_count--;
     }
-    if (sessions->next_row == row) {
-        sessions->next_row = row->hh.next;
+    if (sessions->next == session) {
+        sessions->next = session->hh.next;
     }
-    HASH_DEL(sessions->rows, row);
-    free(row);
+    HASH_DEL(sessions->all, session);
+    free(session);
 }
 
 size_t sessions_count(const struct sessions *sessions)
 {
-    return HASH_COUNT(sessions->rows);
+    return HASH_COUNT(sessions->all);
 }
 
 void session_touch(struct sessions *sessions, struct session *session)
@@ -152,24 +139,23 @@ size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
     struct batch *batch = &sessions->batch[number % BATCHES_MAX];
     batch_clear(batch);
     size_t count = 0;
-    struct session_row *row = sessions->next_row;
-    for (size_t left = HASH_COUNT(sessions->rows); left > 0 && count < wanted; left--) {
-        row = row != NULL ? row : sessions->rows;
-        if (row->session.touched) {
-            row->session.touched = false;
+    struct session *session = sessions->next;
+    for (size_t left = HASH_COUNT(sessions->all); left > 0 && count < wanted; left--) {
+        session = session != NULL ? session : sessions->all;
+        if (session->touched) {
+            session->touched = false;
             sessions->touched_count--;
-            touched[count] = (struct touched){.id = row->session.id,
-                                              .attachment = row->session.attachment,
-                                              .ping = row->session.ping};
-            ids[count] = row->session.id;
+            touched[count] = (struct touched){
+                .id = session->id, .attachment = session->attachment, .ping = session->ping};
+            ids[count] = session->id;
             count++;
         }
-        row = row->hh.next;
+        session = session->hh.next;
     }
     CHECK_OP(count, ==, wanted);
     /* The next batch continues here. Busy sessions are touched again at once, so if every batch began with the first
      * session, the later ones would expire. */
-    sessions->next_row = row;
+    sessions->next = session;
     *batch = (struct batch){.number = number, .count = count, .touched = touched};
     *out_batch = number;
     return count;
@@ -215,32 +201,30 @@ bool sessions_extend(struct sessions *sessions, uint64_t id, uint64_t now_ms)
 void sessions_check_keys(struct sessions *sessions, bool (*is_there)(void *arg, uint64_t key),
                          void *arg)
 {
-    for (struct session_row *row = sessions->rows; row != NULL; row = row->hh.next) {
-        struct session *session = &row->session;
+    for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
         session->has_lost_key = session->key != 0 && !is_there(arg, session->key);
     }
 }
 
 void sessions_extend_all(struct sessions *sessions, uint64_t now_ms)
 {
-    for (struct session_row *row = sessions->rows; row != NULL; row = row->hh.next) {
-        row->session.deadline_ms = now_ms + row->session.timeout_ms;
-        row->session.close_asked_ms = 0;
+    for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
+        session->deadline_ms = now_ms + session->timeout_ms;
+        session->close_asked_ms = 0;
     }
 }
 
 void sessions_shift(struct sessions *sessions, uint64_t gap_ms)
 {
-    for (struct session_row *row = sessions->rows; row != NULL; row = row->hh.next) {
-        row->session.deadline_ms += gap_ms;
+    for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
+        session->deadline_ms += gap_ms;
     }
 }
 
 void sessions_expired(struct sessions *sessions, uint64_t now_ms,
                       bool (*each)(void *arg, struct session *session), void *arg)
 {
-    for (struct session_row *row = sessions->rows; row != NULL; row = row->hh.next) {
-        struct session *session = &row->session;
+    for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
         if (session->deadline_ms > now_ms && !session->has_lost_key) {
             continue;
         }

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/table.h"
 #include "server/base/env.h"
 
 /* One session of the ensemble. Lives from its open entry to its close entry. */
@@ -27,6 +28,7 @@ struct session {
     uint64_t attachment;     /* number of the attachment; pings count from 1 in each */
     uint64_t ping;           /* newest ping of `client` */
     bool touched;            /* heard from since the last batch */
+    UT_hash_handle hh;
 };
 
 struct sessions;

@@ -40,7 +40,7 @@ static int compare(const struct wait *a, const struct wait *b)
     return a->number < b->number ? -1 : a->number > b->number;
 }
 
-/* RB_GENERATE_STATIC wants __unused, which a library other than libbsd would define otherwise. */
+/* RB_GENERATE_STATIC needs the macro __unused, which libbsd does not define. */
 RB_GENERATE_INTERNAL(wait_tree, wait, by_zxid, compare, __attribute__((unused)) static)
 
 struct waits *waits_new(void)
@@ -62,56 +62,31 @@ void waits_free(struct waits *waits)
     free(waits);
 }
 
-/* ---- places ---- */
-
-static void leave(struct waits *waits, struct wait *wait)
-{
-    struct client *client = wait->client;
-    switch (wait->place) {
-    case WAIT_NOWHERE:
-        break;
-    case WAIT_ASKS:
-        TAILQ_REMOVE(&waits->asking, wait, link);
-        break;
-    case WAIT_APPLIES:
-        RB_REMOVE(wait_tree, &waits->applying, wait);
-        break;
-    case WAIT_COLD:
-        TAILQ_REMOVE(&waits->cold, wait, link);
-        break;
-    case WAIT_BLOCKED:
-        TAILQ_REMOVE(&client->blocked, wait, link);
-        if (TAILQ_EMPTY(&client->blocked)) {
-            TAILQ_REMOVE(&waits->blocked, client, in_blocked);
-        }
-        break;
-    }
-    wait->place = WAIT_NOWHERE;
-}
-
+/* Takes the wait out of its queue and puts it into the queue of `place`. */
 static void move(struct waits *waits, struct wait *wait, enum wait_place place)
 {
     struct client *client = wait->client;
-    leave(waits, wait);
+    struct wait_list *const lists[] = {[WAIT_ASKS] = &waits->asking,
+                                       [WAIT_COLD] = &waits->cold,
+                                       [WAIT_BLOCKED] = &client->blocked};
+
+    if (wait->place == WAIT_APPLIES) {
+        RB_REMOVE(wait_tree, &waits->applying, wait);
+    } else if (wait->place != WAIT_NOWHERE) {
+        TAILQ_REMOVE(lists[wait->place], wait, link);
+    }
+    if (wait->place == WAIT_BLOCKED && TAILQ_EMPTY(&client->blocked)) {
+        TAILQ_REMOVE(&waits->blocked, client, in_blocked);
+    }
+
     wait->place = place;
-    switch (place) {
-    case WAIT_NOWHERE:
-        break;
-    case WAIT_ASKS:
-        TAILQ_INSERT_TAIL(&waits->asking, wait, link);
-        break;
-    case WAIT_APPLIES:
+    if (place == WAIT_BLOCKED && TAILQ_EMPTY(&client->blocked)) {
+        TAILQ_INSERT_TAIL(&waits->blocked, client, in_blocked);
+    }
+    if (place == WAIT_APPLIES) {
         RB_INSERT(wait_tree, &waits->applying, wait);
-        break;
-    case WAIT_COLD:
-        TAILQ_INSERT_TAIL(&waits->cold, wait, link);
-        break;
-    case WAIT_BLOCKED:
-        if (TAILQ_EMPTY(&client->blocked)) {
-            TAILQ_INSERT_TAIL(&waits->blocked, client, in_blocked);
-        }
-        TAILQ_INSERT_TAIL(&client->blocked, wait, link);
-        break;
+    } else if (place != WAIT_NOWHERE) {
+        TAILQ_INSERT_TAIL(lists[place], wait, link);
     }
 }
 
@@ -142,7 +117,7 @@ void wait_for_ensemble(struct replica *replica, struct client *client, struct wa
 void wait_drop(struct replica *replica, struct wait *wait)
 {
     if (wait->client != NULL) {
-        leave(replica->waits, wait);
+        move(replica->waits, wait, WAIT_NOWHERE);
         replica->waits->count -= wait->is_sync ? 1 : 0;
         wait->client = NULL;
     }
@@ -168,7 +143,7 @@ static bool end(struct replica *replica, struct wait *wait)
     return true;
 }
 
-/* ---- all ---- */
+/* ---- all waits ---- */
 
 void waits_confirmed(struct replica *replica, uint64_t number, uint64_t index, enum err err)
 {
@@ -198,9 +173,7 @@ static void ask(struct replica *replica)
         (newest->number <= waits->asked && replica->now_ms - waits->asked_ms < READ_AGAIN_MS)) {
         return;
     }
-    struct raft_event event = {.type = RAFT_EV_READ,
-                               .context = READ_CONTEXT(READ_FOR_CLIENT, newest->number)};
-    if (replica_step(replica, &event) == ERR_OK) {
+    if (replica_ask_read_index(replica, READ_FOR_CLIENT, newest->number) == ERR_OK) {
         waits->asked = newest->number;
         waits->asked_ms = replica->now_ms;
     }

@@ -65,7 +65,7 @@ static size_t add_number(char *text, size_t len, uint32_t number)
     return len + count;
 }
 
-/* A client's claim about the user is believed only if the client may act for all users. */
+/* Appends the uid. The uid that a client claims is used only if the client may act for all users. */
 static size_t add_user(const struct client *client, const struct change *change, char *text,
                        size_t len)
 {

@@ -6,7 +6,6 @@
 #include "server/ensemble/agreed_time.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include "common/logging.h"
 #include "server/base/state.h"
@@ -14,16 +13,6 @@
 #define NS_PER_MS    INT64_C(1000000)
 #define TOLERANCE_NS (CLOCK_TOLERANCE_MS * NS_PER_MS)
 #define HEARD_MS     3000u /* a reading is valid this long: many heartbeats */
-
-struct agreed_time *agreed_time_new(void)
-{
-    return calloc(1, sizeof(struct agreed_time));
-}
-
-void agreed_time_free(struct agreed_time *time)
-{
-    free(time);
-}
 
 static int64_t distance(int64_t a, int64_t b)
 {
@@ -35,51 +24,50 @@ static int64_t distance(int64_t a, int64_t b)
     return difference;
 }
 
+/* If the table is full, a new replica takes the place of the one that was silent longest. */
 void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, uint64_t now_ms)
 {
-    struct clock_report *told = &time->told[0];
+    struct clock_report *report = &time->report[0];
     size_t i = 0;
 
-    while (i < time->report_count && time->told[i].id != id) {
-        told = time->told[i].heard_ms < told->heard_ms ? &time->told[i] : told;
+    while (i < time->report_count && time->report[i].id != id) {
+        report = time->report[i].heard_ms < report->heard_ms ? &time->report[i] : report;
         i++;
     }
     if (i < MEMBERS_MAX) {
-        told = &time->told[i];
+        report = &time->report[i];
         time->report_count += i == time->report_count ? 1 : 0;
     }
-    if (told->id != id) {
-        *told = (struct clock_report){.id = id};
+    if (report->id != id) {
+        *report = (struct clock_report){.id = id};
     }
-    told->offset_ns = clock_ns - (int64_t)now_ms * NS_PER_MS;
-    told->heard_ms = now_ms;
+    report->offset_ns = clock_ns - (int64_t)now_ms * NS_PER_MS;
+    report->heard_ms = now_ms;
 }
 
 /* True if this clock belongs to a voter and was heard recently. */
-static bool counts(const struct clock_report *told, const struct raft_members *members,
+static bool counts(const struct clock_report *report, const struct raft_members *members,
                    uint64_t now_ms)
 {
-    const struct raft_member *member = raft_members_find(members, told->id);
+    const struct raft_member *member = raft_members_find(members, report->id);
 
-    return member != NULL && member->voter && now_ms - told->heard_ms <= HEARD_MS;
+    return member != NULL && member->voter && now_ms - report->heard_ms <= HEARD_MS;
 }
 
 /* True if a majority of the voters is within tolerance_ns of this offset. */
 static bool has_majority(const struct agreed_time *time, const struct raft_members *members,
                          uint64_t now_ms, int64_t offset_ns, int64_t tolerance_ns)
 {
-    size_t near = 0;
+    size_t agreeing = 0;
 
     for (size_t i = 0; i < time->report_count; i++) {
-        near += counts(&time->told[i], members, now_ms) &&
-                        distance(time->told[i].offset_ns, offset_ns) <= tolerance_ns
-                    ? 1
-                    : 0;
+        agreeing += counts(&time->report[i], members, now_ms) &&
+                    distance(time->report[i].offset_ns, offset_ns) <= tolerance_ns;
     }
-    return near > raft_members_voters(members) / 2;
+    return agreeing > raft_members_voters(members) / 2;
 }
 
-/* Returns a clock that a majority is near, preferably the local one; NULL: none. */
+/* Returns a clock that agrees with a majority, preferably the local one; NULL: none. */
 static const struct clock_report *agreed(const struct agreed_time *time,
                                          const struct raft_members *members, uint64_t self,
                                          uint64_t now_ms)
@@ -87,10 +75,10 @@ static const struct clock_report *agreed(const struct agreed_time *time,
     const struct clock_report *found = NULL;
 
     for (size_t i = 0; i < time->report_count; i++) {
-        const struct clock_report *told = &time->told[i];
-        if (counts(told, members, now_ms) && (found == NULL || told->id == self) &&
-            has_majority(time, members, now_ms, told->offset_ns, TOLERANCE_NS)) {
-            found = told;
+        const struct clock_report *report = &time->report[i];
+        if (counts(report, members, now_ms) && (found == NULL || report->id == self) &&
+            has_majority(time, members, now_ms, report->offset_ns, TOLERANCE_NS)) {
+            found = report;
         }
     }
     return found;
@@ -104,8 +92,8 @@ static int64_t guess(const struct agreed_time *time, uint64_t now_ms, int64_t la
     int64_t best_ns = INT64_MAX;
 
     for (size_t i = 0; i < time->report_count; i++) {
-        int64_t offset_ns = time->told[i].offset_ns;
-        if (now_ms - time->told[i].heard_ms <= HEARD_MS && offset_ns >= last_offset_ns &&
+        int64_t offset_ns = time->report[i].offset_ns;
+        if (now_ms - time->report[i].heard_ms <= HEARD_MS && offset_ns >= last_offset_ns &&
             offset_ns < best_ns) {
             best_ns = offset_ns;
         }
@@ -128,16 +116,16 @@ static void log_clock_state(struct agreed_time *time, const struct raft_members 
                                  : "time continues from the last date that a majority agreed on");
     }
     for (size_t i = 0; i < time->report_count && has_agreed; i++) {
-        struct clock_report *told = &time->told[i];
-        int64_t ahead_ns = told->offset_ns - time->offset_ns;
-        bool is_wrong = distance(told->offset_ns, time->offset_ns) > TOLERANCE_NS;
-        if (!counts(told, members, now_ms) || is_wrong == told->is_wrong) {
+        struct clock_report *report = &time->report[i];
+        int64_t ahead_ns = report->offset_ns - time->offset_ns;
+        bool is_wrong = distance(report->offset_ns, time->offset_ns) > TOLERANCE_NS;
+        if (!counts(report, members, now_ms) || is_wrong == report->is_wrong) {
             continue;
         }
-        told->is_wrong = is_wrong;
+        report->is_wrong = is_wrong;
         logging_write(is_wrong ? LOG_LEVEL_WARN : LOG_LEVEL_INFO, "replica",
                       is_wrong ? "clock_wrong" : "clock_right",
-                      "replica=%" PRIu64 " ahead_ms=%" PRId64 " action=\"%s\"", told->id,
+                      "replica=%" PRIu64 " ahead_ms=%" PRId64 " action=\"%s\"", report->id,
                       ahead_ns / NS_PER_MS,
                       is_wrong ? "files get the time of the majority; set this clock" : "none");
     }
@@ -146,18 +134,18 @@ static void log_clock_state(struct agreed_time *time, const struct raft_members 
 int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *members, uint64_t self,
                         uint64_t now_ms, int64_t last_ns, bool leads)
 {
-    const struct clock_report *told = agreed(time, members, self, now_ms);
+    const struct clock_report *report = agreed(time, members, self, now_ms);
 
     /* Another replica's reading is delayed by the network, so ignore small differences. */
-    if (told != NULL && (told->id == self || !time->is_known ||
-                         distance(told->offset_ns, time->offset_ns) > TIME_BACK_NS)) {
-        time->offset_ns = told->offset_ns;
-    } else if (told == NULL && !time->is_known) {
+    if (report != NULL && (report->id == self || !time->is_known ||
+                           distance(report->offset_ns, time->offset_ns) > TIME_BACK_NS)) {
+        time->offset_ns = report->offset_ns;
+    } else if (report == NULL && !time->is_known) {
         time->offset_ns = guess(time, now_ms, last_ns);
     }
-    time->is_known = time->is_known || told != NULL;
+    time->is_known = time->is_known || report != NULL;
     if (leads) {
-        log_clock_state(time, members, now_ms, told != NULL);
+        log_clock_state(time, members, now_ms, report != NULL);
     }
     return time->offset_ns + (int64_t)now_ms * NS_PER_MS;
 }
@@ -166,9 +154,9 @@ bool agreed_time_ahead(const struct agreed_time *time, uint64_t id, uint64_t now
                        int64_t *out_ms)
 {
     for (size_t i = 0; i < time->report_count; i++) {
-        const struct clock_report *told = &time->told[i];
-        if (told->id == id && now_ms - told->heard_ms <= HEARD_MS) {
-            *out_ms = told->offset_ns / NS_PER_MS - time->offset_ns / NS_PER_MS;
+        const struct clock_report *report = &time->report[i];
+        if (report->id == id && now_ms - report->heard_ms <= HEARD_MS) {
+            *out_ms = report->offset_ns / NS_PER_MS - time->offset_ns / NS_PER_MS;
             return true;
         }
     }

@@ -23,15 +23,12 @@ struct clock_report {
 
 /* All zeros: nothing was heard yet. */
 struct agreed_time {
-    struct clock_report told[MEMBERS_MAX];
+    struct clock_report report[MEMBERS_MAX];
     size_t report_count;
     int64_t offset_ns;    /* the agreed time minus our monotonic clock */
     bool is_known;        /* a majority has agreed since the start */
     bool has_no_majority; /* no majority agrees, and that has been logged */
 };
-
-struct agreed_time *agreed_time_new(void); /* NULL: no memory */
-void agreed_time_free(struct agreed_time *time);
 
 /* Records that the clock of a replica, which may be this one, shows `clock_ns` at monotonic time `now_ms`. */
 void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, uint64_t now_ms);

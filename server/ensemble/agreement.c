@@ -17,30 +17,12 @@
 #include "server/ensemble/agreement.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/logging.h"
 #include "common/version.h"
-#include "server/ensemble/members.h"
 
-#define TELL_MS 1000u /* interval for sending digests */
-
-struct agreement {
-    struct digest_note digests[DIGEST_NOTES]; /* this replica's own digests */
-    uint64_t sent_index;                      /* digests up to here have been sent */
-    uint64_t due_ms;
-};
-
-struct agreement *agreement_new(void)
-{
-    return calloc(1, sizeof(struct agreement));
-}
-
-void agreement_free(struct agreement *agreement)
-{
-    free(agreement);
-}
+#define SEND_MS 1000u /* interval for sending digests */
 
 /* ---- digests ---- */
 
@@ -169,29 +151,24 @@ enum err agreement_take_digests(const struct replica *replica, struct peer *from
 
 static void send_digests(const struct replica *replica)
 {
-    Wire__StateDigests digests = WIRE__STATE_DIGESTS__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
+    struct agreement *agreement = replica->agreement;
     uint64_t index[DIGEST_NOTES];
     uint64_t digest[DIGEST_NOTES];
+    size_t count = 0;
 
     for (size_t i = 0; i < DIGEST_NOTES; i++) {
-        if (replica->agreement->digests[i].index > replica->agreement->sent_index) {
-            index[digests.n_index] = replica->agreement->digests[i].index;
-            digest[digests.n_index++] = replica->agreement->digests[i].digest;
+        if (agreement->digests[i].index > agreement->sent_index) {
+            index[count] = agreement->digests[i].index;
+            digest[count++] = agreement->digests[i].digest;
         }
     }
-    if (digests.n_index == 0) {
+    if (count == 0) {
         return;
     }
-    replica->agreement->sent_index = replica->applied_index / DIGEST_EVERY * DIGEST_EVERY;
-    digests.index = index;
-    digests.n_digest = digests.n_index;
-    digests.digest = digest;
-    message.body_case = WIRE__PEER_MESSAGE__BODY_STATE_DIGESTS;
-    message.state_digests = &digests;
-    for (size_t i = 0; i < replica->peers->count; i++) {
-        replica->env.peer_send(replica->env.context, replica->peers->peer[i].id, &message);
-    }
+    agreement->sent_index = replica->applied_index / DIGEST_EVERY * DIGEST_EVERY;
+    Wire__StateDigests *digests = WIRE(StateDigests, state_digests, .n_index = count,
+                                       .index = index, .n_digest = count, .digest = digest);
+    peers_send(replica, WIRE_TO_PEER(STATE_DIGESTS, .state_digests = digests));
 }
 
 /* ---- levels ---- */
@@ -217,16 +194,10 @@ uint32_t agreement_common_level(const struct replica *replica)
 static void raise_level(const struct replica *replica)
 {
     uint32_t level = agreement_common_level(replica);
-    Wire__FeatureLevelOp raise = WIRE__FEATURE_LEVEL_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
+    Wire__FeatureLevelOp *raise = WIRE(FeatureLevelOp, feature_level_op, .level = level);
 
-    if (!replica->leader_ready || level <= tree_feature_level(replica->tree)) {
-        return;
-    }
-    raise.level = level;
-    op.body_case = WIRE__OP__BODY_FEATURE_LEVEL;
-    op.feature_level = &raise;
-    if (replica_propose_op(replica, &op) == ERR_OK) {
+    if (replica->leader_ready && level > tree_feature_level(replica->tree) &&
+        replica_propose_op(replica, WIRE_OP(FEATURE_LEVEL, .feature_level = raise)) == ERR_OK) {
         log_info("replica", "feature_level_raised", "level=%u", level);
     }
 }
@@ -249,7 +220,7 @@ void agreement_turn(const struct replica *replica)
     if (replica->now_ms < replica->agreement->due_ms) {
         return;
     }
-    replica->agreement->due_ms = replica->now_ms + TELL_MS;
+    replica->agreement->due_ms = replica->now_ms + SEND_MS;
     raise_level(replica);
     send_digests(replica);
 }

@@ -5,12 +5,13 @@
  */
 #pragma once
 
-#include "server/ensemble/peer.h"
+#include "server/ensemble/members.h"
 
-struct agreement;
-
-struct agreement *agreement_new(void); /* NULL: no memory */
-void agreement_free(struct agreement *agreement);
+struct agreement {
+    struct digest_note digests[DIGEST_NOTES]; /* this replica's own digests */
+    uint64_t sent_index;                      /* digests up to here have been sent */
+    uint64_t due_ms;
+};
 
 /* Call with a peer's hello, before peer->incarnation is updated. */
 void agreement_met(const struct replica *replica, struct peer *peer,

@@ -6,11 +6,8 @@
 
 #include "server/base/state.h"
 
-/* True if this replica founds the ensemble now; *out is then its new identity. */
-bool forming_found(const struct replica *replica, struct replica_identity *out);
-/* Handles the Form that tells this empty replica its ensemble. ERR_OK: *out is its new identity. ERR_MALFORMED;
- * ERR_STRANGER: it is not a member. */
-enum err forming_join(const struct replica *replica, const Wire__Form *form,
-                      struct replica_identity *out);
-/* Sends a Form to the members that are empty. */
-void forming_turn(const struct replica *replica);
+/* Handles the Form that tells an empty replica its ensemble, and ignores a repeated one. ERR_MALFORMED; ERR_STRANGER:
+ * this replica is not a member. */
+enum err forming_join(struct replica *replica, const Wire__Form *form);
+/* Founds the ensemble if this replica may. Once the ensemble exists, sends a Form to the members that are empty. */
+void forming_turn(struct replica *replica);

@@ -85,14 +85,13 @@ static void check_disk(const struct replica *replica, const struct peer *peer,
         upkeep_is_low(replica, out->id) || (out->disk_bytes != 0 && out->disk_free_bytes < enough);
 }
 
-static void look_at(const struct replica *replica, const struct raft_member *member,
-                    struct health_member *out)
+static void check_member(const struct replica *replica, const struct raft_member *member,
+                         struct health_member *out)
 {
     const struct peer *peer = peers_find(replica->peers, member->id);
     const char *role = member->voter ? "follower" : "learner";
-    struct progress progress = {.id = member->id};
+    struct progress progress = reports_progress(replica, member->id);
 
-    (void)reports_progress(replica, member->id, &progress);
     *out = (struct health_member){.id = member->id,
                                   .address = member->address,
                                   .role = member->id == replica->leader ? "leader" : role,
@@ -111,11 +110,6 @@ static void look_at(const struct replica *replica, const struct raft_member *mem
     out->has[RISK_BEHIND] = progress.is_behind || member->joining;
 }
 
-static bool is_missing(const struct health_member *member)
-{
-    return member->has[RISK_UNREACHABLE] || member->has[RISK_BEHIND];
-}
-
 static void check_members(const struct replica *replica, struct health *health)
 {
     const struct raft_members *members =
@@ -127,8 +121,10 @@ static void check_members(const struct replica *replica, struct health *health)
     }
     health->member_count = members->count;
     for (size_t i = 0; i < members->count; i++) {
-        look_at(replica, &members->member[i], &health->member[i]);
-        health->spare_voters += health->member[i].is_voter && !is_missing(&health->member[i]);
+        struct health_member *member = &health->member[i];
+        check_member(replica, &members->member[i], member);
+        health->spare_voters +=
+            member->is_voter && !member->has[RISK_UNREACHABLE] && !member->has[RISK_BEHIND];
     }
 }
 
@@ -152,43 +148,34 @@ static void say_unreachable(const struct replica *replica, const struct health_m
     }
 }
 
-static void say_behind(const struct replica *replica, const struct health_member *member,
-                       char *text)
+static void say_risk(const struct replica *replica, const struct health_member *member,
+                     enum health_risk risk, char *text)
 {
-    if (raft_members_find(members_now(replica), member->id)->joining) {
-        SAY(text, "member %" PRIu64 " does not vote until it has caught up", member->id);
-    } else {
-        SAY(text, "member %" PRIu64 " is behind by %" PRIu64 " %s", member->id, member->lag_entries,
-            member->lag_entries == 1 ? "entry" : "entries");
+    switch (risk) {
+    case RISK_UNREACHABLE:
+        say_unreachable(replica, member, text);
+        break;
+    case RISK_BEHIND:
+        if (raft_members_find(members_now(replica), member->id)->joining) {
+            SAY(text, "member %" PRIu64 " does not vote until it has caught up", member->id);
+        } else {
+            SAY(text, "member %" PRIu64 " is behind by %" PRIu64 " %s", member->id,
+                member->lag_entries, member->lag_entries == 1 ? "entry" : "entries");
+        }
+        break;
+    case RISK_DISK:
+        SAY(text, "the disk of member %" PRIu64 " is nearly full", member->id);
+        if (member->version != NULL) {
+            SAY(text, " (%s left)", text_of_bytes(member->disk_free_bytes).text);
+        }
+        break;
+    case RISK_CLOCK:
+        SAY(text, "the clock of member %" PRIu64 " is %s %s", member->id,
+            text_of_ms((uint64_t)imaxabs(member->clock_ahead_ms)).text,
+            member->clock_ahead_ms > 0 ? "ahead" : "behind");
+        break;
     }
 }
-
-static void say_disk(const struct replica *replica, const struct health_member *member, char *text)
-{
-    (void)replica;
-    SAY(text, "the disk of member %" PRIu64 " is nearly full", member->id);
-    if (member->version != NULL) {
-        SAY(text, " (%s left)", text_of_bytes(member->disk_free_bytes).text);
-    }
-}
-
-static void say_clock(const struct replica *replica, const struct health_member *member, char *text)
-{
-    (void)replica;
-    SAY(text, "the clock of member %" PRIu64 " is %s %s", member->id,
-        text_of_ms((uint64_t)imaxabs(member->clock_ahead_ms)).text,
-        member->clock_ahead_ms > 0 ? "ahead" : "behind");
-}
-
-static const struct {
-    const char *name;
-    void (*say)(const struct replica *replica, const struct health_member *member, char *text);
-} risks[HEALTH_RISKS] = {
-    [RISK_UNREACHABLE] = {"unreachable", say_unreachable},
-    [RISK_BEHIND] = {"behind", say_behind},
-    [RISK_DISK] = {"disk", say_disk},
-    [RISK_CLOCK] = {"clock", say_clock},
-};
 
 /* Returns the last reason that it added; NULL: no member has this risk. */
 static struct health_reason *add_reasons(const struct replica *replica, enum health_risk risk,
@@ -201,7 +188,7 @@ static struct health_reason *add_reasons(const struct replica *replica, enum hea
             reason = &health->reason[health->reason_count++];
             reason->risk = risk;
             reason->member = health->member[i].id;
-            risks[risk].say(replica, &health->member[i], reason->text);
+            say_risk(replica, &health->member[i], risk, reason->text);
         }
     }
     return reason;
@@ -225,7 +212,7 @@ static void list_reasons(const struct replica *replica, struct health *health)
     (void)add_reasons(replica, RISK_CLOCK, health);
 }
 
-/* ---- why no changes are taken ---- */
+/* ---- why changes are refused ---- */
 
 static void say_host(const char *before, const char *address, char *text)
 {
@@ -405,5 +392,10 @@ const char *health_state_name(enum health_state state)
 
 const char *health_risk_name(enum health_risk risk)
 {
-    return risks[risk].name;
+    static const char *const names[HEALTH_RISKS] = {[RISK_UNREACHABLE] = "unreachable",
+                                                    [RISK_BEHIND] = "behind",
+                                                    [RISK_DISK] = "disk",
+                                                    [RISK_CLOCK] = "clock"};
+
+    return names[risk];
 }

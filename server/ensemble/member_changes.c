@@ -23,7 +23,6 @@
 #include "common/check.h"
 #include "common/logging.h"
 #include "common/parse.h"
-#include "server/ensemble/handover.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
 #include "server/ensemble/reports.h"
@@ -37,9 +36,7 @@
 
 static enum err change(const struct replica *replica, const struct raft_members *wanted)
 {
-    struct raft_event event = {.type = RAFT_EV_CHANGE, .members = wanted};
-
-    return replica_step(replica, &event);
+    return replica_step(replica, &(struct raft_event){.type = RAFT_EV_CHANGE, .members = wanted});
 }
 
 static struct raft_member *find(struct raft_members *members, uint64_t id)
@@ -53,8 +50,8 @@ static struct raft_member *find(struct raft_members *members, uint64_t id)
 }
 
 /* Sets a member's address, which must be unique. */
-static enum err place(const struct raft_members *members, const ProtobufCBinaryData *address,
-                      struct raft_member *member)
+static enum err set_address(const struct raft_members *members, const ProtobufCBinaryData *address,
+                            struct raft_member *member)
 {
     char text[sizeof member->address] = "";
     char host[HOST_BYTES];
@@ -81,7 +78,7 @@ static enum err place(const struct raft_members *members, const ProtobufCBinaryD
 static enum err add(struct raft_members *members, uint64_t id, const ProtobufCBinaryData *address)
 {
     struct raft_member member = {.id = id, .joining = true};
-    enum err err = id != 0 ? place(members, address, &member) : ERR_INVALID;
+    enum err err = id != 0 ? set_address(members, address, &member) : ERR_INVALID;
     const struct raft_member *known = find(members, id);
 
     if (err == ERR_INVALID) {
@@ -133,7 +130,7 @@ static enum err edit(const Wire__MembersChange *wanted, struct raft_members *mem
         return ERR_MEMBER_NONE;
     }
     if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_MOVE) {
-        return place(members, &wanted->address, member);
+        return set_address(members, &wanted->address, member);
     }
     if (is_end_of_vote && member->voter && raft_members_voters(members) == 1) {
         return ERR_LAST_VOTER;
@@ -162,7 +159,6 @@ static enum err transfer(const struct replica *replica, uint64_t id)
 {
     const struct raft_members *members = members_now(replica);
     struct raft_event event = {.type = RAFT_EV_TRANSFER, .peer = id};
-    struct progress progress = {.id = id};
 
     if (id == replica->identity.id) {
         return ERR_OK;
@@ -173,7 +169,7 @@ static enum err transfer(const struct replica *replica, uint64_t id)
     if (id == 0) {
         event.peer = handover_choice(replica, members);
     }
-    (void)reports_progress(replica, event.peer, &progress);
+    struct progress progress = reports_progress(replica, event.peer);
     if (would_hand_over_again(replica, event.peer)) {
         return ERR_MEMBER_FULL;
     }
@@ -193,14 +189,6 @@ static const struct raft_peer_status *status_of(const struct raft_status *status
     return NULL;
 }
 
-static bool is_up(const struct replica *replica, const struct raft_status *status, uint64_t id)
-{
-    const struct raft_peer_status *known = status_of(status, id);
-
-    return id == replica->identity.id || (known != NULL && known->active &&
-                                          replica->env.peer_is_connected(replica->env.context, id));
-}
-
 /* True if a majority of the new voters is connected. Without one the change would stop the ensemble. */
 static bool has_quorum(const struct replica *replica, const struct raft_status *status,
                        const struct raft_members *members)
@@ -209,16 +197,12 @@ static bool has_quorum(const struct replica *replica, const struct raft_status *
 
     for (size_t i = 0; i < members->count; i++) {
         const struct raft_member *member = &members->member[i];
-        up += member->voter && is_up(replica, status, member->id) ? 1 : 0;
+        const struct raft_peer_status *known = status_of(status, member->id);
+        bool is_up = member->id == replica->identity.id ||
+                     (known != NULL && known->active && replica_is_connected(replica, member->id));
+        up += member->voter && is_up;
     }
     return up > raft_members_voters(members) / 2;
-}
-
-static bool stays_voter(const struct replica *replica, const struct raft_members *members)
-{
-    const struct raft_member *self = raft_members_find(members, replica->identity.id);
-
-    return self != NULL && self->voter;
 }
 
 /* Makes all of these changes, or none. */
@@ -227,10 +211,9 @@ static enum err try_parts(const struct replica *replica, Wire__MembersChange *co
 {
     struct raft_members members = *members_now(replica);
     struct raft_status status;
-    enum err err = ERR_OK;
 
     raft_status(replica->raft, &status);
-    err = status.change_ready ? ERR_OK : ERR_MEMBERS_BUSY;
+    enum err err = status.change_ready ? ERR_OK : ERR_MEMBERS_BUSY;
     for (size_t i = 0; i < count && err == ERR_OK; i++) {
         err = edit(parts[i], &members);
     }
@@ -240,8 +223,9 @@ static enum err try_parts(const struct replica *replica, Wire__MembersChange *co
     if (err != ERR_OK || count == 0) {
         return err;
     }
-    if (!stays_voter(replica, &members)) {
-        handover(replica, &members); /* Transfer leadership first. */
+    const struct raft_member *self = raft_members_find(&members, replica->identity.id);
+    if (self == NULL || !self->voter) {
+        handover(replica, &members); /* The next leader makes the change. */
         return ERR_MEMBERS_BUSY;
     }
     return change(replica, &members);
@@ -272,33 +256,6 @@ static bool was_removed(const struct replica *replica, uint64_t id)
     return id != 0 && id <= members->last_id && raft_members_find(members, id) == NULL;
 }
 
-/* Executes a MembersChange. Leader only. */
-static enum err execute(const struct replica *replica, Wire__MembersChange *wanted)
-{
-    if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER) {
-        return transfer(replica, wanted->id);
-    }
-    if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE &&
-        was_removed(replica, wanted->id)) {
-        return ERR_OK; /* The operator did not get the answer, and asks again. */
-    }
-    return execute_parts(replica, &wanted, 1);
-}
-
-/* Like execute, for a ZooKeeper client's reconfig. */
-static enum err execute_reconfig(const struct replica *replica, const Wire__Reconfig *wanted)
-{
-    uint64_t version = 0;
-
-    if (!reconfig_is_published(replica, &version)) {
-        return ERR_MEMBERS_BUSY; /* The members have changed, and the tree does not say so yet. */
-    }
-    if (version != wanted->version) {
-        return ERR_BAD_VERSION;
-    }
-    return execute_parts(replica, wanted->changes, wanted->n_changes);
-}
-
 enum err member_changes_execute(const struct replica *replica, Wire__MembersChange *change,
                                 const Wire__Reconfig *reconfig)
 {
@@ -308,11 +265,24 @@ enum err member_changes_execute(const struct replica *replica, Wire__MembersChan
     if (status.role != RAFT_LEADER) {
         return ERR_NO_LEADER;
     }
-    if (change != NULL) {
-        return execute(replica, change);
+    if (change == NULL) {
+        uint64_t version = 0;
+        CHECK(reconfig != NULL);
+        if (!reconfig_is_published(replica, &version)) {
+            return ERR_MEMBERS_BUSY; /* The members have changed, and the tree does not say so yet. */
+        }
+        return version == reconfig->version
+                   ? execute_parts(replica, reconfig->changes, reconfig->n_changes)
+                   : ERR_BAD_VERSION;
     }
-    CHECK(reconfig != NULL);
-    return execute_reconfig(replica, reconfig);
+    if (change->action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER) {
+        return transfer(replica, change->id);
+    }
+    if (change->action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE &&
+        was_removed(replica, change->id)) {
+        return ERR_OK; /* The operator did not get the answer, and asks again. */
+    }
+    return execute_parts(replica, &change, 1);
 }
 
 /* ---- changes by the leader itself ---- */
@@ -326,7 +296,7 @@ static bool step(const struct replica *replica, const struct raft_status *status
     /* The peer's folder need not be empty any more: an earlier leader may have failed before its change of the members
      * was committed. */
     bool is_other = peer != NULL && peer->known && peer->incarnation != member->incarnation &&
-                    replica->env.peer_is_connected(replica->env.context, member->id);
+                    replica_is_connected(replica, member->id);
 
     if (known == NULL) {
         return false;

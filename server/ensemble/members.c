@@ -28,6 +28,13 @@ struct peer *peers_find(struct peers *peers, uint64_t id)
     return NULL;
 }
 
+void peers_send(const struct replica *replica, const Wire__PeerMessage *message)
+{
+    for (size_t i = 0; i < replica->peers->count; i++) {
+        replica->env.peer_send(replica->env.context, replica->peers->peer[i].id, message);
+    }
+}
+
 /* ---- membership ---- */
 
 const struct raft_members *members_now(const struct replica *replica)
@@ -67,22 +74,12 @@ static void add_missing(struct raft_members *to, const struct raft_members *from
     }
 }
 
-static void add_guest(const struct replica *replica, const struct peer *peer,
-                      struct raft_members *to)
-{
-    struct raft_members guest = {.count = 1, .member = {{.id = peer->id}}};
-    uint64_t own_index = 0;
-
-    (void)members_committed(replica, &own_index);
-    if (peer->members_index > own_index) {
-        memcpy(guest.member[0].address, peer->address, sizeof peer->address);
-        add_missing(to, &guest);
-    }
-}
-
 /* Lists the members and the guests. A non-member also dials the replicas in its configuration file. */
 static void peers_wanted(const struct replica *replica, struct raft_members *out)
 {
+    uint64_t own_index = 0;
+
+    (void)members_committed(replica, &own_index);
     *out = (struct raft_members){.count = 0};
     if (replica->members.has_left) {
         return;
@@ -94,7 +91,12 @@ static void peers_wanted(const struct replica *replica, struct raft_members *out
         add_missing(out, &replica->options.configured);
     }
     for (size_t i = 0; i < replica->peers->count; i++) {
-        add_guest(replica, &replica->peers->peer[i], out);
+        const struct peer *peer = &replica->peers->peer[i];
+        if (peer->members_index > own_index) {
+            struct raft_members guest = {.count = 1, .member = {{.id = peer->id}}};
+            memcpy(guest.member[0].address, peer->address, sizeof peer->address);
+            add_missing(out, &guest);
+        }
     }
 }
 
@@ -135,20 +137,6 @@ struct peer *members_invite(struct replica *replica, const struct replica_hello 
     memcpy(peer->address, hello->address, sizeof peer->address);
     replica->members.peers_changed = true;
     return peer;
-}
-
-/* The members of the core may have changed since the last turn. */
-static void follow_core(struct replica *replica, const struct raft_status *status)
-{
-    if (status->members_index != replica->members.index) {
-        log_info("replica", "members", "index=%" PRIu64 " count=%zu joint=%d member=%d",
-                 status->members_index, members_now(replica)->count,
-                 raft_members_is_joint(members_now(replica)) ? 1 : 0,
-                 self_is_member(replica) ? 1 : 0);
-        members_follow(replica, status->members_index);
-    } else if (replica->members.peers_changed) {
-        members_follow(replica, status->members_index);
-    }
 }
 
 /* ---- leaving ---- */
@@ -204,7 +192,15 @@ void members_turn(struct replica *replica)
     struct raft_status status;
 
     raft_status(replica->raft, &status);
-    follow_core(replica, &status);
+    bool is_new = status.members_index != replica->members.index;
+    if (is_new) {
+        log_info("replica", "members", "index=%" PRIu64 " count=%zu joint=%d member=%d",
+                 status.members_index, members_now(replica)->count,
+                 raft_members_is_joint(members_now(replica)), self_is_member(replica));
+    }
+    if (is_new || replica->members.peers_changed) {
+        members_follow(replica, status.members_index);
+    }
     if (status.role != RAFT_LEADER && is_left_out(replica, &status)) {
         leave(replica, status.members_index); /* A removed leader hands over first. */
     }

@@ -1,10 +1,77 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The members of the ensemble, and the peers derived from them.
+ * The members of the ensemble, and the peers derived from them: the other replicas that this one talks to.
  */
 #pragma once
 
-#include "server/ensemble/peer.h"
+#include "server/base/state.h"
+
+/* The digest of a tree after an entry; index 0: none. */
+struct digest_note {
+    uint64_t index;
+    uint64_t digest;
+};
+#define DIGEST_EVERY 1024u /* entries between two digests */
+#define DIGEST_NOTES 64u   /* digests remembered per replica */
+
+/* The alarms logged about a peer's digests, by rising severity. Each is logged once. */
+enum peer_alarm {
+    PEER_AGREES,   /* no alarm */
+    PEER_DIFFERS,  /* differs from ours, and neither has a majority */
+    PEER_DIVERGED, /* differs from ours, which has a majority */
+};
+
+/* A recent last index of the leader's log. A follower, or the commit index, should reach it soon. */
+struct goal {
+    uint64_t index;
+    uint64_t rounds; /* report rounds that have passed without reaching it */
+};
+
+#define VERSION_BYTES 64u
+
+/* Another replica, with each module's state about it. */
+struct peer {
+    /* From the peer's hello. */
+    uint64_t id;
+    uint64_t incarnation;
+    bool known;                          /* the hello has arrived */
+    bool empty;                          /* its data folder is empty */
+    bool refused;                        /* the peer was refused, which is logged once */
+    uint32_t feature_level;              /* the highest level that it supports */
+    char clients[ADDRESS_BYTES_MAX + 1]; /* its address for clients; "": no TCP */
+    /* members.c: set only for a guest (members_invite), else 0. */
+    uint64_t members_index;
+    char address[ADDRESS_BYTES_MAX + 1];
+    /* forming.c */
+    uint64_t form_again_ms; /* if `empty`: when to send the next Form */
+    /* upkeep.c */
+    uint64_t low_space_ms; /* when it last reported a low disk; 0: not low */
+    bool refuses_growth;   /* it leads and refuses writes that need space */
+    /* reports.c */
+    uint64_t heard_ms;           /* its last sign of life, or when it became a peer */
+    char version[VERSION_BYTES]; /* "": it has reported neither version nor disk */
+    uint64_t disk_bytes;
+    uint64_t disk_free_bytes;
+    bool lacks_entries; /* see raft_status */
+    struct goal goal;
+    /* agreement.c */
+    enum peer_alarm alarm;
+    struct digest_note digests[DIGEST_NOTES];
+    /* proposal.c */
+    /* the peer must resend its commands of this round from refused_first on; 0: none */
+    uint64_t refused_round;
+    uint64_t refused_first;
+};
+
+struct peers {
+    size_t count;
+    struct peer peer[MEMBERS_MAX];
+};
+
+/* NULL: no such peer. */
+struct peer *peers_find(struct peers *peers, uint64_t id);
+/* Sends the message to all peers. */
+void peers_send(const struct replica *replica, const Wire__PeerMessage *message);
 
 /* The current members: those of the core, or the founders before the core runs. */
 const struct raft_members *members_now(const struct replica *replica);

@@ -11,6 +11,7 @@
 #include "common/parse.h"
 
 #define LINE_BYTES_MAX 1024u /* two addresses and the rest of a line */
+#define BLANKS         " \t\r"
 #define SERVER_KEY     "server."
 #define VERSION_KEY    "version="
 #define EVERYWHERE     "0.0.0.0" /* the host of a client address that has only a port */
@@ -49,39 +50,33 @@ struct pieces {
     size_t at;
 };
 
-static bool is_blank(uint8_t c)
+static bool is_one_of(uint8_t c, const char *set)
 {
-    return c == ' ' || c == '\t' || c == '\r';
+    return c != '\0' && strchr(set, c) != NULL;
 }
 
-/* The next piece as a C string without the blanks around it, cut if it does not fit. False: there is
- * none. */
+/* Copies the next piece to `out` as a string, without the blanks around it. A piece that does not fit is cut. False:
+ * there is no further piece. */
 static bool next_piece(struct pieces *pieces, char *out, size_t out_bytes, bool *out_fits)
 {
-    const uint8_t *begin = NULL;
-    const uint8_t *end = NULL;
-    const uint8_t *text_end = NULL;
-
     if (pieces->at >= pieces->len) {
         return false;
     }
-    begin = pieces->text + pieces->at;
-    text_end = pieces->text + pieces->len;
-    end = begin;
-    while (end < text_end && (*end == '\0' || strchr(pieces->ends, *end) == NULL)) {
+    const uint8_t *begin = pieces->text + pieces->at;
+    const uint8_t *end = begin;
+    while (end < pieces->text + pieces->len && !is_one_of(*end, pieces->ends)) {
         end++;
     }
     pieces->at = (size_t)(end - pieces->text) + 1;
-    while (begin < end && is_blank(*begin)) {
+    while (begin < end && is_one_of(*begin, BLANKS)) {
         begin++;
     }
-    while (end > begin && is_blank(end[-1])) {
+    while (end > begin && is_one_of(end[-1], BLANKS)) {
         end--;
     }
-    *out_fits =
-        (size_t)(end - begin) < out_bytes && memchr(begin, '\0', (size_t)(end - begin)) == NULL;
-    (void)snprintf(out, out_bytes, "%.*s", (int)(*out_fits ? (size_t)(end - begin) : out_bytes),
-                   (const char *)begin);
+    size_t len = (size_t)(end - begin);
+    *out_fits = len < out_bytes && memchr(begin, '\0', len) == NULL;
+    (void)snprintf(out, out_bytes, "%.*s", (int)(*out_fits ? len : out_bytes), (const char *)begin);
     return true;
 }
 
@@ -104,24 +99,17 @@ static const char *take_address(const char *text, char *out)
                                                                                   : NULL;
 }
 
-static bool take_role(const char *text, bool *out_voter)
-{
-    *out_voter = strcmp(text, "participant") == 0;
-    return *out_voter || strcmp(text, "observer") == 0;
-}
-
 /* Parses HOST:PORT:PORT and an optional :ROLE. The default role is participant. */
 static enum err take_server(const char *text, struct quorum_server *out, struct buffer *error)
 {
     const char *rest = take_address(text, out->address);
     char port[8];
     uint64_t number = 0;
-    size_t len = 0;
 
     if (rest == NULL) {
         return bad(error, text, "does not begin with HOST:PORT");
     }
-    len = rest[0] == ':' ? strcspn(rest + 1, ":") : 0;
+    size_t len = rest[0] == ':' ? strcspn(rest + 1, ":") : 0;
     if (len == 0 || len >= sizeof port) {
         return bad(error, text, "the second port (for elections) is missing");
     }
@@ -131,8 +119,8 @@ static enum err take_server(const char *text, struct quorum_server *out, struct 
         return bad(error, text, "the second port is not a valid port");
     }
     rest += 1 + len;
-    out->voter = rest[0] == '\0';
-    if (rest[0] == ':' && !take_role(rest + 1, &out->voter)) {
+    out->voter = rest[0] == '\0' || strcmp(rest, ":participant") == 0;
+    if (!out->voter && strcmp(rest, ":observer") != 0) {
         return bad(error, text, "the role must be participant or observer");
     }
     return ERR_OK;
@@ -142,13 +130,12 @@ static enum err take_server(const char *text, struct quorum_server *out, struct 
 static enum err take_clients(const char *text, struct quorum_server *out, struct buffer *error)
 {
     uint64_t port = 0;
-    const char *rest = NULL;
 
     if (parse_u64(text, 1, UINT16_MAX, &port) == ERR_OK) {
         (void)snprintf(out->clients, sizeof out->clients, EVERYWHERE ":%" PRIu64, port);
         return ERR_OK;
     }
-    rest = take_address(text, out->clients);
+    const char *rest = take_address(text, out->clients);
     return rest != NULL && rest[0] == '\0'
                ? ERR_OK
                : bad(error, text, "the client address must be PORT or HOST:PORT");
@@ -159,7 +146,6 @@ static enum err take_line(char *line, struct quorum_server *out, struct buffer *
 {
     char *equals = strchr(line, '=');
     char *clients = equals != NULL ? strchr(equals, ';') : NULL;
-    enum err err = ERR_OK;
 
     *out = (struct quorum_server){.id = 0};
     if (equals == NULL || strncmp(line, SERVER_KEY, strlen(SERVER_KEY)) != 0) {
@@ -171,12 +157,9 @@ static enum err take_line(char *line, struct quorum_server *out, struct buffer *
     }
     if (clients != NULL) {
         *clients = '\0';
-        err = take_clients(clients + 1, out, error);
     }
-    if (err != ERR_OK) {
-        return err;
-    }
-    return take_server(equals + 1, out, error);
+    enum err err = clients != NULL ? take_clients(clients + 1, out, error) : ERR_OK;
+    return err == ERR_OK ? take_server(equals + 1, out, error) : err;
 }
 
 static enum err add(struct quorum_servers *to, const struct quorum_server *server,

@@ -5,37 +5,13 @@
  */
 #include "server/ensemble/reap.h"
 
-#include <stdlib.h>
-
 #include "common/version.h"
 #include "server/tree/tree_history.h"
 
 #define REAP_PAUSE_MS 20u /* pause between two parts of one search */
-/* a follower notes the ensemble's age this often, to continue from it as leader */
-#define FOLLOW_MS 1000u
-
+#define FOLLOW_MS \
+    1000u /* a follower notes the ensemble's age this often, in case it becomes leader */
 #define EXPIRE_MS 1000u /* interval between checks of the histories */
-
-struct reaper {
-    uint64_t expire_ms; /* time of the next check of the histories */
-    /* that check begins at this ino, so that all histories get their turn */
-    uint64_t expire_ino;
-    uint64_t expire_age_ms; /* age in the proposed ExpireOp; 0: none is pending */
-    uint64_t due_ms;        /* time of the next part of a search */
-    uint64_t after;         /* the search continues after this ino */
-    uint64_t age_ms;        /* the ensemble's age as last read from the tree */
-    uint64_t age_seen_ms;   /* when that value was first seen; 0: not yet */
-};
-
-struct reaper *reaper_new(void)
-{
-    return calloc(1, sizeof(struct reaper));
-}
-
-void reaper_free(struct reaper *reaper)
-{
-    free(reaper);
-}
 
 struct found {
     uint64_t inos[REAP_MAX];
@@ -49,9 +25,9 @@ static void note(void *arg, uint64_t ino)
 }
 
 /* The age of the ensemble: the tree's value plus the local time since that value was first seen. */
-static uint64_t age_now(const struct replica *replica)
+static uint64_t age_now(struct replica *replica)
 {
-    struct reaper *reaper = replica->reaper;
+    struct reaper *reaper = &replica->reaper;
     uint64_t recorded_ms = tree_age_ms(replica->tree);
     if (reaper->age_seen_ms == 0 || recorded_ms != reaper->age_ms) {
         reaper->age_ms = recorded_ms;
@@ -68,11 +44,10 @@ static int64_t date_now(const struct replica *replica)
 
 /* Proposes one ExpireOp at a time. The next follows after EXPIRE_MS, or as soon as the tree's age shows that the
  * previous one was applied. */
-static void expire_histories(const struct replica *replica)
+static void expire_histories(struct replica *replica)
 {
-    struct reaper *reaper = replica->reaper;
+    struct reaper *reaper = &replica->reaper;
     Wire__ExpireOp expire = WIRE__EXPIRE_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
 
     if (replica->now_ms < reaper->expire_ms &&
         (reaper->expire_age_ms == 0 || tree_age_ms(replica->tree) < reaper->expire_age_ms)) {
@@ -89,17 +64,15 @@ static void expire_histories(const struct replica *replica)
         return;
     }
     expire.age_ms += expire.age_ms == reaper->age_ms ? 1 : 0; /* the tree's age must change */
-    op.body_case = WIRE__OP__BODY_EXPIRE;
-    op.expire = &expire;
-    if (replica_propose_op(replica, &op) == ERR_OK) {
+    if (replica_propose_op(replica, WIRE_OP(EXPIRE, .expire = &expire)) == ERR_OK) {
         reaper->expire_ino = expire.ino + 1;
         reaper->expire_age_ms = expire.age_ms;
     }
 }
 
-static void reap_nodes(const struct replica *replica)
+static void reap_nodes(struct replica *replica)
 {
-    struct reaper *reaper = replica->reaper;
+    struct reaper *reaper = &replica->reaper;
     if (replica->options.reap_ms == 0 || replica->now_ms < reaper->due_ms) {
         return;
     }
@@ -113,24 +86,17 @@ static void reap_nodes(const struct replica *replica)
     int64_t now = by_age ? (int64_t)age_ms : date_now(replica);
     /* One part finds at most as many nodes as one operation may name. */
     uint64_t last = tree_due(replica->tree, reaper->after, REAP_MAX, now, note, &found);
-    if (found.count != 0) {
-        Wire__ReapOp reap = WIRE__REAP_OP__INIT;
-        reap.age_ms = age_ms;
-        reap.n_inos = found.count;
-        reap.inos = found.inos;
-        Wire__Op op = WIRE__OP__INIT;
-        op.body_case = WIRE__OP__BODY_REAP;
-        op.reap = &reap;
-        if (replica_propose_op(replica, &op) != ERR_OK) {
-            reaper->due_ms = replica->now_ms + REAP_PAUSE_MS;
-            return; /* Retry the same part later. */
-        }
+    Wire__ReapOp *reap =
+        WIRE(ReapOp, reap_op, .age_ms = age_ms, .n_inos = found.count, .inos = found.inos);
+    if (found.count != 0 && replica_propose_op(replica, WIRE_OP(REAP, .reap = reap)) != ERR_OK) {
+        reaper->due_ms = replica->now_ms + REAP_PAUSE_MS;
+        return; /* Retry the same part later. */
     }
     reaper->after = last;
     reaper->due_ms = replica->now_ms + (last != 0 ? REAP_PAUSE_MS : replica->options.reap_ms);
 }
 
-void reaper_turn(const struct replica *replica)
+void reaper_turn(struct replica *replica)
 {
     reap_nodes(replica);
     expire_histories(replica);

@@ -6,8 +6,4 @@
 
 #include "server/base/state.h"
 
-struct reaper;
-
-struct reaper *reaper_new(void); /* NULL: no memory */
-void reaper_free(struct reaper *reaper);
-void reaper_turn(const struct replica *replica);
+void reaper_turn(struct replica *replica);

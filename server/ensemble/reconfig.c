@@ -132,17 +132,6 @@ static enum err compare(const struct replica *replica, struct buffer *wanted, bo
     return err;
 }
 
-static enum err propose(const struct replica *replica, const struct buffer *members)
-{
-    Wire__ConfigOp config = WIRE__CONFIG_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-
-    config.members = wire_bytes(members->data, members->len);
-    op.body_case = WIRE__OP__BODY_CONFIG;
-    op.config = &config;
-    return replica_propose_op(replica, &op);
-}
-
 void reconfig_turn(struct replica *replica)
 {
     struct buffer wanted = {.max = CONFIG_BYTES_MAX};
@@ -161,7 +150,9 @@ void reconfig_turn(struct replica *replica)
     replica->reconfig.due_ms = replica->now_ms + LOOK_MS;
     replica->reconfig.index = index;
     if (compare(replica, &wanted, &same, &version) == ERR_OK && !same) {
-        (void)propose(replica, &wanted);
+        Wire__ConfigOp *config =
+            WIRE(ConfigOp, config_op, .members = wire_bytes(wanted.data, wanted.len));
+        (void)replica_propose_op(replica, WIRE_OP(CONFIG, .config = config));
     }
     buffer_done(&wanted);
 }

@@ -8,39 +8,16 @@
  */
 #include "server/ensemble/reports.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/text.h"
 #include "common/version.h"
 #include "server/ensemble/agreed_time.h"
-#include "server/ensemble/members.h"
 #include "server/ensemble/upkeep.h"
 
 #define ROUND_MS    1000u
 #define SILENT_MS   3000u /* a peer that should send messages is unreachable after this silence */
 #define LATE_ROUNDS 5u    /* an entry missing for this many rounds is late */
-
-struct reports {
-    uint64_t round_due_ms;
-    bool is_due;
-    uint64_t term;      /* the term to which the goals and the leader's report below belong */
-    struct goal commit; /* on the leader: the goal for the commit index */
-    /* On a follower: the leader's last report. */
-    bool commits_hang;
-    size_t progress_count;
-    struct progress progress[MEMBERS_MAX];
-};
-
-struct reports *reports_new(void)
-{
-    return calloc(1, sizeof(struct reports));
-}
-
-void reports_free(struct reports *reports)
-{
-    free(reports);
-}
 
 /* ---- rounds ---- */
 
@@ -149,15 +126,12 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
     struct progress progress[MEMBERS_MAX] = {0};
     Wire__Progress rows[MEMBERS_MAX];
     Wire__Progress *pointers[MEMBERS_MAX];
-    Wire__Report report = WIRE__REPORT__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
     struct raft_status raft;
 
     replica_raft_status(replica, &raft);
-    report.lacks_entries = raft.lacks_entries;
-    report.low = upkeep_is_low(replica, replica->identity.id);
-    report.version = wire_bytes(version_text, strlen(version_text));
-    report.clock_ns = clock_ns;
+    Wire__Report report = *WIRE(Report, report, .lacks_entries = raft.lacks_entries,
+                                .low = upkeep_is_low(replica, replica->identity.id),
+                                .version = wire_text(version_text), .clock_ns = clock_ns);
     replica->env.disk_space(replica->env.context, &report.disk_bytes, &report.disk_free_bytes);
     if (replica->role == RAFT_LEADER) {
         report.refuses = upkeep_refuses_growth(replica);
@@ -166,20 +140,14 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
         report.progress = pointers;
     }
     for (size_t i = 0; i < report.n_progress; i++) {
-        wire__progress__init(&rows[i]);
-        rows[i].id = progress[i].id;
-        rows[i].lag_known = progress[i].has_lag;
-        rows[i].lag_entries = progress[i].lag_entries;
-        rows[i].behind = progress[i].is_behind;
-        rows[i].unreachable = progress[i].absence.is_absent;
-        rows[i].silent_ms = replica->now_ms - (uint64_t)progress[i].absence.since_ms;
+        const struct progress *from = &progress[i];
+        rows[i] = *WIRE(Progress, progress, .id = from->id, .lag_known = from->has_lag,
+                        .lag_entries = from->lag_entries, .behind = from->is_behind,
+                        .unreachable = from->absence.is_absent,
+                        .silent_ms = replica->now_ms - (uint64_t)from->absence.since_ms);
         pointers[i] = &rows[i];
     }
-    message.body_case = WIRE__PEER_MESSAGE__BODY_REPORT;
-    message.report = &report;
-    for (size_t i = 0; i < replica->peers->count; i++) {
-        replica->env.peer_send(replica->env.context, replica->peers->peer[i].id, &message);
-    }
+    peers_send(replica, WIRE_TO_PEER(REPORT, .report = &report));
 }
 
 void reports_turn(const struct replica *replica, int64_t clock_ns)
@@ -210,7 +178,7 @@ void reports_send_soon(const struct replica *replica)
 
 void reports_heard(const struct replica *replica, struct peer *peer)
 {
-    if (replica->env.peer_is_connected(replica->env.context, peer->id)) {
+    if (replica_is_connected(replica, peer->id)) {
         peer->heard_ms = replica->now_ms;
     }
 }
@@ -238,7 +206,8 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     if (report->n_progress > MEMBERS_MAX) {
         return ERR_MALFORMED;
     }
-    upkeep_take_space(replica, from, report);
+    from->low_space_ms = report->low ? replica->now_ms : 0;
+    from->refuses_growth = report->refuses;
     text_plain(from->version, sizeof from->version, report->version.data, report->version.len);
     from->lacks_entries = report->lacks_entries;
     from->disk_bytes = report->disk_bytes;
@@ -257,24 +226,23 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
 struct absence reports_absence(const struct replica *replica, const struct peer *peer)
 {
     uint64_t heard_ms = peer->heard_ms != 0 ? peer->heard_ms : replica->now_ms;
-    bool is_reached = replica->env.peer_is_connected(replica->env.context, peer->id) &&
-                      replica->now_ms - heard_ms < SILENT_MS;
+    bool is_reached =
+        replica_is_connected(replica, peer->id) && replica->now_ms - heard_ms < SILENT_MS;
 
     return (struct absence){.is_absent = !is_reached, .since_ms = (int64_t)heard_ms};
 }
 
-bool reports_progress(const struct replica *replica, uint64_t id, struct progress *out)
+struct progress reports_progress(const struct replica *replica, uint64_t id)
 {
     struct progress progress[MEMBERS_MAX];
     size_t count = list_progress(replica, progress);
 
     for (size_t i = 0; i < count; i++) {
         if (progress[i].id == id) {
-            *out = progress[i];
-            return true;
+            return progress[i];
         }
     }
-    return false;
+    return (struct progress){.id = id};
 }
 
 bool reports_commits_hang(const struct replica *replica)

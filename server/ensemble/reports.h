@@ -5,9 +5,7 @@
  */
 #pragma once
 
-#include "server/ensemble/peer.h"
-
-struct reports;
+#include "server/ensemble/members.h"
 
 /* The reachability of one replica as another sees it. */
 struct absence {
@@ -24,8 +22,16 @@ struct progress {
     struct absence absence;
 };
 
-struct reports *reports_new(void); /* NULL: no memory */
-void reports_free(struct reports *reports);
+struct reports {
+    uint64_t round_due_ms;
+    bool is_due;
+    uint64_t term;      /* the term to which the goals and the leader's report below belong */
+    struct goal commit; /* on the leader: the goal for the commit index */
+    /* On a follower: the leader's last report. */
+    bool commits_hang;
+    size_t progress_count;
+    struct progress progress[MEMBERS_MAX];
+};
 
 /* Sends the report when it is due. `clock_ns` is the clock of this machine. */
 void reports_turn(const struct replica *replica, int64_t clock_ns);
@@ -38,7 +44,8 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
 
 /* Returns the peer's reachability as this replica sees it. */
 struct absence reports_absence(const struct replica *replica, const struct peer *peer);
-/* False: there is no leader, or the leader is of a release that reports nothing. */
-bool reports_progress(const struct replica *replica, uint64_t id, struct progress *out);
+/* Returns the leader's view of a member. Only `id` is set if there is no leader, or the leader is of a release that
+ * reports nothing. */
+struct progress reports_progress(const struct replica *replica, uint64_t id);
 /* True if the leader has had an entry for some seconds that no majority has saved. */
 bool reports_commits_hang(const struct replica *replica);

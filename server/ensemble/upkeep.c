@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Compacts the log, requests snapshots for peers, and reacts to a full or slow disk (docs/consensus.md, "Disk
- * space").
+ * Compacts the log, and reacts to a full or slow disk (docs/consensus.md, "Disk space").
  *
  * Invariant: compaction removes only entries up to the durable applied index, because the store needs the later ones
  * after a crash.
@@ -12,7 +11,6 @@
 
 #include "common/logging.h"
 #include "common/plant.h"
-#include "server/ensemble/handover.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
 
@@ -21,16 +19,6 @@
 #define SLOW_AGAIN_MS         10000u /* minimum interval between such handovers */
 #define STUCK_MS              2000u /* clients must move if a full disk blocks applying this long */
 #define SPACE_REPORT_VALID_MS 5000u /* a peer's space report is valid this long */
-
-/* ---- snapshots ---- */
-
-void upkeep_snapshots(const struct replica *replica, const struct raft_effects *effects)
-{
-    for (size_t i = 0; i < effects->snapshot_count; i++) {
-        log_info("replica", "snapshot_needed", "peer=%" PRIu64, effects->snapshots[i]);
-        replica->env.snapshot_wanted(replica->env.context, effects->snapshots[i]);
-    }
-}
 
 /* ---- the length of the log ---- */
 
@@ -44,19 +32,10 @@ static void compact(struct replica *replica)
 
     /* While its notifications are sent, an entry may be durable but not yet count as applied (server/notify.c). */
     durable = durable < replica->applied_index ? durable : replica->applied_index;
-    if (index > durable + 1) {
-        index = durable + 1;
-    }
-    replica->env.log_compact(replica->env.context, index);
+    replica->env.log_compact(replica->env.context, index <= durable ? index : durable + 1);
 }
 
 /* ---- space ---- */
-
-void upkeep_take_space(const struct replica *replica, struct peer *from, const Wire__Report *report)
-{
-    from->low_space_ms = report->low ? replica->now_ms : 0;
-    from->refuses_growth = report->refuses;
-}
 
 bool upkeep_is_low(const struct replica *replica, uint64_t id)
 {
@@ -93,7 +72,7 @@ static void leave_low_disk(struct replica *replica)
     }
     if (event.peer != 0) {
         log_warn("replica", "disk_low_hands_over", "to=%" PRIu64, event.peer);
-        (void)replica_step(replica, &event);
+        replica_signal(replica, event);
     }
     if (refuses != upkeep->refuses_growth) {
         upkeep->refuses_growth = refuses;
@@ -158,7 +137,7 @@ void upkeep_log_saved(struct replica *replica, const struct log_saved *saved)
     if (saved->compacted) {
         struct raft_event event = {.type = RAFT_EV_COMPACTED, .index = saved->first_index};
         log_info("replica", "log_compacted", "first_index=%" PRIu64, saved->first_index);
-        (void)replica_step(replica, &event);
+        replica_signal(replica, event);
     }
     follow_space(replica, saved->low_space);
     follow_speed(replica, saved->sync_us_max);
@@ -168,17 +147,52 @@ void upkeep_log_saved(struct replica *replica, const struct log_saved *saved)
 
 bool upkeep_turn(struct replica *replica)
 {
-    struct upkeep *upkeep = &replica->upkeep;
-    bool stuck = false;
     struct raft_status status;
 
-    if (replica->now_ms >= upkeep->compact_due_ms) {
-        upkeep->compact_due_ms = replica->now_ms + COMPACT_MS;
-        compact(replica);
-        leave_low_disk(replica);
-        raft_status(replica->raft, &status);
-        upkeep->leader_commit = status.commit_index;
-        stuck = is_stuck(replica);
+    if (replica->now_ms < replica->upkeep.compact_due_ms) {
+        return false;
     }
-    return stuck;
+    replica->upkeep.compact_due_ms = replica->now_ms + COMPACT_MS;
+    compact(replica);
+    leave_low_disk(replica);
+    raft_status(replica->raft, &status);
+    replica->upkeep.leader_commit = status.commit_index;
+    return is_stuck(replica);
+}
+
+/* ---- handing leadership over ---- */
+
+uint64_t handover_successor(const struct replica *replica, const struct raft_members *members,
+                            bool has_space)
+{
+    const struct raft_peer_status *best = NULL;
+    struct raft_status status;
+
+    raft_status(replica->raft, &status);
+    for (size_t i = 0; i < status.peer_count; i++) {
+        const struct raft_peer_status *peer = &status.peer[i];
+        const struct raft_member *member = raft_members_find(members, peer->id);
+        if (peer->active && member != NULL && member->voter &&
+            !(has_space && upkeep_is_low(replica, peer->id)) &&
+            (best == NULL || peer->match_index > best->match_index)) {
+            best = peer;
+        }
+    }
+    return best != NULL ? best->id : 0;
+}
+
+uint64_t handover_choice(const struct replica *replica, const struct raft_members *members)
+{
+    uint64_t id = handover_successor(replica, members, /* has_space */ true);
+
+    return id != 0 ? id : handover_successor(replica, members, /* has_space */ false);
+}
+
+void handover(const struct replica *replica, const struct raft_members *members)
+{
+    struct raft_event event = {.type = RAFT_EV_TRANSFER, .peer = handover_choice(replica, members)};
+
+    if (event.peer != 0) {
+        replica_signal(replica, event);
+    }
 }

@@ -16,7 +16,6 @@
 #include "server/base/state.h"
 #include "server/clients/command.h"
 #include "server/clients/session.h"
-#include "server/clients/session_open.h"
 #include "server/native/confine.h"
 #include "server/native/feed.h"
 #include "server/native/restored.h"

@@ -88,8 +88,8 @@ void status_members_answer(struct replica *replica, struct client *client, uint6
         rows[i].joining = member->joining;
         rows[i].changing = raft_members_is_joint(members) && member->was_voter != member->voter;
         rows[i].incarnation = member->incarnation;
-        rows[i].connected = member->id == replica->identity.id ||
-                            replica->env.peer_is_connected(replica->env.context, member->id);
+        rows[i].connected =
+            member->id == replica->identity.id || replica_is_connected(replica, member->id);
         rows[i].match_index = member->id == replica->identity.id ? raft.durable_index : 0;
         for (size_t p = 0; p < raft.peer_count; p++) {
             if (raft.peer[p].id == member->id) {

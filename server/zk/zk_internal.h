@@ -18,7 +18,6 @@
 #include "server/clients/member_requests.h"
 #include "server/clients/recent_changes.h"
 #include "server/clients/session.h"
-#include "server/clients/session_open.h"
 #include "server/clients/wait.h"
 #include "server/ensemble/members.h"
 #include "server/zk/zk.h"

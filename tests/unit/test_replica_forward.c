@@ -6,7 +6,7 @@
 #include "common/version.h"
 #include "server/base/state.h"
 #include "server/clients/proposal.h"
-#include "server/ensemble/peer.h"
+#include "server/ensemble/members.h"
 #include "server/native/native.h"
 #include "server/replica.h"
 #include "tests/lib/replica_fixture.h"
