@@ -11,7 +11,7 @@
 #include "server/clients/leases.h"
 #include "server/clients/recent_changes.h"
 #include "server/ensemble/agreement.h"
-#include "server/native/event.h"
+#include "server/native/native.h"
 #include "server/replica.h"
 #include "server/replica_internal.h"
 #include "server/zk/zk.h"

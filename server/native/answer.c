@@ -7,11 +7,10 @@
  */
 #include <stdlib.h>
 
-#include "server/base/state.h"
 #include "server/native/native.h"
 #include "server/tree/tree_history.h"
 
-void attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
+Wire__Attr *attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
 {
     wire__attr__init(out);
     out->ino = attr->ino;
@@ -47,51 +46,35 @@ void attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
     out->null_data = attr->null_data;
     out->unfinished = attr->unfinished;
     out->rights_set = attr->rights_set;
+    return out;
 }
 
 void answer_send(struct replica *replica, struct client *client, Wire__Answer *answer)
 {
     answer->histories = tree_has_histories(replica->tree);
     answer->quotas = tree_has_quotas(replica->tree);
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-    message.body_case = WIRE__TO_CLIENT__BODY_ANSWER;
-    message.answer = answer;
-    native_send(replica, client, &message);
+    native_send(replica, client, WIRE_TO_CLIENT(ANSWER, .answer = answer));
 }
 
 void answer_error(struct replica *replica, struct client *client, uint64_t call, enum err err)
 {
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    answer.call = call;
-    answer.err = (int32_t)err;
-    answer.zxid = replica->applied_index;
-    answer_send(replica, client, &answer);
+    answer_send(
+        replica, client,
+        WIRE(Answer, answer, .call = call, .err = (int32_t)err, .zxid = replica->applied_index));
 }
 
 /* ---- promises ---- */
 
-static void revoke(struct replica *replica, struct client *client, uint64_t ino)
-{
-    Wire__Event event = WIRE__EVENT__INIT;
-    event.kind = WIRE__EVENT_KIND__EVENT_REVOKED;
-    event.zxid = replica->applied_index;
-    event.ino = ino;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-    message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
-    message.event = &event;
-    native_send(replica, client, &message);
-}
-
 void answer_grant(struct replica *replica, struct client *client, uint64_t ino)
 {
+    struct watcher *watcher = &native_of(client)->watcher;
     uint64_t revoked = UINT64_MAX;
-    if (watch_grant(replica->watches, &native_of(client)->watcher, ino,
-                    native_of(client)->watcher.last_grant, &revoked) != ERR_OK) {
+    if (watch_grant(replica->watches, watcher, ino, watcher->last_grant, &revoked) != ERR_OK) {
         client_end(replica, client, "out of memory for promises");
-        return;
-    }
-    if (revoked != UINT64_MAX) {
-        revoke(replica, client, revoked);
+    } else if (revoked != UINT64_MAX) {
+        native_send_event(replica, client,
+                          WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REVOKED,
+                               .zxid = replica->applied_index, .ino = revoked));
     }
 }
 
@@ -102,12 +85,13 @@ uint64_t answer_grants(struct client *client)
                : 0;
 }
 
-void answer_promise(struct replica *replica, struct client *client, const Wire__Answer *answer,
-                    uint64_t ino)
+Wire__Attr *answer_node(struct replica *replica, struct client *client, const Wire__Answer *answer,
+                        const struct node_attr *attr, Wire__Attr *out)
 {
     if (answer->grant != 0) {
-        answer_grant(replica, client, ino);
+        answer_grant(replica, client, attr->ino);
     }
+    return attr_to_wire(attr, out);
 }
 
 /* ---- writes ---- */
@@ -136,14 +120,10 @@ static struct parts *parts_to_wire(const struct tree_result *result)
         const struct tree_part *from = &result->parts[i];
         struct part_row *row = &parts->rows[i];
         parts->pointers[i] = &row->part;
-        wire__part_result__init(&row->part);
-        row->part.err = (int32_t)from->err;
-        row->part.name = wire_bytes(from->name.bytes, from->name.len);
-        row->part.removed_ino = from->removed ? from->ino : 0;
-        if (from->has_attr) {
-            attr_to_wire(&from->attr, &row->attr);
-            row->part.attr = &row->attr;
-        }
+        row->part = *WIRE(PartResult, part_result, .err = (int32_t)from->err,
+                          .name = wire_bytes(from->name.bytes, from->name.len),
+                          .removed_ino = from->removed ? from->ino : 0,
+                          .attr = from->has_attr ? attr_to_wire(&from->attr, &row->attr) : NULL);
     }
     return parts;
 }
@@ -151,56 +131,46 @@ static struct parts *parts_to_wire(const struct tree_result *result)
 void answer_write(struct replica *replica, struct client *client, uint64_t call,
                   const struct tree_result *result, bool tell_me)
 {
-    struct parts *parts = NULL;
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    Wire__Attr attr;
-    Wire__Attr parent_attr;
-    Wire__Attr to_parent_attr;
-    Wire__Attr replaced_attr;
-    answer.call = call;
-    answer.err = (int32_t)result->err;
-    answer.zxid = result->zxid;
+    Wire__Answer *answer = WIRE(
+        Answer, answer, .call = call, .err = (int32_t)result->err, .zxid = result->zxid,
+        .name = wire_bytes(result->name.bytes, result->name.len), .queued = result->queued,
+        .removed_nodes = result->removed_nodes, .removed_ino = result->removed ? result->ino : 0);
+    Wire__Attr attrs[4];
+
     /* A client that asked for events does not cache from the answer, so it gets no promises. A transaction is the
      * exception: the client may have to watch the nodes that it created. */
-    answer.grant = tell_me && result->part_count == 0 ? 0 : answer_grants(client);
+    answer->grant = tell_me && result->part_count == 0 ? 0 : answer_grants(client);
     if (result->has_attr) {
-        attr_to_wire(&result->attr, &attr);
-        answer.attr = &attr;
-        answer_promise(replica, client, &answer, result->attr.ino);
+        answer->attr = answer_node(replica, client, answer, &result->attr, &attrs[0]);
     }
     if (result->has_parent_attr) {
-        attr_to_wire(&result->parent_attr, &parent_attr);
-        answer.parent_attr = &parent_attr;
-        answer_promise(replica, client, &answer, result->parent_attr.ino);
+        answer->parent_attr = answer_node(replica, client, answer, &result->parent_attr, &attrs[1]);
     }
     if (result->has_to_parent_attr) {
-        attr_to_wire(&result->to_parent_attr, &to_parent_attr);
-        answer.to_parent_attr = &to_parent_attr;
-        answer_promise(replica, client, &answer, result->to_parent_attr.ino);
+        answer->to_parent_attr =
+            answer_node(replica, client, answer, &result->to_parent_attr, &attrs[2]);
     }
     if (result->has_replaced_attr) {
-        attr_to_wire(&result->replaced_attr, &replaced_attr);
-        answer.replaced_attr = &replaced_attr;
+        answer->replaced_attr = attr_to_wire(&result->replaced_attr, &attrs[3]);
     }
-    answer.name = wire_bytes(result->name.bytes, result->name.len);
-    answer.queued = result->queued;
-    answer.removed_nodes = result->removed_nodes;
-    answer.removed_ino = result->removed ? result->ino : 0;
-    if (result->part_count != 0) {
-        parts = parts_to_wire(result);
-        if (parts == NULL) {
-            /* The command is applied; the client resends it on a new connection to get the answer. */
-            client_end(replica, client, "out of memory");
-            return;
-        }
-        answer.parts = parts->pointers;
-        answer.n_parts = result->part_count;
-        for (size_t i = 0; i < result->part_count; i++) {
-            if (result->parts[i].has_attr) {
-                answer_promise(replica, client, &answer, result->parts[i].attr.ino);
-            }
+    if (result->part_count == 0) {
+        answer_send(replica, client, answer);
+        return;
+    }
+
+    struct parts *parts = parts_to_wire(result);
+    if (parts == NULL) {
+        /* The command is applied; the client resends it on a new connection to get the answer. */
+        client_end(replica, client, "out of memory");
+        return;
+    }
+    answer->parts = parts->pointers;
+    answer->n_parts = result->part_count;
+    for (size_t i = 0; i < result->part_count && answer->grant != 0; i++) {
+        if (result->parts[i].has_attr) {
+            answer_grant(replica, client, result->parts[i].attr.ino);
         }
     }
-    answer_send(replica, client, &answer);
+    answer_send(replica, client, answer);
     free(parts);
 }

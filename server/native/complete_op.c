@@ -46,12 +46,10 @@ static ProtobufCBinaryData complete_holder(const struct op_context *context,
                                            const ProtobufCBinaryData *asked,
                                            char text[static HOLDER_BYTES_MAX])
 {
-    size_t len = 0;
-
     if (asked->len > HOLDER_BYTES_MAX || asked->len == 0) {
         return *asked; /* The tree refuses a text that is too long. */
     }
-    len = strnlen((const char *)asked->data, asked->len);
+    size_t len = strnlen((const char *)asked->data, asked->len);
     if (context->is_admin && len < asked->len && context->level >= FEATURE_WRITERS) {
         return *asked; /* quorumctl restore supplies the original key. */
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The output filter for clients whose key is bound to a directory.
+ * The output filter for clients whose key is bound to a directory (server/tree/tree_client_key.h).
  *
  * "Inside" and "outside" refer to that directory. Requests for nodes outside are refused earlier (read.c,
  * server/tree/tree_scope.c). This module filters events, nodes that have since moved out of the directory, and other
@@ -8,16 +8,11 @@
  * appears removed, and one that enters appears created. A promise on a node outside is revoked at the node's next
  * change.
  */
-#include "server/native/confine.h"
+#include "server/native/native.h"
 
-#include <string.h>
-
-#include "server/base/state.h"
-#include "server/native/short_names.h"
-
-static void send(struct replica *replica, struct client *client, const Wire__ToClient *message)
+static void send_event(struct replica *replica, struct client *client, Wire__Event *event)
 {
-    short_names_send(replica, client, message);
+    short_names_send(replica, client, WIRE_TO_CLIENT(EVENT, .event = event));
 }
 
 static bool is_inside(struct replica *replica, const struct client *client, uint64_t ino)
@@ -55,7 +50,7 @@ static Wire__Attr *answered(struct replica *replica, const struct client *client
     return own;
 }
 
-/* A quota on an ancestor limits the client too. Reports how much is left, but not how much others use. */
+/* A quota on an ancestor limits the client too. The client learns how much is left, but not how much others use. */
 static void hide_quota(struct replica *replica, const struct client *client, Wire__Quota *quota)
 {
     if (is_inside(replica, client, quota->ino)) {
@@ -108,14 +103,11 @@ static void hide_path(struct replica *replica, const struct client *client, Wire
 static void send_answer(struct replica *replica, struct client *client, const Wire__Answer *whole)
 {
     Wire__Answer answer = *whole;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
     Wire__Attr attr;
     Wire__Attr parent_attr;
     Wire__Attr to_parent_attr;
     Wire__Attr replaced_attr;
 
-    message.body_case = WIRE__TO_CLIENT__BODY_ANSWER;
-    message.answer = &answer;
     /* A node from a history was found by a path inside, so the client may see it even if it is outside now. */
     answer.attr = whole->past ? whole->attr : answered(replica, client, whole->attr, &attr);
     answer.parent_attr = answered(replica, client, whole->parent_attr, &parent_attr);
@@ -144,7 +136,7 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
     hide_members(&answer);
     answer.total_nodes = 0;
     answer.total_bytes = 0;
-    send(replica, client, &message);
+    short_names_send(replica, client, WIRE_TO_CLIENT(ANSWER, .answer = &answer));
 }
 
 /* ---- events ---- */
@@ -153,19 +145,14 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
 static void withdraw(struct replica *replica, struct client *client, uint64_t zxid, uint64_t ino)
 {
     struct watcher *watcher = &native_of(client)->watcher;
-    Wire__Event event = WIRE__EVENT__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
 
     if (!watch_has(replica->watches, watcher, ino) || is_inside(replica, client, ino)) {
         return;
     }
     watch_forget(replica->watches, watcher, ino, watcher->last_grant);
-    event.kind = WIRE__EVENT_KIND__EVENT_REVOKED;
-    event.zxid = zxid;
-    event.ino = ino;
-    message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
-    message.event = &event;
-    send(replica, client, &message);
+    send_event(
+        replica, client,
+        WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REVOKED, .zxid = zxid, .ino = ino));
 }
 
 /* Adjusts the event for a file that has lost a name inside. If all its remaining links are outside, the event reports
@@ -187,14 +174,11 @@ static void set_left(struct replica *replica, const struct client *client, Wire_
 static void send_whole(struct replica *replica, struct client *client, const Wire__Event *whole)
 {
     Wire__Event event = *whole;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
     Wire__Attr attr;
     Wire__Attr parent_attr;
     Wire__Attr to_parent_attr;
     Wire__Attr left_attr;
 
-    message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
-    message.event = &event;
     set_left(replica, client, &event, &left_attr);
     if (tree_scope_is_top(replica->tree, client->origin.key, event.ino)) {
         event.parent = ROOT_INO;
@@ -203,34 +187,21 @@ static void send_whole(struct replica *replica, struct client *client, const Wir
     }
     event.parent_attr = shown(replica, client, whole->parent_attr, &parent_attr);
     event.to_parent_attr = shown(replica, client, whole->to_parent_attr, &to_parent_attr);
-    send(replica, client, &message);
+    send_event(replica, client, &event);
 }
 
-/* A name in a directory, and the node that arrived there or left. */
-struct moved {
-    Wire__EventKind kind; /* CREATED, REMOVED */
-    uint64_t parent;
-    ProtobufCBinaryData name;
-    uint64_t ino;
-    const Wire__Attr *attr;
-    Wire__Attr *parent_attr;
-};
-
-static void send_moved(struct replica *replica, struct client *client, uint64_t zxid,
-                       const struct moved *moved)
+/* Sends `event`, a removal or a creation, for the node `ino`. Sends nothing if `attr` is NULL. */
+static void send_moved(struct replica *replica, struct client *client, Wire__Event *event,
+                       uint64_t ino, const Wire__Attr *attr)
 {
-    Wire__Event event = WIRE__EVENT__INIT;
-    Wire__Attr attr = *moved->attr;
-
-    attr.parent = moved->parent;
-    event.kind = moved->kind;
-    event.zxid = zxid;
-    event.parent = moved->parent;
-    event.name = moved->name;
-    event.ino = moved->ino;
-    event.attr = &attr;
-    event.parent_attr = moved->parent_attr;
-    send_whole(replica, client, &event);
+    if (attr != NULL) {
+        Wire__Attr moved = *attr;
+        moved.parent = event->parent;
+        event->ino = ino;
+        event->attr = &moved;
+        send_whole(replica, client, event);
+        event->attr = NULL;
+    }
 }
 
 /* Reports a rename of which only one name is inside. The client sees the old node at that name (if any) removed, and
@@ -238,35 +209,21 @@ static void send_moved(struct replica *replica, struct client *client, uint64_t 
 static void send_half(struct replica *replica, struct client *client, const Wire__Event *event,
                       bool is_from_inside)
 {
-    struct moved gone = {.kind = WIRE__EVENT_KIND__EVENT_REMOVED};
-    struct moved come = {.kind = WIRE__EVENT_KIND__EVENT_CREATED};
+    Wire__Event gone =
+        *WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REMOVED, .zxid = event->zxid,
+              .parent = is_from_inside ? event->parent : event->to_parent,
+              .name = is_from_inside ? event->name : event->to_name,
+              .parent_attr = is_from_inside ? event->parent_attr : event->to_parent_attr);
+    Wire__Event come = gone;
 
+    come.kind = WIRE__EVENT_KIND__EVENT_CREATED;
     if (is_from_inside) {
-        gone.parent = event->parent;
-        gone.name = event->name;
-        gone.parent_attr = event->parent_attr;
-        come = (struct moved){come.kind,
-                              gone.parent,
-                              gone.name,
-                              event->replaced_ino,
-                              event->exchanged ? event->replaced_attr : NULL,
-                              gone.parent_attr};
-        gone.ino = event->ino;
-        gone.attr = event->attr;
+        send_moved(replica, client, &gone, event->ino, event->attr);
+        send_moved(replica, client, &come, event->replaced_ino,
+                   event->exchanged ? event->replaced_attr : NULL);
     } else {
-        gone.parent = event->to_parent;
-        gone.name = event->to_name;
-        gone.parent_attr = event->to_parent_attr;
-        come = (struct moved){come.kind,  gone.parent, gone.name,
-                              event->ino, event->attr, gone.parent_attr};
-        gone.ino = event->replaced_ino;
-        gone.attr = event->replaced_attr;
-    }
-    if (gone.attr != NULL) {
-        send_moved(replica, client, event->zxid, &gone);
-    }
-    if (come.attr != NULL) {
-        send_moved(replica, client, event->zxid, &come);
+        send_moved(replica, client, &gone, event->replaced_ino, event->replaced_attr);
+        send_moved(replica, client, &come, event->ino, event->attr);
     }
 }
 
@@ -287,18 +244,12 @@ static bool is_dir_inside(struct replica *replica, const struct client *client, 
 static void send_linked(struct replica *replica, struct client *client, uint64_t zxid,
                         const Wire__Attr *attr)
 {
-    Wire__Event event = WIRE__EVENT__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
     Wire__Attr room;
 
-    event.attr = shown(replica, client, attr, &room);
-    if (event.attr != NULL) {
-        event.kind = WIRE__EVENT_KIND__EVENT_RESYNC;
-        event.zxid = zxid;
-        event.ino = attr->ino;
-        message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
-        message.event = &event;
-        send(replica, client, &message);
+    if (shown(replica, client, attr, &room) != NULL) {
+        send_event(replica, client,
+                   WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_RESYNC, .zxid = zxid,
+                        .ino = attr->ino, .attr = &room));
     }
 }
 
@@ -346,19 +297,6 @@ static void send_change(struct replica *replica, struct client *client, const Wi
     }
 }
 
-/* Tells a reconnected client that a node it has cached has changed. */
-static void send_resync(struct replica *replica, struct client *client, const Wire__Event *whole)
-{
-    Wire__Event event = *whole;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-    Wire__Attr attr;
-
-    message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
-    message.event = &event;
-    event.attr = shown(replica, client, whole->attr, &attr);
-    send(replica, client, &message);
-}
-
 void confined_send(struct replica *replica, struct client *client, const Wire__ToClient *message)
 {
     if (message->body_case == WIRE__TO_CLIENT__BODY_ANSWER) {
@@ -366,9 +304,12 @@ void confined_send(struct replica *replica, struct client *client, const Wire__T
     } else if (message->body_case != WIRE__TO_CLIENT__BODY_EVENT ||
                message->event->kind == WIRE__EVENT_KIND__EVENT_REVOKED ||
                message->event->kind == WIRE__EVENT_KIND__EVENT_LOCK_GRANTED) {
-        send(replica, client, message); /* concerns only this client */
+        short_names_send(replica, client, message); /* concerns only this client */
     } else if (message->event->kind == WIRE__EVENT_KIND__EVENT_RESYNC) {
-        send_resync(replica, client, message->event);
+        Wire__Event event = *message->event;
+        Wire__Attr attr;
+        event.attr = shown(replica, client, event.attr, &attr);
+        send_event(replica, client, &event);
     } else {
         send_change(replica, client, message->event);
     }

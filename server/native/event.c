@@ -1,19 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns changes of the tree into events for the clients that hold a promise. The events of an entry precede its
- * answer.
+ * Fulfils promises (docs/consensus.md, "Promises"): turns the changes of the tree into events for the clients that hold
+ * one. The events of an entry precede its answer. Also handles the promises that clients release, or reclaim after they
+ * move to another replica. Answers grant the promises (answer.c).
  */
-#include "server/native/event.h"
-
-#include "common/wire.h"
-#include "server/base/state.h"
+#include "common/plant.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
 #include "server/native/native.h"
 
 struct event_target {
     struct replica *replica;
-    const Wire__ToClient *message;
+    Wire__Event *event;
     uint64_t maker;
 };
 
@@ -22,85 +20,61 @@ static void send_event(void *arg, struct watcher *watcher)
     struct event_target *target = arg;
     struct client *client = watcher->owner;
     if (target->maker == 0 || client->session != target->maker) {
-        native_send(target->replica, client, target->message);
-    }
-}
-
-/* If the node still has other links, reports that only the name is gone. */
-static void set_remaining_link(const struct tree_change *change, Wire__Event *event,
-                               Wire__Attr *left_attr)
-{
-    if (change->kind == CHANGE_REMOVED && change->attr.links != 0) {
-        attr_to_wire(&change->attr, left_attr);
-        event->left_attr = left_attr;
-        event->ino = UINT64_MAX;
-        event->attr = NULL;
-    } else if (change->replaced && change->replaced_attr.links != 0) {
-        attr_to_wire(&change->replaced_attr, left_attr);
-        event->left_attr = left_attr;
-        event->replaced_ino = 0;
-        event->replaced_attr = NULL;
+        native_send_event(target->replica, client, target->event);
     }
 }
 
 static void send_change(struct replica *replica, const struct tree_change *change, uint64_t maker)
 {
-    Wire__Attr attr;
-    Wire__Attr parent_attr;
-    Wire__Attr to_parent_attr;
-    Wire__Attr replaced_attr;
-    Wire__Attr left_attr;
-    Wire__Event event = WIRE__EVENT__INIT;
-    event.zxid = change->zxid;
-    event.kind = (Wire__EventKind)change->kind;
-    event.parent = change->parent;
-    event.name = wire_bytes(change->name.bytes, change->name.len);
-    event.ino = change->ino;
+    Wire__Attr attrs[5];
+    Wire__Event *event =
+        WIRE(Event, event, .zxid = change->zxid, .kind = (Wire__EventKind)change->kind,
+             .parent = change->parent, .name = wire_bytes(change->name.bytes, change->name.len),
+             .ino = change->ino, .attr = attr_to_wire(&change->attr, &attrs[0]),
+             .truncated = change->truncated, .only_finished = change->only_finished,
+             .closed = change->closed);
     uint64_t inos[4] = {change->ino, change->parent};
     size_t ino_count = 2;
-    attr_to_wire(&change->attr, &attr);
-    event.attr = &attr;
-    event.truncated = change->truncated;
-    event.only_finished = change->only_finished;
-    event.closed = change->closed;
+
     if (change->kind != CHANGE_DATA && change->kind != CHANGE_ATTR) {
-        attr_to_wire(&change->parent_attr, &parent_attr);
-        event.parent_attr = &parent_attr;
+        event->parent_attr = attr_to_wire(&change->parent_attr, &attrs[1]);
     }
     if (change->kind == CHANGE_RENAMED) {
-        event.to_parent = change->to_parent;
-        event.to_name = wire_bytes(change->to_name.bytes, change->to_name.len);
-        attr_to_wire(&change->to_parent_attr, &to_parent_attr);
-        event.to_parent_attr = &to_parent_attr;
+        event->to_parent = change->to_parent;
+        event->to_name = wire_bytes(change->to_name.bytes, change->to_name.len);
+        event->to_parent_attr = attr_to_wire(&change->to_parent_attr, &attrs[2]);
+        event->exchanged = change->exchanged;
         inos[ino_count++] = change->to_parent;
-        event.exchanged = change->exchanged;
         if (change->replaced || change->exchanged) {
-            event.replaced_ino = change->replaced_attr.ino;
+            event->replaced_ino = change->replaced_attr.ino;
+            event->replaced_attr = attr_to_wire(&change->replaced_attr, &attrs[3]);
             inos[ino_count++] = change->replaced_attr.ino;
-            attr_to_wire(&change->replaced_attr, &replaced_attr);
-            event.replaced_attr = &replaced_attr;
         }
     }
-    set_remaining_link(change, &event, &left_attr);
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-    message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
-    message.event = &event;
-    struct event_target target = {.replica = replica, .message = &message, .maker = maker};
-    watch_each(replica->watches, inos, ino_count, send_event, &target);
-}
 
-/* True if the session that made a change needs its events too, because its kernel did not make the change. */
-static bool wants_events(struct replica *replica, const struct tree_result *result)
-{
-    struct proposal_key key = {
-        .kind = PROPOSAL_COMMAND, .a = result->session, .b = result->sequence};
-    const struct proposal *proposal = proposals_find(replica->proposals, &key);
-    return result->session_closed || (proposal != NULL && proposal->tell_me);
+    /* If a removed or replaced node still has other links, the event reports that only the name is gone. */
+    if (change->kind == CHANGE_REMOVED && change->attr.links != 0) {
+        event->left_attr = event->attr;
+        event->ino = UINT64_MAX;
+        event->attr = NULL;
+    } else if (change->replaced && change->replaced_attr.links != 0) {
+        event->left_attr = attr_to_wire(&change->replaced_attr, &attrs[4]);
+        event->replaced_ino = 0;
+        event->replaced_attr = NULL;
+    }
+    struct event_target target = {.replica = replica, .event = event, .maker = maker};
+    watch_each(replica->watches, inos, ino_count, send_event, &target);
 }
 
 uint64_t native_maker(struct replica *replica, const struct tree_result *result)
 {
-    return wants_events(replica, result) ? 0 : result->session;
+    struct proposal_key key = {
+        .kind = PROPOSAL_COMMAND, .a = result->session, .b = result->sequence};
+    const struct proposal *proposal = proposals_find(replica->proposals, &key);
+    /* A session needs the events of its own change if its kernel did not make the change. */
+    bool wants_events = result->session_closed || (proposal != NULL && proposal->tell_me);
+
+    return wants_events ? 0 : result->session;
 }
 
 void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker)
@@ -120,14 +94,92 @@ void native_grants(struct replica *replica, const struct tree_result *result)
         if (session == NULL || session->client == NULL) {
             continue; /* The client is on another replica, or asks when it reconnects. */
         }
-        Wire__Event event = WIRE__EVENT__INIT;
-        event.zxid = replica->applied_index;
-        event.kind = WIRE__EVENT_KIND__EVENT_LOCK_GRANTED;
-        event.ino = granted->ino;
-        event.ticket = granted->ticket;
-        Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-        message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
-        message.event = &event;
-        native_send(replica, session->client, &message);
+        native_send_event(replica, session->client,
+                          WIRE(Event, event, .zxid = replica->applied_index,
+                               .kind = WIRE__EVENT_KIND__EVENT_LOCK_GRANTED, .ino = granted->ino,
+                               .ticket = granted->ticket));
     }
+}
+
+void promises_forget(struct replica *replica, struct client *client, const Wire__Forget *forget)
+{
+    for (size_t i = 0; i < forget->n_nodes; i++) {
+        watch_forget(replica->watches, &native_of(client)->watcher, forget->nodes[i]->ino,
+                     forget->nodes[i]->grant);
+    }
+}
+
+/* ---- after a reconnect ---- */
+
+struct naming {
+    struct replica *replica;
+    struct client *client;
+    uint64_t known_zxid;
+    const struct node_attr *attr;
+};
+
+/* Sends an event for one link of a file. The client knows the file by one name, but its programs may watch the
+ * directories of the others. */
+static void add_event_at_name(void *arg, uint64_t parent, struct node_name name, uint64_t moved)
+{
+    const struct naming *naming = arg;
+    const struct node_attr *attr = naming->attr;
+    Wire__Attr wire_attr;
+    Wire__Event *event = WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_ATTR,
+                              .zxid = naming->replica->applied_index, .ino = attr->ino,
+                              .attr = attr_to_wire(attr, &wire_attr), .parent = parent,
+                              .name = wire_bytes(name.bytes, name.len));
+
+    wire_attr.parent = parent;
+    if (moved > naming->known_zxid) {
+        event->kind = WIRE__EVENT_KIND__EVENT_CREATED;
+    } else if (attr->mzxid > naming->known_zxid) {
+        event->kind = WIRE__EVENT_KIND__EVENT_DATA;
+    }
+    native_send_event(naming->replica, naming->client, event);
+}
+
+/* Sends the current state of one node of a Reclaim, if it differs from what the client knows. */
+static void resync(struct replica *replica, struct client *client, const Wire__Reclaim__One *known)
+{
+    struct tree_address at = {.ino = known->ino};
+    struct tree_identity trusted = {.trusted = true};
+    struct node_attr attr;
+    enum err err = tree_scope_check(replica->tree, client->origin.key, &at);
+    if (err == ERR_OK) {
+        err = tree_lookup(replica->tree, &at, &trusted, &attr, NULL);
+    }
+    if (err == ERR_OK && attr.azxid <= known->zxid) {
+        return;
+    }
+    Wire__Attr wire_attr;
+    native_send_event(replica, client,
+                      WIRE(Event, event, .zxid = replica->applied_index,
+                           .kind = WIRE__EVENT_KIND__EVENT_RESYNC, .ino = known->ino,
+                           .attr = err == ERR_OK ? attr_to_wire(&attr, &wire_attr) : NULL));
+    if (err == ERR_OK && attr.links > 1) {
+        struct naming naming = {
+            .replica = replica, .client = client, .known_zxid = known->zxid, .attr = &attr};
+        tree_names(replica->tree, known->ino, add_event_at_name, &naming);
+    }
+}
+
+enum err promises_reclaim(struct replica *replica, struct client *client,
+                          const Wire__Reclaim *reclaim)
+{
+    if (client->phase != CLIENT_ATTACHED || !native_of(client)->promises) {
+        return ERR_MALFORMED;
+    }
+    native_of(client)->watcher.last_grant++;
+    for (size_t i = 0; i < reclaim->n_nodes; i++) {
+        if (tree_scope_has(replica->tree, client->origin.key, reclaim->nodes[i]->ino)) {
+            PLANT(RECLAIM_NO_PROMISE, (void)0,
+                  answer_grant(replica, client, reclaim->nodes[i]->ino));
+        }
+        resync(replica, client, reclaim->nodes[i]);
+    }
+    Wire__Reclaimed *reclaimed =
+        WIRE(Reclaimed, reclaimed, .batch = reclaim->batch, .zxid = replica->applied_index);
+    native_send(replica, client, WIRE_TO_CLIENT(RECLAIMED, .reclaimed = reclaimed));
+    return ERR_OK;
 }

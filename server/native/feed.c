@@ -19,23 +19,23 @@
 
 #include "common/check.h"
 #include "common/path.h"
-#include "server/base/state.h"
 #include "server/clients/recent_changes.h"
 #include "server/native/feed.h"
 #include "server/native/read.h"
 
 #define BATCH_MAX     1024u  /* changes per message */
 #define CHANGE_AROUND 48u    /* approximate size of a Change without its paths */
-#define TELL_MS       1000u  /* minimum interval between progress-only messages */
+#define PROGRESS_MS   1000u  /* minimum interval between progress-only messages */
 #define TURN_WORK_MAX 50000u /* work budget per turn; scanning one record costs 1 */
 #define WORK_BYTES    64u    /* sending this many bytes costs 1 */
 #define WORK_RIGHTS   32u    /* cost of a permission check */
 
 /* The rate limit of paced streams, in credits. Examining a stream costs 1 credit. */
-#define MESSAGE_CREDIT    64u
-#define CREDIT_PER_MS     48u /* 750 messages a second */
-#define CREDIT_MAX        (32u * MESSAGE_CREDIT)
-#define TELL_MS_PER_PACED 10u /* each paced stream adds this to the TELL_MS of all paced streams */
+#define MESSAGE_CREDIT 64u
+#define CREDIT_PER_MS  48u /* 750 messages a second */
+#define CREDIT_MAX     (32u * MESSAGE_CREDIT)
+#define PROGRESS_MS_PER_PACED \
+    10u /* each paced stream adds this to the PROGRESS_MS of all paced streams */
 
 struct feed {
     TAILQ_ENTRY(feed) link;
@@ -48,7 +48,7 @@ struct feed {
     bool wanted;   /* a WatchMore has arrived */
     struct change_position at;
     uint64_t sent_zxid;
-    uint64_t recorded_ms;
+    uint64_t sent_ms;
     size_t path_len;
     uint8_t path[]; /* "" for the root, so that every path below is this plus a slash */
 };
@@ -118,35 +118,16 @@ static void drop(struct replica *replica, struct feed *feed)
     free(feed);
 }
 
-static void send_message(struct replica *replica, struct client *client,
-                         Wire__WatchChanges *changes)
+/* Adds the stream's number and position to the message, and sends it. A message without changes or a gap reports only
+ * progress. */
+static void send_message(struct replica *replica, struct feed *feed, Wire__WatchChanges *changes)
 {
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-
-    message.body_case = WIRE__TO_CLIENT__BODY_WATCH_CHANGES;
-    message.watch_changes = changes;
-    native_send(replica, client, &message);
-}
-
-static void refuse(struct replica *replica, struct client *client, uint64_t watch, enum err err)
-{
-    Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
-
-    changes.watch = watch;
-    changes.err = (int32_t)err;
-    send_message(replica, client, &changes);
-}
-
-/* Sends a progress message: the stream's position, without changes. */
-static void send_changes(struct replica *replica, struct feed *feed)
-{
-    Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
-
-    changes.watch = feed->watch;
-    changes.zxid = feed->at.zxid;
-    feed->sent_zxid = changes.zxid;
-    feed->recorded_ms = replica->now_ms;
-    send_message(replica, feed->client, &changes);
+    changes->watch = feed->watch;
+    changes->zxid = feed->at.zxid;
+    feed->wanted = feed->wanted && !changes->gap && changes->n_changes == 0;
+    feed->sent_zxid = changes->zxid;
+    feed->sent_ms = replica->now_ms;
+    native_send(replica, feed->client, WIRE_TO_CLIENT(WATCH_CHANGES, .watch_changes = changes));
 }
 
 static enum err feed_new(struct replica *replica, struct client *client, const Wire__Watch *watch)
@@ -155,10 +136,9 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
     const struct tree_address at = {.path = watch->path.data, .path_len = watch->path.len};
     enum err err = path_check(path, watch->path.len, NAME_BYTES_MAX);
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = tree_scope_check(replica->tree, client->origin.key, &at);
     }
-    err = tree_scope_check(replica->tree, client->origin.key, &at);
     if (err != ERR_OK) {
         return err;
     }
@@ -183,7 +163,7 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
     LIST_INSERT_HEAD(&native_of(client)->feeds, feed, in_client);
     ++*(feed->rollouts ? &replica->feeds->paced_count : &replica->feeds->count);
     native_of(client)->feed_count++;
-    send_changes(replica, feed);
+    send_message(replica, feed, WIRE(WatchChanges, watch_changes, .gap = false));
     return ERR_OK;
 }
 
@@ -194,7 +174,9 @@ enum err feeds_watch(struct replica *replica, struct client *client, const Wire_
     }
     enum err err = feed_new(replica, client, watch);
     if (err != ERR_OK) {
-        refuse(replica, client, watch->watch, err);
+        Wire__WatchChanges *refusal =
+            WIRE(WatchChanges, watch_changes, .watch = watch->watch, .err = (int32_t)err);
+        native_send(replica, client, WIRE_TO_CLIENT(WATCH_CHANGES, .watch_changes = refusal));
     }
     return ERR_OK;
 }
@@ -256,18 +238,6 @@ static bool matches(const struct feed *feed, const struct change_record *record)
                                               moves_whole(feed, to_path, record->to_path_len));
 }
 
-static bool no_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
-                     const struct node_attr *attr)
-{
-    (void)arg;
-    (void)name;
-    (void)name_len;
-    (void)cookie;
-    (void)same;
-    (void)attr;
-    return false;
-}
-
 /* True if the client may list the directory now, and therefore may see its names. */
 static bool may_list(struct replica *replica, const struct client *client, uint64_t ino)
 {
@@ -277,8 +247,8 @@ static bool may_list(struct replica *replica, const struct client *client, uint6
     bool end = false;
 
     return who.trusted ||
-           tree_children(replica->tree, &at, &who, /* past the last child */ UINT64_MAX, no_child,
-                         NULL, &attr, &end) == ERR_OK;
+           tree_children(replica->tree, &at, &who, /* past the last child */ UINT64_MAX, NULL, NULL,
+                         &attr, &end) == ERR_OK;
 }
 
 /* True if the client may see this name in the directory `dir`. For a client whose key is bound to a directory, *path is
@@ -305,14 +275,11 @@ static void batch_add(struct feeds *feeds, const struct change_record *record)
 {
     Wire__Change *change = &feeds->change[feeds->change_count];
 
-    wire__change__init(change);
-    change->zxid = record->zxid;
-    change->number = record->number;
-    change->kind = (Wire__EventKind)record->kind;
-    change->path = wire_bytes(record->bytes, record->path_len);
-    change->node_kind = (Wire__Kind)record->node_kind;
-    change->version = record->version;
-    change->truncated = record->truncated;
+    *change = *WIRE(Change, change, .zxid = record->zxid, .number = record->number,
+                    .kind = (Wire__EventKind)record->kind,
+                    .path = wire_bytes(record->bytes, record->path_len),
+                    .node_kind = (Wire__Kind)record->node_kind, .version = record->version,
+                    .truncated = record->truncated);
     if (record->kind == CHANGE_RENAMED) {
         change->to_path = wire_bytes(record->bytes + record->path_len, record->to_path_len);
         change->exchanged = record->exchanged;
@@ -371,17 +338,6 @@ static void batch_add_pin(struct feeds *feeds, const struct feed *feed,
     feeds->bytes += feed->path_len;
 }
 
-/* The position before the record `next`; after all records if it is NULL. */
-static struct change_position position_before(const struct replica *replica,
-                                              const struct change_record *next)
-{
-    struct change_position behind_all = {.zxid = replica->applied_index};
-
-    return next == NULL
-               ? behind_all
-               : (struct change_position){.zxid = next->zxid - 1, .skip = next->number - 1};
-}
-
 /* Collects the next changes of the stream, and advances its position past them. */
 static void gather(struct replica *replica, struct feed *feed)
 {
@@ -402,69 +358,42 @@ static void gather(struct replica *replica, struct feed *feed)
         record = recent_changes_at(replica->recent_changes, ++at);
     }
     spend(feeds, feeds->bytes / WORK_BYTES);
-    struct change_position behind = position_before(replica, record);
-    if (change_position_is_before(&feed->at,
-                                  &behind)) { /* The client may have asked for a future position. */
-        feed->at = behind;
+    struct change_position reached = {.zxid = replica->applied_index};
+    if (record != NULL) {
+        reached = (struct change_position){.zxid = record->zxid - 1, .skip = record->number - 1};
     }
-}
-
-static void send_batch(struct replica *replica, struct feed *feed)
-{
-    Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
-
-    changes.watch = feed->watch;
-    changes.n_changes = replica->feeds->change_count;
-    changes.changes = replica->feeds->change_at;
-    changes.zxid = feed->at.zxid;
-    feed->wanted = false;
-    feed->sent_zxid = changes.zxid;
-    feed->recorded_ms = replica->now_ms;
-    send_message(replica, feed->client, &changes);
-}
-
-/* Reports that the list of recent changes has dropped the stream's next changes, or never had them. */
-static void send_gap(struct replica *replica, struct feed *feed)
-{
-    Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
-    struct change_position begin = recent_changes_begin(replica->recent_changes);
-
-    changes.watch = feed->watch;
-    changes.gap = true;
-    changes.gap_from = feed->at.zxid + 1;
-    changes.gap_to = begin.zxid + (begin.skip > 0 ? 1 : 0);
-    changes.zxid = begin.zxid;
-    feed->at = begin;
-    feed->wanted = false;
-    feed->sent_zxid = changes.zxid;
-    feed->recorded_ms = replica->now_ms;
-    send_message(replica, feed->client, &changes);
+    /* The client may have asked for a future position. */
+    if (change_position_is_before(&feed->at, &reached)) {
+        feed->at = reached;
+    }
 }
 
 /* Returns true if it has sent a message. */
-static bool feed_turn(struct replica *replica, struct feed *feed, uint64_t tell_ms)
+static bool feed_turn(struct replica *replica, struct feed *feed, uint64_t progress_ms)
 {
-    struct change_position begin = recent_changes_begin(replica->recent_changes);
-
     if (!feed->wanted) {
         return false;
     }
+    struct change_position begin = recent_changes_begin(replica->recent_changes);
+    Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
     if (change_position_is_before(&feed->at, &begin)) {
-        send_gap(replica, feed);
-        return true;
-    }
-    if (feed->at.zxid < replica->applied_index) {
+        /* The list of recent changes has dropped the stream's next changes, or never had them. */
+        changes.gap = true;
+        changes.gap_from = feed->at.zxid + 1;
+        changes.gap_to = begin.zxid + (begin.skip > 0 ? 1 : 0);
+        feed->at = begin;
+    } else if (feed->at.zxid < replica->applied_index) {
         gather(replica, feed);
-        if (replica->feeds->change_count > 0) {
-            send_batch(replica, feed);
-            return true;
-        }
+        changes.n_changes = replica->feeds->change_count;
+        changes.changes = replica->feeds->change_at;
     }
-    if (feed->at.zxid > feed->sent_zxid && replica->now_ms >= feed->recorded_ms + tell_ms) {
-        send_changes(replica, feed);
-        return true;
+    bool is_due =
+        changes.gap || changes.n_changes > 0 ||
+        (feed->at.zxid > feed->sent_zxid && replica->now_ms >= feed->sent_ms + progress_ms);
+    if (is_due) {
+        send_message(replica, feed, &changes);
     }
-    return false;
+    return is_due;
 }
 
 /* Moves the first stream of a list to its end, and returns it. */
@@ -480,20 +409,21 @@ static struct feed *rotate(struct feed_list *list)
 static void paced_turn(struct replica *replica)
 {
     struct feeds *feeds = replica->feeds;
-    uint64_t tell_ms = TELL_MS + TELL_MS_PER_PACED * feeds->paced_count;
+    uint64_t progress_ms = PROGRESS_MS + PROGRESS_MS_PER_PACED * feeds->paced_count;
     uint64_t credit = feeds->credit + (replica->now_ms - feeds->credit_ms) * CREDIT_PER_MS;
 
     feeds->credit = credit < CREDIT_MAX ? credit : CREDIT_MAX;
     feeds->credit_ms = replica->now_ms;
     if (feeds->paced_zxid != replica->applied_index || feeds->paced_left > feeds->paced_count ||
-        replica->now_ms >= feeds->paced_ms + TELL_MS) {
+        replica->now_ms >= feeds->paced_ms + PROGRESS_MS) {
         feeds->paced_left = feeds->paced_count;
         feeds->paced_zxid = replica->applied_index;
         feeds->paced_ms = replica->now_ms;
     }
     feeds->work = TURN_WORK_MAX;
     while (feeds->paced_left > 0 && feeds->credit >= MESSAGE_CREDIT && feeds->work > 0) {
-        feeds->credit -= feed_turn(replica, rotate(&feeds->paced), tell_ms) ? MESSAGE_CREDIT : 1;
+        feeds->credit -=
+            feed_turn(replica, rotate(&feeds->paced), progress_ms) ? MESSAGE_CREDIT : 1;
         /* A stream that has used up the work budget needs another visit. */
         feeds->paced_left = feeds->work > 0 ? feeds->paced_left - 1 : feeds->paced_count;
     }
@@ -506,7 +436,7 @@ bool feeds_turn(struct replica *replica)
     paced_turn(replica);
     feeds->work = TURN_WORK_MAX;
     for (size_t i = 0; i < feeds->count && feeds->work > 0; i++) {
-        (void)feed_turn(replica, rotate(&feeds->list), TELL_MS);
+        (void)feed_turn(replica, rotate(&feeds->list), PROGRESS_MS);
     }
     return feeds->work == 0;
 }

@@ -9,21 +9,15 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/logging.h"
 #include "common/plant.h"
-#include "server/base/state.h"
 #include "server/clients/command.h"
 #include "server/clients/session.h"
-#include "server/native/confine.h"
 #include "server/native/feed.h"
-#include "server/native/restored.h"
-#include "server/native/short_names.h"
-#include "server/native/status_health.h"
 
 #define PROTOCOL_VERSION 1u
-#define PINGS_IN_MS      2u /* pings per ms that a replica asks for, from all clients together */
+#define PINGS_IN_MS      2u /* the replica asks all its clients together for this many pings per ms */
 #define CONFIRMED_PARTS  4u /* confirmations sent to a client per session timeout */
 
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message)
@@ -35,34 +29,33 @@ void native_send(struct replica *replica, struct client *client, const Wire__ToC
     }
 }
 
+void native_send_event(struct replica *replica, struct client *client, Wire__Event *event)
+{
+    native_send(replica, client, WIRE_TO_CLIENT(EVENT, .event = event));
+}
+
 /* ---- hello ---- */
 
 static void send_welcome(struct replica *replica, struct client *client)
 {
+    const struct client_origin *origin = &client->origin;
     struct tree_client_key key = {.path_len = 0};
-    Wire__Welcome welcome = WIRE__WELCOME__INIT;
-    welcome.version = PROTOCOL_VERSION;
-    welcome.ensemble = wire_bytes(replica->identity.ensemble, ENSEMBLE_ID_BYTES);
-    welcome.replica = replica->identity.id;
-    welcome.leader = replica->leader;
-    native_of(client)->is_leaderless = replica->leader == 0;
-    welcome.applied_zxid = replica->applied_index;
-    welcome.file_bytes_max = command_file_bytes_max(replica);
-    welcome.trusted = client->origin.trusted;
-    welcome.watches = true;
-    welcome.admin = client->origin.admin;
-    welcome.read_only = client->origin.read_only;
-    welcome.no_root = client->origin.no_root;
-    welcome.feature_level = replica->options.feature_level;
-    if (client->origin.is_bound && tree_client_key_get(replica->tree, client->origin.key, &key)) {
-        welcome.root = wire_bytes(key.path, key.path_len);
+    Wire__Welcome *welcome =
+        WIRE(Welcome, welcome, .version = PROTOCOL_VERSION,
+             .ensemble = wire_bytes(replica->identity.ensemble, ENSEMBLE_ID_BYTES),
+             .replica = replica->identity.id, .leader = replica->leader,
+             .applied_zxid = replica->applied_index,
+             .file_bytes_max = command_file_bytes_max(replica), .trusted = origin->trusted,
+             .watches = true, .admin = origin->admin, .read_only = origin->read_only,
+             .no_root = origin->no_root, .feature_level = replica->options.feature_level);
+
+    if (origin->is_bound && tree_client_key_get(replica->tree, origin->key, &key)) {
+        welcome->root = wire_bytes(key.path, key.path_len);
     }
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-    message.body_case = WIRE__TO_CLIENT__BODY_WELCOME;
-    message.welcome = &welcome;
+    native_of(client)->is_leaderless = replica->leader == 0;
     native_of(client)->hello_waits = false;
     client->phase = CLIENT_GREETED;
-    native_send(replica, client, &message);
+    native_send(replica, client, WIRE_TO_CLIENT(WELCOME, .welcome = welcome));
 }
 
 void native_serving(struct replica *replica)
@@ -74,17 +67,6 @@ void native_serving(struct replica *replica)
             send_welcome(replica, client);
         }
     }
-}
-
-/* Tells the client why it has to wait for its Welcome. */
-static void send_health(struct replica *replica, struct client *client)
-{
-    struct status_health health;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-    status_health_fill(replica, client, &health);
-    message.body_case = WIRE__TO_CLIENT__BODY_HEALTH;
-    message.health = &health.message;
-    native_send(replica, client, &message);
 }
 
 static void take_name(const ProtobufCBinaryData *bytes, char *out, size_t size)
@@ -112,7 +94,7 @@ static enum err take_hello(struct replica *replica, struct client *client,
     if (replica->serving) {
         send_welcome(replica, client);
     } else if (hello->health) {
-        send_health(replica, client);
+        status_send_health(replica, client);
     }
     return ERR_OK;
 }
@@ -121,23 +103,20 @@ static enum err take_hello(struct replica *replica, struct client *client,
 
 static void send_pong(struct replica *replica, struct client *client)
 {
-    Wire__Pong pong = WIRE__PONG__INIT;
-    pong.ping = client->ping;
-    pong.confirmed_ping = PLANT(LEASE_ALONE, client->ping, native_of(client)->confirmed_ping);
-    pong.applied_zxid = replica->applied_index;
-    pong.leader = replica->leader;
-    native_of(client)->is_leaderless = replica->leader == 0;
-    pong.file_bytes_max = command_file_bytes_max(replica);
-    pong.mark = restored_mark(replica);
-    pong.ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS);
-    if (pong.confirmed_ping > native_of(client)->reported_ping) {
-        native_of(client)->reported_ping = pong.confirmed_ping;
-        native_of(client)->recorded_ms = replica->now_ms;
+    struct native_client *native = native_of(client);
+    uint64_t confirmed_ping = PLANT(LEASE_ALONE, client->ping, native->confirmed_ping);
+    Wire__Pong *pong =
+        WIRE(Pong, pong, .ping = client->ping, .confirmed_ping = confirmed_ping,
+             .applied_zxid = replica->applied_index, .leader = replica->leader,
+             .file_bytes_max = command_file_bytes_max(replica), .mark = restored_mark(replica),
+             .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS));
+
+    native->is_leaderless = replica->leader == 0;
+    if (confirmed_ping > native->reported_ping) {
+        native->reported_ping = confirmed_ping;
+        native->reported_ms = replica->now_ms;
     }
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-    message.body_case = WIRE__TO_CLIENT__BODY_PONG;
-    message.pong = &pong;
-    native_send(replica, client, &message);
+    native_send(replica, client, WIRE_TO_CLIENT(PONG, .pong = pong));
 }
 
 /* Normally the next Pong reports the confirmation. Sends a Pong at once if the client's lease would otherwise come too
@@ -151,7 +130,7 @@ static void ping_confirmed(struct replica *replica, struct client *client, uint6
     }
     native->confirmed_ping = ping;
     if (session == NULL ||
-        replica->now_ms - native->recorded_ms >= session->timeout_ms / CONFIRMED_PARTS) {
+        replica->now_ms - native->reported_ms >= session->timeout_ms / CONFIRMED_PARTS) {
         send_pong(replica, client);
     }
 }
@@ -187,10 +166,7 @@ static void send_opened(struct replica *replica, struct client *client, enum err
         opened.mark = restored_mark(replica);
         opened.restored = restored;
     }
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-    message.body_case = WIRE__TO_CLIENT__BODY_OPENED;
-    message.opened = &opened;
-    native_send(replica, client, &message);
+    native_send(replica, client, WIRE_TO_CLIENT(OPENED, .opened = &opened));
 }
 
 static enum err take_open(struct replica *replica, struct client *client,
@@ -204,7 +180,7 @@ static enum err take_open(struct replica *replica, struct client *client,
         (open->session != 0 && open->password.len != PASSWORD_BYTES)) {
         return ERR_MALFORMED;
     }
-    const struct session_request wish = {
+    const struct session_request request = {
         .session = open->session,
         .password = open->password,
         .nonce = open->nonce,
@@ -213,7 +189,7 @@ static enum err take_open(struct replica *replica, struct client *client,
     native->promises = open->promises;
     native->marked_zxid = open->marked_zxid;
     native->mark = open->mark;
-    enum err err = replica->leader == 0 ? ERR_NO_LEADER : session_begin(replica, client, &wish);
+    enum err err = replica->leader == 0 ? ERR_NO_LEADER : session_begin(replica, client, &request);
     if (err == ERR_NO_LEADER || err == ERR_LIMIT) {
         send_opened(replica, client, err, NULL, false);
         return ERR_OK;

@@ -4,40 +4,58 @@
  */
 #pragma once
 
-#include "server/base/state.h"
 #include "server/native/native.h"
 
-struct tree_address read_address(const Wire__Address *at);
+/* A request other than an operation, while it is being answered. */
+struct read {
+    struct replica *replica;
+    struct tree *tree;
+    struct client *client;
+    const Wire__Request *request;
+    struct tree_address at; /* the node that the request names, if any */
+    struct tree_identity who;
+    Wire__Answer
+        answer; /* begins with call, zxid and, for a read that grants promises, grant and past */
+    Wire__Attr attr;   /* room for answer.attr */
+    Wire__Quota quota; /* room for answer.quota */
+};
+
+/* Executes a read of the tree at its present state and sends the Answer, with promises. */
+void answer_read(struct replica *replica, struct client *client, const Wire__Request *request);
+/* True if the read would not block on the disk (tree_cached.h). */
+bool answer_is_cached(struct replica *replica, const Wire__Request *request);
+
 /* request_identity for a read; points into `claimed`. */
 struct tree_identity read_identity(const struct client *client, const Wire__Identity *claimed);
-/* Starts the Answer of a read. `grant` is the number of its promises; 0: none. */
-Wire__Answer read_answer(const struct replica *replica, const Wire__Request *request,
-                         uint64_t grant);
-/* Starts the Answer of a read of this node, with a grant of promises unless the node was read from a history. */
-Wire__Answer read_node_answer(const struct replica *replica, struct client *client,
-                              const Wire__Request *request, const Wire__Address *at);
-/* If a quota applies to the node, fills in `out` and attaches it to the answer. */
-void read_quota(struct replica *replica, uint64_t ino, Wire__Quota *out, Wire__Answer *answer);
+/* Sets answer.attr, and grants a promise on the node if the read grants any. */
+void read_set_node(struct read *read, const struct node_attr *attr);
+/* Sets answer.quota if a quota applies to the node. */
+void read_set_quota(struct read *read, uint64_t ino);
+/* Sends the answer with `outcome` in its field `err`. Returns ERR_OK, for the handler to return. */
+enum err read_send(struct read *read, enum err outcome);
 
-/* ---- locks.c ---- */
+/* The handlers. ERR_OK: the handler has sent the answer, or the answer follows later. After any other result,
+ * answer_read sends an answer that has only this error. */
 
-void read_locks(struct replica *replica, struct client *client, const Wire__Request *request);
-void read_slow(struct replica *replica, struct client *client, const Wire__Request *request);
+/* read_lists.c */
+enum err read_xattrs(struct read *read);
+enum err read_children(struct read *read);
+enum err read_keys(struct read *read);
+enum err read_locks(struct read *read);
+enum err read_slow(struct read *read);
 
-/* ---- keys.c ---- */
+/* read_history.c, read_rollout.c */
+enum err read_history(struct read *read);
+enum err read_log(struct read *read);
+enum err read_rollout(struct read *read);
 
-void read_keys(struct replica *replica, struct client *client, const Wire__Request *request);
-
-/* ---- read_history.c ---- */
-
-void read_history(struct replica *replica, struct client *client, const Wire__Request *request);
-void read_log(struct replica *replica, struct client *client, const Wire__Request *request);
-
-/* ---- read_rollout.c ---- */
-
-void read_rollout(struct replica *replica, struct client *client, const Wire__Request *request);
-
-/* ---- read_lists.c ---- */
-
-void read_xattrs(struct replica *replica, struct client *client, const Wire__Request *request);
-void read_children(struct replica *replica, struct client *client, const Wire__Request *request);
+/* status.c */
+enum err read_status(struct read *read);
+enum err read_members(struct read *read);
+enum err read_sessions(struct read *read);
+/* Requests a membership change. The answer follows when the change has begun or is refused. */
+enum err admin_change_members(struct read *read);
+/* Starts, polls or finishes the saving of a snapshot. */
+enum err admin_save(struct read *read);
+/* Ends a session. The answer follows when the close is applied. */
+enum err admin_kill_session(struct read *read);

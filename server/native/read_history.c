@@ -25,8 +25,7 @@ struct found {
 };
 
 /* Attaches the history to the answer, if a history setting applies to the path. */
-static enum err find(struct replica *replica, const struct tree_identity *who,
-                     const Wire__Address *at, struct found *out, Wire__Answer *answer)
+static enum err find(struct read *read, const Wire__Address *at, struct found *out)
 {
     const struct tree_history *history = &out->history;
     size_t dir_len = 0;
@@ -35,17 +34,15 @@ static enum err find(struct replica *replica, const struct tree_identity *who,
         return ERR_INVALID;
     }
     const struct node_name path = {.len = at->path.len, .bytes = at->path.data};
-    enum err err = tree_history_find(replica->tree, path, who, &out->history, &dir_len);
+    enum err err = tree_history_find(read->tree, path, &read->who, &out->history, &dir_len);
     if (err != ERR_OK && (err != ERR_NO_HISTORY || history->ino == UINT64_MAX)) {
         return err;
     }
     out->dir = (struct node_name){.len = dir_len, .bytes = path.bytes};
     out->below = (struct node_name){.len = path.len > 1 ? path.len - dir_len : 0,
                                     .bytes = path.bytes + dir_len};
-    wire__history__init(&out->wire);
-    out->wire.path = wire_bytes(path.bytes, dir_len != 0 ? dir_len : 1);
-    out->wire.ino = history->ino;
-    out->wire.none = !history->is_on;
+    out->wire = *WIRE(History, history, .path = wire_bytes(path.bytes, dir_len != 0 ? dir_len : 1),
+                      .ino = history->ino, .none = !history->is_on);
     if (history->is_on) {
         out->wire.keep_ms = history->keep_ms;
         out->wire.bytes_max = history->bytes_max;
@@ -53,35 +50,31 @@ static enum err find(struct replica *replica, const struct tree_identity *who,
         out->wire.since_zxid = history->since_zxid;
         out->wire.since_ns = history->since_ns;
     }
-    answer->history = &out->wire;
+    read->answer.history = &out->wire;
     return err;
 }
 
-void read_history(struct replica *replica, struct client *client, const Wire__Request *request)
+enum err read_history(struct read *read)
 {
-    Wire__Answer answer = read_answer(replica, request, 0);
-    const struct tree_identity who = read_identity(client, request->identity);
-    int64_t time_ns = request->history->time_ns;
+    int64_t time_ns = read->request->history->time_ns;
     struct found found;
-    enum err err = find(replica, &who, request->history->at, &found, &answer);
+    enum err err = find(read, read->request->history->at, &found);
 
     if (err == ERR_OK && time_ns != 0) {
-        err = time_ns > replica->time_ns && time_ns > tree_applied_time_ns(replica->tree)
-                  ? ERR_HISTORY_FUTURE
-                  : tree_history_zxid_at(replica->tree, &found.history, time_ns,
-                                         &found.wire.found_zxid);
+        bool is_future =
+            time_ns > read->replica->time_ns && time_ns > tree_applied_time_ns(read->tree);
+        err = is_future ? ERR_HISTORY_FUTURE
+                        : tree_history_zxid_at(read->tree, &found.history, time_ns,
+                                               &found.wire.found_zxid);
     }
-    answer.err = (int32_t)err;
-    answer_send(replica, client, &answer);
+    return read_send(read, err);
 }
 
 /* ---- the log ---- */
 
 /* A page of the log being collected. */
 struct page {
-    struct replica *replica;
-    const struct client *client;
-    struct tree_identity who;
+    const struct read *read;
     struct found found;
     size_t count_max;
     size_t examined; /* changes examined, including those that the client may not see */
@@ -120,8 +113,8 @@ static bool could_list(struct page *page, ProtobufCBinaryData path, uint64_t zxi
     struct node_attr attr;
     bool end = false;
 
-    return tree_children(page->replica->tree, &at, &page->who, /* past the last child */ UINT64_MAX,
-                         NULL, NULL, &attr, &end) == ERR_OK;
+    return tree_children(page->read->tree, &at, &page->read->who,
+                         /* past the last child */ UINT64_MAX, NULL, NULL, &attr, &end) == ERR_OK;
 }
 
 /* True if the client could list the directory of this name, before or after the change. A client whose key is bound to
@@ -131,11 +124,11 @@ static bool may_see(struct page *page, ProtobufCBinaryData *path, uint64_t zxid)
     const uint8_t *bytes = path->data;
     size_t len = path->len;
 
-    if (!page->who.trusted && !could_list(page, *path, zxid) &&
+    if (!page->read->who.trusted && !could_list(page, *path, zxid) &&
         !could_list(page, *path, zxid - 1)) {
         return false;
     }
-    if (!tree_scope_cut(page->replica->tree, page->client->origin.key, &bytes, &len)) {
+    if (!tree_scope_cut(page->read->tree, page->read->client->origin.key, &bytes, &len)) {
         return false;
     }
     *path = wire_bytes(copy(page, bytes, len), len);
@@ -168,24 +161,16 @@ static bool page_add(void *arg, const struct tree_logged *logged)
     const struct buffer writer = {.data = copy(page, logged->writer.bytes, logged->writer.len),
                                   .len = logged->writer.len};
 
-    wire__logged_change__init(change);
-    change->zxid = logged->zxid;
-    change->time_ns = logged->time_ns;
-    change->writer = writer_shown(page->client, &writer);
-    change->kind = (Wire__EventKind)logged->kind;
-    change->path = absolute(page, logged->path);
+    *change = *WIRE(LoggedChange, logged_change, .zxid = logged->zxid, .time_ns = logged->time_ns,
+                    .writer = writer_shown(page->read->client, &writer),
+                    .kind = (Wire__EventKind)logged->kind, .path = absolute(page, logged->path),
+                    .ino = logged->ino, .node_kind = (Wire__Kind)logged->node_kind,
+                    .data_bytes = logged->data_bytes, .mode = logged->mode, .uid = logged->uid,
+                    .gid = logged->gid, .replaced = logged->replaced,
+                    .exchanged = logged->exchanged, .rights = logged->rights);
     if (logged->kind == CHANGE_RENAMED) {
         change->to_path = absolute(page, logged->to_path);
     }
-    change->ino = logged->ino;
-    change->node_kind = (Wire__Kind)logged->node_kind;
-    change->data_bytes = logged->data_bytes;
-    change->mode = logged->mode;
-    change->uid = logged->uid;
-    change->gid = logged->gid;
-    change->replaced = logged->replaced;
-    change->exchanged = logged->exchanged;
-    change->rights = logged->rights;
     if (filter(page, change)) {
         page->changes[page->count++] = change;
     }
@@ -193,30 +178,25 @@ static bool page_add(void *arg, const struct tree_logged *logged)
            page->bytes < LOG_PAGE_BYTES;
 }
 
-void read_log(struct replica *replica, struct client *client, const Wire__Request *request)
+enum err read_log(struct read *read)
 {
-    const Wire__LogRead *read = request->log;
-    Wire__Answer answer = read_answer(replica, request, 0);
-    struct page page = {
-        .replica = replica,
-        .client = client,
-        .who = read_identity(client, request->identity),
-        .count_max = read->count_max != 0 ? read->count_max : LOG_PAGE_MAX,
-    };
-    struct tree_log_cursor cursor = {.zxid = read->zxid != 0 ? read->zxid : UINT64_MAX,
-                                     .skip = read->skip};
-    enum err err = find(replica, &page.who, read->at, &page.found, &answer);
+    const Wire__LogRead *log = read->request->log;
+    struct page page = {.read = read,
+                        .count_max = log->count_max != 0 ? log->count_max : LOG_PAGE_MAX};
+    struct tree_log_cursor cursor = {.zxid = log->zxid != 0 ? log->zxid : UINT64_MAX,
+                                     .skip = log->skip};
+    enum err err = find(read, log->at, &page.found);
 
     obstack_init(&page.memory);
     if (err == ERR_OK) {
-        answer.end = tree_history_log(replica->tree, &page.found.history, page.found.below, &cursor,
-                                      page_add, &page);
-        answer.n_changes = page.count;
-        answer.changes = page.changes;
-        answer.next_zxid = cursor.zxid;
-        answer.next_skip = cursor.skip;
+        read->answer.end = tree_history_log(read->tree, &page.found.history, page.found.below,
+                                            &cursor, page_add, &page);
+        read->answer.n_changes = page.count;
+        read->answer.changes = page.changes;
+        read->answer.next_zxid = cursor.zxid;
+        read->answer.next_skip = cursor.skip;
     }
-    answer.err = (int32_t)err;
-    answer_send(replica, client, &answer);
+    err = read_send(read, err);
     obstack_free(&page.memory, NULL);
+    return err;
 }

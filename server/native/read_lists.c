@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads that return lists: the extended attributes of a node, and a page of a directory.
+ * Reads that return lists: the extended attributes of a node, a page of a directory, the keys of clients, the locks of
+ * a node, and the slow changes.
  */
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
 #include "server/clients/writer.h"
 #include "server/native/read.h"
 #include "server/tree/tree_history.h"
@@ -13,234 +13,335 @@
 #define CHILDREN_BYTES_DEFAULT (64u * KIB)
 #define ENTRY_BYTES_AROUND     160u /* approximate size of an Entry without its name */
 
-/* Extended attributes being collected. Only lengths are stored, because `bytes` moves as it grows. */
-struct xattrs {
-    struct buffer bytes;
-    struct buffer lengths; /* per attribute: be64 name length, be64 value length */
+/* A list being collected. `bytes` moves as it grows, so the rows get their pointers into it only at the end. */
+struct list {
+    struct buffer rows;
+    struct buffer bytes; /* the names and values of all rows, concatenated */
+    size_t count;
+    size_t packed_bytes; /* approximate size in the answer */
+    size_t packed_bytes_max;
     enum err err;
 };
 
-static void xattrs_add(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
-                       size_t value_len)
+static void list_append(struct list *list, struct buffer *to, const void *bytes, size_t len)
 {
-    struct xattrs *xattrs = arg;
-    if (xattrs->err == ERR_OK) {
-        xattrs->err = buffer_append_be64(&xattrs->lengths, name_len);
-    }
-    if (xattrs->err == ERR_OK) {
-        xattrs->err = buffer_append_be64(&xattrs->lengths, value_len);
-    }
-    if (xattrs->err == ERR_OK) {
-        xattrs->err = buffer_append(&xattrs->bytes, name, name_len);
-    }
-    if (xattrs->err == ERR_OK) {
-        xattrs->err = buffer_append(&xattrs->bytes, value, value_len);
+    if (list->err == ERR_OK) {
+        list->err = buffer_append(to, bytes, len);
     }
 }
 
-/* Sends the gathered attributes. */
-static enum err xattrs_send(struct replica *replica, struct client *client,
-                            const struct xattrs *xattrs, Wire__Answer *answer)
+/* ---- extended attributes ---- */
+
+static void xattr_add(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
+                      size_t value_len)
 {
-    size_t count = xattrs->lengths.len / 16;
-    Wire__Xattr *all = calloc(count + 1, sizeof *all);
-    Wire__Xattr **pointers = calloc(count + 1, sizeof(Wire__Xattr *));
-    const uint8_t *bytes = xattrs->bytes.data;
-    enum err err = ERR_MEMORY;
-    if (all == NULL || pointers == NULL) {
-        goto out;
-    }
-    for (size_t i = 0; i < count; i++) {
-        size_t name_len = get_be64(xattrs->lengths.data + 16 * i);
-        size_t value_len = get_be64(xattrs->lengths.data + 16 * i + 8);
-        wire__xattr__init(&all[i]);
-        all[i].name = wire_bytes(bytes, name_len);
-        all[i].value = wire_bytes(bytes + name_len, value_len);
-        bytes += name_len + value_len;
-        pointers[i] = &all[i];
-    }
-    answer->n_xattrs = count;
-    answer->xattrs = pointers;
-    answer_send(replica, client, answer);
-    err = ERR_OK;
-out:
-    free(pointers);
-    free(all);
-    return err;
+    struct list *list = arg;
+    Wire__Xattr *row = WIRE(Xattr, xattr, .name.len = name_len, .value.len = value_len);
+
+    list_append(list, &list->rows, row, sizeof *row);
+    list_append(list, &list->bytes, name, name_len);
+    list_append(list, &list->bytes, value, value_len);
+    list->count++;
 }
 
-void read_xattrs(struct replica *replica, struct client *client, const Wire__Request *request)
+static enum err xattrs_send(struct read *read, const struct list *list)
 {
-    Wire__Answer answer = read_node_answer(replica, client, request, request->xattrs->at);
-    struct tree_address at = read_address(request->xattrs->at);
-    struct tree_identity who = read_identity(client, request->identity);
-    struct xattrs xattrs = {.err = ERR_OK};
+    Wire__Xattr *rows = (void *)list->rows.data;
+    uint8_t *bytes = list->bytes.data;
+
+    read->answer.n_xattrs = list->count;
+    read->answer.xattrs = calloc(list->count + 1, sizeof(Wire__Xattr *));
+    if (read->answer.xattrs == NULL) {
+        return ERR_MEMORY;
+    }
+    for (size_t i = 0; i < list->count; i++) {
+        rows[i].name.data = bytes;
+        rows[i].value.data = bytes + rows[i].name.len;
+        bytes += rows[i].name.len + rows[i].value.len;
+        read->answer.xattrs[i] = &rows[i];
+    }
+    return read_send(read, ERR_OK);
+}
+
+enum err read_xattrs(struct read *read)
+{
+    Wire__Answer *answer = &read->answer;
+    struct list list = {.err = ERR_OK};
     struct buffer holder = {0};
     struct buffer acl = {0};
     struct buffer path = {0};
     struct buffer writer = {0};
     struct node_attr attr;
     bool is_of_mode = false;
+
     /* The ACL applies to ZooKeeper clients, so use their free_of_modes setting to read it. */
-    who.free_of_modes = replica->is_free_of_modes;
-    enum err err = tree_xattrs(replica->tree, &at, &who, xattrs_add, &xattrs, &attr, &holder);
+    read->who.free_of_modes = read->replica->is_free_of_modes;
+    enum err err = tree_xattrs(read->tree, &read->at, &read->who, xattr_add, &list, &attr, &holder);
+    err = err == ERR_OK ? list.err : err;
     if (err == ERR_OK) {
-        err = xattrs.err;
+        err = tree_acl(read->tree, &read->at, &read->who, &attr, &acl, &is_of_mode);
     }
     if (err == ERR_OK) {
-        err = tree_acl(replica->tree, &at, &who, &attr, &acl, &is_of_mode);
+        err = answer->past ? buffer_append(&path, read->at.path, read->at.path_len)
+                           : tree_path(read->tree, attr.ino, &path);
     }
     if (err == ERR_OK) {
-        err = answer.past ? buffer_append(&path, at.path, at.path_len)
-                          : tree_path(replica->tree, attr.ino, &path);
-    }
-    /* Ignore a failure to read the writer. The kernel needs the POSIX ACLs even if the user may not read the node. */
-    if (err == ERR_OK &&
-        tree_writer(replica->tree, &at, &who, &writer, &answer.written_ns) == ERR_OK) {
-        answer.writer = writer_shown(client, &writer);
-    }
-    Wire__Attr wire_attr;
-    Wire__Quota quota;
-    if (err == ERR_OK) {
-        attr_to_wire(&attr, &wire_attr);
-        answer.attr = &wire_attr;
-        if (!answer.past) { /* A history keeps no quotas or locks. */
-            read_quota(replica, attr.ino, &quota, &answer);
-            answer.fence = tree_lock_fence(replica->tree, attr.ino);
+        /* Ignore a failure to read the writer. The kernel needs the POSIX ACLs even if the user may not read the
+         * node. */
+        if (tree_writer(read->tree, &read->at, &read->who, &writer, &answer->written_ns) ==
+            ERR_OK) {
+            answer->writer = writer_shown(read->client, &writer);
         }
-        answer.holder = writer_shown(client, &holder);
-        answer.acl = wire_bytes(acl.data, acl.len);
-        answer.acl_of_mode = is_of_mode;
+        if (!answer->past) { /* A history keeps no quotas or locks. */
+            read_set_quota(read, attr.ino);
+            answer->fence = tree_lock_fence(read->tree, attr.ino);
+        }
+        answer->holder = writer_shown(read->client, &holder);
+        answer->acl = wire_bytes(acl.data, acl.len);
+        answer->acl_of_mode = is_of_mode;
         const uint8_t *name = (const uint8_t *)memrchr(path.data, '/', path.len) + 1;
-        answer.whole_name = wire_bytes(name, (size_t)(path.data + path.len - name));
-        answer_promise(replica, client, &answer, attr.ino);
-        err = xattrs_send(replica, client, &xattrs, &answer);
-        answer.attr = NULL;
-        answer.quota = NULL;
-    }
-    if (err != ERR_OK) {
-        answer_error(replica, client, request->call, err);
+        answer->whole_name = wire_bytes(name, (size_t)(path.data + path.len - name));
+        read_set_node(read, &attr);
+        err = xattrs_send(read, &list);
     }
     buffer_done(&path);
     buffer_done(&writer);
     buffer_done(&acl);
     buffer_done(&holder);
-    buffer_done(&xattrs.lengths);
-    buffer_done(&xattrs.bytes);
-}
-
-/* A page of a directory listing being collected. */
-struct page {
-    size_t bytes;
-    size_t bytes_max;
-    size_t count;
-    size_t capacity;
-    struct page_entry {
-        struct node_attr attr;
-        size_t name_len;
-        uint64_t cookie;
-    } * entries;
-    struct buffer names; /* all names, concatenated */
-    enum err err;
-};
-
-static bool page_add(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
-                     const struct node_attr *attr)
-{
-    struct page *page = arg;
-    if (page->bytes >= page->bytes_max && !same) {
-        return false;
-    }
-    if (page->count == page->capacity) {
-        size_t capacity = page->capacity == 0 ? 64 : page->capacity * 2;
-        struct page_entry *entries = realloc(page->entries, capacity * sizeof *entries);
-        if (entries == NULL) {
-            page->err = ERR_MEMORY;
-            return false;
-        }
-        page->entries = entries;
-        page->capacity = capacity;
-    }
-    struct page_entry *entry = &page->entries[page->count++];
-    entry->attr = *attr;
-    entry->name_len = name_len;
-    entry->cookie = cookie;
-    page->bytes += name_len + ENTRY_BYTES_AROUND;
-    page->err = buffer_append(&page->names, name, name_len);
-    return page->err == ERR_OK;
-}
-
-/* Sends the gathered page. */
-static enum err page_send(struct replica *replica, struct client *client, const struct page *page,
-                          Wire__Answer *answer)
-{
-    if (page->count == 0) {
-        answer_send(replica, client, answer);
-        return ERR_OK;
-    }
-    Wire__Entry *entries = calloc(page->count, sizeof *entries);
-    Wire__Attr *attrs = calloc(page->count, sizeof *attrs);
-    Wire__Entry **pointers = calloc(page->count, sizeof(Wire__Entry *));
-    enum err err = ERR_MEMORY;
-    if (entries == NULL || attrs == NULL || pointers == NULL) {
-        goto out;
-    }
-    const uint8_t *name = page->names.data;
-    for (size_t i = 0; i < page->count; i++) {
-        const struct page_entry *from = &page->entries[i];
-        attr_to_wire(&from->attr, &attrs[i]);
-        wire__entry__init(&entries[i]);
-        entries[i].name = wire_bytes(name, from->name_len);
-        name += from->name_len;
-        entries[i].cookie = from->cookie;
-        entries[i].attr = &attrs[i];
-        pointers[i] = &entries[i];
-        answer_promise(replica, client, answer, from->attr.ino);
-    }
-    answer->n_entries = page->count;
-    answer->entries = pointers;
-    answer_send(replica, client, answer);
-    err = ERR_OK;
-out:
-    free(pointers);
-    free(attrs);
-    free(entries);
+    buffer_done(&list.rows);
+    buffer_done(&list.bytes);
+    free(answer->xattrs);
     return err;
 }
 
-void read_children(struct replica *replica, struct client *client, const Wire__Request *request)
+/* ---- directories ---- */
+
+struct child_row {
+    Wire__Entry entry;
+    Wire__Attr attr;
+};
+
+static bool child_add(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
+                      const struct node_attr *attr)
 {
-    Wire__Answer answer = read_node_answer(replica, client, request, request->children->at);
-    struct tree_address at = read_address(request->children->at);
-    struct tree_identity who = read_identity(client, request->identity);
-    uint32_t wanted = request->children->bytes_max;
-    struct page page = {.bytes_max = wanted == 0                  ? CHILDREN_BYTES_DEFAULT
-                                     : wanted < READDIR_BYTES_MAX ? wanted
-                                                                  : READDIR_BYTES_MAX};
+    struct list *list = arg;
+    if (list->packed_bytes >= list->packed_bytes_max && !same) {
+        return false;
+    }
+    struct child_row row = {.entry = *WIRE(Entry, entry, .name.len = name_len, .cookie = cookie)};
+    (void)attr_to_wire(attr, &row.attr);
+    list_append(list, &list->rows, &row, sizeof row);
+    list_append(list, &list->bytes, name, name_len);
+    list->count++;
+    list->packed_bytes += name_len + ENTRY_BYTES_AROUND;
+    return list->err == ERR_OK;
+}
+
+static enum err children_send(struct read *read, const struct list *list)
+{
+    struct child_row *rows = (void *)list->rows.data;
+    uint8_t *name = list->bytes.data;
+
+    read->answer.n_entries = list->count;
+    if (list->count != 0 &&
+        (read->answer.entries = calloc(list->count, sizeof(Wire__Entry *))) == NULL) {
+        return ERR_MEMORY;
+    }
+    for (size_t i = 0; i < list->count; i++) {
+        rows[i].entry.name.data = name;
+        rows[i].entry.attr = &rows[i].attr;
+        name += rows[i].entry.name.len;
+        read->answer.entries[i] = &rows[i].entry;
+        if (read->answer.grant != 0) {
+            answer_grant(read->replica, read->client, rows[i].attr.ino);
+        }
+    }
+    return read_send(read, ERR_OK);
+}
+
+enum err read_children(struct read *read)
+{
+    uint32_t wanted = read->request->children->bytes_max;
+    uint64_t cookie = read->request->children->cookie;
+    size_t bytes_max = wanted < READDIR_BYTES_MAX ? wanted : READDIR_BYTES_MAX;
+    struct list list = {.packed_bytes_max = wanted != 0 ? bytes_max : CHILDREN_BYTES_DEFAULT};
     struct node_attr attr;
     bool end = false;
-    uint64_t cookie = request->children->cookie;
-    enum err err = tree_children(replica->tree, &at, &who, answer.past ? UINT64_MAX : cookie,
-                                 page_add, &page, &attr, &end);
-    if (err == ERR_OK && answer.past) {
-        end = tree_past_children(replica->tree, &attr, &cookie, page_add, &page);
-        answer.next_cookie = cookie;
+    enum err err =
+        tree_children(read->tree, &read->at, &read->who, read->answer.past ? UINT64_MAX : cookie,
+                      child_add, &list, &attr, &end);
+
+    if (err == ERR_OK && read->answer.past) {
+        end = tree_past_children(read->tree, &attr, &cookie, child_add, &list);
+        read->answer.next_cookie = cookie;
     }
+    err = err == ERR_OK ? list.err : err;
     if (err == ERR_OK) {
-        err = page.err;
+        read->answer.end = end;
+        read_set_node(read, &attr);
+        err = children_send(read, &list);
     }
-    Wire__Attr wire_attr;
+    buffer_done(&list.rows);
+    buffer_done(&list.bytes);
+    free(read->answer.entries);
+    return err;
+}
+
+/* ---- the keys of clients, without their secrets ---- */
+
+struct key_page {
+    size_t count;
+    bool is_full; /* more keys follow */
+    Wire__Key *pointers[KEYS_PAGE_MAX];
+    Wire__Key rows[KEYS_PAGE_MAX];
+    struct tree_client_key keys[KEYS_PAGE_MAX];
+};
+
+static bool key_add(void *arg, const struct tree_client_key *key)
+{
+    struct key_page *page = arg;
+
+    page->is_full = page->count == KEYS_PAGE_MAX;
+    if (page->is_full) {
+        return false;
+    }
+    struct tree_client_key *own = &page->keys[page->count];
+    Wire__Key *row = &page->rows[page->count];
+    *own = *key;
+    *row = *WIRE(Key, key, .id = own->id, .name = wire_text(own->name),
+                 .path = wire_bytes(own->path, own->path_len), .read_only = own->read_only,
+                 .no_root = own->no_root, .admin = own->admin, .added_ns = own->added_ns);
+    page->pointers[page->count++] = row;
+    return true;
+}
+
+static int key_compare(const void *a, const void *b)
+{
+    uint64_t left = ((const Wire__Key *)a)->id;
+    uint64_t right = ((const Wire__Key *)b)->id;
+
+    return left < right ? -1 : left > right;
+}
+
+static bool count_session(void *arg, const struct tree_session *session)
+{
+    struct key_page *page = arg;
+    const Wire__Key wanted = {.id = session->key};
+    Wire__Key *row = session->key != 0 ? bsearch(&wanted, page->rows, page->count,
+                                                 sizeof page->rows[0], key_compare)
+                                       : NULL;
+
+    if (row != NULL) {
+        row->sessions++;
+    }
+    return true;
+}
+
+enum err read_keys(struct read *read)
+{
+    struct key_page *page = calloc(1, sizeof *page);
+
+    if (page == NULL) {
+        return ERR_MEMORY;
+    }
+    tree_client_keys(read->tree, read->request->keys->after, key_add, page);
+    tree_sessions(read->tree, 0, count_session, page);
+    read->answer.n_keys = page->count;
+    read->answer.keys = page->pointers;
+    read->answer.end = !page->is_full;
+    enum err err = read_send(read, ERR_OK);
+    free(page);
+    return err;
+}
+
+/* ---- the locks of a node ---- */
+
+struct lock_page {
+    size_t count;
+    Wire__Lock *pointers[LOCKS_PAGE_MAX];
+    Wire__Lock rows[LOCKS_PAGE_MAX];
+    Wire__ClientName names[LOCKS_PAGE_MAX];
+    struct tree_session sessions[LOCKS_PAGE_MAX];
+};
+
+static bool lock_add(void *arg, enum lock_space space, bool waits, const struct tree_lock *lock)
+{
+    struct lock_page *page = arg;
+    Wire__Lock *row = &page->rows[page->count];
+
+    *row = *WIRE(Lock, lock, .space = (Wire__LockSpace)space, .type = (Wire__LockType)lock->type,
+                 .waits = waits, .start = lock->start, .end = lock->end, .session = lock->session,
+                 .pid = lock->pid, .since_ns = lock->since_ns);
+    page->pointers[page->count++] = row;
+    return page->count < LOCKS_PAGE_MAX;
+}
+
+/* Adds the names of the clients, which the tree's lock listing lacks. A client whose key is bound to a directory sees
+ * only clients with the same key. */
+static void name_clients(const struct read *read, struct lock_page *page)
+{
+    const struct client_origin *origin = &read->client->origin;
+
+    for (size_t i = 0; i < page->count; i++) {
+        struct tree_session *session = &page->sessions[i];
+        if (tree_session_get(read->tree, page->rows[i].session, session) &&
+            (!origin->is_bound || session->key == origin->key)) {
+            page->names[i] = *WIRE(ClientName, client_name, .host = wire_text(session->client.host),
+                                   .program = wire_text(session->client.program));
+            page->rows[i].client = &page->names[i];
+        }
+    }
+}
+
+enum err read_locks(struct read *read)
+{
+    struct lock_page *page = calloc(1, sizeof *page);
+    struct buffer data = {0};
+    struct node_attr attr;
+    enum err err = page != NULL ? tree_read(read->tree, &read->at, &read->who, 0, 0, &attr, &data)
+                                : ERR_MEMORY;
+
     if (err == ERR_OK) {
-        attr_to_wire(&attr, &wire_attr);
-        answer.attr = &wire_attr;
-        answer.end = end;
-        answer_promise(replica, client, &answer, attr.ino);
-        err = page_send(replica, client, &page, &answer);
-        answer.attr = NULL;
+        read_set_node(read, &attr);
+        tree_locks_of_node(read->tree, attr.ino, lock_add, page);
+        name_clients(read, page);
+        read->answer.n_locks = page->count;
+        read->answer.locks = page->pointers;
+        err = read_send(read, ERR_OK);
     }
-    if (err != ERR_OK) {
-        answer_error(replica, client, request->call, err);
+    buffer_done(&data);
+    free(page);
+    return err;
+}
+
+/* ---- slow changes ---- */
+
+enum err read_slow(struct read *read)
+{
+    Wire__SlowChange rows[STATS_SLOW];
+    Wire__SlowChange *pointers[STATS_SLOW];
+    struct buffer paths[STATS_SLOW] = {{0}};
+
+    for (uint32_t i = 0; i < STATS_SLOW; i++) {
+        const struct stats_slow *slow = stats_slow(&read->replica->stats, i);
+        const ProtobufCFieldDescriptor *field =
+            protobuf_c_message_descriptor_get_field(&wire__op__descriptor, slow->operation);
+        if (slow->at_ms == 0 || field == NULL) {
+            continue;
+        }
+        rows[i] =
+            *WIRE(SlowChange, slow_change, .operation = wire_text(field->name),
+                  .client = wire_text(slow->client), .ago_ms = read->replica->now_ms - slow->at_ms,
+                  .us = slow->us, .offered_us = slow->offered_us, .agreed_us = slow->agreed_us);
+        if (tree_path(read->tree, slow->ino, &paths[i]) == ERR_OK) {
+            rows[i].path = wire_bytes(paths[i].data, paths[i].len);
+        }
+        pointers[read->answer.n_slow++] = &rows[i];
     }
-    buffer_done(&page.names);
-    free(page.entries);
+    read->answer.slow = pointers;
+    enum err err = read_send(read, ERR_OK);
+    for (size_t i = 0; i < STATS_SLOW; i++) {
+        buffer_done(&paths[i]);
+    }
+    return err;
 }

@@ -5,24 +5,24 @@
 #include "server/native/read.h"
 #include "server/tree/tree_rollout.h"
 
-void read_rollout(struct replica *replica, struct client *client, const Wire__Request *request)
+enum err read_rollout(struct read *read)
 {
-    Wire__Answer answer = read_answer(replica, request, 0);
-    struct tree_rollout_reader reader = {.who = read_identity(client, request->identity),
-                                         .is_bound = client->origin.is_bound};
+    struct tree_rollout_reader reader = {.who = read->who,
+                                         .is_bound = read->client->origin.is_bound};
     struct tree_rollout_page *page = NULL;
 
-    reader.who.key = client->origin.key;
-    answer.err = (int32_t)tree_rollout_read(replica->tree, request->rollout, &reader, &page);
+    reader.who.key = read->client->origin.key;
+    enum err err = tree_rollout_read(read->tree, read->request->rollout, &reader, &page);
     if (page != NULL) {
-        answer.n_rollouts = page->rollout_count;
-        answer.rollouts = page->rollouts;
-        answer.n_reports = page->report_count;
-        answer.reports = page->reports;
-        answer.allowed_zxid = page->allowed_zxid;
-        answer.next_cookie = page->next_cookie;
-        answer.end = page->next_cookie == 0;
+        read->answer.n_rollouts = page->rollout_count;
+        read->answer.rollouts = page->rollouts;
+        read->answer.n_reports = page->report_count;
+        read->answer.reports = page->reports;
+        read->answer.allowed_zxid = page->allowed_zxid;
+        read->answer.next_cookie = page->next_cookie;
+        read->answer.end = page->next_cookie == 0;
     }
-    answer_send(replica, client, &answer);
+    err = read_send(read, err);
     tree_rollout_page_free(page);
+    return err;
 }

@@ -6,11 +6,9 @@
 #include <stdlib.h>
 
 #include "common/version.h"
-#include "server/base/state.h"
 #include "server/clients/command.h"
-#include "server/clients/wait.h"
 #include "server/native/complete_op.h"
-#include "server/native/native.h"
+#include "server/native/read.h"
 
 /* ---- reads that wait ---- */
 
@@ -41,12 +39,11 @@ static enum wait_obstacle find_obstacle(struct replica *replica, struct client *
     if (!env->client_has_room(env->context, client->conn, /* for_large */ false)) {
         return WAIT_NO_ROOM;
     }
-    wait->fetch_deadline_ms =
-        wait->fetch_deadline_ms != 0 ? wait->fetch_deadline_ms : replica->now_ms + COLD_WAIT_MS_MAX;
-    return replica->now_ms < wait->fetch_deadline_ms &&
-                   !answer_is_cached(replica, wait->message->request)
-               ? WAIT_ON_DISK
-               : WAIT_READY;
+    if (wait->fetch_deadline_ms == 0) {
+        wait->fetch_deadline_ms = replica->now_ms + COLD_WAIT_MS_MAX;
+    }
+    bool is_late = replica->now_ms >= wait->fetch_deadline_ms;
+    return is_late || answer_is_cached(replica, wait->message->request) ? WAIT_READY : WAIT_ON_DISK;
 }
 
 static void wait_is_over(struct replica *replica, struct client *client, struct wait *over)
@@ -116,9 +113,7 @@ static const struct buffer *default_acl(const struct replica *replica)
 /* Maps root's user and group to nobody, for a host that may not act as root. Its users are subject to the modes. */
 static Wire__Identity without_root(const Wire__Identity *claimed)
 {
-    Wire__Identity identity = WIRE__IDENTITY__INIT;
-    identity.uid = UID_NOBODY;
-    identity.gid = UID_NOBODY;
+    Wire__Identity identity = *WIRE(Identity, identity, .uid = UID_NOBODY, .gid = UID_NOBODY);
     if (claimed == NULL || claimed->uid == 0) {
         return identity;
     }
@@ -135,18 +130,15 @@ static Wire__Identity without_root(const Wire__Identity *claimed)
 Wire__Identity request_identity(const struct client *client, const Wire__Identity *claimed)
 {
     const struct client_origin *origin = &client->origin;
-    Wire__Identity identity = WIRE__IDENTITY__INIT;
 
     if (origin->no_root) {
-        identity = without_root(claimed);
-    } else if (origin->trusted && claimed != NULL) {
-        identity = *claimed;
-    } else {
-        identity.trusted = origin->trusted;
-        identity.uid = origin->uid;
-        identity.gid = origin->gid;
+        return without_root(claimed);
     }
-    return identity;
+    if (origin->trusted && claimed != NULL) {
+        return *claimed;
+    }
+    return *WIRE(Identity, identity, .trusted = origin->trusted, .uid = origin->uid,
+                 .gid = origin->gid);
 }
 
 /* Completes the request's operation and proposes it for the log. */

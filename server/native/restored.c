@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Computes and compares the marks of entries (see restored.h).
+ * Detects that the ensemble was restored from an older copy while clients kept running. Such clients know entries that
+ * the ensemble no longer has. Indexes and terms cannot show this, because both are reused. So a client remembers the
+ * "mark" of the newest entry that it knows: a hash of its index, term and time.
  */
-#include "server/native/restored.h"
-
 #include <xxhash.h>
 
-#include "common/buffer.h"
 #include "common/plant.h"
-#include "server/base/state.h"
+#include "server/native/native.h"
 
 static uint64_t mark_of(uint64_t index, uint64_t term, int64_t time_ns)
 {

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The last output filter for all native clients: replaces overlong names by short ones.
+ * The last output filter for all native clients. It shortens the names that are too long for a client: a mount is
+ * limited by its kernel, and older programs to 255 bytes. The client may use the short names (tree_short_name) in its
+ * requests.
  */
-#include "server/native/short_names.h"
-
 #include <stdlib.h>
 #include <string.h>
 #include <sys/queue.h>
 
-#include "server/base/state.h"
 #include "server/native/native.h"
 
 /* A copy of a name or path with its names shortened. */
@@ -59,7 +58,7 @@ static size_t name_end(const ProtobufCBinaryData *text, size_t at)
 }
 
 /* Sets texts->has_long if the name, or a component of the path, is too long. */
-static void look(struct texts *texts, ProtobufCBinaryData *text)
+static void find_long(struct texts *texts, ProtobufCBinaryData *text)
 {
     for (size_t at = 0; at < text->len && text->len - at > texts->name_max && !texts->has_long;) {
         size_t end = name_end(text, at);
@@ -80,7 +79,7 @@ static void shorten(struct texts *texts, ProtobufCBinaryData *text)
     struct text *made = NULL;
 
     texts->has_long = false;
-    look(texts, text);
+    find_long(texts, text);
     if (!texts->has_long) {
         return;
     }
@@ -99,11 +98,10 @@ static void shorten(struct texts *texts, ProtobufCBinaryData *text)
         } else {
             append(made, whole.bytes, whole.len);
         }
-        at = end;
-        if (at < text->len) {
+        if (end < text->len) {
             append(made, "/", 1);
-            at++;
         }
+        at = end + 1;
     }
     *text = wire_bytes(made->bytes, made->len);
 }
@@ -116,7 +114,7 @@ void short_names_send(struct replica *replica, struct client *client, const Wire
     Wire__Event event;
 
     if (texts.name_max < NAME_BYTES_MAX) {
-        each_text(&texts, message, look);
+        each_text(&texts, message, find_long);
     }
     if (texts.has_long && message->body_case == WIRE__TO_CLIENT__BODY_ANSWER) {
         answer = *message->answer;

@@ -1,96 +1,126 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Administrative requests: StatusRead, MembersRead and SessionsRead, membership changes, saving a snapshot, and
- * killing a session.
+ * Administrative requests: the status and health, the members and their changes, saving a snapshot, and listing and
+ * killing sessions.
  */
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/logging.h"
-#include "server/base/state.h"
 #include "server/clients/command.h"
 #include "server/clients/member_requests.h"
 #include "server/clients/session.h"
+#include "server/ensemble/health.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
-#include "server/native/native.h"
-#include "server/native/status_health.h"
+#include "server/native/read.h"
 
-static const char *role_name(enum raft_role role)
+/* ---- status and health ---- */
+
+/* `message` points into the other fields. */
+struct wire_health {
+    struct health health;
+    Wire__Health message;
+    Wire__MemberHealth members[MEMBERS_MAX];
+    Wire__MemberHealth *member_pointers[MEMBERS_MAX];
+    Wire__HealthReason reasons[MEMBERS_MAX * HEALTH_RISKS];
+    Wire__HealthReason *reason_pointers[MEMBERS_MAX * HEALTH_RISKS];
+};
+
+/* A client whose key is bound to a directory gets the state, but nothing about the members. */
+static void health_to_wire(const struct replica *replica, const struct client *client,
+                           struct wire_health *out)
 {
-    switch (role) {
-    case RAFT_LEADER:
-        return "leader";
-    case RAFT_FOLLOWER:
-        return "follower";
-    case RAFT_CANDIDATE:
-    case RAFT_PRE_CANDIDATE:
-        return "candidate";
+    const struct health *health = &out->health;
+
+    health_evaluate(replica, &out->health);
+    out->message = *WIRE(Health, health, .state = wire_text(health_state_name(health->state)),
+                         .spare_voters = health->spare_voters, .members = out->member_pointers,
+                         .reasons = out->reason_pointers);
+    if (client->origin.is_bound) {
+        return;
     }
-    return "unknown";
+    out->message.summary = wire_text(health->summary);
+    for (size_t i = 0; i < health->member_count; i++) {
+        const struct health_member *member = &health->member[i];
+        out->members[i] = *WIRE(
+            MemberHealth, member_health, .id = member->id, .address = wire_text(member->address),
+            .role = wire_text(member->role), .unreachable = member->has[RISK_UNREACHABLE],
+            .unreachable_since_s = member->unreachable_since_s,
+            .version = wire_text(member->version != NULL ? member->version : ""),
+            .disk_bytes = member->disk_bytes, .disk_free_bytes = member->disk_free_bytes,
+            .clock_known = member->has_clock, .clock_ahead_ms = member->clock_ahead_ms,
+            .lag_known = member->has_lag, .lag_entries = member->lag_entries);
+        out->member_pointers[out->message.n_members++] = &out->members[i];
+    }
+    for (size_t i = 0; i < health->reason_count; i++) {
+        const struct health_reason *reason = &health->reason[i];
+        out->reasons[i] =
+            *WIRE(HealthReason, health_reason, .kind = wire_text(health_risk_name(reason->risk)),
+                  .member = reason->member, .text = wire_text(reason->text));
+        out->reason_pointers[out->message.n_reasons++] = &out->reasons[i];
+    }
 }
 
-void status_answer(struct replica *replica, struct client *client, uint64_t call)
+void status_send_health(struct replica *replica, struct client *client)
 {
-    struct raft_status raft;
-    replica_raft_status(replica, &raft);
-    const char *role = role_name(raft.role);
-    Wire__Status status = WIRE__STATUS__INIT;
-    status.replica = replica->identity.id;
-    status.role = wire_bytes(role, strlen(role));
-    status.term = raft.term;
-    status.leader = raft.leader;
-    status.commit_index = raft.commit_index;
-    status.applied_index = replica->applied_index;
-    status.durable_index = raft.durable_index;
-    status.sessions = sessions_count(replica->sessions);
-    status.connections = replica->clients->count;
-    status.nodes = tree_node_count(replica->tree);
-    status.data_bytes = tree_data_bytes(replica->tree);
-    status.promises = watches_count(replica->watches);
-    status.uptime_ms = replica->now_ms - replica->started_ms;
-    status.feature_level = tree_feature_level(replica->tree);
-    status.zookeeper_zxid = tree_zookeeper_zxid(replica->tree, replica->applied_index);
-    status.feature_level_known = replica->options.feature_level;
-    status.ensemble = wire_bytes(replica->identity.ensemble, ENSEMBLE_ID_BYTES);
-    struct status_health health;
-    status_health_fill(replica, client, &health);
-    status.health = &health.message;
-    status.refusal = wire_bytes(health.health.refusal, strlen(health.health.refusal));
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    answer.call = call;
-    answer.zxid = replica->applied_index;
-    answer.status = &status;
-    answer_send(replica, client, &answer);
+    struct wire_health health;
+
+    health_to_wire(replica, client, &health);
+    native_send(replica, client, WIRE_TO_CLIENT(HEALTH, .health = &health.message));
 }
+
+enum err read_status(struct read *read)
+{
+    const struct replica *replica = read->replica;
+    struct raft_status raft;
+    struct wire_health health;
+
+    replica_raft_status(replica, &raft);
+    health_to_wire(replica, read->client, &health);
+    read->answer.status = WIRE(
+        Status, status, .replica = replica->identity.id,
+        .role = wire_text(replica_role_name(raft.role)), .term = raft.term, .leader = raft.leader,
+        .commit_index = raft.commit_index, .applied_index = replica->applied_index,
+        .durable_index = raft.durable_index, .sessions = sessions_count(replica->sessions),
+        .connections = replica->clients->count, .nodes = tree_node_count(read->tree),
+        .data_bytes = tree_data_bytes(read->tree), .promises = watches_count(replica->watches),
+        .uptime_ms = replica->now_ms - replica->started_ms,
+        .feature_level = tree_feature_level(read->tree),
+        .zookeeper_zxid = tree_zookeeper_zxid(read->tree, replica->applied_index),
+        .feature_level_known = replica->options.feature_level,
+        .ensemble = wire_bytes(replica->identity.ensemble, ENSEMBLE_ID_BYTES),
+        .health = &health.message, .refusal = wire_text(health.health.refusal));
+    return read_send(read, ERR_OK);
+}
+
+/* ---- members ---- */
 
 void status_members_answer(struct replica *replica, struct client *client, uint64_t call)
 {
-    struct raft_status raft;
-    replica_raft_status(replica, &raft);
     const struct raft_members *members = members_now(replica);
+    struct raft_status raft;
     Wire__Member rows[MEMBERS_MAX];
     Wire__Member *pointers[MEMBERS_MAX];
     struct quorum_servers servers = {.count = 0};
     enum err err = reconfig_servers(replica, members, &servers);
+
     if (err != ERR_OK) {
         answer_error(replica, client, call, err);
         return;
     }
+    replica_raft_status(replica, &raft);
     for (size_t i = 0; i < members->count; i++) {
         const struct raft_member *member = &members->member[i];
-        wire__member__init(&rows[i]);
-        rows[i].id = member->id;
-        rows[i].address = wire_bytes(member->address, strlen(member->address));
-        rows[i].clients = wire_bytes(servers.server[i].clients, strlen(servers.server[i].clients));
-        rows[i].voter = member->voter;
-        rows[i].joining = member->joining;
-        rows[i].changing = raft_members_is_joint(members) && member->was_voter != member->voter;
-        rows[i].incarnation = member->incarnation;
-        rows[i].connected =
-            member->id == replica->identity.id || replica_is_connected(replica, member->id);
-        rows[i].match_index = member->id == replica->identity.id ? raft.durable_index : 0;
+        bool is_self = member->id == replica->identity.id;
+        rows[i] =
+            *WIRE(Member, member, .id = member->id, .address = wire_text(member->address),
+                  .clients = wire_text(servers.server[i].clients), .voter = member->voter,
+                  .joining = member->joining,
+                  .changing = raft_members_is_joint(members) && member->was_voter != member->voter,
+                  .incarnation = member->incarnation,
+                  .connected = is_self || replica_is_connected(replica, member->id),
+                  .match_index = is_self ? raft.durable_index : 0);
         for (size_t p = 0; p < raft.peer_count; p++) {
             if (raft.peer[p].id == member->id) {
                 rows[i].match_index = raft.peer[p].match_index;
@@ -98,43 +128,38 @@ void status_members_answer(struct replica *replica, struct client *client, uint6
         }
         pointers[i] = &rows[i];
     }
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    answer.call = call;
-    answer.zxid = replica->applied_index;
-    answer.n_members = members->count;
-    answer.members = pointers;
-    answer_send(replica, client, &answer);
+    answer_send(replica, client,
+                WIRE(Answer, answer, .call = call, .zxid = replica->applied_index,
+                     .n_members = members->count, .members = pointers));
 }
 
-void status_members_change(struct replica *replica, struct client *client,
-                           const Wire__Request *request)
+enum err read_members(struct read *read)
 {
-    enum err err =
-        member_requests_begin(replica, client, request->call, request->members_change, NULL);
-    if (err != ERR_OK) {
-        answer_error(replica, client, request->call, err);
-    }
+    status_members_answer(read->replica, read->client, read->request->call);
+    return ERR_OK;
 }
 
-void save_answer(struct replica *replica, struct client *client, const Wire__Request *request)
+enum err admin_change_members(struct read *read)
 {
-    const struct replica_env *env = &replica->env;
+    return member_requests_begin(read->replica, read->client, read->request->call,
+                                 read->request->members_change, NULL);
+}
+
+/* ---- snapshots ---- */
+
+enum err admin_save(struct read *read)
+{
+    const struct replica_env *env = &read->replica->env;
     struct save_state state = {.is_ready = false};
     enum err err =
-        env->save != NULL ? env->save(env->context, request->save, &state) : ERR_UNSUPPORTED;
+        env->save != NULL ? env->save(env->context, read->request->save, &state) : ERR_UNSUPPORTED;
+
     if (err != ERR_OK) {
-        answer_error(replica, client, request->call, err);
-        return;
+        return err;
     }
-    Wire__Saved saved = WIRE__SAVED__INIT;
-    saved.ready = state.is_ready;
-    saved.bytes = state.bytes;
-    saved.path = wire_bytes(state.path, strlen(state.path));
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    answer.call = request->call;
-    answer.zxid = replica->applied_index;
-    answer.saved = &saved;
-    answer_send(replica, client, &answer);
+    read->answer.saved = WIRE(Saved, saved, .ready = state.is_ready, .bytes = state.bytes,
+                              .path = wire_text(state.path));
+    return read_send(read, ERR_OK);
 }
 
 /* ---- sessions ---- */
@@ -158,10 +183,8 @@ static bool page_add(void *arg, const struct tree_session *session)
     page->is_full = page->count == SESSIONS_PAGE_MAX;
     if (!page->is_full) {
         Wire__Session *row = &page->rows[page->count];
-        wire__session__init(row);
-        row->id = session->id;
-        row->epoch = session->epoch;
-        row->timeout_ms = session->timeout_ms;
+        *row = *WIRE(Session, session, .id = session->id, .epoch = session->epoch,
+                     .timeout_ms = session->timeout_ms);
         page->names[page->count] = session->client;
         page->pointers[page->count++] = row;
     }
@@ -178,54 +201,48 @@ static void fill_in(struct replica *replica, Wire__Session *row, const struct cl
     if (session != NULL && session->client != NULL) {
         const struct client *client = session->client;
         row->is_here = true;
-        row->address = wire_bytes(client->origin.address, strlen(client->origin.address));
+        row->address = wire_text(client->origin.address);
         row->reads = client->reads;
         name = &client->name; /* known even if the session predates stored names */
     }
-    row->host = wire_bytes(name->host, strlen(name->host));
-    row->program = wire_bytes(name->program, strlen(name->program));
+    row->host = wire_text(name->host);
+    row->program = wire_text(name->program);
 }
 
-void status_sessions_answer(struct replica *replica, struct client *client,
-                            const Wire__Request *request)
+enum err read_sessions(struct read *read)
 {
     struct page *page = calloc(1, sizeof *page);
     if (page == NULL) {
-        answer_error(replica, client, request->call, ERR_MEMORY);
-        return;
+        return ERR_MEMORY;
     }
-    page->key = client->origin.is_bound ? client->origin.key : 0;
-    tree_sessions(replica->tree, request->sessions->after, page_add, page);
+    page->key = read->client->origin.is_bound ? read->client->origin.key : 0;
+    tree_sessions(read->tree, read->request->sessions->after, page_add, page);
     for (size_t i = 0; i < page->count; i++) {
-        fill_in(replica, &page->rows[i], &page->names[i]);
+        fill_in(read->replica, &page->rows[i], &page->names[i]);
     }
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    answer.call = request->call;
-    answer.zxid = replica->applied_index;
-    answer.n_sessions = page->count;
-    answer.sessions = page->pointers;
-    answer.end = !page->is_full;
-    answer_send(replica, client, &answer);
+    read->answer.n_sessions = page->count;
+    read->answer.sessions = page->pointers;
+    read->answer.end = !page->is_full;
+    enum err err = read_send(read, ERR_OK);
     free(page);
+    return err;
 }
 
 /* The session's client notices at once, because it loses its connection. An unreachable client assumes that it holds
  * its locks until its lease ends, although others already hold them. A fence (the zxid of a lock) tells the two holders
  * apart. */
-void session_kill(struct replica *replica, struct client *client, const Wire__Request *request)
+enum err admin_kill_session(struct read *read)
 {
     const struct session *session =
-        sessions_find(replica->sessions, request->session_kill->session);
-    enum err err = ERR_OK;
+        sessions_find(read->replica->sessions, read->request->session_kill->session);
     if (session == NULL) {
-        err = ERR_SESSION_EXPIRED;
-    } else {
-        err = command_kill(replica, client, request->call, session->id, session->epoch);
+        return ERR_SESSION_EXPIRED;
     }
-    if (err != ERR_OK) {
-        answer_error(replica, client, request->call, err);
-        return;
+    enum err err =
+        command_kill(read->replica, read->client, read->request->call, session->id, session->epoch);
+    if (err == ERR_OK) {
+        log_info("request", "session_kill", "session=%" PRIu64 " epoch=%" PRIu64 " by=%s",
+                 session->id, session->epoch, read->client->origin.address);
     }
-    log_info("request", "session_kill", "session=%" PRIu64 " epoch=%" PRIu64 " by=%s", session->id,
-             session->epoch, client->origin.address);
+    return err;
 }

@@ -31,8 +31,7 @@ struct promise {
     struct watcher *watcher;
     uint64_t grant;
     RB_ENTRY(promise) in_node;
-    struct promise *older;
-    struct promise *newer;
+    TAILQ_ENTRY(promise) by_age;
 };
 
 struct watches {
@@ -49,7 +48,7 @@ static int compare(const struct promise *a, const struct promise *b)
     return left < right ? -1 : left > right;
 }
 
-/* RB_GENERATE_STATIC wants __unused, which a library other than libbsd would define otherwise. */
+/* RB_GENERATE_STATIC needs the macro __unused, which libbsd does not define. */
 RB_GENERATE_INTERNAL(promise_tree, promise, in_node, compare, __attribute__((unused)) static)
 
 struct watches *watches_new(void)
@@ -59,10 +58,7 @@ struct watches *watches_new(void)
 
 void watches_free(struct watches *watches)
 {
-    if (watches == NULL) {
-        return;
-    }
-    CHECK(watches->count == 0);
+    CHECK(watches == NULL || watches->count == 0);
     free(watches);
 }
 
@@ -73,6 +69,7 @@ static struct watched *watched_find(const struct watches *watches, uint64_t ino)
     return node;
 }
 
+/* Adds a node without promises to the table. NULL: no memory. */
 static struct watched *watched_add(struct watches *watches, uint64_t ino)
 {
     struct watched *node = calloc(1, sizeof *node);
@@ -88,45 +85,18 @@ static struct watched *watched_add(struct watches *watches, uint64_t ino)
     return node;
 }
 
+/* NULL: the watcher has no promise on the node, or `node` is NULL. */
 static struct promise *promise_find(struct watched *node, const struct watcher *watcher)
 {
     struct watcher same = {.number = watcher->number};
     struct promise wanted = {.watcher = &same};
-    return RB_FIND(promise_tree, &node->promises, &wanted);
-}
-
-static void age_unlink(struct promise *promise)
-{
-    struct watcher *watcher = promise->watcher;
-    if (promise->older != NULL) {
-        promise->older->newer = promise->newer;
-    } else {
-        watcher->oldest = promise->newer;
-    }
-    if (promise->newer != NULL) {
-        promise->newer->older = promise->older;
-    } else {
-        watcher->newest = promise->older;
-    }
-}
-
-static void age_append(struct promise *promise)
-{
-    struct watcher *watcher = promise->watcher;
-    promise->older = watcher->newest;
-    promise->newer = NULL;
-    if (watcher->newest != NULL) {
-        watcher->newest->newer = promise;
-    } else {
-        watcher->oldest = promise;
-    }
-    watcher->newest = promise;
+    return node != NULL ? RB_FIND(promise_tree, &node->promises, &wanted) : NULL;
 }
 
 static void promise_free(struct watches *watches, struct promise *promise)
 {
     struct watched *node = promise->node;
-    age_unlink(promise);
+    TAILQ_REMOVE(&promise->watcher->by_age, promise, by_age);
     RB_REMOVE(promise_tree, &node->promises, promise);
     if (RB_EMPTY(&node->promises)) {
         HASH_DEL(watches->nodes, node); // NOLINT(clang-analyzer-core.NullDereference): uthash
@@ -138,63 +108,46 @@ static void promise_free(struct watches *watches, struct promise *promise)
     free(promise);
 }
 
-static struct promise *promise_new(struct watches *watches, struct watched *node,
-                                   struct watcher *watcher)
-{
-    struct promise *promise = calloc(1, sizeof *promise);
-    if (promise == NULL) {
-        return NULL;
-    }
-    promise->node = node;
-    promise->watcher = watcher;
-    RB_INSERT(promise_tree, &node->promises, promise);
-    age_append(promise);
-    watcher->count++;
-    watches->count++;
-    return promise;
-}
-
 enum err watch_grant(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant,
                      uint64_t *out_revoked)
 {
     *out_revoked = UINT64_MAX;
-    CHECK(watcher->newest == NULL || grant >= watcher->newest->grant);
-    watcher->number = watcher->number != 0 ? watcher->number : ++watches->last_watcher;
+    if (watcher->number == 0) {
+        watcher->number = ++watches->last_watcher;
+        TAILQ_INIT(&watcher->by_age);
+    }
+    CHECK(TAILQ_EMPTY(&watcher->by_age) ||
+          grant >= TAILQ_LAST(&watcher->by_age, promise_list)->grant);
     struct watched *node = watched_find(watches, ino);
-    struct promise *promise = node != NULL ? promise_find(node, watcher) : NULL;
+    struct promise *promise = promise_find(node, watcher);
     if (promise != NULL) {
         promise->grant = grant;
-        age_unlink(promise);
-        age_append(promise);
+        TAILQ_REMOVE(&watcher->by_age, promise, by_age);
+        TAILQ_INSERT_TAIL(&watcher->by_age, promise, by_age);
         return ERR_OK;
     }
     if (watcher->count >= PROMISES_PER_SESSION_MAX) {
-        *out_revoked = watcher->oldest->node->ino;
-        promise_free(watches, watcher->oldest);
+        *out_revoked = TAILQ_FIRST(&watcher->by_age)->node->ino;
+        promise_free(watches, TAILQ_FIRST(&watcher->by_age));
         node = watched_find(watches, ino);
     }
-    if (node == NULL) {
-        node = watched_add(watches, ino);
-        if (node == NULL) {
-            return ERR_MEMORY;
-        }
-    }
-    promise = promise_new(watches, node, watcher);
-    if (promise == NULL) {
-        if (RB_EMPTY(&node->promises)) {
-            HASH_DEL(watches->nodes, node);
-            free(node);
-        }
+
+    promise = malloc(sizeof *promise);
+    if (promise == NULL || (node == NULL && (node = watched_add(watches, ino)) == NULL)) {
+        free(promise);
         return ERR_MEMORY;
     }
-    promise->grant = grant;
+    *promise = (struct promise){.node = node, .watcher = watcher, .grant = grant};
+    RB_INSERT(promise_tree, &node->promises, promise);
+    TAILQ_INSERT_TAIL(&watcher->by_age, promise, by_age);
+    watcher->count++;
+    watches->count++;
     return ERR_OK;
 }
 
 void watch_forget(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant)
 {
-    struct watched *node = watched_find(watches, ino);
-    struct promise *promise = node != NULL ? promise_find(node, watcher) : NULL;
+    struct promise *promise = promise_find(watched_find(watches, ino), watcher);
     if (promise != NULL && PLANT(FORGET_CROSSES, true, promise->grant <= grant)) {
         promise_free(watches, promise);
     }
@@ -207,14 +160,13 @@ bool watch_is_promised(const struct watches *watches, uint64_t ino)
 
 bool watch_has(const struct watches *watches, const struct watcher *watcher, uint64_t ino)
 {
-    struct watched *node = watched_find(watches, ino);
-    return node != NULL && promise_find(node, watcher) != NULL;
+    return promise_find(watched_find(watches, ino), watcher) != NULL;
 }
 
 void watch_drop(struct watches *watches, struct watcher *watcher)
 {
-    while (watcher->oldest != NULL) {
-        promise_free(watches, watcher->oldest);
+    while (!TAILQ_EMPTY(&watcher->by_age)) {
+        promise_free(watches, TAILQ_FIRST(&watcher->by_age));
     }
     CHECK(watcher->count == 0);
 }

@@ -10,16 +10,15 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "common/err.h"
 
 struct watches;
-struct promise;
 
 /* The promises of one connection. Embedded in its owner; must start zeroed. */
 struct watcher {
-    struct promise *oldest; /* list by age of the grant */
-    struct promise *newest;
+    TAILQ_HEAD(promise_list, promise) by_age; /* the oldest grant first */
     size_t count;
     uint64_t last_grant;
     uint64_t number; /* identifies this watcher; 0: it never had a promise */

@@ -6,7 +6,7 @@
 #include "common/version.h"
 #include "server/base/state.h"
 #include "server/ensemble/upkeep.h"
-#include "server/native/restored.h"
+#include "server/native/native.h"
 #include "tests/lib/asker.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/test.h"

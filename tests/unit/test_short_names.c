@@ -5,7 +5,6 @@
  */
 #include "server/base/state.h"
 #include "server/native/native.h"
-#include "server/native/short_names.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/test.h"
 
