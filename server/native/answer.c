@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "server/base/state.h"
 #include "server/native/native.h"
 #include "server/tree/tree_history.h"
 

@@ -8,6 +8,7 @@
  * appears removed, and one that enters appears created. A promise on a node outside is revoked at the node's next
  * change.
  */
+#include "server/base/state.h"
 #include "server/native/native.h"
 
 static void send_event(struct replica *replica, struct client *client, Wire__Event *event)

@@ -5,6 +5,7 @@
  * move to another replica. Answers grant the promises (answer.c).
  */
 #include "common/plant.h"
+#include "server/base/state.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
 #include "server/native/native.h"

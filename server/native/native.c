@@ -12,6 +12,7 @@
 
 #include "common/logging.h"
 #include "common/plant.h"
+#include "server/base/state.h"
 #include "server/clients/command.h"
 #include "server/clients/session.h"
 #include "server/native/feed.h"

@@ -6,9 +6,11 @@
  */
 #pragma once
 
-#include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/native/watch.h"
+
+struct node_attr;
+struct tree_change;
 
 struct native_client {
     bool hello_waits;      /* ClientHello arrived before this replica serves */

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "server/base/state.h"
 #include "server/native/native.h"
 
 /* A request other than an operation, while it is being answered. */

@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "common/plant.h"
+#include "server/base/state.h"
 #include "server/native/native.h"
 
 static uint64_t mark_of(uint64_t index, uint64_t term, int64_t time_ns)

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/queue.h>
 
+#include "server/base/state.h"
 #include "server/native/native.h"
 
 /* A copy of a name or path with its names shortened. */

@@ -74,7 +74,7 @@ struct client_conns {
     bool plain_everywhere;
 };
 
-static void not_silent(struct client_conn *conn)
+static void end_silence(struct client_conn *conn)
 {
     if (conn->is_silent) {
         conn->is_silent = false;
@@ -90,7 +90,7 @@ static void detach(struct client_conn *conn)
     struct client *client = conn->client;
 
     conn->client = NULL;
-    not_silent(conn);
+    end_silence(conn);
     if (client != NULL) {
         replica_time(conn->conns->replica, clock_monotonic_ms());
         client_closed(conn->conns->replica, client);
@@ -125,14 +125,10 @@ static void refuse_too_large(struct client_conn *conn)
 static void refuse_plain(struct client_conn *conn)
 {
     const char *reason = err_text(ERR_PLAIN);
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
 
-    answer.err = ERR_PLAIN;
-    message.body_case = WIRE__TO_CLIENT__BODY_ANSWER;
-    message.answer = &answer;
     if (conn->protocol == PROTOCOL_NATIVE) {
-        client_conn_send(conn, &message);
+        client_conn_send(conn,
+                         WIRE_TO_CLIENT(ANSWER, .answer = WIRE(Answer, answer, .err = ERR_PLAIN)));
     } else if (conn->protocol == PROTOCOL_WORD) {
         client_conn_send_bytes(conn, reason, strlen(reason));
         client_conn_send_bytes(conn, "\n", 1);
@@ -183,7 +179,6 @@ static enum frame_state cut_large(struct client_conn *conn, const uint8_t *bytes
                                   struct frame *out)
 {
     struct large_request *large = &conn->large;
-    enum frame_state state = FRAME_MALFORMED;
 
     if (large->left == 0) {
         conn->too_large = get_be32(bytes);
@@ -193,7 +188,7 @@ static enum frame_state cut_large(struct client_conn *conn, const uint8_t *bytes
         }
         large_request_begin(large, bytes, zk_takes_parts(conn->conns->replica));
     }
-    state = large_request_cut(large, bytes, len, out);
+    enum frame_state state = large_request_cut(large, bytes, len, out);
     conn->too_large = state == FRAME_MALFORMED ? large->bytes : 0;
     return state;
 }
@@ -227,16 +222,6 @@ static enum frame_state cut_packet(struct client_conn *conn, const uint8_t *byte
     return FRAME_WHOLE;
 }
 
-/* Ignores the bytes after a word, usually a newline. */
-static enum frame_state cut_word(const uint8_t *bytes, size_t len, struct frame *out)
-{
-    if (len < 4) {
-        return FRAME_PARTIAL;
-    }
-    *out = (struct frame){.message = bytes, .message_len = 4, .total_len = len};
-    return FRAME_WHOLE;
-}
-
 static enum protocol protocol_of(uint8_t first)
 {
     if (first >= 'a' && first <= 'z') {
@@ -256,7 +241,9 @@ static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, stru
         return FRAME_MALFORMED;
     }
     if (conn->protocol == PROTOCOL_WORD) {
-        return cut_word(bytes, len, out);
+        /* The bytes after the word, usually a newline, are ignored. */
+        *out = (struct frame){.message = bytes, .message_len = 4, .total_len = len};
+        return len < 4 ? FRAME_PARTIAL : FRAME_WHOLE;
     }
     return conn->protocol == PROTOCOL_ZOOKEEPER ? cut_packet(conn, bytes, len, out)
                                                 : frame_parse(bytes, len, out);
@@ -265,12 +252,10 @@ static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, stru
 static enum err take_native(struct client_conn *conn, const struct frame *frame)
 {
     ProtobufCMessage *message = NULL;
-    enum err err = ERR_MALFORMED;
+    enum err err = frame->raw_len != 0 ? ERR_MALFORMED
+                                       : wire_unpack(&wire__to_replica__descriptor, frame->message,
+                                                     frame->message_len, &message);
 
-    if (frame->raw_len == 0) {
-        err = wire_unpack(&wire__to_replica__descriptor, frame->message, frame->message_len,
-                          &message);
-    }
     if (err == ERR_OK) {
         err = native_message(conn->conns->replica, conn->client, (const Wire__ToReplica *)message);
     }
@@ -278,50 +263,40 @@ static enum err take_native(struct client_conn *conn, const struct frame *frame)
     return err;
 }
 
-static enum err take_piece(struct client_conn *conn, const struct frame *frame)
-{
-    const struct zk_piece piece = {.data = conn->large.data,
-                                   .number = conn->large.pieces - 1,
-                                   .bytes = frame->message,
-                                   .len = frame->message_len};
-
-    return zk_piece(conn->conns->replica, conn->client, &piece);
-}
-
 static enum err take(struct client_conn *conn, const struct frame *frame)
 {
     struct replica *replica = conn->conns->replica;
 
-    switch (conn->protocol) {
-    case PROTOCOL_WORD:
+    if (conn->protocol == PROTOCOL_WORD) {
         return zk_word(replica, conn->client, frame->message);
-    case PROTOCOL_ZOOKEEPER:
-        if (conn->large.is_piece) {
-            conn->large.is_piece = false;
-            return take_piece(conn, frame);
-        }
-        return zk_packet(replica, conn->client, frame->message, frame->message_len);
-    case PROTOCOL_UNKNOWN:
-    case PROTOCOL_NATIVE:
-        break;
     }
-    return take_native(conn, frame);
+    if (conn->protocol != PROTOCOL_ZOOKEEPER) {
+        return take_native(conn, frame);
+    }
+    if (!conn->large.is_piece) {
+        return zk_packet(replica, conn->client, frame->message, frame->message_len);
+    }
+    const struct zk_piece piece = {.data = conn->large.data,
+                                   .number = conn->large.pieces - 1,
+                                   .bytes = frame->message,
+                                   .len = frame->message_len};
+    conn->large.is_piece = false;
+    return zk_piece(replica, conn->client, &piece);
 }
 
 static void on_frame(void *arg, const struct frame *frame)
 {
     struct client_conn *conn = arg;
     struct replica *replica = conn->conns->replica;
-    enum err err = ERR_OK;
 
     if (conn->is_refused) {
         refuse_plain(conn);
         return;
     }
     conn->limit_ms = 0;
-    not_silent(conn);
+    end_silence(conn);
     replica_time(replica, clock_monotonic_ms());
-    err = take(conn, frame);
+    enum err err = take(conn, frame);
     if (err != ERR_OK) {
         refuse(conn, err_text(err));
     } else if (conn->protocol == PROTOCOL_WORD || client_is_full(replica, conn->client)) {
@@ -396,37 +371,36 @@ static void find_origin(struct client_conn *conn)
 }
 
 /* True if the client runs on this host and connected to one of the host's own addresses. */
-static bool is_from_here(const struct client_conn *conn)
+static bool has_own_address(const struct client_conn *conn)
 {
-    struct sockaddr_storage own = {0};
-    struct sockaddr_storage other = {0};
+    union {
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } own = {0}, other = {0};
     socklen_t own_len = sizeof(own);
     socklen_t other_len = sizeof(other);
-    const struct sockaddr_in *own4 = (const struct sockaddr_in *)(const void *)&own;
-    const struct sockaddr_in *other4 = (const struct sockaddr_in *)(const void *)&other;
-    const struct sockaddr_in6 *own6 = (const struct sockaddr_in6 *)(const void *)&own;
-    const struct sockaddr_in6 *other6 = (const struct sockaddr_in6 *)(const void *)&other;
     int fd = stream_fd(conn->stream);
 
-    if (getsockname(fd, (struct sockaddr *)&own, &own_len) != 0 ||
-        getpeername(fd, (struct sockaddr *)&other, &other_len) != 0 ||
-        own.ss_family != other.ss_family) {
+    if (getsockname(fd, &own.any, &own_len) != 0 || getpeername(fd, &other.any, &other_len) != 0 ||
+        own.any.sa_family != other.any.sa_family) {
         return false;
     }
-    return own.ss_family == AF_INET6
-               ? memcmp(&own6->sin6_addr, &other6->sin6_addr, sizeof(own6->sin6_addr)) == 0
-               : memcmp(&own4->sin_addr, &other4->sin_addr, sizeof(own4->sin_addr)) == 0;
+    return own.any.sa_family == AF_INET6
+               ? IN6_ARE_ADDR_EQUAL(&own.v6.sin6_addr, &other.v6.sin6_addr)
+               : own.v4.sin_addr.s_addr == other.v4.sin_addr.s_addr;
 }
 
-static bool is_from_elsewhere(const struct client_conn *conn)
+/* True if the client runs on this host. */
+static bool is_from_here(const struct client_conn *conn)
 {
     char host[sizeof(conn->origin.address)];
     uint16_t port = 0;
 
-    return !stream_is_unix(conn->stream) &&
-           (parse_address(conn->origin.address, 0, host, sizeof(host), &port) != ERR_OK ||
-            !parse_is_loopback(host)) &&
-           !is_from_here(conn);
+    return stream_is_unix(conn->stream) ||
+           (parse_address(conn->origin.address, 0, host, sizeof(host), &port) == ERR_OK &&
+            parse_is_loopback(host)) ||
+           has_own_address(conn);
 }
 
 static bool find_key(void *arg, const char *name, struct tls_psk *out)
@@ -474,19 +448,6 @@ static void on_secured(void *arg, const char *key_name)
     }
 }
 
-static struct client *open_client(struct client_conn *conn)
-{
-    struct client_conns *conns = conn->conns;
-
-    if (conns->count > conns->count_max) {
-        if (TAILQ_EMPTY(&conns->silent)) {
-            return NULL;
-        }
-        refuse(TAILQ_FIRST(&conns->silent), "idle while there are too many connections");
-    }
-    return client_opened(conns->replica, conn, &conn->origin);
-}
-
 void client_conns_accept(void *arg, int fd)
 {
     static const struct stream_events events = {.cut = on_cut,
@@ -514,9 +475,14 @@ void client_conns_accept(void *arg, int fd)
         (struct tls_server){.find = find_key, .arg = conn, .certificates = conns->certificates};
     stream_offer_tls(conn->stream, &conn->tls);
     find_origin(conn);
-    conn->is_refused = !conns->plain_everywhere && is_from_elsewhere(conn);
+    conn->is_refused = !conns->plain_everywhere && !is_from_here(conn);
     replica_time(conns->replica, clock_monotonic_ms());
-    conn->client = open_client(conn);
+    bool is_full = conns->count > conns->count_max;
+    if (is_full && !TAILQ_EMPTY(&conns->silent)) {
+        refuse(TAILQ_FIRST(&conns->silent), "idle while there are too many connections");
+        is_full = false;
+    }
+    conn->client = is_full ? NULL : client_opened(conns->replica, conn, &conn->origin);
     if (conn->client == NULL) {
         refuse(conn, "too many connections");
         return;
@@ -531,14 +497,13 @@ void client_conns_accept(void *arg, int fd)
 static size_t find_count_max(void)
 {
     struct rlimit files = {0};
-    rlim_t reserved = FILES_RESERVED;
 
     if (getrlimit(RLIMIT_NOFILE, &files) != 0) {
         return CONNECTIONS_MAX;
     }
-    reserved = files.rlim_cur / 2 < reserved ? files.rlim_cur / 2 : reserved;
-    return files.rlim_cur - reserved < CONNECTIONS_MAX ? (size_t)(files.rlim_cur - reserved)
-                                                       : CONNECTIONS_MAX;
+    rlim_t reserved = files.rlim_cur / 2 < FILES_RESERVED ? files.rlim_cur / 2 : FILES_RESERVED;
+    rlim_t left = files.rlim_cur - reserved;
+    return left < CONNECTIONS_MAX ? (size_t)left : CONNECTIONS_MAX;
 }
 
 struct client_conns *client_conns_new(struct stream_hub *hub, struct replica *replica,
@@ -548,13 +513,12 @@ struct client_conns *client_conns_new(struct stream_hub *hub, struct replica *re
     struct client_conns *conns = calloc(1, sizeof(*conns));
 
     if (conns != NULL) {
-        conns->hub = hub;
-        conns->replica = replica;
-        conns->certificates = certificates;
-        conns->plain_everywhere = plain_everywhere;
-        LIST_INIT(&conns->all);
+        *conns = (struct client_conns){.hub = hub,
+                                       .replica = replica,
+                                       .count_max = find_count_max(),
+                                       .certificates = certificates,
+                                       .plain_everywhere = plain_everywhere};
         TAILQ_INIT(&conns->silent);
-        conns->count_max = find_count_max();
     }
     return conns;
 }

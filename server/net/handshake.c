@@ -26,36 +26,24 @@ void handshake_done(struct handshake *handshake)
 enum err handshake_begin(struct handshake *handshake, const struct replica_hello *own,
                          bool is_dialer, bool is_bulk, struct buffer *out)
 {
-    Wire__PeerHello hello = WIRE__PEER_HELLO__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
     uint64_t members[MEMBERS_MAX];
     uint8_t nonce[NONCE_BYTES];
-    enum err err = ERR_OK;
 
     memcpy(members, own->member, sizeof(members)); /* protobuf-c takes no const */
     if (RAND_bytes(nonce, sizeof(nonce)) != 1) {
         return ERR_IO;
     }
-    hello.version = PEER_VERSION_TLS;
-    hello.replica = own->id;
-    hello.incarnation = own->incarnation;
-    hello.members_index = own->members_index;
-    hello.feature_level = own->feature_level;
-    hello.address = wire_bytes(own->address, strlen(own->address));
-    hello.clients = wire_bytes(own->clients, strlen(own->clients));
-    hello.n_members = own->member_count;
-    hello.members = members;
-    hello.nonce = wire_bytes(nonce, sizeof(nonce));
-    hello.bulk = is_bulk;
-    hello.ensemble = wire_bytes(own->ensemble, own->ensemble_len);
-    message.body_case = WIRE__PEER_MESSAGE__BODY_HELLO;
-    message.hello = &hello;
+    Wire__PeerHello *hello =
+        WIRE(PeerHello, peer_hello, .version = PEER_VERSION_TLS, .replica = own->id,
+             .incarnation = own->incarnation, .members_index = own->members_index,
+             .feature_level = own->feature_level, .address = wire_text(own->address),
+             .clients = wire_text(own->clients), .n_members = own->member_count, .members = members,
+             .nonce = wire_bytes(nonce, sizeof(nonce)), .bulk = is_bulk,
+             .ensemble = wire_bytes(own->ensemble, own->ensemble_len));
+    const Wire__PeerMessage *message = WIRE_TO_PEER(HELLO, .hello = hello);
     *handshake = (struct handshake){.is_dialer = is_dialer};
-    err = wire_pack(&message.base, &handshake->own);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return wire_frame(&message.base, NULL, 0, out);
+    enum err err = wire_pack(&message->base, &handshake->own);
+    return err == ERR_OK ? wire_frame(&message->base, NULL, 0, out) : err;
 }
 
 /* The role byte of an HMAC over both hellos. */
@@ -88,35 +76,38 @@ static enum err prove(const struct handshake *handshake, const struct handshake_
     return err;
 }
 
-/* Appends one proof for each of our keys, the newest first. A replica of an older release accepts only one proof,
- * and knows the older key. */
+/* Appends a frame with one proof for each of our keys, the newest first. A replica of an older release accepts only one
+ * proof, and knows the older key. */
 static enum err append_proofs(const struct handshake *handshake, const struct handshake_self *self,
                               struct buffer *out)
 {
     enum purpose purpose = handshake->is_dialer ? PROOF_OF_DIALER : PROOF_OF_ACCEPTOR;
-    enum err err = ERR_OK;
+    uint8_t proofs[HANDSHAKE_KEYS_MAX][PROOF_BYTES];
+    size_t count = 0;
 
-    for (size_t i = handshake->is_encrypting ? 0 : self->key_count - 1;
-         i < self->key_count && err == ERR_OK; i++) {
-        uint8_t hmac[PROOF_BYTES];
-
-        err = prove(handshake, &self->key[i], purpose, hmac);
-        if (err == ERR_OK) {
-            err = buffer_append(out, hmac, sizeof(hmac));
+    for (size_t i = handshake->is_encrypting ? 0 : self->key_count - 1; i < self->key_count; i++) {
+        enum err err = prove(handshake, &self->key[i], purpose, proofs[count++]);
+        if (err != ERR_OK) {
+            return err;
         }
     }
-    return err;
+    Wire__PeerProof *proof =
+        WIRE(PeerProof, peer_proof, .hmac = wire_bytes(proofs, count * PROOF_BYTES));
+    return wire_frame(&WIRE_TO_PEER(PROOF, .proof = proof)->base, NULL, 0, out);
+}
+
+/* Like memcpy, but `from` may be NULL if `len` is 0, as in an empty field of a message. */
+static void copy(void *to, const void *from, size_t len)
+{
+    if (len != 0) {
+        memcpy(to, from, len);
+    }
 }
 
 static enum err take_hello(struct handshake *handshake, const struct handshake_self *self,
                            const Wire__PeerHello *hello, const struct frame *frame,
                            struct buffer *out)
 {
-    Wire__PeerProof proof = WIRE__PEER_PROOF__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
-    struct buffer proofs = {0};
-    enum err err = ERR_OK;
-
     if (handshake->other.len != 0 || hello->replica == 0 || hello->nonce.len != NONCE_BYTES ||
         (hello->ensemble.len != 0 && hello->ensemble.len != ENSEMBLE_ID_BYTES) ||
         hello->address.len > ADDRESS_BYTES_MAX || hello->clients.len > ADDRESS_BYTES_MAX ||
@@ -134,44 +125,14 @@ static enum err take_hello(struct handshake *handshake, const struct handshake_s
         .ensemble_len = hello->ensemble.len,
         .members_index = hello->members_index,
         .feature_level = hello->feature_level,
+        .member_count = hello->n_members,
     };
-    if (hello->ensemble.len != 0) {
-        memcpy(handshake->said.ensemble, hello->ensemble.data, hello->ensemble.len);
-    }
-    handshake->said.member_count = hello->n_members;
-    for (size_t i = 0; i < hello->n_members; i++) {
-        handshake->said.member[i] = hello->members[i];
-    }
-    if (hello->address.len != 0) {
-        memcpy(handshake->said.address, hello->address.data, hello->address.len);
-    }
-    if (hello->clients.len != 0) {
-        memcpy(handshake->said.clients, hello->clients.data, hello->clients.len);
-    }
-    err = buffer_append(&handshake->other, frame->message, frame->message_len);
-    if (err == ERR_OK) {
-        err = append_proofs(handshake, self, &proofs);
-    }
-    if (err == ERR_OK) {
-        proof.hmac = wire_bytes(proofs.data, proofs.len);
-        message.body_case = WIRE__PEER_MESSAGE__BODY_PROOF;
-        message.proof = &proof;
-        err = wire_frame(&message.base, NULL, 0, out);
-    }
-    buffer_done(&proofs);
-    return err;
-}
-
-/* Sets *out to true if the peer's proof was made with this key. */
-static enum err is_proof(const struct handshake *handshake, const struct handshake_key *key,
-                         const uint8_t *proof, bool *out)
-{
-    uint8_t expected[PROOF_BYTES];
-    enum err err =
-        prove(handshake, key, handshake->is_dialer ? PROOF_OF_ACCEPTOR : PROOF_OF_DIALER, expected);
-
-    *out = err == ERR_OK && CRYPTO_memcmp(expected, proof, PROOF_BYTES) == 0;
-    return err;
+    copy(handshake->said.ensemble, hello->ensemble.data, hello->ensemble.len);
+    copy(handshake->said.member, hello->members, hello->n_members * sizeof(hello->members[0]));
+    copy(handshake->said.address, hello->address.data, hello->address.len);
+    copy(handshake->said.clients, hello->clients.data, hello->clients.len);
+    enum err err = buffer_append(&handshake->other, frame->message, frame->message_len);
+    return err == ERR_OK ? append_proofs(handshake, self, out) : err;
 }
 
 /* Chooses among the keys that both sides know the one that is newest for the dialer. Both sides search in the dialer's
@@ -190,11 +151,12 @@ static enum err take_proofs(struct handshake *handshake, const struct handshake_
     for (size_t i = 0; i < dialers * others; i++) {
         size_t own = handshake->is_dialer ? i / others : i % others;
         size_t their = handshake->is_dialer ? i % others : i / others;
-        bool is_good = false;
-        enum err err =
-            is_proof(handshake, &self->key[own], proof->hmac.data + their * PROOF_BYTES, &is_good);
+        uint8_t expected[PROOF_BYTES];
+        enum err err = prove(handshake, &self->key[own],
+                             handshake->is_dialer ? PROOF_OF_ACCEPTOR : PROOF_OF_DIALER, expected);
 
-        if (err != ERR_OK || is_good) {
+        if (err != ERR_OK ||
+            CRYPTO_memcmp(expected, proof->hmac.data + their * PROOF_BYTES, PROOF_BYTES) == 0) {
             handshake->key = own;
             return err;
         }
@@ -206,7 +168,6 @@ enum err handshake_take(struct handshake *handshake, const struct handshake_self
                         const struct frame *frame, struct buffer *out, bool *out_done)
 {
     ProtobufCMessage *unpacked = NULL;
-    const Wire__PeerMessage *message = NULL;
     enum err err =
         wire_unpack(&wire__peer_message__descriptor, frame->message, frame->message_len, &unpacked);
 
@@ -214,7 +175,7 @@ enum err handshake_take(struct handshake *handshake, const struct handshake_self
     if (err != ERR_OK) {
         return err;
     }
-    message = (const Wire__PeerMessage *)unpacked;
+    const Wire__PeerMessage *message = (const Wire__PeerMessage *)unpacked;
     if (message->body_case == WIRE__PEER_MESSAGE__BODY_HELLO) {
         err = take_hello(handshake, self, message->hello, frame, out);
     } else if (message->body_case == WIRE__PEER_MESSAGE__BODY_PROOF) {

@@ -59,7 +59,7 @@ void large_request_begin(struct large_request *request, const uint8_t *bytes, bo
     request->left = 4 + (size_t)request->bytes;
     request->is_multi = type == TYPE_MULTI;
     request->is_in_packets = is_in_packets && request->is_multi;
-    request->has_left = false;
+    request->is_rest_sent = false;
     request->fields = request->is_multi ? "h" : fields_of(type);
     request->acl_fields = 0;
     request->data_left = 0;
@@ -114,7 +114,7 @@ static enum frame_state copy(const struct cutting *cutting, size_t len)
 }
 
 /* Peeks at the next be32. */
-static enum frame_state look(const struct cutting *cutting, uint32_t *out)
+static enum frame_state peek(const struct cutting *cutting, uint32_t *out)
 {
     enum frame_state state = wait_for(cutting, 4);
 
@@ -125,7 +125,7 @@ static enum frame_state look(const struct cutting *cutting, uint32_t *out)
 static enum frame_state take_text(const struct cutting *cutting)
 {
     uint32_t len = 0;
-    enum frame_state state = look(cutting, &len);
+    enum frame_state state = peek(cutting, &len);
 
     return state == FRAME_WHOLE ? copy(cutting, len == UINT32_MAX ? 4 : 4 + (size_t)len) : state;
 }
@@ -135,7 +135,7 @@ static enum frame_state take_data(const struct cutting *cutting)
     struct large_request *request = cutting->request;
     uint32_t bytes_min = request->is_in_packets ? CUT_BYTES_MIN : ZK_CUT_BYTES_MIN;
     uint32_t len = 0;
-    enum frame_state state = look(cutting, &len);
+    enum frame_state state = peek(cutting, &len);
 
     if (state != FRAME_WHOLE || len < bytes_min || len == UINT32_MAX) {
         return state == FRAME_WHOLE ? take_text(cutting) : state;
@@ -157,7 +157,7 @@ static enum frame_state take_data(const struct cutting *cutting)
 static enum frame_state take_acl(const struct cutting *cutting)
 {
     uint32_t count = 0;
-    enum frame_state state = look(cutting, &count);
+    enum frame_state state = peek(cutting, &count);
 
     state = state == FRAME_WHOLE ? copy(cutting, 4) : state;
     if (state == FRAME_WHOLE && count != UINT32_MAX) {
@@ -213,12 +213,11 @@ static enum frame_state take_field(const struct cutting *cutting)
 
 /* ---- pieces, and the rest ---- */
 
-/* Yields `bytes` as a frame that consumes the parsed input and `behind` more bytes. */
-static void hand_on(struct large_request *request, const uint8_t *bytes, size_t len, size_t behind,
-                    struct frame *out)
+/* Yields `bytes` as a frame that consumes the parsed input and `extra` more bytes. */
+static void yield(struct large_request *request, const uint8_t *bytes, size_t len, size_t extra,
+                  struct frame *out)
 {
-    *out =
-        (struct frame){.message = bytes, .message_len = len, .total_len = request->seen + behind};
+    *out = (struct frame){.message = bytes, .message_len = len, .total_len = request->seen + extra};
     request->left -= out->total_len;
     request->seen = 0;
 }
@@ -233,20 +232,20 @@ static enum frame_state cut_piece(const struct cutting *cutting, struct frame *o
         request->pieces++;
         request->data_left -= len;
         request->is_piece = true;
-        hand_on(request, cutting->bytes + request->seen, len, len, out);
+        yield(request, cutting->bytes + request->seen, len, len, out);
     }
     return state;
 }
 
 /* Yields the content of `rest` as a frame. */
-static void leave(struct large_request *request, bool goes_on, struct frame *out)
+static void yield_rest(struct large_request *request, bool goes_on, struct frame *out)
 {
     if (request->is_in_packets) {
         put_be32(request->rest.data + TYPE_AT, TYPE_MULTI | (goes_on ? ZK_CONTINUES : 0));
     }
     request->is_piece = false;
-    request->has_left = true;
-    hand_on(request, request->rest.data, request->rest.len, /* behind */ 0, out);
+    request->is_rest_sent = true;
+    yield(request, request->rest.data, request->rest.len, /* extra */ 0, out);
 }
 
 /* True if the parts parsed so far fill a packet. */
@@ -263,8 +262,8 @@ enum frame_state large_request_cut(struct large_request *request, const uint8_t 
     bool has_head = request->rest.len >= IDS; /* false if memory ran out */
     enum frame_state state = has_head ? FRAME_WHOLE : FRAME_MALFORMED;
 
-    if (request->has_left) {
-        request->has_left = false;
+    if (request->is_rest_sent) {
+        request->is_rest_sent = false;
         request->rest.len = IDS;
     }
     while (state == FRAME_WHOLE && request->data_left == 0 && request->fields[0] != '\0' &&
@@ -279,13 +278,13 @@ enum frame_state large_request_cut(struct large_request *request, const uint8_t 
         return cut_piece(&cutting, out);
     }
     if (state == FRAME_WHOLE && is_full(request)) {
-        leave(request, /* goes_on */ true, out);
+        yield_rest(request, /* goes_on */ true, out);
         return FRAME_WHOLE;
     }
     /* Copy any bytes after the last field. */
     state = state == FRAME_WHOLE ? copy(&cutting, request->left - request->seen) : state;
     if (state == FRAME_WHOLE) {
-        leave(request, /* goes_on */ false, out);
+        yield_rest(request, /* goes_on */ false, out);
     }
     return state;
 }

@@ -27,7 +27,7 @@ struct large_request {
     size_t acl_fields;  /* ACL fields to parse before `fields` */
     bool is_multi;
     bool is_in_packets; /* the rest is split into packets too */
-    bool has_left;      /* the content of `rest` has been passed on */
+    bool is_rest_sent;  /* the content of `rest` has been passed on */
     bool is_piece;      /* the last frame was a piece of data, not a packet of the rest */
     uint32_t data;      /* number of the connection's newest long data field */
     uint32_t pieces;    /* pieces of that field passed on so far */

@@ -41,8 +41,7 @@ static void on_closed(uv_handle_t *handle)
 {
     struct listener *listener = handle->data;
 
-    listener->open_count--;
-    if (listener->open_count == 0) {
+    if (--listener->open_count == 0) {
         free(listener);
     }
 }
@@ -120,11 +119,9 @@ static void on_ready(uv_poll_t *poll, int status, int events)
 
 enum err listener_start(struct listener *listener, void (*ready)(void *arg, int fd), void *arg)
 {
-    int status = 0;
-
     listener->ready = ready;
     listener->arg = arg;
-    status = uv_poll_start(&listener->poll, UV_READABLE, on_ready);
+    int status = uv_poll_start(&listener->poll, UV_READABLE, on_ready);
     return status == 0 ? ERR_OK : err_from_errno(-status);
 }
 
@@ -156,6 +153,16 @@ static enum err failed(struct buffer *error, const char *what, int errno_value)
     return errno_value == EADDRINUSE ? ERR_BUSY : err_from_errno(errno_value);
 }
 
+/* Closes a socket that could not be set up. Returns -1, and keeps errno. */
+static int close_failed(int fd)
+{
+    int saved = errno;
+
+    (void)close(fd);
+    errno = saved;
+    return -1;
+}
+
 /* ---- TCP ---- */
 
 static int bind_tcp(const struct addrinfo *address)
@@ -168,11 +175,7 @@ static int bind_tcp(const struct addrinfo *address)
     }
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
         bind(fd, address->ai_addr, address->ai_addrlen) != 0 || listen(fd, BACKLOG) != 0) {
-        int saved = errno;
-
-        (void)close(fd);
-        errno = saved;
-        return -1;
+        return close_failed(fd);
     }
     return fd;
 }
@@ -185,11 +188,10 @@ static enum err open_tcp(const char *host, uint16_t port, char what[WHAT_BYTES],
                                    .ai_flags = AI_NUMERICSERV | AI_PASSIVE};
     struct addrinfo *list = NULL;
     char port_text[8];
-    int status = 0;
 
     (void)snprintf(port_text, sizeof(port_text), "%u", (unsigned)port);
     (void)snprintf(what, WHAT_BYTES, "%s:%u", host, (unsigned)port);
-    status = getaddrinfo(host, port_text, &hints, &list);
+    int status = getaddrinfo(host, port_text, &hints, &list);
     if (status != 0) {
         (void)buffer_printf(error, "cannot listen on %s: %s", what, gai_strerror(status));
         return ERR_IO;
@@ -250,7 +252,7 @@ static int is_taken(const struct sockaddr_un *address, long *out_pid)
 }
 
 /* Returns 0 if a socket may be created at the path; else an errno. */
-static int look_at(const struct sockaddr_un *address, long *out_pid)
+static int check_path(const struct sockaddr_un *address, long *out_pid)
 {
     struct stat attr = {0};
 
@@ -272,39 +274,27 @@ static bool to_folder(char *path)
     return true;
 }
 
-static void make_folder_of(const char *path)
-{
-    char folder[sizeof(((struct sockaddr_un *)0)->sun_path)];
-
-    (void)snprintf(folder, sizeof(folder), "%s", path);
-    if (to_folder(folder)) {
-        (void)mkdir(folder, 0755); /* bind reports any problem */
-    }
-}
-
 /* A bound and listening descriptor, or -1 with errno. */
 static int bind_unix(const struct sockaddr_un *address)
 {
     long pid = 0;
-    int fd = -1;
+    struct sockaddr_un folder = *address;
 
-    make_folder_of(address->sun_path);
-    errno = look_at(address, &pid);
+    if (to_folder(folder.sun_path)) {
+        (void)mkdir(folder.sun_path, 0755); /* bind reports any problem */
+    }
+    errno = check_path(address, &pid);
     if (errno != 0) {
         return -1;
     }
     (void)unlink(address->sun_path);
-    fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return -1;
     }
     if (bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0 ||
         chmod(address->sun_path, 0666) != 0 || listen(fd, BACKLOG) != 0) {
-        int saved = errno;
-
-        (void)close(fd);
-        errno = saved;
-        return -1;
+        return close_failed(fd);
     }
     return fd;
 }
@@ -314,33 +304,28 @@ static int bind_unix(const struct sockaddr_un *address)
 static int try_folder_of(const char *path)
 {
     char folder[sizeof(((struct sockaddr_un *)0)->sun_path)];
-    bool has_folder = false;
+    const char *top = path[0] == '/' ? "/" : ".";
 
     (void)snprintf(folder, sizeof(folder), "%s", path);
-    has_folder = to_folder(folder);
-    if (!has_folder) {
-        (void)snprintf(folder, sizeof(folder), "%s", path[0] == '/' ? "/" : ".");
-    }
-    if (faccessat(AT_FDCWD, folder, W_OK | X_OK, AT_EACCESS) == 0) {
+    bool has_folder = to_folder(folder);
+    if (faccessat(AT_FDCWD, has_folder ? folder : top, W_OK | X_OK, AT_EACCESS) == 0) {
         return 0;
     }
     if (errno != ENOENT || !has_folder) {
         return errno;
     }
-    if (!to_folder(folder)) {
-        (void)snprintf(folder, sizeof(folder), "%s", path[0] == '/' ? "/" : ".");
-    }
-    return faccessat(AT_FDCWD, folder, W_OK | X_OK, AT_EACCESS) == 0 ? 0 : errno;
+    return faccessat(AT_FDCWD, to_folder(folder) ? folder : top, W_OK | X_OK, AT_EACCESS) == 0
+               ? 0
+               : errno;
 }
 
 enum err listener_try_unix(const char *path, long *out_pid, struct buffer *error)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    int code = 0;
 
     *out_pid = 0;
     (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
-    code = look_at(&address, out_pid);
+    int code = check_path(&address, out_pid);
     code = code == 0 ? try_folder_of(path) : code;
     return code == 0 ? ERR_OK : failed(error, path, code);
 }
@@ -349,7 +334,6 @@ enum err listener_open_unix(uv_loop_t *loop, const char *path, struct listener *
                             struct buffer *error)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    int fd = -1;
 
     if (strlen(path) >= sizeof(address.sun_path)) {
         (void)buffer_printf(error, "cannot listen on %s: longer than %zu bytes", path,
@@ -357,7 +341,7 @@ enum err listener_open_unix(uv_loop_t *loop, const char *path, struct listener *
         return ERR_CONFIG;
     }
     (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
-    fd = bind_unix(&address);
+    int fd = bind_unix(&address);
     if (fd < 0) {
         return failed(error, path, errno);
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Connects the streams to and from other replicas to this replica. "Introducing" is the handshake.
+ * Connects the streams to and from other replicas to this replica.
  *
  * Invariants:
  *   1. No message reaches the replica before the peer has proved the key and the replica has accepted its hello.
@@ -30,8 +30,8 @@
 #define DIAL_MS_MIN         50u /* delay between attempts; doubles up to DIAL_MS_MAX */
 #define DIAL_MS_MAX         1000u
 #define STRANGERS_MAX       64u
-#define INTRODUCE_BYTES_MAX 16384u
-#define INTRODUCE_MS        3000u /* timeout for connect and handshake */
+#define HANDSHAKE_BYTES_MAX 16384u
+#define HANDSHAKE_MS        3000u /* timeout for connect and handshake */
 #define PEER_SILENT_MS      3000u /* timeout for unacknowledged data */
 #define NOT_ENCRYPTED       "it does not encrypt what it sends"
 #define THEY_REFUSE         "it refuses this replica: see refused_by_peer in the log"
@@ -91,6 +91,17 @@ static struct dialed *find_dialed(struct peer_conns *conns, uint64_t id)
 static enum log_level level_of(const struct dialed *dialed)
 {
     return dialed->is_refused ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO;
+}
+
+/* Drops the message if `stream` is NULL or no longer usable. */
+static void send_frame(struct stream *stream, const Wire__PeerMessage *message, const void *raw,
+                       size_t raw_len)
+{
+    struct buffer *out = stream != NULL ? stream_send_begin(stream) : NULL;
+
+    if (out != NULL) {
+        stream_send_end(stream, wire_frame(&message->base, raw, raw_len, out));
+    }
 }
 
 /* ---- closing ---- */
@@ -177,7 +188,7 @@ static void on_closed(void *arg)
     free(conn);
 }
 
-/* ---- introducing ---- */
+/* ---- the handshake ---- */
 
 static bool is_dialer(const struct peer_conn *conn)
 {
@@ -225,8 +236,7 @@ static void replace_older(struct peer_conn *conn)
 /* Refuses a peer. If the peer dialed us, sends it the reason for its log. This replica has already logged it once. */
 static void refuse_peer(struct peer_conn *conn, const char *why)
 {
-    Wire__PeerRefused refused = WIRE__PEER_REFUSED__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
+    Wire__PeerRefused *refused = WIRE(PeerRefused, peer_refused, .reason = wire_text(why));
     struct buffer *out = is_dialer(conn) ? NULL : stream_send_begin(conn->stream);
 
     if (out == NULL) {
@@ -234,15 +244,13 @@ static void refuse_peer(struct peer_conn *conn, const char *why)
         give_up(conn);
         return;
     }
-    refused.reason = wire_bytes(why, strlen(why));
-    message.body_case = WIRE__PEER_MESSAGE__BODY_REFUSED;
-    message.refused = &refused;
-    stream_send_end(conn->stream, wire_frame(&message.base, NULL, 0, out));
+    stream_send_end(conn->stream,
+                    wire_frame(&WIRE_TO_PEER(REFUSED, .refused = refused)->base, NULL, 0, out));
     stream_end(conn->stream); /* the handshake deadline still applies */
 }
 
-/* The peer is authenticated, and the connection is private from here on. */
-static void introduced(struct peer_conn *conn)
+/* The handshake is done: the peer has proved the key, and TLS has begun if both sides encrypt. */
+static void authenticated(struct peer_conn *conn)
 {
     struct peer_conns *conns = conn->conns;
     const struct replica_hello *other = &conn->handshake.said;
@@ -299,7 +307,7 @@ static void proved(struct peer_conn *conn)
 
     if (!conn->handshake.is_encrypting) {
         if (!replica_must_encrypt(conn->conns->replica)) {
-            introduced(conn);
+            authenticated(conn);
         } else if (is_dialer(conn)) {
             refuse(conn, NOT_ENCRYPTED);
         } else {
@@ -307,18 +315,14 @@ static void proved(struct peer_conn *conn)
             conn->is_plain = true;
             stream_pause(conn->stream);
         }
-        return;
-    }
-    if (!is_dialer(conn)) {
+    } else if (!is_dialer(conn)) {
         conn->tls = (struct tls_server){.find = find_tls_key, .arg = conn};
         stream_begin_tls(conn->stream, NULL, &conn->tls);
-        return;
-    }
-    if (handshake_tls_key(&conn->handshake, conn->conns->self, &key) != ERR_OK) {
+    } else if (handshake_tls_key(&conn->handshake, conn->conns->self, &key) == ERR_OK) {
+        stream_begin_tls(conn->stream, &key, NULL);
+    } else {
         refuse(conn, err_text(ERR_MEMORY));
-        return;
     }
-    stream_begin_tls(conn->stream, &key, NULL);
 }
 
 static void on_secured(void *arg, const char *key_name)
@@ -327,10 +331,10 @@ static void on_secured(void *arg, const char *key_name)
 
     (void)key_name;
     replica_time(conn->conns->replica, clock_monotonic_ms());
-    introduced(conn);
+    authenticated(conn);
 }
 
-static void take_introduction(struct peer_conn *conn, const struct frame *frame)
+static void take_handshake(struct peer_conn *conn, const struct frame *frame)
 {
     struct buffer *out = stream_send_begin(conn->stream);
     bool done = false;
@@ -352,32 +356,6 @@ static void take_introduction(struct peer_conn *conn, const struct frame *frame)
 
 /* ---- messages ---- */
 
-/* Handles a snapshot message. ERR_UNSUPPORTED: it is another kind of message. */
-static enum err take_bulk(struct peer_conn *conn, const Wire__PeerMessage *message,
-                          const struct frame *frame)
-{
-    const struct bulk_events *bulk = &conn->conns->bulk;
-    bool is_own = conn->bulk_to != NULL;
-
-    if (message->body_case == WIRE__PEER_MESSAGE__BODY_SNAPSHOT_CHUNK && conn->is_bulk && is_own) {
-        return bulk->chunk(bulk->arg, conn, message->snapshot_chunk, frame->raw, frame->raw_len);
-    }
-    if (conn->is_bulk && !is_own && frame->raw_len == 0 &&
-        message->body_case == WIRE__PEER_MESSAGE__BODY_SNAPSHOT_READ) {
-        return bulk->read(bulk->arg, conn, message->snapshot_read);
-    }
-    if (conn->is_bulk || frame->raw_len != 0) {
-        return ERR_MALFORMED;
-    }
-    if (message->body_case == WIRE__PEER_MESSAGE__BODY_SNAPSHOT_OFFER) {
-        return bulk->offer(bulk->arg, conn->id, message->snapshot_offer);
-    }
-    if (message->body_case == WIRE__PEER_MESSAGE__BODY_SNAPSHOT_END) {
-        return bulk->end(bulk->arg, conn->id, message->snapshot_end);
-    }
-    return ERR_UNSUPPORTED;
-}
-
 static enum err take_raft(struct peer_conn *conn, const Wire__Raft *raft, const struct frame *frame)
 {
     struct raft_message message = {0};
@@ -391,68 +369,76 @@ static enum err take_raft(struct peer_conn *conn, const Wire__Raft *raft, const 
     return err;
 }
 
-static enum err take_message(struct peer_conn *conn, const struct frame *frame)
+/* Handles a message on a bulk connection: a chunk if we dialed, else a request for one. */
+static enum err take_bulk(struct peer_conn *conn, const Wire__PeerMessage *message,
+                          const struct frame *frame)
 {
-    ProtobufCMessage *unpacked = NULL;
-    const Wire__PeerMessage *message = NULL;
-    enum err err =
-        wire_unpack(&wire__peer_message__descriptor, frame->message, frame->message_len, &unpacked);
+    const struct bulk_events *bulk = &conn->conns->bulk;
 
-    if (err != ERR_OK) {
-        return err;
+    if (conn->bulk_to != NULL && message->body_case == WIRE__PEER_MESSAGE__BODY_SNAPSHOT_CHUNK) {
+        return bulk->chunk(bulk->arg, conn, message->snapshot_chunk, frame->raw, frame->raw_len);
     }
-    message = (const Wire__PeerMessage *)unpacked;
-    if (message->body_case == WIRE__PEER_MESSAGE__BODY_RAFT && !conn->is_bulk) {
-        err = take_raft(conn, message->raft, frame);
-    } else {
-        err = take_bulk(conn, message, frame);
-        if (err == ERR_UNSUPPORTED) {
-            err = replica_peer_message(conn->conns->replica, conn->id, message);
-        }
+    bool is_read = conn->bulk_to == NULL && frame->raw_len == 0 &&
+                   message->body_case == WIRE__PEER_MESSAGE__BODY_SNAPSHOT_READ;
+    return is_read ? bulk->read(bulk->arg, conn, message->snapshot_read) : ERR_MALFORMED;
+}
+
+/* Handles a message on a regular connection that the peer dialed. */
+static enum err take_message(struct peer_conn *conn, const Wire__PeerMessage *message,
+                             const struct frame *frame)
+{
+    const struct bulk_events *bulk = &conn->conns->bulk;
+
+    if (message->body_case == WIRE__PEER_MESSAGE__BODY_RAFT) {
+        return take_raft(conn, message->raft, frame);
     }
-    wire_free(unpacked);
-    return err;
+    if (frame->raw_len != 0) {
+        return ERR_MALFORMED;
+    }
+    if (message->body_case == WIRE__PEER_MESSAGE__BODY_SNAPSHOT_OFFER) {
+        return bulk->offer(bulk->arg, conn->id, message->snapshot_offer);
+    }
+    if (message->body_case == WIRE__PEER_MESSAGE__BODY_SNAPSHOT_END) {
+        return bulk->end(bulk->arg, conn->id, message->snapshot_end);
+    }
+    return replica_peer_message(conn->conns->replica, conn->id, message);
 }
 
 /* Handles a refusal, the only message that a peer sends on a connection that we dialed. */
-static enum err take_refusal(struct peer_conn *conn, const struct frame *frame)
+static enum err take_refusal(struct peer_conn *conn, const Wire__PeerMessage *message)
 {
-    ProtobufCMessage *unpacked = NULL;
-    const Wire__PeerMessage *message = NULL;
-    enum err err =
-        wire_unpack(&wire__peer_message__descriptor, frame->message, frame->message_len, &unpacked);
-    struct dialed *dialed = conn->dialed;
-
-    if (err != ERR_OK) {
-        return err;
+    if (message->body_case != WIRE__PEER_MESSAGE__BODY_REFUSED) {
+        return ERR_MALFORMED;
     }
-    message = (const Wire__PeerMessage *)unpacked;
-    err = message->body_case == WIRE__PEER_MESSAGE__BODY_REFUSED ? ERR_OK : ERR_MALFORMED;
-    if (err == ERR_OK) {
-        if (!dialed->is_refused) {
-            log_warn("net", "refused_by_peer", "peer=%" PRIu64 " reason=\"%.*s\"", dialed->id,
-                     (int)message->refused->reason.len,
-                     (const char *)message->refused->reason.data);
-        }
-        note_trouble(conn, THEY_REFUSE);
-        dialed->is_refused = true;
-        give_up(conn);
+    if (!conn->dialed->is_refused) {
+        log_warn("net", "refused_by_peer", "peer=%" PRIu64 " reason=\"%.*s\"", conn->dialed->id,
+                 (int)message->refused->reason.len, (const char *)message->refused->reason.data);
     }
-    wire_free(unpacked);
-    return err;
+    note_trouble(conn, THEY_REFUSE);
+    conn->dialed->is_refused = true;
+    give_up(conn);
+    return ERR_OK;
 }
 
 static void on_frame(void *arg, const struct frame *frame)
 {
     struct peer_conn *conn = arg;
-    enum err err = ERR_OK;
+    ProtobufCMessage *unpacked = NULL;
 
     replica_time(conn->conns->replica, clock_monotonic_ms());
     if (conn->limit_ms != 0) {
-        take_introduction(conn, frame);
+        take_handshake(conn, frame);
         return;
     }
-    err = conn->dialed == NULL ? take_message(conn, frame) : take_refusal(conn, frame);
+    enum err err =
+        wire_unpack(&wire__peer_message__descriptor, frame->message, frame->message_len, &unpacked);
+    const Wire__PeerMessage *message = (const Wire__PeerMessage *)unpacked;
+    if (err == ERR_OK && conn->dialed != NULL) {
+        err = take_refusal(conn, message);
+    } else if (err == ERR_OK) {
+        err = conn->is_bulk ? take_bulk(conn, message, frame) : take_message(conn, message, frame);
+    }
+    wire_free(unpacked);
     if (err != ERR_OK) {
         refuse(conn, err_text(err));
     }
@@ -478,12 +464,7 @@ void peer_conns_send_raft(struct peer_conns *conns, const struct raft_message *m
 
 void peer_conns_send(struct peer_conns *conns, uint64_t replica, const Wire__PeerMessage *message)
 {
-    struct stream *stream = stream_to(conns, replica);
-    struct buffer *out = stream != NULL ? stream_send_begin(stream) : NULL;
-
-    if (out != NULL) {
-        stream_send_end(stream, wire_frame(&message->base, NULL, 0, out));
-    }
+    send_frame(stream_to(conns, replica), message, NULL, 0);
 }
 
 void peer_conns_flush(struct peer_conns *conns)
@@ -521,7 +502,7 @@ static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, stru
 {
     const struct peer_conn *conn = arg;
     bool is_large = len >= FRAME_HEADER_BYTES &&
-                    (get_be32(bytes + 4) > INTRODUCE_BYTES_MAX || get_be32(bytes + 8) != 0);
+                    (get_be32(bytes + 4) > HANDSHAKE_BYTES_MAX || get_be32(bytes + 8) != 0);
 
     return conn->limit_ms != 0 && is_large ? FRAME_MALFORMED : frame_parse(bytes, len, out);
 }
@@ -538,7 +519,7 @@ static const struct stream_events events = {.is_urgent = true,
 static void enter(struct peer_conns *conns, struct peer_conn *conn)
 {
     conn->conns = conns;
-    conn->limit_ms = clock_monotonic_ms() + INTRODUCE_MS;
+    conn->limit_ms = clock_monotonic_ms() + HANDSHAKE_MS;
     LIST_INSERT_HEAD(&conns->all, conn, link);
     conns->count++;
 }
@@ -551,9 +532,8 @@ static void drop_strangers(struct peer_conns *conns)
 
     LIST_FOREACH(conn, &conns->all, link)
     {
-        bool is_stranger = conn->limit_ms != 0 && conn->dialed == NULL && conn->bulk_to == NULL;
-        count += is_stranger ? 1 : 0;
-        if (is_stranger && count > STRANGERS_MAX) {
+        bool is_stranger = conn->limit_ms != 0 && !is_dialer(conn);
+        if (is_stranger && ++count > STRANGERS_MAX) {
             give_up(conn);
         }
     }
@@ -586,11 +566,7 @@ static struct peer_conn *dial(struct peer_conns *conns, const struct dialed *to)
         .host = to->host, .port = to->port, .attempt = to->attempt};
     struct peer_conn *conn = calloc(1, sizeof(*conn));
 
-    if (conn == NULL) {
-        return NULL;
-    }
-    conn->stream = stream_dial(conns->hub, &target, &events, conn);
-    if (conn->stream == NULL) {
+    if (conn == NULL || (conn->stream = stream_dial(conns->hub, &target, &events, conn)) == NULL) {
         free(conn);
         return NULL;
     }
@@ -599,16 +575,14 @@ static struct peer_conn *dial(struct peer_conns *conns, const struct dialed *to)
     return conn;
 }
 
-static void dial_usual(struct peer_conns *conns, struct dialed *dialed)
+static void dial_regular(struct peer_conns *conns, struct dialed *dialed)
 {
-    struct peer_conn *conn = dial(conns, dialed);
-
-    if (conn == NULL) {
+    dialed->conn = dial(conns, dialed);
+    if (dialed->conn != NULL) {
+        dialed->conn->dialed = dialed;
+    } else {
         dial_later(dialed);
-        return;
     }
-    conn->dialed = dialed;
-    dialed->conn = conn;
 }
 
 struct peer_conn *peer_conns_dial_bulk(struct peer_conns *conns, uint64_t replica)
@@ -634,11 +608,7 @@ void peer_conn_close_bulk(struct peer_conn *conn)
 void peer_conn_send_bulk(struct peer_conn *conn, const Wire__PeerMessage *message, const void *raw,
                          size_t raw_len)
 {
-    struct buffer *out = stream_send_begin(conn->stream);
-
-    if (out != NULL) {
-        stream_send_end(conn->stream, wire_frame(&message->base, raw, raw_len, out));
-    }
+    send_frame(conn->stream, message, raw, raw_len);
 }
 
 uint64_t peer_conn_replica(const struct peer_conn *conn)
@@ -675,7 +645,7 @@ uint64_t peer_conns_turn(struct peer_conns *conns, uint64_t now_ms)
             continue;
         }
         if (dialed->conn == NULL && now_ms >= dialed->next_ms) {
-            dial_usual(conns, dialed);
+            dial_regular(conns, dialed);
         }
         if (dialed->conn == NULL && dialed->next_ms < deadline) {
             deadline = dialed->next_ms;
@@ -689,16 +659,11 @@ uint64_t peer_conns_turn(struct peer_conns *conns, uint64_t now_ms)
 struct peer_conns *peer_conns_new(struct stream_hub *hub, struct replica *replica,
                                   const struct handshake_self *self, const struct bulk_events *bulk)
 {
-    struct peer_conns *conns = calloc(1, sizeof(*conns));
+    struct peer_conns *conns = malloc(sizeof(*conns));
 
-    if (conns == NULL) {
-        return NULL;
+    if (conns != NULL) {
+        *conns = (struct peer_conns){.hub = hub, .replica = replica, .self = self, .bulk = *bulk};
     }
-    conns->hub = hub;
-    conns->replica = replica;
-    conns->self = self;
-    conns->bulk = *bulk;
-    LIST_INIT(&conns->all);
     return conns;
 }
 

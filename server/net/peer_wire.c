@@ -5,7 +5,6 @@
 #include "server/net/peer_wire.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/frame.h"
 #include "common/limits.h"
@@ -16,34 +15,25 @@
 
 static enum err append_entry(struct buffer *out, const struct raft_entry *entry)
 {
-    enum err err = buffer_append_be64(out, entry->index);
+    uint8_t header[ENTRY_HEADER_BYTES];
 
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = buffer_append_be64(out, entry->term);
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = buffer_append_be64(out, (uint64_t)entry->time_ns);
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = buffer_append_u8(out, entry->type);
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = buffer_append_be32(out, entry->len);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return buffer_append(out, entry->data, entry->len);
+    put_be64(header, entry->index);
+    put_be64(header + 8, entry->term);
+    put_be64(header + 16, (uint64_t)entry->time_ns);
+    header[24] = entry->type;
+    put_be32(header + 25, entry->len);
+    enum err err = buffer_append(out, header, sizeof(header));
+    return err == ERR_OK ? buffer_append(out, entry->data, entry->len) : err;
 }
 
 enum err peer_wire_pack(const struct raft_message *message, struct buffer *out)
 {
-    Wire__Raft raft = WIRE__RAFT__INIT;
-    Wire__PeerMessage peer_message = WIRE__PEER_MESSAGE__INIT;
+    Wire__Raft *raft = WIRE(
+        Raft, raft, .type = (uint32_t)message->type, .from = message->from, .to = message->to,
+        .term = message->term, .log_index = message->log_index, .log_term = message->log_term,
+        .commit = message->commit, .context = message->context, .hint_index = message->hint_index,
+        .hint_term = message->hint_term, .reject = message->reject, .force = message->force,
+        .clock_ns = message->clock_ns, .entry_count = (uint32_t)message->entry_count);
     size_t start = 0;
     size_t raw_len = 0;
     enum err err = frame_begin(out, &start);
@@ -51,23 +41,7 @@ enum err peer_wire_pack(const struct raft_message *message, struct buffer *out)
     if (err != ERR_OK) {
         return err;
     }
-    raft.type = (uint32_t)message->type;
-    raft.from = message->from;
-    raft.to = message->to;
-    raft.term = message->term;
-    raft.log_index = message->log_index;
-    raft.log_term = message->log_term;
-    raft.commit = message->commit;
-    raft.context = message->context;
-    raft.hint_index = message->hint_index;
-    raft.hint_term = message->hint_term;
-    raft.reject = message->reject;
-    raft.force = message->force;
-    raft.clock_ns = message->clock_ns;
-    raft.entry_count = (uint32_t)message->entry_count;
-    peer_message.body_case = WIRE__PEER_MESSAGE__BODY_RAFT;
-    peer_message.raft = &raft;
-    err = wire_pack(&peer_message.base, out);
+    err = wire_pack(&WIRE_TO_PEER(RAFT, .raft = raft)->base, out);
     for (size_t i = 0; i < message->entry_count && err == ERR_OK; i++) {
         err = append_entry(out, message->entries[i]);
         raw_len += ENTRY_HEADER_BYTES + message->entries[i]->len;
@@ -81,57 +55,33 @@ enum err peer_wire_pack(const struct raft_message *message, struct buffer *out)
 
 /* ---- unpacking ---- */
 
-/* Parses the entry at the start of `raw`. NULL: malformed or no memory. */
-static struct raft_entry *take_entry(const uint8_t *raw, size_t raw_len, size_t *out_taken,
-                                     enum err *out_err)
-{
-    struct raft_entry *entry = NULL;
-    size_t len = 0;
-
-    *out_err = ERR_MALFORMED;
-    if (raw_len < ENTRY_HEADER_BYTES) {
-        return NULL;
-    }
-    len = get_be32(raw + 25);
-    if (len > raw_len - ENTRY_HEADER_BYTES || len > COMMAND_BYTES_MAX) {
-        return NULL;
-    }
-    *out_err = ERR_MEMORY;
-    entry = raft_entry_new(raw[24], raw + ENTRY_HEADER_BYTES, len);
-    if (entry != NULL) {
-        entry->index = get_be64(raw);
-        entry->term = get_be64(raw + 8);
-        entry->time_ns = (int64_t)get_be64(raw + 16);
-        *out_taken = ENTRY_HEADER_BYTES + len;
-        *out_err = ERR_OK;
-    }
-    return entry;
-}
-
 static enum err take_entries(struct raft_message *out, size_t count, const uint8_t *raw,
                              size_t raw_len)
 {
-    enum err err = ERR_OK;
-
     if (count > APPEND_ENTRIES_MAX) {
         return ERR_MALFORMED;
     }
-    if (count > 0) {
-        out->entries = calloc(count, sizeof(struct raft_entry *));
-        if (out->entries == NULL) {
-            return ERR_MEMORY;
-        }
+    if (count > 0 && (out->entries = calloc(count, sizeof(struct raft_entry *))) == NULL) {
+        return ERR_MEMORY;
     }
     for (size_t i = 0; i < count; i++) {
-        size_t taken = 0;
-        struct raft_entry *entry = take_entry(raw, raw_len, &taken, &err);
-
-        if (entry == NULL) {
-            return err;
+        if (raw_len < ENTRY_HEADER_BYTES) {
+            return ERR_MALFORMED;
         }
+        size_t len = get_be32(raw + 25);
+        if (len > raw_len - ENTRY_HEADER_BYTES || len > COMMAND_BYTES_MAX) {
+            return ERR_MALFORMED;
+        }
+        struct raft_entry *entry = raft_entry_new(raw[24], raw + ENTRY_HEADER_BYTES, len);
+        if (entry == NULL) {
+            return ERR_MEMORY;
+        }
+        entry->index = get_be64(raw);
+        entry->term = get_be64(raw + 8);
+        entry->time_ns = (int64_t)get_be64(raw + 16);
         out->entries[out->entry_count++] = entry;
-        raw += taken;
-        raw_len -= taken;
+        raw += ENTRY_HEADER_BYTES + len;
+        raw_len -= ENTRY_HEADER_BYTES + len;
     }
     return raw_len == 0 ? ERR_OK : ERR_MALFORMED;
 }
@@ -139,8 +89,6 @@ static enum err take_entries(struct raft_message *out, size_t count, const uint8
 enum err peer_wire_unpack(const Wire__Raft *raft, const uint8_t *raw, size_t raw_len,
                           struct raft_message *out)
 {
-    enum err err = ERR_OK;
-
     if (raft->type < RAFT_MSG_PREVOTE || raft->type > RAFT_MSG_TRANSFER) {
         return ERR_MALFORMED;
     }
@@ -159,7 +107,7 @@ enum err peer_wire_unpack(const Wire__Raft *raft, const uint8_t *raw, size_t raw
         .force = raft->force,
         .clock_ns = raft->clock_ns,
     };
-    err = take_entries(out, raft->entry_count, raw, raw_len);
+    enum err err = take_entries(out, raft->entry_count, raw, raw_len);
     if (err != ERR_OK) {
         peer_wire_free(out);
     }

@@ -21,7 +21,10 @@
 
 static unsigned lists_of(uint32_t type)
 {
-    return type == SET_WATCHES ? LISTS : type == SET_WATCHES2 ? LISTS2 : 0;
+    if (type == SET_WATCHES) {
+        return LISTS;
+    }
+    return type == SET_WATCHES2 ? LISTS2 : 0;
 }
 
 bool set_watches_is_next(const uint8_t *bytes)
@@ -32,37 +35,36 @@ bool set_watches_is_next(const uint8_t *bytes)
            lists_of(get_be32(bytes + 4 + TYPE_AT)) != 0;
 }
 
-void set_watches_done(struct set_watches *all)
+void set_watches_done(struct set_watches *request)
 {
-    buffer_done(&all->part);
+    buffer_done(&request->part);
 }
 
 /* ---- a part ---- */
 
 /* The progress of the part being built. */
 struct cutting {
-    struct set_watches *all;
+    struct set_watches *request;
     const uint8_t *bytes;
     size_t len;
     size_t at;       /* input bytes consumed by this part */
-    size_t count_at; /* offset in all->part of the current list's count */
+    size_t count_at; /* offset in request->part of the current list's count */
 };
 
 static enum err open_list(struct cutting *cutting)
 {
-    cutting->count_at = cutting->all->part.len;
-    return buffer_append_be32(&cutting->all->part, 0);
+    cutting->count_at = cutting->request->part.len;
+    return buffer_append_be32(&cutting->request->part, 0);
 }
 
 /* Starts a part. The lists before the current one are empty in it. */
 static enum err begin_part(struct cutting *cutting)
 {
-    struct set_watches *all = cutting->all;
-    enum err err = ERR_OK;
+    struct set_watches *request = cutting->request;
 
-    buffer_clear(&all->part);
-    err = buffer_append(&all->part, all->head, sizeof(all->head));
-    for (unsigned i = 0; i < all->list && err == ERR_OK; i++) {
+    buffer_clear(&request->part);
+    enum err err = buffer_append(&request->part, request->head, sizeof(request->head));
+    for (unsigned i = 0; i < request->list && err == ERR_OK; i++) {
         err = open_list(cutting);
     }
     return err;
@@ -71,23 +73,23 @@ static enum err begin_part(struct cutting *cutting)
 /* Finishes a part. The lists after the current one are empty in it. */
 static enum err end_part(struct cutting *cutting, bool is_last)
 {
-    struct set_watches *all = cutting->all;
-    uint8_t *type = all->part.data + TYPE_AT;
+    struct set_watches *request = cutting->request;
+    uint8_t *type = request->part.data + TYPE_AT;
     enum err err = ERR_OK;
 
     put_be32(type, get_be32(type) | (is_last ? 0 : ZK_CONTINUES));
-    for (unsigned i = all->list; i < all->lists && err == ERR_OK; i++) {
-        err = buffer_append_be32(&all->part, 0);
+    for (unsigned i = request->list; i < request->lists && err == ERR_OK; i++) {
+        err = buffer_append_be32(&request->part, 0);
     }
     return err;
 }
 
 /* Peeks at the next be32. FRAME_WHOLE: it has arrived. */
-static enum frame_state look(const struct cutting *cutting, uint32_t *out)
+static enum frame_state peek(const struct cutting *cutting, uint32_t *out)
 {
     size_t here = cutting->len - cutting->at;
 
-    if (cutting->all->left - cutting->at < 4) {
+    if (cutting->request->left - cutting->at < 4) {
         return FRAME_MALFORMED;
     }
     *out = here < 4 ? 0 : get_be32(cutting->bytes + cutting->at);
@@ -96,85 +98,83 @@ static enum frame_state look(const struct cutting *cutting, uint32_t *out)
 
 static enum frame_state take_count(struct cutting *cutting)
 {
-    struct set_watches *all = cutting->all;
+    struct set_watches *request = cutting->request;
     uint32_t count = 0;
-    enum frame_state state = look(cutting, &count);
+    enum frame_state state = peek(cutting, &count);
 
     if (state != FRAME_WHOLE) {
         return state;
     }
     count = count == UINT32_MAX ? 0 : count; /* a null list */
-    if (count > (all->left - cutting->at - 4) / PATH_LEAST || open_list(cutting) != ERR_OK) {
+    if (count > (request->left - cutting->at - 4) / PATH_LEAST || open_list(cutting) != ERR_OK) {
         return FRAME_MALFORMED;
     }
-    all->list++;
-    all->paths = count;
+    request->list++;
+    request->paths = count;
     cutting->at += 4;
     return FRAME_WHOLE;
 }
 
 static enum frame_state take_path(struct cutting *cutting)
 {
-    struct set_watches *all = cutting->all;
-    uint8_t *count = NULL;
+    struct set_watches *request = cutting->request;
     uint32_t len = 0;
-    enum frame_state state = look(cutting, &len);
+    enum frame_state state = peek(cutting, &len);
 
     if (state != FRAME_WHOLE) {
         return state;
     }
-    if (len > ZK_PACKET_BYTES_MAX || len > all->left - cutting->at - 4) {
+    if (len > ZK_PACKET_BYTES_MAX || len > request->left - cutting->at - 4) {
         return FRAME_MALFORMED;
     }
     if (cutting->len - cutting->at - 4 < len) {
         return FRAME_PARTIAL;
     }
-    if (buffer_append(&all->part, cutting->bytes + cutting->at, 4 + len) != ERR_OK) {
+    if (buffer_append(&request->part, cutting->bytes + cutting->at, 4 + len) != ERR_OK) {
         return FRAME_MALFORMED;
     }
-    count = all->part.data + cutting->count_at;
+    uint8_t *count = request->part.data + cutting->count_at;
     put_be32(count, get_be32(count) + 1);
-    all->paths--;
+    request->paths--;
     cutting->at += 4 + len;
     return FRAME_WHOLE;
 }
 
-enum frame_state set_watches_cut(struct set_watches *all, const uint8_t *bytes, size_t len,
+enum frame_state set_watches_cut(struct set_watches *request, const uint8_t *bytes, size_t len,
                                  struct frame *out)
 {
-    struct cutting cutting = {.all = all, .bytes = bytes, .len = len};
+    struct cutting cutting = {.request = request, .bytes = bytes, .len = len};
     enum frame_state state = begin_part(&cutting) == ERR_OK ? FRAME_WHOLE : FRAME_MALFORMED;
     bool is_last = false;
 
     while (state == FRAME_WHOLE && !is_last && cutting.at < SET_WATCHES_PART_BYTES) {
-        state = all->paths > 0 ? take_path(&cutting) : take_count(&cutting);
-        is_last = all->paths == 0 && all->list == all->lists;
+        state = request->paths > 0 ? take_path(&cutting) : take_count(&cutting);
+        is_last = request->paths == 0 && request->list == request->lists;
     }
     if (state == FRAME_MALFORMED || (state == FRAME_PARTIAL && cutting.at == 0) ||
-        (is_last && cutting.at != all->left) || end_part(&cutting, is_last) != ERR_OK) {
+        (is_last && cutting.at != request->left) || end_part(&cutting, is_last) != ERR_OK) {
         return state == FRAME_PARTIAL ? state : FRAME_MALFORMED;
     }
-    all->left -= cutting.at;
+    request->left -= cutting.at;
     *out = (struct frame){
-        .message = all->part.data, .message_len = all->part.len, .total_len = cutting.at};
+        .message = request->part.data, .message_len = request->part.len, .total_len = cutting.at};
     return FRAME_WHOLE;
 }
 
-enum frame_state set_watches_begin(struct set_watches *all, const uint8_t *bytes, size_t len,
+enum frame_state set_watches_begin(struct set_watches *request, const uint8_t *bytes, size_t len,
                                    struct frame *out)
 {
-    enum frame_state state = FRAME_PARTIAL;
-
-    memcpy(all->head, bytes + 4, sizeof(all->head));
-    all->left = get_be32(bytes) - sizeof(all->head);
-    all->lists = lists_of(get_be32(all->head + TYPE_AT));
-    all->list = 0;
-    all->paths = 0;
-    state = set_watches_cut(all, bytes + SET_WATCHES_HEAD_BYTES, len - SET_WATCHES_HEAD_BYTES, out);
+    memcpy(request->head, bytes + 4, sizeof(request->head));
+    request->left = get_be32(bytes) - sizeof(request->head);
+    request->lists = lists_of(get_be32(request->head + TYPE_AT));
+    request->list = 0;
+    request->paths = 0;
+    enum frame_state state =
+        set_watches_cut(request, bytes + SET_WATCHES_HEAD_BYTES, len - SET_WATCHES_HEAD_BYTES, out);
     if (state == FRAME_WHOLE) {
         out->total_len += SET_WATCHES_HEAD_BYTES;
     } else {
-        all->left = 0; /* the next call parses the head again */
+        request->left = 0; /* the next call parses the head again */
     }
     return state;
 }

@@ -30,11 +30,11 @@ struct set_watches {
 #define SET_WATCHES_HEAD_BYTES 20u
 bool set_watches_is_next(const uint8_t *bytes);
 
-/* set_watches_begin cuts the first part; set_watches_cut cuts the next while all->left is not 0. Each part is a
+/* set_watches_begin cuts the first part; set_watches_cut cuts the next while request->left is not 0. Each part is a
  * SetWatches, with ZK_CONTINUES in the type of all but the last. *out is valid until the next call. */
-enum frame_state set_watches_begin(struct set_watches *all, const uint8_t *bytes, size_t len,
+enum frame_state set_watches_begin(struct set_watches *request, const uint8_t *bytes, size_t len,
                                    struct frame *out);
-enum frame_state set_watches_cut(struct set_watches *all, const uint8_t *bytes, size_t len,
+enum frame_state set_watches_cut(struct set_watches *request, const uint8_t *bytes, size_t len,
                                  struct frame *out);
 
-void set_watches_done(struct set_watches *all);
+void set_watches_done(struct set_watches *request);

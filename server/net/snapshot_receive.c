@@ -86,14 +86,19 @@ static void forget(struct snapshot_receiver *receiver)
 static void send_end(struct snapshot_receiver *receiver, uint64_t to, uint64_t snapshot,
                      bool installed)
 {
-    Wire__SnapshotEnd end = WIRE__SNAPSHOT_END__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
+    Wire__SnapshotEnd *end =
+        WIRE(SnapshotEnd, snapshot_end, .snapshot = snapshot, .installed = installed);
 
-    end.snapshot = snapshot;
-    end.installed = installed;
-    message.body_case = WIRE__PEER_MESSAGE__BODY_SNAPSHOT_END;
-    message.snapshot_end = &end;
-    peer_conns_send(receiver->peers, to, &message);
+    peer_conns_send(receiver->peers, to, WIRE_TO_PEER(SNAPSHOT_END, .snapshot_end = end));
+}
+
+/* Closes the current file, and runs `work` on the thread pool. */
+static void start_work(struct snapshot_receiver *receiver, uv_work_cb work, uv_after_work_cb after)
+{
+    close_file(receiver);
+    receiver->work.data = receiver;
+    CHECK(uv_queue_work(receiver->loop, &receiver->work, work, after) == 0);
+    receiver->is_busy = true;
 }
 
 static void remove_files(uv_work_t *work)
@@ -120,10 +125,7 @@ static void on_removed(uv_work_t *work, int status)
 static void discard(struct snapshot_receiver *receiver)
 {
     close_conn(receiver);
-    close_file(receiver);
-    receiver->work.data = receiver;
-    CHECK(uv_queue_work(receiver->loop, &receiver->work, remove_files, on_removed) == 0);
-    receiver->is_busy = true;
+    start_work(receiver, remove_files, on_removed);
 }
 
 static void give_up(struct snapshot_receiver *receiver, const char *why, enum err err)
@@ -162,70 +164,48 @@ static void on_synced(uv_work_t *work, int status)
     }
 }
 
-static void finish(struct snapshot_receiver *receiver)
-{
-    close_file(receiver);
-    receiver->work.data = receiver;
-    if (uv_queue_work(receiver->loop, &receiver->work, sync_all, on_synced) != 0) {
-        give_up(receiver, "syncing", ERR_MEMORY);
-        return;
-    }
-    receiver->is_busy = true;
-}
-
 /* ---- chunks ---- */
 
-static enum err open_file(struct snapshot_receiver *receiver)
+/* Skips the complete files, creating empty ones on the way, and opens the next file. */
+static enum err advance(struct snapshot_receiver *receiver)
 {
-    char path[PATH_BYTES + SNAPSHOT_NAME_BYTES + 12];
-
-    (void)snprintf(path, sizeof(path), "%.600s/incoming/%s", receiver->data,
-                   receiver->snapshot.files[receiver->file].name);
-    receiver->fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    return receiver->fd >= 0 ? ERR_OK : ERR_IO;
-}
-
-/* Skips the complete files, creating empty ones on the way. True: all files are complete. */
-static bool advance(struct snapshot_receiver *receiver, enum err *out_err)
-{
-    *out_err = ERR_OK;
-    while (receiver->file < receiver->snapshot.file_count && *out_err == ERR_OK) {
+    for (; receiver->file < receiver->snapshot.file_count; receiver->file++) {
         if (receiver->fd < 0) {
-            *out_err = open_file(receiver);
+            char path[PATH_BYTES + SNAPSHOT_NAME_BYTES + 12];
+            (void)snprintf(path, sizeof(path), "%.600s/incoming/%s", receiver->data,
+                           receiver->snapshot.files[receiver->file].name);
+            receiver->fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+        }
+        if (receiver->fd < 0) {
+            return ERR_IO;
         }
         if (receiver->offset < receiver->snapshot.files[receiver->file].bytes) {
-            return false;
+            break;
         }
         close_file(receiver);
-        receiver->file++;
         receiver->offset = 0;
     }
-    return *out_err == ERR_OK;
+    return ERR_OK;
 }
 
+/* Requests the next chunk, or syncs the files if all are complete. */
 static void ask(struct snapshot_receiver *receiver)
 {
-    Wire__SnapshotRead read = WIRE__SNAPSHOT_READ__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
-    enum err err = ERR_OK;
-
     if (receiver->is_busy || !receiver->is_open) {
         return;
     }
-    if (advance(receiver, &err)) {
-        finish(receiver);
-        return;
-    }
+    enum err err = advance(receiver);
     if (err != ERR_OK) {
         give_up(receiver, "opening a file", err);
-        return;
+    } else if (receiver->file == receiver->snapshot.file_count) {
+        start_work(receiver, sync_all, on_synced);
+    } else {
+        Wire__SnapshotRead *read =
+            WIRE(SnapshotRead, snapshot_read, .snapshot = receiver->snapshot.id,
+                 .file = receiver->file, .offset = receiver->offset);
+        peer_conn_send_bulk(receiver->conn, WIRE_TO_PEER(SNAPSHOT_READ, .snapshot_read = read),
+                            NULL, 0);
     }
-    read.snapshot = receiver->snapshot.id;
-    read.file = receiver->file;
-    read.offset = receiver->offset;
-    message.body_case = WIRE__PEER_MESSAGE__BODY_SNAPSHOT_READ;
-    message.snapshot_read = &read;
-    peer_conn_send_bulk(receiver->conn, &message, NULL, 0);
 }
 
 static void on_written(uv_fs_t *request)
@@ -248,9 +228,6 @@ static void on_written(uv_fs_t *request)
 enum err snapshot_receiver_chunk(struct snapshot_receiver *receiver, struct peer_conn *conn,
                                  const Wire__SnapshotChunk *chunk, const uint8_t *bytes, size_t len)
 {
-    uint64_t left = 0;
-    uv_buf_t written;
-
     if (conn != receiver->conn) {
         return ERR_CLOSED;
     }
@@ -259,7 +236,7 @@ enum err snapshot_receiver_chunk(struct snapshot_receiver *receiver, struct peer
         chunk->offset != receiver->offset) {
         return ERR_MALFORMED;
     }
-    left = receiver->snapshot.files[receiver->file].bytes - receiver->offset;
+    uint64_t left = receiver->snapshot.files[receiver->file].bytes - receiver->offset;
     if (len != (left < SNAPSHOT_CHUNK_BYTES ? left : SNAPSHOT_CHUNK_BYTES)) {
         return ERR_MALFORMED;
     }
@@ -267,7 +244,7 @@ enum err snapshot_receiver_chunk(struct snapshot_receiver *receiver, struct peer
     memcpy(receiver->bytes, bytes, len);
     receiver->len = len;
     receiver->request.data = receiver;
-    written = uv_buf_init((char *)receiver->bytes, (unsigned)len);
+    uv_buf_t written = uv_buf_init((char *)receiver->bytes, (unsigned)len);
     if (uv_fs_write(receiver->loop, &receiver->request, receiver->fd, &written, 1,
                     (int64_t)receiver->offset, on_written) != 0) {
         return ERR_MEMORY;
@@ -406,12 +383,8 @@ struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_con
     struct snapshot_receiver *receiver = calloc(1, sizeof(*receiver));
 
     if (receiver != NULL) {
-        receiver->loop = loop;
-        receiver->peers = peers;
-        receiver->data = data;
-        receiver->complete = complete;
-        receiver->arg = arg;
-        receiver->fd = -1;
+        *receiver = (struct snapshot_receiver){
+            .loop = loop, .peers = peers, .data = data, .complete = complete, .arg = arg, .fd = -1};
     }
     return receiver;
 }

@@ -59,7 +59,6 @@ struct reader {
 struct snapshot_sender {
     uv_loop_t *loop;
     struct peer_conns *peers;
-    const char *data;
     uint64_t bytes_per_s;
     struct snapshot_sender_env env;
     char folder[PATH_BYTES];
@@ -137,43 +136,31 @@ static void end_receiver(struct snapshot_sender *sender, struct receiver *receiv
 static void offer(struct snapshot_sender *sender, struct receiver *receiver)
 {
     const struct snapshot *snapshot = &sender->snapshot;
-    Wire__SnapshotOffer message_offer = WIRE__SNAPSHOT_OFFER__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
     Wire__SnapshotOffer__File *files = calloc(snapshot->file_count, sizeof(*files));
     Wire__SnapshotOffer__File **list = calloc(snapshot->file_count, sizeof(*list));
 
     if (files != NULL && list != NULL) {
         for (size_t i = 0; i < snapshot->file_count; i++) {
-            wire__snapshot_offer__file__init(&files[i]);
-            files[i].name = wire_bytes(snapshot->files[i].name, strlen(snapshot->files[i].name));
-            files[i].bytes = snapshot->files[i].bytes;
+            files[i] = *WIRE(SnapshotOffer__File, snapshot_offer__file,
+                             .name = wire_text(snapshot->files[i].name),
+                             .bytes = snapshot->files[i].bytes);
             list[i] = &files[i];
         }
-        message_offer.snapshot = snapshot->id;
-        message_offer.index = snapshot->index;
-        message_offer.term = snapshot->term;
-        message_offer.n_files = snapshot->file_count;
-        message_offer.files = list;
-        message.body_case = WIRE__PEER_MESSAGE__BODY_SNAPSHOT_OFFER;
-        message.snapshot_offer = &message_offer;
-        peer_conns_send(sender->peers, receiver->replica, &message);
+        Wire__SnapshotOffer *body =
+            WIRE(SnapshotOffer, snapshot_offer, .snapshot = snapshot->id, .index = snapshot->index,
+                 .term = snapshot->term, .n_files = snapshot->file_count, .files = list);
+        peer_conns_send(sender->peers, receiver->replica,
+                        WIRE_TO_PEER(SNAPSHOT_OFFER, .snapshot_offer = body));
         receiver->offered_ms = clock_monotonic_ms();
     }
     free(files);
     free(list);
 }
 
-static void offer_all(struct snapshot_sender *sender)
+static void checkpoint_failed(struct snapshot_sender *sender, enum err err)
 {
-    for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (sender->receiver[i].replica != 0 && sender->receiver[i].offered_ms == 0) {
-            offer(sender, &sender->receiver[i]);
-        }
-    }
-}
-
-static void end_all(struct snapshot_sender *sender)
-{
+    log_warn("snapshot", "checkpoint_failed", "folder=\"%s\" err=%s", sender->folder,
+             err_name(err));
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
         if (sender->receiver[i].replica != 0) {
             end_receiver(sender, &sender->receiver[i], 0);
@@ -187,9 +174,7 @@ static void take_checkpoint(struct snapshot_sender *sender)
                                           &sender->snapshot.index, &sender->snapshot.term);
 
     if (err != ERR_OK) {
-        log_warn("snapshot", "checkpoint_failed", "folder=\"%s\" err=%s", sender->folder,
-                 err_name(err));
-        end_all(sender);
+        checkpoint_failed(sender, err);
         return;
     }
     sender->checkpointing = true;
@@ -237,19 +222,19 @@ void snapshot_sender_checkpointed(struct snapshot_sender *sender, enum err err)
         err = snapshot_list(sender->folder, &sender->snapshot);
     }
     if (err != ERR_OK) {
-        log_warn("snapshot", "checkpoint_failed", "folder=\"%s\" err=%s", sender->folder,
-                 err_name(err));
-        end_all(sender);
+        checkpoint_failed(sender, err);
         return;
     }
     sender->snapshot.id = sender->env.random(sender->env.context);
-    for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        sender->receiver[i].heard_ms =
-            clock_monotonic_ms(); /* do not count the checkpoint's time */
-    }
     log_info("snapshot", "checkpoint", "index=%" PRIu64 " files=%zu", sender->snapshot.index,
              sender->snapshot.file_count);
-    offer_all(sender);
+    for (size_t i = 0; i < MEMBERS_MAX; i++) {
+        struct receiver *receiver = &sender->receiver[i];
+        receiver->heard_ms = clock_monotonic_ms(); /* its timeout begins with the offer */
+        if (receiver->replica != 0 && receiver->offered_ms == 0) {
+            offer(sender, receiver);
+        }
+    }
     if (!has_receivers(sender)) {
         drop_snapshot(sender);
     }
@@ -325,16 +310,12 @@ static void send_chunk(struct reader *reader, size_t len)
 {
     const Wire__SnapshotRead *wanted = &reader->wanted[0];
     struct snapshot_sender *sender = reader->sender;
-    Wire__SnapshotChunk chunk = WIRE__SNAPSHOT_CHUNK__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
     struct receiver *receiver = find_receiver(sender, peer_conn_replica(reader->conn));
 
-    chunk.snapshot = wanted->snapshot;
-    chunk.file = wanted->file;
-    chunk.offset = wanted->offset;
-    message.body_case = WIRE__PEER_MESSAGE__BODY_SNAPSHOT_CHUNK;
-    message.snapshot_chunk = &chunk;
-    peer_conn_send_bulk(reader->conn, &message, reader->bytes, len);
+    Wire__SnapshotChunk *chunk = WIRE(SnapshotChunk, snapshot_chunk, .snapshot = wanted->snapshot,
+                                      .file = wanted->file, .offset = wanted->offset);
+    peer_conn_send_bulk(reader->conn, WIRE_TO_PEER(SNAPSHOT_CHUNK, .snapshot_chunk = chunk),
+                        reader->bytes, len);
     if (receiver != NULL) {
         receiver->reads = true;
         receiver->heard_ms = clock_monotonic_ms();
@@ -392,26 +373,12 @@ static void on_due(uv_timer_t *timer)
     }
 }
 
-/* The buffer for the wanted chunk, limited to the offered file size. The checkpoint may link a table that a
- * compaction is still writing. That table is not needed, but the receiver checks the byte count. */
-static uv_buf_t chunk_of(const struct reader *reader, const Wire__SnapshotRead *wanted)
-{
-    uint64_t bytes = reader->sender->snapshot.files[wanted->file].bytes;
-    uint64_t left = wanted->offset < bytes ? bytes - wanted->offset : 0;
-
-    return uv_buf_init((char *)reader->bytes,
-                       (unsigned)(left < SNAPSHOT_CHUNK_BYTES ? left : SNAPSHOT_CHUNK_BYTES));
-}
-
 /* Starts the next read, or the timer that delays it. */
 static void serve(struct reader *reader)
 {
     const struct snapshot *snapshot = &reader->sender->snapshot;
     const Wire__SnapshotRead *wanted = &reader->wanted[0];
     uint64_t now_ms = clock_monotonic_ms();
-    uv_buf_t room = {0};
-    enum err err = ERR_OK;
-    int status = 0;
 
     if (reader->is_busy || reader->wanted_count == 0) {
         return;
@@ -426,19 +393,22 @@ static void serve(struct reader *reader)
         fail(reader, ERR_NO_NODE); /* the checkpoint has gone meanwhile */
         return;
     }
-    room = chunk_of(reader, wanted);
-    err = open_file(reader, wanted->file);
-    if (err == ERR_OK) {
-        reader->request.data = reader;
-        status = uv_fs_read(reader->sender->loop, &reader->request, reader->fd, &room, 1,
-                            (int64_t)wanted->offset, on_read);
-        err = status == 0 ? ERR_OK : ERR_MEMORY;
+    /* Read only up to the offered size, because the receiver checks the byte count. The checkpoint may link a table
+     * that a compaction is still writing. */
+    uint64_t bytes = snapshot->files[wanted->file].bytes;
+    uint64_t left = wanted->offset < bytes ? bytes - wanted->offset : 0;
+    uv_buf_t room =
+        uv_buf_init((char *)reader->bytes,
+                    (unsigned)(left < SNAPSHOT_CHUNK_BYTES ? left : SNAPSHOT_CHUNK_BYTES));
+    reader->request.data = reader;
+    if (open_file(reader, wanted->file) != ERR_OK) {
+        fail(reader, ERR_IO);
+    } else if (uv_fs_read(reader->sender->loop, &reader->request, reader->fd, &room, 1,
+                          (int64_t)wanted->offset, on_read) != 0) {
+        fail(reader, ERR_MEMORY);
+    } else {
+        reader->is_busy = true;
     }
-    if (err != ERR_OK) {
-        fail(reader, err);
-        return;
-    }
-    reader->is_busy = true;
 }
 
 static struct reader *find_reader(struct snapshot_sender *sender, const struct peer_conn *conn)
@@ -482,11 +452,8 @@ enum err snapshot_sender_read(struct snapshot_sender *sender, struct peer_conn *
     if (sender->stopped) {
         return ERR_CLOSED;
     }
-    if (reader == NULL) {
-        reader = new_reader(sender, conn);
-        if (reader == NULL) {
-            return ERR_MEMORY;
-        }
+    if (reader == NULL && (reader = new_reader(sender, conn)) == NULL) {
+        return ERR_MEMORY;
     }
     if (reader->wanted_count == READS_MAX || read->offset > INT64_MAX) {
         return ERR_MALFORMED;
@@ -518,27 +485,21 @@ struct snapshot_sender *snapshot_sender_new(uv_loop_t *loop, struct peer_conns *
 {
     struct snapshot_sender *sender = calloc(1, sizeof(*sender));
 
-    if (sender == NULL) {
-        return NULL;
+    if (sender != NULL) {
+        *sender = (struct snapshot_sender){
+            .loop = loop, .peers = peers, .bytes_per_s = bytes_per_s, .env = *env};
+        (void)snprintf(sender->folder, sizeof(sender->folder), "%s/checkpoint", data);
     }
-    sender->loop = loop;
-    sender->peers = peers;
-    sender->data = data;
-    sender->bytes_per_s = bytes_per_s;
-    sender->env = *env;
-    (void)snprintf(sender->folder, sizeof(sender->folder), "%s/checkpoint", data);
-    LIST_INIT(&sender->readers);
     return sender;
 }
 
 void snapshot_sender_stop(struct snapshot_sender *sender)
 {
     struct reader *reader = NULL;
-    struct reader *next = NULL;
 
     sender->stopped = true;
-    for (reader = LIST_FIRST(&sender->readers); reader != NULL; reader = next) {
-        next = LIST_NEXT(reader, link);
+    LIST_FOREACH(reader, &sender->readers, link)
+    {
         if (reader->conn != NULL) {
             peer_conn_close_bulk(reader->conn);
             if (uv_is_active((uv_handle_t *)&reader->timer)) {

@@ -54,7 +54,7 @@ void raft_leader_append(struct raft *raft, uint8_t type, const void *data, size_
     }
     entry->time_ns = raft->log.last_time_ns; /* the core has no clock */
     /* After a restore, an entry may get the index and term of a lost entry. While entry times stand still it would
-     * get the same time too, and clients could not tell the two apart (server/native/restored.h). */
+     * get the same time too, and clients could not tell the two apart (server/native/restored.c). */
     if (type == RAFT_ENTRY_NOOP) {
         entry->time_ns += 1 + (int64_t)(raft_random(raft) % NOOP_NS_MAX);
     }

@@ -35,8 +35,8 @@ static void grant_ok(struct watches *watches, struct watcher *watcher, uint64_t 
 TEST(a_change_is_sent_once_to_each_holder_of_a_promise)
 {
     struct watches *watches = watches_new();
-    struct watcher a = {.oldest = NULL};
-    struct watcher b = {.oldest = NULL};
+    struct watcher a = {.count = 0};
+    struct watcher b = {.count = 0};
     grant_ok(watches, &a, 7);
     grant_ok(watches, &a, 8);
     grant_ok(watches, &b, 8);
@@ -55,7 +55,7 @@ TEST(a_change_is_sent_once_to_each_holder_of_a_promise)
 TEST(a_forget_that_crosses_a_newer_grant_is_ignored)
 {
     struct watches *watches = watches_new();
-    struct watcher a = {.oldest = NULL};
+    struct watcher a = {.count = 0};
     uint64_t ino = 5;
     grant_ok(watches, &a, ino);
     uint64_t old = a.last_grant;
@@ -70,7 +70,7 @@ TEST(a_forget_that_crosses_a_newer_grant_is_ignored)
 TEST(at_the_limit_the_oldest_promise_is_revoked)
 {
     struct watches *watches = watches_new();
-    struct watcher a = {.oldest = NULL};
+    struct watcher a = {.count = 0};
     for (uint64_t ino = 0; ino < PROMISES_PER_SESSION_MAX; ino++) {
         grant_ok(watches, &a, ino);
     }
