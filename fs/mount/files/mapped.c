@@ -9,8 +9,6 @@
 
 #include <stdlib.h>
 
-#include <utlist.h>
-
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/pages.h"
 #include "fs/mount/files/publish.h"

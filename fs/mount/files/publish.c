@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Collects local changes that the tree does not have yet. publish_run.c sends them.
+ * Collects local changes that the tree does not have yet. publish_run.c decides when they are sent.
  *
  *            change                publish_now
  *   (none) ---------> pending ------------------> in flight --answer--> (none)
@@ -128,7 +128,7 @@ static enum err end_change(struct publish *publish, uint64_t length, enum err er
     return err;
 }
 
-static struct patch_place place_of(const struct mount *mount, const struct inode *inode)
+static struct patch_place place_in_file(const struct mount *mount, const struct inode *inode)
 {
     return (struct patch_place){.base_bytes = publish_base_length(inode),
                                 .bytes_max = mount_file_bytes_max(mount)};
@@ -146,7 +146,7 @@ enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t b
         return ERR_MEMORY;
     }
     uint64_t length = publish_length(inode, NULL);
-    enum err err = patch_truncate(&publish->pending.patch, place_of(mount, inode), bytes);
+    enum err err = patch_truncate(&publish->pending.patch, place_in_file(mount, inode), bytes);
     if (err == ERR_OK) {
         refused_note_truncate(&publish->pending.refused, bytes);
     }
@@ -166,12 +166,12 @@ static bool can_collapse(const struct publish *publish)
 
 enum err publish_collapse(struct publish *publish)
 {
-    struct content *below = publish_base_content(publish);
-    if (below == NULL) {
+    struct content *base = publish_base_content(publish);
+    if (base == NULL) {
         return ERR_MEMORY;
     }
-    enum err err = patch_collapse(&publish->pending.patch, below->data, below->len);
-    content_unref(below);
+    enum err err = patch_collapse(&publish->pending.patch, base->data, base->len);
+    content_unref(base);
     count_pending_bytes(publish);
     return err;
 }
@@ -184,7 +184,7 @@ enum err publish_write(struct mount *mount, struct inode *inode, uint64_t offset
         return ERR_MEMORY;
     }
     uint64_t length = publish_length(inode, NULL);
-    struct patch_place place = place_of(mount, inode);
+    struct patch_place place = place_in_file(mount, inode);
     enum err err = patch_write(&publish->pending.patch, place, offset, bytes, len);
     if (err == ERR_LIMIT && can_collapse(publish)) { /* The patch has too many ranges. */
         err = publish_collapse(publish);
@@ -205,7 +205,7 @@ enum err publish_append(struct mount *mount, struct inode *inode, const void *by
         return ERR_MEMORY;
     }
     uint64_t length = publish_length(inode, NULL);
-    enum err err = patch_append(&publish->pending.patch, place_of(mount, inode), bytes, len);
+    enum err err = patch_append(&publish->pending.patch, place_in_file(mount, inode), bytes, len);
     if (err == ERR_OK) {
         refused_note_write(&publish->pending.refused, length, len);
     }

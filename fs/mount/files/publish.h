@@ -125,7 +125,7 @@ uint64_t publish_replaces_since_ns(const struct inode *inode);
 bool publish_is_being_replaced(const struct inode *inode);
 /* True if the program has opened the file with O_TRUNC and written nothing yet. */
 bool publish_is_only_emptied(const struct inode *inode);
-/* The content before the replacement, as publish_content_for; needs inode->content. */
+/* The content before the replacement, as publish_content; needs inode->content. */
 struct content *publish_replaced_content(struct inode *inode);
 
 /* The handle with uncommitted conditional changes, or NULL. No other handle sees these changes. */

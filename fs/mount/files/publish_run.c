@@ -178,9 +178,9 @@ static void apply_failure(struct publish *publish, enum err err)
     struct mount *mount = publish->mount;
     struct inode *inode = publish->inode;
     bool is_refused = publish->sent.refused.err != ERR_OK; /* The writer already got the error. */
-    bool gets_reported = is_refused || handle_changes_failed(inode, err);
+    bool has_open_writer = !is_refused && handle_changes_failed(inode, err);
     if (!is_refused && !is_reported(publish->sent.waiters)) {
-        mount->publishes->lost_closes += gets_reported ? 0 : 1;
+        mount->publishes->lost_closes += has_open_writer ? 0 : 1;
         log_error("publish", "lost_write", "ino=%llu error=%s lost_closes=%llu",
                   (unsigned long long)inode->ino, err_name(err),
                   (unsigned long long)mount->publishes->lost_closes);
@@ -334,7 +334,7 @@ bool publish_now(struct inode *inode, struct publish_waiter *waiter)
 {
     struct publish *publish = inode->publish;
     bool is_ready = publish_is_ready(inode);
-    if (!is_ready && !publish_is_in_flight(inode)) {
+    if (publish == NULL || (!is_ready && !publish->in_flight)) {
         return false;
     }
     if (waiter != NULL) {
@@ -419,7 +419,7 @@ static void on_append_timer(void *arg)
     struct mount *mount = arg;
     struct publish *publish = NULL;
     struct publish *next = NULL;
-    bool more = false;
+    bool is_any_left = false;
     DL_FOREACH_SAFE2(mount->publishes->first, publish, next, next)
     {
         if (publish->append_due_ms == 0) {
@@ -431,10 +431,10 @@ static void on_append_timer(void *arg)
             publish->pending.precondition.is_complete = true; /* Appends are always complete. */
             (void)publish_now(publish->inode, NULL);
         } else {
-            more = true;
+            is_any_left = true;
         }
     }
-    if (!more) {
+    if (!is_any_left) {
         timer_stop(mount->publishes->appends);
     }
 }

@@ -5,8 +5,6 @@
  */
 #include "fs/mount/files/unfinished.h"
 
-#include <utlist.h>
-
 #include "common/clock.h"
 #include "fs/mount/base/timer.h"
 

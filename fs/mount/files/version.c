@@ -15,8 +15,6 @@
 #include <fcntl.h>
 #include <string.h>
 
-#include <utlist.h>
-
 #include "common/check.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
