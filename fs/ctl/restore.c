@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl restore: atomically restores one directory or file of a snapshot into the running ensemble. The copy is
- * built in a staging directory (server/tree/tree_staging.c) and then renamed into place. A replaced node moves to the
+ * built in a staging directory (server/tree/tree_subtree.c) and then renamed into place. A replaced node moves to the
  * staging directory, which is removed with the session, however this command ends. For --at, see restore_past.h.
  */
 #include <string.h>

@@ -26,7 +26,8 @@ enum access {
 
 bool access_in_group(const struct tree_identity *who, uint32_t gid);
 bool access_is_owner(const struct node_attr *attr, const struct tree_identity *who);
-/* ERR_OK or ERR_ACCESS; `wanted` is a sum of enum access, and `perms` is a sum of enum acl_perm. */
+/* Checks that a ZooKeeper client has any of `perms` (enum acl_perm), or that another client has all of `wanted` (enum
+ * access). ERR_ACCESS. */
 enum err access_check_node(struct tree *tree, const struct node_attr *attr,
                            const struct tree_identity *who, unsigned wanted, uint32_t perms);
 /* Checks search permission on a node. ERR_ACCESS. */
@@ -46,7 +47,7 @@ enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tr
 
 /* True if tree_guard_opens holds for every ZooKeeper client, at every feature level. */
 bool acl_opens_to_all(const struct node_attr *attr);
-/* As tree_guard_opens. ERR_ACCESS. */
+/* Checks that the node lets a ZooKeeper client reach its subtree. ERR_ACCESS. */
 enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
                           const struct tree_identity *who);
 /* Checks that a ZooKeeper client with DELETE permission on `parent` may remove this node. ERR_ACCESS. */

@@ -27,12 +27,11 @@ static bool matches(const struct acl_line *who, const struct acl_line *acl)
 static bool is_granted(const struct tree_identity *who, const struct acl_line *acl)
 {
     struct acl_line id;
-    size_t at = 0;
 
     if (acl_is_anyone(acl)) {
         return true;
     }
-    while (acl_next(who->zookeeper, who->zookeeper_len, &at, &id)) {
+    for (size_t at = 0; acl_next(who->zookeeper, who->zookeeper_len, &at, &id);) {
         if (matches(&id, acl)) {
             return true;
         }
@@ -43,9 +42,8 @@ static bool is_granted(const struct tree_identity *who, const struct acl_line *a
 static bool is_super(const struct tree_identity *who)
 {
     struct acl_line id;
-    size_t at = 0;
 
-    while (acl_next(who->zookeeper, who->zookeeper_len, &at, &id)) {
+    for (size_t at = 0; acl_next(who->zookeeper, who->zookeeper_len, &at, &id);) {
         if (acl_is_scheme(&id, "super")) {
             return true;
         }
@@ -57,9 +55,8 @@ bool tree_acl_grants(const uint8_t *list, size_t len, const struct tree_identity
                      uint32_t perms)
 {
     struct acl_line acl;
-    size_t at = 0;
 
-    while (acl_next(list, len, &at, &acl)) {
+    for (size_t at = 0; acl_next(list, len, &at, &acl);) {
         if ((acl.perms & perms) != 0 && is_granted(who, &acl)) {
             return true;
         }
@@ -69,8 +66,9 @@ bool tree_acl_grants(const uint8_t *list, size_t len, const struct tree_identity
 
 /* ---- modes ---- */
 
-/* As in mounts, read permission on a PLAIN directory implies search permission. A file needs neither. */
-static bool lets_others_enter(const struct node_attr *attr)
+/* True if the mode lets others search the node, or the node is a file. As in mounts, read permission on a PLAIN
+ * directory implies search permission. */
+static bool others_may_search(const struct node_attr *attr)
 {
     unsigned enters = attr->kind == NODE_PLAIN ? ACCESS_SEARCH | ACCESS_READ : ACCESS_SEARCH;
 
@@ -85,10 +83,10 @@ static uint32_t perms_of_mode(const struct node_attr *attr)
     bool writes = (attr->mode & ACCESS_WRITE) != 0;
     uint32_t perms = (attr->mode & ACCESS_READ) != 0 ? ACL_READ : 0;
 
-    if (writes && (attr->kind != NODE_DIR || lets_others_enter(attr))) {
+    if (writes && (attr->kind != NODE_DIR || others_may_search(attr))) {
         perms |= ACL_WRITE;
     }
-    if (writes && lets_others_enter(attr)) {
+    if (writes && others_may_search(attr)) {
         perms |= (attr->mode & MODE_STICKY) != 0 ? ACL_CREATE : ACL_CREATE | ACL_DELETE;
     }
     return perms;
@@ -103,6 +101,7 @@ static uint32_t perms_of_node(const struct tree *tree, const struct node_attr *a
     return perms_of_mode(attr) | (attr->ino == ROOT_INO ? more : 0);
 }
 
+/* True if the node's mode can restrict this ZooKeeper client. */
 static bool is_guarded(const struct tree *tree, const struct node_attr *attr,
                        const struct tree_identity *who)
 {
@@ -137,12 +136,12 @@ bool tree_guard_opens(const struct tree *tree, const struct tree_guard *guard,
     }
     return is_governed_by_acl(guard->attr)
                ? tree_acl_grants(guard->acl, guard->acl_len, who, ACL_ALL)
-               : lets_others_enter(guard->attr) || is_super(who);
+               : others_may_search(guard->attr) || is_super(who);
 }
 
 bool acl_opens_to_all(const struct node_attr *attr)
 {
-    return !attr->native || (!is_governed_by_acl(attr) && lets_others_enter(attr));
+    return !attr->native || (!is_governed_by_acl(attr) && others_may_search(attr));
 }
 
 /* Loads the node's ACL, which is valid until the next one is loaded. */
@@ -157,6 +156,7 @@ static struct tree_guard load(struct tree *tree, const struct node_attr *attr)
     return (struct tree_guard){.attr = attr, .acl = acl->data, .acl_len = acl->len};
 }
 
+/* Turns a decision into an error code, and records a refusal for tree_refused_by_mode. */
 static enum err check_granted(struct tree *tree, const struct node_attr *attr, bool is_allowed)
 {
     if (is_allowed) {
@@ -211,12 +211,11 @@ void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_chang
 
 /* ---- setting ---- */
 
-static bool lets_all_read(const uint8_t *list, size_t len)
+static bool anyone_may_read(const uint8_t *list, size_t len)
 {
     struct acl_line acl;
-    size_t at = 0;
 
-    while (acl_next(list, len, &at, &acl)) {
+    for (size_t at = 0; acl_next(list, len, &at, &acl);) {
         if ((acl.perms & ACL_READ) != 0 && acl_is_anyone(&acl)) {
             return true;
         }
@@ -227,6 +226,7 @@ static bool lets_all_read(const uint8_t *list, size_t len)
 void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len)
 {
     struct row_key key = key_of(ACL_ROW, attr->ino);
+    /* An open ACL differs from no ACL only on a native node. */
     bool differs = tree->feature_level >= FEATURE_GUARDS && attr->native && len != 0;
 
     if (differs || !acl_is_open(list, len)) {
@@ -237,7 +237,7 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
         past_remove(tree, attr, key);
         attr->has_acl = false;
     }
-    if (!attr->native && !lets_all_read(list, len)) {
+    if (!attr->native && !anyone_may_read(list, len)) {
         attr->mode &= ~MODE_OTHERS_READ;
     } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
         attr->mode |=

@@ -108,7 +108,7 @@ static enum err apply_once(struct apply *apply, const Wire__Command *command, en
         return ERR_OK;
     }
     /* Below FEATURE_ZOOKEEPER, saved answers have fewer fields. */
-    bool all = apply->tree->feature_level >= FEATURE_ZOOKEEPER;
+    bool has_all_fields = apply->tree->feature_level >= FEATURE_ZOOKEEPER;
     saved = (struct saved_answer){
         .sequence = command->sequence,
         .in_order = saved.in_order,
@@ -117,8 +117,8 @@ static enum err apply_once(struct apply *apply, const Wire__Command *command, en
         .ino = out->ino,
         .has_node = out->has_attr,
         .created = out->err == ERR_OK && out->created,
-        .removed = all && out->removed,
-        .lock_space = out->err == ERR_OK && (all || out->queued) ? out->lock_space : 0,
+        .removed = has_all_fields && out->removed,
+        .lock_space = out->err == ERR_OK && (has_all_fields || out->queued) ? out->lock_space : 0,
         .part_count = out->part_count,
         .parts = apply->tree->output.parts,
         .note = apply->note,
@@ -181,8 +181,8 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
     }
 }
 
-/* The state that every entry changes. */
-struct moment {
+/* The state that every entry changes. It is restored while an entry waits for its next turn. */
+struct applied_state {
     uint64_t index;
     uint64_t term;
     int64_t time_ns;
@@ -191,7 +191,7 @@ struct moment {
 
 bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_result *out)
 {
-    struct moment before = {tree->index, tree->term, tree->time_ns, tree->digest};
+    struct applied_state before = {tree->index, tree->term, tree->time_ns, tree->digest};
     uint8_t index[8];
 
     CHECK_OP(entry->index, ==, tree->index + 1);
@@ -202,7 +202,7 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
         tree->output.over = (struct tree_quota_excess){0};
         tree->is_refused_by_mode = false;
     }
-    tree->scope.asked = 0;
+    tree->scope.id = 0; /* invalidates the cached key */
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
     tree->term = entry->term;
@@ -215,7 +215,7 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     if (entry->command) {
         apply_command(tree, entry, out);
     }
-    tree->scope.asked = 0;
+    tree->scope.id = 0;
     if (tree_waits(tree)) {
         tree->index = before.index;
         tree->term = before.term;

@@ -18,6 +18,7 @@ static bool is_row_cached(struct tree *tree, struct row_key key)
     return row_is_cached(tree, key, /* prefix_len */ 0);
 }
 
+/* Loads a child if its rows are cached. Returns false if they are not. */
 static bool step_down(struct tree *tree, uint64_t parent, struct node_name name)
 {
     struct node *node = &tree->scratch.walker;
@@ -39,6 +40,7 @@ static bool step_down(struct tree *tree, uint64_t parent, struct node_name name)
     return true;
 }
 
+/* Like step_down, for the node with this ino. */
 static bool step_to(struct tree *tree, uint64_t ino)
 {
     struct node *node = &tree->scratch.walker;

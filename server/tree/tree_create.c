@@ -37,7 +37,7 @@ static enum err make_name(const struct apply *apply, const Wire__CreateOp *op,
     return path_name_check(name->bytes, len, tree_name_bytes_max(apply->tree));
 }
 
-/* The checks that do not depend on the tree's content. */
+/* Runs the checks that do not depend on the tree's content. */
 static enum err check_create(const struct apply *apply, const Wire__CreateOp *op)
 {
     /* mknod(2): any user may create a whiteout, the character device 0/0. */
@@ -147,7 +147,7 @@ static struct node_attr new_attr(const struct apply *apply, const Wire__CreateOp
     };
 
     set_lifetime(apply, op, dir, &attr);
-    if (op->content != NULL) { /* The file got its group and times before it got a name. */
+    if (op->content != NULL) { /* an unnamed file already has its group and times */
         attr.mtime_ns = op->content->set_mtime ? op->content->mtime_ns : attr.mtime_ns;
         attr.atime_ns = op->content->set_atime ? op->content->atime_ns : attr.atime_ns;
     } else if ((dir->mode & MODE_SETGID) != 0) {
@@ -233,16 +233,17 @@ static bool is_left_over(struct tree *tree, const struct node_attr *attr)
 static enum err check_room(struct apply *apply, const Wire__CreateOp *op,
                            const struct node_attr *dir, struct node_name name, int64_t bytes)
 {
-    struct zk_quota_step step = {.dir = dir->ino, .name = name, .nodes = 1, .bytes = bytes};
+    struct zk_quota_change usage = {
+        .at = {.dir = dir->ino, .name = name, .nodes = 1, .bytes = bytes}};
     enum err err = check_session(apply, op, dir);
 
     if (err == ERR_OK) {
         err = xattrs_check_new(apply, op->xattrs, op->n_xattrs);
     }
     if (err == ERR_OK) {
-        err = quota_check(apply->tree, dir->ino, step.nodes, step.bytes);
+        err = quota_check(apply->tree, dir->ino, 1, bytes);
     }
-    return err != ERR_OK ? err : zk_quota_check(apply, &step, 1);
+    return err != ERR_OK ? err : zk_quota_check(apply, &usage);
 }
 
 static bool has_plain_data(const Wire__CreateOp *op)
@@ -277,7 +278,7 @@ bool create_is_valid(const void *message)
            (op->stage == 0 || (op->data.len == 0 && has_plain_data(op))) && content_is_valid(op);
 }
 
-/* Frees the name of the left-over node at tree->scratch.at, if the create will then succeed. */
+/* Removes the left-over node at tree->scratch.at, if the create will succeed without it. */
 static enum err remove_left_over(struct apply *apply, const Wire__CreateOp *op,
                                  struct node_name *whole, int64_t bytes)
 {
@@ -299,17 +300,14 @@ enum err tree_create(struct apply *apply, const void *message)
     const Wire__CreateOp *op = message;
     struct tree *tree = apply->tree;
     struct place *at = &tree->scratch.at;
-    Wire__WriteOp plain = WIRE__WRITE_OP__INIT;
+    Wire__WriteOp *plain = WIRE(WriteOp, write_op, .append = op->data, .stage = op->stage,
+                                .stage_parts = op->stage_parts, .bytes_max = FILE_BYTES_LIMIT);
     struct write_plan plan;
     struct node_name name;
     char text[STATS_TEXT_BYTES];
     bool counts = false;
 
-    plain.append = op->data;
-    plain.stage = op->stage;
-    plain.stage_parts = op->stage_parts;
-    plain.bytes_max = FILE_BYTES_LIMIT;
-    enum err err = write_plan_make(apply, op->content != NULL ? op->content : &plain, 0, &plan);
+    enum err err = write_plan_make(apply, op->content != NULL ? op->content : plain, 0, &plan);
     if (err != ERR_OK) {
         return err;
     }
@@ -330,8 +328,8 @@ enum err tree_create(struct apply *apply, const void *message)
         counting.null_data = false;
         counting.content = NULL;
         op = &counting;
-        plain.append = wire_bytes(text, strlen(text));
-        plan = (struct write_plan){.op = &plain, .bytes = plain.append.len};
+        plain->append = wire_bytes(text, strlen(text));
+        plan = (struct write_plan){.op = plain, .bytes = plain->append.len};
     }
     if (err == ERR_OK) {
         err = check_room(apply, op, &at->parent->attr, name, (int64_t)plan.bytes);

@@ -52,12 +52,13 @@ void dir_changed(const struct apply *apply, struct node *dir, enum dir_step what
 void dir_add_child(struct apply *apply, struct node *dir, const struct node *node,
                    struct node_name name)
 {
-    const struct zk_quota_step step = {dir->attr.ino, name, 1, (int64_t)node->attr.data_bytes};
+    const struct zk_quota_change usage = {
+        .at = {dir->attr.ino, name, 1, (int64_t)node->attr.data_bytes}};
 
     dir_changed(apply, dir, DIR_ADDED, /* was a directory */ false, node->attr.kind == NODE_DIR);
     node_store(apply->tree, dir);
     tree_event_add(apply, CHANGE_CREATED, node)->parent_attr = dir->attr;
-    zk_quota_charge(apply, &step, 1);
+    zk_quota_charge(apply, &usage);
     result_set_node(apply, &node->attr);
     apply->out->has_parent_attr = true;
     apply->out->parent_attr = dir->attr;
@@ -81,9 +82,9 @@ void tree_dir_drop(struct apply *apply, struct place *at)
     dir_changed(apply, dir, DIR_REMOVED, node->attr.kind == NODE_DIR, /* is a directory */ false);
     node_store(apply->tree, dir);
     change->parent_attr = dir->attr;
-    const struct zk_quota_step step = {dir->attr.ino, node->name, -1,
-                                       -(int64_t)node->attr.data_bytes};
-    zk_quota_charge(apply, &step, 1);
+    const struct zk_quota_change usage = {
+        .at = {dir->attr.ino, node->name, -1, -(int64_t)node->attr.data_bytes}};
+    zk_quota_charge(apply, &usage);
 }
 
 void tree_dir_drop_child(struct apply *apply, const struct child *child)

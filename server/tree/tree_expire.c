@@ -4,8 +4,8 @@
  * the leader's ExpireOp does the rest.
  *
  * Age is that of the ensemble (tree_reap.c), so that a wrong clock drops nothing. Changes do not carry the age. Instead
- * an ExpireOp writes a "tick": all entries up to this zxid existed at this age. These entries expire when the tick is
- * keep_ms old. So they never expire early, and are late by at most the time between two ticks.
+ * an ExpireOp writes a "tick", a row that pairs the current age with the newest zxid. The entries up to that zxid
+ * expire when the tick is keep_ms old. So they never expire early, and are late by at most the time between two ticks.
  *
  * Invariant: every state from since_zxid on is complete. So since_zxid is raised to an entry's zxid before any row of
  * that entry is removed.
@@ -137,7 +137,7 @@ static bool needs_tick(const struct history *history, uint64_t age_ms)
 }
 
 /* Removes the ticks that are old enough, and lets their entries expire. */
-static void pass_ticks(struct tree *tree, struct history *history, uint64_t age_ms)
+static void expire_ticks(struct tree *tree, struct history *history, uint64_t age_ms)
 {
     for (size_t count = 0; count < TICKS && history->oldest_tick_ms != NO_TICK; count++) {
         struct tick tick = {.age_ms = NO_TICK};
@@ -182,7 +182,7 @@ enum err tree_expire(struct apply *apply, const void *message)
     if (history->drops_reports != 0 && reports_drop(tree, op->ino)) {
         history->drops_reports = 0;
     }
-    pass_ticks(tree, history, age_ms);
+    expire_ticks(tree, history, age_ms);
     if (needs_tick(history, age_ms)) {
         add_tick(tree, history, age_ms);
     }

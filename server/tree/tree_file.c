@@ -86,10 +86,10 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     xattr_drop_capability(apply->tree, attr);
     /* As in Linux's setattr_should_drop_sgid(), a writer outside the group clears set-group-ID even without group
      * execute permission. Below FEATURE_FILES the bit stays in this case. */
-    bool all = apply->tree->feature_level >= FEATURE_FILES;
+    bool always_clears = apply->tree->feature_level >= FEATURE_FILES;
     if ((op->kill_suid_sgid || !apply->who.trusted) && attr->kind != NODE_DIR) {
         attr->mode &= ~MODE_SETUID;
-        if (all || (attr->mode & MODE_GROUP_EXECS) != 0) {
+        if (always_clears || (attr->mode & MODE_GROUP_EXECS) != 0) {
             attr->mode &= ~MODE_SETGID;
         }
     }
@@ -123,7 +123,7 @@ static void do_patch(struct apply *apply, struct node *node, const struct write_
     }
     node_store(apply->tree, node);
     tree_event_add_each(apply, CHANGE_DATA, node, plan->op->truncate);
-    zk_quota_charge_data(apply, node, growth);
+    zk_quota_charge(apply, &(struct zk_quota_change){.written = node, .growth = growth});
 }
 
 void tree_file_replace(struct apply *apply, struct node *node, const struct buffer *bytes)
@@ -152,8 +152,8 @@ bool write_is_valid(const void *message)
            (op->stage == 0) == (op->stage_parts == 0) && op->bytes_max <= FILE_BYTES_LIMIT;
 }
 
-/* The owner may write through a mount whatever the mode is now, because the kernel checked the mode at open. Many files
- * are created with a mode that lets nobody write. */
+/* True if the owner writes through a mount. The current mode does not matter then, because the kernel checked the mode
+ * at open. Many files are created with a mode that lets nobody write. */
 static bool is_opened_by_owner(const struct apply *apply, const Wire__WriteOp *op,
                                const struct node_attr *attr)
 {
@@ -189,7 +189,7 @@ enum err tree_file_write(struct apply *apply, const void *message)
     }
     plan.saved = past_history_of(tree, attr) != NULL ? attr->data_bytes - plan.kept : 0;
     int64_t growth = (int64_t)plan.bytes - (int64_t)attr->data_bytes;
-    err = zk_quota_check_data(apply, node, growth);
+    err = zk_quota_check(apply, &(struct zk_quota_change){.written = node, .growth = growth});
     /* The version is checked after the quota, as in ZooKeeper. */
     if (err == ERR_OK && op->if_version && op->version != attr->version) {
         err = ERR_BAD_VERSION;

@@ -196,7 +196,7 @@ enum err history_find(struct tree *tree, const struct tree_address *at,
     while (err == ERR_OK && place->has_node) {
         size_t len = (size_t)(name.bytes - at->path) + name.len;
         if (history_has_setting(tree, place->node->attr.ino)) {
-            /* The history above may have had another node at this path. */
+            /* The enclosing history applies if it had another node at this path at that time. */
             if (*out != NULL && past_has_path(tree, *out, at, *out_dir_len, len)) {
                 break;
             }
@@ -208,7 +208,7 @@ enum err history_find(struct tree *tree, const struct tree_address *at,
         }
         err = place_step(tree, who, place, name);
     }
-    /* Below the directory with the history, the permissions of the past apply. */
+    /* An error below the history's directory does not count: the caller checks the permissions of the past. */
     if (*out != NULL && (*out)->state.is_on) {
         return ERR_OK;
     }
@@ -229,14 +229,15 @@ enum err tree_history_find(struct tree *tree, struct node_name path,
 
 /* ---- a directory gets its own setting ---- */
 
-/* The nodes below a directory, without the subtrees that have a setting of their own. */
-struct survey {
+/* The state of a walk below a directory. The walk skips subtrees that have a setting of their own. */
+struct walk {
     struct tree *tree;
     uint64_t since_zxid;   /* since_zxid of the history above; UINT64_MAX: there is none */
     struct buffer changed; /* be64 inos of the nodes that changed after since_zxid */
-    struct omap *names;    /* be64(ino) -> be64: names of a hard-linked file not yet met */
+    struct omap *names;    /* be64(ino) -> be64: names of a hard-linked file not yet seen */
 };
 
+/* Counts one name of a hard-linked file. The file leaves the map when all its names were seen. */
 static void count_name(struct omap *names, const struct node_attr *attr)
 {
     uint8_t ino[8];
@@ -252,18 +253,18 @@ static void count_name(struct omap *names, const struct node_attr *attr)
     }
 }
 
-static bool survey_node(void *arg, const struct node_attr *attr)
+static bool visit_node(void *arg, const struct node_attr *attr)
 {
-    struct survey *survey = arg;
+    struct walk *walk = arg;
 
-    if (history_has_setting(survey->tree, attr->ino)) {
+    if (history_has_setting(walk->tree, attr->ino)) {
         return false;
     }
     if (node_is_linked(attr)) {
-        count_name(survey->names, attr);
+        count_name(walk->names, attr);
     }
-    if (attr->azxid > survey->since_zxid) {
-        append_number(&survey->changed, attr->ino, 8);
+    if (attr->azxid > walk->since_zxid) {
+        append_number(&walk->changed, attr->ino, 8);
     }
     return true;
 }
@@ -273,23 +274,23 @@ static bool survey_node(void *arg, const struct node_attr *attr)
  * ERR_LIMIT, ERR_CROSS_HISTORY. */
 static enum err separate_subtree(struct tree *tree, uint64_t dir, const struct history *outer)
 {
-    struct survey survey = {.tree = tree,
-                            .since_zxid = outer != NULL ? outer->state.since_zxid : UINT64_MAX,
-                            .names = omap_new()};
+    struct walk walk = {.tree = tree,
+                        .since_zxid = outer != NULL ? outer->state.since_zxid : UINT64_MAX,
+                        .names = omap_new()};
 
-    CHECK(survey.names != NULL);
-    enum err err = node_walk(tree, dir, survey_node, &survey);
-    if (err == ERR_OK && omap_count(survey.names) != 0) {
+    CHECK(walk.names != NULL);
+    enum err err = node_walk(tree, dir, visit_node, &walk);
+    if (err == ERR_OK && omap_count(walk.names) != 0) {
         err = ERR_CROSS_HISTORY;
     }
     if (err == ERR_OK && outer != NULL) {
         past_hide(tree, outer, dir);
-        for (size_t i = 0; i < survey.changed.len; i += 8) {
-            past_hide(tree, outer, get_be64(survey.changed.data + i));
+        for (size_t i = 0; i < walk.changed.len; i += 8) {
+            past_hide(tree, outer, get_be64(walk.changed.data + i));
         }
     }
-    omap_free(survey.names);
-    buffer_done(&survey.changed);
+    omap_free(walk.names);
+    buffer_done(&walk.changed);
     return err;
 }
 

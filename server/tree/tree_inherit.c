@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files that mounts put in the place of a ZooKeeper application's node. Editors and copying programs replace a file
- * with another (sed -i, rsync), or rename it to a backup and create a new one under its name (vim, sed -i.bak). The
- * application should see its own node with new data. So the new file, its successor, inherits the old one's ACL,
- * `native` flag and kind.
+ * Lets a file inherit the properties of the ZooKeeper application's node that it replaces. Editors and copying programs
+ * replace a file with another (sed -i, rsync), or rename it to a backup and create a new one under its name (vim,
+ * sed -i.bak). The application should see its own node with new data. So the new file, the successor, inherits the old
+ * file's ACL, `native` flag and kind.
  *
  * Invariants:
  *   1. A file that a mount has renamed has at most one 'B' row under its ino, with the name that it vacated last. The

@@ -27,14 +27,14 @@ struct zxid_base {
     uint64_t added;
 };
 
-/* Where to start scanning a set of locks. No row with the set's key prefix sorts before `from` (tree_lock_row.c). */
+/* The start for scans of a set of locks. No row with the set's key prefix sorts before `from` (tree_lock_row.c). */
 struct lock_front {
     struct row_key from;
     size_t prefix_len; /* 0: nothing is known */
 };
 
-/* The nodes of an ending session have been removed up to this ino. */
-struct ending_place {
+/* The progress of an ending session: its nodes below this ino have been removed. */
+struct ending_cursor {
     uint64_t session; /* 0: nothing is known */
     uint64_t ino;
 };
@@ -55,7 +55,7 @@ struct tree {
     uint64_t session_count;
     uint64_t zookeeper_session_count; /* sessions of ZooKeeper clients; counted at startup */
     uint64_t ending_session;          /* any session that is ending; 0: none */
-    struct ending_place ending_place;
+    struct ending_cursor ending_cursor;
     uint32_t feature_level;
     bool has_vacated;            /* there may be 'B' rows */
     uint64_t quotas[QUOTAS_MAX]; /* the inos with a 'Q' row, ascending */
@@ -160,9 +160,9 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino);
 
 /* ---- tree_ephemeral.c ---- */
 
-/* New nodes in this directory are removed when the returned session ends; 0: they persist. */
+/* Returns the session with whose end new nodes in this directory are removed; 0: they persist. */
 uint64_t ephemeral_session(const struct tree *tree, const struct node_attr *dir);
-/* Checks that the session (0 is fine) may have one more ephemeral node. ERR_EPHEMERALS_FULL. A ZooKeeper session has no
+/* Checks that the session (0: none) may have one more ephemeral node. ERR_EPHEMERALS_FULL. A ZooKeeper session has no
  * limit, because its nodes have no children and can be removed one by one. */
 enum err ephemeral_check_room(struct tree *tree, uint64_t session);
 /* Updates rows and counts when a node with `owner` or `within` is created or removed. */
@@ -188,7 +188,7 @@ void ephemerals_count(struct tree *tree);
 
 /* ---- tree_quota.c ---- */
 
-/* Finds out which directories have a quota. */
+/* Loads tree->quotas. */
 void quotas_load(struct tree *tree);
 /* Checks that the quotas at and above `ino` allow this growth. ERR_QUOTA; never when both are <= 0. */
 enum err quota_check(struct tree *tree, uint64_t ino, int64_t nodes, int64_t bytes);
@@ -241,7 +241,7 @@ enum err multi_as_one(struct apply *apply,
 /* Returns memory for the results of `count` parts. The tree owns it; it is valid until the next call. */
 struct tree_part *tree_parts_reserve(struct tree *tree, size_t count);
 
-/* ---- tree_session.c, tree_staging.c, tree.c ---- */
+/* ---- tree_session.c, tree_subtree.c, tree.c ---- */
 
 /* Counts the ZooKeeper sessions and finds a session that is ending. */
 void sessions_load(struct tree *tree);

@@ -14,7 +14,7 @@
 
 #define JOURNAL_FORMAT 1u
 #define PART_RECORDS   64u
-#define INDEX_DEPTH    16u  /* the index knows this many levels; readers filter the deeper paths */
+#define INDEX_DEPTH    16u  /* levels of a path in the index; readers filter deeper paths */
 #define TURN_ENTRIES   256u /* entries that one call of tree_history_log examines */
 
 enum part_offset {
@@ -69,7 +69,7 @@ struct row_key journal_key(uint64_t dir, uint64_t zxid, uint32_t number)
     return key;
 }
 
-/* Newer entries sort first. */
+/* Builds a key of the index by path. Newer entries sort first. */
 static struct row_key index_key(uint64_t dir, enum index_kind kind, struct node_name path,
                                 uint64_t zxid)
 {
@@ -432,7 +432,7 @@ static bool concerns(const struct tree_logged *change, struct node_name path)
              is_at_or_below(path, change->to_path)));
 }
 
-/* A call of tree_history_log. */
+/* The state of one call of tree_history_log. */
 struct reader {
     uint64_t dir;
     struct node_name path;

@@ -62,6 +62,7 @@ static const struct later_field later_fields[] = {
     {&wire__remove_op__descriptor, FEATURE_SUBTREES, 6, 0},
 };
 
+/* The unread bytes of a packed message. */
 struct run {
     const uint8_t *at;
     size_t len;
@@ -141,7 +142,7 @@ static uint32_t level_of_field(const ProtobufCMessageDescriptor *message, const 
     return level;
 }
 
-/* No message type contains itself, so the recursion is bounded. */
+/* Returns the level that a packed message needs. No message type contains itself, so the recursion is bounded. */
 static uint32_t level_of_message(const ProtobufCMessageDescriptor *message, struct run bytes)
 {
     uint32_t level = operation_level(message);

@@ -264,10 +264,10 @@ static bool may_be_linked_by(struct tree *tree, const struct node_attr *attr,
 static enum err check(struct apply *apply, const struct place *from, const struct place *to)
 {
     const struct node_attr *attr = &from->node->attr;
-    const struct zk_quota_step step = {.dir = to->parent->attr.ino,
-                                       .name = to->name,
-                                       .nodes = 1,
-                                       .bytes = (int64_t)attr->data_bytes};
+    const struct zk_quota_change usage = {.at = {.dir = to->parent->attr.ino,
+                                                 .name = to->name,
+                                                 .nodes = 1,
+                                                 .bytes = (int64_t)attr->data_bytes}};
     enum err err =
         access_check(apply->tree, &to->parent->attr, &apply->who, ACCESS_WRITE | ACCESS_SEARCH);
 
@@ -289,7 +289,7 @@ static enum err check(struct apply *apply, const struct place *from, const struc
     if (err == ERR_OK) {
         err = history_check_move(apply->tree, attr->parent, to->parent->attr.ino);
     }
-    return err != ERR_OK ? err : zk_quota_check(apply, &step, 1);
+    return err != ERR_OK ? err : zk_quota_check(apply, &usage);
 }
 
 /* Turns a PLAIN node into a FILE; else it could get children and be a directory with two parents. `native` is

@@ -82,7 +82,7 @@ static bool find_conflict(void *arg, const struct tree_lock *lock)
         }
         search->tolerated--;
     }
-    /* If one flock is shared, all are, so a reader can stop here. */
+    /* If one held flock is shared, all are. So the search for a shared flock can stop here. */
     return !search->is_flock || lock->type == LOCK_WRITE || search->wanted->type == LOCK_WRITE;
 }
 

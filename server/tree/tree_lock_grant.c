@@ -31,7 +31,7 @@ static void grant_one(struct apply *apply, struct lock_set set, struct tree_lock
 
 /* ---- flock and semaphores: all locks of the set are on the same bytes ---- */
 
-/* Summary of the held locks. For flock, counting stops at two, which must both be shared. */
+/* A summary of the held locks. For flock, counting stops at two, because two holders already imply shared locks. */
 struct holders {
     uint64_t count;
     uint64_t count_max;
@@ -59,7 +59,8 @@ static bool is_blocked(const struct holders *holders, struct lock_set set, bool 
 
 /* Grants the first `max` waiting requests, stopping at a blocked one, which blocks all later ones. Returns true if more
  * may be grantable. */
-static bool grant_whole(struct apply *apply, struct lock_set set, size_t max, struct buffer *waits)
+static bool grant_in_order(struct apply *apply, struct lock_set set, size_t max,
+                           struct buffer *waits)
 {
     struct holders holders = {.count_max = set.space == LOCK_SLOTS ? UINT64_MAX : 2};
 
@@ -198,7 +199,7 @@ static bool grant_of_list(struct apply *apply, struct lock_set set, const struct
     return is_again;
 }
 
-/* Like grant_whole, but a blocked request does not block all later ones. */
+/* Like grant_in_order, but a blocked request does not block all later ones. */
 static bool grant_ranges(struct apply *apply, struct lock_set set, size_t max, struct buffer *locks)
 {
     if (lock_each(apply->tree, set, LOCK_WAITS, lock_stop, NULL)) {
@@ -223,7 +224,7 @@ void lock_grant(struct apply *apply, struct lock_set set)
          max = max < SIZE_MAX / MORE_WAITS ? max * MORE_WAITS : max) {
         buffer_clear(&locks);
         is_more = set.space == LOCK_RANGE ? grant_ranges(apply, set, max, &locks)
-                                          : grant_whole(apply, set, max, &locks);
+                                          : grant_in_order(apply, set, max, &locks);
     }
     buffer_done(&locks);
 }

@@ -7,9 +7,7 @@
  *   2. A session's count is the number of its 'K' rows. A count of 0 has no row.
  *   3. No row of a set sorts before the `from` key of the set's lock_front.
  */
-#include "server/tree/tree_lock_row.h"
-
-#include "server/tree/tree_internal.h"
+#include "server/tree/tree_lock.h"
 
 #define LOCK_FORMAT_BASE  1u
 #define LOCK_FORMAT_ASKED 2u /* from FEATURE_ZOOKEEPER on */
@@ -96,7 +94,7 @@ static struct row_key key_of_index(struct lock_set set, enum lock_state state,
     return key;
 }
 
-/* ---- where the rows of a set begin ---- */
+/* ---- the first row of a set ---- */
 
 /* A lock_front remembers the first live row of a set. Each handover of a lock leaves a tombstone. A scan from the
  * prefix would have to skip all of them, even for some time after the store has flushed them. */

@@ -45,7 +45,7 @@ struct tree_output {
 struct link_memory {
     struct buffer names; /* array of struct link_name */
     struct buffer bytes; /* the bytes of these names */
-    struct buffer row;   /* row of a hard-linked file met by a scan */
+    struct buffer row;   /* row of a hard-linked file that a scan has found */
 };
 
 /* Used only inside one call of tree_zk_quota.c. */
@@ -54,12 +54,12 @@ struct zk_quota_memory {
     struct buffer charges; /* the quota charges of one change */
 };
 
-/* The most recently used client key and its directory (tree_scope.c). Each entry clears `asked`. */
+/* The most recently used client key and its directory (tree_scope.c). Each entry clears `id`. */
 struct key_scope {
-    uint64_t asked; /* id of the key; 0: the cache is empty */
-    bool is_there;
-    bool is_whole; /* the key is bound to no directory */
-    bool has_top;  /* the key's directory exists */
-    uint64_t top;
+    uint64_t id; /* id of the key; 0: the cache is empty */
+    bool exists;
+    bool is_unbound; /* the key is bound to no directory */
+    bool has_top;    /* the key's directory exists */
+    uint64_t top;    /* ino of that directory */
     struct tree_client_key key;
 };

@@ -20,7 +20,7 @@ static size_t changes_max(const struct tree *tree)
 #define PART_BYTES     (4u * KIB)
 #define UNPACKED_PARTS 10u
 
-/* The tree's counters in memory. */
+/* The tree's counters in memory, which a rollback restores. */
 struct counters {
     uint64_t digest;
     uint64_t next_ino;
@@ -233,7 +233,7 @@ static bool exceeds_limits(const struct tree *tree)
            (tree->feature_level >= FEATURE_POSIX && tree->draft_bytes > MULTI_BYTES_MAX);
 }
 
-static void take_result(const struct apply *apply, const Wire__Part *part,
+static void copy_result(const struct apply *apply, const Wire__Part *part,
                         const struct tree_result *result, struct tree_part *out)
 {
     bool is_ok = result->err == ERR_OK;
@@ -255,9 +255,9 @@ static void take_result(const struct apply *apply, const Wire__Part *part,
 
 struct tree_part *tree_parts_reserve(struct tree *tree, size_t count)
 {
-    bool is_much = tree->output.part_capacity > MULTI_PARTS_MAX && count <= MULTI_PARTS_MAX;
+    bool is_oversized = tree->output.part_capacity > MULTI_PARTS_MAX && count <= MULTI_PARTS_MAX;
 
-    if (count > tree->output.part_capacity || is_much) {
+    if (count > tree->output.part_capacity || is_oversized) {
         free(tree->output.parts);
         tree->output.parts = calloc(count, sizeof(*tree->output.parts));
         CHECK(tree->output.parts != NULL);
@@ -329,7 +329,7 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
     if (result.err == ERR_OK && exceeds_limits(tree)) {
         result.err = ERR_LIMIT;
     }
-    take_result(apply, part, &result, out);
+    copy_result(apply, part, &result, out);
     *work += 1 + (size_t)(tree->put_bytes - put_before) / PART_BYTES;
     return result.err;
 }

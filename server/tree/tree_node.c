@@ -69,7 +69,7 @@ enum row_offset {
 
 /* A mode has 12 bits. The other bits of ROW_MODE are flags. */
 enum mode_more {
-    MORE_MAKER = 0x8000,   /* PLAIN: native; other kinds: not native, once PLAIN (tree_link.c) */
+    MORE_ORIGIN = 0x8000,  /* set if a PLAIN node is native, or another kind is not */
     MORE_FACE = 0x6000,    /* an enum node_face */
     MORE_STAGING = 0x2000, /* for a DIR, which has no face */
     MORE_BINDS = 0x4000,   /* for a DIR: mode_binds_too */
@@ -120,19 +120,19 @@ static size_t extra_bytes(uint8_t flags)
     return 1 + numbers * sizeof(uint64_t);
 }
 
-/* A hard-linked file stores `moved` in the row of each name instead. */
+/* The `moved` that belongs in the node's row. A hard-linked file stores it in the row of each name instead. */
 static uint64_t moved_of(const struct node_attr *attr)
 {
     return node_is_linked(attr) ? 0 : attr->moved;
 }
 
-/* Where the zxid of FLAG_MOVED is. */
+/* The offset of the zxid that FLAG_MOVED announces. */
 static size_t moved_at(uint8_t flags)
 {
     return ROW_EXTRA + ((flags & FLAG_WITHIN) != 0 ? sizeof(uint64_t) : 0);
 }
 
-/* Where the writer is, or would be. */
+/* The offset of the writer, even if the row has none. */
 static size_t writer_at(const uint8_t *row)
 {
     return ROW_HOLDER + (has_flags(row) ? extra_bytes(row[ROW_FLAGS]) : 0);
@@ -144,7 +144,7 @@ static bool has_writer(const uint8_t *row)
            row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED;
 }
 
-/* Where the writer's length is. */
+/* The offset of the writer's length. */
 static size_t writer_len_at(const uint8_t *row)
 {
     return writer_at(row) + (row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED ? sizeof(uint64_t) : 0);
@@ -171,7 +171,7 @@ static uint8_t flags_of(const struct node_attr *attr)
 }
 
 /* Resizes the `len` bytes at `at` to `new_len`. Added bytes have unspecified values. */
-static void stretch(struct buffer *row, size_t at, size_t len, size_t new_len)
+static void resize_at(struct buffer *row, size_t at, size_t len, size_t new_len)
 {
     static const uint8_t zeros[1 + WRITER_HEAD_BYTES + WRITER_BYTES_MAX];
     size_t behind = row->len - at - len;
@@ -191,7 +191,7 @@ static void flags_encode(const struct node_attr *attr, struct buffer *row)
     size_t have = writer_at(row->data) - ROW_HOLDER;
 
     format = has_writer(row->data) ? row->data[ROW_VERSION_OF_FORMAT] : format;
-    stretch(row, ROW_HOLDER, have, format != ROW_FORMAT ? extra_bytes(flags) : 0);
+    resize_at(row, ROW_HOLDER, have, format != ROW_FORMAT ? extra_bytes(flags) : 0);
     row->data[ROW_VERSION_OF_FORMAT] = format;
     if (format != ROW_FORMAT) {
         row->data[ROW_FLAGS] = flags;
@@ -213,13 +213,13 @@ static uint32_t cversion_of(const struct node_attr *attr)
 static uint16_t mode_encode(const struct node_attr *attr)
 {
     bool is_plain = attr->kind == NODE_PLAIN;
-    unsigned maker = attr->native == is_plain ? (unsigned)MORE_MAKER : 0;
+    unsigned origin = attr->native == is_plain ? (unsigned)MORE_ORIGIN : 0;
     unsigned face = is_plain ? (unsigned)attr->face << MORE_FACE_SHIFT : 0;
 
     CHECK(!attr->null_data || attr->data_bytes == 0);
     CHECK(!attr->staging || (attr->kind == NODE_DIR && attr->owner != 0));
     CHECK(!attr->mode_binds_too || attr->kind == NODE_DIR);
-    return (uint16_t)(attr->mode | maker | face | (attr->null_data ? (unsigned)MORE_NULL : 0) |
+    return (uint16_t)(attr->mode | origin | face | (attr->null_data ? (unsigned)MORE_NULL : 0) |
                       (attr->staging ? (unsigned)MORE_STAGING : 0) |
                       (attr->mode_binds_too ? (unsigned)MORE_BINDS : 0));
 }
@@ -227,7 +227,7 @@ static uint16_t mode_encode(const struct node_attr *attr)
 static void mode_decode(uint16_t mode, struct node_attr *out)
 {
     out->mode = mode & MODE_MASK;
-    out->native = (out->kind == NODE_PLAIN) == ((mode & MORE_MAKER) != 0);
+    out->native = (out->kind == NODE_PLAIN) == ((mode & MORE_ORIGIN) != 0);
     out->staging = out->kind == NODE_DIR && (mode & MORE_STAGING) != 0;
     out->mode_binds_too = out->kind == NODE_DIR && (mode & MORE_BINDS) != 0;
     out->face = out->kind == NODE_DIR ? FACE_BY_CONTENT
@@ -483,7 +483,7 @@ static void keep_time_of_writer(const struct node_attr *attr, struct buffer *row
 
     if (row->data[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_WRITER && attr->mtime_ns != time_ns) {
         size_t at = writer_at(row->data);
-        stretch(row, at, 0, sizeof(uint64_t));
+        resize_at(row, at, 0, sizeof(uint64_t));
         put_be64(row->data + at, (uint64_t)time_ns);
         row->data[ROW_VERSION_OF_FORMAT] = ROW_FORMAT_TIMED;
     }
@@ -588,7 +588,7 @@ void node_set_writer(struct node *node, const uint8_t *writer, size_t len, int64
         return;
     }
     /* The byte for the flags comes before the writer. */
-    stretch(row, at, have, (had_flags ? 0 : 1) + (len != 0 ? 1 + len : 0));
+    resize_at(row, at, have, (had_flags ? 0 : 1) + (len != 0 ? 1 + len : 0));
     if (!had_flags) {
         row->data[ROW_FLAGS] = 0;
         at++;

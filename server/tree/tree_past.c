@@ -100,18 +100,18 @@ void past_forget_added(struct tree *tree)
 
 struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
 {
-    /* A node that was moved into an ephemeral directory has a past outside it. */
+    /* Ephemeral nodes have no history, unless they were moved into an ephemeral directory and so have a past. */
     if (!tree_has_histories(tree) || attr->owner != 0 || (attr->within != 0 && attr->moved == 0)) {
         return NULL;
     }
     return history_of_dir(tree, history_has_setting(tree, attr->ino) ? attr->ino : attr->parent);
 }
 
-/* True if the directory's row changes only because a child that the history ignores was added or removed. The history
- * skips such changes, or ephemeral lock nodes would fill it. The child is known to be ignored if this log entry has not
- * added a row to the history yet. */
-static bool counts_hidden_child(const struct tree *tree, const struct node_attr *attr,
-                                struct row_key key, const struct buffer *old_row)
+/* True if a directory's row changes only because an ephemeral child was added or removed. The history skips such
+ * changes; else ephemeral lock nodes would fill it. Any other child would already have added a row to the history in
+ * this entry. */
+static bool is_about_ephemeral_child(const struct tree *tree, const struct node_attr *attr,
+                                     struct row_key key, const struct buffer *old_row)
 {
     struct node_attr old;
 
@@ -145,7 +145,7 @@ void past_keep(struct tree *tree, const struct node_attr *attr, struct row_key k
     } else {
         (void)row_get(tree, key, row);
     }
-    if (counts_hidden_child(tree, attr, key, row) ||
+    if (is_about_ephemeral_child(tree, attr, key, row) ||
         PLANT(NEW_NAME_NOT_KEPT, row->len == 0, false)) {
         return;
     }
@@ -334,17 +334,17 @@ bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t
 {
     const struct row_key from = key_of_pair(CHILD_ROW, dir->ino, *cookie + 1);
     struct node *child = &tree->scratch.walker;
-    struct cursor today;
+    struct cursor current;
     struct cursor kept;
 
     if (*cookie == UINT64_MAX) {
         return true;
     }
-    cursor_open(tree, from, /* is_kept */ false, &today);
+    cursor_open(tree, from, /* is_kept */ false, &current);
     cursor_open(tree, from, /* is_kept */ true, &kept);
-    for (size_t count = 0; !today.is_at_end || !kept.is_at_end; count++) {
-        int order = cursor_compare(&today, &kept);
-        const struct cursor *first = order <= 0 ? &today : &kept;
+    for (size_t count = 0; !current.is_at_end || !kept.is_at_end; count++) {
+        int order = cursor_compare(&current, &kept);
+        const struct cursor *first = order <= 0 ? &current : &kept;
         const uint8_t *at = first->key.bytes + first->head_len;
         const struct node_name name = {first->key.len - first->head_len - 8, at + 8};
         bool same = get_be64(at) == *cookie;
@@ -357,7 +357,7 @@ bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t
         }
         *cookie = get_be64(at);
         if (order <= 0) {
-            cursor_next(tree, &today);
+            cursor_next(tree, &current);
         }
         if (order >= 0) {
             cursor_next(tree, &kept);

@@ -121,9 +121,8 @@ void pins_drop(struct tree *tree, uint64_t dir)
 
     pins_load(tree, &pins);
     for (size_t i = 0; i < pins.count; i++) {
-        const struct row_key key = key_of_pin(&pins.pin[i].at);
         if (pins.pin[i].at.dir == dir) {
-            row_remove(tree, key);
+            row_remove(tree, key_of_pin(&pins.pin[i].at));
         }
     }
     buffer_done(&pins.rows);
@@ -211,7 +210,7 @@ enum err tree_rollout(struct apply *apply, const void *message)
     const struct row_key key = key_of_pin(&at);
     if (op->only.len != 0) {
         err = pin_set(apply, &at, op->only);
-    } else if (row_get(tree, key, &tree->scratch.value)) {
+    } else if (row_read(tree, key) != NULL) {
         row_remove(tree, key);
     } else {
         return ERR_OK; /* No host needs to be woken. */

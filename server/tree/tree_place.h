@@ -23,7 +23,7 @@ struct place {
     struct node slots[2];
 };
 
-/* The result of walking down to a directory. */
+/* The facts about the ancestors of a cached directory. */
 struct path_above {
     uint64_t moved; /* as in struct place */
     bool is_open;   /* every ZooKeeper client may pass all directories above it */
@@ -41,9 +41,6 @@ void path_cache_clear(struct tree *tree);
 /* Call for each stored node. The node may be on the cached path, and may now deny access to ZooKeeper clients. */
 void path_cache_note_stored(struct tree *tree, const struct node_attr *attr);
 
-/* Loads the child that has this short name (tree_name.c). False: none has. */
-bool node_load_short(struct tree *tree, uint64_t parent, struct node_name name, struct node *out);
-
 void place_init(struct place *place);
 /* Starts a place at the node `ino`, without permission checks. False: there is no such node. */
 bool place_load(struct tree *tree, uint64_t ino, struct place *out);
@@ -51,7 +48,7 @@ bool place_load(struct tree *tree, uint64_t ino, struct place *out);
 bool path_prepend(struct buffer *path, struct node_name name);
 /* Like path_next. */
 bool path_next_name(struct node_name path, size_t *offset, struct node_name *out);
-/* ERR_OK also if the last name is missing: then has_node is false (and has_parent true). */
+/* Resolves an address. A missing last name is no error: then has_node is false and has_parent is true. */
 enum err place_resolve(struct tree *tree, const struct tree_address *at,
                        const struct tree_identity *who, struct place *out);
 /* Like place_resolve, but returns ERR_NO_NODE if the node is missing. */
@@ -59,6 +56,7 @@ enum err place_find(struct tree *tree, const struct tree_address *at,
                     const struct tree_identity *who, struct place *out);
 /* Like place_find, for an address in the command that is being applied. */
 enum err place_find_wire(const struct apply *apply, const Wire__Address *at, struct place *out);
+/* Loads the parent of the node, unless it is loaded or the node is the root. */
 void place_load_parent(struct tree *tree, struct place *place);
 /* Descends from the current node to the child with this name, which may be missing. */
 enum err place_step(struct tree *tree, const struct tree_identity *who, struct place *place,

@@ -74,13 +74,12 @@ bool posix_acl_is_valid(const uint8_t *acl, size_t len)
     uint32_t version = 0;
     unsigned before = 0;
     bool has_users = false;
-    size_t at = 0;
 
     if (len < HEAD_BYTES || len > POSIX_ACL_BYTES_MAX || (len - HEAD_BYTES) % ENTRY_BYTES != 0) {
         return false;
     }
     memcpy(&version, acl, sizeof(version));
-    while (next(acl, len, &at, &entry)) {
+    for (size_t at = 0; next(acl, len, &at, &entry);) {
         bool is_one_tag = (entry.tag & (entry.tag - 1u)) == 0;
         if (!is_one_tag || (entry.tag & tags_after(before, has_users)) == 0 ||
             entry.perms > PERMS) {
@@ -105,10 +104,9 @@ uint32_t posix_acl_mode(const uint8_t *acl, size_t len, bool *out_more)
 {
     struct entry entry;
     uint32_t mode = 0;
-    size_t at = 0;
 
     *out_more = false;
-    while (next(acl, len, &at, &entry)) {
+    for (size_t at = 0; next(acl, len, &at, &entry);) {
         if (entry.tag == TAG_MASK) {
             mode &= ~(PERMS << 3); /* the mask replaces the owning group's bits */
         }
@@ -120,16 +118,15 @@ uint32_t posix_acl_mode(const uint8_t *acl, size_t len, bool *out_more)
     return mode;
 }
 
-void posix_acl_show(uint8_t *acl, size_t len, uint32_t mode, bool enters)
+void posix_acl_show(uint8_t *acl, size_t len, uint32_t mode, bool read_searches)
 {
     struct entry entry;
-    size_t at = 0;
 
-    while (next(acl, len, &at, &entry)) {
+    for (size_t at = 0; next(acl, len, &at, &entry);) {
         unsigned perms = (entry.tag & (TAG_OWNER | TAG_MASK | TAG_OTHER)) != 0
                              ? mode >> shift_of(entry.tag) & PERMS
                              : entry.perms;
-        if (enters && (perms & ACCESS_READ) != 0) {
+        if (read_searches && (perms & ACCESS_READ) != 0) {
             perms |= ACCESS_SEARCH;
         }
         entry.perms = htole16((uint16_t)perms);
@@ -145,9 +142,8 @@ bool posix_acl_grants(const uint8_t *acl, size_t len, uint32_t gid, const struct
     unsigned granted = 0; /* rights granted to the user or to one of the user's groups */
     bool is_user = false;
     bool is_member = false;
-    size_t at = 0;
 
-    while (next(acl, len, &at, &entry)) {
+    for (size_t at = 0; next(acl, len, &at, &entry);) {
         bool is_group = (entry.tag == TAG_OWNING_GROUP && access_in_group(who, gid)) ||
                         (entry.tag == TAG_GROUP && access_in_group(who, entry.id));
         if (entry.tag == TAG_USER && entry.id == who->uid) {

@@ -20,9 +20,9 @@ bool posix_acl_is_valid(const uint8_t *acl, size_t len);
 /* The permission bits (0777) of a valid ACL. Sets *out_more if the bits cannot express the whole ACL. */
 uint32_t posix_acl_mode(const uint8_t *acl, size_t len, bool *out_more);
 
-/* Updates a stored ACL from the node's current mode. With `enters`, read permission implies search permission, which is
- * how mounts show the directories of ZooKeeper clients. */
-void posix_acl_show(uint8_t *acl, size_t len, uint32_t mode, bool enters);
+/* Updates a stored ACL from the node's current mode. With `read_searches`, read permission implies search permission.
+ * Mounts show the directories of ZooKeeper clients that way. */
+void posix_acl_show(uint8_t *acl, size_t len, uint32_t mode, bool read_searches);
 
 /* True if an ACL, updated by posix_acl_show, grants `wanted` (a sum of enum access) to a user other than the owner. An
  * empty mask grants nothing to the entries that it covers. */

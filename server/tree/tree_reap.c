@@ -4,14 +4,14 @@
  * due nodes and lists them in a ReapOp; only that entry removes them.
  *
  * A time to live is measured against the age of the ensemble, because a wrong clock or touch(1) can set a date to
- * anything. Leaders put the age, from their monotonic clocks, into each ReapOp. A node's "birthday" is the age at which
- * its time to live starts. A write clears the birthday and the next ReapOp sets a new one. So writes need not carry the
+ * anything. Leaders put the age, from their monotonic clocks, into each ReapOp. A node's "start" is the age at which
+ * its time to live begins. A write clears the start, and the next ReapOp sets a new one. So writes need not carry the
  * age, and no node expires early.
  *
  * Invariants:
  *   1. A node has a 'G' row exactly if it is a container or has a time to live.
  *   2. A node is removed only if its rows and the entry show that it is due. The leader's list alone is not enough.
- *   3. The 'G' row of a node with a time to live holds its birthday, or is empty. Before FEATURE_GUARDS dates are used,
+ *   3. The 'G' row of a node with a time to live holds its start, or is empty. Before FEATURE_GUARDS dates are used,
  *      and all 'G' rows are empty.
  */
 #include "server/tree/tree_operation.h"
@@ -78,10 +78,10 @@ bool age_is_due(struct tree *tree, uint64_t age_ms)
 
 void reapable_renew(struct tree *tree, const struct node_attr *attr)
 {
-    uint64_t birthday_ms = 0;
+    uint64_t start_ms = 0;
 
     if (tree->feature_level >= FEATURE_GUARDS && attr->ttl_ms != 0 &&
-        get_age(tree, key_of(REAPABLE_ROW, attr->ino), &birthday_ms)) {
+        get_age(tree, key_of(REAPABLE_ROW, attr->ino), &start_ms)) {
         reapable_added(tree, attr);
     }
 }
@@ -90,14 +90,14 @@ void reapable_renew(struct tree *tree, const struct node_attr *attr)
 
 enum due {
     DUE_NOT,
-    DUE_BIRTHDAY, /* needs a birthday */
+    DUE_START, /* the time to live has not started yet */
     DUE_REMOVE,
 };
 
 /* `now`: the age in ms from FEATURE_GUARDS on, else the date in ns. */
 static enum due due_of(struct tree *tree, const struct node_attr *attr, int64_t now)
 {
-    uint64_t birthday_ms = 0;
+    uint64_t start_ms = 0;
 
     if (!is_reapable(attr)) {
         return DUE_NOT;
@@ -111,10 +111,10 @@ static enum due due_of(struct tree *tree, const struct node_attr *attr, int64_t 
                    ? DUE_REMOVE
                    : DUE_NOT;
     }
-    if (!get_age(tree, key_of(REAPABLE_ROW, attr->ino), &birthday_ms)) {
-        return DUE_BIRTHDAY;
+    if (!get_age(tree, key_of(REAPABLE_ROW, attr->ino), &start_ms)) {
+        return DUE_START;
     }
-    return attr->children == 0 && (uint64_t)now > birthday_ms + attr->ttl_ms ? DUE_REMOVE : DUE_NOT;
+    return attr->children == 0 && (uint64_t)now > start_ms + attr->ttl_ms ? DUE_REMOVE : DUE_NOT;
 }
 
 bool reap_is_valid(const void *message)
@@ -135,7 +135,7 @@ enum err tree_reap(struct apply *apply, const void *message)
     for (size_t i = 0; i < op->n_inos; i++) {
         enum due due =
             place_load(tree, op->inos[i], at) ? due_of(tree, &at->node->attr, now) : DUE_NOT;
-        if (due == DUE_BIRTHDAY) {
+        if (due == DUE_START) {
             row_put_number(tree, key_of(REAPABLE_ROW, op->inos[i]), age_ms);
         } else if (due == DUE_REMOVE) {
             tree_dir_drop(apply, at);

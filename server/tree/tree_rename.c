@@ -33,22 +33,19 @@ static enum err check_moved(const struct apply *apply, const struct node *node,
 static enum err check_access(const struct apply *apply, const struct place *from,
                              const struct place *to, bool exchange)
 {
-    enum err err =
-        access_check_removal(apply->tree, &from->parent->attr, &from->node->attr, &apply->who);
+    struct tree *tree = apply->tree;
+    const struct tree_identity *who = &apply->who;
+    enum err err = access_check_removal(tree, &from->parent->attr, &from->node->attr, who);
 
     if (err == ERR_OK) {
-        err = to->has_node ? access_check_removal(apply->tree, &to->parent->attr, &to->node->attr,
-                                                  &apply->who)
-                           : access_check(apply->tree, &to->parent->attr, &apply->who,
-                                          ACCESS_WRITE | ACCESS_SEARCH);
+        err = to->has_node
+                  ? access_check_removal(tree, &to->parent->attr, &to->node->attr, who)
+                  : access_check(tree, &to->parent->attr, who, ACCESS_WRITE | ACCESS_SEARCH);
     }
     if (err == ERR_OK) {
         err = check_moved(apply, from->node, to->parent);
     }
-    if (err == ERR_OK && exchange) {
-        err = check_moved(apply, to->node, from->parent);
-    }
-    return err;
+    return err == ERR_OK && exchange ? check_moved(apply, to->node, from->parent) : err;
 }
 
 /* Checks that `node` may replace `old`. */
@@ -100,38 +97,23 @@ static enum err find_both(struct apply *apply, const Wire__RenameOp *op)
     return ERR_OK;
 }
 
-/* Describes the rename for ZooKeeper's quotas: one step at the source and one at the target. */
-static void zk_quota_steps(const struct place *from, const struct place *to, bool exchange,
-                           struct zk_quota_step *out)
+/* Describes the rename for ZooKeeper's quotas. */
+static struct zk_quota_change usage_of(const struct place *from, const struct place *to,
+                                       bool exchange)
 {
     int64_t bytes = (int64_t)from->node->attr.data_bytes;
     int64_t old_bytes = to->has_node ? (int64_t)to->node->attr.data_bytes : 0;
 
-    out[0] = (struct zk_quota_step){
-        .dir = from->parent->attr.ino,
-        .name = from->name,
-        .nodes = exchange ? 0 : -1,
-        .bytes = exchange ? old_bytes - bytes : -bytes,
+    return (struct zk_quota_change){
+        .at = {.dir = from->parent->attr.ino,
+               .name = from->name,
+               .nodes = exchange ? 0 : -1,
+               .bytes = exchange ? old_bytes - bytes : -bytes},
+        .to = {.dir = to->parent->attr.ino,
+               .name = to->name,
+               .nodes = to->has_node ? 0 : 1,
+               .bytes = bytes - old_bytes},
     };
-    out[1] = (struct zk_quota_step){
-        .dir = to->parent->attr.ino,
-        .name = to->name,
-        .nodes = to->has_node ? 0 : 1,
-        .bytes = bytes - old_bytes,
-    };
-}
-
-static enum err check_zk_quotas(struct apply *apply, const struct place *from,
-                                const struct place *to, bool exchange)
-{
-    struct zk_quota_step steps[ZK_QUOTA_STEPS_MAX];
-    enum err err = zk_quota_check_move(apply->tree, from->node, to->parent->attr.ino, to->name);
-
-    if (err == ERR_OK && exchange) {
-        err = zk_quota_check_move(apply->tree, to->node, from->parent->attr.ino, from->name);
-    }
-    zk_quota_steps(from, to, exchange, steps);
-    return err != ERR_OK ? err : zk_quota_check(apply, steps, ZK_QUOTA_STEPS_MAX);
 }
 
 /* True if the contents of this directory are removed when a session ends. */
@@ -165,7 +147,8 @@ static enum err check_histories(struct tree *tree, const struct node *node, cons
     return ERR_OK;
 }
 
-static enum err check(struct apply *apply, const Wire__RenameOp *op)
+static enum err check(struct apply *apply, const Wire__RenameOp *op,
+                      const struct zk_quota_change *usage)
 {
     struct tree *tree = apply->tree;
     struct place *from = &tree->scratch.at;
@@ -195,15 +178,19 @@ static enum err check(struct apply *apply, const Wire__RenameOp *op)
         err = check_histories(tree, to->node, from->parent);
     }
     if (err == ERR_OK) {
-        err = check_zk_quotas(apply, from, to, op->exchange);
+        err = zk_quota_check_move(tree, from->node, to->parent->attr.ino, to->name);
     }
-    if (err == ERR_OK && to->has_node && !op->exchange) {
-        err = check_replace(&from->node->attr, &to->node->attr);
+    if (err == ERR_OK && op->exchange) {
+        err = zk_quota_check_move(tree, to->node, from->parent->attr.ino, from->name);
     }
-    if (err == ERR_OK && to->has_node && !op->exchange) {
-        err = history_check_removal(tree, to->node->attr.ino);
+    if (err == ERR_OK) {
+        err = zk_quota_check(apply, usage);
     }
-    return err;
+    if (err != ERR_OK || !to->has_node || op->exchange) {
+        return err;
+    }
+    err = check_replace(&from->node->attr, &to->node->attr);
+    return err != ERR_OK ? err : history_check_removal(tree, to->node->attr.ino);
 }
 
 /* Stores a node under its new name. The row of its old name is already removed. */
@@ -221,7 +208,7 @@ static void put_at(const struct apply *apply, struct node *node, const struct no
     node_store_path(apply->tree, node);
 }
 
-/* `change` locates the ACL of the replaced node. */
+/* Moves a node to a name that is free or that it takes over. `change` locates the ACL of the replaced node. */
 static void move(struct apply *apply, struct place *from, struct place *to,
                  const struct tree_change *change)
 {
@@ -289,17 +276,13 @@ static enum err leave_whiteout(struct apply *apply, const Wire__RenameOp *op, ui
 {
     struct tree_result result = {.zxid = apply->zxid};
     struct apply one = *apply;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
+    Wire__CreateOp *create =
+        WIRE(CreateOp, create_op,
+             .at = WIRE(Address, address, .ino = dir, .name = wire_bytes(name.bytes, name.len)),
+             .kind = WIRE__KIND__KIND_CHAR_DEVICE, .uid = op->uid, .gid = op->gid);
 
-    at.ino = dir;
-    at.name = wire_bytes(name.bytes, name.len);
-    create.at = &at;
-    create.kind = WIRE__KIND__KIND_CHAR_DEVICE;
-    create.uid = op->uid;
-    create.gid = op->gid;
     one.out = &result;
-    enum err err = tree_create(&one, &create);
+    enum err err = tree_create(&one, create);
     if (err == ERR_OK) {
         apply->out->parent_attr = result.parent_attr;
     } else { /* Nothing was renamed. */
@@ -316,7 +299,6 @@ static enum err rename_node(struct apply *apply, const void *message)
     const Wire__RenameOp *op = message;
     struct place *from = &apply->tree->scratch.at;
     struct place *to = &apply->tree->scratch.to;
-    struct zk_quota_step steps[ZK_QUOTA_STEPS_MAX];
     enum err err = find_both(apply, op);
 
     if (err != ERR_OK) {
@@ -326,11 +308,11 @@ static enum err rename_node(struct apply *apply, const void *message)
         fill_in(apply, from, to);
         return ERR_OK; /* rename(2): the same node, perhaps by two names: nothing to do */
     }
-    err = check(apply, op);
+    const struct zk_quota_change usage = usage_of(from, to, op->exchange);
+    err = check(apply, op, &usage);
     if (err != ERR_OK) {
         return err;
     }
-    zk_quota_steps(from, to, op->exchange, steps);
     /* `change` is valid until the next change is added. */
     struct tree_change *change = tree_event_add(apply, CHANGE_RENAMED, from->node);
     struct node_name old_name = change->name;
@@ -358,7 +340,7 @@ static enum err rename_node(struct apply *apply, const void *message)
         change->replaced_attr = to->node->attr;
     }
     journal_note_target(apply->tree, change);
-    zk_quota_charge(apply, steps, ZK_QUOTA_STEPS_MAX);
+    zk_quota_charge(apply, &usage);
     fill_in(apply, from, to);
     return op->whiteout ? leave_whiteout(apply, op, from->parent->attr.ino, old_name) : ERR_OK;
 }

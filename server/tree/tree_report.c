@@ -30,7 +30,7 @@ static const struct row_field report_fields[] = {
     ROW_FIELD(report, at.path.len, 2), {0},
 };
 
-/* The row 'Y' 's'. */
+/* The row 'Y' 's': the number of reports, and the cursor that removes old ones. */
 struct sweep {
     uint64_t count;
     uint64_t after; /* the cursor: a session */
@@ -54,7 +54,7 @@ static uint8_t *put_name(uint8_t *to, struct node_name name)
     return to + name.len;
 }
 
-/* The key points into `room`. */
+/* Builds the key of a report's 'Y' 'n' row. The key points into `room`. */
 static struct row_key key_of_name(const struct report *report, uint8_t room[static NAME_BYTES])
 {
     struct row_key key = key_of_kind('n', report->at.dir);
@@ -141,10 +141,12 @@ static void batch_finish(struct report_batch *batch)
 /* Replaces the batch with the report of a session. False: the session has none. */
 static bool batch_get(struct tree *tree, uint64_t session, struct report_batch *out)
 {
+    const struct buffer *row = row_read(tree, key_of_kind('r', session));
+
     out->count = 0;
     buffer_clear(&out->rows);
-    if (row_get(tree, key_of_kind('r', session), &tree->scratch.value)) {
-        batch_add(out, session, tree->scratch.value.data, tree->scratch.value.len);
+    if (row != NULL) {
+        batch_add(out, session, row->data, row->len);
     }
     batch_finish(out);
     return out->count != 0;
@@ -182,7 +184,6 @@ void reports_find(struct tree *tree, const struct report *name, struct report_ba
     uint64_t session = row_number(tree, key_of_name(name, room));
 
     out->count = 0;
-    buffer_clear(&out->rows);
     CHECK(session == 0 || batch_get(tree, session, out));
 }
 
@@ -195,6 +196,7 @@ bool report_is_away(struct tree *tree, const struct report *report)
     return !tree_session_get(tree, report->session, &session);
 }
 
+/* True if the history of the report has ended, or if its session has ended and it is too old or there are too many. */
 static bool is_due(struct tree *tree, const struct report *report, const struct sweep *sweep,
                    uint64_t age_ms)
 {
@@ -207,8 +209,8 @@ static bool is_due(struct tree *tree, const struct report *report, const struct 
            report_is_away(tree, report);
 }
 
-static void sweep_on(struct tree *tree, struct sweep *sweep, uint64_t age_ms,
-                     struct report_batch *batch)
+static void sweep_advance(struct tree *tree, struct sweep *sweep, uint64_t age_ms,
+                          struct report_batch *batch)
 {
     reports_load(tree, sweep->after, SWEEP_REPORTS, batch);
     sweep->after = batch->count == SWEEP_REPORTS ? batch->report[batch->count - 1].session : 0;
@@ -265,8 +267,8 @@ bool report_is_valid(const void *message)
 }
 
 /* Gives the report's name to its session. Removes the earlier reports of that name and of that session. */
-static void take_name(struct tree *tree, const struct report *report, struct sweep *sweep,
-                      struct report_batch *batch)
+static void assign_name(struct tree *tree, const struct report *report, struct sweep *sweep,
+                        struct report_batch *batch)
 {
     uint8_t room[NAME_BYTES];
     const struct row_key name = key_of_name(report, room);
@@ -289,7 +291,7 @@ enum err tree_report(struct apply *apply, const void *message)
     const Wire__ReportOp *op = message;
     struct tree *tree = apply->tree;
     struct report report = {
-        .host = {.len = op->host.len, .bytes = op->host.data},
+        .host = name_from_wire(op->host),
         .key = apply->who.key,
         .uid = apply->who.uid,
         .session = apply->session,
@@ -299,7 +301,7 @@ enum err tree_report(struct apply *apply, const void *message)
         .age_ms = tree_age_ms(tree),
         .exit_status = op->exit_status,
         .refused = op->refused,
-        .output = {.len = op->output.len, .bytes = op->output.data},
+        .output = name_from_wire(op->output),
     };
     enum err err = watched_path_find(apply, op->at, ACCESS_READ, &report.at);
 
@@ -312,9 +314,9 @@ enum err tree_report(struct apply *apply, const void *message)
     }
     struct report_batch batch = {.count = 0};
     struct sweep sweep = sweep_load(tree);
-    take_name(tree, &report, &sweep, &batch);
+    assign_name(tree, &report, &sweep, &batch);
     report_store(tree, &report);
-    sweep_on(tree, &sweep, report.age_ms, &batch);
+    sweep_advance(tree, &sweep, report.age_ms, &batch);
     sweep_store(tree, &sweep);
     buffer_done(&batch.rows);
     return ERR_OK;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Compares the reports of hosts with the newest change of their paths, and with the pins. No state of a host is stored,
- * so none can be out of date.
+ * Compares the reports of hosts with the newest change of their paths, and with the pins. The state of a host is
+ * computed for each read, so it cannot be out of date.
  *
  * The reports are stored in session order. A page sorts them into groups, one for each watched path, and examines each
  * path once.

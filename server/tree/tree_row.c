@@ -28,6 +28,10 @@ uint64_t digest_with(uint64_t digest, const void *bytes, size_t len)
 /* Writes a big-endian number of up to 8 bytes. */
 static void put_number(uint8_t *to, uint64_t number, size_t bytes)
 {
+    if (bytes == 8) { /* the usual case takes one instruction */
+        put_be64(to, number);
+        return;
+    }
     for (size_t i = bytes; i > 0; i--, number >>= 8) {
         to[i - 1] = (uint8_t)number;
     }
@@ -108,7 +112,7 @@ uint64_t row_second(const struct row *row)
 
 uint8_t *fields_encode(const struct row_field *fields, const void *from, uint8_t *to)
 {
-    for (; fields->bytes != 0; to += fields++->bytes) {
+    for (; fields->bytes != 0; to += fields->bytes, fields++) {
         const void *member = (const char *)from + fields->offset;
         if (fields->size > 8) {
             memcpy(to, member, fields->bytes);
@@ -123,28 +127,33 @@ uint8_t *fields_encode(const struct row_field *fields, const void *from, uint8_t
     return to;
 }
 
-size_t fields_decode(const struct row_field *fields, const uint8_t *from, size_t len, void *out)
+/* Reads a big-endian number of up to 8 bytes. */
+static uint64_t get_number(const uint8_t *from, size_t bytes)
 {
-    size_t at = 0;
+    uint64_t number = 0;
 
-    for (; fields->bytes != 0 && at < len; at += fields++->bytes) {
+    for (size_t i = 0; i < bytes; i++) {
+        number = number << 8 | from[i];
+    }
+    return number;
+}
+
+void fields_decode(const struct row_field *fields, const uint8_t *from, size_t len, void *out)
+{
+    for (size_t at = 0; fields->bytes != 0 && at < len; at += fields->bytes, fields++) {
         void *member = (char *)out + fields->offset;
-        uint64_t number = 0;
         CHECK_OP(at + fields->bytes, <=, len);
-        for (size_t i = 0; i < fields->bytes; i++) {
-            number = number << 8 | from[at + i];
-        }
         if (fields->size > 8) {
             memcpy(member, from + at, fields->bytes);
         } else if (fields->size == 8) {
-            *(uint64_t *)member = number;
+            *(uint64_t *)member =
+                fields->bytes == 8 ? get_be64(from + at) : get_number(from + at, fields->bytes);
         } else if (fields->size == 4) {
-            *(uint32_t *)member = (uint32_t)number;
+            *(uint32_t *)member = (uint32_t)get_number(from + at, fields->bytes);
         } else {
-            *(uint8_t *)member = (uint8_t)number;
+            *(uint8_t *)member = from[at];
         }
     }
-    return at;
 }
 
 void append(struct buffer *buffer, const void *bytes, size_t len)
@@ -163,7 +172,7 @@ void append_number(struct buffer *buffer, uint64_t number, size_t bytes)
 /* ---- one row ---- */
 
 /* The full key, including its name; valid until the next call. */
-static struct node_name whole(struct tree *tree, const struct row_key *key)
+static struct node_name full_key(struct tree *tree, const struct row_key *key)
 {
     if (key->name.len == 0) {
         return name_of(key->bytes, key->len);
@@ -176,7 +185,7 @@ static struct node_name whole(struct tree *tree, const struct row_key *key)
 
 bool row_get(struct tree *tree, struct row_key key, struct buffer *out)
 {
-    const struct node_name row = whole(tree, &key);
+    const struct node_name row = full_key(tree, &key);
     const struct omap_entry *entry =
         tree->draft != NULL ? omap_get(tree->draft, row.bytes, row.len) : NULL;
 
@@ -215,7 +224,7 @@ bool row_get_numbered(struct tree *tree, struct row_key key, uint64_t *out_numbe
 
 bool row_is_cached(struct tree *tree, struct row_key key, size_t prefix_len)
 {
-    const struct node_name row = whole(tree, &key);
+    const struct node_name row = full_key(tree, &key);
 
     return tree->kv.is_cached(tree->kv.context, row.bytes, row.len, prefix_len);
 }
@@ -246,7 +255,7 @@ static void write_row(struct tree *tree, struct node_name key, const void *value
 
 void row_put(struct tree *tree, struct row_key key, const void *value, size_t len)
 {
-    const struct node_name row = whole(tree, &key);
+    const struct node_name row = full_key(tree, &key);
 
     tree->digest = digest_with(tree->digest, row.bytes, row.len);
     tree->digest = digest_with(tree->digest, value, len);
@@ -262,7 +271,7 @@ void row_put(struct tree *tree, struct row_key key, const void *value, size_t le
 
 void row_remove(struct tree *tree, struct row_key key)
 {
-    const struct node_name row = whole(tree, &key);
+    const struct node_name row = full_key(tree, &key);
 
     tree->digest = digest_with(tree->digest ^ DIGEST_REMOVED, row.bytes, row.len);
     write_row(tree, row, NULL, 0);
@@ -306,17 +315,17 @@ void row_add_count(struct tree *tree, struct row_key key, int64_t more)
 
 void row_put_local(struct tree *tree, struct row_key key, const void *value, size_t len)
 {
-    write_row(tree, whole(tree, &key), value, len);
+    write_row(tree, full_key(tree, &key), value, len);
 }
 
 void row_remove_local(struct tree *tree, struct row_key key)
 {
-    write_row(tree, whole(tree, &key), NULL, 0);
+    write_row(tree, full_key(tree, &key), NULL, 0);
 }
 
 void row_make_local(struct tree *tree, struct row_key key)
 {
-    const struct node_name row = whole(tree, &key);
+    const struct node_name row = full_key(tree, &key);
 
     tree->digest = digest_with(tree->digest ^ DIGEST_REMOVED, row.bytes, row.len);
 }
@@ -373,7 +382,7 @@ static bool merge_row(void *arg, const uint8_t *key, size_t key_len, const uint8
 
 bool row_scan(struct tree *tree, struct row_key from, size_t prefix_len, row_fn *each, void *arg)
 {
-    const struct node_name first = whole(tree, &from);
+    const struct node_name first = full_key(tree, &from);
     struct merge merge = {.draft = tree->draft,
                           .from = first.bytes,
                           .prefix_len = prefix_len,

@@ -19,7 +19,7 @@
  *     'E' be64(session) be64(ino)          empty: an ephemeral node of a session
  *     'E' be64(session)                    be64: number of nodes that end with the session
  *     'G' be64(ino)                        a container: empty; a node with a time to live: empty, or
- *                                          be64(its birthday, see tree_reap.c)
+ *                                          be64(age of the ensemble when that time began)
  *     'S' be64(session)                    a session
  *     'O' nonce                            be64(session) that was opened with the nonce
  *     'W' be64(session) be16(slot)         a saved answer
@@ -52,7 +52,7 @@
  *     'M' 'c'                              be64(entry) of the newest ConfigOp, and its members
  *     'M' 'a'                              be64(age of the ensemble in ms) (tree_reap.c)
  *     'M' 'd'                              be64(directory) be64(cookie): children before the cookie are
- *                                          removed (tree_staging.c)
+ *                                          removed (tree_subtree.c)
  */
 #pragma once
 
@@ -89,7 +89,7 @@ enum row_kind {
     REMOVED_ROW = 'Z',
 };
 
-/* The name is stored apart, because keys are copied often and most have no name. */
+/* A key. The name is stored separately, because keys are copied often and most have no name. */
 struct row_key {
     size_t len;
     uint8_t bytes[ROW_HEAD_BYTES];
@@ -130,8 +130,9 @@ uint64_t row_second(const struct row *row);
 
 /* ---- values ---- */
 
-/* A member of a struct, stored in a row as a big-endian number of `bytes` bytes. A member of more than 8 bytes is an
- * array and is copied. An array of fields ends with {0}, and gives their order in the row. */
+/* Describes one member of a struct in a row. A member of 1, 4 or 8 bytes is stored as a big-endian number of `bytes`
+ * bytes. A larger member is an array and is copied. A list of fields gives their order in the row, and ends with
+ * {0}. */
 struct row_field {
     size_t offset;
     size_t size;
@@ -146,10 +147,10 @@ struct row_field {
 /* Writes the fields of the struct `from`, and returns the position after them. */
 uint8_t *fields_encode(const struct row_field *fields, const void *from, uint8_t *to);
 /* Reads fields into the struct `out` until all are read or `len` bytes are used up, because an older format of a row
- * may lack the last fields. Returns the number of bytes read. */
-size_t fields_decode(const struct row_field *fields, const uint8_t *from, size_t len, void *out);
+ * may lack the last fields. */
+void fields_decode(const struct row_field *fields, const uint8_t *from, size_t len, void *out);
 
-/* Append to a buffer. They end the process if memory runs out, like all code that applies entries. */
+/* These append to a buffer. They end the process if memory runs out, like all code that applies entries. */
 void append(struct buffer *buffer, const void *bytes, size_t len);
 void append_number(struct buffer *buffer, uint64_t number, size_t bytes); /* big-endian */
 
@@ -199,7 +200,11 @@ void row_put_local(struct tree *tree, struct row_key key, const void *value, siz
 void row_remove_local(struct tree *tree, struct row_key key);
 /* Updates the digest as if the row were removed, but keeps the row on this replica. */
 void row_make_local(struct tree *tree, struct row_key key);
+/* Returns the digest after these bytes were added. */
 uint64_t digest_with(uint64_t digest, const void *bytes, size_t len);
+
+/* ---- drafts ---- */
+
 /* Buffers all row writes in a draft. draft_end commits the draft to the kv or discards it. */
 void draft_begin(struct tree *tree);
 void draft_end(struct tree *tree, bool is_kept);

@@ -17,10 +17,9 @@
 static bool find_top(struct tree *tree, const struct tree_client_key *key, uint64_t *out)
 {
     struct node_name name;
-    size_t offset = 0;
 
     *out = ROOT_INO;
-    while (path_next_name(name_of(key->path, key->path_len), &offset, &name)) {
+    for (size_t offset = 0; path_next_name(name_of(key->path, key->path_len), &offset, &name);) {
         if (!node_load_child(tree, *out, name, &tree->scratch.walker)) {
             return false;
         }
@@ -37,11 +36,11 @@ static const struct key_scope *scope_of(struct tree *tree, uint64_t id)
     if (id == 0) {
         return NULL;
     }
-    if (scope->asked != id) {
-        scope->asked = id;
-        scope->is_there = tree_client_key_get(tree, id, &scope->key);
-        scope->is_whole = scope->is_there && scope->key.path_len == 1;
-        scope->has_top = scope->is_there && find_top(tree, &scope->key, &scope->top);
+    if (scope->id != id) {
+        scope->id = id;
+        scope->exists = tree_client_key_get(tree, id, &scope->key);
+        scope->is_unbound = scope->exists && scope->key.path_len == 1;
+        scope->has_top = scope->exists && find_top(tree, &scope->key, &scope->top);
     }
     return scope;
 }
@@ -91,7 +90,7 @@ static bool path_is_inside(const struct key_scope *scope, const uint8_t *path, s
 static enum err check_address(struct tree *tree, const struct key_scope *scope,
                               const struct tree_address *at, bool is_below)
 {
-    if (scope->is_whole) {
+    if (scope->is_unbound) {
         return ERR_OK;
     }
     if (at->path_len != 0) {
@@ -143,7 +142,7 @@ enum err tree_scope_check(struct tree *tree, uint64_t key, const struct tree_add
     if (scope == NULL) {
         return ERR_OK;
     }
-    return scope->is_there ? check_address(tree, scope, at, /* is_below */ false) : ERR_KEY_REMOVED;
+    return scope->exists ? check_address(tree, scope, at, /* is_below */ false) : ERR_KEY_REMOVED;
 }
 
 enum err tree_scope_check_all(struct tree *tree, uint64_t key, const ProtobufCMessage *message)
@@ -153,8 +152,8 @@ enum err tree_scope_check_all(struct tree *tree, uint64_t key, const ProtobufCMe
     if (scope == NULL) {
         return ERR_OK;
     }
-    return scope->is_there ? check_addresses(tree, scope, message, /* is_below */ false)
-                           : ERR_KEY_REMOVED;
+    return scope->exists ? check_addresses(tree, scope, message, /* is_below */ false)
+                         : ERR_KEY_REMOVED;
 }
 
 bool tree_scope_has(struct tree *tree, uint64_t key, uint64_t ino)
@@ -168,17 +167,17 @@ bool tree_scope_is_top(struct tree *tree, uint64_t key, uint64_t ino)
 {
     const struct key_scope *scope = scope_of(tree, key);
 
-    return scope != NULL && !scope->is_whole && scope->has_top && scope->top == ino;
+    return scope != NULL && !scope->is_unbound && scope->has_top && scope->top == ino;
 }
 
 bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_t *len)
 {
     const struct key_scope *scope = scope_of(tree, key);
 
-    if (scope == NULL || (scope->is_there && path_is_inside(scope, *path, *len))) {
+    if (scope == NULL || (scope->exists && path_is_inside(scope, *path, *len))) {
         return true;
     }
-    if (!scope->is_there || !path_is_within(scope->key.path, scope->key.path_len, *path, *len)) {
+    if (!scope->exists || !path_is_within(scope->key.path, scope->key.path_len, *path, *len)) {
         return false;
     }
     *path = (const uint8_t *)scope->key.path;
@@ -226,7 +225,7 @@ enum err scope_check_operation(struct tree *tree, uint64_t key, enum operation_s
     if (scope == NULL) {
         return ERR_OK;
     }
-    if (!scope->is_there) {
+    if (!scope->exists) {
         return ERR_KEY_REMOVED;
     }
     if (what == ADDRESSES_NOTHING || is_release(message)) {

@@ -52,7 +52,7 @@ static struct row_key key_of_nonce(const uint8_t *nonce)
 }
 
 /* Reads a length-prefixed name and returns the position after it. */
-static const uint8_t *take_name(const uint8_t *from, char *to)
+static const uint8_t *read_name(const uint8_t *from, char *to)
 {
     size_t len = from[0];
 
@@ -82,7 +82,7 @@ static void decode(const uint8_t *row, size_t len, uint64_t id, struct session_r
     out->is_ending = format >= SESSION_FORMAT_IN_ORDER_ENDING;
     fields_decode(session_fields, row + 1, len - 1, out);
     if (len > SESSION_ROW_BYTES_KEY) {
-        take_name(take_name(row + SESSION_ROW_BYTES_KEY, out->info.client.host),
+        read_name(read_name(row + SESSION_ROW_BYTES_KEY, out->info.client.host),
                   out->info.client.program);
     }
 }
@@ -148,7 +148,7 @@ static void set_client(struct session_row *session, const Wire__ClientName *name
     }
 }
 
-static bool key_is_there(struct tree *tree, uint64_t id)
+static bool key_exists(struct tree *tree, uint64_t id)
 {
     struct tree_client_key key;
 
@@ -191,7 +191,7 @@ enum err tree_session_open(struct apply *apply, const void *message)
 
     memcpy(apply->out->nonce, op->nonce.data, NONCE_BYTES);
     apply->out->session_open = true;
-    if (!key_is_there(tree, op->key)) {
+    if (!key_exists(tree, op->key)) {
         return ERR_KEY_REMOVED;
     }
     uint64_t opened = row_number(tree, opened_by);
@@ -245,7 +245,7 @@ enum err tree_session_attach(struct apply *apply, const void *message)
     if (memcmp(session.password, op->password.data, PASSWORD_BYTES) != 0) {
         return ERR_BAD_PASSWORD;
     }
-    if (!key_is_there(tree, op->key)) {
+    if (!key_exists(tree, op->key)) {
         return ERR_KEY_REMOVED;
     }
     if (memcmp(session.nonce, op->nonce.data, NONCE_BYTES) == 0) {
@@ -275,41 +275,29 @@ enum err tree_session_attach(struct apply *apply, const void *message)
 static bool drop_ephemerals(struct apply *apply, const struct session_row *session)
 {
     struct tree *tree = apply->tree;
-    uint64_t first = tree->ending_place.session == session->info.id ? tree->ending_place.ino : 0;
-    bool by_parts = tree->feature_level >= FEATURE_PARTS;
-    size_t part = by_parts ? ENDING_NODES_MAX : ENDING_NODES_OLD;
-    size_t max = by_parts || session->is_ending ? part : EPHEMERALS_PER_SESSION_MAX;
-    bool has_max = by_parts || session->info.in_order;
+    uint64_t first = tree->ending_cursor.session == session->info.id ? tree->ending_cursor.ino : 0;
+    bool in_batches = tree->feature_level >= FEATURE_PARTS;
+    size_t batch = in_batches ? ENDING_NODES_MAX : ENDING_NODES_OLD;
+    size_t max = in_batches || session->is_ending ? batch : EPHEMERALS_PER_SESSION_MAX;
+    bool has_max = in_batches || session->info.in_order;
     struct buffer inos = {0};
     size_t i = 0;
 
     row_scan_numbers(tree, key_of_pair(EPHEMERAL_ROW, session->info.id, first),
                      has_max ? max + 1 : SIZE_MAX, &inos);
     bool is_more = has_max && inos.len / 8 > max;
-    size_t bytes = PLANT(EPHEMERALS_STAY, 0, is_more ? 8 * part : inos.len);
+    size_t bytes = PLANT(EPHEMERALS_STAY, 0, is_more ? 8 * batch : inos.len);
     /* A directory is removed with its whole subtree, so check the number of changes each time. */
-    while (i < bytes && !(by_parts && tree->output.change_count >= part) &&
-           staging_drop(apply, get_be64(inos.data + i), part)) {
+    while (i < bytes && !(in_batches && tree->output.change_count >= batch) &&
+           staging_drop(apply, get_be64(inos.data + i), batch)) {
         /* The node may already have been removed with an ancestor. */
         tree_dir_drop_all(apply, get_be64(inos.data + i));
         first = get_be64(inos.data + i) + 1;
         i += 8;
     }
-    tree->ending_place = (struct ending_place){.session = session->info.id, .ino = first};
+    tree->ending_cursor = (struct ending_cursor){.session = session->info.id, .ino = first};
     buffer_done(&inos);
     return is_more || i < bytes;
-}
-
-/* Makes the session unusable and drops its locks, except held locks if `keeps` is set. Returns true if any locks
- * remain. One log entry can drop only a limited number. */
-static bool disable_session(struct apply *apply, const struct session_row *session, bool keeps)
-{
-    tree_answers_drop(apply->tree, session->info.id);
-    tree_stages_drop(apply->tree, session->info.id);
-    bool is_more = PLANT(LOCKS_STAY, false, tree_locks_drop(apply, session->info.id, keeps));
-    row_remove(apply->tree, key_of_nonce(session->opened_by));
-    apply->out->session_closed = true;
-    return is_more;
 }
 
 enum err tree_session_close(struct apply *apply, const void *message)
@@ -331,10 +319,15 @@ enum err tree_session_close(struct apply *apply, const void *message)
     /* Keep held locks until the nodes are gone, so that the next holder sees none of these nodes. Waiting requests are
      * dropped now. */
     bool keeps_locks = is_more && tree->feature_level >= FEATURE_PARTS;
-    if (!session.is_ending) {
-        is_more = disable_session(apply, &session, keeps_locks) || is_more;
-    } else {
-        is_more = tree_locks_drop(apply, session.info.id, keeps_locks) || is_more;
+    if (session.is_ending) {
+        is_more = tree_locks_drop(apply, op->session, keeps_locks) || is_more;
+    } else { /* The first close makes the session unusable. */
+        tree_answers_drop(tree, op->session);
+        tree_stages_drop(tree, op->session);
+        is_more =
+            PLANT(LOCKS_STAY, false, tree_locks_drop(apply, op->session, keeps_locks)) || is_more;
+        row_remove(tree, key_of_nonce(session.opened_by));
+        apply->out->session_closed = true;
     }
     if (is_more) {
         session.is_ending = true;
@@ -394,7 +387,7 @@ static bool list_one(void *arg, const struct row *row)
     const struct listing *listing = arg;
     struct session_row session;
 
-    CHECK_OP(row->key_len, ==, 9);
+    CHECK_OP(row->key_len, ==, NUMBER_PREFIX_BYTES);
     decode(row->value, row->value_len, get_be64(row->key + 1), &session);
     return session.is_ending || listing->each(listing->arg, &session.info);
 }
@@ -410,7 +403,7 @@ static bool count_one(void *arg, const struct row *row)
     struct tree *tree = arg;
     struct session_row session;
 
-    CHECK_OP(row->key_len, ==, 9);
+    CHECK_OP(row->key_len, ==, NUMBER_PREFIX_BYTES);
     decode(row->value, row->value_len, get_be64(row->key + 1), &session);
     tree->zookeeper_session_count += session.info.in_order ? 1 : 0;
     tree->ending_session = session.is_ending ? session.info.id : tree->ending_session;

@@ -22,7 +22,6 @@ static const struct row_field stage_fields[] = {
 };
 
 enum part_offset {
-    PART_VERSION_OF_FORMAT = 0,
     PART_RANGE_COUNT = 1,
     PART_RANGES = 5,
     PART_RANGE_BYTES = 12, /* size of a range's offset and length */
@@ -98,7 +97,7 @@ static void part_encode(struct tree *tree, const Wire__StageOp *op, struct stage
     stage->append_bytes += op->append.len;
 }
 
-/* The checks that do not depend on the tree. */
+/* Runs the checks that do not depend on the tree. */
 static enum err check_part(const Wire__StageOp *op)
 {
     uint64_t bytes = op->append.len;
@@ -146,57 +145,44 @@ static enum err add_part(struct apply *apply, const Wire__StageOp *op)
     return ERR_OK;
 }
 
-/* ---- use ---- */
+/* ---- reading parts ---- */
 
-/* Loads a part and computes the offsets that it writes to. */
-static void part_load(struct tree *tree, const struct stage *stage, uint32_t number,
-                      uint64_t append_at, struct stage_part *out)
+/* Loads a part into tree->scratch.part and returns the offsets that it writes to. Also writes the part to `patch`,
+ * unless that is NULL. */
+static struct stage_part part_load(struct tree *tree, const struct stage *stage, uint32_t number,
+                                   uint64_t append_at, struct data_patch *patch)
 {
+    struct buffer *row = &tree->scratch.part;
+    struct stage_part part = {.from = UINT64_MAX, .append_at = append_at};
     size_t at = PART_RANGES;
 
-    CHECK(row_get(tree, key_of_part(stage->session, stage->id, number), &tree->scratch.part) &&
-          tree->scratch.part.len > PART_RANGES);
-    const uint8_t *row = tree->scratch.part.data;
-    CHECK_OP(row[PART_VERSION_OF_FORMAT], ==, PART_FORMAT);
-    *out = (struct stage_part){.from = UINT64_MAX};
-    for (uint32_t left = get_be32(row + PART_RANGE_COUNT); left > 0; left--) {
-        CHECK_OP(tree->scratch.part.len - at, >=, PART_RANGE_BYTES);
-        uint64_t from = get_be64(row + at);
-        size_t len = get_be32(row + at + 8);
-        at += PART_RANGE_BYTES;
-        CHECK_OP(tree->scratch.part.len - at, >=, len);
-        at += len;
-        out->from = MIN(out->from, from);
-        out->to = MAX(out->to, from + len);
+    CHECK(row_get(tree, key_of_part(stage->session, stage->id, number), row));
+    CHECK(row->len > PART_RANGES && row->data[0] == PART_FORMAT);
+    for (uint32_t left = get_be32(row->data + PART_RANGE_COUNT); left > 0; left--) {
+        CHECK_OP(row->len - at, >=, PART_RANGE_BYTES);
+        uint64_t from = get_be64(row->data + at);
+        size_t len = get_be32(row->data + at + 8);
+        at += PART_RANGE_BYTES + len;
+        CHECK_OP(at, <=, row->len);
+        part.from = MIN(part.from, from);
+        part.to = MAX(part.to, from + len);
+        if (patch != NULL) {
+            data_patch_write(patch, from, row->data + at - len, len);
+        }
     }
-    out->append_at = append_at;
-    out->append_to = append_at + (tree->scratch.part.len - at);
-}
-
-/* Writes the loaded part. */
-static void part_patch(const struct tree *tree, struct data_patch *patch, uint64_t append_at)
-{
-    const uint8_t *row = tree->scratch.part.data;
-    size_t at = PART_RANGES;
-
-    for (uint32_t left = get_be32(row + PART_RANGE_COUNT); left > 0; left--) {
-        uint64_t from = get_be64(row + at);
-        size_t len = get_be32(row + at + 8);
-        at += PART_RANGE_BYTES;
-        data_patch_write(patch, from, row + at, len);
-        at += len;
+    if (patch != NULL) {
+        data_patch_write(patch, append_at, row->data + at, row->len - at);
     }
-    data_patch_write(patch, append_at, row + at, tree->scratch.part.len - at);
+    part.append_to = append_at + (row->len - at);
+    return part;
 }
 
 uint32_t stage_scan(struct tree *tree, const struct stage *stage, struct stage_part *parts,
                     uint32_t known, uint64_t append_at, size_t bytes)
 {
-    size_t loaded = 0;
-
-    for (; known < stage->part_count && loaded < bytes; known++) {
-        part_load(tree, stage, known, known != 0 ? parts[known - 1].append_to : append_at,
-                  &parts[known]);
+    for (size_t loaded = 0; known < stage->part_count && loaded < bytes; known++) {
+        append_at = known != 0 ? parts[known - 1].append_to : append_at;
+        parts[known] = part_load(tree, stage, known, append_at, NULL);
         loaded += tree->scratch.part.len + STAGE_PART_BYTES;
     }
     return known;
@@ -206,21 +192,17 @@ void stage_patch(const struct stage *stage, struct data_patch *patch,
                  const struct stage_part *parts)
 {
     for (uint32_t i = 0; i < stage->part_count; i++) {
-        struct stage_part part = parts[i];
-        if (data_patch_overlaps(patch, part.from, part.to) ||
-            data_patch_overlaps(patch, part.append_at, part.append_to)) {
-            part_load(patch->tree, stage, i, part.append_at, &part);
-            part_patch(patch->tree, patch, part.append_at);
+        if (data_patch_overlaps(patch, parts[i].from, parts[i].to) ||
+            data_patch_overlaps(patch, parts[i].append_at, parts[i].append_to)) {
+            part_load(patch->tree, stage, i, parts[i].append_at, patch);
         }
     }
 }
 
 struct node_name stage_bytes(struct tree *tree, const struct stage *stage, uint32_t number)
 {
-    struct stage_part part;
+    size_t len = (size_t)part_load(tree, stage, number, /* append_at */ 0, NULL).append_to;
 
-    part_load(tree, stage, number, /* append_at */ 0, &part);
-    size_t len = (size_t)part.append_to;
     return name_of(tree->scratch.part.data + tree->scratch.part.len - len, len);
 }
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The recursive RemoveOp: removes a batch of the nodes of a subtree, depth-first. The caller needs the same permissions
- * as for listing each directory and removing each node by itself.
+ * Removes subtrees depth-first, a batch with each entry: for a recursive RemoveOp, and for a staging directory.
+ *
+ * For a RemoveOp, the caller needs the same permissions as for listing each directory and removing each node by itself.
  *
  * A scan from the start of a directory would get slower with each batch, because the store has to skip the rows that
  * are already removed. So each answer saves a cursor, and the session's next command continues there.
@@ -18,7 +19,7 @@
 
 #define COUNT_BYTES     8u
 #define CURSOR_BYTES    16u /* bytes per directory */
-#define LEVELS_PER_WORK 8u  /* events and quotas walk up from each node */
+#define LEVELS_PER_WORK 8u  /* this many levels of depth cost as much as one node */
 
 /* A directory that is being emptied. */
 struct level {
@@ -190,7 +191,7 @@ static enum err descend(struct removal *removal, const struct node_attr *dir)
 }
 
 /* Removes a child of the deepest directory, or descends into it. */
-static enum err take_child(struct removal *removal, struct node_name name)
+static enum err remove_child(struct removal *removal, struct node_name name)
 {
     struct apply *apply = removal->apply;
     struct place *at = load(removal, deepest(removal)->ino);
@@ -206,7 +207,7 @@ static enum err take_child(struct removal *removal, struct node_name name)
     return at->node->attr.children != 0 ? descend(removal, &at->node->attr) : drop(removal, at);
 }
 
-static enum err take_children(struct removal *removal, uint64_t count)
+static enum err remove_children(struct removal *removal, uint64_t count)
 {
     const struct buffer *children = &removal->children;
     enum err err = ERR_OK;
@@ -216,7 +217,7 @@ static enum err take_children(struct removal *removal, uint64_t count)
         struct node_name name = {.len = get_be64(children->data + i + 8),
                                  .bytes = children->data + i + 16};
         deepest(removal)->cookie = get_be64(children->data + i);
-        err = take_child(removal, name);
+        err = remove_child(removal, name);
         i += 16 + name.len;
     }
     return err;
@@ -230,7 +231,7 @@ static enum err empty_top(struct removal *removal)
     while (err == ERR_OK && depth_of(removal) > 0 && removal->work < REMOVE_NODES_MAX) {
         struct place *at = load(removal, deepest(removal)->ino);
         if (at->node->attr.children != 0) {
-            err = take_children(removal, at->node->attr.children);
+            err = remove_children(removal, at->node->attr.children);
             continue;
         }
         removal->path.len = deepest(removal)->path_len;
@@ -288,4 +289,88 @@ enum err subtree_remove(struct apply *apply, const Wire__Address *at)
     buffer_done(&removal.children);
     buffer_done(&removal.cursor);
     return err;
+}
+
+/* ---- staging directories ---- */
+
+/* A session builds a subtree in a staging directory and then moves it out, so that the subtree appears at once. The
+ * directory is ephemeral and has an owner. Its contents belong to no session, so a subtree of any size can be moved
+ * out. Any remaining contents are removed with the session. They may be a million nodes, so each entry removes a batch.
+ * The rows alone determine each batch, so all replicas remove the same nodes. */
+
+/* A node to remove after its children. */
+struct stacked {
+    struct child child; /* has_children: the children are not collected yet */
+    bool is_begun;      /* some children were collected */
+};
+
+struct pushing {
+    struct buffer *list; /* array of struct stacked */
+    size_t left;         /* remaining budget of nodes */
+};
+
+static bool push_child(void *arg, const struct row *row)
+{
+    struct pushing *pushing = arg;
+
+    append(pushing->list, &(struct stacked){.child = child_of(row)}, sizeof(struct stacked));
+    return --pushing->left > 0;
+}
+
+/* Collects the first children of a directory. A row records where the last batch began, because rescanning the
+ * tombstones would get slower each time. If that scan finds nothing, it restarts at the first child, because newer
+ * children may sort before the recorded position. */
+static void push_children(struct tree *tree, uint64_t dir, size_t count_max)
+{
+    struct buffer *list = &tree->scratch.list;
+    struct pushing pushing = {.list = list, .left = count_max};
+    const struct buffer *known = row_read(tree, DROPPED_KEY);
+    uint64_t cookie = known != NULL && get_be64(known->data) == dir ? get_be64(known->data + 8) : 0;
+    size_t before = list->len;
+
+    row_scan_children(tree, dir, cookie, push_child, &pushing);
+    if (list->len == before && cookie != 0) {
+        row_scan_children(tree, dir, 0, push_child, &pushing);
+    }
+    if (pushing.left == 0) {
+        uint8_t row[16];
+        put_be64(row, dir);
+        put_be64(row + 8, ((struct stacked *)(void *)(list->data + before))->child.cookie);
+        row_put(tree, DROPPED_KEY, row, sizeof(row));
+    }
+}
+
+bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max)
+{
+    struct tree *tree = apply->tree;
+    struct buffer *list = &tree->scratch.list;
+    struct node *node = &tree->scratch.walker;
+
+    if (!node_load(tree, ino, node) || !node->attr.staging) {
+        return true;
+    }
+    const struct stacked top = {.child = {.ino = ino, .has_children = node->attr.children != 0}};
+    buffer_clear(list);
+    append(list, &top, sizeof(top));
+    /* Depth-first, with the list as a stack: the children of the top node are pushed after it. */
+    while (tree->output.change_count < changes_max) {
+        struct stacked *next = (struct stacked *)(void *)(list->data + list->len) - 1;
+        struct child child = next->child;
+        if (child.has_children) {
+            next->child.has_children = false;
+            next->is_begun = true;
+            push_children(tree, child.ino, changes_max);
+        } else if (next->is_begun && node_load(tree, child.ino, node) && node->attr.children != 0) {
+            next->child.has_children = true; /* The node has more children. */
+        } else if (child.ino == ino) {
+            if (row_read(tree, DROPPED_KEY) != NULL) {
+                row_remove(tree, DROPPED_KEY);
+            }
+            return true;
+        } else {
+            list->len -= sizeof(*next);
+            tree_dir_drop_child(apply, &child);
+        }
+    }
+    return false;
 }

@@ -75,7 +75,7 @@ struct node_attr {
     uint64_t owner;
     uint64_t within; /* session owning an ephemeral ancestor; 0: none, or `owner` is set */
     enum node_lifetime lifetime;
-    bool staging; /* owned directory whose contents belong to no session (tree_staging.c) */
+    bool staging; /* owned directory whose contents belong to no session (tree_subtree.c) */
     bool container;
     uint64_t ttl_ms; /* at most one of owner, container and ttl_ms is set */
     bool has_xattrs;

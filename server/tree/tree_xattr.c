@@ -97,11 +97,10 @@ static void refresh(struct tree *tree, const struct node_attr *attr, const struc
 void xattrs_each(struct tree *tree, const struct node_attr *attr, enum xattr_view view,
                  tree_xattr_fn *each, void *arg)
 {
-    size_t at = XATTRS_FIRST;
     struct xattr xattr;
 
     load(tree, attr);
-    while (next(&tree->scratch.large, &at, &xattr)) {
+    for (size_t at = XATTRS_FIRST; next(&tree->scratch.large, &at, &xattr);) {
         refresh(tree, attr, &xattr);
         if (is_shown(attr, &xattr, view)) {
             each(arg, xattr.name.bytes, xattr.name.len, xattr.value.bytes, xattr.value.len);
@@ -112,12 +111,11 @@ void xattrs_each(struct tree *tree, const struct node_attr *attr, enum xattr_vie
 bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name,
                struct buffer *out)
 {
-    size_t at = XATTRS_FIRST;
     struct xattr xattr;
 
     buffer_clear(out);
     load(tree, attr);
-    while (next(&tree->scratch.large, &at, &xattr)) {
+    for (size_t at = XATTRS_FIRST; next(&tree->scratch.large, &at, &xattr);) {
         if (is_named(&xattr, name)) {
             refresh(tree, attr, &xattr);
             append(out, xattr.value.bytes, xattr.value.len);
@@ -155,14 +153,13 @@ static struct change merge(struct tree *tree, const struct node_attr *attr, cons
 {
     struct change change = {.was_there = false};
     struct buffer *row = &tree->scratch.data;
-    size_t at = XATTRS_FIRST;
     struct xattr old;
     bool is_placed = remove;
 
     load(tree, attr);
     buffer_clear(row);
     append_number(row, XATTRS_FORMAT, 1);
-    while (next(&tree->scratch.large, &at, &old)) {
+    for (size_t at = XATTRS_FIRST; next(&tree->scratch.large, &at, &old);) {
         int order = compare(&old, new);
         change.was_there = change.was_there || order == 0;
         if (!is_placed && order >= 0) {

@@ -71,7 +71,7 @@ void zk_quota_names_changed(struct tree *tree, uint64_t dir)
     }
 }
 
-/* ---- the names on the way to a node ---- */
+/* ---- a stack of the names in a path ---- */
 
 static void push(struct tree *tree, struct node_name name)
 {
@@ -79,7 +79,7 @@ static void push(struct tree *tree, struct node_name name)
     append_number(&tree->zk_quota_memory.names, name.len, 2);
 }
 
-/* The name that was pushed last; valid until the next push. */
+/* Takes the name that was pushed last, which is valid until the next push. False: the stack is empty. */
 static bool pop(struct tree *tree, struct node_name *out)
 {
     struct buffer *names = &tree->zk_quota_memory.names;
@@ -122,7 +122,7 @@ static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, boo
 
     *out_is_whole = false;
     if (at == 0 || name.len == 0) {
-        return 0; /* no quota covers the root */
+        return 0; /* the root, or an unused step */
     }
     buffer_clear(&tree->zk_quota_memory.names);
     push(tree, name);
@@ -142,7 +142,7 @@ static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, boo
 
 /* ---- parsing limits and counts ---- */
 
-static bool take_number(const char *text, size_t len, int64_t *out)
+static bool parse_number(const char *text, size_t len, int64_t *out)
 {
     bool is_negative = len != 0 && text[0] == '-';
     size_t at = is_negative || (len != 0 && text[0] == '+') ? 1 : 0;
@@ -164,7 +164,7 @@ static bool take_number(const char *text, size_t len, int64_t *out)
 }
 
 /* Parses "KEY=NUMBER". Ignores any text after a second '='. */
-static bool take_pair(const char *text, size_t len, struct numbers *out)
+static bool parse_pair(const char *text, size_t len, struct numbers *out)
 {
     static const struct {
         const char *key;
@@ -182,7 +182,7 @@ static bool take_pair(const char *text, size_t len, struct numbers *out)
     const char *end = left != 0 ? memchr(value, '=', left) : NULL;
     int64_t number = 0;
 
-    if (!take_number(value, end != NULL ? (size_t)(end - value) : left, &number)) {
+    if (!parse_number(value, end != NULL ? (size_t)(end - value) : left, &number)) {
         return false;
     }
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
@@ -211,7 +211,7 @@ static bool load(struct tree *tree, uint64_t quota, const struct node_name *name
     for (size_t from = 0, at = 0; at <= len; at++) {
         /* A newline comes from echo in a mount. */
         if (at == len || text[at] == ',' || text[at] == ';' || text[at] == '\n') {
-            if (at > from && !take_pair(text + from, at - from, out)) {
+            if (at > from && !parse_pair(text + from, at - from, out)) {
                 return false;
             }
             from = at + 1;
@@ -242,7 +242,7 @@ enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name na
     struct tree_quota counts = {.ino = ROOT_INO};
     uint64_t root = root_of(tree);
     struct node_name next;
-    bool is_there = true;
+    bool exists = true;
     enum err err = ERR_OK;
 
     buffer_clear(&tree->zk_quota_memory.names);
@@ -252,10 +252,10 @@ enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name na
         return ERR_OK;
     }
     node->attr.ino = ROOT_INO;
-    while (is_there && pop(tree, &next)) {
-        is_there = node_load_child(tree, node->attr.ino, next, node);
+    while (exists && pop(tree, &next)) {
+        exists = node_load_child(tree, node->attr.ino, next, node);
     }
-    if (is_there) {
+    if (exists) {
         err = quota_count_below(tree, &node->attr, &counts, /* linked */ NULL);
         counts.nodes++; /* ZooKeeper counts the path itself */
     }
@@ -270,55 +270,45 @@ struct charge {
     int64_t bytes;
 };
 
-static struct charge *charge_at(const struct tree *tree, size_t i)
-{
-    return (struct charge *)(void *)tree->zk_quota_memory.charges.data + i;
-}
-
-static size_t charge_count(const struct tree *tree)
-{
-    return tree->zk_quota_memory.charges.len / sizeof(struct charge);
-}
-
 /* Adds a step to the charge of its quota. Each quota has one charge. */
 static void add_step(struct tree *tree, const struct zk_quota_step *step)
 {
-    struct charge charge = {.nodes = step->nodes, .bytes = step->bytes};
+    struct buffer *charges = &tree->zk_quota_memory.charges;
     bool is_whole = false;
+    struct charge charge = {find(tree, step->dir, step->name, &is_whole), step->nodes, step->bytes};
 
-    charge.quota = find(tree, step->dir, step->name, &is_whole);
-    if (charge.quota == 0) {
-        return;
-    }
-    for (size_t i = 0; i < charge_count(tree); i++) {
-        struct charge *known = charge_at(tree, i);
+    for (size_t at = 0; at < charges->len; at += sizeof(charge)) {
+        struct charge *known = (void *)(charges->data + at);
         if (known->quota == charge.quota) {
             known->nodes += charge.nodes;
             known->bytes += charge.bytes;
             return;
         }
     }
-    append(&tree->zk_quota_memory.charges, &charge, sizeof(charge));
-}
-
-static void sum_up(struct tree *tree, const struct zk_quota_step *steps, size_t count)
-{
-    buffer_clear(&tree->zk_quota_memory.charges);
-    for (size_t i = 0; i < count && root_of(tree) != 0; i++) {
-        add_step(tree, &steps[i]);
+    if (charge.quota != 0) {
+        append(charges, &charge, sizeof(charge));
     }
 }
 
-/* Like sum_up, for data that grows by `bytes` at each name of the node. */
-static void sum_up_data(struct tree *tree, const struct node *node, int64_t bytes)
+/* Sums up a change for each quota. Returns the number of charges, which are valid until the next call. */
+static size_t sum_up(struct tree *tree, const struct zk_quota_change *change,
+                     const struct charge **out)
 {
-    size_t count = root_of(tree) != 0 ? link_names(tree, node) : 0;
+    struct buffer *charges = &tree->zk_quota_memory.charges;
 
-    buffer_clear(&tree->zk_quota_memory.charges);
-    for (size_t i = 0; i < count; i++) {
+    if (root_of(tree) == 0) {
+        return 0;
+    }
+    size_t names = change->written != NULL ? link_names(tree, change->written) : 0;
+    buffer_clear(charges);
+    for (size_t i = 0; i < names; i++) {
         const struct link_name *name = link_name_at(tree, i);
-        add_step(tree, &(struct zk_quota_step){name->parent, name->name, 0, bytes});
+        add_step(tree, &(struct zk_quota_step){name->parent, name->name, 0, change->growth});
     }
+    add_step(tree, &change->at);
+    add_step(tree, &change->to);
+    *out = (const void *)charges->data;
+    return charges->len / sizeof(struct charge);
 }
 
 static void charge_one(struct apply *apply, const struct charge *charge)
@@ -345,23 +335,14 @@ static void charge_one(struct apply *apply, const struct charge *charge)
     tree_event_add_each(apply, CHANGE_DATA, node, /* truncated */ false);
 }
 
-static void charge_all(struct apply *apply)
+void zk_quota_charge(struct apply *apply, const struct zk_quota_change *change)
 {
-    for (size_t i = 0; i < charge_count(apply->tree); i++) {
-        charge_one(apply, charge_at(apply->tree, i));
+    const struct charge *charges = NULL;
+    size_t count = sum_up(apply->tree, change, &charges);
+
+    for (size_t i = 0; i < count; i++) {
+        charge_one(apply, &charges[i]);
     }
-}
-
-void zk_quota_charge(struct apply *apply, const struct zk_quota_step *steps, size_t count)
-{
-    sum_up(apply->tree, steps, count);
-    charge_all(apply);
-}
-
-void zk_quota_charge_data(struct apply *apply, const struct node *node, int64_t bytes)
-{
-    sum_up_data(apply->tree, node, bytes);
-    charge_all(apply);
 }
 
 /* ---- limits ---- */
@@ -407,32 +388,16 @@ static enum err check_one(struct tree *tree, const struct charge *charge)
     return err;
 }
 
-static enum err check_all(struct tree *tree)
+enum err zk_quota_check(struct apply *apply, const struct zk_quota_change *change)
 {
+    const struct charge *charges = NULL;
+    size_t count = apply->enforces_limits ? sum_up(apply->tree, change, &charges) : 0;
     enum err err = ERR_OK;
 
-    for (size_t i = 0; i < charge_count(tree) && err == ERR_OK; i++) {
-        err = check_one(tree, charge_at(tree, i));
+    for (size_t i = 0; i < count && err == ERR_OK; i++) {
+        err = check_one(apply->tree, &charges[i]);
     }
     return err;
-}
-
-enum err zk_quota_check(struct apply *apply, const struct zk_quota_step *steps, size_t count)
-{
-    if (!apply->enforces_limits) {
-        return ERR_OK;
-    }
-    sum_up(apply->tree, steps, count);
-    return check_all(apply->tree);
-}
-
-enum err zk_quota_check_data(struct apply *apply, const struct node *node, int64_t bytes)
-{
-    if (!apply->enforces_limits) {
-        return ERR_OK;
-    }
-    sum_up_data(apply->tree, node, bytes);
-    return check_all(apply->tree);
 }
 
 enum err zk_quota_check_move(struct tree *tree, const struct node *node, uint64_t to_dir,

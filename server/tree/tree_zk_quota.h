@@ -38,19 +38,21 @@ struct zk_quota_step {
     int64_t bytes;
 };
 
-#define ZK_QUOTA_STEPS_MAX 2u /* steps of one change: a rename has two */
+/* A change of up to two places, or of the data of a node. Unused members are zero. */
+struct zk_quota_change {
+    struct zk_quota_step at;
+    struct zk_quota_step to;    /* the target of a rename */
+    const struct node *written; /* the data grows by `growth` bytes at each name of this node */
+    int64_t growth;
+};
 
-/* Checks a change that consists of these steps. ERR_QUOTA: it exceeds a hard limit and the command enforces limits. A
- * removal is never refused. As in ZooKeeper, any change of length, even a reduction, is refused if the count is still
- * above a hard limit afterwards. Records an exceeded limit in tree->output.over. */
-enum err zk_quota_check(struct apply *apply, const struct zk_quota_step *steps, size_t count);
+/* Checks a change. ERR_QUOTA: it exceeds a hard limit and the command enforces limits. A removal is never refused. As
+ * in ZooKeeper, any change of length, even a reduction, is refused if the count is still above a hard limit afterwards.
+ * Records an exceeded limit in tree->output.over. */
+enum err zk_quota_check(struct apply *apply, const struct zk_quota_change *change);
 
-/* Like zk_quota_check, for data that grows by `bytes` at each name of the node. */
-enum err zk_quota_check_data(struct apply *apply, const struct node *node, int64_t bytes);
-
-/* Updates the counts for these steps, after their rows were stored. */
-void zk_quota_charge(struct apply *apply, const struct zk_quota_step *steps, size_t count);
-void zk_quota_charge_data(struct apply *apply, const struct node *node, int64_t bytes);
+/* Updates the counts for a change, after its rows were stored. */
+void zk_quota_charge(struct apply *apply, const struct zk_quota_change *change);
 
 /* Checks that a node may move to this place. A node with children may move only if no quota of its subtree changes,
  * because one entry cannot recount a subtree. ERR_CROSS_QUOTA. */

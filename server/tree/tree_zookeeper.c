@@ -18,7 +18,7 @@
 /* ---- names ---- */
 
 /* Decodes the code point at bytes[*at]. False: it is not valid UTF-8 in the shortest form. */
-static bool take_code_point(const uint8_t *bytes, size_t len, size_t *at, uint32_t *out)
+static bool next_code_point(const uint8_t *bytes, size_t len, size_t *at, uint32_t *out)
 {
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
     uint8_t first = bytes[(*at)++];
@@ -50,7 +50,7 @@ bool tree_zookeeper_name_is_valid(const uint8_t *name, size_t len)
     size_t at = 0;
 
     while (at < len) {
-        if (!take_code_point(name, len, &at, &point) || point <= 0x1f ||
+        if (!next_code_point(name, len, &at, &point) || point <= 0x1f ||
             (point >= 0x7f && point <= 0x9f) || (point >= 0xd800 && point <= 0xf8ff) ||
             point >= 0xfff0) {
             return false;
@@ -61,47 +61,45 @@ bool tree_zookeeper_name_is_valid(const uint8_t *name, size_t len)
 
 /* ---- nodes ---- */
 
-/* A node that is there from the start. */
-struct first_node {
+/* A node that exists in every ZooKeeper ensemble. */
+struct initial_node {
     const char *path;
     struct buffer data;
     struct buffer acl;
     uint64_t mzxid; /* the entry that set the node's data; 0: none */
 };
 
-/* Creates a first_node as ZooKeeper shows it: with no creating entry, and not counted in its parent's creates. Does
- * nothing if the name is taken or the create fails. */
-static void make(const struct apply *apply, const struct first_node *first)
+/* Creates an initial node as ZooKeeper shows it: with czxid 0, and not counted in its parent's creates. Does nothing if
+ * the name is taken or the create fails. */
+static void make(const struct apply *apply, const struct initial_node *first)
 {
     struct place *at = &apply->tree->scratch.at;
     struct tree_result result = {.zxid = apply->zxid};
     struct apply own = *apply;
-    Wire__Address address = WIRE__ADDRESS__INIT;
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
+    Wire__CreateOp *op =
+        WIRE(CreateOp, create_op, .at = WIRE(Address, address, .path = wire_text(first->path)),
+             .kind = WIRE__KIND__KIND_PLAIN, .mode = PLAIN_MODE,
+             .data = wire_bytes(first->data.data, first->data.len),
+             .acl = wire_bytes(first->acl.data, first->acl.len));
+    struct tree_address address = address_from_wire(op->at);
 
-    address.path = wire_bytes(first->path, strlen(first->path));
-    op.at = &address;
-    op.kind = WIRE__KIND__KIND_PLAIN;
-    op.mode = PLAIN_MODE;
-    op.data = wire_bytes(first->data.data, first->data.len);
-    op.acl = wire_bytes(first->acl.data, first->acl.len);
     own.who = (struct tree_identity){.trusted = true};
     own.out = &result;
-    struct tree_address path = address_from_wire(&address);
-    if (place_resolve(own.tree, &path, &own.who, at) != ERR_OK || at->has_node) {
+    if (place_resolve(own.tree, &address, &own.who, at) != ERR_OK || at->has_node) {
         return;
     }
     uint64_t pzxid = at->parent->attr.pzxid;
-    if (tree_create(&own, &op) != ERR_OK) {
+    if (tree_create(&own, op) != ERR_OK) {
         return;
     }
-    at->node->attr.native = false;
-    at->node->attr.czxid = 0;
-    at->node->attr.mzxid = first->mzxid;
-    at->node->attr.pzxid = 0;
-    at->node->attr.birth_ns = 0;
-    at->node->attr.mtime_ns = first->mzxid != 0 ? apply->now_ns : 0;
-    at->node->attr.aversion = first->acl.len != 0 ? UINT32_MAX : 0; /* as in ZooKeeper */
+    struct node_attr *attr = &at->node->attr;
+    attr->native = false;
+    attr->czxid = 0;
+    attr->mzxid = first->mzxid;
+    attr->pzxid = 0;
+    attr->birth_ns = 0;
+    attr->mtime_ns = first->mzxid != 0 ? apply->now_ns : 0;
+    attr->aversion = first->acl.len != 0 ? UINT32_MAX : 0; /* as in ZooKeeper */
     at->parent->attr.creates--;
     at->parent->attr.pzxid = pzxid;
     node_store(own.tree, at->node);
@@ -118,13 +116,13 @@ void zookeeper_nodes_make(const struct apply *apply)
         .id = (const uint8_t *)"anyone",
         .id_len = 6,
     };
-    struct first_node config = {.path = ZOOKEEPER_CONFIG_PATH};
+    struct initial_node config = {.path = ZOOKEEPER_CONFIG_PATH};
 
     config.mzxid = tree_config_text(apply->tree, &config.data);
     CHECK(acl_append(&config.acl, &all_may_read) == ERR_OK);
-    make(apply, &(struct first_node){.path = "/zookeeper"});
+    make(apply, &(struct initial_node){.path = "/zookeeper"});
     make(apply, &config);
-    make(apply, &(struct first_node){.path = "/zookeeper/quota"});
+    make(apply, &(struct initial_node){.path = "/zookeeper/quota"});
     buffer_done(&config.data);
     buffer_done(&config.acl);
 }
