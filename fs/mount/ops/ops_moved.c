@@ -65,21 +65,28 @@ void ops_reply_found(struct task *task)
     struct mount *mount = task->mount;
     const struct inode *inode = task->inode;
     pid_t tid = ops_tid(task);
-    bool is_dir = inode != NULL && inode->nlookup[FACE_DIR] > 0 && !replay_is_worker(mount, tid);
-    bool is_moved = is_dir && may_be_elsewhere(mount, inode);
+    bool is_for_program = inode != NULL && !replay_is_worker(mount, tid);
+    bool is_known_dir = is_for_program && inode->nlookup[FACE_DIR] > 0;
+    /* A worker gives the directory a dentry at its old name, even if the kernel has none now. It may do so before the
+     * program has consumed this answer. */
+    bool will_move = is_for_program && replay_will_move(mount, inode);
+    bool is_moved = (is_known_dir || will_move) && may_be_elsewhere(mount, inode);
     bool may_be_second = retry_is_possible(mount, tid);
-    if (may_be_second && !is_moved && moved_lately(mount, named->parent)) {
+    if (may_be_second && !is_moved &&
+        (moved_lately(mount, named->parent) || replay_will_move(mount, named->parent))) {
         may_be_second = false; /* The thread has entered the directory. */
         if (mount->retry_pause.tid == tid) {
             set_pause(mount, 0);
         }
     }
-    if ((is_moved || (may_be_second && is_dir)) && ops_pause_for_retry(task, named->parent) &&
-        named->pauses++ < PAUSES_MAX) {
+    /* For the replay of an older move, only the ancestors in a second try pause the workers. Otherwise a program that
+     * polls the directory would keep the workers from ever catching up. */
+    bool needs_pause = is_moved || (may_be_second && is_known_dir && !will_move);
+    if (needs_pause && ops_pause_for_retry(task, named->parent) && named->pauses++ < PAUSES_MAX) {
         task_pause(task, ops_reply_found);
         return;
     }
-    if (is_moved) {
+    if (is_moved || will_move) {
         retry_may_come(mount, tid);
     }
     if (inode != NULL && version_note_lookup(mount, task->inode, tid)) {

@@ -345,6 +345,13 @@ bool replay_is_pending(const struct mount *mount, uint64_t parent, const char *n
     return mount->replay != NULL && pending_find(mount->replay, parent, name, len) != NULL;
 }
 
+bool replay_will_move(const struct mount *mount, const struct inode *dir)
+{
+    return mount->replay != NULL && mount->replay->moves > 0 && dir->name != NULL &&
+           inode_face(&dir->attr) == FACE_DIR &&
+           replay_is_pending(mount, dir->attr.parent, dir->name, strlen(dir->name));
+}
+
 bool replay_will_open(const struct mount *mount, const struct inode *file)
 {
     const struct replay_op *op = mount->replay != NULL ? mount->replay->queue : NULL;

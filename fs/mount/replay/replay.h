@@ -95,6 +95,10 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
 /* Like replay_on_other_kinodes, for data that this host has published. */
 void replay_published(struct mount *mount, struct inode *file);
 
+/* True if the node is a directory whose move may be queued or running. May also be true during another replay on its
+ * name. */
+bool replay_will_move(const struct mount *mount, const struct inode *dir);
+
 /* True if a worker is about to open the file for writing, or has it open. */
 bool replay_will_open(const struct mount *mount, const struct inode *file);
 
