@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A replica without its process. It opens no socket and no file and reads no clock: the environment (server/host
- * and server/net; in tests the simulator) hands events in and gives it functions (replica_env).
+ * and server/net; in tests the simulator) reports events to it and provides its callbacks (replica_env).
  *
  * In each turn of its loop, the environment calls any of the event functions below and then replica_turn(). That call
  * carries out all effects: it saves and sends entries, applies them, and then sends answers and events. All functions

@@ -35,7 +35,7 @@ static enum err default_acl_read(struct replica *replica, const char *text)
     return err;
 }
 
-/* The modules that need nothing but memory. */
+/* Creates the modules that need nothing but memory. False: no memory. */
 static bool make_modules(struct replica *replica)
 {
     const struct replica_options *options = &replica->options;
@@ -53,7 +53,7 @@ static bool make_modules(struct replica *replica)
            (replica->zk = zk_new(&options->zookeeper)) != NULL;
 }
 
-/* The modules that depend on the tree. */
+/* Creates the tree and the modules that depend on it. False: no memory. */
 static bool make_modules_of_tree(struct replica *replica, const struct kv *kv)
 {
     replica->tree = tree_new(kv);
@@ -118,7 +118,7 @@ void replica_free(struct replica *replica)
 
 /* ---- start ---- */
 
-/* A session found in the tree at the start. */
+/* Enters a session that the tree has at the start into the session table. */
 static bool session_found(void *arg, const struct tree_session *session)
 {
     return leases_take_session(arg, session) == ERR_OK;
@@ -188,7 +188,7 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
     replica->now_ms = now_ms;
     replica->loop->apply_index = replica->applied_index;
     tree_sessions(replica->tree, 0, session_found, replica);
-    leases_check_keys(replica);
+    sessions_check_keys(replica->sessions, replica->tree);
     replica->raft = raft_new(&config, &start);
     if (replica->raft == NULL) {
         return ERR_MEMORY;

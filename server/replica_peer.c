@@ -71,7 +71,7 @@ static enum err refuse(struct peer *peer, uint64_t id, const char *why, const ch
 
 /* True if another incarnation of this id is still connected. A replica with an empty folder may replace a member that
  * lost its data, but not a running member. Otherwise a replica with a copied configuration would replace it. */
-static bool is_second(const struct replica *replica, const struct peer *peer,
+static bool is_id_in_use(const struct replica *replica, const struct peer *peer,
                       const struct replica_hello *hello)
 {
     return peer != NULL && peer->known && peer->incarnation != hello->incarnation &&
@@ -91,7 +91,7 @@ enum err replica_peer_hello(struct replica *replica, const struct replica_hello 
          memcmp(hello->ensemble, replica->identity.ensemble, ENSEMBLE_ID_BYTES) != 0)) {
         return refuse(peer, hello->id, OTHER_ENSEMBLE, out_why);
     }
-    if (is_second(replica, peer, hello)) {
+    if (is_id_in_use(replica, peer, hello)) {
         return refuse(peer, hello->id, ID_IS_USED, out_why);
     }
     if (replica->identity.formed && !empty) {

@@ -15,7 +15,7 @@
 
 /* server/ensemble/member_changes.c */
 struct member_changes {
-    uint64_t look_due_ms;
+    uint64_t due_ms;
 };
 
 /* server/ensemble/members.c */

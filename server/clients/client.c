@@ -19,11 +19,7 @@
 
 struct clients *clients_new(void)
 {
-    struct clients *clients = calloc(1, sizeof *clients);
-    if (clients != NULL) {
-        LIST_INIT(&clients->all);
-    }
-    return clients;
+    return calloc(1, sizeof(struct clients));
 }
 
 void clients_free(struct replica *replica)
@@ -51,24 +47,22 @@ bool client_origin_of_key(struct replica *replica, const char *name, struct clie
     return true;
 }
 
-bool client_secret_of_key(struct replica *replica, const char *name,
+uint64_t client_secret_of_key(struct replica *replica, const char *name,
                           uint8_t secret[KEY_SECRET_BYTES])
 {
     struct tree_client_key key;
-    bool is_there = tree_client_key_find(replica->tree, name, &key);
-    if (is_there) {
-        memcpy(secret, key.secret, KEY_SECRET_BYTES);
+    if (!tree_client_key_find(replica->tree, name, &key)) {
+        return 0;
     }
-    return is_there;
+    memcpy(secret, key.secret, KEY_SECRET_BYTES);
+    return key.id;
 }
 
 struct client *client_opened(struct replica *replica, struct client_conn *conn,
                              const struct client_origin *origin)
 {
-    if (replica->clients->count >= CONNECTIONS_MAX) {
-        return NULL;
-    }
-    struct client *client = calloc(1, sizeof *client);
+    bool has_room = replica->clients->count < CONNECTIONS_MAX;
+    struct client *client = has_room ? calloc(1, sizeof *client) : NULL;
     if (client == NULL) {
         return NULL;
     }
@@ -94,12 +88,6 @@ void client_closed(struct replica *replica, struct client *client)
     LIST_REMOVE(client, link);
     replica->clients->count--;
     free(client);
-}
-
-void client_send_message(struct replica *replica, struct client *client,
-                         const Wire__ToClient *message)
-{
-    replica->env.client_send(replica->env.context, client->conn, message);
 }
 
 void client_send_bytes(struct replica *replica, struct client *client, const void *bytes,
@@ -152,7 +140,8 @@ static bool is_overloaded(const struct replica *replica, size_t part)
            replica->clients->kept_bytes >= ZK_WAITING_BYTES_MAX / part;
 }
 
-static bool has_much(const struct client *client, size_t part)
+/* True if the pending work of this client has reached 1/`part` of a limit. */
+static bool is_client_overloaded(const struct client *client, size_t part)
 {
     return client->waiting >= REQUESTS_WAITING_MAX / part ||
            client->waiting_bytes >= WRITES_WAITING_BYTES_MAX / part;
@@ -162,7 +151,7 @@ bool client_is_full(struct replica *replica, struct client *client)
 {
     bool is_throttled = client->waiting_bytes > 0 && is_overloaded(replica, 1);
     bool is_opening = client->opening && client->protocol->needs_session;
-    bool is_full = is_throttled || is_opening || has_much(client, 1);
+    bool is_full = is_throttled || is_opening || is_client_overloaded(client, 1);
     replica->clients->is_overloaded = replica->clients->is_overloaded || is_throttled;
     client->was_full = client->was_full || is_full;
     return is_full;
@@ -170,7 +159,7 @@ bool client_is_full(struct replica *replica, struct client *client)
 
 static void resume(struct replica *replica, struct client *client)
 {
-    if (client->was_full && !has_much(client, 2) && !replica->clients->is_overloaded) {
+    if (client->was_full && !is_client_overloaded(client, 2) && !replica->clients->is_overloaded) {
         client->was_full = false;
         replica->env.client_resume(replica->env.context, client->conn);
     }

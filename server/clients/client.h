@@ -34,7 +34,7 @@ struct client_protocol {
      * numbered pings. */
     void (*confirmed)(struct replica *replica, struct client *client, uint64_t ping);
     /* The membership change that the client requested has begun (ERR_OK) or was refused. */
-    void (*members_told)(struct replica *replica, struct client *client, uint64_t call,
+    void (*members_answered)(struct replica *replica, struct client *client, uint64_t call,
                          enum err err);
     /* The connection has closed. Frees client->own and ends the client's waits. */
     void (*closed)(struct replica *replica, struct client *client);
@@ -66,7 +66,7 @@ struct client {
     uint64_t ping;  /* number of the newest ping; 0: none yet */
     size_t waiting; /* pending requests, waits and commands */
     size_t waiting_bytes;
-    LIST_HEAD(, proposal_row) proposals; /* its commands that are not applied yet */
+    LIST_HEAD(, proposal) proposals; /* its commands that are not applied yet */
     struct wait_list blocked; /* finished waits, blocked until the client reads its replies */
     TAILQ_ENTRY(client) in_blocked;
 };
@@ -91,8 +91,8 @@ void clients_free(struct replica *replica);
  * key. */
 bool client_origin_of_key(struct replica *replica, const char *name, struct client_origin *out);
 
-/* Gets the secret that a client must know to authenticate with the key `name`. False: no such key. */
-bool client_secret_of_key(struct replica *replica, const char *name,
+/* Gets the secret that a client must know to authenticate with the key `name`. Returns the key's id; 0: no such key. */
+uint64_t client_secret_of_key(struct replica *replica, const char *name,
                           uint8_t secret[KEY_SECRET_BYTES]);
 
 /* NULL: no memory or CONNECTIONS_MAX. */
@@ -112,10 +112,7 @@ void client_add_pending(struct client *client, size_t bytes);
 void client_remove_pending(struct replica *replica, struct client *client, size_t bytes);
 /* Marks the client's session as alive. Any message counts. */
 void client_touch(struct replica *replica, struct client *client);
-/* The only functions that send to a client, one for each protocol. They send at once and filter nothing. So native
- * handlers call native_send, and ZooKeeper's handlers reply through zk_client.c. */
-void client_send_message(struct replica *replica, struct client *client,
-                         const Wire__ToClient *message);
+/* Sends the bytes to a ZooKeeper client at once. Handlers reply through zk_client.c instead. */
 void client_send_bytes(struct replica *replica, struct client *client, const void *bytes,
                        size_t len);
 /* Sends the queued replies, then closes the connection. */

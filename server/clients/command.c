@@ -101,7 +101,7 @@ static uint64_t bytes_of_write(struct replica *replica, const Wire__WriteOp *op)
 /* True if a transaction is too large to hold in memory as a whole. From FEATURE_POSIX on, the tree limits its size,
  * identically on all replicas. At lower levels the admitting replica must do so: 4,096 small patches could take 4
  * GiB. */
-static bool is_too_much(struct replica *replica, const Wire__Op *op)
+static bool is_too_large_for_memory(struct replica *replica, const Wire__Op *op)
 {
     uint64_t bytes = 0;
     if (op->body_case != WIRE__OP__BODY_MULTI ||
@@ -127,7 +127,7 @@ enum err command_check_op(struct replica *replica, const Wire__Op *op)
         !op->stage->drop && command_file_bytes_max(replica) <= FILE_BYTES_MAX) {
         return ERR_FILE_TOO_BIG;
     }
-    if (is_too_much(replica, op)) {
+    if (is_too_large_for_memory(replica, op)) {
         return ERR_LIMIT;
     }
     return tree_op_grows(op) && upkeep_refuses_growth(replica) ? ERR_DISK_LOW : ERR_OK;
@@ -381,7 +381,7 @@ static void complete(struct replica *replica, const struct proposal_key *key,
 
 /* True if the entry closed only part of a session. A client that waits for the close is answered after the last
  * part. */
-static bool is_part(struct replica *replica, const struct tree_result *result)
+static bool is_partial_close(struct replica *replica, const struct tree_result *result)
 {
     struct tree_session ending;
     return result->session_close && result->err == ERR_OK &&
@@ -396,7 +396,7 @@ void commands_applied(struct replica *replica, const struct tree_result *result)
     if (session != NULL) {
         session->changes++;
     }
-    if (is_part(replica, result)) {
+    if (is_partial_close(replica, result)) {
         return;
     }
     if (result->session_close) {

@@ -172,7 +172,7 @@ static void expire_sessions(struct replica *replica)
 
 /* A session with too many nodes or locks for one entry is closed in parts. Proposes the next part, shortly after the
  * previous one. */
-static void end_sessions(struct replica *replica)
+static void continue_closing(struct replica *replica)
 {
     struct tree_session ending;
     if (replica->leader_ready && replica->now_ms >= replica->leases->ending_due_ms &&
@@ -181,17 +181,6 @@ static void end_sessions(struct replica *replica)
         /* If refused, retried at ending_due_ms. */
         (void)propose_close(replica, ending.id, ending.epoch);
     }
-}
-
-static bool key_is_there(void *arg, uint64_t id)
-{
-    struct tree_client_key key;
-    return tree_client_key_get(arg, id, &key);
-}
-
-void leases_check_keys(struct replica *replica)
-{
-    sessions_check_keys(replica->sessions, key_is_there, replica->tree);
 }
 
 enum err leases_take_session(struct replica *replica, const struct tree_session *from)
@@ -215,7 +204,7 @@ void leases_follow(struct replica *replica, const struct tree_result *result)
                                                                   .key = result->key});
     }
     if (result->key_removed != 0) {
-        leases_check_keys(replica);
+        sessions_check_keys(replica->sessions, replica->tree);
     }
     struct session *session = NULL;
     if (result->session_attached || result->session_closed) {
@@ -246,7 +235,7 @@ uint64_t leases_turn(struct replica *replica)
 {
     send_touches(replica);
     expire_sessions(replica);
-    end_sessions(replica);
+    continue_closing(replica);
     uint64_t due_ms = replica->now_ms + TOUCH_MS;
     uint64_t ending_ms = replica->leases->ending_due_ms;
     bool is_ending = replica->leader_ready && ending_ms > replica->now_ms;

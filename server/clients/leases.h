@@ -21,7 +21,5 @@ void leases_take_touched(struct replica *replica, const Wire__Touched *touched);
 void leases_follow(struct replica *replica, const struct tree_result *result);
 /* Copies the current state of a session from the tree to the session table. ERR_MEMORY ends the process. */
 enum err leases_take_session(struct replica *replica, const struct tree_session *from);
-/* Expires the sessions whose key no longer exists. */
-void leases_check_keys(struct replica *replica);
 /* Returns the time at which to call it again. */
 uint64_t leases_turn(struct replica *replica);

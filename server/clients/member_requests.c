@@ -14,7 +14,7 @@ static void finish(struct replica *replica, struct member_request *request, enum
 {
     request->number = 0;
     if (request->client != NULL) {
-        request->client->protocol->members_told(replica, request->client, request->call, err);
+        request->client->protocol->members_answered(replica, request->client, request->call, err);
     }
 }
 

@@ -7,7 +7,7 @@
 #include "server/base/state.h"
 
 /* Asks the leader for `change` or `reconfig` on behalf of a client; the other must be NULL.
- * client_protocol.members_told reports the outcome, possibly before this call returns. ERR_NO_LEADER, ERR_LIMIT:
+ * client_protocol.members_answered reports the outcome, possibly before this call returns. ERR_NO_LEADER, ERR_LIMIT:
  * nothing was sent. */
 enum err member_requests_begin(struct replica *replica, struct client *client, uint64_t call,
                                Wire__MembersChange *change, Wire__Reconfig *reconfig);

@@ -16,7 +16,6 @@
 #include <stdlib.h>
 
 #include "common/check.h"
-#include "common/table.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/ensemble/members.h"
@@ -26,15 +25,9 @@
 #define FORWARD_COMMANDS_MAX 1024u
 #define FORWARD_BYTES_MAX    (2u * MIB)
 
-struct proposal_row {
-    struct proposal proposal;
-    LIST_ENTRY(proposal_row) in_client;
-    UT_hash_handle hh;
-};
-
 struct proposals {
-    struct proposal_row *all;
-    struct proposal_row *unsent_from;
+    struct proposal *all;
+    struct proposal *unsent_from;
     size_t bytes;
     uint64_t scanned_ms; /* time of the last scan for overdue proposals */
     uint64_t last_offer;
@@ -54,30 +47,30 @@ struct proposals *proposals_new(uint64_t seed)
     return proposals;
 }
 
-static struct proposal_row *row_find(struct proposals *proposals, const struct proposal_key *key)
+struct proposal *proposals_find(struct proposals *proposals, const struct proposal_key *key)
 {
-    struct proposal_row *row = NULL;
-    HASH_FIND(hh, proposals->all, key, sizeof *key, row);
-    return row;
+    struct proposal *proposal = NULL;
+    HASH_FIND(hh, proposals->all, key, sizeof *key, proposal);
+    return proposal;
 }
 
-/* Releases the row's proposal. The row keeps its place in the table. */
-static void row_release(struct proposals *proposals, struct proposal_row *row)
+/* Takes the proposal from its client and releases its command. It keeps its place in the table. */
+static void release(struct proposals *proposals, struct proposal *proposal)
 {
-    LIST_REMOVE(row, in_client);
-    proposals->bytes -= row->proposal.entry->len;
-    raft_entry_unref(row->proposal.entry);
+    LIST_REMOVE(proposal, in_client);
+    proposals->bytes -= proposal->entry->len;
+    raft_entry_unref(proposal->entry);
 }
 
-static void row_free(struct proposals *proposals, struct proposal_row *row)
+void proposals_remove(struct proposals *proposals, struct proposal *proposal)
 {
-    CHECK(proposals->all != NULL);
-    row_release(proposals, row);
-    if (proposals->unsent_from == row) {
-        proposals->unsent_from = row->hh.next;
+    CHECK(proposals->all != NULL && proposal->hh.tbl == proposals->all->hh.tbl);
+    release(proposals, proposal);
+    if (proposals->unsent_from == proposal) {
+        proposals->unsent_from = proposal->hh.next;
     }
-    HASH_DEL(proposals->all, row);
-    free(row);
+    HASH_DEL(proposals->all, proposal);
+    free(proposal);
 }
 
 void proposals_free(struct proposals *proposals)
@@ -87,14 +80,14 @@ void proposals_free(struct proposals *proposals)
 }
 
 /* Adds an empty row at the end of the table. NULL: no memory. */
-static struct proposal_row *row_new(struct proposals *proposals, const struct proposal_key *key)
+static struct proposal *row_new(struct proposals *proposals, const struct proposal_key *key)
 {
-    struct proposal_row *row = calloc(1, sizeof *row);
+    struct proposal *row = calloc(1, sizeof *row);
     if (row == NULL) {
         return NULL;
     }
-    row->proposal.key = *key;
-    HASH_ADD(hh, proposals->all, proposal.key, sizeof row->proposal.key, row);
+    row->key = *key;
+    HASH_ADD(hh, proposals->all, key, sizeof row->key, row);
     if (row->hh.tbl == NULL) {
         free(row);
         return NULL;
@@ -107,51 +100,40 @@ static struct proposal_row *row_new(struct proposals *proposals, const struct pr
 
 enum err proposals_add(struct proposals *proposals, const struct proposal *proposal)
 {
-    struct proposal_row *row = row_find(proposals, &proposal->key);
+    struct proposal *row = proposals_find(proposals, &proposal->key);
 
     if (row != NULL) {
-        row_release(proposals, row);
+        release(proposals, row);
         proposals->unsent_from = proposals->all; /* the replaced row may be anywhere */
     } else if ((row = row_new(proposals, &proposal->key)) == NULL) {
         return ERR_MEMORY;
     }
-    row->proposal = *proposal;
-    row->proposal.entry = raft_entry_ref(proposal->entry);
-    row->proposal.sent_ms = 0;
+    UT_hash_handle hh = row->hh;
+    *row = *proposal;
+    row->hh = hh;
+    row->entry = raft_entry_ref(proposal->entry);
+    row->sent_ms = 0;
     LIST_INSERT_HEAD(&proposal->client->proposals, row, in_client);
     proposals->bytes += proposal->entry->len;
     proposals->any_new = true;
     return ERR_OK;
 }
 
-struct proposal *proposals_find(struct proposals *proposals, const struct proposal_key *key)
-{
-    struct proposal_row *row = row_find(proposals, key);
-    return row != NULL ? &row->proposal : NULL;
-}
-
-void proposals_remove(struct proposals *proposals, struct proposal *proposal)
-{
-    struct proposal_row *row = row_find(proposals, &proposal->key);
-    CHECK(row != NULL && &row->proposal == proposal);
-    row_free(proposals, row);
-}
-
 void proposals_drop_client(struct proposals *proposals, struct client *client)
 {
-    struct proposal_row *row = LIST_FIRST(&client->proposals);
+    struct proposal *row = LIST_FIRST(&client->proposals);
     while (row != NULL) {
-        struct proposal_row *next = LIST_NEXT(row, in_client);
-        row_free(proposals, row);
+        struct proposal *next = LIST_NEXT(row, in_client);
+        proposals_remove(proposals, row);
         row = next;
     }
 }
 
 void proposals_unsend(struct proposals *proposals, uint64_t offer)
 {
-    for (struct proposal_row *row = proposals->all; row != NULL; row = row->hh.next) {
-        if (row->proposal.offer >= offer) {
-            row->proposal.sent_ms = 0;
+    for (struct proposal *row = proposals->all; row != NULL; row = row->hh.next) {
+        if (row->offer >= offer) {
+            row->sent_ms = 0;
         }
     }
     proposals->unsent_from = proposals->all;
@@ -160,22 +142,21 @@ void proposals_unsend(struct proposals *proposals, uint64_t offer)
 void proposals_offer(struct proposals *proposals, uint64_t now_ms, uint64_t again_ms,
                      bool (*each)(void *arg, const struct proposal *proposal), void *arg)
 {
-    struct proposal_row *row = proposals->unsent_from;
+    struct proposal *row = proposals->unsent_from;
     if (now_ms - proposals->scanned_ms >= again_ms) {
         proposals->scanned_ms = now_ms;
         row = proposals->all;
     }
     for (; row != NULL; row = row->hh.next) {
-        struct proposal *proposal = &row->proposal;
-        if (proposal->sent_ms != 0 && now_ms - proposal->sent_ms < again_ms) {
+        if (row->sent_ms != 0 && now_ms - row->sent_ms < again_ms) {
             continue;
         }
-        proposal->offer = proposals->last_offer + 1;
-        if (!each(arg, proposal)) {
+        row->offer = proposals->last_offer + 1;
+        if (!each(arg, row)) {
             break;
         }
         proposals->last_offer++;
-        proposal->sent_ms = now_ms;
+        row->sent_ms = now_ms;
     }
     proposals->unsent_from = row;
 }

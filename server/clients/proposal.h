@@ -9,8 +9,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "common/err.h"
+#include "common/table.h"
 #include "common/wire.h"
 
 struct client;
@@ -42,6 +44,8 @@ struct proposal {
     uint64_t since_us;        /* arrival time (replica_clock_us) */
     uint32_t operation;       /* field number in Op */
     struct raft_entry *entry; /* the packed command (replica_pack) */
+    LIST_ENTRY(proposal) in_client;
+    UT_hash_handle hh;
 };
 
 /* `seed` must differ after each restart. NULL: no memory. */
@@ -55,7 +59,7 @@ enum err proposals_add(struct proposals *proposals, const struct proposal *propo
 /* NULL: none. */
 struct proposal *proposals_find(struct proposals *proposals, const struct proposal_key *key);
 
-/* Removes and frees. */
+/* Removes the proposal from the table and frees it. */
 void proposals_remove(struct proposals *proposals, struct proposal *proposal);
 
 /* Removes all proposals of a disconnected client. Calls no callback. */

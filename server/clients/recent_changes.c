@@ -21,7 +21,7 @@
 #include "common/limits.h"
 
 #define CACHE_SLOTS   1024u /* slots in the path cache */
-#define RECORD_AROUND 16u   /* malloc overhead per record, in bytes */
+#define RECORD_OVERHEAD 16u   /* malloc overhead per record, in bytes */
 
 /* A slot of the path cache. */
 struct cached_path {
@@ -121,7 +121,7 @@ size_t recent_changes_bytes(const struct recent_changes *recent)
 
 static size_t size_of(const struct change_record *record)
 {
-    return sizeof *record + RECORD_AROUND + record->path_len + record->to_path_len;
+    return sizeof *record + RECORD_OVERHEAD + record->path_len + record->to_path_len;
 }
 
 static void drop_oldest(struct recent_changes *recent)
@@ -227,7 +227,7 @@ static const struct tree_change *removal_of(const struct entry *entry, size_t fr
 
 /* Looks up the path of an uncached directory in the tree. The names of directories that this entry removed come from
  * its changes. */
-static enum err path_ask(const struct entry *entry, size_t from, uint64_t ino, struct buffer *out)
+static enum err path_from_tree(const struct entry *entry, size_t from, uint64_t ino, struct buffer *out)
 {
     struct buffer below = {0}; /* the names of the removed directories */
     enum err err = tree_path(entry->tree, ino, out);
@@ -266,7 +266,7 @@ static enum err path_make(const struct entry *entry, size_t change, uint64_t ino
 
     buffer_clear(out);
     if (slot->path == NULL || slot->ino != ino) {
-        err = path_ask(entry, change + 1, ino, out);
+        err = path_from_tree(entry, change + 1, ino, out);
         if (err != ERR_OK) {
             return err;
         }

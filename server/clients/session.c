@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "common/check.h"
+#include "server/tree/tree.h"
 
 #define BATCHES_MAX    64u
 #define CLOSE_AGAIN_MS 1000u
@@ -198,11 +199,11 @@ bool sessions_extend(struct sessions *sessions, uint64_t id, uint64_t now_ms)
     return true;
 }
 
-void sessions_check_keys(struct sessions *sessions, bool (*is_there)(void *arg, uint64_t key),
-                         void *arg)
+void sessions_check_keys(struct sessions *sessions, struct tree *tree)
 {
     for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
-        session->has_lost_key = session->key != 0 && !is_there(arg, session->key);
+        struct tree_client_key key;
+        session->has_lost_key = session->key != 0 && !tree_client_key_get(tree, session->key, &key);
     }
 }
 

@@ -32,6 +32,7 @@ struct session {
 };
 
 struct sessions;
+struct tree;
 
 struct sessions *sessions_new(void); /* NULL: no memory */
 void sessions_free(struct sessions *sessions);
@@ -71,9 +72,8 @@ void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct s
  * client must then get no confirmation of its ping. */
 bool sessions_extend(struct sessions *sessions, uint64_t id, uint64_t now_ms);
 
-/* Calls is_there() for the key of each session that has one. Sessions whose key is gone expire at once. */
-void sessions_check_keys(struct sessions *sessions, bool (*is_there)(void *arg, uint64_t key),
-                         void *arg);
+/* Marks the sessions whose key is no longer in the tree, so that they expire at once. */
+void sessions_check_keys(struct sessions *sessions, struct tree *tree);
 
 /* Leader: gives every session its full timeout from now, because a new leader does not know when each was last heard
  * from. */

@@ -45,8 +45,8 @@ void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, 
     report->heard_ms = now_ms;
 }
 
-/* True if this clock belongs to a voter and was heard recently. */
-static bool counts(const struct clock_report *report, const struct raft_members *members,
+/* True if this clock belongs to a voter that reported it recently. */
+static bool is_live_voter(const struct clock_report *report, const struct raft_members *members,
                    uint64_t now_ms)
 {
     const struct raft_member *member = raft_members_find(members, report->id);
@@ -61,7 +61,7 @@ static bool has_majority(const struct agreed_time *time, const struct raft_membe
     size_t agreeing = 0;
 
     for (size_t i = 0; i < time->report_count; i++) {
-        agreeing += counts(&time->report[i], members, now_ms) &&
+        agreeing += is_live_voter(&time->report[i], members, now_ms) &&
                     distance(time->report[i].offset_ns, offset_ns) <= tolerance_ns;
     }
     return agreeing > raft_members_voters(members) / 2;
@@ -76,7 +76,7 @@ static const struct clock_report *agreed(const struct agreed_time *time,
 
     for (size_t i = 0; i < time->report_count; i++) {
         const struct clock_report *report = &time->report[i];
-        if (counts(report, members, now_ms) && (found == NULL || report->id == self) &&
+        if (is_live_voter(report, members, now_ms) && (found == NULL || report->id == self) &&
             has_majority(time, members, now_ms, report->offset_ns, TOLERANCE_NS)) {
             found = report;
         }
@@ -119,7 +119,7 @@ static void log_clock_state(struct agreed_time *time, const struct raft_members 
         struct clock_report *report = &time->report[i];
         int64_t ahead_ns = report->offset_ns - time->offset_ns;
         bool is_wrong = distance(report->offset_ns, time->offset_ns) > TOLERANCE_NS;
-        if (!counts(report, members, now_ms) || is_wrong == report->is_wrong) {
+        if (!is_live_voter(report, members, now_ms) || is_wrong == report->is_wrong) {
             continue;
         }
         report->is_wrong = is_wrong;

@@ -20,7 +20,6 @@
 #include <string.h>
 
 #include "common/logging.h"
-#include "common/version.h"
 
 #define SEND_MS 1000u /* interval for sending digests */
 

@@ -7,7 +7,6 @@
  */
 #include "server/ensemble/forming.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "common/logging.h"

@@ -28,7 +28,7 @@
 #include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
 
-#define LOOK_MS    100u  /* interval of the leader's check for a due change */
+#define CHECK_MS    100u  /* interval of the leader's check for a due change */
 #define CAUGHT_UP  1000u /* entries that a new voter may lack */
 #define HOST_BYTES 256u
 
@@ -327,10 +327,10 @@ void member_changes_turn(struct replica *replica)
     struct raft_status status;
 
     raft_status(replica->raft, &status);
-    if (!status.change_ready || replica->now_ms < replica->member_changes.look_due_ms) {
+    if (!status.change_ready || replica->now_ms < replica->member_changes.due_ms) {
         return;
     }
-    replica->member_changes.look_due_ms = replica->now_ms + LOOK_MS;
+    replica->member_changes.due_ms = replica->now_ms + CHECK_MS;
     for (size_t i = 0; i < members.count; i++) {
         if (step(replica, &status, &members.member[i])) {
             enum err err = change(replica, &members);

@@ -21,7 +21,7 @@ enum peer_alarm {
     PEER_DIVERGED, /* differs from ours, which has a majority */
 };
 
-/* A recent last index of the leader's log. A follower, or the commit index, should reach it soon. */
+/* An index at which the leader's log ended a moment ago. A follower, or the commit index, should reach it soon. */
 struct goal {
     uint64_t index;
     uint64_t rounds; /* report rounds that have passed without reaching it */

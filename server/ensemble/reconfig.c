@@ -11,7 +11,7 @@
 #include "common/version.h"
 #include "server/ensemble/members.h"
 
-#define LOOK_MS 100u /* check interval; a change of members is checked at once */
+#define CHECK_MS 100u /* check interval; a change of members is checked at once */
 
 /* Reads and parses the text in the tree. */
 static enum err read_published(const struct replica *replica, struct buffer *text,
@@ -147,7 +147,7 @@ void reconfig_turn(struct replica *replica)
         return;
     }
     /* Any failure is retried at the next check. */
-    replica->reconfig.due_ms = replica->now_ms + LOOK_MS;
+    replica->reconfig.due_ms = replica->now_ms + CHECK_MS;
     replica->reconfig.index = index;
     if (compare(replica, &wanted, &same, &version) == ERR_OK && !same) {
         Wire__ConfigOp *config =

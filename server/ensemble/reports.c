@@ -70,12 +70,12 @@ static void take_round(const struct replica *replica)
  * counts as alive while it is connected. */
 static void reset_silence(const struct replica *replica, struct peer *peer)
 {
-    bool should_speak = peer->version[0] != '\0' || peer->id == replica->leader ||
+    bool should_send = peer->version[0] != '\0' || peer->id == replica->leader ||
                         (replica->role == RAFT_LEADER && !peer->empty);
 
     if (peer->heard_ms == 0) {
         peer->heard_ms = replica->now_ms;
-    } else if (!should_speak) {
+    } else if (!should_send) {
         reports_heard(replica, peer);
     }
 }

@@ -60,7 +60,7 @@ bool upkeep_refuses_growth(const struct replica *replica)
 }
 
 /* A leader without space hands over, or refuses growing writes if no voter can take over. */
-static void leave_low_disk(struct replica *replica)
+static void react_to_low_disk(struct replica *replica)
 {
     struct upkeep *upkeep = &replica->upkeep;
     struct raft_event event = {.type = RAFT_EV_TRANSFER};
@@ -115,7 +115,7 @@ static void follow_space(struct replica *replica, bool low)
     } else {
         log_info("replica", "disk_has_space", "applied=%" PRIu64, replica->applied_index);
     }
-    leave_low_disk(replica);
+    react_to_low_disk(replica);
 }
 
 static void follow_speed(struct replica *replica, uint64_t sync_us)
@@ -154,7 +154,7 @@ bool upkeep_turn(struct replica *replica)
     }
     replica->upkeep.compact_due_ms = replica->now_ms + COMPACT_MS;
     compact(replica);
-    leave_low_disk(replica);
+    react_to_low_disk(replica);
     raft_status(replica->raft, &status);
     replica->upkeep.leader_commit = status.commit_index;
     return is_stuck(replica);

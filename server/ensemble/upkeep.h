@@ -7,12 +7,14 @@
 
 #include "server/base/state.h"
 
+/* Reacts to the log's report of a compaction, of low disk space or of a slow sync. */
 void upkeep_log_saved(struct replica *replica, const struct log_saved *saved);
 /* True if the disk of replica `id` is low. For a peer, only a recent report counts. */
 bool upkeep_is_low(const struct replica *replica, uint64_t id);
 /* True if writes that grow the tree are refused now: the leader's disk is low, and no replica with space can lead. */
 bool upkeep_refuses_growth(const struct replica *replica);
-/* True if the disk is full and committed entries have waited so long that clients must move to another replica. */
+/* Compacts the log when that is due. Returns true if the disk is full and committed entries have waited so long that
+ * clients must move to another replica. */
 bool upkeep_turn(struct replica *replica);
 
 /* ---- handing leadership over ---- */

@@ -22,7 +22,7 @@ static bool is_inside(struct replica *replica, const struct client *client, uint
 }
 
 /* Copies the attributes, as the client may see them, to `room`. NULL: the client may not see the node. */
-static Wire__Attr *shown(struct replica *replica, const struct client *client,
+static Wire__Attr *visible_attr(struct replica *replica, const struct client *client,
                          const Wire__Attr *attr, Wire__Attr *room)
 {
     if (attr == NULL || !is_inside(replica, client, attr->ino)) {
@@ -38,11 +38,11 @@ static Wire__Attr *shown(struct replica *replica, const struct client *client,
 
 /* ---- answers ---- */
 
-/* Like shown, for an answer. Also drops the promise that the answer granted on a hidden node. */
-static Wire__Attr *answered(struct replica *replica, const struct client *client,
+/* Like visible_attr, for an answer. Also drops the promise that the answer granted on a hidden node. */
+static Wire__Attr *answer_attr(struct replica *replica, const struct client *client,
                             const Wire__Attr *attr, Wire__Attr *room)
 {
-    Wire__Attr *own = shown(replica, client, attr, room);
+    Wire__Attr *own = visible_attr(replica, client, attr, room);
 
     if (attr != NULL && own == NULL) {
         struct watcher *watcher = &native_of(client)->watcher;
@@ -110,10 +110,10 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
     Wire__Attr replaced_attr;
 
     /* A node from a history was found by a path inside, so the client may see it even if it is outside now. */
-    answer.attr = whole->past ? whole->attr : answered(replica, client, whole->attr, &attr);
-    answer.parent_attr = answered(replica, client, whole->parent_attr, &parent_attr);
-    answer.to_parent_attr = answered(replica, client, whole->to_parent_attr, &to_parent_attr);
-    answer.replaced_attr = shown(replica, client, whole->replaced_attr, &replaced_attr);
+    answer.attr = whole->past ? whole->attr : answer_attr(replica, client, whole->attr, &attr);
+    answer.parent_attr = answer_attr(replica, client, whole->parent_attr, &parent_attr);
+    answer.to_parent_attr = answer_attr(replica, client, whole->to_parent_attr, &to_parent_attr);
+    answer.replaced_attr = visible_attr(replica, client, whole->replaced_attr, &replaced_attr);
     if (whole->attr != NULL && answer.attr == NULL) {
         answer.name = wire_bytes(NULL, 0);
     }
@@ -123,7 +123,7 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
     hide_path(replica, client, &answer);
     for (size_t i = 0; i < answer.n_parts; i++) {
         Wire__PartResult *part = answer.parts[i];
-        if (part->attr != NULL && answered(replica, client, part->attr, part->attr) == NULL) {
+        if (part->attr != NULL && answer_attr(replica, client, part->attr, part->attr) == NULL) {
             part->attr = NULL;
             part->name = wire_bytes(NULL, 0);
         }
@@ -143,7 +143,7 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
 /* ---- events ---- */
 
 /* Revokes the promise on a node that is now outside. */
-static void withdraw(struct replica *replica, struct client *client, uint64_t zxid, uint64_t ino)
+static void revoke_if_outside(struct replica *replica, struct client *client, uint64_t zxid, uint64_t ino)
 {
     struct watcher *watcher = &native_of(client)->watcher;
 
@@ -158,12 +158,12 @@ static void withdraw(struct replica *replica, struct client *client, uint64_t zx
 
 /* Adjusts the event for a file that has lost a name inside. If all its remaining links are outside, the event reports
  * the file as removed. */
-static void set_left(struct replica *replica, const struct client *client, Wire__Event *event,
+static void hide_outside_links(struct replica *replica, const struct client *client, Wire__Event *event,
                      Wire__Attr *room)
 {
     const Wire__Attr *left = event->left_attr;
 
-    event->left_attr = shown(replica, client, left, room);
+    event->left_attr = visible_attr(replica, client, left, room);
     if (left != NULL && event->left_attr == NULL) {
         bool is_removal = event->kind == WIRE__EVENT_KIND__EVENT_REMOVED;
         event->ino = is_removal ? left->ino : event->ino;
@@ -172,7 +172,7 @@ static void set_left(struct replica *replica, const struct client *client, Wire_
 }
 
 /* Sends an event whose parent directories are all within the key's scope. */
-static void send_whole(struct replica *replica, struct client *client, const Wire__Event *whole)
+static void send_inside(struct replica *replica, struct client *client, const Wire__Event *whole)
 {
     Wire__Event event = *whole;
     Wire__Attr attr;
@@ -180,14 +180,14 @@ static void send_whole(struct replica *replica, struct client *client, const Wir
     Wire__Attr to_parent_attr;
     Wire__Attr left_attr;
 
-    set_left(replica, client, &event, &left_attr);
+    hide_outside_links(replica, client, &event, &left_attr);
     if (tree_scope_is_top(replica->tree, client->origin.key, event.ino)) {
         event.parent = ROOT_INO;
         event.name = wire_bytes(NULL, 0);
-        event.attr = shown(replica, client, whole->attr, &attr);
+        event.attr = visible_attr(replica, client, whole->attr, &attr);
     }
-    event.parent_attr = shown(replica, client, whole->parent_attr, &parent_attr);
-    event.to_parent_attr = shown(replica, client, whole->to_parent_attr, &to_parent_attr);
+    event.parent_attr = visible_attr(replica, client, whole->parent_attr, &parent_attr);
+    event.to_parent_attr = visible_attr(replica, client, whole->to_parent_attr, &to_parent_attr);
     send_event(replica, client, &event);
 }
 
@@ -200,14 +200,14 @@ static void send_moved(struct replica *replica, struct client *client, Wire__Eve
         moved.parent = event->parent;
         event->ino = ino;
         event->attr = &moved;
-        send_whole(replica, client, event);
+        send_inside(replica, client, event);
         event->attr = NULL;
     }
 }
 
 /* Reports a rename of which only one name is inside. The client sees the old node at that name (if any) removed, and
  * the new node (if any) created. */
-static void send_half(struct replica *replica, struct client *client, const Wire__Event *event,
+static void send_half_rename(struct replica *replica, struct client *client, const Wire__Event *event,
                       bool is_from_inside)
 {
     Wire__Event gone =
@@ -247,7 +247,7 @@ static void send_linked(struct replica *replica, struct client *client, uint64_t
 {
     Wire__Attr room;
 
-    if (shown(replica, client, attr, &room) != NULL) {
+    if (visible_attr(replica, client, attr, &room) != NULL) {
         send_event(replica, client,
                    WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_RESYNC, .zxid = zxid,
                         .ino = attr->ino, .attr = &room));
@@ -268,33 +268,33 @@ static void send_change(struct replica *replica, struct client *client, const Wi
 {
     bool is_removal = event->kind == WIRE__EVENT_KIND__EVENT_REMOVED;
     bool is_rename = event->kind == WIRE__EVENT_KIND__EVENT_RENAMED;
-    bool is_of_names = is_removal || is_rename || event->kind == WIRE__EVENT_KIND__EVENT_CREATED;
-    bool is_from_inside = is_of_names ? is_dir_inside(replica, client, event->parent, is_removal)
+    bool changes_names = is_removal || is_rename || event->kind == WIRE__EVENT_KIND__EVENT_CREATED;
+    bool is_from_inside = changes_names ? is_dir_inside(replica, client, event->parent, is_removal)
                                       : is_name_inside(replica, client, event);
     bool is_to_inside = is_rename ? is_inside(replica, client, event->to_parent) : is_from_inside;
 
     if (is_from_inside && is_to_inside) {
-        send_whole(replica, client, event);
+        send_inside(replica, client, event);
         if (event->left_attr != NULL) {
-            withdraw(replica, client, event->zxid, event->left_attr->ino);
+            revoke_if_outside(replica, client, event->zxid, event->left_attr->ino);
         }
         return;
     }
     if (is_from_inside || is_to_inside) {
-        send_half(replica, client, event, is_from_inside);
-    } else if (is_of_names && event->attr != NULL && event->attr->links != 0) {
+        send_half_rename(replica, client, event, is_from_inside);
+    } else if (changes_names && event->attr != NULL && event->attr->links != 0) {
         send_linked(replica, client, event->zxid, event->attr);
     }
     if (event->left_attr != NULL) {
         send_linked(replica, client, event->zxid, event->left_attr);
-        withdraw(replica, client, event->zxid, event->left_attr->ino);
+        revoke_if_outside(replica, client, event->zxid, event->left_attr->ino);
     }
     /* A node replaced inside needs no revocation: the client was told that it is gone. */
     bool is_replaced_inside = is_to_inside && !event->exchanged;
     const uint64_t inos[] = {event->ino, event->parent, event->to_parent,
                              is_replaced_inside ? ROOT_INO : event->replaced_ino};
     for (size_t i = 0; i < sizeof inos / sizeof inos[0]; i++) {
-        withdraw(replica, client, event->zxid, inos[i]);
+        revoke_if_outside(replica, client, event->zxid, inos[i]);
     }
 }
 
@@ -309,7 +309,7 @@ void confined_send(struct replica *replica, struct client *client, const Wire__T
     } else if (message->event->kind == WIRE__EVENT_KIND__EVENT_RESYNC) {
         Wire__Event event = *message->event;
         Wire__Attr attr;
-        event.attr = shown(replica, client, event.attr, &attr);
+        event.attr = visible_attr(replica, client, event.attr, &attr);
         send_event(replica, client, &event);
     } else {
         send_change(replica, client, message->event);

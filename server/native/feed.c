@@ -5,8 +5,8 @@
  * A stream is only a position in recent_changes.h, so a slow reader costs no memory. If that list drops
  * changes that a reader has not seen, the reader is told of a gap.
  *
- * The streams of hosts that reload (Watch.rollouts) are paced. Each message to one of them causes reads and a report,
- * and thousands at once would make all other clients wait.
+ * The streams of hosts that reload (Watch.rollouts) are "paced": they share a rate limit. Each message to one of them
+ * causes reads and a report, and thousands at once would make all other clients wait.
  *
  * Invariants:
  *   1. All matching changes before `at` have been reported, either as changes or as a gap.
@@ -24,7 +24,7 @@
 #include "server/native/read.h"
 
 #define BATCH_MAX     1024u  /* changes per message */
-#define CHANGE_AROUND 48u    /* approximate size of a Change without its paths */
+#define CHANGE_OVERHEAD 48u    /* approximate size of a Change without its paths */
 #define PROGRESS_MS   1000u  /* minimum interval between progress-only messages */
 #define TURN_WORK_MAX 50000u /* work budget per turn; scanning one record costs 1 */
 #define WORK_BYTES    64u    /* sending this many bytes costs 1 */
@@ -50,7 +50,7 @@ struct feed {
     uint64_t sent_zxid;
     uint64_t sent_ms;
     size_t path_len;
-    uint8_t path[]; /* "" for the root, so that every path below is this plus a slash */
+    uint8_t path[]; /* "" for the root, so that a slash always follows it in the paths below */
 };
 
 struct feeds {
@@ -221,7 +221,7 @@ static bool path_matches(const struct feed *feed, const uint8_t *path, size_t le
 }
 
 /* True if a rename of `path` moves the watched path with it. */
-static bool moves_whole(const struct feed *feed, const uint8_t *path, size_t len)
+static bool moves_watched(const struct feed *feed, const uint8_t *path, size_t len)
 {
     return path_is_within(feed->path, feed->path_len, path, len);
 }
@@ -234,8 +234,8 @@ static bool matches(const struct feed *feed, const struct change_record *record)
         return true;
     }
     return record->kind == CHANGE_RENAMED && (path_matches(feed, to_path, record->to_path_len) ||
-                                              moves_whole(feed, record->bytes, record->path_len) ||
-                                              moves_whole(feed, to_path, record->to_path_len));
+                                              moves_watched(feed, record->bytes, record->path_len) ||
+                                              moves_watched(feed, to_path, record->to_path_len));
 }
 
 /* True if the client may list the directory now, and therefore may see its names. */
@@ -258,10 +258,10 @@ static bool may_see(struct replica *replica, const struct client *client, uint64
 {
     const uint8_t *bytes = path->data;
     size_t len = path->len;
-    bool is_reached = tree_scope_cut(replica->tree, client->origin.key, &bytes, &len);
+    bool is_in_scope = tree_scope_cut(replica->tree, client->origin.key, &bytes, &len);
 
     *path = wire_bytes(bytes, len);
-    return is_reached && may_list(replica, client, dir);
+    return is_in_scope && may_list(replica, client, dir);
 }
 
 /* ---- messages ---- */
@@ -285,7 +285,7 @@ static void batch_add(struct feeds *feeds, const struct change_record *record)
         change->exchanged = record->exchanged;
     }
     feeds->change_at[feeds->change_count++] = change;
-    feeds->bytes += CHANGE_AROUND + record->path_len + record->to_path_len;
+    feeds->bytes += CHANGE_OVERHEAD + record->path_len + record->to_path_len;
 }
 
 /* Like batch_add, but leaves out the names that the client may not see. If the client may see only one name of a
@@ -316,7 +316,7 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     change->to_path = wire_bytes(NULL, 0);
     change->exchanged = false;
     bool is_match = path_matches(feed, change->path.data, change->path.len) ||
-                    moves_whole(feed, change->path.data, change->path.len);
+                    moves_watched(feed, change->path.data, change->path.len);
     feeds->change_count -= is_match ? 0 : 1;
 }
 
@@ -326,7 +326,7 @@ static void batch_add_pin(struct feeds *feeds, const struct feed *feed,
                           const struct change_record *record)
 {
     if (!feed->rollouts ||
-        !(moves_whole(feed, record->bytes, record->path_len) ||
+        !(moves_watched(feed, record->bytes, record->path_len) ||
           path_is_within(record->bytes, record->path_len, feed->path, feed->path_len))) {
         return;
     }

@@ -242,8 +242,8 @@ static void closed(struct replica *replica, struct client *client)
     free(native);
 }
 
-static void members_told(struct replica *replica, struct client *client, uint64_t call,
-                         enum err err)
+static void members_answered(struct replica *replica, struct client *client, uint64_t call,
+                             enum err err)
 {
     if (err == ERR_OK) {
         status_members_answer(replica, client, call);
@@ -256,7 +256,7 @@ const struct client_protocol native_protocol = {
     .opened = opened,
     .applied = answer_write,
     .confirmed = ping_confirmed,
-    .members_told = members_told,
+    .members_answered = members_answered,
     .closed = closed,
 };
 

@@ -16,13 +16,13 @@ struct native_client {
     bool hello_waits;      /* ClientHello arrived before this replica serves */
     bool is_leaderless;    /* the client was last told that there is no leader */
     bool promises;         /* the client caches answers, so it is sent events */
-    bool knows_faces;      /* false for an older mount, which types nodes by content alone */
+    bool knows_faces;      /* false for an older mount, which derives a node's type from its content */
     size_t name_bytes_max; /* longer names are sent shortened (short_names.c) */
-    uint64_t confirmed_ping;
+    uint64_t confirmed_ping; /* the newest ping that the leader has confirmed */
     uint64_t reported_ping; /* the newest confirmed ping reported to the client */
     uint64_t reported_ms;   /* when reported_ping was reported */
     uint64_t marked_zxid;   /* the newest entry the client knows (restored.c); 0: none */
-    uint64_t mark;
+    uint64_t mark; /* the mark of that entry */
     struct watcher watcher; /* the client's promises */
     size_t feed_count;
     LIST_HEAD(, feed) feeds;
@@ -48,7 +48,7 @@ enum err native_message(struct replica *replica, struct client *client,
 /* Sends a message through the output filters: confined_send if the client's key is bound, then short_names_send. */
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message);
 void native_send_event(struct replica *replica, struct client *client, Wire__Event *event);
-/* Sends the part of the message that a client may see whose key is bound to a directory. That part may be nothing. */
+/* Filters a message to a client whose key is bound to a directory, and sends the rest, if any. */
 void confined_send(struct replica *replica, struct client *client, const Wire__ToClient *message);
 /* Sends a message with all overlong names shortened. Modifies the names in the message's lists in place. */
 void short_names_send(struct replica *replica, struct client *client,
@@ -101,7 +101,7 @@ void status_members_answer(struct replica *replica, struct client *client, uint6
 uint64_t native_maker(struct replica *replica, const struct tree_result *result);
 /* Sends the change to all clients that hold a promise on it, except the maker. */
 void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker);
-/* Notifies the clients that were granted a lock for which they waited. */
+/* Notifies the waiting clients to which the entry has granted a lock. */
 void native_grants(struct replica *replica, const struct tree_result *result);
 /* The client has dropped nodes from its cache. Removes their promises, unless those were granted again since. */
 void promises_forget(struct replica *replica, struct client *client, const Wire__Forget *forget);

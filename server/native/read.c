@@ -222,10 +222,10 @@ static enum err check_lock(const struct read *read)
 {
     const struct tree_address at = {.ino = read->request->lock->ino};
     enum err err = tree_scope_check(read->tree, read->client->origin.key, &at);
-    bool is_party =
+    bool is_involved =
         err == ERR_STALE && tree_lock_involves(read->tree, at.ino, read->client->session);
 
-    return is_party ? ERR_OK : err;
+    return is_involved ? ERR_OK : err;
 }
 
 static enum err check_admin(const struct read *read)

@@ -11,7 +11,7 @@
 #include "server/tree/tree_history.h"
 
 #define CHILDREN_BYTES_DEFAULT (64u * KIB)
-#define ENTRY_BYTES_AROUND     160u /* approximate size of an Entry without its name */
+#define ENTRY_OVERHEAD     160u /* approximate size of an Entry without its name */
 
 /* A list being collected. `bytes` moves as it grows, so the rows get their pointers into it only at the end. */
 struct list {
@@ -133,7 +133,7 @@ static bool child_add(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     list_append(list, &list->rows, &row, sizeof row);
     list_append(list, &list->bytes, name, name_len);
     list->count++;
-    list->packed_bytes += name_len + ENTRY_BYTES_AROUND;
+    list->packed_bytes += name_len + ENTRY_OVERHEAD;
     return list->err == ERR_OK;
 }
 

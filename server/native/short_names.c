@@ -127,7 +127,7 @@ void short_names_send(struct replica *replica, struct client *client, const Wire
     if (texts.has_long) {
         each_text(&texts, &own, shorten);
     }
-    client_send_message(replica, client, &own);
+    replica->env.client_send(replica->env.context, client->conn, &own);
     while (!SLIST_EMPTY(&texts.made)) {
         struct text *text = SLIST_FIRST(&texts.made);
         SLIST_REMOVE_HEAD(&texts.made, link);

@@ -11,7 +11,6 @@
  */
 #include "server/net/client_conn.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,7 +33,7 @@
 #define STALLED_MS      30000u     /* a client that reads nothing for this long is closed */
 #define LEFT_MS         10000u     /* time to close a session whose client has already left */
 #define PLAIN_BYTES_MAX 1024u      /* read at most this from a client refused as unencrypted */
-#define LARGE_BYTES     (1u * MIB) /* only a requested reply can be this large */
+#define LARGE_BYTES     (1u * MIB) /* larger output is always a requested reply */
 
 enum protocol {
     PROTOCOL_UNKNOWN, /* nothing received yet */
@@ -113,7 +112,7 @@ static void refuse_too_large(struct client_conn *conn)
 {
     unsigned max = zk_packet_bytes_max(conn->conns->replica);
 
-    /* If the packet is within `max`, it was refused for exceeding ZK_PACKET_BYTES_MAX even without its long data. */
+    /* A packet within `max` was refused because its fields other than long data exceed ZK_PACKET_BYTES_MAX. */
     refusal_log("net", "client_refused", "client", conn->origin.address, "a packet is too large",
                 "bytes=%u bytes_max=%u action=closed", (unsigned)conn->too_large,
                 conn->too_large > max ? max : ZK_PACKET_BYTES_MAX);
@@ -406,14 +405,11 @@ static bool is_from_here(const struct client_conn *conn)
 static bool find_key(void *arg, const char *name, struct tls_psk *out)
 {
     struct client_conn *conn = arg;
-    struct client_origin asked = {.key = 0};
+    uint64_t key = client_secret_of_key(conn->conns->replica, name, out->secret);
 
     (void)snprintf(out->name, sizeof(out->name), "%s", name);
-    if (!client_origin_of_key(conn->conns->replica, name, &asked)) {
-        return false;
-    }
-    conn->key = asked.key;
-    return client_secret_of_key(conn->conns->replica, name, out->secret);
+    conn->key = key != 0 ? key : conn->key;
+    return key != 0;
 }
 
 /* Records the subject of the client's certificate. A certificate grants rights only through x509 ACLs. */

@@ -12,7 +12,6 @@
  */
 #include "server/net/large_request.h"
 
-#include "common/limits.h"
 #include "server/zk/zk.h"
 
 #define TYPE_MULTI      14u

@@ -19,6 +19,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/disk.h"
 #include "common/logging.h"
 
 #define BACKLOG              4096 /* the Linux maximum: all mounts of a dead replica connect at once */
@@ -153,16 +154,6 @@ static enum err failed(struct buffer *error, const char *what, int errno_value)
     return errno_value == EADDRINUSE ? ERR_BUSY : err_from_errno(errno_value);
 }
 
-/* Closes a socket that could not be set up. Returns -1, and keeps errno. */
-static int close_failed(int fd)
-{
-    int saved = errno;
-
-    (void)close(fd);
-    errno = saved;
-    return -1;
-}
-
 /* ---- TCP ---- */
 
 static int bind_tcp(const struct addrinfo *address)
@@ -175,7 +166,7 @@ static int bind_tcp(const struct addrinfo *address)
     }
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
         bind(fd, address->ai_addr, address->ai_addrlen) != 0 || listen(fd, BACKLOG) != 0) {
-        return close_failed(fd);
+        return disk_close(fd, -1);
     }
     return fd;
 }
@@ -247,8 +238,7 @@ static int is_taken(const struct sockaddr_un *address, long *out_pid)
     } else if (errno != ECONNREFUSED && errno != ENOENT) {
         result = errno;
     }
-    (void)close(fd);
-    return result;
+    return disk_close(fd, result);
 }
 
 /* Returns 0 if a socket may be created at the path; else an errno. */
@@ -294,7 +284,7 @@ static int bind_unix(const struct sockaddr_un *address)
     }
     if (bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0 ||
         chmod(address->sun_path, 0666) != 0 || listen(fd, BACKLOG) != 0) {
-        return close_failed(fd);
+        return disk_close(fd, -1);
     }
     return fd;
 }

@@ -17,7 +17,7 @@
 #define LISTS        3u
 #define LISTS2       5u
 #define TYPE_AT      4u /* offset of the type in the head */
-#define PATH_LEAST   4u
+#define PATH_BYTES_MIN   4u
 
 static unsigned lists_of(uint32_t type)
 {
@@ -106,7 +106,7 @@ static enum frame_state take_count(struct cutting *cutting)
         return state;
     }
     count = count == UINT32_MAX ? 0 : count; /* a null list */
-    if (count > (request->left - cutting->at - 4) / PATH_LEAST || open_list(cutting) != ERR_OK) {
+    if (count > (request->left - cutting->at - 4) / PATH_BYTES_MIN || open_list(cutting) != ERR_OK) {
         return FRAME_MALFORMED;
     }
     request->list++;

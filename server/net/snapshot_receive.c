@@ -71,7 +71,7 @@ static void close_conn(struct snapshot_receiver *receiver)
     receiver->is_open = false;
 }
 
-static void forget(struct snapshot_receiver *receiver)
+static void reset(struct snapshot_receiver *receiver)
 {
     CHECK(!receiver->is_busy);
     close_conn(receiver);
@@ -117,7 +117,7 @@ static void on_removed(uv_work_t *work, int status)
 
     (void)status;
     receiver->is_busy = false;
-    forget(receiver);
+    reset(receiver);
 }
 
 /* Removes the files on the thread pool, because that is slow. Also removes the marker that a failed sync may have
@@ -151,7 +151,7 @@ static void on_synced(uv_work_t *work, int status)
 
     receiver->is_busy = false;
     if (receiver->stopped) {
-        forget(receiver);
+        reset(receiver);
     } else if (status != 0 || receiver->work_err != ERR_OK) {
         give_up(receiver, "syncing", receiver->work_err);
     } else {
@@ -216,7 +216,7 @@ static void on_written(uv_fs_t *request)
     uv_fs_req_cleanup(request);
     receiver->is_busy = false;
     if (receiver->stopped) {
-        forget(receiver);
+        reset(receiver);
     } else if (result < 0 || (size_t)result != receiver->len) {
         give_up(receiver, "writing", result < 0 ? err_from_errno((int)-result) : ERR_NO_SPACE);
     } else {
@@ -332,7 +332,7 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
         return err;
     }
     if (receiver->from != 0) {
-        forget(receiver);
+        reset(receiver);
     }
     receiver->snapshot = snapshot;
     receiver->from = from;
@@ -393,7 +393,7 @@ void snapshot_receiver_stop(struct snapshot_receiver *receiver)
 {
     receiver->stopped = true;
     if (!receiver->is_busy) {
-        forget(receiver);
+        reset(receiver);
     } else {
         close_conn(receiver);
     }
@@ -408,7 +408,7 @@ void snapshot_receiver_free(struct snapshot_receiver *receiver)
 {
     if (receiver != NULL) {
         CHECK(snapshot_receiver_is_idle(receiver));
-        forget(receiver);
+        reset(receiver);
         free(receiver);
     }
 }

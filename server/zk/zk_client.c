@@ -522,7 +522,7 @@ const struct client_protocol zk_protocol = {
     .needs_session = true, /* all packets after the first belong to the session */
     .opened = opened,
     .applied = zk_applied_call,
-    .members_told = zk_reconfig_answered,
+    .members_answered = zk_reconfig_answered,
     .closed = closed,
 };
 
