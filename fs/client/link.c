@@ -26,8 +26,8 @@ static void on_connected(void *arg)
     }
     Wire__ClientHello *hello =
         WIRE(ClientHello, client_hello, .version = PROTOCOL_VERSION,
-             .program = wire_bytes(options->program, strlen(options->program)), .faces = true,
-             .health = true, .host = wire_bytes(host, strlen(host)),
+             .program = wire_text(options->program), .faces = true, .health = true,
+             .host = wire_text(host),
              .name_bytes_max = options->promises ? NAME_BYTES_SHOWN : NAME_BYTES_MAX);
     link_send(link, TO_REPLICA(HELLO, hello, hello));
 }

@@ -128,24 +128,14 @@ static void remove_gone(struct migration *migration)
 
 /* ---- the servers of the source ---- */
 
-static void on_timer(uv_timer_t *timer)
-{
-    (void)timer; /* wait_a_little tests whether the timer is still active. */
-}
-
 /* Runs the loop for PAUSE_MS, or until a signal. */
-static void wait_a_little(const struct migration *migration)
+static void wait_a_little(struct ctl *ctl)
 {
-    uv_loop_t *loop = &migration->ctl->loop;
-    uv_timer_t timer;
+    uint64_t until_ms = uv_now(&ctl->loop) + PAUSE_MS;
 
-    (void)uv_timer_init(loop, &timer);
-    (void)uv_timer_start(&timer, on_timer, PAUSE_MS, 0);
-    while (uv_is_active((uv_handle_t *)&timer) && !migration->ctl->interrupted) {
-        (void)uv_run(loop, UV_RUN_ONCE);
+    while (uv_now(&ctl->loop) < until_ms && !ctl->interrupted) {
+        ctl_wait(ctl, until_ms);
     }
-    uv_close((uv_handle_t *)&timer, NULL);
-    (void)uv_run(loop, UV_RUN_NOWAIT);
 }
 
 /* Retries migrate_place_ask for up to migration->unreachable_ms_max. */
@@ -160,7 +150,7 @@ static enum err ask_servers(struct migration *migration)
                       "quorumctl: import: no server of the source answers; waiting for it\n");
     }
     while (err == ERR_CLOSED && clock_monotonic_ms() < end_ms && !migration->ctl->interrupted) {
-        wait_a_little(migration);
+        wait_a_little(migration->ctl);
         err = migrate_place_ask(&migration->place, timeout_ms);
     }
     return err;
@@ -238,7 +228,7 @@ enum ctl_exit migrate_import(struct migration *migration)
      * the source's connections is our own. */
     for (uint64_t own = 0; !migrate_is_stopped(migration) && clients > 0; own = 1) {
         if (own > 0) {
-            wait_a_little(migration);
+            wait_a_little(migration->ctl);
         }
         uint64_t changes = counts->nodes + counts->changed + counts->removed;
         clients = count_clients(migration, own);

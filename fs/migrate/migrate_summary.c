@@ -77,13 +77,9 @@ void migrate_fail(struct migration *migration, const char *path, const char *sid
     }
     migration->failed = true;
     if (migration->ctl->json) {
-        json_t *object = json_object();
-        (void)json_object_set_new(object, "error", json_string(err_name(err)));
-        (void)json_object_set_new(object, "text", json_string(hint != NULL ? hint : text));
-        if (path != NULL) {
-            OBJECT_ADD(object, FIELD("path", wire_bytes(path, strlen(path))));
-        }
-        ctl_json_print(object);
+        ctl_json_print(OBJECT(FIELD("error", err_name(err)),
+                              FIELD("text", hint != NULL ? hint : text),
+                              FIELD_IF(path != NULL, "path", wire_text(path))));
     }
     (void)fprintf(stderr, "quorumctl: %s%s%s: %s%s%s%s%s (%s)\n", migration->ctl->command->name,
                   path != NULL ? " " : "", path != NULL ? path : "", side != NULL ? side : "",
@@ -181,9 +177,7 @@ static json_t *json_examples(const struct migrate_lost *lost)
     json_t *array = json_array();
 
     for (size_t n = 0; n < lost->example_count; n++, path += strlen(path) + 1) {
-        json_t *node = json_object();
-        OBJECT_ADD(node, FIELD("path", wire_bytes(path, strlen(path))));
-        (void)json_array_append_new(array, node);
+        (void)json_array_append_new(array, OBJECT(FIELD("path", wire_text(path))));
     }
     return array;
 }
@@ -193,25 +187,20 @@ static json_t *json_examples(const struct migrate_lost *lost)
 static void print_json(const struct migration *migration)
 {
     const struct migrate_counts *counts = &migration->counts;
-    json_t *object = json_object();
     json_t *examples = json_object();
+    json_t *object = OBJECT(FIELD("nodes", counts->nodes), FIELD("changed", counts->changed),
+                            FIELD("unchanged", counts->same), FIELD("removed", counts->removed),
+                            FIELD("bytes", counts->bytes), FIELD("acls", counts->acls));
 
-    OBJECT_ADD(object, FIELD("nodes", counts->nodes), FIELD("changed", counts->changed),
-               FIELD("unchanged", counts->same), FIELD("removed", counts->removed),
-               FIELD("bytes", counts->bytes), FIELD("acls", counts->acls));
     for (size_t i = 0; i < LOST_KINDS; i++) {
-        OBJECT_ADD(object, FIELD(losses[i].key, migration->lost[i].count));
-        if (migration->lost[i].count != 0) {
-            (void)json_object_set_new(examples, losses[i].key, json_examples(&migration->lost[i]));
-        }
+        const struct migrate_lost *lost = &migration->lost[i];
+        OBJECT_ADD(object, FIELD(losses[i].key, lost->count));
+        OBJECT_ADD(examples, FIELD_IF(lost->count != 0, losses[i].key, json_examples(lost)));
     }
-    (void)json_object_set_new(object, "examples", examples);
-    if (migration->packet_bytes_max != 0) {
-        OBJECT_ADD(object, FIELD("jute_maxbuffer", maxbuffer(migration)));
-    }
-    (void)json_object_set_new(object, "dry_run", json_boolean(migration->dry));
-    (void)json_object_set_new(object, "complete", json_boolean(!migrate_is_stopped(migration)));
-    ctl_json_print(object);
+    ctl_json_print(OBJECT_ADD(
+        object, FIELD("examples", examples),
+        FIELD_IF(maxbuffer(migration) != 0, "jute_maxbuffer", maxbuffer(migration)),
+        FLAG("dry_run", migration->dry), FLAG("complete", !migrate_is_stopped(migration))));
 }
 
 void migrate_summary(const struct migration *migration)

@@ -61,7 +61,6 @@ struct life {
     uv_loop_t loop;
     enum phase phase;
     life_started_fn *started; /* NULL: already called */
-    void *started_arg;
     int exit_code;
     uint64_t previous_session; /* session of the killed previous process; 0: none */
     uint64_t restores;         /* restores of the ensemble that the mount has handled */
@@ -212,7 +211,7 @@ static void look_for_root(uv_timer_t *timer)
 static void report_start(struct life *life, const char *text)
 {
     if (life->started != NULL) {
-        life->started(life->started_arg, text);
+        life->started(text);
         life->started = NULL;
     }
 }
@@ -522,12 +521,11 @@ static enum err start(struct life *life, int replay_fd)
     return ERR_OK;
 }
 
-int life_run(struct mount_options *options, int replay_fd, life_started_fn *started, void *arg)
+int life_run(struct mount_options *options, int replay_fd, life_started_fn *started)
 {
     static struct life life;
     life.options = options;
     life.started = started;
-    life.started_arg = arg;
     raise_descriptor_limit();
     if (start(&life, replay_fd) == ERR_OK) {
         (void)uv_run(&life.loop, UV_RUN_DEFAULT);

@@ -8,8 +8,8 @@
 
 /* Reports the result of the start, once. An empty text means that the mount is being served; otherwise the text is one
  * sentence that says why there is no mount. */
-typedef void life_started_fn(void *arg, const char *text);
+typedef void life_started_fn(const char *text);
 
 /* Connects, mounts, and serves until the mount is gone or a signal ends it. The mount point in `options` must be
  * absolute. `replay_fd`: from replayer_start, or -1. Returns the exit code. */
-int life_run(struct mount_options *options, int replay_fd, life_started_fn *started, void *arg);
+int life_run(struct mount_options *options, int replay_fd, life_started_fn *started);

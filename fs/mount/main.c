@@ -25,21 +25,18 @@
 
 #define PARENT_NOTIFIED "=" /* first byte to the parent; distinguishes a report from a crash */
 
-struct program {
-    struct mount_options options;
-    int ready_fd; /* to the parent; -1: no parent waits */
-    struct buffer error;
-};
+static struct mount_options options;
+static struct buffer error;
+static int ready_fd = -1; /* pipe to the parent; -1: no parent waits */
 
 /* Reports the result to the parent. An empty text means success; any other text says why there is no mount. */
-static void notify_parent(void *arg, const char *text)
+static void notify_parent(const char *text)
 {
-    struct program *program = arg;
-    if (program->ready_fd >= 0) {
-        (void)!write(program->ready_fd, PARENT_NOTIFIED, 1);
-        (void)!write(program->ready_fd, text, strlen(text));
-        (void)close(program->ready_fd);
-        program->ready_fd = -1;
+    if (ready_fd >= 0) {
+        (void)!write(ready_fd, PARENT_NOTIFIED, 1);
+        (void)!write(ready_fd, text, strlen(text));
+        (void)close(ready_fd);
+        ready_fd = -1;
     } else if (text[0] != '\0') {
         (void)fprintf(stderr, "quorumfs: %s\n", text);
     }
@@ -47,22 +44,21 @@ static void notify_parent(void *arg, const char *text)
 
 /* Redirects the standard descriptors of the daemon. Log lines go to the log file, or to standard error if that is a
  * regular file. In the background, a terminal or pipe is replaced by /dev/null. */
-static bool redirect_descriptors(struct program *program)
+static bool redirect_descriptors(void)
 {
     struct stat stat_buffer;
-    const char *log = program->options.log;
+    const char *log = options.log;
     if (log != NULL) {
         int log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
         if (log_fd < 0) {
-            (void)buffer_printf(&program->error, "cannot open log file '%s': %s", log,
-                                strerror(errno));
-            notify_parent(program, (const char *)program->error.data);
+            (void)buffer_printf(&error, "cannot open log file '%s': %s", log, strerror(errno));
+            notify_parent((const char *)error.data);
             return false;
         }
         (void)dup2(log_fd, STDERR_FILENO);
         (void)close(log_fd);
     }
-    if (program->options.foreground) {
+    if (options.foreground) {
         return true;
     }
     int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -100,7 +96,7 @@ static int wait_for_child(int fd)
 }
 
 /* Returns -1 in the child, and the exit code in the parent. */
-static int go_to_background(struct program *program)
+static int go_to_background(void)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) {
@@ -117,7 +113,7 @@ static int go_to_background(struct program *program)
         return wait_for_child(ends[0]);
     }
     (void)close(ends[0]);
-    program->ready_fd = ends[1];
+    ready_fd = ends[1];
     (void)setsid();
     return -1;
 }
@@ -137,89 +133,82 @@ static bool enter_namespace(const char *path)
 }
 
 /* Runs in the serving process. */
-static int serve(struct program *program)
+static int serve(void)
 {
-    const struct mount_options *options = &program->options;
-    int replay_fd = -1;
-    if (!options->inotify_off) {
-        bool map_root = geteuid() != 0 && options->default_permissions;
-        replay_fd = replayer_start(options->mountpoint, map_root);
-    }
-    return life_run(&program->options, replay_fd, notify_parent, program);
+    bool map_root = geteuid() != 0 && options.default_permissions;
+    int replay_fd = options.inotify_off ? -1 : replayer_start(options.mountpoint, map_root);
+    return life_run(&options, replay_fd, notify_parent);
 }
 
 /* The absolute mount point; NULL: it cannot be used. */
-static char *find_mountpoint(struct program *program)
+static char *find_mountpoint(void)
 {
     char *absolute = NULL;
     if (holder_has_restarted()) {
-        absolute = mountpoint_find(program->options.mountpoint);
+        absolute = mountpoint_find(options.mountpoint);
         if (absolute == NULL) {
-            log_info("main", "unmounted", "mountpoint=%s", program->options.mountpoint);
+            log_info("main", "unmounted", "mountpoint=%s", options.mountpoint);
         }
-    } else if (mountpoint_prepare(program->options.mountpoint, &absolute, &program->error) !=
-               ERR_OK) {
-        (void)fprintf(stderr, "quorumfs: %s\n", (const char *)program->error.data);
+    } else if (mountpoint_prepare(options.mountpoint, &absolute, &error) != ERR_OK) {
+        (void)fprintf(stderr, "quorumfs: %s\n", (const char *)error.data);
     }
     return absolute;
 }
 
-static int start_and_run(struct program *program)
+static int start_and_run(void)
 {
-    if (!enter_namespace(program->options.mount_namespace)) {
+    if (!enter_namespace(options.mount_namespace)) {
         return 1;
     }
-    if (program->options.remount) {
-        enum err err = remount(&program->options, &program->error);
-        notify_parent(program, err == ERR_OK ? "" : (const char *)program->error.data);
+    if (options.remount) {
+        enum err err = remount(&options, &error);
+        notify_parent(err == ERR_OK ? "" : (const char *)error.data);
         return err == ERR_OK ? 0 : 1;
     }
-    char *absolute = find_mountpoint(program);
+    char *absolute = find_mountpoint();
     if (absolute == NULL) {
         return holder_has_restarted() ? 0 : 1;
     }
-    free(program->options.mountpoint);
-    program->options.mountpoint = absolute;
-    if (!program->options.foreground && !holder_has_restarted()) {
-        int code = go_to_background(program);
+    free(options.mountpoint);
+    options.mountpoint = absolute;
+    if (!options.foreground && !holder_has_restarted()) {
+        int code = go_to_background();
         if (code >= 0) {
             return code;
         }
     }
-    if (!redirect_descriptors(program) || chdir("/") != 0) {
+    if (!redirect_descriptors() || chdir("/") != 0) {
         return 1;
     }
     pid_t pid = holder_fork();
     if (pid == 0) {
-        return serve(program);
+        return serve();
     }
-    if (program->ready_fd >= 0) {
-        (void)close(program->ready_fd); /* The serving process has its own copy. */
+    if (ready_fd >= 0) {
+        (void)close(ready_fd); /* The serving process has its own copy. */
     }
     return pid < 0 ? 1 : holder_wait(pid, absolute);
 }
 
 int main(int argc, char **argv)
 {
-    static struct program program = {.ready_fd = -1};
     int code = 0;
     holder_prepare(argv);
-    if (mount_options_parse(argc, argv, geteuid() == 0, &program.options, &program.error) !=
-        ERR_OK) {
+    if (mount_options_parse(argc, argv, geteuid() == 0, &options, &error) != ERR_OK) {
         (void)fprintf(stderr, "quorumfs: %s. Try 'quorumfs --help'\n",
-                      program.error.len > 0 ? (const char *)program.error.data : "out of memory");
+                      error.len > 0 ? (const char *)error.data : "out of memory");
         code = 2;
-    } else if (program.options.help) {
+    } else if (options.help) {
         (void)fputs(mount_options_help, stdout);
-    } else if (program.options.version) {
+    } else if (options.version) {
         (void)printf("quorumfs %s\n", version_text);
-    } else if (!program.options.fake) {
-        if (program.options.debug) {
+    } else if (!options.fake) {
+        if (options.debug) {
             logging_set_level(LOG_LEVEL_DEBUG);
         }
-        code = start_and_run(&program);
+        code = start_and_run();
     }
-    mount_options_done(&program.options);
-    buffer_done(&program.error);
+    mount_options_done(&options);
+    buffer_done(&error);
     return code;
 }

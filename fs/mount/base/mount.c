@@ -23,8 +23,7 @@ bool mount_is_whole_tree(const struct mount *mount)
 ProtobufCBinaryData mount_root_path(const struct mount *mount, const Wire__Answer *answer)
 {
     const char *mounted = mount->options->subtree;
-    return answer != NULL && answer->name.len > 0 ? answer->name
-                                                  : wire_bytes(mounted, strlen(mounted));
+    return answer != NULL && answer->name.len > 0 ? answer->name : wire_text(mounted);
 }
 
 uint64_t mount_file_bytes_max(const struct mount *mount)

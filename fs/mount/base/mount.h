@@ -21,29 +21,6 @@
 #define NODEID_SLOT_ONE  (1ull << 46)
 #define NODEID_SLOT_BITS (0xffffu * NODEID_SLOT_ONE)
 
-struct condition;
-struct device;
-struct statfs_cache;
-struct handle;
-struct handover;
-struct inode;
-struct inval;
-struct lease;
-struct lifetimes;
-struct listing;
-struct locks;
-struct names;
-struct order;
-struct publishes;
-struct renumbered;
-struct replay;
-struct retry;
-struct stream;
-struct tasks;
-struct timer;
-struct view_nodes;
-struct watched;
-
 struct mount {
     const struct mount_options *options;
     uv_loop_t *loop;

@@ -487,7 +487,7 @@ void process_author(pid_t tid, uint32_t uid, struct author *author)
 void process_set_author(const struct author *author, Wire__Request *request)
 {
     if (author != NULL && author->tid != 0) {
-        request->program = wire_bytes(author->name, strlen(author->name));
+        request->program = wire_text(author->name);
         request->program_uid = author->uid;
     }
 }

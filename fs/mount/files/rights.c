@@ -161,9 +161,7 @@ static bool removes_no_permission(const struct rights *rights, const Wire__Attr 
 /* True if the replica accepts the change without a check. It may refuse the change of an untrusted client. */
 static bool is_trusted(const struct mount *mount)
 {
-    struct client_status status;
-    client_status(mount->client, &status);
-    return status.trusted && !mount->names_callers;
+    return mount_status(mount).trusted && !mount->names_callers;
 }
 
 bool rights_defer(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted)

@@ -83,12 +83,10 @@ static void kill_handle(struct mount *mount, struct handle *handle)
 
 bool lease_is_dead(struct mount *mount, struct handle *handle)
 {
-    struct client_status status;
     if (handle->dead || !depends_on_session(handle)) {
         return handle->dead;
     }
-    client_status(mount->client, &status);
-    if (!status.lease_valid) {
+    if (!mount_status(mount).lease_valid) {
         kill_handle(mount, handle);
     }
     return handle->dead;
@@ -118,10 +116,8 @@ bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid)
 
 void lease_refused(struct mount *mount, const struct inode *inode, uint64_t fence)
 {
-    struct client_status status;
     struct handle *handle = NULL;
-    client_status(mount->client, &status);
-    if (fence <= status.session) {
+    if (fence <= mount_status(mount).session) {
         return; /* Handles with locks of an earlier session died with that session. */
     }
     DL_FOREACH2(inode->handles, handle, next)
@@ -153,11 +149,10 @@ static void kill_all(struct mount *mount)
 
 void lease_watch(struct mount *mount)
 {
-    struct client_status status;
     if (mount->lease->watched) {
         return; /* The timer will notice a renewed lease. */
     }
-    client_status(mount->client, &status);
+    struct client_status status = mount_status(mount);
     if (status.lease_valid) {
         mount->lease->watched = true;
         if (!mount->lease->fires_at_once) {
@@ -176,15 +171,13 @@ void lease_attached(struct mount *mount)
 static void on_timer(uv_poll_t *poll, int uv_status, int events)
 {
     struct mount *mount = poll->data;
-    struct client_status status;
     uint64_t count = 0;
     (void)uv_status, (void)events;
     CHECK(read(mount->lease->fd, &count, sizeof count) == sizeof count || errno == EAGAIN);
     if (mount->client == NULL) {
         return; /* The mount is being closed. */
     }
-    client_status(mount->client, &status);
-    if (mount->lease->watched && !status.lease_valid) {
+    if (mount->lease->watched && !mount_status(mount).lease_valid) {
         kill_all(mount);
     }
     task_lose_dead(mount);

@@ -134,8 +134,7 @@ void lock_session_lost(struct mount *mount)
 static void reply_granted(struct task *task)
 {
     const struct lock_task *lock = (void *)task;
-    struct client_status status;
-    client_status(task->mount->client, &status);
+    struct client_status status = mount_status(task->mount);
     bool is_same = lock->session == status.session;
     if (!is_same || (!status.lease_valid && lock->ticket == 0)) {
         task_lose(task);
@@ -275,9 +274,7 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
         task_fail(task, err);
         return;
     }
-    struct client_status status;
-    client_status(task->mount->client, &status);
-    lock->session = status.session;
+    lock->session = mount_status(task->mount).session;
     lock->zxid = answer->zxid;
     if (lock->wanted.wait) {
         lock->ticket = answer->zxid; /* A ticket that is not queued has been granted. */

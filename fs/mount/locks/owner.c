@@ -122,7 +122,6 @@ void owner_guard_path(struct inode *inode, pid_t tid)
 void owner_forget_fence(const struct mount *mount, struct inode *inode, Wire__LockSpace space,
                         uint64_t owner)
 {
-    struct client_status status;
     const struct handle *handle = NULL;
     DL_FOREACH2(inode->handles, handle, next)
     {
@@ -131,8 +130,7 @@ void owner_forget_fence(const struct mount *mount, struct inode *inode, Wire__Lo
             noted->fence = 0;
         }
     }
-    client_status(mount->client, &status);
-    publish_unguard(inode, status.session);
+    publish_unguard(inode, mount_status(mount).session);
 }
 
 void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, pid_t tid)

@@ -76,9 +76,8 @@ static bool release_send(struct release *release)
     struct mount *mount = release->mount;
     struct call_options options = {
         .timeout_ms = 0 /* as long as the session lives */, .done = answered, .arg = release};
-    struct client_status status;
     enum err err = ERR_OK;
-    client_status(mount->client, &status);
+    struct client_status status = mount_status(mount);
     if (release->only_publishes || status.session != release->session) {
         /* A lock of an earlier session has ended with that session. */
         release_end(release, release->only_publishes ? ERR_OK : ERR_SESSION_EXPIRED);
@@ -131,13 +130,12 @@ static void flushed(struct unlock_flush *flush)
 void release_begin(struct release *release, enum release_behind behind)
 {
     struct mount *mount = release->mount;
-    struct client_status status;
     bool waits = false;
     if (mount->client == NULL) {
         release_free(release);
         return;
     }
-    client_status(mount->client, &status);
+    struct client_status status = mount_status(mount);
     watched_leave(&release->process);
     release->begun = true;
     release->behind_writes = behind == RELEASE_BEHIND_WRITES;

@@ -87,13 +87,11 @@ static void got_conflict(struct task *task, enum err err, const Wire__Answer *an
     }
     if (answer->lock != NULL) {
         const Wire__Lock *found = answer->lock;
-        struct client_status status;
-        client_status(task->mount->client, &status);
         lock.l_type = found->type == WIRE__LOCK_TYPE__LOCK_TYPE_READ ? F_RDLCK : F_WRLCK;
         lock.l_start = (off_t)found->start;
         lock.l_len = found->end >= INT64_MAX ? 0 : (off_t)(found->end - found->start + 1);
         /* A process of another host has no pid here. */
-        lock.l_pid = found->session == status.session ? (pid_t)found->pid : 0;
+        lock.l_pid = found->session == mount_status(task->mount).session ? (pid_t)found->pid : 0;
     }
     (void)fuse_reply_lock(task->req, &lock);
     task_end(task);

@@ -311,9 +311,7 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
 /* True if the mount is connected to a replica that knows a leader. */
 static bool is_up_to_date(const struct mount *mount)
 {
-    struct client_status status;
-    client_status(mount->client, &status);
-    return status.stale_since_ms == 0;
+    return mount_status(mount).stale_since_ms == 0;
 }
 
 void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)

@@ -11,12 +11,10 @@
 
 bool quota_may_be_full(struct mount *mount, const struct inode *inode, uint64_t length)
 {
-    struct client_status status;
     if (length <= inode->attr.data_bytes || length <= inode->quota_length || inode->gone) {
         return false;
     }
-    client_status(mount->client, &status);
-    return status.quotas && !mount_is_without_replica(mount);
+    return mount_status(mount).quotas && !mount_is_without_replica(mount);
 }
 
 static uint64_t add_saturating(uint64_t a, uint64_t b)

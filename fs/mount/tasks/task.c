@@ -284,10 +284,8 @@ static void add_author(const struct task *task, Wire__Request *request)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(task->req);
     struct author *author = &task->mount->tasks->author;
-    struct client_status status;
-    client_status(task->mount->client, &status);
-    if (status.histories || changes_data(request->op) || ctx->pid != author->tid ||
-        ctx->uid != author->uid) {
+    if (mount_status(task->mount).histories || changes_data(request->op) ||
+        ctx->pid != author->tid || ctx->uid != author->uid) {
         *author = (struct author){.tid = 0};
         process_author(ctx->pid, ctx->uid, author);
     }
@@ -456,9 +454,7 @@ void task_await_publish(struct task *task, void (*done)(struct task *task, enum 
  * for a lock is always interruptible. */
 static bool defers_signal(const struct task *task, uint64_t now_ms)
 {
-    struct client_status status;
-    client_status(task->mount->client, &status);
-    return task->hooks.give_up == NULL && status.leader != 0 &&
+    return task->hooks.give_up == NULL && mount_status(task->mount).leader != 0 &&
            now_ms - task->signalled_ms < task->mount->options->timeo_ms &&
            process_will_continue(fuse_req_ctx(task->req)->pid);
 }
