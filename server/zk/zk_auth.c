@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The ids of a ZooKeeper client (its address and the identities it has proven, as by the scheme digest), and validation
- * of the ACLs that it sets. The tree enforces ACLs when it applies a command.
+ * Authenticates ZooKeeper clients, and validates the ACLs that they set. The ids of a client are its address and the
+ * identities that it has proven. The tree enforces ACLs when it applies a command.
  */
 #include <openssl/evp.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/check.h"
+#include "common/logging.h"
+#include "common/refusal.h"
 #include "server/zk/zk_internal.h"
 
 #define SHA1_BYTES  20u
 #define BASE64_SIZE 32u /* base64 of SHA1_BYTES, with its NUL */
+#define AUTH_ZXID   0   /* as in ZooKeeper: auth answers are not ordered with changes */
 
 static bool is_text(const struct jute_bytes *bytes, const char *text)
 {
@@ -52,18 +54,13 @@ static enum err add_id(struct zk_client *zk, const char *scheme, const void *id,
 enum err zk_auth_begin(struct zk_client *zk, const char *address)
 {
     const char *colon = strrchr(address, ':');
-    const char *host = address;
-    size_t len = colon != NULL ? (size_t)(colon - address) : 0;
 
-    if (len > 2 && host[0] == '[') {
-        host++;
-        len -= 2;
-    }
     if (colon == NULL) {
-        host = "127.0.0.1";
-        len = strlen(host);
+        return add_id(zk, "ip", "127.0.0.1", strlen("127.0.0.1"));
     }
-    return add_id(zk, "ip", host, len);
+    size_t len = (size_t)(colon - address);
+    return len > 2 && address[0] == '[' ? add_id(zk, "ip", address + 1, len - 2)
+                                        : add_id(zk, "ip", address, len);
 }
 
 /* ZooKeeper's DigestAuthenticationProvider.generateDigest: USER:BASE64 of the whole proof. */
@@ -74,23 +71,17 @@ static enum err digest_of(const struct jute_bytes *proof, struct buffer *out)
     uint8_t hash[SHA1_BYTES];
     uint8_t text[BASE64_SIZE];
     unsigned hash_len = 0;
-    int text_len = 0;
-    enum err err = ERR_OK;
 
     if (EVP_Digest(proof->data, proof->len, hash, &hash_len, EVP_sha1(), NULL) != 1) {
         return ERR_MEMORY;
     }
     CHECK_OP(hash_len, ==, SHA1_BYTES);
-    text_len = EVP_EncodeBlock(text, hash, (int)hash_len);
-    err = buffer_append(out, proof->data, user_len);
+    int text_len = EVP_EncodeBlock(text, hash, (int)hash_len);
+    enum err err = buffer_append(out, proof->data, user_len);
     if (err != ERR_OK) {
         return err;
     }
-    err = buffer_append_u8(out, ':');
-    if (err != ERR_OK) {
-        return err;
-    }
-    return buffer_append(out, text, (size_t)text_len);
+    return buffer_printf(out, ":%.*s", text_len, (const char *)text);
 }
 
 static enum err add_digest(const struct zk_options *options, struct zk_client *zk,
@@ -111,14 +102,32 @@ static enum err add_digest(const struct zk_options *options, struct zk_client *z
     return err;
 }
 
-enum err zk_auth_add(const struct zk_options *options, struct zk_client *zk,
-                     const struct jute_bytes *scheme, const struct jute_bytes *proof)
+void zk_authenticate(struct replica *replica, struct client *client, const struct zk_call *call)
 {
-    if (is_text(scheme, "ip")) {
-        return ERR_OK; /* the address is already an id */
+    struct jute_in in = jute_in(call->body, call->len);
+    enum err err = ERR_ACCESS;
+
+    (void)jute_int(&in);
+    struct jute_bytes scheme = jute_bytes(&in);
+    struct jute_bytes proof = jute_bytes(&in);
+    if (in.bad) {
+        err = ERR_MALFORMED;
+    } else if (is_text(&scheme, "ip")) {
+        err = ERR_OK; /* The address is already an id. */
+    } else if (is_text(&scheme, "digest") && !proof.is_null) {
+        err = add_digest(&replica->zk->options, zk_of(client), &proof);
     }
-    return is_text(scheme, "digest") && !proof->is_null ? add_digest(options, zk, proof)
-                                                        : ERR_ACCESS;
+    if (err == ERR_MALFORMED || err == ERR_MEMORY) {
+        refusal_log("zk", "client_refused", "client", client->origin.address, err_text(err),
+                    "action=closed");
+        zk_client_end(replica, client, err_text(err));
+        return;
+    }
+    zk_answer_code(replica, client, call->xid, AUTH_ZXID, err == ERR_OK ? ZK_OK : ZK_AUTH_FAILED);
+    if (err != ERR_OK) {
+        replica->zk->auth_failed++;
+        zk_client_end(replica, client, "authentication failed");
+    }
 }
 
 static bool is_super(const struct zk_options *options, const char *scheme, const char *user)
@@ -130,8 +139,8 @@ static bool is_super(const struct zk_options *options, const char *scheme, const
            strcmp(options->super_user + scheme_len + 1, user) == 0;
 }
 
-enum err zk_auth_user_is(const struct zk_options *options, struct zk_client *zk, const char *scheme,
-                         const char *user)
+enum err zk_auth_add_user(const struct zk_options *options, struct zk_client *zk,
+                          const char *scheme, const char *user)
 {
     enum err err = is_super(options, scheme, user) ? add_id(zk, "super", "", 0) : ERR_OK;
 
@@ -141,16 +150,45 @@ enum err zk_auth_user_is(const struct zk_options *options, struct zk_client *zk,
     return add_id(zk, scheme, user, strlen(user));
 }
 
-struct jute_bytes zk_auth_user(const struct acl_line *id)
+void zk_sasl(struct replica *replica, struct client *client, const struct zk_call *call)
 {
-    const uint8_t *colon = NULL;
-    size_t len = id->id_len;
+    const struct replica_env *env = &replica->env;
+    const char *address = client->origin.address;
+    struct jute_in in = jute_in(call->body, call->len);
+    struct jute_bytes token = jute_bytes(&in);
+    struct login_answer step = {.token = NULL};
+    enum err err = ERR_OK;
 
-    if (acl_is_scheme(id, "digest") && len != 0) {
-        colon = memchr(id->id, ':', len);
-        len = colon != NULL ? (size_t)(colon - id->id) : len;
+    if (in.bad) {
+        zk_client_end(replica, client, err_text(ERR_MALFORMED));
+        return;
     }
-    return (struct jute_bytes){.data = id->id, .len = len};
+    if (env->login_step == NULL) {
+        /* The answer has a null token, as in ZooKeeper. The client then informs its user. */
+        refusal_log("zk", "login_unknown", "client", address, "SASL is not set up",
+                    "action=\"see zk_sasl_users\"");
+    } else {
+        err = env->login_step(env->context, &zk_of(client)->login, token.data, token.len, &step);
+    }
+    if (err == ERR_OK && step.user[0] != '\0') {
+        err = zk_auth_add_user(&replica->zk->options, zk_of(client), "sasl", step.user);
+        log_info("zk", "login", "client=%s user=\"%s\"", address, step.user);
+    }
+
+    struct jute_out out =
+        zk_answer_begin(replica->zk, call->xid, AUTH_ZXID, err == ERR_OK ? ZK_OK : ZK_AUTH_FAILED);
+    if (err == ERR_OK && step.token != NULL) {
+        jute_put_bytes(&out, step.token, step.len);
+    } else {
+        jute_put_null(&out);
+    }
+    zk_answer_send(replica, client, &out);
+    if (err != ERR_OK) {
+        refusal_log("zk", "login_refused", "client", address,
+                    err == ERR_ACCESS ? step.reason : err_text(err), "action=closed");
+        replica->zk->auth_failed++;
+        zk_client_end(replica, client, "authentication failed");
+    }
 }
 
 /* ---- ACLs ---- */

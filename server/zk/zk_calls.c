@@ -23,7 +23,7 @@
  * for the client to drain its send queue. */
 #define QUICK_BYTES_MAX (SEND_QUEUE_BYTES_MAX / 2)
 
-/* Approximate size of the held writes that are proposed in one turn: about 10 ms of work. */
+/* Approximate size of the deferred writes that are proposed in one turn: about 10 ms of work. */
 #define DEFERRED_BYTES_TURN (256u * KIB)
 
 /* True if no later command may be proposed while `call` is pending. */
@@ -84,7 +84,7 @@ static void call_free(struct replica *replica, struct zk_client *zk, struct zk_c
 
 static void call_answered(struct replica *replica, struct client *client, struct zk_call *call)
 {
-    zk_count_answer(replica, client, call->xid, call->type, call->came_ms);
+    zk_count_answer(replica, client, call->xid, call->type, call->arrived_ms);
     client_remove_pending(replica, client, call->pending_bytes);
     call_free(replica, zk_of(client), call);
 }
@@ -94,10 +94,15 @@ static void call_answered(struct replica *replica, struct client *client, struct
 /* The equivalent request type of the native protocol. */
 static unsigned kind_of(int32_t type)
 {
-    return type == ZK_EXISTS                                     ? WIRE__REQUEST__BODY_LOOKUP
-           : type == ZK_GET_CHILDREN || type == ZK_GET_CHILDREN2 ? WIRE__REQUEST__BODY_CHILDREN
-           : type == ZK_GET_ACL                                  ? WIRE__REQUEST__BODY_XATTRS
-                                                                 : WIRE__REQUEST__BODY_DATA;
+    switch (type) {
+    case ZK_EXISTS:
+        return WIRE__REQUEST__BODY_LOOKUP;
+    case ZK_GET_CHILDREN:
+    case ZK_GET_CHILDREN2:
+        return WIRE__REQUEST__BODY_CHILDREN;
+    default:
+        return type == ZK_GET_ACL ? WIRE__REQUEST__BODY_XATTRS : WIRE__REQUEST__BODY_DATA;
+    }
 }
 
 /* Returns false, without answering, if the read takes more than a turn. */
@@ -110,7 +115,7 @@ static bool read_now(struct replica *replica, struct client *client, const struc
     if (is_answered && header->type != ZK_PING) {
         replica_read_ends(replica, kind_of(header->type), header->begin_us);
     }
-    if (is_answered && (!header->goes_on || out.err != ERR_OK)) {
+    if (is_answered && (!header->continues || out.err != ERR_OK)) {
         zk_answer_send(replica, client, &out);
     }
     if (out.buffer->capacity > KEEP_BYTES) {
@@ -122,24 +127,20 @@ static bool read_now(struct replica *replica, struct client *client, const struc
 /* True if the requested node can be read without waiting for the disk, which would block all clients. */
 static bool is_cached(struct replica *replica, int32_t type, const uint8_t *body, size_t len)
 {
+    bool is_listing = type == ZK_GET_CHILDREN || type == ZK_GET_CHILDREN2;
     const struct tree_extra_rows rest = {.bytes = type == ZK_GET_DATA ? DATA_CHUNK_BYTES : 0,
                                          .has_more = type == ZK_GET_ACL,
-                                         .has_page =
-                                             type == ZK_GET_CHILDREN || type == ZK_GET_CHILDREN2};
+                                         .has_page = is_listing};
     struct jute_in in = jute_in(body, len);
     struct buffer memory = {0};
-    struct jute_bytes path;
-    struct tree_address at = {0};
-    bool is_cached = true;
 
-    if (type == ZK_GET_DATA || type == ZK_EXISTS || type == ZK_GET_ACL || type == ZK_GET_CHILDREN ||
-        type == ZK_GET_CHILDREN2) {
-        path = zk_path_unescaped(jute_bytes(&in), &memory);
-        at.path = path.data;
-        at.path_len = path.len;
-        is_cached = in.bad || tree_is_cached(replica->tree, &at, &rest);
-        buffer_done(&memory);
+    if (type != ZK_GET_DATA && type != ZK_EXISTS && type != ZK_GET_ACL && !is_listing) {
+        return true;
     }
+    struct jute_bytes path = zk_path_unescaped(jute_bytes(&in), &memory);
+    struct tree_address at = {.path = path.data, .path_len = path.len};
+    bool is_cached = in.bad || tree_is_cached(replica->tree, &at, &rest);
+    buffer_done(&memory);
     return is_cached;
 }
 
@@ -149,7 +150,7 @@ static bool is_cached_now(struct replica *replica, int32_t type, const uint8_t *
 {
     struct zk *zk = replica->zk;
 
-    if (zk->is_looking_again && zk->cold_count >= ROWS_FETCHED_MAX) {
+    if (zk->is_resuming && zk->cold_count >= ROWS_FETCHED_MAX) {
         return false;
     }
     if (is_cached(replica, type, body, len)) {
@@ -161,14 +162,12 @@ static bool is_cached_now(struct replica *replica, int32_t type, const uint8_t *
 
 /* True if the read may run now. It waits if its client has many unread answers, if its rows are not in memory, or if it
  * is large and many clients ask for large answers at once. */
-static bool has_room(struct replica *replica, struct client *client, int32_t type,
-                     const uint8_t *body, size_t len)
+static bool can_read_now(struct replica *replica, struct client *client, int32_t type,
+                         const uint8_t *body, size_t len)
 {
-    const struct replica_env *env = &replica->env;
-
-    return env->client_has_room(env->context, client->conn, /* for_large */ false) &&
+    return zk_can_send(replica, client, /* for_large */ false) &&
            is_cached_now(replica, type, body, len) &&
-           (env->client_has_room(env->context, client->conn, /* for_large */ true) ||
+           (zk_can_send(replica, client, /* for_large */ true) ||
             !zk_is_large_read(replica, type, body, len));
 }
 
@@ -189,8 +188,8 @@ static void unstall(struct zk *all, struct zk_client *zk)
 }
 
 /* Decides whether a queued read is quick, that is, whether later commands may be proposed before it runs. */
-static void check_read(struct replica *replica, struct client *client, struct zk_call *header,
-                       const uint8_t *body, size_t len)
+static void classify_read(struct replica *replica, struct client *client, struct zk_call *header,
+                          const uint8_t *body, size_t len)
 {
     size_t bytes = is_cached(replica, header->type, body, len)
                        ? zk_answer_bytes(replica, client, header->type, body, len)
@@ -200,7 +199,7 @@ static void check_read(struct replica *replica, struct client *client, struct zk
     header->quick_bytes = header->is_quick ? bytes : 0;
 }
 
-/* Holds back later writes, because the first call is a read that cannot be answered at once after all. */
+/* Defers later writes, because the first call is a read that has to wait. */
 static void defer_writes(struct zk_client *zk, struct zk_call *call)
 {
     CHECK_OP(zk->proposed, ==, 0u);
@@ -209,11 +208,11 @@ static void defer_writes(struct zk_client *zk, struct zk_call *call)
 }
 
 /* Runs the read at the head of the queue. Returns false if it is not answered yet. */
-static bool read_in_turn(struct replica *replica, struct client *client, struct zk_call *call)
+static bool read_first(struct replica *replica, struct client *client, struct zk_call *call)
 {
     struct zk_client *zk = zk_of(client);
 
-    if (zk->proposed == 0 && !has_room(replica, client, call->type, call->body, call->len)) {
+    if (zk->proposed == 0 && !can_read_now(replica, client, call->type, call->body, call->len)) {
         defer_writes(zk, call);
         stall(replica->zk, zk);
         return false;
@@ -223,7 +222,7 @@ static bool read_in_turn(struct replica *replica, struct client *client, struct 
     }
     defer_writes(zk, call);
     call->state = CALL_LISTING;
-    if (zk_list_begin(replica->zk, client, call) != ERR_OK) {
+    if (zk_list_begin(replica, client, call) != ERR_OK) {
         zk_client_end(replica, client, "out of memory for an answer");
     }
     return false;
@@ -269,14 +268,12 @@ static bool refuse_change(struct replica *replica, struct client *client,
                           const struct zk_call *call)
 {
     bool is_close = call->type == ZK_CLOSE_SESSION;
-    struct jute_out out;
 
-    if (!is_close && call->type != ZK_SYNC && !zk_is_write(call->type)) {
+    if (!is_close && call->type != ZK_SYNC && zk_category_of(call->type) != ZK_IS_WRITE) {
         return false;
     }
-    out = zk_answer_begin(replica->zk, call->xid, zk_applied(replica),
-                          is_close ? ZK_OK : ZK_NOT_READ_ONLY);
-    zk_answer_send(replica, client, &out);
+    zk_answer_code(replica, client, call->xid, zk_applied(replica),
+                   is_close ? ZK_OK : ZK_NOT_READ_ONLY);
     if (is_close) {
         zk_client_end(replica, client, "closed");
     }
@@ -310,7 +307,7 @@ static bool answer(struct replica *replica, struct client *client, struct zk_cal
         reconfigure(replica, client, call);
         return false;
     default:
-        return read_in_turn(replica, client, call);
+        return read_first(replica, client, call);
     }
 }
 
@@ -320,12 +317,11 @@ static enum err propose(struct replica *replica, struct client *client, struct z
                         const uint8_t *body, size_t len)
 {
     struct zk_client *zk = zk_of(client);
-    enum err err = ERR_OK;
 
     call->state = CALL_PROPOSED;
     call->number = ++client->sequence;
     zk->proposed++;
-    err = zk_write(replica, client, call->type, body, len);
+    enum err err = zk_write(replica, client, call, body, len);
     call->stats = zk->pieces.stats;
     zk->pieces.stats = (struct buffer){0};
     return err;
@@ -336,14 +332,12 @@ static enum err propose(struct replica *replica, struct client *client, struct z
  * it is not waiting for a command. */
 static bool is_barrier_still(struct replica *replica, struct client *client, struct zk_call *call)
 {
-    const struct replica_env *env = &replica->env;
     struct zk_client *zk = zk_of(client);
 
-    if (is_barrier(call) && call->state == CALL_WAITS && zk_is_read(call->type) &&
-        call != TAILQ_FIRST(&zk->calls) &&
-        env->client_has_room(env->context, client->conn, /* for_large */ false)) {
+    if (is_barrier(call) && call->state == CALL_WAITS && zk_category_of(call->type) == ZK_IS_READ &&
+        call != TAILQ_FIRST(&zk->calls) && zk_can_send(replica, client, /* for_large */ false)) {
         CHECK_OP(call->quick_bytes, ==, 0u);
-        check_read(replica, client, call, call->body, call->len);
+        classify_read(replica, client, call, call->body, call->len);
         zk->quick_bytes += call->quick_bytes;
     }
     return is_barrier(call);
@@ -352,14 +346,14 @@ static bool is_barrier_still(struct replica *replica, struct client *client, str
 /* Proposes early parts of a transaction. Only the last packet gets an answer. */
 static enum err propose_parts(struct replica *replica, struct client *client, struct zk_call *call)
 {
-    enum err err = zk_write_part(replica, client, call->body, call->len);
+    enum err err = zk_write(replica, client, call, call->body, call->len);
 
     client_remove_pending(replica, client, call->pending_bytes);
     call_free(replica, zk_of(client), call);
     return err;
 }
 
-/* Proposes held writes up to the next barrier, or as many as fit into one turn. */
+/* Proposes deferred writes up to the next barrier, or as many as fit into one turn. */
 static void propose_deferred(struct replica *replica, struct client *client)
 {
     struct zk_client *zk = zk_of(client);
@@ -374,8 +368,8 @@ static void propose_deferred(struct replica *replica, struct client *client)
         next = TAILQ_NEXT(call, link);
         if (call->state == CALL_DEFERRED) {
             bytes += call->len;
-            err = call->goes_on ? propose_parts(replica, client, call)
-                                : propose(replica, client, call, call->body, call->len);
+            err = call->continues ? propose_parts(replica, client, call)
+                                  : propose(replica, client, call, call->body, call->len);
         }
     }
     zk->barrier = call;
@@ -387,7 +381,7 @@ static void propose_deferred(struct replica *replica, struct client *client)
     }
 }
 
-/* ---- all ---- */
+/* ---- the queue ---- */
 
 /* Runs the queued calls. Starts none once the client's connection or session is ending. */
 static void run_calls(struct replica *replica, struct client *client)
@@ -418,7 +412,6 @@ void zk_applied_call(struct replica *replica, struct client *client, uint64_t nu
                      const struct tree_result *result, bool tell_me)
 {
     struct zk_call *call = TAILQ_FIRST(&zk_of(client)->calls);
-    struct jute_out out;
 
     (void)tell_me;
     /* The command may not belong to the first call. Commands that stage long data have no call, and after the session
@@ -427,7 +420,7 @@ void zk_applied_call(struct replica *replica, struct client *client, uint64_t nu
         if (result->err == ERR_ACCESS) {
             zk_log_refusal(replica, client);
         }
-        out = zk_write_answer(replica, call, result);
+        struct jute_out out = zk_write_answer(replica, call, result);
         zk_answer_send(replica, client, &out);
         zk_of(client)->proposed--;
         if (result->err != ERR_OK) {
@@ -450,7 +443,7 @@ static void synced(struct replica *replica, struct client *client, struct wait *
     run_calls(replica, client);
 }
 
-/* Accepts early parts of a transaction. They get no answer, and need a call only if they are held. */
+/* Accepts early parts of a transaction. They get no answer, and need a call only if they are deferred. */
 static enum err take_parts(struct replica *replica, struct client *client, struct zk_call *header,
                            const uint8_t *body, size_t len)
 {
@@ -458,7 +451,7 @@ static enum err take_parts(struct replica *replica, struct client *client, struc
 
     zk->pieces.names_bytes += zk_write_names_bytes(header->type, body, len);
     if (zk->barrier == NULL) {
-        return zk_write_part(replica, client, body, len);
+        return zk_write(replica, client, header, body, len);
     }
     header->state = CALL_DEFERRED;
     return call_add(replica, client, header, body, len) != NULL ? ERR_OK : ERR_MEMORY;
@@ -468,26 +461,25 @@ static enum err take_write(struct replica *replica, struct client *client, struc
                            const uint8_t *body, size_t len)
 {
     struct zk_client *zk = zk_of(client);
-    bool is_held = zk->barrier != NULL;
-    struct zk_call *call = NULL;
+    bool is_deferred = zk->barrier != NULL;
 
     size_t bytes = len + zk->pieces.bytes;
 
     zk->written_bytes =
         TAILQ_EMPTY(&zk->calls) || bytes > zk->written_bytes ? bytes : zk->written_bytes;
-    /* Count the long data of a held write to throttle the client: the tree can stage little more than one request of
+    /* Count the long data of a deferred write to throttle the client: the tree can stage little more than one request of
      * that size (STAGED_BYTES_MAX). */
-    header->pending_bytes = is_held ? zk->pieces.bytes : 0;
-    zk_pieces_name(zk, header);
-    header->state = is_held ? CALL_DEFERRED : CALL_PROPOSED;
+    header->pending_bytes = is_deferred ? zk->pieces.bytes : 0;
+    zk_pieces_assign(zk, header);
+    header->state = is_deferred ? CALL_DEFERRED : CALL_PROPOSED;
     header->names_bytes = zk_write_names_bytes(header->type, body, len) + zk->pieces.names_bytes;
     zk->pieces.names_bytes = 0;
-    call = call_add(replica, client, header, body,
-                    is_held || zk_write_needs_body(header->type) ? len : 0);
+    struct zk_call *call = call_add(replica, client, header, body,
+                                    is_deferred || zk_is_create(header->type) ? len : 0);
     if (call == NULL) {
         return ERR_MEMORY;
     }
-    return is_held ? ERR_OK : propose(replica, client, call, body, len);
+    return is_deferred ? ERR_OK : propose(replica, client, call, body, len);
 }
 
 enum err zk_take_ordered(struct replica *replica, struct client *client, struct zk_call *header,
@@ -495,35 +487,34 @@ enum err zk_take_ordered(struct replica *replica, struct client *client, struct 
 {
     struct zk_client *zk = zk_of(client);
     bool is_first = TAILQ_EMPTY(&zk->calls);
-    bool is_read = zk_is_read(header->type);
+    bool is_read = zk_category_of(header->type) == ZK_IS_READ;
     bool may_change = !zk_of(client)->is_read_only;
-    struct zk_call *call = NULL;
 
     client->is_closing = client->is_closing || header->type == ZK_CLOSE_SESSION;
     if (is_read && header->type != ZK_PING) {
         header->begin_us = replica_read_begins(replica);
         client->reads++;
     }
-    if (may_change && zk_is_write(header->type) &&
+    if (may_change && zk_category_of(header->type) == ZK_IS_WRITE &&
         !(header->type == ZK_RECONFIG && zk_reconfig_check(replica) == ERR_OK)) {
-        if (header->goes_on) {
+        if (header->continues) {
             return take_parts(replica, client, header, body, len);
         }
         return take_write(replica, client, header, body, len);
     }
-    if (header->goes_on && !is_read) {
+    if (header->continues && !is_read) {
         return ERR_OK; /* The last packet will get the refusal. */
     }
-    if (is_first && is_read && has_room(replica, client, header->type, body, len) &&
+    if (is_first && is_read && can_read_now(replica, client, header->type, body, len) &&
         read_now(replica, client, header, body, len)) {
-        zk_count_answer(replica, client, header->xid, header->type, header->came_ms);
+        zk_count_answer(replica, client, header->xid, header->type, header->arrived_ms);
         return ERR_OK;
     }
     header->state = may_change && header->type == ZK_SYNC ? CALL_SYNCING : CALL_WAITS;
     if (is_read) {
-        check_read(replica, client, header, body, len);
+        classify_read(replica, client, header, body, len);
     }
-    call = call_add(replica, client, header, body, len);
+    struct zk_call *call = call_add(replica, client, header, body, len);
     if (call == NULL) {
         return ERR_MEMORY;
     }
@@ -554,12 +545,12 @@ void zk_stalled_turn(struct replica *replica)
 
     all->has_deferred = false;
     all->cold_count = 0;
-    all->is_looking_again = true;
+    all->is_resuming = true;
     while (zk != NULL) { /* Clients that stall again are queued after `last`. */
         struct zk_client *next = zk != last ? TAILQ_NEXT(zk, in_stalled) : NULL;
         unstall(all, zk);
         run_calls(replica, zk->client);
         zk = next;
     }
-    all->is_looking_again = false;
+    all->is_resuming = false;
 }

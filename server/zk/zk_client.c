@@ -12,14 +12,14 @@
 #include "common/version.h"
 #include "server/zk/zk_internal.h"
 
-/* Longer than an election; clients must move before their sessions expire. */
+/* Clients are disconnected after this time without a leader, so that they can move before their sessions expire. */
 #define LEADERLESS_MS   1000u
-#define AUTH_ZXID       0 /* as in ZooKeeper: auth answers are not ordered with changes */
-#define UNKNOWN_ZXID    UINT64_MAX
 #define CONNECT_VERSION 0
 /* Set in the ids of read-only sessions. Other session ids are log indexes, which are far smaller. */
 #define READ_ONLY_SESSION (1ull << 62)
 #define WATCHES_PAGE      4000u /* watches of closed clients dropped per turn */
+
+const struct tree_identity zk_trusted = {.trusted = true};
 
 /* ---- all clients ---- */
 
@@ -37,30 +37,23 @@ struct zk *zk_new(const struct zk_options *options)
     if (zk->options.timeout_ms_max == 0) {
         zk->options.timeout_ms_max = ZK_TIMEOUT_MS_MAX;
     }
-    LIST_INIT(&zk->clients);
-    LIST_INIT(&zk->gone);
-    TAILQ_INIT(&zk->stalled);
-    LIST_INIT(&zk->reconfigs);
-    TAILQ_INIT(&zk->listings);
-    zk_dir_cache_init(&zk->dir_cache);
-    TAILQ_INIT(&zk->reports);
     if (zk->options.packet_bytes_max == 0) {
         zk->options.packet_bytes_max = ZK_PACKET_BYTES_MAX;
     }
-    zk->watches = zk_watches_new();
-    if (zk->watches == NULL) {
-        zk_free(zk);
-        return NULL;
-    }
+    TAILQ_INIT(&zk->stalled);
+    TAILQ_INIT(&zk->listings);
+    TAILQ_INIT(&zk->reports);
+    TAILQ_INIT(&zk->dir_cache.complete);
+    TAILQ_INIT(&zk->dir_cache.unread);
     return zk;
 }
 
 /* Frees a closed client in steps, because it may have 400,000 watches. */
-static void forget_gone(struct zk *all, size_t watches_max)
+static void free_closed(struct zk *all, size_t watches_max)
 {
-    struct zk_client *zk = LIST_FIRST(&all->gone);
+    struct zk_client *zk = LIST_FIRST(&all->closed);
 
-    if (zk != NULL && zk_watches_drop(all->watches, &zk->watcher, watches_max)) {
+    if (zk != NULL && zk_watches_drop(&all->watches, &zk->watcher, watches_max)) {
         LIST_REMOVE(zk, link);
         free(zk);
     }
@@ -69,10 +62,10 @@ static void forget_gone(struct zk *all, size_t watches_max)
 void zk_free(struct zk *zk)
 {
     if (zk != NULL) {
-        while (!LIST_EMPTY(&zk->gone)) {
-            forget_gone(zk, SIZE_MAX);
+        while (!LIST_EMPTY(&zk->closed)) {
+            free_closed(zk, SIZE_MAX);
         }
-        zk_watches_free(zk->watches);
+        CHECK(zk->watches.paths == NULL);
         zk_dir_cache_done(&zk->dir_cache);
         buffer_done(&zk->out);
         buffer_done(&zk->answer);
@@ -81,52 +74,6 @@ void zk_free(struct zk *zk)
 }
 
 /* ---- answers ---- */
-
-int32_t zk_code_of(enum err err)
-{
-    static const struct {
-        enum err err;
-        enum zk_code code;
-    } codes[] = {
-        {ERR_OK, ZK_OK},
-        {ERR_NO_NODE, ZK_NO_NODE},
-        {ERR_STALE, ZK_NO_NODE},
-        {ERR_EXISTS, ZK_NODE_EXISTS},
-        {ERR_BAD_VERSION, ZK_BAD_VERSION},
-        {ERR_NOT_EMPTY, ZK_NOT_EMPTY},
-        {ERR_HAS_HISTORY, ZK_NOT_EMPTY},
-        {ERR_ACCESS, ZK_NO_AUTH},
-        {ERR_PERM, ZK_NO_AUTH},
-        {ERR_EPHEMERAL_CHILDREN, ZK_NO_CHILDREN_FOR_EPHEMERALS},
-        {ERR_INVALID, ZK_BAD_ARGUMENTS},
-        {ERR_BAD_NAME, ZK_BAD_ARGUMENTS},
-        {ERR_NAME_TOO_LONG, ZK_BAD_ARGUMENTS},
-        {ERR_FILE_TOO_BIG, ZK_BAD_ARGUMENTS},
-        {ERR_ACL_INVALID, ZK_INVALID_ACL},
-        {ERR_MALFORMED, ZK_MARSHALLING_ERROR},
-        {ERR_UNSUPPORTED, ZK_UNIMPLEMENTED},
-        {ERR_SESSION_EXPIRED, ZK_SESSION_EXPIRED},
-        {ERR_SESSION_MOVED, ZK_SESSION_MOVED},
-        {ERR_QUOTA, ZK_QUOTA_EXCEEDED},
-        {ERR_NO_WATCHER, ZK_NO_WATCHER},
-        {ERR_RECONFIG_DISABLED, ZK_RECONFIG_DISABLED},
-        {ERR_MEMBERS_BUSY, ZK_RECONFIG_IN_PROGRESS},
-        {ERR_NO_QUORUM, ZK_NEW_CONFIG_NO_QUORUM},
-        {ERR_MEMBER_NONE, ZK_BAD_ARGUMENTS},
-        {ERR_MEMBER_USED, ZK_BAD_ARGUMENTS},
-        {ERR_LAST_VOTER, ZK_BAD_ARGUMENTS},
-        {ERR_TIMEOUT, ZK_OPERATION_TIMEOUT},
-        {ERR_ROLLED_BACK, ZK_OK},
-        {ERR_NOT_TRIED, ZK_RUNTIME_INCONSISTENCY},
-    };
-
-    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
-        if (codes[i].err == err) {
-            return codes[i].code;
-        }
-    }
-    return ZK_SYSTEM_ERROR;
-}
 
 uint64_t zk_applied(const struct replica *replica)
 {
@@ -155,7 +102,7 @@ void zk_put_stat(const struct tree *tree, struct jute_out *out, const struct nod
     jute_put_long(out, (int64_t)tree_zookeeper_zxid(tree, attr->pzxid));
 }
 
-/* A packet without a header. */
+/* Begins a packet that has no header. zk_answer_send fills in the length. */
 static struct jute_out packet_begin(struct buffer *buffer)
 {
     struct jute_out out = {.buffer = buffer};
@@ -187,34 +134,25 @@ void zk_put_multi_header(struct jute_out *out, int32_t type, bool is_end, int32_
     jute_put_int(out, code);
 }
 
+void zk_put_multi_error(struct jute_out *out, enum err err)
+{
+    zk_put_multi_header(out, ZK_ERROR, false, zk_code_of(err));
+    jute_put_int(out, zk_code_of(err));
+}
+
+void zk_put_raw(struct jute_out *out, const void *bytes, size_t len)
+{
+    if (out->err == ERR_OK) {
+        out->err = buffer_append(out->buffer, bytes, len);
+    }
+}
+
 bool zk_take_multi_header(struct jute_in *in, int32_t *out_type)
 {
-    bool is_end = false;
-
     *out_type = jute_int(in);
-    is_end = jute_bool(in);
+    bool is_end = jute_bool(in);
     (void)jute_int(in);
     return !in->bad && !is_end;
-}
-
-/* Fills in the length. Returns false, with the cause in out->err, if the packet cannot be sent. */
-static bool packet_end(struct jute_out *out)
-{
-    if (out->err == ERR_OK && out->buffer->len - 4 > INT32_MAX) {
-        out->err = ERR_TOO_BIG;
-    }
-    if (out->err == ERR_OK) {
-        put_be32(out->buffer->data, (uint32_t)(out->buffer->len - 4));
-    }
-    return out->err == ERR_OK;
-}
-
-static void send_packet(struct replica *replica, struct client *client, const struct buffer *packet)
-{
-    zk_count_sent(replica, client, packet->len);
-    if (!zk_list_defer(zk_of(client), packet)) {
-        client_send_bytes(replica, client, packet->data, packet->len);
-    }
 }
 
 void zk_client_end(struct replica *replica, struct client *client, const char *reason)
@@ -223,28 +161,30 @@ void zk_client_end(struct replica *replica, struct client *client, const char *r
     client_end(replica, client, reason);
 }
 
-/* Ends the connection because an answer could not be built. */
-static void give_up(struct replica *replica, struct client *client, enum err err)
-{
-    if (err == ERR_TOO_BIG) {
-        refusal_log("zk", "client_refused", "client", client->origin.address,
-                    "the client has too many requests waiting", "action=closed");
-    }
-    zk_client_end(replica, client,
-                  err == ERR_TOO_BIG ? "an answer is too large" : "out of memory for an answer");
-}
-
 void zk_answer_send(struct replica *replica, struct client *client, struct jute_out *out)
 {
-    if (packet_end(out)) {
-        send_packet(replica, client, out->buffer);
+    struct buffer *packet = out->buffer;
+
+    if (out->err == ERR_OK && packet->len - 4 > INT32_MAX) {
+        out->err = ERR_TOO_BIG;
+    }
+    if (out->err == ERR_TOO_BIG) {
+        refusal_log("zk", "client_refused", "client", client->origin.address,
+                    "the client has too many requests waiting", "action=closed");
+        zk_client_end(replica, client, "an answer is too large");
+    } else if (out->err != ERR_OK) {
+        zk_client_end(replica, client, "out of memory for an answer");
     } else {
-        give_up(replica, client, out->err);
+        put_be32(packet->data, (uint32_t)(packet->len - 4));
+        zk_count_sent(replica, client, packet->len);
+        if (!zk_list_defer(zk_of(client), packet)) {
+            client_send_bytes(replica, client, packet->data, packet->len);
+        }
     }
 }
 
-static void answer_code(struct replica *replica, struct client *client, int32_t xid, uint64_t zxid,
-                        int32_t code)
+void zk_answer_code(struct replica *replica, struct client *client, int32_t xid, uint64_t zxid,
+                    int32_t code)
 {
     struct jute_out out = zk_answer_begin(replica->zk, xid, zxid, code);
 
@@ -262,7 +202,7 @@ static uint32_t clamp_timeout(const struct zk_options *options, int32_t wanted_m
     return session_clamp(wanted_ms > 0 ? (uint32_t)wanted_ms : 0, &limits);
 }
 
-/* The answer to a ConnectRequest; `result` NULL: there is no such session. */
+/* Answers a ConnectRequest. `result` is NULL if there is no such session. */
 static void answer_connect(struct replica *replica, struct client *client,
                            const struct tree_result *result)
 {
@@ -278,7 +218,7 @@ static void answer_connect(struct replica *replica, struct client *client,
         jute_put_bool(&out, zk_of(client)->is_read_only);
     }
     zk_answer_send(replica, client, &out);
-    zk_count_answer(replica, client, -1, ZK_CREATE_SESSION, zk_of(client)->came_ms);
+    zk_count_answer(replica, client, -1, ZK_CREATE_SESSION, zk_of(client)->arrived_ms);
 }
 
 static void refuse_session(struct replica *replica, struct client *client)
@@ -366,7 +306,8 @@ static enum err take_connect(struct replica *replica, struct client *client, con
 
 static void opened(struct replica *replica, struct client *client, const struct tree_result *result)
 {
-    if (result->err == ERR_LIMIT) { /* Let it retry: the answer "no session" would be final. */
+    if (result->err ==
+        ERR_LIMIT) { /* The client may retry; the answer "no session" would be final. */
         client_end(replica, client, "too many sessions");
         return;
     }
@@ -379,43 +320,18 @@ static void opened(struct replica *replica, struct client *client, const struct 
 
 /* ---- requests ---- */
 
-void zk_authenticate(struct replica *replica, struct client *client, const struct zk_call *call)
-{
-    struct jute_in in = jute_in(call->body, call->len);
-    struct jute_bytes scheme;
-    struct jute_bytes proof;
-    enum err err = ERR_OK;
-
-    (void)jute_int(&in);
-    scheme = jute_bytes(&in);
-    proof = jute_bytes(&in);
-    err =
-        in.bad ? ERR_MALFORMED : zk_auth_add(&replica->zk->options, zk_of(client), &scheme, &proof);
-    if (err == ERR_MALFORMED || err == ERR_MEMORY) {
-        refusal_log("zk", "client_refused", "client", client->origin.address, err_text(err),
-                    "action=closed");
-        zk_client_end(replica, client, err_text(err));
-        return;
-    }
-    answer_code(replica, client, call->xid, AUTH_ZXID, err == ERR_OK ? ZK_OK : ZK_AUTH_FAILED);
-    if (err != ERR_OK) {
-        replica->zk->auth_failed++;
-        zk_client_end(replica, client, "authentication failed");
-    }
-}
-
 static enum err take_request(struct replica *replica, struct client *client, const uint8_t *packet,
                              size_t len)
 {
     struct jute_in in = jute_in(packet, len);
-    struct zk_call header = {.came_ms = replica->now_ms};
+    struct zk_call header = {.arrived_ms = replica->now_ms};
 
     header.xid = jute_int(&in);
     header.type = jute_int(&in);
-    header.goes_on = header.type == (ZK_SET_WATCHES | ZK_CONTINUES) ||
-                     header.type == (ZK_SET_WATCHES2 | ZK_CONTINUES) ||
-                     header.type == (ZK_MULTI | ZK_CONTINUES);
-    header.type &= header.goes_on ? ~ZK_CONTINUES : -1;
+    header.continues = header.type == (ZK_SET_WATCHES | ZK_CONTINUES) ||
+                       header.type == (ZK_SET_WATCHES2 | ZK_CONTINUES) ||
+                       header.type == (ZK_MULTI | ZK_CONTINUES);
+    header.type &= header.continues ? ~ZK_CONTINUES : -1;
     if (in.bad) {
         return ERR_MALFORMED;
     }
@@ -424,11 +340,10 @@ static enum err take_request(struct replica *replica, struct client *client, con
         /* A request before the session exists is an error. While the connection closes, requests are ignored. */
         return client->phase == CLIENT_ATTACHED ? ERR_OK : ERR_MALFORMED;
     }
-    if (zk_is_write(header.type) || zk_is_read(header.type) || header.type == ZK_SYNC ||
-        header.type == ZK_AUTH || header.type == ZK_SASL || header.type == ZK_CLOSE_SESSION) {
+    if (zk_category_of(header.type) != ZK_IS_UNKNOWN) {
         return zk_take_ordered(replica, client, &header, in.at, in.left);
     }
-    answer_code(replica, client, header.xid, UNKNOWN_ZXID, ZK_UNIMPLEMENTED);
+    zk_answer_code(replica, client, header.xid, ZK_ZXID_UNKNOWN, ZK_UNIMPLEMENTED);
     zk_client_end(replica, client, "unknown type of request");
     return ERR_OK;
 }
@@ -444,34 +359,31 @@ enum err zk_client_begin(struct replica *replica, struct client *client)
     if (zk == NULL) {
         return ERR_MEMORY;
     }
+    *zk = (struct zk_client){.client = client,
+                             .watcher.client = client,
+                             .ids.max = ACL_BYTES_MAX,
+                             .is_free_of_modes = replica->is_free_of_modes,
+                             .knows_sasl = replica->env.login_step != NULL,
+                             .knows_x509 = replica->zk->options.has_certificates,
+                             .last = ZK_LAST_NONE,
+                             .arrived_ms = replica->now_ms,
+                             .since_ns = replica->time_ns};
     TAILQ_INIT(&zk->calls);
-    LIST_INIT(&zk->watcher.watches);
-    zk->client = client;
-    zk->watcher.client = client;
-    zk->ids.max = ACL_BYTES_MAX;
-    zk->is_free_of_modes = replica->is_free_of_modes;
-    zk->knows_sasl = replica->env.login_step != NULL;
-    zk->came_ms = replica->now_ms;
-    zk->since_ns = replica->time_ns;
-    zk_count_reset_client(zk);
     client->own = zk;
     client->protocol = &zk_protocol;
     LIST_INSERT_HEAD(&replica->zk->clients, zk, link);
     replica->zk->client_count++;
-    zk->knows_x509 = replica->zk->options.has_certificates;
     enum err err = zk_auth_begin(zk, client->origin.address);
     return err == ERR_OK && client->origin.subject[0] != '\0'
-               ? zk_auth_user_is(&replica->zk->options, zk, "x509", client->origin.subject)
+               ? zk_auth_add_user(&replica->zk->options, zk, "x509", client->origin.subject)
                : err;
 }
 
 enum err zk_packet(struct replica *replica, struct client *client, const uint8_t *packet,
                    size_t len)
 {
-    enum err err = ERR_OK;
-
     if (client->protocol == NULL) {
-        err = zk_client_begin(replica, client);
+        enum err err = zk_client_begin(replica, client);
         if (err == ERR_OK) {
             err = zk_address_take(replica->zk, client);
         }
@@ -482,17 +394,17 @@ enum err zk_packet(struct replica *replica, struct client *client, const uint8_t
             client_end(replica, client, "too many connections");
             return ERR_OK;
         }
-    }
-    if (err != ERR_OK) {
-        return err;
+        if (err != ERR_OK) {
+            return err;
+        }
     }
     zk_count_received(replica, client, len);
-    zk_of(client)->came_ms = replica->now_ms;
+    zk_of(client)->arrived_ms = replica->now_ms;
     if (!zk_of(client)->asked) {
         replica->zk->sessions_asked++;
         return take_connect(replica, client, packet, len);
     }
-    err = take_request(replica, client, packet, len);
+    enum err err = take_request(replica, client, packet, len);
     client_touch(replica, client);
     return err;
 }
@@ -514,8 +426,8 @@ static void closed(struct replica *replica, struct client *client)
     LIST_REMOVE(zk, link);
     replica->zk->client_count--;
     zk->watcher.client = NULL;
-    LIST_INSERT_HEAD(&replica->zk->gone, zk, link);
-    forget_gone(replica->zk, WATCHES_PAGE);
+    LIST_INSERT_HEAD(&replica->zk->closed, zk, link);
+    free_closed(replica->zk, WATCHES_PAGE);
 }
 
 const struct client_protocol zk_protocol = {
@@ -529,12 +441,12 @@ const struct client_protocol zk_protocol = {
 /* ---- the turn ---- */
 
 /* True if this replica can no longer serve the client. */
-static bool is_useless(const struct replica *replica, const struct zk_client *client)
+static bool cannot_serve(const struct replica *replica, const struct zk_client *client)
 {
     if (!client->is_read_only) {
         return replica->leader == 0;
     }
-    return replica->leader != 0 || replica->now_ms - client->came_ms > client->timeout_ms;
+    return replica->leader != 0 || replica->now_ms - client->arrived_ms > client->timeout_ms;
 }
 
 static void close_unserved(struct replica *replica, const char *reason)
@@ -543,7 +455,7 @@ static void close_unserved(struct replica *replica, const char *reason)
 
     LIST_FOREACH(client, &replica->zk->clients, link)
     {
-        if (!client->is_leaving && is_useless(replica, client)) {
+        if (!client->is_leaving && cannot_serve(replica, client)) {
             zk_client_end(replica, client->client, reason);
         }
     }
@@ -578,13 +490,11 @@ static void follow_leader(struct replica *replica)
 
 bool zk_turn(struct replica *replica)
 {
-    bool is_reporting = false;
-
     follow_leader(replica);
     zk_stalled_turn(replica);
     zk_reconfigs_turn(replica);
-    forget_gone(replica->zk, WATCHES_PAGE);
-    is_reporting = zk_reports_turn(replica);
+    free_closed(replica->zk, WATCHES_PAGE);
+    bool is_reporting = zk_reports_turn(replica);
     return zk_listings_turn(replica) || is_reporting || replica->zk->has_deferred ||
-           !LIST_EMPTY(&replica->zk->gone);
+           !LIST_EMPTY(&replica->zk->closed);
 }

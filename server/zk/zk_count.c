@@ -14,8 +14,6 @@
 #include "common/table.h"
 #include "server/zk/zk_internal.h"
 
-#define NONE UINT64_MAX /* ZooKeeper's -1 as an xid or zxid */
-
 /* ---- counts ---- */
 
 static void note_latency(struct zk_latency *latency, uint64_t ms)
@@ -49,56 +47,11 @@ void zk_count_sent(struct replica *replica, struct client *client, size_t bytes)
     zk_of(client)->counts.sent++;
 }
 
-/* The names that ZooKeeper's FinalRequestProcessor gives. */
-static const char *operation_name(int32_t type)
-{
-    static const struct {
-        enum zk_type type;
-        const char *name;
-    } names[] = {
-        {ZK_CREATE, "CREA"},
-        {ZK_CREATE2, "CREA"},
-        {ZK_CREATE_CONTAINER, "CREA"},
-        {ZK_CREATE_TTL, "CREA"},
-        {ZK_DELETE, "DELE"},
-        {ZK_EXISTS, "EXIS"},
-        {ZK_GET_DATA, "GETD"},
-        {ZK_SET_DATA, "SETD"},
-        {ZK_GET_ACL, "GETA"},
-        {ZK_SET_ACL, "SETA"},
-        {ZK_GET_CHILDREN, "GETC"},
-        {ZK_GET_CHILDREN2, "GETC"},
-        {ZK_SYNC, "SYNC"},
-        {ZK_PING, "PING"},
-        {ZK_CHECK, "CHEC"},
-        {ZK_MULTI, "MULT"},
-        {ZK_RECONFIG, "RECO"},
-        {ZK_CHECK_WATCHES, "CHKW"},
-        {ZK_REMOVE_WATCHES, "REMW"},
-        {ZK_MULTI_READ, "MLTR"},
-        {ZK_SET_WATCHES, "SETW"},
-        {ZK_SET_WATCHES2, "STW2"},
-        {ZK_GET_EPHEMERALS, "GETE"},
-        {ZK_GET_ALL_CHILDREN_NUMBER, "GETACN"},
-        {ZK_ADD_WATCH, "ADDW"},
-        {ZK_WHO_AM_I, "HOMI"},
-        {ZK_CREATE_SESSION, "SESS"},
-        {ZK_CLOSE_SESSION, "CLOS"},
-    };
-
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        if (names[i].type == type) {
-            return names[i].name;
-        }
-    }
-    return "NA";
-}
-
 void zk_count_answer(struct replica *replica, struct client *client, int32_t xid, int32_t type,
-                     uint64_t came_ms)
+                     uint64_t arrived_ms)
 {
     struct zk_client *zk = zk_of(client);
-    uint64_t ms = replica->now_ms - came_ms;
+    uint64_t ms = replica->now_ms - arrived_ms;
 
     note_latency(&replica->zk->counts.latency, ms);
     note_latency(&zk->counts.latency, ms);
@@ -109,24 +62,6 @@ void zk_count_answer(struct replica *replica, struct client *client, int32_t xid
         .answered_ms = replica->now_ms,
         .latency_ms = ms,
     };
-}
-
-const char *zk_last_operation(const struct zk_last *last)
-{
-    return operation_name(last->type);
-}
-
-void zk_count_reset_client(struct zk_client *zk)
-{
-    zk->counts = (struct zk_counts){.received = 0};
-    zk->last = (struct zk_last){.xid = -1, .zxid = NONE};
-}
-
-void zk_count_reset(struct zk *zk)
-{
-    zk->counts = (struct zk_counts){.received = 0};
-    zk->answers = (struct zk_sizes){.any = false};
-    zk->proposals = (struct zk_sizes){.any = false};
 }
 
 void zk_proposed(struct zk *zk, size_t bytes)
@@ -144,23 +79,11 @@ void zk_too_large(struct replica *replica)
     replica->zk->too_large++;
 }
 
-enum err zk_put_average(struct buffer *out, const struct zk_latency *latency)
-{
-    double average = latency->count == 0 ? 0 : (double)latency->total / (double)latency->count;
-    enum err err = buffer_printf(out, "%.4f", average);
-
-    while (err == ERR_OK && out->data[out->len - 1] == '0' && out->data[out->len - 2] != '.') {
-        out->len--;
-    }
-    return err;
-}
-
 /* ---- addresses ---- */
 
 struct zk_address {
     UT_hash_handle hh;
     size_t count;
-    size_t len;
     char text[]; /* the host's key and the address without its port */
 };
 
@@ -171,9 +94,8 @@ static struct zk_address *address_add(struct zk *zk, const char *text, size_t le
     if (address == NULL) {
         return NULL;
     }
-    address->len = len;
     memcpy(address->text, text, len);
-    HASH_ADD_KEYPTR(hh, zk->addresses, address->text, address->len, address);
+    HASH_ADD_KEYPTR(hh, zk->addresses, address->text, len, address);
     if (address->hh.tbl == NULL) {
         free(address);
         return NULL;

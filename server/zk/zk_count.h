@@ -4,16 +4,8 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "server/base/state.h"
 
-#include "common/buffer.h"
-#include "common/err.h"
-
-struct client;
-struct replica;
-struct zk;
 struct zk_client;
 
 /* Latencies, in ms. */
@@ -40,28 +32,21 @@ struct zk_last {
     uint64_t latency_ms;
 };
 
+#define ZK_LAST_NONE ((struct zk_last){.xid = -1, .zxid = UINT64_MAX})
+
 /* Sizes in bytes. */
 struct zk_sizes {
-    bool any;
+    bool any; /* a size has been recorded */
     uint64_t last;
     uint64_t min;
     uint64_t max;
 };
 
-/* An address that clients are connected from. */
-struct zk_address;
-
 void zk_count_received(struct replica *replica, struct client *client, size_t bytes);
 void zk_count_sent(struct replica *replica, struct client *client, size_t bytes);
-/* Records the answer to a request that arrived at `came_ms`. */
+/* Records the answer to a request that arrived at `arrived_ms`. */
 void zk_count_answer(struct replica *replica, struct client *client, int32_t xid, int32_t type,
-                     uint64_t came_ms);
-void zk_count_reset_client(struct zk_client *zk);
-void zk_count_reset(struct zk *zk);
-/* Appends the average latency in ZooKeeper's format: one to four decimal places. */
-enum err zk_put_average(struct buffer *out, const struct zk_latency *latency);
-/* ZooKeeper's short name of the last operation; "NA" if there is none. */
-const char *zk_last_operation(const struct zk_last *last);
+                     uint64_t arrived_ms);
 /* Counts a new connection against its address; unix sockets are not counted. ERR_LIMIT: the address has too many
  * connections; ERR_MEMORY. */
 enum err zk_address_take(struct zk *zk, struct client *client);

@@ -81,7 +81,7 @@ static bool read_name(void *arg, struct node_name name, uint64_t cookie)
     if (page->left == 0 && cookie != cached->cookie) {
         return false;
     }
-    page->left -= page->left != 0 ? 1 : 0;
+    zk_spend(&page->left, 1);
     cached->cookie = cookie;
     page->err = zk_packed_add(&cached->packed, cookie, name.bytes, name.len);
     return page->err == ERR_OK;
@@ -172,13 +172,14 @@ static void follow(struct zk_dir_cache *dir_cache, const struct zk_name_step *st
 {
     struct zk_cached_dir *cached = find(dir_cache, step->dir);
     uint64_t cookie = cached != NULL ? tree_cookie(step->name) : 0;
-    enum err err = ERR_OK;
 
     if (cached == NULL || cookie > cached->cookie) {
         return; /* Not cached, or loading will see the change. */
     }
-    err = step->came ? zk_packed_add(&cached->packed, cookie, step->name.bytes, step->name.len)
-                     : zk_packed_remove(&cached->packed, cookie, step->name.bytes, step->name.len);
+    enum err err =
+        step->is_added
+            ? zk_packed_add(&cached->packed, cookie, step->name.bytes, step->name.len)
+            : zk_packed_remove(&cached->packed, cookie, step->name.bytes, step->name.len);
     if (err != ERR_OK || (cached->packed.count == 0 && zk_cached_dir_is_complete(cached))) {
         drop(dir_cache, cached);
     }
@@ -198,15 +199,6 @@ void zk_names_apply_change(struct replica *replica, const struct tree_change *ch
         find(dir_cache, change->parent) == NULL) {
         (void)begin(replica, &change->parent_attr);
     }
-}
-
-/* ---- begin and end ---- */
-
-void zk_dir_cache_init(struct zk_dir_cache *dir_cache)
-{
-    *dir_cache = (struct zk_dir_cache){.by_ino = NULL};
-    TAILQ_INIT(&dir_cache->complete);
-    TAILQ_INIT(&dir_cache->unread);
 }
 
 void zk_dir_cache_done(struct zk_dir_cache *dir_cache)

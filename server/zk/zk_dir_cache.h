@@ -33,7 +33,6 @@ struct zk_dir_cache {
     size_t memory; /* bytes of all parts, including those that only views still use */
 };
 
-void zk_dir_cache_init(struct zk_dir_cache *dir_cache);
 void zk_dir_cache_done(struct zk_dir_cache *dir_cache);
 
 /* Returns the cached names of the directory whose current attributes are `dir`. NULL: it is not cached, and the caller

@@ -5,15 +5,13 @@
  */
 #include "server/zk/zk_event_access.h"
 
-#include "common/check.h"
-
 /* A node on the path, as it is after the entry, or as it was when it was removed. */
 struct ancestor {
     struct node_attr attr;
     struct buffer acl;
 };
 
-static bool is_end(const struct tree_change *change, uint64_t ino)
+static bool removes(const struct tree_change *change, uint64_t ino)
 {
     return (change->kind == CHANGE_REMOVED && change->ino == ino) ||
            (change->replaced && change->replaced_attr.ino == ino);
@@ -22,17 +20,17 @@ static bool is_end(const struct tree_change *change, uint64_t ino)
 /* Finds the change that removed a node; NULL: none. An entry may remove thousands of directories, level by level from
  * the deepest. So the search starts at two places. The next node is near the previous hit, and the ancestors are near
  * the end of the changes. */
-static const struct tree_change *find_end(const struct zk_event_node *subject, uint64_t ino)
+static const struct tree_change *find_removal(const struct zk_event_node *subject, uint64_t ino)
 {
     const struct tree_change *changes = subject->result->changes;
     size_t count = subject->result->change_count;
 
     for (size_t i = 0; i < count; i++) {
         size_t at = (*subject->gone_at + i) % count;
-        if (is_end(&changes[count - 1 - i], ino)) {
+        if (removes(&changes[count - 1 - i], ino)) {
             return &changes[count - 1 - i];
         }
-        if (is_end(&changes[at], ino)) {
+        if (removes(&changes[at], ino)) {
             *subject->gone_at = at;
             return &changes[at];
         }
@@ -42,22 +40,21 @@ static const struct tree_change *find_end(const struct zk_event_node *subject, u
 
 static bool load(const struct zk_event_node *subject, uint64_t ino, struct ancestor *out)
 {
-    const struct tree_identity trusted = {.trusted = true};
     const struct tree_address at = {.ino = ino};
-    const struct tree_change *end = NULL;
     bool is_of_mode = false;
 
-    if (tree_acl(subject->tree, &at, &trusted, &out->attr, &out->acl, &is_of_mode) == ERR_OK) {
+    if (tree_acl(subject->tree, &at, &zk_trusted, &out->attr, &out->acl, &is_of_mode) == ERR_OK) {
         return true;
     }
-    end = find_end(subject, ino);
-    if (end == NULL) {
+    const struct tree_change *removal = find_removal(subject, ino);
+    if (removal == NULL) {
         return false;
     }
-    out->attr = end->kind == CHANGE_REMOVED ? end->attr : end->replaced_attr;
+    out->attr = removal->kind == CHANGE_REMOVED ? removal->attr : removal->replaced_attr;
     buffer_clear(&out->acl);
-    return end->acl_len == 0 ||
-           buffer_append(&out->acl, subject->result->acls + end->acl_at, end->acl_len) == ERR_OK;
+    return removal->acl_len == 0 ||
+           buffer_append(&out->acl, subject->result->acls + removal->acl_at, removal->acl_len) ==
+               ERR_OK;
 }
 
 static struct tree_guard guard_of(const struct ancestor *node)
@@ -66,7 +63,7 @@ static struct tree_guard guard_of(const struct ancestor *node)
         .attr = &node->attr, .acl = node->acl.data, .acl_len = node->acl.len};
 }
 
-static bool may_know(const struct zk_event_node *subject, const struct tree_identity *who)
+static bool may_see(const struct zk_event_node *subject, const struct tree_identity *who)
 {
     struct ancestor node = {.attr = *subject->attr};
     uint64_t ino = node.attr.ino;
@@ -98,14 +95,13 @@ bool zk_may_see_event(struct zk_event_node *subject, const struct zk_client *zk)
     /* world:anyone, encoded as an ACL: an unauthenticated client. */
     static const uint8_t anyone[] = "\0\0\0\0\5world\0\6anyone";
     const struct tree_identity others = {.zookeeper = anyone, .zookeeper_len = sizeof anyone - 1};
-    struct tree_identity who;
 
     if (subject->who == VISIBILITY_UNKNOWN) {
-        subject->who = may_know(subject, &others) ? VISIBLE_TO_ALL : VISIBLE_TO_SOME;
+        subject->who = may_see(subject, &others) ? VISIBLE_TO_ALL : VISIBLE_TO_SOME;
     }
     if (subject->who == VISIBLE_TO_ALL) {
         return true;
     }
-    who = zk_identity(zk);
-    return may_know(subject, &who);
+    struct tree_identity who = zk_identity(zk);
+    return may_see(subject, &who);
 }

@@ -21,15 +21,12 @@
 #include "server/clients/wait.h"
 #include "server/ensemble/members.h"
 #include "server/zk/zk.h"
+#include "server/zk/zk_auth.h"
 #include "server/zk/zk_count.h"
-#include "server/zk/zk_descendants.h"
 #include "server/zk/zk_dir_cache.h"
 #include "server/zk/zk_name.h"
 #include "server/zk/zk_names.h"
 #include "server/zk/zk_numbers.h"
-#include "server/zk/zk_owned.h"
-#include "server/zk/zk_pieces.h"
-#include "server/zk/zk_report.h"
 #include "server/zk/zk_watch.h"
 #include "server/zk/zk_write.h"
 
@@ -56,14 +53,14 @@ struct zk_call {
     int32_t xid;
     int32_t type;
     enum zk_call_state state;
-    bool goes_on;  /* continues in the next call, which answers both (ZK_CONTINUES) */
-    bool is_quick; /* a read that runs as soon as it is first, even if the send queue is full */
+    bool continues; /* continues in the next call, which answers both (ZK_CONTINUES) */
+    bool is_quick;  /* a read that runs as soon as it is first, even if the send queue is full */
     size_t quick_bytes;   /* estimated answer size; 0 unless is_quick */
     size_t names_bytes;   /* bytes that the names created by the call add to a listing */
     uint32_t data_from;   /* the call's long data has numbers in (data_from, data_to] */
     uint32_t data_to;     /* see data_from */
     size_t pending_bytes; /* for client_add_pending: the body and long data that waits with it */
-    uint64_t came_ms;
+    uint64_t arrived_ms;
     uint64_t begin_us;   /* for a read: from replica_read_begins */
     uint64_t number;     /* sequence number of the command in the epoch */
     struct buffer stats; /* for a proposed transaction: see struct zk_pieces */
@@ -82,7 +79,7 @@ struct zk_client {
     bool is_leaving;      /* the connection is closing */
     uint32_t timeout_ms;
     struct zk_calls calls;
-    struct zk_call *barrier; /* later writes are held; NULL: writes are proposed at once */
+    struct zk_call *barrier; /* later writes are deferred; NULL: writes are proposed at once */
     size_t proposed;         /* number of proposed calls */
     size_t written_bytes;    /* at least the size of the largest write in `calls` */
     size_t quick_bytes;      /* sum over `calls` */
@@ -96,7 +93,7 @@ struct zk_client {
     struct zk_watcher watcher;
     struct zk_counts counts;
     struct zk_last last;
-    uint64_t came_ms;           /* arrival of the connection, then of its newest packet */
+    uint64_t arrived_ms;        /* arrival of the connection, then of its newest packet */
     int64_t since_ns;           /* time of connecting, by the wall clock */
     struct zk_address *address; /* NULL: not counted */
     struct zk_listing *listing; /* the long read of the first call, or NULL */
@@ -105,9 +102,15 @@ struct zk_client {
     TAILQ_ENTRY(zk_client) in_stalled;
 };
 
+/* The rate limit of a log line. */
+struct zk_log_limit {
+    uint64_t due_ms;
+    uint64_t left_out; /* lines suppressed since the last one */
+};
+
 struct zk {
     struct zk_options options;
-    struct zk_watches *watches;
+    struct zk_watches watches;
     struct zk_counts counts;
     struct zk_sizes answers;
     struct zk_sizes proposals; /* sizes of the commands applied as leader */
@@ -117,22 +120,20 @@ struct zk {
     uint64_t refused;        /* connections over the limit of their address */
     uint64_t too_large;      /* packets refused for their size */
     uint64_t auth_failed;
-    uint64_t refusal_log_due_ms;
-    uint64_t refusals_left_out; /* log lines suppressed since the last one */
-    uint64_t over_log_due_ms;   /* rate limit for the "quota exceeded" log line */
-    uint64_t overs_left_out;
+    struct zk_log_limit refusal_log;
+    struct zk_log_limit quota_log;
     struct zk_address *addresses;
     LIST_HEAD(, zk_client) clients;
     size_t client_count;
-    LIST_HEAD(, zk_client) gone;               /* closed clients that still have watches */
+    LIST_HEAD(, zk_client) closed;             /* closed clients that still have watches */
     TAILQ_HEAD(zk_stalled, zk_client) stalled; /* longest waiting first */
     size_t cold_count;                 /* stalled clients found waiting for the disk in this turn */
-    bool is_looking_again;             /* zk_stalled_turn is running */
+    bool is_resuming;                  /* zk_stalled_turn is running */
     bool has_deferred;                 /* a stalled client has writes ready to propose */
     TAILQ_HEAD(, zk_report) reports;   /* least recently served first */
     TAILQ_HEAD(, zk_listing) listings; /* least recently served first */
     struct zk_listing *gathered;       /* the listing whose answer is being built, or NULL */
-    size_t leaving_bytes;              /* size of the built answers that are being sent */
+    size_t sending_bytes;              /* size of the built answers that are being sent */
     struct zk_dir_cache dir_cache;
     LIST_HEAD(, zk_reconfig) reconfigs;
     struct buffer answer;    /* answer to the current read */
@@ -143,6 +144,7 @@ struct zk {
 };
 
 extern const struct client_protocol zk_protocol;
+extern const struct tree_identity zk_trusted; /* passes every access check */
 
 /* The ZooKeeper state of a client. */
 static inline struct zk_client *zk_of(const struct client *client)
@@ -158,6 +160,19 @@ static inline void zk_note(enum err *err, enum err now)
     }
 }
 
+/* Subtracts `cost` from the budget of a turn, down to 0. */
+static inline void zk_spend(size_t *budget, size_t cost)
+{
+    *budget -= cost < *budget ? cost : *budget;
+}
+
+/* True if the client's send queue has room for another answer. */
+static inline bool zk_can_send(const struct replica *replica, const struct client *client,
+                               bool for_large)
+{
+    return replica->env.client_has_room(replica->env.context, client->conn, for_large);
+}
+
 /* ---- zk_client.c ---- */
 
 /* Begins a packet with its length and ReplyHeader, whose last field is the code. zk_answer_begin uses zk->out as the
@@ -166,27 +181,28 @@ struct jute_out zk_header_begin(struct buffer *buffer, int32_t xid, uint64_t zxi
 struct jute_out zk_answer_begin(struct zk *zk, int32_t xid, uint64_t zxid, int32_t code);
 /* Writes the header that precedes each part of a multi or multiRead answer and also ends the answer. */
 void zk_put_multi_header(struct jute_out *out, int32_t type, bool is_end, int32_t code);
-/* Reads such a header from a request; *out_type is the part's type. False at the end or if it is malformed. */
+/* Writes a failed part of such an answer. */
+void zk_put_multi_error(struct jute_out *out, enum err err);
+/* Writes bytes without a length prefix. */
+void zk_put_raw(struct jute_out *out, const void *bytes, size_t len);
+
+/* Reads the header of a part from a request; *out_type is the part's type. False at the end or if it is malformed. */
 bool zk_take_multi_header(struct jute_in *in, int32_t *out_type);
 #define ZK_HEADER_ZXID_AT 8u
 /* Sends the packet. Ends the connection if the packet is too large or ran out of memory. */
 void zk_answer_send(struct replica *replica, struct client *client, struct jute_out *out);
+/* Sends an answer that has only a header. */
+void zk_answer_code(struct replica *replica, struct client *client, int32_t xid, uint64_t zxid,
+                    int32_t code);
 /* The newest zxid of this replica, as clients see it. */
 uint64_t zk_applied(const struct replica *replica);
-int32_t zk_code_of(enum err err);
 void zk_put_stat(const struct tree *tree, struct jute_out *out, const struct node_attr *attr);
 struct tree_identity zk_identity(const struct zk_client *zk);
-/* Logs on the leader that an entry exceeded a quota, at most once a second (zk_quota_log.c). */
-void zk_log_quota_excess(struct replica *replica, const struct tree_result *result);
-/* Logs the refusal of the current request if a file mode caused it (zk_refused.c). */
-void zk_log_refusal(struct replica *replica, const struct client *client);
 
 /* Sets up `client` as a ZooKeeper client. ERR_MEMORY, ERR_LIMIT. */
 enum err zk_client_begin(struct replica *replica, struct client *client);
 /* Sends the queued answers and closes the connection. No further call of the client starts. */
 void zk_client_end(struct replica *replica, struct client *client, const char *reason);
-/* Answers an auth request: adds the proven id to the client, or ends the connection. */
-void zk_authenticate(struct replica *replica, struct client *client, const struct zk_call *call);
 
 /* ---- zk_calls.c ---- */
 
@@ -202,27 +218,15 @@ void zk_applied_call(struct replica *replica, struct client *client, uint64_t nu
 /* Call once a turn: resumes the clients whose answers waited for send buffer space. */
 void zk_stalled_turn(struct replica *replica);
 
-/* ---- zk_words.c ---- */
+/* ---- zk_report.c ---- */
 
-/* Ends the connection after the whole answer to a word was sent. */
-void zk_word_answered(struct replica *replica, struct client *client);
-
-/* ---- zk_dump_watches.c: four-letter words about sessions and watches ---- */
-
-enum err zk_dump_watches(struct replica *replica, struct buffer *out);
-extern const struct zk_report_kind zk_watches_by_session;
-extern const struct zk_report_kind zk_watches_by_path;
-enum err zk_put_line_end(struct replica *replica, struct buffer *out);
-
-/* ---- zk_dump_sessions.c ---- */
-
-extern const struct zk_report_kind zk_dump_sessions;
-void zk_dump_free(struct zk_dump *dump); /* NULL is fine */
+/* Call when a connection closes: it may own a report, or be the next in one. */
+void zk_reports_closed(struct replica *replica, const struct zk_client *zk);
+/* Call once a turn. Returns true if more work is ready. */
+bool zk_reports_turn(struct replica *replica);
 
 /* ---- zk_read.c ---- */
 
-/* True if `type` is a known read request. */
-bool zk_is_read(int32_t type);
 /* True if the answer to this request may be much larger than a client's packet. */
 bool zk_is_large_read(const struct replica *replica, int32_t type, const uint8_t *body, size_t len);
 /* Estimates the answer size of a read that is queued after the client's calls. SIZE_MAX: the read may take more than a
@@ -235,19 +239,23 @@ bool zk_read(struct replica *replica, struct client *client, const struct zk_cal
              const uint8_t *body, size_t len, struct jute_out *out);
 /* The tree address of a non-null path. An empty path means the root, as in ZooKeeper. */
 struct tree_address zk_address_of(const struct jute_bytes *path);
+/* Looks up a node with the client's rights. ERR_MALFORMED: the path is null. */
+enum err zk_look_up(struct replica *replica, const struct client *client,
+                    const struct jute_bytes *path, struct node_attr *out);
+/* Like zk_look_up, and checks that the client may list the node. */
+enum err zk_find_dir(struct replica *replica, const struct client *client,
+                     const struct jute_bytes *path, struct node_attr *out);
+/* Checks that the client has one of the permissions on the node. */
+enum err zk_check_acl(struct replica *replica, const struct client *client,
+                      const struct node_attr *attr, uint32_t perms);
 /* Writes the data and Stat of a node, if the client may read it. */
 enum err zk_put_data(struct replica *replica, struct client *client, const struct jute_bytes *path,
                      struct jute_out *out);
 
 /* ---- zk_list.c: reads of many turns ---- */
 
-/* Appends the answer to a multiRead to `out`; sets *out_end if one turn was enough. ERR_MALFORMED. After ERR_TOO_BIG
- * (ZK_MULTI_READ_BYTES_MAX) or ERR_MEMORY the connection must end. */
-enum err zk_multi_read(struct replica *replica, struct client *client, const uint8_t *body,
-                       size_t len, struct jute_out *out, bool *out_end);
-
 /* Starts a long read for `call`, the client's first call. Calls zk_first_answered at its end. ERR_MEMORY. */
-enum err zk_list_begin(struct zk *zk, struct client *client, struct zk_call *call);
+enum err zk_list_begin(struct replica *replica, struct client *client, struct zk_call *call);
 void zk_list_drop(struct zk *zk, struct zk_client *client);
 /* Queues the packet and returns true if a paged answer is being sent to the client. */
 bool zk_list_defer(struct zk_client *client, const struct buffer *packet);
@@ -270,23 +278,8 @@ void zk_reconfig_answered(struct replica *replica, struct client *client, uint64
 /* Call once a turn. */
 void zk_reconfigs_turn(struct replica *replica);
 
-/* ---- zk_sasl.c ---- */
-
-/* Answers a step of a login. */
-void zk_sasl(struct replica *replica, struct client *client, const struct zk_call *call);
-
-/* ---- zk_auth.c ---- */
-
-/* Gives a new connection its first id, the IP address. ERR_MEMORY. */
-enum err zk_auth_begin(struct zk_client *zk, const char *address);
-/* Adds the id that `proof` proves. ERR_ACCESS: it proves none; ERR_MEMORY, ERR_TOO_BIG. */
-enum err zk_auth_add(const struct zk_options *options, struct zk_client *zk,
-                     const struct jute_bytes *scheme, const struct jute_bytes *proof);
-/* Adds a user who was authenticated by SASL or by a certificate. ERR_MEMORY, ERR_TOO_BIG. */
-enum err zk_auth_user_is(const struct zk_options *options, struct zk_client *zk, const char *scheme,
-                         const char *user);
-/* Reads an ACL from `in` into its stored form, replacing `auth` with the client's ids. ERR_ACL_INVALID. Consumes the
- * whole vector even after an error. */
-enum err zk_acl_take(struct jute_in *in, const struct zk_client *zk, struct buffer *out);
-/* The user of an id, as whoAmI shows it. */
-struct jute_bytes zk_auth_user(const struct acl_line *id);
+/* ---- zk_log.c ---- */
+/* Logs on the leader that an entry exceeded a quota. The tree has already enforced hard limits. */
+void zk_log_quota_excess(struct replica *replica, const struct tree_result *result);
+/* Logs the refusal of the current request if a file mode caused it. The client itself only sees NoAuth. */
+void zk_log_refusal(struct replica *replica, const struct client *client);

@@ -15,11 +15,6 @@
 
 #define LENGTH_BYTES 4u /* length prefix of each name */
 
-void zk_names_count(struct zk_names *names, uint64_t ino)
-{
-    *names = (struct zk_names){.ino = ino};
-}
-
 void zk_names_take(struct zk_names *names, const struct tree *tree, const struct node_attr *dir,
                    struct buffer *to)
 {
@@ -53,7 +48,7 @@ static bool read_name(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     if (page->left == 0 && !same) {
         return false;
     }
-    page->left -= page->left != 0 ? 1 : 0;
+    zk_spend(&page->left, 1);
     names->cookie = cookie;
     if (!names->is_taking) {
         names->count++;
@@ -66,12 +61,11 @@ static bool read_name(void *arg, const uint8_t *name, size_t name_len, uint64_t 
 
 enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, bool *out_end)
 {
-    static const struct tree_identity trusted = {.trusted = true};
     struct tree_address at = {.ino = names->ino};
     struct page page = {.names = names, .left = *left};
     struct node_attr attr = {.children = 0};
     enum err err =
-        tree_children(tree, &at, &trusted, names->cookie, read_name, &page, &attr, out_end);
+        tree_children(tree, &at, &zk_trusted, names->cookie, read_name, &page, &attr, out_end);
 
     *left = page.left;
     if (err == ERR_NOT_DIR || (err == ERR_STALE && names->is_taking)) {
@@ -88,60 +82,44 @@ enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, 
 
 /* ---- concurrent changes ---- */
 
-static void name_added(struct zk_names *names, struct node_name name)
-{
-    if (!names->is_taking && tree_cookie(name) <= names->cookie) {
-        names->count++;
-        names->bytes += LENGTH_BYTES + zk_name_len(name.bytes, name.len);
-    }
-}
-
-static void name_removed(struct zk_names *names, struct node_name name, uint64_t ino,
-                         uint64_t moved)
-{
-    bool is_behind = tree_cookie(name) <= names->cookie;
-
-    if (!names->is_taking && is_behind) {
-        names->count--;
-        names->bytes -= LENGTH_BYTES + zk_name_len(name.bytes, name.len);
-    } else if (names->is_taking && !is_behind && tree_was_named(&names->then, ino, moved)) {
-        take(names, name.bytes, name.len);
-    }
-}
-
-static struct zk_name_step step_added(uint64_t dir, struct node_name name)
-{
-    return (struct zk_name_step){.dir = dir, .name = name, .came = true};
-}
-
-static struct zk_name_step step_removed(uint64_t dir, struct node_name name, uint64_t ino,
-                                        uint64_t moved)
-{
-    return (struct zk_name_step){.dir = dir, .name = name, .ino = ino, .moved = moved};
-}
-
 size_t zk_name_steps(const struct tree_change *change,
                      struct zk_name_step out[static ZK_NAME_STEPS_MAX])
 {
     size_t count = 0;
 
     if (change->kind == CHANGE_CREATED) {
-        out[count++] = step_added(change->parent, change->name);
+        out[count++] = (struct zk_name_step){change->parent, change->name, .is_added = true};
     }
     if (change->kind == CHANGE_REMOVED || change->kind == CHANGE_RENAMED) {
-        out[count++] = step_removed(change->parent, change->name, change->ino, change->moved);
+        out[count++] = (struct zk_name_step){change->parent, change->name, .ino = change->ino,
+                                             .moved = change->moved};
     }
     if (change->kind == CHANGE_RENAMED) {
         if (change->exchanged) {
-            out[count++] = step_added(change->parent, change->name);
+            out[count++] = (struct zk_name_step){change->parent, change->name, .is_added = true};
         }
         if (change->replaced || change->exchanged) {
-            out[count++] = step_removed(change->to_parent, change->to_name,
-                                        change->replaced_attr.ino, change->to_moved);
+            out[count++] =
+                (struct zk_name_step){change->to_parent, change->to_name,
+                                      .ino = change->replaced_attr.ino, .moved = change->to_moved};
         }
-        out[count++] = step_added(change->to_parent, change->to_name);
+        out[count++] = (struct zk_name_step){change->to_parent, change->to_name, .is_added = true};
     }
     return count;
+}
+
+static void follow(struct zk_names *names, const struct zk_name_step *step)
+{
+    bool is_behind = tree_cookie(step->name) <= names->cookie;
+
+    if (!names->is_taking && is_behind) {
+        size_t bytes = LENGTH_BYTES + zk_name_len(step->name.bytes, step->name.len);
+        names->count = step->is_added ? names->count + 1 : names->count - 1;
+        names->bytes = step->is_added ? names->bytes + bytes : names->bytes - bytes;
+    } else if (names->is_taking && !is_behind && !step->is_added &&
+               tree_was_named(&names->then, step->ino, step->moved)) {
+        take(names, step->name.bytes, step->name.len);
+    }
 }
 
 void zk_names_changed(struct zk_names *names, const struct tree_change *change)
@@ -150,10 +128,8 @@ void zk_names_changed(struct zk_names *names, const struct tree_change *change)
     size_t count = zk_name_steps(change, steps);
 
     for (size_t i = 0; i < count; i++) {
-        if (steps[i].dir == names->ino && steps[i].came) {
-            name_added(names, steps[i].name);
-        } else if (steps[i].dir == names->ino) {
-            name_removed(names, steps[i].name, steps[i].ino, steps[i].moved);
+        if (steps[i].dir == names->ino) {
+            follow(names, &steps[i]);
         }
     }
 }

@@ -4,13 +4,10 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "common/jute.h"
 #include "server/tree/tree.h"
 
+/* With only `ino` set, the read counts. When the count ends, `count` and `bytes` describe the directory at that moment. */
 struct zk_names {
     uint64_t ino;    /* the directory; UINT64_MAX: no read in progress */
     uint64_t cookie; /* cookie of the last name that was read */
@@ -20,9 +17,6 @@ struct zk_names {
     struct tree_moment then; /* taking: the point in time to list */
     struct jute_out out;
 };
-
-/* Starts counting. When the count ends, `count` and `bytes` describe the directory at that moment. */
-void zk_names_count(struct zk_names *names, uint64_t ino);
 
 /* Starts "taking": writing exactly the directory's current names into `to`, in any order. The caller may empty `to` at
  * any time. */
@@ -40,7 +34,7 @@ void zk_names_changed(struct zk_names *names, const struct tree_change *change);
 struct zk_name_step {
     uint64_t dir;
     struct node_name name;
-    bool came;
+    bool is_added;
     uint64_t ino;   /* if removed: the node */
     uint64_t moved; /* if removed: when the node got the name (node_attr) */
 };

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Constants of the ZooKeeper protocol: request types, answer codes and special xids. Private to server/zk.
+ * Constants of the ZooKeeper protocol: request types, answer codes and special xids.
  */
 #pragma once
+
+#include <stdint.h>
+
+#include "common/err.h"
 
 /* ZooKeeper's ZooDefs.OpCode. */
 enum zk_type {
@@ -77,3 +81,18 @@ enum zk_xid {
     ZK_XID_PING = -2,
     ZK_XID_AUTH = -4,
 };
+
+enum zk_category {
+    ZK_IS_UNKNOWN, /* the connection ends */
+    ZK_IS_READ,
+    ZK_IS_WRITE,
+    ZK_IS_CONTROL, /* sync, authentication, closeSession */
+};
+
+/* Both functions accept any number. */
+enum zk_category zk_category_of(int32_t type);
+/* ZooKeeper's short name of a request type; "NA" if it has none. */
+const char *zk_type_name(int32_t type);
+
+/* The code that clients get for an error. */
+int32_t zk_code_of(enum err err);

@@ -171,7 +171,6 @@ static enum err split(struct zk_packed *packed, size_t slot)
     const struct buffer *names = &slot_at(packed, slot)->part->names;
     uint64_t middle = find_middle(names);
     struct buffer sides[2] = {{0}, {0}};
-    struct part *lower = NULL;
     enum err err = ERR_OK;
 
     if (middle == 0) {
@@ -181,7 +180,8 @@ static enum err split(struct zk_packed *packed, size_t slot)
         struct jute_bytes entry = take_entry(names, &at);
         err = buffer_append(&sides[cookie_of(&entry) >= middle ? 1 : 0], entry.data, entry.len);
     }
-    lower = err == ERR_OK ? new_part(packed->memory, sides[0].data, sides[0].len) : NULL;
+    struct part *lower =
+        err == ERR_OK ? new_part(packed->memory, sides[0].data, sides[0].len) : NULL;
     err = lower == NULL ? ERR_MEMORY
                         : insert_slot(packed, slot + 1, middle,
                                       new_part(packed->memory, sides[1].data, sides[1].len));
@@ -216,13 +216,12 @@ enum err zk_packed_add(struct zk_packed *packed, uint64_t cookie, const uint8_t 
     enum err err = make_room(packed, cookie, LENGTH_BYTES + len);
     struct part *part = err == ERR_OK ? own_part(packed, find_slot(packed, cookie)) : NULL;
     struct jute_out out = {.buffer = part != NULL ? &part->names : NULL, .err = err};
-    size_t before = 0;
 
     if (part == NULL) {
         return err != ERR_OK ? err : ERR_MEMORY;
     }
     *packed->memory -= memory_of(part);
-    before = part->names.len;
+    size_t before = part->names.len;
     zk_name_put(&out, name, len);
     *packed->memory += memory_of(part);
     packed->bytes += part->names.len - before;
@@ -253,14 +252,12 @@ static size_t find_entry(const struct buffer *names, const struct buffer *wanted
 static enum err join(struct zk_packed *packed, size_t at)
 {
     size_t low = at != 0 && at + 1 == count_of(packed) ? at - 1 : at;
-    const struct buffer *next = NULL;
     struct part *part = slot_at(packed, low)->part;
-    enum err err = ERR_OK;
 
     if (low + 1 == count_of(packed)) {
         return ERR_OK;
     }
-    next = &slot_at(packed, low + 1)->part->names;
+    const struct buffer *next = &slot_at(packed, low + 1)->part->names;
     if (part->names.len + next->len > PART_BYTES / 2) {
         return ERR_OK;
     }
@@ -269,7 +266,7 @@ static enum err join(struct zk_packed *packed, size_t at)
         return ERR_MEMORY;
     }
     *packed->memory -= memory_of(part);
-    err = buffer_append(&part->names, next->data, next->len);
+    enum err err = buffer_append(&part->names, next->data, next->len);
     *packed->memory += memory_of(part);
     remove_slot(packed, low + 1);
     return err;
@@ -279,19 +276,16 @@ enum err zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8
                           size_t len)
 {
     struct jute_out wanted = {.buffer = &packed->wanted};
-    struct part *part = NULL;
-    size_t slot = 0;
-    size_t at = 0;
 
     CHECK_OP(packed->count, >, 0u);
-    slot = find_slot(packed, cookie);
-    part = own_part(packed, slot);
+    size_t slot = find_slot(packed, cookie);
+    struct part *part = own_part(packed, slot);
     buffer_clear(&packed->wanted);
     zk_name_put(&wanted, name, len);
     if (part == NULL || wanted.err != ERR_OK) {
         return ERR_MEMORY;
     }
-    at = find_entry(&part->names, &packed->wanted);
+    size_t at = find_entry(&part->names, &packed->wanted);
     part->names.len -= packed->wanted.len;
     memmove(part->names.data + at, part->names.data + at + packed->wanted.len,
             part->names.len - at);

@@ -6,7 +6,7 @@
  * remaining fields arrive.
  *
  * Invariant: the stage numbers of a connection are the numbers of its long data, from 1 without gaps. Stages up to
- * zk->pieces.named belong to requests that have arrived; higher ones belong to the request that is arriving.
+ * zk->pieces.assigned belong to requests that have arrived; higher ones belong to the request that is arriving.
  *
  * A long transaction works the same way. Its packets become the parts of one stage, numbered above all data, and the
  * last packet refers to that stage. The tree consumes the stage even if the transaction fails.
@@ -24,18 +24,13 @@
 static enum err propose_stage(struct replica *replica, struct client *client, Wire__StageOp *stage,
                               bool is_checked)
 {
-    Wire__Op op = WIRE__OP__INIT;
-
-    op.body_case = WIRE__OP__BODY_STAGE;
-    op.stage = stage;
     client->sequence++;
-    return zk_propose(replica, client, &op, is_checked);
+    return zk_propose(replica, client, WIRE_OP(STAGE, .stage = stage), is_checked);
 }
 
 enum err zk_piece(struct replica *replica, struct client *client, const struct zk_piece *piece)
 {
     struct zk_client *zk = zk_of(client);
-    Wire__StageOp stage = WIRE__STAGE_OP__INIT;
 
     if (zk == NULL || !zk->asked) {
         return ERR_MALFORMED;
@@ -45,20 +40,19 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
     if (client->phase != CLIENT_ATTACHED || client->session == 0) {
         return ERR_OK; /* The rest of the request gets the error. */
     }
-    CHECK_OP(piece->data, >, zk->pieces.named);
-    zk->pieces.came = piece->data;
+    CHECK_OP(piece->data, >, zk->pieces.assigned);
+    zk->pieces.arrived = piece->data;
     zk->pieces.bytes += piece->len;
-    stage.stage = piece->data;
-    stage.part = piece->number;
-    stage.append = wire_bytes(piece->bytes, piece->len);
-    return propose_stage(replica, client, &stage, /* is_checked */ false);
+    Wire__StageOp *stage = WIRE(StageOp, stage_op, .stage = piece->data, .part = piece->number,
+                                .append = wire_bytes(piece->bytes, piece->len));
+    return propose_stage(replica, client, stage, /* is_checked */ false);
 }
 
-void zk_pieces_name(struct zk_client *zk, struct zk_call *call)
+void zk_pieces_assign(struct zk_client *zk, struct zk_call *call)
 {
-    call->data_from = zk->pieces.named;
-    call->data_to = zk->pieces.came;
-    zk->pieces.named = zk->pieces.came;
+    call->data_from = zk->pieces.assigned;
+    call->data_to = zk->pieces.arrived;
+    zk->pieces.assigned = zk->pieces.arrived;
     zk->pieces.bytes = 0;
 }
 
@@ -66,10 +60,8 @@ void zk_pieces_name(struct zk_client *zk, struct zk_call *call)
 void zk_pieces_drop(struct replica *replica, struct client *client, const struct zk_call *call)
 {
     for (uint32_t data = call->data_from + 1; data <= call->data_to; data++) {
-        Wire__StageOp stage = WIRE__STAGE_OP__INIT;
-        stage.stage = data;
-        stage.drop = true;
-        if (propose_stage(replica, client, &stage, /* is_checked */ false) != ERR_OK) {
+        Wire__StageOp *drop = WIRE(StageOp, stage_op, .stage = data, .drop = true);
+        if (propose_stage(replica, client, drop, /* is_checked */ false) != ERR_OK) {
             zk_client_end(replica, client, "out of memory");
             return;
         }
@@ -81,7 +73,7 @@ struct zk_data zk_data_take(const struct zk_client *zk, struct jute_in *in)
     struct zk_data data = {.bytes = {.data = (const uint8_t *)""}};
     uint32_t number = in->left >= ZK_CUT_FIELD_BYTES ? get_be32(in->at + 4) : 0;
 
-    if (number == 0 || number > zk->pieces.came || get_be32(in->at) != ZK_CUT_MARK) {
+    if (number == 0 || number > zk->pieces.arrived || get_be32(in->at) != ZK_CUT_MARK) {
         data.bytes = jute_bytes(in);
         return data;
     }
@@ -149,8 +141,8 @@ enum err zk_parts_take(struct replica *replica, struct client *client, const Wir
     return err;
 }
 
-enum err zk_parts_name(struct replica *replica, const struct client *client, const Wire__Op *op,
-                       enum err err)
+enum err zk_parts_attach(struct replica *replica, const struct client *client, const Wire__Op *op,
+                         enum err err)
 {
     const struct zk_parts *parts = &zk_of(client)->pieces.parts;
     Wire__MultiOp *multi = op->multi;
@@ -172,11 +164,9 @@ enum err zk_parts_name(struct replica *replica, const struct client *client, con
 enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused)
 {
     struct zk_parts *parts = &zk_of(client)->pieces.parts;
-    Wire__StageOp drop = WIRE__STAGE_OP__INIT;
+    Wire__StageOp *drop = WIRE(StageOp, stage_op, .stage = parts->stage, .drop = true);
     bool is_left = is_refused && parts->packets != 0;
 
-    drop.stage = parts->stage;
-    drop.drop = true;
     *parts = (struct zk_parts){.packets = 0};
-    return is_left ? propose_stage(replica, client, &drop, /* is_checked */ true) : ERR_OK;
+    return is_left ? propose_stage(replica, client, drop, /* is_checked */ true) : ERR_OK;
 }

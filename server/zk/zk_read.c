@@ -5,46 +5,20 @@
  * Invariant: a watch is set in the turn that builds the answer. So the client's first event is the first change that
  * the answer does not show.
  */
-#include <limits.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "server/zk/zk_internal.h"
+#include "server/zk/zk_list.h"
 
-/* A read under way. */
+/* A read in progress. */
 struct reading {
     struct replica *replica;
     struct client *client;
-    struct tree_identity who;
+    int32_t type;
     struct jute_in in;
-    struct buffer path; /* buffer for the unescaped path */
+    struct buffer memory; /* holds the unescaped path */
     struct jute_out out;
-    bool is_long; /* zk_list.c has to take it over */
+    bool is_long; /* the read needs several turns (zk_list.c) */
 };
-
-bool zk_is_read(int32_t type)
-{
-    switch (type) {
-    case ZK_EXISTS:
-    case ZK_GET_DATA:
-    case ZK_GET_ACL:
-    case ZK_GET_CHILDREN:
-    case ZK_PING:
-    case ZK_GET_CHILDREN2:
-    case ZK_CHECK_WATCHES:
-    case ZK_REMOVE_WATCHES:
-    case ZK_MULTI_READ:
-    case ZK_SET_WATCHES:
-    case ZK_GET_EPHEMERALS:
-    case ZK_GET_ALL_CHILDREN_NUMBER:
-    case ZK_SET_WATCHES2:
-    case ZK_ADD_WATCH:
-    case ZK_WHO_AM_I:
-        return true;
-    default:
-        return false;
-    }
-}
 
 /* ---- nodes ---- */
 
@@ -59,55 +33,52 @@ struct tree_address zk_address_of(const struct jute_bytes *path)
 /* Reads and unescapes the next path. The result is valid until the next call. */
 static struct jute_bytes take_path(struct reading *reading)
 {
-    return zk_path_unescaped(jute_bytes(&reading->in), &reading->path);
+    return zk_path_unescaped(jute_bytes(&reading->in), &reading->memory);
 }
 
-static enum err check_path(const struct jute_bytes *path)
+enum err zk_look_up(struct replica *replica, const struct client *client,
+                    const struct jute_bytes *path, struct node_attr *out)
 {
-    return path->is_null ? ERR_MALFORMED : ERR_OK;
-}
-
-static enum err watch(const struct reading *reading, const struct jute_bytes *path, unsigned bits)
-{
-    return zk_watch_add(reading->replica->zk->watches, &zk_of(reading->client)->watcher, path->data,
-                        path->len, bits);
-}
-
-static enum err look_up(const struct reading *reading, const struct jute_bytes *path,
-                        struct node_attr *out)
-{
+    struct tree_identity who = zk_identity(zk_of(client));
     struct tree_address at = zk_address_of(path);
-    enum err err = check_path(path);
 
-    if (err != ERR_OK) {
-        return err;
-    }
-    return tree_lookup(reading->replica->tree, &at, &reading->who, out, /* parent */ NULL);
+    return path->is_null ? ERR_MALFORMED
+                         : tree_lookup(replica->tree, &at, &who, out, /* parent */ NULL);
 }
 
-static enum err read_exists(struct reading *reading)
+enum err zk_find_dir(struct replica *replica, const struct client *client,
+                     const struct jute_bytes *path, struct node_attr *out)
 {
-    struct jute_bytes path = take_path(reading);
-    bool watches = jute_bool(&reading->in);
-    struct node_attr attr;
-    enum err err = reading->in.bad ? ERR_MALFORMED : ERR_OK;
+    struct tree_identity who = zk_identity(zk_of(client));
+    struct tree_address at = zk_address_of(path);
+    bool is_end = false;
 
-    if (err == ERR_OK && path.len != 0 && memchr(path.data, '\0', path.len) != NULL) {
-        err = ERR_INVALID;
+    return path->is_null ? ERR_MALFORMED
+                         : tree_children(replica->tree, &at, &who, /* after all names */ UINT64_MAX,
+                                         NULL, NULL, out, &is_end);
+}
+
+enum err zk_check_acl(struct replica *replica, const struct client *client,
+                      const struct node_attr *attr, uint32_t perms)
+{
+    struct tree_identity who = zk_identity(zk_of(client));
+
+    return tree_acl_check(replica->tree, attr, &who, perms);
+}
+
+static enum err read_exists(struct reading *reading, const struct jute_bytes *path)
+{
+    struct node_attr attr;
+
+    if (memchr(path->data, '\0', path->len) != NULL) {
+        return ERR_INVALID;
     }
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = look_up(reading, &path, &attr);
+    enum err err = zk_look_up(reading->replica, reading->client, path, &attr);
     if (err == ERR_OK && attr.has_acl) { /* File modes do not restrict stat(2). */
-        err = tree_acl_check(reading->replica->tree, &attr, &reading->who, ACL_READ);
+        err = zk_check_acl(reading->replica, reading->client, &attr, ACL_READ);
     }
     if (err == ERR_OK) {
         zk_put_stat(reading->replica->tree, &reading->out, &attr);
-    }
-    if (watches && (err == ERR_OK || err == ERR_NO_NODE)) {
-        enum err failed = watch(reading, &path, WATCH_DATA);
-        err = failed != ERR_OK ? failed : err;
     }
     return err;
 }
@@ -120,7 +91,7 @@ enum err zk_put_data(struct replica *replica, struct client *client, const struc
     struct buffer *buffer = out->buffer;
     size_t len_at = buffer->len;
     struct node_attr attr;
-    enum err err = check_path(path);
+    enum err err = path->is_null ? ERR_MALFORMED : ERR_OK;
 
     jute_put_null(out); /* replaced by the length once it is known */
     if (err == ERR_OK && out->err == ERR_OK) {
@@ -135,24 +106,16 @@ enum err zk_put_data(struct replica *replica, struct client *client, const struc
     return err;
 }
 
-static enum err read_data(struct reading *reading)
+static enum err read_data(struct reading *reading, const struct jute_bytes *path)
 {
-    struct jute_bytes path = take_path(reading);
-    bool watches = jute_bool(&reading->in);
     struct node_attr attr;
-    enum err err = ERR_OK;
 
-    if (reading->in.bad) {
-        return ERR_MALFORMED;
-    }
     /* If later commands are already proposed, the read must finish in this turn. */
     reading->is_long = zk_of(reading->client)->proposed == 0 &&
-                       look_up(reading, &path, &attr) == ERR_OK && attr.data_bytes > ZK_DATA_TURN;
-    if (reading->is_long) {
-        return ERR_OK;
-    }
-    err = zk_put_data(reading->replica, reading->client, &path, &reading->out);
-    return err == ERR_OK && watches ? watch(reading, &path, WATCH_DATA) : err;
+                       zk_look_up(reading->replica, reading->client, path, &attr) == ERR_OK &&
+                       attr.data_bytes > ZK_DATA_TURN;
+    return reading->is_long ? ERR_OK
+                            : zk_put_data(reading->replica, reading->client, path, &reading->out);
 }
 
 static bool put_child(void *arg, struct node_name name, uint64_t cookie)
@@ -172,100 +135,94 @@ static void put_packed(struct jute_out *out, const struct zk_packed *packed)
 
     zk_note(&out->err, zk_packed_view_open(packed, &view));
     while (out->err == ERR_OK && (names = zk_packed_next(&view)) != NULL) {
-        out->err = buffer_append(out->buffer, names->data, names->len);
+        zk_put_raw(out, names->data, names->len);
     }
     zk_packed_view_done(&view);
 }
 
-static enum err put_children(struct reading *reading, const struct jute_bytes *path,
-                             struct node_attr *out_attr)
+static enum err read_children(struct reading *reading, const struct jute_bytes *path)
 {
-    struct tree *tree = reading->replica->tree;
-    struct tree_address at = zk_address_of(path);
-    const struct zk_cached_dir *cached = NULL;
-    bool is_end = false;
-    enum err err = check_path(path);
+    struct node_attr dir;
+    enum err err = zk_find_dir(reading->replica, reading->client, path, &dir);
 
-    if (err == ERR_OK) {
-        err = tree_children(tree, &at, &reading->who, /* after all names */ UINT64_MAX,
-                            /* each */ NULL, /* arg */ NULL, out_attr, &is_end);
-    }
     /* If later commands are already proposed, the read must finish in this turn. */
-    reading->is_long = err == ERR_OK && zk_of(reading->client)->proposed == 0 &&
-                       out_attr->children > ZK_LISTING_PAGE;
+    reading->is_long =
+        err == ERR_OK && zk_of(reading->client)->proposed == 0 && dir.children > ZK_LISTING_PAGE;
     if (err != ERR_OK || reading->is_long) {
         return err;
     }
-    jute_put_int(&reading->out, (int32_t)out_attr->children);
-    cached = zk_dir_cache_find(reading->replica, out_attr, /* may_begin */ true);
+    jute_put_int(&reading->out, (int32_t)dir.children);
+    const struct zk_cached_dir *cached =
+        zk_dir_cache_find(reading->replica, &dir, /* may_begin */ true);
     if (cached != NULL && zk_cached_dir_is_complete(cached)) {
         put_packed(&reading->out, &cached->packed);
-    } else if (out_attr->children != 0) {
-        (void)tree_child_names(tree, out_attr->ino, 0, put_child, &reading->out);
+    } else if (dir.children != 0) {
+        (void)tree_child_names(reading->replica->tree, dir.ino, 0, put_child, &reading->out);
+    }
+    if (reading->type == ZK_GET_CHILDREN2) {
+        zk_put_stat(reading->replica->tree, &reading->out, &dir);
     }
     return ERR_OK;
 }
 
-static enum err read_children(struct reading *reading, bool with_stat)
+/* Answers exists, getData or getChildren, and sets the watch that the request asks for. */
+static enum err read_node(struct reading *reading,
+                          enum err (*read)(struct reading *reading, const struct jute_bytes *path),
+                          unsigned watch_bits)
 {
     struct jute_bytes path = take_path(reading);
     bool watches = jute_bool(&reading->in);
-    struct node_attr attr;
-    enum err err = ERR_MALFORMED;
 
-    if (!reading->in.bad) {
-        err = put_children(reading, &path, &attr);
+    if (reading->in.bad || path.is_null) {
+        return ERR_MALFORMED;
     }
-    if (reading->is_long) {
-        return ERR_OK;
+    enum err err = read(reading, &path);
+    if (watches && !reading->is_long &&
+        (err == ERR_OK || (err == ERR_NO_NODE && reading->type == ZK_EXISTS))) {
+        enum err failed = zk_watch_add(reading->replica, reading->client, &path, watch_bits);
+        return failed != ERR_OK ? failed : err;
     }
-
-    if (err == ERR_OK && with_stat) {
-        zk_put_stat(reading->replica->tree, &reading->out, &attr);
-    }
-    return err == ERR_OK && watches ? watch(reading, &path, WATCH_CHILD) : err;
+    return err;
 }
 
 /* ---- ACLs ---- */
 
-static void put_line(struct jute_out *out, const struct acl_line *line, bool shows_proofs)
-{
-    static const char hidden[] = "x";
-    const uint8_t *colon = NULL;
-    size_t user_len = 0;
-
-    jute_put_int(out, (int32_t)line->perms);
-    jute_put_bytes(out, line->scheme, line->scheme_len);
-    if (!shows_proofs && acl_is_scheme(line, "digest")) {
-        colon = memchr(line->id, ':', line->id_len);
-    }
-    if (colon == NULL) {
-        jute_put_bytes(out, line->id, line->id_len);
-        return;
-    }
-    user_len = (size_t)(colon - line->id) + 1;
-    jute_put_int(out, (int32_t)(user_len + 1));
-    if (out->err == ERR_OK) {
-        out->err = buffer_append(out->buffer, line->id, user_len);
-    }
-    if (out->err == ERR_OK) {
-        out->err = buffer_append(out->buffer, hidden, 1);
-    }
-}
-
-static void put_acl(struct jute_out *out, const struct buffer *acl, bool shows_proofs)
+/* Writes the number of lines of an ACL. */
+static void put_line_count(struct jute_out *out, const struct buffer *acl)
 {
     struct acl_line line;
     int32_t count = 0;
-    size_t at = 0;
 
-    while (acl_next(acl->data, acl->len, &at, &line)) {
+    for (size_t at = 0; acl_next(acl->data, acl->len, &at, &line);) {
         count++;
     }
     jute_put_int(out, count);
-    at = 0;
-    while (acl_next(acl->data, acl->len, &at, &line)) {
-        put_line(out, &line, shows_proofs);
+}
+
+/* The length of USER in the id USER:HASH of a digest. For any other id, the whole length. */
+static size_t user_len(const struct acl_line *line)
+{
+    const uint8_t *colon = acl_is_scheme(line, "digest") && line->id_len != 0
+                               ? memchr(line->id, ':', line->id_len)
+                               : NULL;
+
+    return colon != NULL ? (size_t)(colon - line->id) : line->id_len;
+}
+
+/* Unless `shows_hashes`, a digest is shown as USER:x. */
+static void put_acl(struct jute_out *out, const struct buffer *acl, bool shows_hashes)
+{
+    struct acl_line line;
+
+    put_line_count(out, acl);
+    for (size_t at = 0; acl_next(acl->data, acl->len, &at, &line);) {
+        size_t len = shows_hashes ? line.id_len : user_len(&line);
+        size_t mask_len = len != line.id_len ? strlen(":x") : 0;
+        jute_put_int(out, (int32_t)line.perms);
+        jute_put_bytes(out, line.scheme, line.scheme_len);
+        jute_put_int(out, (int32_t)(len + mask_len));
+        zk_put_raw(out, line.id, len);
+        zk_put_raw(out, ":x", mask_len);
     }
 }
 
@@ -274,20 +231,18 @@ static enum err read_acl(struct reading *reading)
     struct tree *tree = reading->replica->tree;
     struct jute_bytes path = take_path(reading);
     struct tree_address at = zk_address_of(&path);
+    struct tree_identity who = zk_identity(zk_of(reading->client));
     struct buffer acl = {0};
     struct node_attr attr;
     bool is_of_mode = false;
-    enum err err = reading->in.bad ? ERR_MALFORMED : check_path(&path);
-
+    enum err err = reading->in.bad || path.is_null
+                       ? ERR_MALFORMED
+                       : tree_acl(tree, &at, &who, &attr, &acl, &is_of_mode);
     if (err == ERR_OK) {
-        err = tree_acl(tree, &at, &reading->who, &attr, &acl, &is_of_mode);
+        err = tree_acl_check(tree, &attr, &who, ACL_READ | ACL_ADMIN);
     }
     if (err == ERR_OK) {
-        err = tree_acl_check(tree, &attr, &reading->who, ACL_READ | ACL_ADMIN);
-    }
-    if (err == ERR_OK) {
-        put_acl(&reading->out, &acl,
-                tree_acl_check(tree, &attr, &reading->who, ACL_ADMIN) == ERR_OK);
+        put_acl(&reading->out, &acl, tree_acl_check(tree, &attr, &who, ACL_ADMIN) == ERR_OK);
         zk_put_stat(reading->replica->tree, &reading->out, &attr);
     }
     buffer_done(&acl);
@@ -299,105 +254,47 @@ static enum err read_who_am_i(struct reading *reading)
 {
     const struct buffer *ids = &zk_of(reading->client)->ids;
     struct acl_line id;
-    int32_t count = 0;
-    size_t at = 0;
 
-    while (acl_next(ids->data, ids->len, &at, &id)) {
-        count++;
-    }
-    jute_put_int(&reading->out, count);
-    at = 0;
-    while (acl_next(ids->data, ids->len, &at, &id)) {
-        struct jute_bytes user = zk_auth_user(&id);
+    put_line_count(&reading->out, ids);
+    for (size_t at = 0; acl_next(ids->data, ids->len, &at, &id);) {
         jute_put_bytes(&reading->out, id.scheme, id.scheme_len);
-        jute_put_bytes(&reading->out, user.data, user.len);
+        jute_put_bytes(&reading->out, id.id, user_len(&id));
     }
     return ERR_OK;
 }
 
-/* ---- many nodes ---- */
-
-static enum err read_ephemerals(struct reading *reading)
-{
-    struct buffer *buffer = reading->out.buffer;
-    struct zk_owned owned = {.count = 0};
-    size_t count_at = buffer->len;
-    bool is_end = false;
-    enum err err = ERR_OK;
-
-    jute_put_int(&reading->out, 0);
-    err = zk_owned_read(reading->replica, reading->client, reading->in.at, reading->in.left, &owned,
-                        &reading->out, &is_end);
-    if (err == ERR_OK) {
-        put_be32(buffer->data + count_at, owned.count);
-        reading->is_long = !is_end;
-    }
-    return err;
-}
-
-static enum err read_all_children_number(struct reading *reading)
-{
-    struct zk_descendants below;
-    bool is_end = false;
-    enum err err = zk_descendants_begin(reading->replica, reading->client, reading->in.at,
-                                        reading->in.left, &below);
-
-    if (err == ERR_OK) {
-        err = zk_descendants_continue(reading->replica->tree, &below, &is_end);
-    }
-    if (err == ERR_OK) {
-        jute_put_int(&reading->out, (int32_t)below.total);
-        reading->is_long = !is_end;
-    }
-    zk_descendants_done(&below);
-    return err;
-}
-
-static enum err read_multi(struct reading *reading)
-{
-    bool is_end = false;
-    enum err err = zk_multi_read(reading->replica, reading->client, reading->in.at,
-                                 reading->in.left, &reading->out, &is_end);
-
-    reading->is_long = err == ERR_OK && !is_end;
-    return err;
-}
-
 /* ---- watches ---- */
 
-/* AddWatchRequest: the mode is 0 persistent, 1 recursive. */
+/* Handles an AddWatchRequest. Mode 0 sets a persistent watch, mode 1 a recursive one. */
 static enum err add_watch(struct reading *reading)
 {
     struct jute_bytes path = take_path(reading);
     int32_t mode = jute_int(&reading->in);
 
-    if (reading->in.bad || path.is_null) {
-        return ERR_MALFORMED;
-    }
-    if (mode != 0 && mode != 1) {
+    if (reading->in.bad || path.is_null || (mode != 0 && mode != 1)) {
         return ERR_MALFORMED;
     }
     /* An ErrorResponse follows the header. */
     jute_put_int(&reading->out, ZK_OK);
-    return watch(reading, &path,
-                 mode == 0 ? WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT
-                           : WATCH_DATA_RECURSIVE | WATCH_CHILD_RECURSIVE);
+    return zk_watch_add(reading->replica, reading->client, &path,
+                        mode == 0 ? WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT
+                                  : WATCH_DATA_RECURSIVE | WATCH_CHILD_RECURSIVE);
 }
 
-/* Converts a Watcher.WatcherType to watch bits; 0: unknown type. `there` holds the client's current watches. Clients
+/* Converts a Watcher.WatcherType to watch bits; 0: unknown type. `current` holds the client's current watches. Clients
  * before 3.9 have no types for persistent watches and use Children and Data for them. */
-static unsigned bits_of_type(int32_t type, unsigned there)
+static unsigned bits_of_type(int32_t type, unsigned current)
 {
     static const unsigned persistent = WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT;
     static const unsigned recursive = WATCH_DATA_RECURSIVE | WATCH_CHILD_RECURSIVE;
 
     switch (type) {
     case 1: /* Children */
-        return (there & WATCH_CHILD) != 0 ? WATCH_CHILD
-                                          : WATCH_CHILD_PERSISTENT | WATCH_CHILD_RECURSIVE;
+        return (current & WATCH_CHILD) != 0 ? WATCH_CHILD
+                                            : WATCH_CHILD_PERSISTENT | WATCH_CHILD_RECURSIVE;
     case 2: /* Data */
-        return (there & WATCH_DATA) != 0 ? WATCH_DATA
-                                         : WATCH_DATA_PERSISTENT | WATCH_DATA_RECURSIVE;
+        return (current & WATCH_DATA) != 0 ? WATCH_DATA
+                                           : WATCH_DATA_PERSISTENT | WATCH_DATA_RECURSIVE;
     case 3: /* Any */
         return WATCH_DATA | WATCH_CHILD | persistent | recursive;
     case 4: /* Persistent */
@@ -409,24 +306,23 @@ static unsigned bits_of_type(int32_t type, unsigned there)
     }
 }
 
-static enum err check_or_remove_watches(struct reading *reading, bool removes)
+static enum err check_or_remove_watches(struct reading *reading)
 {
-    struct zk_watches *watches = reading->replica->zk->watches;
-    struct zk_watcher *watcher = &zk_of(reading->client)->watcher;
     struct jute_bytes path = take_path(reading);
     int32_t type = jute_int(&reading->in);
-    unsigned bits = 0;
 
     if (reading->in.bad || path.is_null) {
         return ERR_MALFORMED;
     }
-    bits = bits_of_type(type, zk_watch_find(watches, watcher, path.data, path.len, UINT_MAX));
+    unsigned current = zk_watch_clear(reading->replica, reading->client, &path, /* nothing */ 0);
+    unsigned bits = bits_of_type(type, current);
     if (bits == 0) {
         return ERR_MALFORMED;
     }
-    bits = removes ? zk_watch_remove(watches, watcher, path.data, path.len, bits)
-                   : zk_watch_find(watches, watcher, path.data, path.len, bits);
-    return bits != 0 ? ERR_OK : ERR_NO_WATCHER;
+    if (reading->type == ZK_REMOVE_WATCHES) {
+        (void)zk_watch_clear(reading->replica, reading->client, &path, bits);
+    }
+    return (current & bits) != 0 ? ERR_OK : ERR_NO_WATCHER;
 }
 
 /* The lists of a SetWatches, in their order. */
@@ -439,7 +335,7 @@ enum watch_list {
     LISTS,
 };
 
-/* The event that a watch has missed since the client's `zxid`; 0: none for this kind of watch. A node that was renamed
+/* The event that a watch has missed since the client's `zxid`; 0: none. A node that was renamed
  * to the path counts as a different node, with new data and new children. */
 static enum zk_event missed(const struct reading *reading, const struct jute_bytes *path,
                             enum watch_list list, uint64_t zxid)
@@ -447,8 +343,9 @@ static enum zk_event missed(const struct reading *reading, const struct jute_byt
     struct tree *tree = reading->replica->tree;
     struct tree_address at = zk_address_of(path);
     struct node_attr attr;
+    struct tree_identity who = zk_identity(zk_of(reading->client));
     uint64_t moved = 0;
-    bool is_there = tree_lookup_moved(tree, &at, &reading->who, &attr, &moved) == ERR_OK;
+    bool is_there = tree_lookup_moved(tree, &at, &who, &attr, &moved) == ERR_OK;
     bool is_other = tree_zookeeper_zxid(tree, moved) > zxid;
 
     if (list == LIST_EXIST) {
@@ -476,8 +373,7 @@ static enum err set_watch(struct reading *reading, const struct jute_bytes *path
     enum zk_event event = list < LIST_PERSISTENT ? missed(reading, path, list, zxid) : 0;
 
     if (event == 0) {
-        return zk_watch_restore(reading->replica->zk->watches, &zk_of(reading->client)->watcher,
-                                path->data, path->len, bits[list]);
+        return zk_watch_restore(reading->replica, reading->client, path, bits[list]);
     }
     zk_event_send(reading->replica, reading->client, event, ZK_ZXID_UNKNOWN, path->data, path->len);
     return ERR_OK;
@@ -511,37 +407,34 @@ static enum err set_watches(struct reading *reading, size_t lists)
     return err == ERR_LIMIT ? ERR_TOO_BIG : err;
 }
 
-/* ---- all ---- */
+/* ---- dispatch ---- */
 
-static enum err read_type(struct reading *reading, int32_t type)
+static enum err read_type(struct reading *reading)
 {
-    switch (type) {
+    switch (reading->type) {
     case ZK_PING:
         return ERR_OK;
     case ZK_EXISTS:
-        return read_exists(reading);
+        return read_node(reading, read_exists, WATCH_DATA);
     case ZK_GET_DATA:
-        return read_data(reading);
+        return read_node(reading, read_data, WATCH_DATA);
     case ZK_GET_ACL:
         return read_acl(reading);
     case ZK_GET_CHILDREN:
-        return read_children(reading, /* with_stat */ false);
     case ZK_GET_CHILDREN2:
-        return read_children(reading, /* with_stat */ true);
+        return read_node(reading, read_children, WATCH_CHILD);
     case ZK_MULTI_READ:
-        return read_multi(reading);
     case ZK_GET_EPHEMERALS:
-        return read_ephemerals(reading);
     case ZK_GET_ALL_CHILDREN_NUMBER:
-        return read_all_children_number(reading);
+        return zk_gather_at_once(reading->replica, reading->client, reading->type, &reading->in,
+                                 &reading->out, &reading->is_long);
     case ZK_WHO_AM_I:
         return read_who_am_i(reading);
     case ZK_ADD_WATCH:
         return add_watch(reading);
     case ZK_CHECK_WATCHES:
-        return check_or_remove_watches(reading, /* removes */ false);
     case ZK_REMOVE_WATCHES:
-        return check_or_remove_watches(reading, /* removes */ true);
+        return check_or_remove_watches(reading);
     case ZK_SET_WATCHES:
         return set_watches(reading, LIST_PERSISTENT);
     case ZK_SET_WATCHES2:
@@ -554,13 +447,12 @@ static enum err read_type(struct reading *reading, int32_t type)
 /* The attributes of the node that a read asks for; zeroed if it does not exist. */
 static struct node_attr node_of(const struct replica *replica, const uint8_t *body, size_t len)
 {
-    static const struct tree_identity trusted = {.trusted = true};
     struct jute_in in = jute_in(body, len);
     struct buffer memory = {0};
     struct jute_bytes path = zk_path_unescaped(jute_bytes(&in), &memory);
     struct tree_address at = zk_address_of(&path);
     struct node_attr attr;
-    enum err err = tree_lookup(replica->tree, &at, &trusted, &attr, /* parent */ NULL);
+    enum err err = tree_lookup(replica->tree, &at, &zk_trusted, &attr, /* parent */ NULL);
 
     buffer_done(&memory);
     return err == ERR_OK ? attr : (struct node_attr){.ino = 0};
@@ -612,13 +504,13 @@ bool zk_read(struct replica *replica, struct client *client, const struct zk_cal
     struct reading reading = {
         .replica = replica,
         .client = client,
-        .who = zk_identity(zk_of(client)),
+        .type = header->type,
         .in = jute_in(body, len),
-        /* Not zk->out, which this read may need for events. */
+        /* The answer has its own buffer, because the read may send events through zk->out. */
         .out = zk_header_begin(&zk->answer, xid, zk_applied(replica), ZK_OK),
     };
     size_t header_len = zk->answer.len;
-    enum err err = read_type(&reading, header->type);
+    enum err err = read_type(&reading);
 
     if (err == ERR_MEMORY || err == ERR_TOO_BIG) {
         reading.out.err = err;
@@ -629,7 +521,7 @@ bool zk_read(struct replica *replica, struct client *client, const struct zk_cal
         zk->answer.len = header_len;
         put_be32(zk->answer.data + header_len - 4, (uint32_t)zk_code_of(err));
     }
-    buffer_done(&reading.path);
+    buffer_done(&reading.memory);
     *out = reading.out;
     return !reading.is_long || reading.out.err != ERR_OK;
 }

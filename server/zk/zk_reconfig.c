@@ -4,7 +4,7 @@
  * answered. It sends the changes to the leader (member_requests.c) and answers with the resulting /zookeeper/config,
  * called "the text" here.
  *
- *     WAITS --(asked)--> ASKED --(begun)--> BEGUN --(the text shows it, or timeout)--> answered
+ *     WAITS --(sent)---> SENT ---(begun)--> BEGUN --(the text shows it, or timeout)--> answered
  *     |   ^                |
  *     |   +--(not begun)---+
  *     +--(refused, or timeout)--> answered
@@ -24,11 +24,11 @@
 #include "server/zk/zk_internal.h"
 
 #define WAIT_MS     5000u /* for transient obstacles, and for new participants to catch up */
-#define AGAIN_MS    100u
+#define RETRY_MS    100u
 #define CHANGES_MAX (3u * MEMBERS_MAX) /* two per joining server, one per leaving */
 
 /* A parsed reconfig request. */
-struct wish {
+struct request {
     struct quorum_servers joining;
     bool is_whole; /* `joining` is the complete new membership */
     uint64_t leaving[MEMBERS_MAX];
@@ -38,7 +38,7 @@ struct wish {
 
 enum reconfig_state {
     RECONFIG_WAITS,
-    RECONFIG_ASKED,
+    RECONFIG_SENT,
     RECONFIG_BEGUN,
 };
 
@@ -48,9 +48,9 @@ struct zk_reconfig {
     struct zk_call *call;
     enum reconfig_state state;
     enum err err; /* why the last attempt failed; ERR_OK: no attempt yet */
-    uint64_t again_ms;
-    uint64_t until_ms;
-    struct wish wish;
+    uint64_t retry_ms;
+    uint64_t deadline_ms;
+    struct request request;
 };
 
 /* The changes to send to the leader, with the storage that the message points to. */
@@ -62,22 +62,22 @@ struct plan {
 
 /* ---- the request ---- */
 
-static bool leaves(const struct wish *wish, uint64_t id)
+static bool leaves(const struct request *request, uint64_t id)
 {
-    for (size_t i = 0; i < wish->leaving_count; i++) {
-        if (wish->leaving[i] == id) {
+    for (size_t i = 0; i < request->leaving_count; i++) {
+        if (request->leaving[i] == id) {
             return true;
         }
     }
-    return wish->is_whole && quorum_servers_find(&wish->joining, id) == NULL;
+    return request->is_whole && quorum_servers_find(&request->joining, id) == NULL;
 }
 
 /* Checks ZooKeeper's rules for the joining servers of an incremental reconfig. */
-static enum err check_joining(const struct wish *wish, struct buffer *error)
+static enum err check_joining(const struct request *request, struct buffer *error)
 {
-    for (size_t i = 0; i < wish->joining.count; i++) {
-        const struct quorum_server *server = &wish->joining.server[i];
-        if (server->clients[0] == '\0' || leaves(wish, server->id)) {
+    for (size_t i = 0; i < request->joining.count; i++) {
+        const struct quorum_server *server = &request->joining.server[i];
+        if (server->clients[0] == '\0' || leaves(request, server->id)) {
             (void)buffer_printf(error, "server %" PRIu64 " %s", server->id,
                                 server->clients[0] == '\0' ? "has no client port"
                                                            : "is both joining and leaving");
@@ -88,13 +88,12 @@ static enum err check_joining(const struct wish *wish, struct buffer *error)
 }
 
 /* Parses a request. ERR_MALFORMED; ERR_INVALID with a message in `error`; ERR_MEMORY. */
-static enum err read_request(const struct zk_call *call, struct wish *out, struct buffer *error)
+static enum err read_request(const struct zk_call *call, struct request *out, struct buffer *error)
 {
     struct jute_in in = jute_in(call->body, call->len);
     struct jute_bytes joining = jute_bytes(&in);
     struct jute_bytes leaving = jute_bytes(&in);
     struct jute_bytes whole = jute_bytes(&in);
-    enum err err = ERR_OK;
 
     out->version = jute_long(&in);
     out->is_whole = !whole.is_null;
@@ -104,7 +103,7 @@ static enum err read_request(const struct zk_call *call, struct wish *out, struc
     if (out->is_whole) {
         return quorum_text_read(whole.data, whole.len, &out->joining, error);
     }
-    err = quorum_text_read(joining.data, joining.len, &out->joining, error);
+    enum err err = quorum_text_read(joining.data, joining.len, &out->joining, error);
     if (err == ERR_OK) {
         err = quorum_text_read_ids(leaving.data, leaving.len, out->leaving, &out->leaving_count,
                                    error);
@@ -131,20 +130,21 @@ static enum err read_config(struct replica *replica, struct quorum_servers *out,
     return err;
 }
 
-/* True if the members are the requested ones. With `in_full`, the roles must match too, and joining servers must have
+/* True if the members are the requested ones. With `is_exact`, the roles must match too, and joining servers must have
  * announced their client address. */
-static bool is_fulfilled(const struct wish *wish, const struct quorum_servers *now, bool in_full)
+static bool is_fulfilled(const struct request *request, const struct quorum_servers *now,
+                         bool is_exact)
 {
-    for (size_t i = 0; i < wish->joining.count; i++) {
-        const struct quorum_server *wanted = &wish->joining.server[i];
+    for (size_t i = 0; i < request->joining.count; i++) {
+        const struct quorum_server *wanted = &request->joining.server[i];
         const struct quorum_server *server = quorum_servers_find(now, wanted->id);
         if (server == NULL ||
-            (in_full && (server->voter != wanted->voter || server->clients[0] == '\0'))) {
+            (is_exact && (server->voter != wanted->voter || server->clients[0] == '\0'))) {
             return false;
         }
     }
     for (size_t i = 0; i < now->count; i++) {
-        if (leaves(wish, now->server[i].id)) {
+        if (leaves(request, now->server[i].id)) {
             return false;
         }
     }
@@ -163,13 +163,13 @@ static void plan_add(struct plan *plan, Wire__MembersAction action,
     change->action = action;
     change->id = server->id;
     if (action == WIRE__MEMBERS_ACTION__MEMBERS_ADD) {
-        change->address = wire_bytes(server->address, strlen(server->address));
+        change->address = wire_text(server->address);
     }
     plan->pointers[plan->count++] = change;
 }
 
 /* Returns the reason why the server cannot join as requested, or NULL if it can. */
-static const char *check_server(const struct wish *wish, const struct quorum_servers *now,
+static const char *check_server(const struct request *request, const struct quorum_servers *now,
                                 const struct quorum_server *wanted)
 {
     const struct quorum_server *known = quorum_servers_find(now, wanted->id);
@@ -180,7 +180,7 @@ static const char *check_server(const struct wish *wish, const struct quorum_ser
     for (size_t i = 0; i < now->count; i++) {
         const struct quorum_server *other = &now->server[i];
         if (other->id != wanted->id && strcmp(other->address, wanted->address) == 0 &&
-            !leaves(wish, other->id)) {
+            !leaves(request, other->id)) {
             return "another member has this address";
         }
     }
@@ -202,15 +202,15 @@ static void plan_server(struct plan *plan, const struct quorum_server *known,
 }
 
 /* ERR_INVALID with a message in `error`. */
-static enum err make_plan(const struct wish *wish, const struct quorum_servers *now,
+static enum err make_plan(const struct request *request, const struct quorum_servers *now,
                           struct plan *plan, struct buffer *error)
 {
     size_t count = now->count;
 
     plan->count = 0;
-    for (size_t i = 0; i < wish->joining.count; i++) {
-        const struct quorum_server *wanted = &wish->joining.server[i];
-        const char *why = check_server(wish, now, wanted);
+    for (size_t i = 0; i < request->joining.count; i++) {
+        const struct quorum_server *wanted = &request->joining.server[i];
+        const char *why = check_server(request, now, wanted);
         if (why != NULL) {
             (void)buffer_printf(error, "server %" PRIu64 ": %s", wanted->id, why);
             return ERR_INVALID;
@@ -224,7 +224,7 @@ static enum err make_plan(const struct wish *wish, const struct quorum_servers *
         return ERR_INVALID;
     }
     for (size_t i = 0; i < now->count; i++) {
-        if (leaves(wish, now->server[i].id)) {
+        if (leaves(request, now->server[i].id)) {
             plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_REMOVE, &now->server[i]);
         }
     }
@@ -238,7 +238,7 @@ static bool is_transient(const struct zk_reconfig *reconfig, enum err err)
 {
     return err == ERR_MEMBERS_BUSY || err == ERR_NO_LEADER || err == ERR_NOT_LEADER ||
            err == ERR_LIMIT || err == ERR_NO_QUORUM ||
-           (err == ERR_BAD_VERSION && reconfig->wish.version == ZK_ANY_VERSION);
+           (err == ERR_BAD_VERSION && reconfig->request.version == ZK_ANY_VERSION);
 }
 
 static void log_refused(const struct zk_reconfig *reconfig, const char *why)
@@ -256,7 +256,7 @@ static enum err plan_now(struct replica *replica, const struct zk_reconfig *reco
     enum err err = read_config(replica, &now, out_version);
 
     if (err == ERR_OK) {
-        err = make_plan(&reconfig->wish, &now, plan, &error);
+        err = make_plan(&reconfig->request, &now, plan, &error);
     }
     if (err == ERR_INVALID) {
         log_refused(reconfig, (const char *)error.data);
@@ -265,19 +265,19 @@ static enum err plan_now(struct replica *replica, const struct zk_reconfig *reco
     return err;
 }
 
-static void ask(struct replica *replica, struct zk_reconfig *reconfig)
+static void send_to_leader(struct replica *replica, struct zk_reconfig *reconfig)
 {
     Wire__Reconfig message = WIRE__RECONFIG__INIT;
     struct plan plan;
     enum err err = plan_now(replica, reconfig, &plan, &message.version);
 
     if (err == ERR_OK) {
-        if (reconfig->wish.version != ZK_ANY_VERSION) {
-            message.version = (uint64_t)reconfig->wish.version;
+        if (reconfig->request.version != ZK_ANY_VERSION) {
+            message.version = (uint64_t)reconfig->request.version;
         }
         message.changes = plan.pointers;
         message.n_changes = plan.count;
-        reconfig->state = RECONFIG_ASKED; /* Set first: the callback may run within the call. */
+        reconfig->state = RECONFIG_SENT; /* Set first: the callback may run within the call. */
         err = member_requests_begin(replica, reconfig->client, /* call */ 0, /* change */ NULL,
                                     &message);
     }
@@ -294,7 +294,7 @@ void zk_reconfig_answered(struct replica *replica, struct client *client, uint64
 
     (void)replica;
     (void)call;
-    CHECK(reconfig != NULL && reconfig->state == RECONFIG_ASKED);
+    CHECK(reconfig != NULL && reconfig->state == RECONFIG_SENT);
     reconfig->state = err == ERR_OK ? RECONFIG_BEGUN : RECONFIG_WAITS;
     reconfig->err = err;
 }
@@ -312,9 +312,8 @@ static enum err look_up(struct replica *replica, struct node_attr *out_attr)
 {
     static const struct tree_address at = {.path = (const uint8_t *)ZOOKEEPER_CONFIG_PATH,
                                            .path_len = sizeof(ZOOKEEPER_CONFIG_PATH) - 1};
-    static const struct tree_identity ensemble = {.trusted = true};
 
-    return tree_lookup(replica->tree, &at, &ensemble, out_attr, /* parent */ NULL);
+    return tree_lookup(replica->tree, &at, &zk_trusted, out_attr, /* parent */ NULL);
 }
 
 /* Answers with the text and its stat, or an error. */
@@ -323,14 +322,14 @@ static void end(struct replica *replica, struct zk_reconfig *reconfig, enum err 
     struct client *client = reconfig->client;
     struct buffer text = {0};
     struct node_attr attr;
-    struct jute_out out;
 
     if (err == ERR_OK) {
         err = look_up(replica, &attr);
     } else if (err != ERR_INVALID) { /* ERR_INVALID is already logged, in more detail. */
         log_refused(reconfig, err_text(err));
     }
-    out = zk_answer_begin(replica->zk, reconfig->call->xid, zk_applied(replica), zk_code_of(err));
+    struct jute_out out =
+        zk_answer_begin(replica->zk, reconfig->call->xid, zk_applied(replica), zk_code_of(err));
     if (err == ERR_OK) {
         (void)tree_config_text(replica->tree, &text);
         jute_put_bytes(&out, text.data, text.len);
@@ -342,7 +341,7 @@ static void end(struct replica *replica, struct zk_reconfig *reconfig, enum err 
     zk_first_answered(replica, client);
 }
 
-/* ---- all ---- */
+/* ---- the state machine ---- */
 
 enum err zk_reconfig_check(struct replica *replica)
 {
@@ -357,35 +356,27 @@ enum err zk_reconfig_check(struct replica *replica)
     return any ? ERR_OK : ERR_UNSUPPORTED;
 }
 
-static enum err check_access(struct replica *replica, const struct client *client)
-{
-    struct tree_identity who = zk_identity(zk_of(client));
-    struct node_attr attr;
-    enum err err = look_up(replica, &attr);
-
-    if (err != ERR_OK) {
-        return err;
-    }
-    return tree_acl_check(replica->tree, &attr, &who, ACL_WRITE);
-}
-
 enum err zk_reconfig_begin(struct replica *replica, struct client *client, struct zk_call *call)
 {
     struct zk_reconfig *reconfig = calloc(1, sizeof *reconfig);
     struct buffer error = {0};
+    struct node_attr attr;
 
     if (reconfig == NULL) {
         return ERR_MEMORY;
     }
     reconfig->client = client;
     reconfig->call = call;
-    reconfig->until_ms = replica->now_ms + WAIT_MS;
-    reconfig->err = read_request(call, &reconfig->wish, &error);
+    reconfig->deadline_ms = replica->now_ms + WAIT_MS;
+    reconfig->err = read_request(call, &reconfig->request, &error);
     if (reconfig->err == ERR_INVALID) {
         log_refused(reconfig, (const char *)error.data);
     }
     if (reconfig->err == ERR_OK) {
-        reconfig->err = check_access(replica, client);
+        reconfig->err = look_up(replica, &attr);
+    }
+    if (reconfig->err == ERR_OK) {
+        reconfig->err = zk_check_acl(replica, client, &attr, ACL_WRITE);
     }
     buffer_done(&error);
     zk_of(client)->reconfig = reconfig;
@@ -401,15 +392,15 @@ void zk_reconfig_drop(struct zk_client *client)
 }
 
 /* For a change that has begun: answers once this replica's text shows it, or after the timeout. */
-static void look_for_end(struct replica *replica, struct zk_reconfig *reconfig, bool is_late)
+static void answer_if_done(struct replica *replica, struct zk_reconfig *reconfig, bool is_late)
 {
     struct quorum_servers now;
     uint64_t version = 0;
     enum err err = read_config(replica, &now, &version);
 
-    if (err != ERR_OK || is_fulfilled(&reconfig->wish, &now, /* in_full */ true)) {
+    if (err != ERR_OK || is_fulfilled(&reconfig->request, &now, /* is_exact */ true)) {
         end(replica, reconfig, err);
-    } else if (is_late && is_fulfilled(&reconfig->wish, &now, /* in_full */ false)) {
+    } else if (is_late && is_fulfilled(&reconfig->request, &now, /* is_exact */ false)) {
         log_warn("zk", "reconfig_late",
                  "client=%s reason=\"a joining member has not caught up yet\"",
                  reconfig->client->origin.address);
@@ -420,24 +411,24 @@ static void look_for_end(struct replica *replica, struct zk_reconfig *reconfig, 
     }
 }
 
-static void go_on(struct replica *replica, struct zk_reconfig *reconfig)
+static void advance(struct replica *replica, struct zk_reconfig *reconfig)
 {
-    bool is_late = replica->now_ms >= reconfig->until_ms;
+    bool is_late = replica->now_ms >= reconfig->deadline_ms;
     bool is_refused = reconfig->err != ERR_OK && !is_transient(reconfig, reconfig->err);
 
     switch (reconfig->state) {
     case RECONFIG_WAITS:
         if (is_refused || (is_late && reconfig->err != ERR_OK)) {
             end(replica, reconfig, reconfig->err);
-        } else if (replica->now_ms >= reconfig->again_ms) {
-            reconfig->again_ms = replica->now_ms + AGAIN_MS;
-            ask(replica, reconfig);
+        } else if (replica->now_ms >= reconfig->retry_ms) {
+            reconfig->retry_ms = replica->now_ms + RETRY_MS;
+            send_to_leader(replica, reconfig);
         }
         break;
-    case RECONFIG_ASKED: /* member_requests.c guarantees a callback. */
+    case RECONFIG_SENT: /* member_requests.c guarantees a callback. */
         break;
     case RECONFIG_BEGUN:
-        look_for_end(replica, reconfig, is_late);
+        answer_if_done(replica, reconfig, is_late);
         break;
     }
 }
@@ -448,7 +439,7 @@ void zk_reconfigs_turn(struct replica *replica)
 
     while (reconfig != NULL) {
         struct zk_reconfig *next = LIST_NEXT(reconfig, link);
-        go_on(replica, reconfig);
+        advance(replica, reconfig);
         reconfig = next;
     }
 }

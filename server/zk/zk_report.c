@@ -1,60 +1,433 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends the long answers to four-letter words, one page per turn. A zk_report_kind supplies the lines.
+ * Reports: the answers to stat, cons, wchc, wchp and dump, in the format of ZooKeeper 3.8. There may be a million
+ * lines, so one page is sent per turn. Each line shows the state when it is written.
  */
+#include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
+#include <time.h>
 
-#include "server/zk/zk_internal.h"
+#include "server/zk/zk_words.h"
 
-#define PAGE_STEPS 1000u        /* most connections or watches in a turn */
-#define PAGE_BYTES (128u * KIB) /* approximate limit of bytes in a turn */
+#define PAGE_STEPS    1000u        /* most connections or watches in a turn */
+#define PAGE_BYTES    (128u * KIB) /* approximate limit of bytes in a turn */
+#define SESSIONS_PAGE 200u         /* sessions collected in one step */
+#define NODE_COST     4u           /* in steps: finding a path takes several lookups */
+
+/* The phases of `dump`, in their order. */
+enum dump_phase {
+    COLLECT_SESSIONS,
+    WRITE_SESSIONS,
+    WRITE_NODES,
+    COLLECT_CONNECTIONS,
+    WRITE_CONNECTIONS,
+};
+
+/* A session or connection and its expiry time, in monotonic ms. */
+struct expiry {
+    uint64_t at_ms; /* the end of the tick in which it expires */
+    uint64_t session;
+    size_t address; /* for a connection: offset in dump.addresses */
+};
+
+struct dump {
+    enum dump_phase phase;
+    struct buffer expiries; /* array of struct expiry */
+    struct buffer addresses;
+    struct buffer path; /* scratch space for the path of a node */
+    size_t at;          /* index of the next expiry */
+    size_t set_left;    /* expiries left in the current set */
+    uint64_t after;     /* WRITE_NODES: the session's last visited inode; 0: none */
+    bool has_head;      /* WRITE_NODES: the session id has been written */
+    size_t owners;      /* sessions with ephemeral nodes */
+    bool is_leading;    /* this replica led when the dump began */
+};
+
+struct zk_report {
+    TAILQ_ENTRY(zk_report) link;
+    struct replica *replica;
+    struct client *client; /* the client that asked */
+    enum zk_report_kind kind;
+    struct zk_text out;            /* the page being written */
+    size_t left;                   /* steps left in this turn; a line takes at least one */
+    struct zk_client *next;        /* the connection that comes next; NULL: none */
+    struct zk_watch_cursor cursor; /* iterator over the watches */
+    uint64_t group;                /* the last cursor.group whose heading was written */
+    struct dump dump;
+};
+
+/* Returns the next connection and advances; NULL at the end. */
+static const struct zk_client *next_connection(struct zk_report *report)
+{
+    const struct zk_client *zk = report->next;
+
+    report->next = zk != NULL ? LIST_NEXT(zk, link) : NULL;
+    return zk;
+}
+
+/* ---- stat, cons ---- */
+
+static void put_details(const struct zk_client *zk, struct zk_text *out)
+{
+    const struct zk_last *last = &zk->last;
+    const struct zk_latency *latency = &zk->counts.latency;
+
+    ZK_PRINT(out, ",sid=0x%" PRIx64 ",lop=%s,est=%" PRId64 ",to=%" PRIu32, zk->client->session,
+             zk_type_name(last->type), zk->since_ns / 1000000, zk->timeout_ms);
+    if (last->xid >= 0) {
+        ZK_PRINT(out, ",lcxid=0x%" PRIx64, (uint64_t)last->xid);
+    }
+    ZK_PRINT(out, ",lzxid=0x%" PRIx64 ",lresp=%" PRIu64 ",llat=%" PRIu64, last->zxid,
+             last->answered_ms, last->latency_ms);
+    ZK_PRINT(out, ",minlat=%" PRIu64 ",avglat=%" PRIu64 ",maxlat=%" PRIu64, latency->min,
+             latency->count == 0 ? 0 : latency->total / latency->count, latency->max);
+}
+
+/* Writes the line of the next connection. Like the other steps, it returns false if nothing was left. */
+static bool step_connections(struct zk_report *report)
+{
+    const struct zk_client *zk = next_connection(report);
+
+    if (zk == NULL) {
+        return false;
+    }
+    /* The number in brackets is 1 if the server is reading from the connection. */
+    ZK_PRINT(&report->out, " /%s[%d](queued=%zu,recved=%" PRIu64 ",sent=%" PRIu64,
+             zk->client->origin.address, zk->asked && !zk->client->was_full ? 1 : 0,
+             zk->client->waiting, zk->counts.received, zk->counts.sent);
+    if (report->kind == REPORT_CONS && zk->client->session != 0) {
+        put_details(zk, &report->out);
+    }
+    ZK_PRINT(&report->out, ")\n");
+    return true;
+}
+
+/* ---- wchc, wchp ---- */
+
+/* Writes a watch, after the heading of its session (wchc) or path (wchp). ZooKeeper shows only data watches. */
+static void put_watch(struct zk_report *report, const struct zk_watched *watch)
+{
+    const struct client *client = watch->watcher->client;
+
+    if (client == NULL || (watch->bits & WATCH_ANY_DATA) == 0) {
+        return;
+    }
+    bool is_first = report->group != report->cursor.group;
+    report->group = report->cursor.group;
+    if (report->kind == REPORT_WCHC) {
+        if (is_first) {
+            ZK_PRINT(&report->out, "0x%" PRIx64 "\n", client->session);
+        }
+        ZK_PRINT(&report->out, "\t%.*s\n", (int)watch->len, (const char *)watch->path);
+    } else {
+        if (is_first) {
+            ZK_PRINT(&report->out, "%.*s\n", (int)watch->len, (const char *)watch->path);
+        }
+        ZK_PRINT(&report->out, "\t0x%" PRIx64 "\n", client->session);
+    }
+}
+
+static bool step_watches(struct zk_report *report)
+{
+    bool is_by_path = report->kind == REPORT_WCHP;
+    struct zk_watched watch;
+
+    /* A new cursor iterates by path. For wchc, it must first move to a client. */
+    if ((is_by_path || report->cursor.path == NULL) && zk_cursor_next(&report->cursor, &watch)) {
+        put_watch(report, &watch);
+        return true;
+    }
+    const struct zk_client *zk = is_by_path ? NULL : next_connection(report);
+    if (zk != NULL) {
+        zk_cursor_move(&report->cursor, &zk->watcher);
+    }
+    return zk != NULL;
+}
+
+/* ---- dump: expiry times of sessions and connections, and the ephemeral nodes ---- */
+
+static size_t count_of(const struct dump *dump)
+{
+    return dump->expiries.len / sizeof(struct expiry);
+}
+
+static struct expiry *expiry_at(const struct dump *dump, size_t at)
+{
+    return (struct expiry *)(void *)dump->expiries.data + at;
+}
+
+/* Sessions that expire in the same tick form one set. */
+static uint64_t end_of_tick(uint64_t ms)
+{
+    return (ms / ZK_TICK_MS + 1) * ZK_TICK_MS;
+}
+
+struct session_page {
+    struct zk_report *report;
+    size_t left;
+};
+
+static bool collect_session(void *arg, const struct tree_session *session)
+{
+    struct session_page *page = arg;
+    struct zk_report *report = page->report;
+    const struct session *known = sessions_find(report->replica->sessions, session->id);
+    /* A follower knows no expiry times and shows the timeouts instead. */
+    struct expiry expiry = {.at_ms = session->timeout_ms, .session = session->id};
+
+    if (page->left == 0) {
+        return false;
+    }
+    page->left--;
+    if (report->dump.is_leading) {
+        expiry.at_ms = known != NULL ? end_of_tick(known->deadline_ms) : 0;
+    }
+    report->out.err = buffer_append(&report->dump.expiries, &expiry, sizeof expiry);
+    return report->out.err == ERR_OK;
+}
+
+/* Collects one page of sessions. Returns true after the last. */
+static bool collect_sessions(struct zk_report *report)
+{
+    struct tree *tree = report->replica->tree;
+    struct dump *dump = &report->dump;
+    struct session_page page = {.report = report, .left = SESSIONS_PAGE};
+    size_t before = count_of(dump);
+
+    tree_sessions(tree, before != 0 ? expiry_at(dump, before - 1)->session : 0, collect_session,
+                  &page);
+    for (size_t i = before; i < count_of(dump); i++) {
+        dump->owners += tree_session_ephemerals(tree, expiry_at(dump, i)->session) != 0 ? 1 : 0;
+    }
+    zk_spend(&report->left, SESSIONS_PAGE);
+    return page.left != 0 && report->out.err == ERR_OK;
+}
+
+static void collect_connection(struct zk_report *report, const struct zk_client *zk)
+{
+    const char *address = zk->client->origin.address;
+    struct expiry expiry = {.at_ms = end_of_tick(zk->arrived_ms + zk->timeout_ms),
+                            .session = zk->client->session,
+                            .address = report->dump.addresses.len};
+
+    zk_note(&report->out.err, buffer_append(&report->dump.addresses, address, strlen(address) + 1));
+    zk_note(&report->out.err, buffer_append(&report->dump.expiries, &expiry, sizeof expiry));
+}
+
+static int compare_expiries(const void *a, const void *b)
+{
+    const struct expiry *left = a;
+    const struct expiry *right = b;
+
+    if (left->at_ms != right->at_ms) {
+        return left->at_ms < right->at_ms ? -1 : 1;
+    }
+    return (left->session > right->session) - (left->session < right->session);
+}
+
+/* The size of the set that begins at index `at`. */
+static size_t set_size(const struct dump *dump, size_t at)
+{
+    size_t end = at;
+
+    while (end < count_of(dump) && expiry_at(dump, end)->at_ms == expiry_at(dump, at)->at_ms) {
+        end++;
+    }
+    return end - at;
+}
+
+/* Sorts the expiries and writes their heading. `title` is "Session" or "Connections". */
+static void begin_sets(struct zk_report *report, const char *title)
+{
+    struct dump *dump = &report->dump;
+    size_t sets = 0;
+
+    if (count_of(dump) > 1) {
+        qsort(dump->expiries.data, count_of(dump), sizeof(struct expiry), compare_expiries);
+    }
+    for (size_t i = 0; i < count_of(dump); i += set_size(dump, i)) {
+        sets++;
+    }
+    ZK_PRINT(&report->out, "%s Sets (%zu)/(%zu):\n", title, sets, count_of(dump));
+}
+
+/* Returns the next expiry. If it starts a set, writes a heading with the date in Java's format. */
+static const struct expiry *next_in_set(struct zk_report *report)
+{
+    struct dump *dump = &report->dump;
+
+    if (dump->set_left == 0) {
+        int64_t in_ms =
+            (int64_t)expiry_at(dump, dump->at)->at_ms - (int64_t)report->replica->now_ms;
+        time_t at = (time_t)(report->replica->time_ns / 1000000000 + in_ms / 1000);
+        struct tm fields = {0};
+        char date[64];
+        bool has_date = gmtime_r(&at, &fields) != NULL &&
+                        strftime(date, sizeof date, "%a %b %d %H:%M:%S UTC %Y", &fields) != 0;
+        dump->set_left = set_size(dump, dump->at);
+        ZK_PRINT(&report->out, "%zu expire at %s:\n", dump->set_left, has_date ? date : "");
+    }
+    dump->set_left--;
+    return expiry_at(dump, dump->at++);
+}
+
+static void put_expiry(struct zk_report *report)
+{
+    struct dump *dump = &report->dump;
+
+    if (dump->phase == WRITE_CONNECTIONS) {
+        const struct expiry *expiry = next_in_set(report);
+        ZK_PRINT(&report->out, "\tip: /%s sessionId: 0x%" PRIx64 "\n",
+                 (const char *)dump->addresses.data + expiry->address, expiry->session);
+    } else if (dump->is_leading) {
+        const struct expiry *expiry = next_in_set(report);
+        ZK_PRINT(&report->out, "\t0x%" PRIx64 "\n", expiry->session);
+    } else {
+        const struct expiry *expiry = expiry_at(dump, dump->at++);
+        ZK_PRINT(&report->out, "0x%" PRIx64 "\t%" PRIu64 "ms\n", expiry->session, expiry->at_ms);
+    }
+}
+
+static bool put_node(void *arg, uint64_t ino)
+{
+    struct zk_report *report = arg;
+    struct dump *dump = &report->dump;
+
+    if (report->left == 0 || report->out.err != ERR_OK) {
+        return false;
+    }
+    zk_spend(&report->left, NODE_COST);
+    if (tree_path(report->replica->tree, ino, &dump->path) == ERR_OK) {
+        if (!dump->has_head) {
+            dump->has_head = true;
+            ZK_PRINT(&report->out, "0x%" PRIx64 ":\n", expiry_at(dump, dump->at)->session);
+        }
+        ZK_PRINT(&report->out, "\t%.*s\n", (int)dump->path.len, (const char *)dump->path.data);
+    }
+    dump->after = ino;
+    return true;
+}
+
+/* Writes as many ephemeral nodes of the current session as this turn allows. */
+static void put_nodes(struct zk_report *report)
+{
+    struct dump *dump = &report->dump;
+    uint64_t session = expiry_at(dump, dump->at)->session;
+
+    if (tree_ephemerals(report->replica->tree, session, dump->after, put_node, report)) {
+        dump->at++;
+        dump->after = 0;
+        dump->has_head = false;
+    }
+}
+
+/* Ends the current phase, and writes the heading of the next one. */
+static void next_phase(struct zk_report *report)
+{
+    struct dump *dump = &report->dump;
+
+    dump->phase++;
+    dump->at = 0;
+    if (dump->phase == WRITE_SESSIONS && dump->is_leading) {
+        ZK_PRINT(&report->out, "SessionTracker dump:\n");
+        begin_sets(report, "Session");
+    } else if (dump->phase == WRITE_SESSIONS) {
+        ZK_PRINT(&report->out, "SessionTracker dump:\nGlobal Sessions(%zu):\n", count_of(dump));
+    } else if (dump->phase == WRITE_NODES) {
+        ZK_PRINT(&report->out, "ephemeral nodes dump:\nSessions with Ephemerals (%zu):\n",
+                 dump->owners);
+    } else if (dump->phase == COLLECT_CONNECTIONS) {
+        buffer_clear(&dump->expiries);
+    } else {
+        ZK_PRINT(&report->out, "Connections dump:\n");
+        begin_sets(report, "Connections");
+    }
+}
+
+static bool step_dump(struct zk_report *report)
+{
+    enum dump_phase phase = report->dump.phase;
+    bool has_next = report->dump.at < count_of(&report->dump);
+
+    if (phase == COLLECT_SESSIONS) {
+        if (collect_sessions(report)) {
+            next_phase(report);
+        }
+    } else if (phase == COLLECT_CONNECTIONS && report->next != NULL) {
+        collect_connection(report, next_connection(report));
+    } else if (phase == WRITE_NODES && has_next) {
+        put_nodes(report);
+    } else if (phase != COLLECT_CONNECTIONS && has_next) {
+        put_expiry(report);
+    } else if (phase != WRITE_CONNECTIONS) {
+        next_phase(report);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* ---- pages ---- */
 
 static void report_free(struct replica *replica, struct zk_report *report)
 {
     TAILQ_REMOVE(&replica->zk->reports, report, link);
-    zk_place_leave(&report->place);
-    zk_dump_free(report->dump);
+    LIST_REMOVE(&report->cursor, link);
+    buffer_done(&report->dump.expiries);
+    buffer_done(&report->dump.addresses);
+    buffer_done(&report->dump.path);
     free(report);
 }
 
 /* Sends the next page. Frees the report after the last. */
 static void send_page(struct replica *replica, struct zk_report *report)
 {
+    static bool (*const steps[])(struct zk_report * report) = {[REPORT_STAT] = step_connections,
+                                                               [REPORT_CONS] = step_connections,
+                                                               [REPORT_WCHC] = step_watches,
+                                                               [REPORT_WCHP] = step_watches,
+                                                               [REPORT_DUMP] = step_dump};
     struct client *client = report->client;
-    struct buffer out = {.max = 0};
-    bool is_end = false;
-    enum err err = ERR_OK;
+    struct buffer page = {0};
+    bool has_more = true;
 
+    report->out.buffer = &page;
     report->left = PAGE_STEPS;
-    while (report->left > 0 && out.len < PAGE_BYTES && !is_end && err == ERR_OK) {
+    while (has_more && report->left > 0 && page.len < PAGE_BYTES && report->out.err == ERR_OK) {
         report->left--;
-        err = report->kind->put(replica, report, &out, &is_end);
+        has_more = steps[report->kind](report);
     }
-    if (err == ERR_OK && is_end && report->kind->put_end != NULL) {
-        err = report->kind->put_end(replica, &out);
+    if (!has_more && report->kind != REPORT_DUMP) {
+        ZK_PRINT(&report->out, "\n");
     }
-    if (out.len != 0) {
-        client_send_bytes(replica, client, out.data, out.len);
+    if (!has_more && report->kind == REPORT_STAT) {
+        zk_put_server(replica, &report->out);
     }
-    buffer_done(&out);
-    if (is_end || err != ERR_OK) {
+    report->out.buffer = NULL;
+    if (page.len != 0) {
+        client_send_bytes(replica, client, page.data, page.len);
+    }
+    buffer_done(&page);
+    if (!has_more || report->out.err != ERR_OK) {
         report_free(replica, report);
         zk_word_answered(replica, client);
     }
 }
 
-enum err zk_report_begin(struct replica *replica, struct client *client,
-                         const struct zk_report_kind *kind)
+enum err zk_report_begin(struct replica *replica, struct client *client, enum zk_report_kind kind)
 {
-    struct zk_report *report = calloc(1, sizeof *report);
+    struct zk_report *report = malloc(sizeof *report);
 
     if (report == NULL) {
         return ERR_MEMORY;
     }
-    report->client = client;
-    report->kind = kind;
-    report->next = LIST_FIRST(&replica->zk->clients);
-    zk_place_enter(replica->zk->watches, &report->place);
+    *report = (struct zk_report){.replica = replica,
+                                 .client = client,
+                                 .kind = kind,
+                                 .next = LIST_FIRST(&replica->zk->clients),
+                                 .dump.is_leading = replica->leader == replica->identity.id};
+    zk_cursor_begin(&replica->zk->watches, &report->cursor);
     TAILQ_INSERT_TAIL(&replica->zk->reports, report, link);
     send_page(replica, report);
     return ERR_OK;
@@ -74,31 +447,19 @@ void zk_reports_closed(struct replica *replica, const struct zk_client *zk)
     }
 }
 
-/* Picks the least recently served report whose client can take more. NULL: none. */
-static struct zk_report *pick(struct replica *replica)
+bool zk_reports_turn(struct replica *replica)
 {
-    const struct replica_env *env = &replica->env;
     struct zk_report *report = NULL;
 
     TAILQ_FOREACH(report, &replica->zk->reports, link)
     {
         if (!zk_of(report->client)->is_leaving &&
-            env->client_has_room(env->context, report->client->conn, /* for_large */ false)) {
-            return report;
+            zk_can_send(replica, report->client, /* for_large */ false)) {
+            TAILQ_REMOVE(&replica->zk->reports, report, link);
+            TAILQ_INSERT_TAIL(&replica->zk->reports, report, link);
+            send_page(replica, report);
+            return !TAILQ_EMPTY(&replica->zk->reports);
         }
     }
-    return NULL;
-}
-
-bool zk_reports_turn(struct replica *replica)
-{
-    struct zk_report *report = pick(replica);
-
-    if (report == NULL) {
-        return false;
-    }
-    TAILQ_REMOVE(&replica->zk->reports, report, link);
-    TAILQ_INSERT_TAIL(&replica->zk->reports, report, link);
-    send_page(replica, report);
-    return !TAILQ_EMPTY(&replica->zk->reports);
+    return false;
 }

@@ -15,7 +15,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
 #include "common/logging.h"
 #include "common/table.h"
 #include "server/zk/zk_event_access.h"
@@ -51,39 +50,6 @@ struct zk_watch {
     unsigned bits;
 };
 
-struct zk_watches {
-    struct watched_path *paths;
-    struct zk_watch *pairs;
-    size_t recursive; /* watches with one of BITS_RECURSIVE */
-    uint64_t count;   /* data watches plus child watches */
-    struct zk_watch_sums sums;
-    uint64_t stamp; /* stamp of the newest event */
-    size_t bytes;   /* the sum of all watches_bytes */
-    size_t gone_at; /* for the current entry; see struct zk_event_node */
-    LIST_HEAD(, zk_watch_place) places;
-};
-
-struct zk_watches *zk_watches_new(void)
-{
-    return calloc(1, sizeof(struct zk_watches));
-}
-
-void zk_watches_free(struct zk_watches *watches)
-{
-    CHECK(watches == NULL || watches->paths == NULL);
-    free(watches);
-}
-
-uint64_t zk_watches_count(const struct zk_watches *watches)
-{
-    return watches->count;
-}
-
-struct zk_watch_sums zk_watches_sums(const struct zk_watches *watches)
-{
-    return watches->sums;
-}
-
 /* ---- the tables ---- */
 
 static struct watched_path *path_find(struct zk_watches *watches, const uint8_t *bytes, size_t len)
@@ -101,7 +67,6 @@ static struct watched_path *path_add(struct zk_watches *watches, const uint8_t *
     if (path == NULL) {
         return NULL;
     }
-    LIST_INIT(&path->watches);
     path->len = len;
     memcpy(path->bytes, bytes, len);
     HASH_ADD_KEYPTR(hh, watches->paths, path->bytes, path->len, path);
@@ -112,36 +77,34 @@ static struct watched_path *path_add(struct zk_watches *watches, const uint8_t *
     return path;
 }
 
-/* ---- places ---- */
+/* ---- cursors ---- */
 
-static void place_go_to(struct zk_watch_place *place, const struct watched_path *path)
+static void cursor_go_to(struct zk_watch_cursor *cursor, const struct watched_path *path)
 {
-    place->path = path;
-    place->watch = path != NULL ? LIST_FIRST(&path->watches) : NULL;
-    place->group++;
+    cursor->path = path;
+    cursor->watch = path != NULL ? LIST_FIRST(&path->watches) : NULL;
+    cursor->group++;
 }
 
-void zk_place_enter(struct zk_watches *watches, struct zk_watch_place *place)
+void zk_cursor_begin(struct zk_watches *watches, struct zk_watch_cursor *cursor)
 {
-    LIST_INSERT_HEAD(&watches->places, place, link);
-    place_go_to(place, watches->paths);
+    LIST_INSERT_HEAD(&watches->cursors, cursor, link);
+    cursor_go_to(cursor, watches->paths);
 }
 
-void zk_place_of(struct zk_watch_place *place, const struct zk_watcher *watcher)
+void zk_cursor_move(struct zk_watch_cursor *cursor, const struct zk_watcher *watcher)
 {
-    place->path = NULL;
-    place->watch = LIST_FIRST(&watcher->watches);
-    place->group++;
+    cursor->path = NULL;
+    cursor->watch = LIST_FIRST(&watcher->watches);
+    cursor->group++;
 }
 
-bool zk_place_next(struct zk_watch_place *place, struct zk_watched *out)
+bool zk_cursor_next(struct zk_watch_cursor *cursor, struct zk_watched *out)
 {
-    const struct zk_watch *watch = NULL;
-
-    while (place->watch == NULL && place->path != NULL) {
-        place_go_to(place, place->path->hh.next);
+    while (cursor->watch == NULL && cursor->path != NULL) {
+        cursor_go_to(cursor, cursor->path->hh.next);
     }
-    watch = place->watch;
+    const struct zk_watch *watch = cursor->watch;
     if (watch == NULL) {
         return false;
     }
@@ -149,25 +112,20 @@ bool zk_place_next(struct zk_watch_place *place, struct zk_watched *out)
                                .path = watch->path->bytes,
                                .len = watch->path->len,
                                .bits = watch->bits};
-    place->watch = place->path != NULL ? LIST_NEXT(watch, in_path) : LIST_NEXT(watch, in_watcher);
+    cursor->watch = cursor->path != NULL ? LIST_NEXT(watch, in_path) : LIST_NEXT(watch, in_watcher);
     return true;
 }
 
-void zk_place_leave(struct zk_watch_place *place)
-{
-    LIST_REMOVE(place, link);
-}
-
 /* Advances the iterators that point to a watch that is being removed. */
-static void places_leave(struct zk_watches *watches, const struct zk_watch *watch)
+static void cursors_skip(struct zk_watches *watches, const struct zk_watch *watch)
 {
-    struct zk_watch_place *place = NULL;
+    struct zk_watch_cursor *cursor = NULL;
 
-    LIST_FOREACH(place, &watches->places, link)
+    LIST_FOREACH(cursor, &watches->cursors, link)
     {
-        if (place->watch == watch) {
-            place->watch =
-                place->path != NULL ? LIST_NEXT(watch, in_path) : LIST_NEXT(watch, in_watcher);
+        if (cursor->watch == watch) {
+            cursor->watch =
+                cursor->path != NULL ? LIST_NEXT(watch, in_path) : LIST_NEXT(watch, in_watcher);
         }
     }
 }
@@ -176,13 +134,13 @@ static void places_leave(struct zk_watches *watches, const struct zk_watch *watc
 
 static void path_drop_if_empty(struct zk_watches *watches, struct watched_path *path)
 {
-    struct zk_watch_place *place = NULL;
+    struct zk_watch_cursor *cursor = NULL;
 
     if (LIST_EMPTY(&path->watches)) {
-        LIST_FOREACH(place, &watches->places, link)
+        LIST_FOREACH(cursor, &watches->cursors, link)
         {
-            if (place->path == path) {
-                place_go_to(place, path->hh.next);
+            if (cursor->path == path) {
+                cursor_go_to(cursor, path->hh.next);
             }
         }
         HASH_DEL(watches->paths, path);
@@ -261,7 +219,7 @@ static void set_bits(struct zk_watches *watches, struct zk_watch *watch, unsigne
     }
     watch->bits = bits;
     if (bits == 0) {
-        places_leave(watches, watch);
+        cursors_skip(watches, watch);
         LIST_REMOVE(watch, in_path);
         LIST_REMOVE(watch, in_watcher);
         HASH_DEL(watches->pairs, watch);
@@ -291,14 +249,11 @@ static bool has_room(const struct zk_watches *watches, struct zk_watcher *watche
 static enum err add(struct zk_watches *watches, struct zk_watcher *watcher, const uint8_t *bytes,
                     size_t len, unsigned bits, size_t all_bytes_max)
 {
-    struct watched_path *path = NULL;
-    struct zk_watch *watch = NULL;
-
     if (len > PATH_BYTES_MAX) {
         return ERR_OK;
     }
-    path = path_find(watches, bytes, len);
-    watch = path != NULL ? pair_find(watches, path, watcher) : NULL;
+    struct watched_path *path = path_find(watches, bytes, len);
+    struct zk_watch *watch = path != NULL ? pair_find(watches, path, watcher) : NULL;
     if (watch == NULL && !has_room(watches, watcher, len, all_bytes_max)) {
         return ERR_LIMIT;
     }
@@ -315,39 +270,34 @@ static enum err add(struct zk_watches *watches, struct zk_watcher *watcher, cons
     return ERR_OK;
 }
 
-enum err zk_watch_add(struct zk_watches *watches, struct zk_watcher *watcher, const uint8_t *bytes,
-                      size_t len, unsigned bits)
+enum err zk_watch_add(struct replica *replica, struct client *client, const struct jute_bytes *path,
+                      unsigned bits)
 {
-    return add(watches, watcher, bytes, len, bits, ZK_WATCHES_ALL_BYTES_MAX);
+    return add(&replica->zk->watches, &zk_of(client)->watcher, path->data, path->len, bits,
+               ZK_WATCHES_ALL_BYTES_MAX);
 }
 
-enum err zk_watch_restore(struct zk_watches *watches, struct zk_watcher *watcher,
-                          const uint8_t *bytes, size_t len, unsigned bits)
+enum err zk_watch_restore(struct replica *replica, struct client *client,
+                          const struct jute_bytes *path, unsigned bits)
 {
-    return add(watches, watcher, bytes, len, bits, (size_t)2 * ZK_WATCHES_ALL_BYTES_MAX);
+    return add(&replica->zk->watches, &zk_of(client)->watcher, path->data, path->len, bits,
+               (size_t)2 * ZK_WATCHES_ALL_BYTES_MAX);
 }
 
-unsigned zk_watch_find(struct zk_watches *watches, const struct zk_watcher *watcher,
-                       const uint8_t *bytes, size_t len, unsigned bits)
+unsigned zk_watch_clear(struct replica *replica, struct client *client,
+                        const struct jute_bytes *name, unsigned bits)
 {
-    const struct watched_path *path = path_find(watches, bytes, len);
-    const struct zk_watch *watch = path != NULL ? pair_find(watches, path, watcher) : NULL;
+    struct zk_watches *watches = &replica->zk->watches;
+    struct watched_path *path = path_find(watches, name->data, name->len);
+    struct zk_watch *watch =
+        path != NULL ? pair_find(watches, path, &zk_of(client)->watcher) : NULL;
+    unsigned before = watch != NULL ? watch->bits : 0;
 
-    return watch != NULL ? watch->bits & bits : 0;
-}
-
-unsigned zk_watch_remove(struct zk_watches *watches, struct zk_watcher *watcher,
-                         const uint8_t *bytes, size_t len, unsigned bits)
-{
-    struct watched_path *path = path_find(watches, bytes, len);
-    struct zk_watch *watch = path != NULL ? pair_find(watches, path, watcher) : NULL;
-    unsigned had = watch != NULL ? watch->bits & bits : 0;
-
-    if (had != 0) {
-        set_bits(watches, watch, watch->bits & ~bits);
+    if ((before & bits) != 0) {
+        set_bits(watches, watch, before & ~bits);
         path_drop_if_empty(watches, path);
     }
-    return had;
+    return before;
 }
 
 bool zk_watches_drop(struct zk_watches *watches, struct zk_watcher *watcher, size_t max)
@@ -378,47 +328,47 @@ void zk_event_send(struct replica *replica, struct client *client, enum zk_event
 /* An event at a path. */
 struct watch_event {
     struct replica *replica;
-    enum zk_event event;
+    enum zk_event type;
     const uint8_t *path;
     size_t len;
     struct zk_event_node subject;
 };
 
 /* Sets the node of the event and its directory `dir`. */
-static void set_node(struct watch_event *what, const struct node_attr *attr, uint64_t dir)
+static void set_node(struct watch_event *event, const struct node_attr *attr, uint64_t dir)
 {
-    what->subject.attr = attr;
-    what->subject.top = attr->ino;
-    what->subject.dir = dir;
-    what->subject.who = VISIBILITY_UNKNOWN;
+    event->subject.attr = attr;
+    event->subject.top = attr->ino;
+    event->subject.dir = dir;
+    event->subject.who = VISIBILITY_UNKNOWN;
 }
 
-static void notify_watcher(struct watch_event *what, struct zk_watcher *watcher)
+static void notify_watcher(struct watch_event *event, struct zk_watcher *watcher)
 {
-    uint64_t stamp = what->replica->zk->watches->stamp;
+    uint64_t stamp = event->replica->zk->watches.stamp;
 
     if (watcher->client != NULL && watcher->stamp != stamp) {
         watcher->stamp = stamp;
-        if (zk_may_see_event(&what->subject, zk_of(watcher->client))) {
-            zk_event_send(what->replica, watcher->client, what->event,
-                          tree_zookeeper_zxid(what->replica->tree, what->subject.result->zxid),
-                          what->path, what->len);
+        if (zk_may_see_event(&event->subject, zk_of(watcher->client))) {
+            zk_event_send(event->replica, watcher->client, event->type,
+                          tree_zookeeper_zxid(event->replica->tree, event->subject.result->zxid),
+                          event->path, event->len);
         }
     }
 }
 
 /* Notifies the clients that watch the path `bytes` with any of `bits`, and clears their one-shot bits. */
-static void notify_watchers(struct watch_event *what, const uint8_t *bytes, size_t len,
+static void notify_watchers(struct watch_event *event, const uint8_t *bytes, size_t len,
                             unsigned bits)
 {
-    struct zk_watches *watches = what->replica->zk->watches;
+    struct zk_watches *watches = &event->replica->zk->watches;
     struct watched_path *path = path_find(watches, bytes, len);
     struct zk_watch *watch = path != NULL ? LIST_FIRST(&path->watches) : NULL;
 
     while (watch != NULL) {
         struct zk_watch *next = LIST_NEXT(watch, in_path);
         if ((watch->bits & bits) != 0) {
-            notify_watcher(what, watch->watcher);
+            notify_watcher(event, watch->watcher);
             set_bits(watches, watch, watch->bits & ~(bits & BITS_ONCE));
         }
         watch = next;
@@ -439,29 +389,29 @@ static size_t parent_len(const uint8_t *path, size_t len)
 }
 
 /* Reports that the node was created or removed, or that its data changed. */
-static void node_event(struct watch_event *what)
+static void node_event(struct watch_event *event)
 {
-    struct zk_watches *watches = what->replica->zk->watches;
-    bool is_gone = what->event == ZK_NODE_DELETED;
+    struct zk_watches *watches = &event->replica->zk->watches;
+    bool is_gone = event->type == ZK_NODE_DELETED;
     unsigned recursive = is_gone ? BITS_RECURSIVE : WATCH_DATA_RECURSIVE;
 
     watches->stamp++;
-    notify_watchers(what, what->path, what->len, is_gone ? BITS_DATA | BITS_CHILD : BITS_DATA);
-    for (size_t at = what->len; watches->recursive != 0 && at > 0;
-         at = parent_len(what->path, at)) {
-        notify_watchers(what, what->path, at, recursive);
+    notify_watchers(event, event->path, event->len, is_gone ? BITS_DATA | BITS_CHILD : BITS_DATA);
+    for (size_t at = event->len; watches->recursive != 0 && at > 0;
+         at = parent_len(event->path, at)) {
+        notify_watchers(event, event->path, at, recursive);
     }
 }
 
-/* Reports that the parent of what->path, whose attributes are `dir`, has different children. */
-static void children_event(const struct watch_event *what, const struct node_attr *dir)
+/* Reports that the parent of event->path, whose attributes are `dir`, has different children. */
+static void children_event(const struct watch_event *event, const struct node_attr *dir)
 {
-    struct watch_event changed = *what;
+    struct watch_event changed = *event;
 
-    changed.event = ZK_NODE_CHILDREN_CHANGED;
-    changed.len = parent_len(what->path, what->len);
+    changed.type = ZK_NODE_CHILDREN_CHANGED;
+    changed.len = parent_len(event->path, event->len);
     set_node(&changed, dir, dir->parent);
-    what->replica->zk->watches->stamp++;
+    event->replica->zk->watches.stamp++;
     if (changed.len != 0) {
         notify_watchers(&changed, changed.path, changed.len, BITS_CHILD);
     }
@@ -473,14 +423,6 @@ static bool is_below(const struct watched_path *path, const uint8_t *top, size_t
 {
     return path->len > top_len && path->bytes[top_len] == '/' &&
            memcmp(path->bytes, top, top_len) == 0;
-}
-
-static bool look_up(struct replica *replica, const uint8_t *path, size_t len, struct node_attr *out)
-{
-    struct tree_address at = {.path = path, .path_len = len};
-    struct tree_identity trusted = {.trusted = true};
-
-    return tree_lookup(replica->tree, &at, &trusted, out, NULL) == ERR_OK;
 }
 
 /* One side of a rename, and the watched paths below it. */
@@ -518,7 +460,7 @@ static enum err subtree_event(const struct side *side, enum zk_event event,
     struct buffer path = {0};
     enum err err = ERR_OK;
 
-    top.event = event;
+    top.type = event;
     set_node(&top, attr, top.subject.dir);
     node_event(&top);
     for (size_t at = 0; err == ERR_OK && at < paths->len; at += 2u + get_be16(paths->data + at)) {
@@ -533,7 +475,10 @@ static enum err subtree_event(const struct side *side, enum zk_event event,
         if (err == ERR_OK) {
             err = buffer_append(&path, below.path + top.len, below.len - top.len);
         }
-        if (err == ERR_OK && look_up(top.replica, path.data, path.len, &below_attr)) {
+        if (err == ERR_OK &&
+            tree_lookup(top.replica->tree,
+                        &(struct tree_address){.path = path.data, .path_len = path.len},
+                        &zk_trusted, &below_attr, /* parent */ NULL) == ERR_OK) {
             node_event(&below);
         }
     }
@@ -552,7 +497,7 @@ static enum err renamed_event(const struct watch_event *from, const struct watch
     enum err err = ERR_OK;
 
     if (attr->children != 0 || (other != NULL && other->children != 0)) {
-        err = gather_below(from->replica->zk->watches, sides);
+        err = gather_below(&from->replica->zk->watches, sides);
     }
     if (err == ERR_OK) {
         err = subtree_event(&sides[0], ZK_NODE_DELETED, attr, to);
@@ -560,7 +505,7 @@ static enum err renamed_event(const struct watch_event *from, const struct watch
     if (err == ERR_OK && other != NULL) {
         err = subtree_event(&sides[1], ZK_NODE_DELETED, other, from);
     } else if (change->replaced) {
-        replaced.event = ZK_NODE_DELETED;
+        replaced.type = ZK_NODE_DELETED;
         set_node(&replaced, &change->replaced_attr, change->to_parent);
         node_event(&replaced);
     }
@@ -583,37 +528,33 @@ static enum err record_event(struct replica *replica, const struct tree_result *
                              const struct change_record *record)
 {
     const struct tree_change *change = &result->changes[record->number - 1];
-    struct watch_event what = {.replica = replica,
-                               .path = record->bytes,
-                               .len = record->path_len,
-                               .subject = {.tree = replica->tree,
-                                           .result = result,
-                                           .gone_at = &replica->zk->watches->gone_at}};
-    struct watch_event to = what;
+    struct watch_event event = {.replica = replica,
+                                .path = record->bytes,
+                                .len = record->path_len,
+                                .subject = {.tree = replica->tree,
+                                            .result = result,
+                                            .gone_at = &replica->zk->watches.gone_at}};
+    struct watch_event to = event;
 
-    set_node(&what, &change->attr, change->parent);
+    set_node(&event, &change->attr, change->parent);
     switch (record->kind) {
     case CHANGE_CREATED:
-        what.event = ZK_NODE_CREATED;
-        node_event(&what);
-        children_event(&what, &change->parent_attr);
-        break;
     case CHANGE_REMOVED:
-        what.event = ZK_NODE_DELETED;
-        node_event(&what);
-        children_event(&what, &change->parent_attr);
+        event.type = record->kind == CHANGE_CREATED ? ZK_NODE_CREATED : ZK_NODE_DELETED;
+        node_event(&event);
+        children_event(&event, &change->parent_attr);
         break;
     case CHANGE_DATA:
         if (!tree_change_is_count(change)) { /* ZooKeeper sends no event for quota counts */
-            what.event = ZK_NODE_DATA_CHANGED;
-            node_event(&what);
+            event.type = ZK_NODE_DATA_CHANGED;
+            node_event(&event);
         }
         break;
     case CHANGE_RENAMED:
         to.path = record->bytes + record->path_len;
         to.len = record->to_path_len;
         to.subject.dir = change->to_parent;
-        return renamed_event(&what, &to, change);
+        return renamed_event(&event, &to, change);
     case CHANGE_ATTR:
         break;
     }
@@ -622,7 +563,7 @@ static enum err record_event(struct replica *replica, const struct tree_result *
 
 /* Disconnects all watching clients when memory for events runs out. They reconnect and learn by setWatches which events
  * they missed. */
-static void lose_watchers(struct replica *replica)
+static void disconnect_watchers(struct replica *replica)
 {
     struct zk_client *zk = NULL;
 
@@ -638,14 +579,14 @@ void zk_events_begin(struct replica *replica, const struct tree_result *result)
 {
     zk_log_quota_excess(replica, result);
     zk_listings_changed(replica, result);
-    replica->zk->watches->gone_at = 0;
+    replica->zk->watches.gone_at = 0;
 }
 
 void zk_event(struct replica *replica, const struct tree_result *result,
               const struct change_record *record)
 {
-    if (replica->zk->watches->paths != NULL &&
+    if (replica->zk->watches.paths != NULL &&
         (record == NULL || record_event(replica, result, record) != ERR_OK)) {
-        lose_watchers(replica);
+        disconnect_watchers(replica);
     }
 }

@@ -4,15 +4,11 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <sys/queue.h>
 
-#include "common/err.h"
+#include "common/jute.h"
+#include "server/base/state.h"
 
-struct client;
-struct replica;
 struct watched_path;
 struct zk_watch;
 
@@ -44,8 +40,8 @@ enum zk_event {
 };
 
 /* An iterator over all watches, or over one client's. It stays valid while watches are added and removed. */
-struct zk_watch_place {
-    LIST_ENTRY(zk_watch_place) link;
+struct zk_watch_cursor {
+    LIST_ENTRY(zk_watch_cursor) link;
     const struct watched_path *path; /* NULL when iterating over one client */
     const struct zk_watch *watch;    /* the next one */
     uint64_t group;                  /* grows with each new path or client */
@@ -66,34 +62,38 @@ struct zk_watch_sums {
     size_t watches;
 };
 
-struct zk_watches *zk_watches_new(void); /* NULL: no memory */
-void zk_watches_free(struct zk_watches *watches);
-/* The number of data watches and child watches of all clients. */
-uint64_t zk_watches_count(const struct zk_watches *watches);
-struct zk_watch_sums zk_watches_sums(const struct zk_watches *watches);
+/* The watches of all clients. A zeroed struct is empty. */
+struct zk_watches {
+    struct watched_path *paths;
+    struct zk_watch *pairs; /* by path and watcher */
+    size_t recursive;       /* number of recursive watches */
+    uint64_t count;         /* data watches plus child watches */
+    struct zk_watch_sums sums;
+    uint64_t stamp; /* stamp of the newest event */
+    size_t bytes;   /* the sum of all watches_bytes */
+    size_t gone_at; /* for the current entry; see struct zk_event_node */
+    LIST_HEAD(, zk_watch_cursor) cursors;
+};
+
 /* Adds a watch. Ignores a path that is too long for any node, since it can have no events. ERR_MEMORY; ERR_LIMIT: the
  * client has reached ZK_WATCHES_BYTES_MAX, or all clients together ZK_WATCHES_ALL_BYTES_MAX. */
-enum err zk_watch_add(struct zk_watches *watches, struct zk_watcher *watcher, const uint8_t *bytes,
-                      size_t len, unsigned bits);
+enum err zk_watch_add(struct replica *replica, struct client *client, const struct jute_bytes *path,
+                      unsigned bits);
 /* Like zk_watch_add, for a watch that the client had before it reconnected, perhaps at another replica. Such a watch
  * must not be lost, so the limit for all clients together is doubled here; ERR_LIMIT beyond that. */
-enum err zk_watch_restore(struct zk_watches *watches, struct zk_watcher *watcher,
-                          const uint8_t *bytes, size_t len, unsigned bits);
-/* Clears `bits` in the client's watch on the path. Returns the subset that was set. */
-unsigned zk_watch_remove(struct zk_watches *watches, struct zk_watcher *watcher,
-                         const uint8_t *bytes, size_t len, unsigned bits);
-/* Returns the subset of `bits` that the client watches on the path. */
-unsigned zk_watch_find(struct zk_watches *watches, const struct zk_watcher *watcher,
-                       const uint8_t *bytes, size_t len, unsigned bits);
+enum err zk_watch_restore(struct replica *replica, struct client *client,
+                          const struct jute_bytes *path, unsigned bits);
+/* Clears `bits`, which may be 0, in the client's watch on the path `name`. Returns all bits that were set before. */
+unsigned zk_watch_clear(struct replica *replica, struct client *client,
+                        const struct jute_bytes *name, unsigned bits);
 /* Drops at most `max` watches of a disconnected client. Returns true if none is left. */
 bool zk_watches_drop(struct zk_watches *watches, struct zk_watcher *watcher, size_t max);
-/* Starts iterating over all watches, grouped by path. Call zk_place_leave before freeing `place`. */
-void zk_place_enter(struct zk_watches *watches, struct zk_watch_place *place);
+/* Starts iterating over all watches, grouped by path. The caller must LIST_REMOVE the cursor at the end. */
+void zk_cursor_begin(struct zk_watches *watches, struct zk_watch_cursor *cursor);
 /* Moves the iterator to the first watch of a client. */
-void zk_place_of(struct zk_watch_place *place, const struct zk_watcher *watcher);
+void zk_cursor_move(struct zk_watch_cursor *cursor, const struct zk_watcher *watcher);
 /* Stores the next watch in *out and advances. Returns false at the end. */
-bool zk_place_next(struct zk_watch_place *place, struct zk_watched *out);
-void zk_place_leave(struct zk_watch_place *place);
+bool zk_cursor_next(struct zk_watch_cursor *cursor, struct zk_watched *out);
 /* `zxid` is the change's zxid as clients see it, or ZK_ZXID_UNKNOWN. */
 void zk_event_send(struct replica *replica, struct client *client, enum zk_event event,
                    uint64_t zxid, const uint8_t *path, size_t len);

@@ -17,7 +17,11 @@
 #define PART_LEAST     18u /* minimum bytes of a part: header, path and version */
 #define SEQUENCE_BYTES 11u /* suffix of a sequential node's name */
 
-/* CreateMode.fromFlag. */
+/* The operation that takes the place of a refused request in the log. */
+#define REFUSAL(error) \
+    WIRE_OP(REFUSED, .refused = WIRE(RefusedOp, refused_op, .err = (int32_t)(error)))
+
+/* The modes of ZooKeeper's CreateMode.fromFlag. */
 enum create_mode {
     MODE_PERSISTENT = 0,
     MODE_EPHEMERAL = 1,
@@ -47,34 +51,10 @@ struct part {
     };
 };
 
-bool zk_is_write(int32_t type)
-{
-    switch (type) {
-    case ZK_CREATE:
-    case ZK_DELETE:
-    case ZK_SET_DATA:
-    case ZK_SET_ACL:
-    case ZK_CHECK:
-    case ZK_MULTI:
-    case ZK_CREATE2:
-    case ZK_RECONFIG:
-    case ZK_CREATE_CONTAINER:
-    case ZK_CREATE_TTL:
-        return true;
-    default:
-        return false;
-    }
-}
-
-static bool is_create(int32_t type)
+bool zk_is_create(int32_t type)
 {
     return type == ZK_CREATE || type == ZK_CREATE2 || type == ZK_CREATE_CONTAINER ||
            type == ZK_CREATE_TTL;
-}
-
-bool zk_write_needs_body(int32_t type)
-{
-    return is_create(type);
 }
 
 size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len)
@@ -84,7 +64,7 @@ size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len)
     if (type == ZK_MULTI) {
         return len; /* Each part is longer than its name. */
     }
-    return is_create(type) ? ZK_TEXT_LEAST + jute_bytes(&in).len + SEQUENCE_BYTES : 0;
+    return zk_is_create(type) ? ZK_TEXT_LEAST + jute_bytes(&in).len + SEQUENCE_BYTES : 0;
 }
 
 /* ---- paths ---- */
@@ -95,7 +75,7 @@ static bool has_slash(const struct jute_bytes *path)
            memchr(path->data, '\0', path->len) == NULL;
 }
 
-/* PathUtils.validatePath. A path that is merely too long for this tree is valid, but names no node. */
+/* Follows PathUtils.validatePath. A path that is merely too long for this tree is valid, but names no node. */
 static bool is_valid(const struct jute_bytes *path)
 {
     const char *text = (const char *)path->data;
@@ -133,24 +113,18 @@ static bool is_special(const struct jute_bytes *path)
 
 static void refuse(struct part *part, enum err err)
 {
-    wire__refused_op__init(&part->refused);
-    part->refused.err = (int32_t)err;
-    part->wire.body_case = WIRE__PART__BODY_REFUSED;
-    part->wire.refused = &part->refused;
+    part->refused = *WIRE(RefusedOp, refused_op, .err = (int32_t)err);
+    part->wire =
+        *WIRE(Part, part, .body_case = WIRE__PART__BODY_REFUSED, .refused = &part->refused);
 }
 
-/* Returns false, and turns the part into a refusal, if the path is too long for this tree. */
-static bool set_address(struct part *part, const struct jute_bytes *path, enum err too_long)
+/* Returns false if the path is too long for this tree. */
+static bool set_address(struct part *part, const struct jute_bytes *path)
 {
-    struct jute_bytes meant = zk_path_unescaped(*path, &part->path);
+    struct jute_bytes unescaped = zk_path_unescaped(*path, &part->path);
 
-    wire__address__init(&part->at);
-    if (meant.len > PATH_BYTES_MAX) {
-        refuse(part, too_long);
-        return false;
-    }
-    part->at.path = wire_bytes(meant.data, meant.len);
-    return true;
+    part->at = *WIRE(Address, address, .path = wire_bytes(unescaped.data, unescaped.len));
+    return unescaped.len <= PATH_BYTES_MAX;
 }
 
 static bool is_ttl(int32_t mode)
@@ -178,8 +152,8 @@ static int32_t type_in_multi(int32_t type, int32_t mode)
     return type == ZK_CREATE_TTL && is_ttl(mode) ? ZK_CREATE_TTL : ZK_CREATE;
 }
 
-static void take_create(struct jute_in *in, int32_t type, const struct zk_client *zk,
-                        struct part *part)
+static enum err take_create(struct jute_in *in, int32_t type, const struct zk_client *zk,
+                            struct part *part)
 {
     struct jute_bytes path = jute_bytes(in);
     struct zk_data data = zk_data_take(zk, in);
@@ -187,13 +161,12 @@ static void take_create(struct jute_in *in, int32_t type, const struct zk_client
     int32_t mode = jute_int(in);
     bool is_with_ttl = type == ZK_CREATE_TTL;
     int64_t ttl_ms = is_with_ttl ? jute_long(in) : -1;
-    enum err err = ERR_OK;
 
     if (part->is_in_multi) {
         type = type_in_multi(type, mode);
         ttl_ms = type == ZK_CREATE_TTL ? ttl_ms : -1;
     }
-    err = check_mode(mode, ttl_ms);
+    enum err err = check_mode(mode, ttl_ms);
     if (part->is_in_multi && !is_with_ttl && err != ERR_OK) {
         err = ERR_MALFORMED; /* fails the whole multi if this part is reached */
     } else if (type == ZK_CREATE_TTL && !is_ttl(mode)) {
@@ -206,216 +179,127 @@ static void take_create(struct jute_in *in, int32_t type, const struct zk_client
     if (err == ERR_OK) {
         err = acl_err;
     }
-    if (err != ERR_OK || !set_address(part, &path, ERR_NAME_TOO_LONG)) {
-        refuse(part, err != ERR_OK ? err : ERR_NAME_TOO_LONG);
-        return;
+    if (err != ERR_OK || !set_address(part, &path)) {
+        return err != ERR_OK ? err : ERR_NAME_TOO_LONG;
     }
-    wire__create_op__init(&part->create);
-    part->create.at = &part->at;
-    part->create.kind = WIRE__KIND__KIND_PLAIN;
-    part->create.mode = PLAIN_MODE;
-    part->create.data = wire_bytes(data.bytes.data, data.bytes.len);
-    part->create.null_data = data.bytes.is_null && part->knows_null;
-    part->create.stage = data.stage;
-    part->create.stage_parts = data.stage_parts;
-    part->create.ephemeral = (mode == MODE_EPHEMERAL || mode == MODE_EPHEMERAL_SEQUENTIAL) &&
-                             type != ZK_CREATE_CONTAINER;
-    part->create.sequential =
+    bool is_ephemeral = mode == MODE_EPHEMERAL || mode == MODE_EPHEMERAL_SEQUENTIAL;
+    bool is_sequential =
         mode == MODE_SEQUENTIAL || mode == MODE_EPHEMERAL_SEQUENTIAL || mode == MODE_SEQUENTIAL_TTL;
-    part->create.container = type == ZK_CREATE_CONTAINER;
-    part->create.ttl_ms = type == ZK_CREATE_TTL ? (uint64_t)ttl_ms : 0;
-    part->create.acl = wire_bytes(part->acl.data, part->acl.len);
-    part->wire.body_case = WIRE__PART__BODY_CREATE;
-    part->wire.create = &part->create;
+    part->create = *WIRE(CreateOp, create_op, .at = &part->at, .kind = WIRE__KIND__KIND_PLAIN,
+                         .mode = PLAIN_MODE, .data = wire_bytes(data.bytes.data, data.bytes.len),
+                         .null_data = data.bytes.is_null && part->knows_null, .stage = data.stage,
+                         .stage_parts = data.stage_parts,
+                         .ephemeral = is_ephemeral && type != ZK_CREATE_CONTAINER,
+                         .sequential = is_sequential, .container = type == ZK_CREATE_CONTAINER,
+                         .ttl_ms = type == ZK_CREATE_TTL ? (uint64_t)ttl_ms : 0,
+                         .acl = wire_bytes(part->acl.data, part->acl.len));
+    part->wire = *WIRE(Part, part, .body_case = WIRE__PART__BODY_CREATE, .create = &part->create);
+    return ERR_OK;
 }
 
-static void take_delete(struct jute_in *in, struct part *part)
+/* Parses a request for an existing node: delete, setData, setACL or check. */
+static enum err take_update(struct jute_in *in, int32_t type, const struct zk_client *zk,
+                            struct part *part)
 {
     struct jute_bytes path = jute_bytes(in);
-    int32_t version = jute_int(in);
+    struct zk_data data = type == ZK_SET_DATA ? zk_data_take(zk, in) : (struct zk_data){0};
+    enum err acl_err = type == ZK_SET_ACL ? zk_acl_take(in, zk, &part->acl) : ERR_OK;
+    int32_t wanted = jute_int(in);
+    bool has_version = wanted != ZK_ANY_VERSION;
+    uint32_t version = has_version ? (uint32_t)wanted : 0;
 
-    if (!has_slash(&path) || is_special(&path)) {
-        refuse(part, path.is_null ? ERR_MALFORMED : ERR_INVALID);
-        return;
+    if (type == ZK_DELETE ? !has_slash(&path) || is_special(&path) : !is_valid(&path)) {
+        return type == ZK_DELETE && path.is_null ? ERR_MALFORMED : ERR_INVALID;
     }
-    if (!set_address(part, &path, ERR_NO_NODE)) {
-        return;
+    if (acl_err != ERR_OK || !set_address(part, &path)) {
+        return acl_err != ERR_OK ? acl_err : ERR_NO_NODE;
     }
-    wire__remove_op__init(&part->remove);
-    part->remove.at = &part->at;
-    part->remove.if_version = version != ZK_ANY_VERSION;
-    part->remove.version = version != ZK_ANY_VERSION ? (uint32_t)version : 0;
-    part->wire.body_case = WIRE__PART__BODY_REMOVE;
-    part->wire.remove = &part->remove;
-}
-
-static void take_set_data(struct jute_in *in, const struct zk_client *zk, struct part *part)
-{
-    struct jute_bytes path = jute_bytes(in);
-    struct zk_data data = zk_data_take(zk, in);
-    int32_t version = jute_int(in);
-
-    if (!is_valid(&path)) {
-        refuse(part, ERR_INVALID);
-        return;
+    if (type == ZK_DELETE) {
+        part->remove = *WIRE(RemoveOp, remove_op, .at = &part->at, .if_version = has_version,
+                             .version = version);
+        part->wire =
+            *WIRE(Part, part, .body_case = WIRE__PART__BODY_REMOVE, .remove = &part->remove);
+    } else if (type == ZK_SET_DATA) {
+        part->write = *WIRE(WriteOp, write_op, .at = &part->at, .truncate = true,
+                            .append = wire_bytes(data.bytes.data, data.bytes.len),
+                            .null_data = data.bytes.is_null && part->knows_null,
+                            .stage = data.stage, .stage_parts = data.stage_parts,
+                            .bytes_max = data.stage != 0 ? FILE_BYTES_LIMIT : 0,
+                            .if_version = has_version, .version = version);
+        part->wire = *WIRE(Part, part, .body_case = WIRE__PART__BODY_WRITE, .write = &part->write);
+    } else if (type == ZK_SET_ACL) {
+        part->setattr = *WIRE(SetattrOp, setattr_op, .at = &part->at, .set_acl = true,
+                              .acl = wire_bytes(part->acl.data, part->acl.len),
+                              .if_aversion = has_version, .aversion = version);
+        part->wire =
+            *WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR, .setattr = &part->setattr);
+    } else {
+        part->check = *WIRE(CheckOp, check_op, .at = &part->at, .if_version = has_version,
+                            .version = version);
+        part->wire = *WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK, .check = &part->check);
     }
-    if (!set_address(part, &path, ERR_NO_NODE)) {
-        return;
-    }
-    wire__write_op__init(&part->write);
-    part->write.at = &part->at;
-    part->write.truncate = true;
-    part->write.append = wire_bytes(data.bytes.data, data.bytes.len);
-    part->write.null_data = data.bytes.is_null && part->knows_null;
-    part->write.stage = data.stage;
-    part->write.stage_parts = data.stage_parts;
-    part->write.bytes_max = data.stage != 0 ? FILE_BYTES_LIMIT : 0;
-    part->write.if_version = version != ZK_ANY_VERSION;
-    part->write.version = version != ZK_ANY_VERSION ? (uint32_t)version : 0;
-    part->wire.body_case = WIRE__PART__BODY_WRITE;
-    part->wire.write = &part->write;
-}
-
-static void take_set_acl(struct jute_in *in, const struct zk_client *zk, struct part *part)
-{
-    struct jute_bytes path = jute_bytes(in);
-    enum err err = zk_acl_take(in, zk, &part->acl);
-    int32_t version = jute_int(in);
-
-    err = is_valid(&path) ? err : ERR_INVALID;
-    if (err != ERR_OK) {
-        refuse(part, err);
-        return;
-    }
-    if (!set_address(part, &path, ERR_NO_NODE)) {
-        return;
-    }
-    wire__setattr_op__init(&part->setattr);
-    part->setattr.at = &part->at;
-    part->setattr.set_acl = true;
-    part->setattr.acl = wire_bytes(part->acl.data, part->acl.len);
-    part->setattr.if_aversion = version != ZK_ANY_VERSION;
-    part->setattr.aversion = version != ZK_ANY_VERSION ? (uint32_t)version : 0;
-    part->wire.body_case = WIRE__PART__BODY_SETATTR;
-    part->wire.setattr = &part->setattr;
-}
-
-static void take_check(struct jute_in *in, struct part *part)
-{
-    struct jute_bytes path = jute_bytes(in);
-    int32_t version = jute_int(in);
-
-    if (!is_valid(&path)) {
-        refuse(part, ERR_INVALID);
-        return;
-    }
-    if (!set_address(part, &path, ERR_NO_NODE)) {
-        return;
-    }
-    wire__check_op__init(&part->check);
-    part->check.at = &part->at;
-    part->check.if_version = version != ZK_ANY_VERSION;
-    part->check.version = version != ZK_ANY_VERSION ? (uint32_t)version : 0;
-    part->wire.body_case = WIRE__PART__BODY_CHECK;
-    part->wire.check = &part->check;
+    return ERR_OK;
 }
 
 /* Parses one change from `in` into the zeroed `part`. Sets in->bad if the packet is malformed. */
 static void take_part(struct jute_in *in, int32_t type, const struct zk_client *zk,
                       struct part *part)
 {
+    enum err err = ERR_MALFORMED;
+
     part->acl.max = ACL_BYTES_MAX;
-    wire__part__init(&part->wire);
-    switch (type) {
-    case ZK_CREATE:
-    case ZK_CREATE2:
-    case ZK_CREATE_CONTAINER:
-    case ZK_CREATE_TTL:
-        take_create(in, type, zk, part);
-        break;
-    case ZK_DELETE:
-        take_delete(in, part);
-        break;
-    case ZK_SET_DATA:
-        take_set_data(in, zk, part);
-        break;
-    case ZK_SET_ACL:
-        take_set_acl(in, zk, part);
-        break;
-    case ZK_CHECK:
-        take_check(in, part);
-        break;
-    default:
+    if (zk_is_create(type)) {
+        err = take_create(in, type, zk, part);
+    } else if (type == ZK_DELETE || type == ZK_SET_DATA || type == ZK_SET_ACL || type == ZK_CHECK) {
+        err = take_update(in, type, zk, part);
+    } else {
         in->bad = true;
-        break;
+    }
+    if (err != ERR_OK) {
+        refuse(part, err);
     }
 }
 
 /* ---- a command ---- */
 
 /* Turns a part into the operation of a standalone command. `multi` holds only this part. */
-static void op_of_part(const struct part *part, Wire__MultiOp *multi, Wire__Op *op)
+static Wire__Op op_of_part(const Wire__Part *part, Wire__MultiOp *multi)
 {
-    switch (part->wire.body_case) {
+    switch ((int)part->body_case) {
     case WIRE__PART__BODY_CREATE:
-        op->body_case = WIRE__OP__BODY_CREATE;
-        op->create = part->wire.create;
-        break;
+        return *WIRE_OP(CREATE, .create = part->create);
     case WIRE__PART__BODY_REMOVE:
-        op->body_case = WIRE__OP__BODY_REMOVE;
-        op->remove = part->wire.remove;
-        break;
+        return *WIRE_OP(REMOVE, .remove = part->remove);
     case WIRE__PART__BODY_WRITE:
-        op->body_case = WIRE__OP__BODY_WRITE;
-        op->write = part->wire.write;
-        break;
+        return *WIRE_OP(WRITE, .write = part->write);
     case WIRE__PART__BODY_SETATTR:
-        op->body_case = WIRE__OP__BODY_SETATTR;
-        op->setattr = part->wire.setattr;
-        break;
+        return *WIRE_OP(SETATTR, .setattr = part->setattr);
     case WIRE__PART__BODY_REFUSED:
-        op->body_case = WIRE__OP__BODY_REFUSED;
-        op->refused = part->wire.refused;
-        break;
-    case WIRE__PART__BODY_CHECK:
-        /* A standalone check becomes a transaction of one part. */
-        op->body_case = WIRE__OP__BODY_MULTI;
-        op->multi = multi;
-        break;
-    case WIRE__PART__BODY_RENAME:
-    case WIRE__PART__BODY_XATTR:
-    case WIRE__PART__BODY_LINK:
-    case WIRE__PART__BODY_STAMP:
-    case WIRE__PART__BODY__NOT_SET:
-    case _WIRE__PART__BODY__CASE_IS_INT_SIZE:
-        CHECK(part->wire.body_case != part->wire.body_case); /* take_part makes no other kind. */
+        return *WIRE_OP(REFUSED, .refused = part->refused);
+    default: /* A standalone check becomes a transaction of one part. */
+        CHECK(part->body_case == WIRE__PART__BODY_CHECK);
+        return *WIRE_OP(MULTI, .multi = multi);
     }
 }
 
 enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_checked)
 {
     const struct zk_client *zk = zk_of(client);
-    Wire__RefusedOp refused = WIRE__REFUSED_OP__INIT;
-    Wire__Op refusal = WIRE__OP__INIT;
     Wire__Identity identity = WIRE__IDENTITY__INIT;
     struct change change = {.op = op,
                             .identity = &identity,
                             .sequence = client->sequence,
                             .call = client->sequence,
                             .is_checked = is_checked};
-    enum err err = ERR_OK;
 
     identity.zookeeper = wire_bytes(zk->ids.data, zk->ids.len);
     identity.free_of_modes =
         zk->is_free_of_modes && tree_feature_level(replica->tree) >= FEATURE_GUARDS;
-    err = command_change(replica, client, &change);
+    enum err err = command_change(replica, client, &change);
     if (err == ERR_OK || err == ERR_MEMORY) {
         return err;
     }
-    refused.err = (int32_t)err;
-    refusal.body_case = WIRE__OP__BODY_REFUSED;
-    refusal.refused = &refused;
-    change.op = &refusal;
+    change.op = REFUSAL(err);
     return command_change(replica, client, &change);
 }
 
@@ -424,12 +308,8 @@ static enum err write_one(struct replica *replica, struct client *client, int32_
 {
     struct part part = {.knows_null = tree_feature_level(replica->tree) >= FEATURE_POSIX};
     Wire__Part *parts[] = {&part.wire};
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     enum err err = ERR_OK;
 
-    multi.parts = parts;
-    multi.n_parts = 1;
     if (type == ZK_RECONFIG) {
         err = zk_reconfig_check(replica);
         /* If the check passes, reconfig became possible only after the request arrived. Refuse it as busy. */
@@ -440,7 +320,7 @@ static enum err write_one(struct replica *replica, struct client *client, int32_
     if (in->bad) {
         refuse(&part, ERR_MALFORMED);
     }
-    op_of_part(&part, &multi, &op);
+    Wire__Op op = op_of_part(&part.wire, WIRE(MultiOp, multi_op, .n_parts = 1, .parts = parts));
     err = zk_propose(replica, client, &op, /* is_checked */ false);
     buffer_done(&part.acl);
     buffer_done(&part.path);
@@ -456,10 +336,10 @@ static void parts_free(struct part *parts, size_t count)
     free(parts);
 }
 
-/* Parses the parts of a multi, which may only be changes and checks. With `goes_on`, the end marker comes in a later
+/* Parses the parts of a multi, which may only be changes and checks. With `continues`, the end marker comes in a later
  * packet. ERR_MALFORMED, ERR_MEMORY. */
 static enum err take_parts(struct jute_in *in, const struct zk_client *zk, bool knows_null,
-                           bool goes_on, struct part **out_parts, size_t *out_count)
+                           bool continues, struct part **out_parts, size_t *out_count)
 {
     size_t parts_max = knows_null ? MULTI_PARTS_LIMIT : MULTI_PARTS_MAX;
     size_t capacity = in->left / PART_LEAST < parts_max ? in->left / PART_LEAST : parts_max;
@@ -472,7 +352,7 @@ static enum err take_parts(struct jute_in *in, const struct zk_client *zk, bool 
     if (parts == NULL) {
         return ERR_MEMORY;
     }
-    while (!(goes_on && in->left == 0) && zk_take_multi_header(in, &type)) {
+    while (!(continues && in->left == 0) && zk_take_multi_header(in, &type)) {
         if (count == capacity || type == ZK_SET_ACL || type == ZK_RECONFIG) {
             return ERR_MALFORMED;
         }
@@ -489,24 +369,13 @@ static enum err take_parts(struct jute_in *in, const struct zk_client *zk, bool 
 static enum err end_multi(struct replica *replica, struct client *client, Wire__Op *op,
                           enum err err)
 {
-    struct part whole = {.acl = {.max = 0}};
-    Wire__Op refusal = WIRE__OP__INIT;
-    bool is_refused = false;
-    enum err done = ERR_OK;
+    err = zk_parts_attach(replica, client, op, err);
+    bool is_refused = err != ERR_OK || (op->multi->n_parts == 0 && op->multi->stage == 0);
+    enum err proposed =
+        zk_propose(replica, client, is_refused ? REFUSAL(err) : op, /* is_checked */ false);
+    enum err done = zk_parts_done(replica, client, is_refused);
 
-    err = zk_parts_name(replica, client, op, err);
-    is_refused = err != ERR_OK || (op->multi->n_parts == 0 && op->multi->stage == 0);
-    if (is_refused) {
-        refuse(&whole, err);
-        refusal.body_case = WIRE__OP__BODY_REFUSED;
-        refusal.refused = &whole.refused;
-    }
-    err = zk_propose(replica, client, is_refused ? &refusal : op, /* is_checked */ false);
-    done = zk_parts_done(replica, client, is_refused);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return done;
+    return proposed != ERR_OK ? proposed : done;
 }
 
 static enum err want_stats(struct zk_client *zk, const struct part *parts, size_t count)
@@ -520,15 +389,13 @@ static enum err want_stats(struct zk_client *zk, const struct part *parts, size_
 }
 
 static enum err write_multi(struct replica *replica, struct client *client, struct jute_in *in,
-                            bool goes_on)
+                            bool continues)
 {
     struct part *parts = NULL;
     Wire__Part **pointers = NULL;
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     size_t count = 0;
     bool knows_null = tree_feature_level(replica->tree) >= FEATURE_POSIX;
-    enum err err = take_parts(in, zk_of(client), knows_null, goes_on, &parts, &count);
+    enum err err = take_parts(in, zk_of(client), knows_null, continues, &parts, &count);
 
     if (err == ERR_OK) {
         err = want_stats(zk_of(client), parts, count);
@@ -541,35 +408,24 @@ static enum err write_multi(struct replica *replica, struct client *client, stru
         for (size_t i = 0; err == ERR_OK && i < count; i++) {
             pointers[i] = &parts[i].wire;
         }
-        multi.parts = pointers;
-        multi.n_parts = err == ERR_OK ? count : 0;
-        op.body_case = WIRE__OP__BODY_MULTI;
-        op.multi = &multi;
-        err = goes_on ? zk_parts_take(replica, client, &op, err)
-                      : end_multi(replica, client, &op, err);
+        Wire__MultiOp *multi =
+            WIRE(MultiOp, multi_op, .n_parts = err == ERR_OK ? count : 0, .parts = pointers);
+        Wire__Op *op = WIRE_OP(MULTI, .multi = multi);
+        err = continues ? zk_parts_take(replica, client, op, err)
+                        : end_multi(replica, client, op, err);
     }
     free(pointers);
     parts_free(parts, count);
     return err;
 }
 
-enum err zk_write_part(struct replica *replica, struct client *client, const uint8_t *body,
-                       size_t len)
+enum err zk_write(struct replica *replica, struct client *client, const struct zk_call *call,
+                  const uint8_t *body, size_t len)
 {
     struct jute_in in = jute_in(body, len);
 
-    return write_multi(replica, client, &in, /* goes_on */ true);
-}
-
-enum err zk_write(struct replica *replica, struct client *client, int32_t type, const uint8_t *body,
-                  size_t len)
-{
-    struct jute_in in = jute_in(body, len);
-
-    if (type == ZK_MULTI) {
-        return write_multi(replica, client, &in, /* goes_on */ false);
-    }
-    return write_one(replica, client, type, &in);
+    return call->type == ZK_MULTI ? write_multi(replica, client, &in, call->continues)
+                                  : write_one(replica, client, call->type, &in);
 }
 
 /* ---- answers ---- */
@@ -583,12 +439,8 @@ static void put_created(const struct tree *tree, struct jute_out *out, int32_t t
     size_t before = slash != NULL ? (size_t)(slash - path->data) + 1 : 0;
 
     jute_put_int(out, (int32_t)(before + name.len));
-    if (out->err == ERR_OK) {
-        out->err = buffer_append(out->buffer, path->data, before);
-    }
-    if (out->err == ERR_OK) {
-        out->err = buffer_append(out->buffer, name.bytes, name.len);
-    }
+    zk_put_raw(out, path->data, before);
+    zk_put_raw(out, name.bytes, name.len);
     if (type != ZK_CREATE) {
         zk_put_stat(tree, out, attr);
     }
@@ -636,12 +488,10 @@ static void put_multi(const struct tree *tree, struct jute_out *out,
     struct buffer memory = {0};
 
     for (size_t i = 0; i < result->part_count; i++) {
-        int32_t code = zk_code_of(result->parts[i].err);
         if (result->err == ERR_OK) {
             put_part(tree, out, &result->parts[i], i < stats->len && stats->data[i] != 0, &memory);
         } else {
-            zk_put_multi_header(out, ZK_ERROR, false, code);
-            jute_put_int(out, code);
+            zk_put_multi_error(out, result->parts[i].err);
         }
     }
     zk_put_multi_header(out, -1, true, -1);
@@ -658,12 +508,11 @@ struct jute_out zk_write_answer(struct replica *replica, const struct zk_call *c
     struct jute_out out =
         zk_answer_begin(replica->zk, call->xid, tree_zookeeper_zxid(tree, result->zxid), code);
     struct jute_in in = jute_in(call->body, call->len);
-    struct jute_bytes path;
 
     if (is_multi) {
         put_multi(tree, &out, result, &call->stats);
-    } else if (code == ZK_OK && is_create(call->type)) {
-        path = jute_bytes(&in);
+    } else if (code == ZK_OK && zk_is_create(call->type)) {
+        struct jute_bytes path = jute_bytes(&in);
         put_created(tree, &out, call->type, &path, result->name, &result->attr);
     } else if (code == ZK_OK && (call->type == ZK_SET_DATA || call->type == ZK_SET_ACL)) {
         zk_put_stat(tree, &out, &result->attr);

@@ -1,34 +1,73 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns requests that change the tree into commands, and their results into answers. Include it through zk_internal.h.
+ * Turns write requests into commands, and their results into answers (zk_write.c). Stages the input that precedes the
+ * last packet of a large request: long data and the first parts of a transaction (zk_pieces.c).
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "common/jute.h"
-#include "common/wire.h"
+#include "server/base/state.h"
 
-struct client;
-struct replica;
-struct tree_result;
 struct zk_call;
+struct zk_client;
+
+/* Longer data is read over several turns. */
+#define ZK_DATA_TURN (2u * MIB)
+
+/* A transaction whose last packet has not arrived yet. */
+struct zk_parts {
+    uint64_t stage;   /* the stage that holds the parts */
+    uint32_t packets; /* packets so far; 0: no transaction is arriving */
+    uint32_t count;   /* number of parts so far */
+    enum err err;     /* the reason to refuse it, or ERR_OK */
+};
+
+/* The long data of a connection. */
+struct zk_pieces {
+    uint32_t arrived;   /* number of the newest long data field */
+    uint32_t assigned;  /* number of the newest field assigned to a request */
+    size_t bytes;       /* size of the data after `assigned` */
+    size_t names_bytes; /* size in a listing of the arriving transaction's new names */
+    struct zk_parts parts;
+    /* one byte per part of the arriving transaction, 1: answer with a Stat; trailing zeros are not stored */
+    struct buffer stats;
+};
+
+/* Data in a request: inline bytes, or the stage of the session that holds them. */
+struct zk_data {
+    struct jute_bytes bytes;
+    uint32_t stage; /* 0: none */
+    uint32_t stage_parts;
+};
+struct zk_data zk_data_take(const struct zk_client *zk, struct jute_in *in);
+/* Assigns the long data that arrived since the previous request to `call`. */
+void zk_pieces_assign(struct zk_client *zk, struct zk_call *call);
+/* Drops the long data of a refused call. */
+void zk_pieces_drop(struct replica *replica, struct client *client, const struct zk_call *call);
+
+/* Marks part `number` (from 0) of the arriving transaction to be answered with a Stat. ERR_MEMORY. */
+enum err zk_parts_want_stat(struct zk_client *zk, size_t number);
+
+/* Stages a packet of a transaction other than the last. `op` holds the packet's parts; `err` is any error found in
+ * them. ERR_MALFORMED: the feature level does not allow split transactions yet; ERR_MEMORY. */
+enum err zk_parts_take(struct replica *replica, struct client *client, const Wire__Op *op,
+                       enum err err);
+/* Makes `op`, which holds the last parts, refer to the staged parts too. Returns the reason to refuse the transaction:
+ * `err` or an earlier error. Call zk_parts_done after proposing it. */
+enum err zk_parts_attach(struct replica *replica, const struct client *client, const Wire__Op *op,
+                         enum err err);
+/* Ends the transaction, and drops its stage if it was refused. ERR_MEMORY. */
+enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused);
 
 /* Proposes the next command of the client, or a refusal in its place; `is_checked` as in struct change. ERR_MEMORY. */
 enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_checked);
-bool zk_is_write(int32_t type);
-/* Makes a command of a request and proposes it. ERR_MEMORY. */
-enum err zk_write(struct replica *replica, struct client *client, int32_t type, const uint8_t *body,
-                  size_t len);
-/* Stages parts of a transaction whose last packet is still to come. ERR_MEMORY, ERR_MALFORMED. */
-enum err zk_write_part(struct replica *replica, struct client *client, const uint8_t *body,
-                       size_t len);
-/* True if building the answer needs the body of the request. */
-bool zk_write_needs_body(int32_t type);
+/* Makes a command of a request and proposes it. If call->continues, it only stages the parts of the transaction, and
+ * may return ERR_MALFORMED. ERR_MEMORY. */
+enum err zk_write(struct replica *replica, struct client *client, const struct zk_call *call,
+                  const uint8_t *body, size_t len);
+bool zk_is_create(int32_t type);
 /* An upper bound on the bytes that the request's new names add to a directory listing. */
 size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len);
-/* Builds the answer in zk->out. */
+/* Builds the answer in zk->out. For a create, `call` must still have its body. */
 struct jute_out zk_write_answer(struct replica *replica, const struct zk_call *call,
                                 const struct tree_result *result);

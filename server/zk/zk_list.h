@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Listings: reads that take more than one turn. zk_list.c schedules and sends them; zk_gather.c builds the answers that
+ * are kept whole in memory.
+ */
+#pragma once
+
+#include "server/zk/zk_internal.h"
+
+#define ZK_STAT_BYTES 68u
+
+struct zk_listing {
+    TAILQ_ENTRY(zk_listing) link;
+    struct replica *replica;
+    struct client *client;
+    struct zk_call *call; /* the client's first call; NULL in zk_gather_at_once */
+    int32_t type;
+    struct jute_in request; /* the body of the request; for a multiRead, from the current part on */
+    bool has_begun;
+    struct buffer path;   /* holds the unescaped path */
+    struct buffer packet; /* the answer; if is_sending, the bytes to send next */
+    size_t left;          /* budget of this turn, in names, nodes or KiB of data */
+    enum err err;
+
+    struct zk_names names;        /* names read from the tree */
+    struct zk_packed_view packed; /* names from the cache, if is_packed */
+    bool is_packed;
+    uint64_t awaited;      /* directory whose names are being cached; 0: none */
+    bool counts;           /* the names cannot be cached and are counted */
+    bool is_sending;       /* sending the answer has begun */
+    size_t unsent;         /* bytes left up to the end of the names */
+    size_t sending_bytes;  /* size of a gathered answer that is being sent */
+    struct buffer trailer; /* sent after the names: the Stat and deferred packets */
+
+    size_t data_part_at;   /* multiRead: offset in `packet` of a part with long data */
+    struct node_attr node; /* the node whose data is being read, as it was when the read began */
+    unsigned attempts;     /* attempts to read its data; 0: no data is being read */
+    struct buffer dirs;    /* getAllChildrenNumber: stack of directories still to count */
+    uint64_t after;        /* getEphemerals: the last node that was examined */
+    uint64_t count;        /* descendants or ephemeral nodes found so far */
+};
+
+/* Adds one turn's share to the answer in listing->packet. Sets *out_end when the answer is complete. After ERR_TOO_BIG
+ * or ERR_MEMORY the connection must end; other errors are answers for the client. */
+enum err zk_gather(struct zk_listing *listing, bool *out_end);
+/* Tries to append the whole answer to `out`, with the same errors. Sets *out_is_long if one turn was not enough. */
+enum err zk_gather_at_once(struct replica *replica, struct client *client, int32_t type,
+                           const struct jute_in *request, struct jute_out *out, bool *out_is_long);

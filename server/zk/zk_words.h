@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Shared by the short answers to four-letter words (zk_words.c) and the long ones (zk_report.c).
+ */
+#pragma once
+
+#include "server/zk/zk_internal.h"
+
+/* The text of an answer. It keeps the first error, so that a writer checks only once. */
+struct zk_text {
+    struct buffer *buffer;
+    enum err err;
+};
+
+#define ZK_PRINT(text, ...) zk_note(&(text)->err, buffer_printf((text)->buffer, __VA_ARGS__))
+
+/* A report is an answer with one line per connection, session or watch. */
+enum zk_report_kind {
+    REPORT_NONE,
+    REPORT_STAT,
+    REPORT_CONS,
+    REPORT_WCHC,
+    REPORT_WCHP,
+    REPORT_DUMP,
+};
+
+/* Writes the statistics that `srvr` and `stat` share. */
+void zk_put_server(struct replica *replica, struct zk_text *out);
+/* Ends the connection after the whole answer to a word was sent. */
+void zk_word_answered(struct replica *replica, struct client *client);
+/* Sends the first page, and the others in later turns; then the connection ends. ERR_MEMORY. */
+enum err zk_report_begin(struct replica *replica, struct client *client, enum zk_report_kind kind);
