@@ -5,7 +5,6 @@
 #include "server/http/answer.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/prometheus.h"
 #include "common/text.h"

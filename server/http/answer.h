@@ -32,8 +32,8 @@ struct answer {
 
 typedef enum err answer_fn(const struct question *question, struct answer *answer);
 
-answer_fn answer_health;    /* health.c: this replica answers reads */
-answer_fn answer_ready;     /* health.c: this replica accepts changes too */
+answer_fn answer_health;    /* status.c: this replica answers reads */
+answer_fn answer_ready;     /* status.c: this replica accepts changes too */
 answer_fn answer_metrics;   /* metrics.c: for Prometheus */
 answer_fn answer_commands;  /* commands.c: the commands of ZooKeeper's AdminServer */
 answer_fn answer_status;    /* status.c: the data of the status page */
@@ -55,3 +55,6 @@ json_t *json_of_path(struct replica *replica, uint64_t ino);
  * hidden and its label is "(other)". ERR_MEMORY. */
 enum err metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
                         uint64_t value);
+
+/* Appends the metrics of the directories with a history (histories.c). ERR_MEMORY. */
+enum err histories_metrics(struct replica *replica, struct buffer *out);

@@ -45,12 +45,6 @@ static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     return true;
 }
 
-/* The length of the UTF-8 character that starts with this byte. */
-static size_t character_bytes(uint8_t first)
-{
-    return first >= 0xF0 ? 4 : first >= 0xE0 ? 3 : first >= 0xC0 ? 2 : 1;
-}
-
 /* The length without a final character that is cut in the middle. */
 static size_t whole_characters(const uint8_t *data, size_t len)
 {
@@ -59,7 +53,10 @@ static size_t whole_characters(const uint8_t *data, size_t len)
     while (tail < 4 && tail < len && (data[len - tail] & 0xC0) == 0x80) {
         tail++;
     }
-    return len != 0 && character_bytes(data[len - tail]) > tail ? len - tail : len;
+    uint8_t first = len != 0 ? data[len - tail] : 0;
+    size_t needed =
+        1u + (first >= 0xC0) + (first >= 0xE0) + (first >= 0xF0); /* by the rules of UTF-8 */
+    return needed > tail ? len - tail : len;
 }
 
 /* The first DATA_SHOWN bytes of the data; null if they are not UTF-8, or an anonymous client may not read them. */
@@ -81,13 +78,10 @@ static json_t *data_json(struct replica *replica, const struct tree_address *at,
 
 static enum err answer_with_error(struct answer *answer, enum err err)
 {
-    answer->status = err == ERR_ACCESS ? 403 : err == ERR_BAD_NAME ? 400 : 404;
-    return answer_json(answer, json_pack("{s:s}", "error", err_text(err)));
-}
+    unsigned status = err == ERR_BAD_NAME ? 400 : 404;
 
-static uint64_t cookie_of(const char *text)
-{
-    return text != NULL ? strtoull(text, NULL, 10) : 0;
+    answer->status = err == ERR_ACCESS ? 403 : status;
+    return answer_json(answer, json_pack("{s:s}", "error", err_text(err)));
 }
 
 enum err answer_tree(const struct question *question, struct answer *answer)
@@ -104,7 +98,6 @@ enum err answer_tree(const struct question *question, struct answer *answer)
     enum err err =
         text_unescape(&path, text != NULL ? text : "/", strlen(text != NULL ? text : "/"));
     struct tree_address at = {.path = path.data, .path_len = path.len};
-    json_t *json = NULL;
 
     if (err == ERR_OK) {
         err = tree_lookup(replica->tree, &at, &who, &attr, /* parent */ NULL);
@@ -114,14 +107,14 @@ enum err answer_tree(const struct question *question, struct answer *answer)
         return answer_with_error(answer, err);
     }
     listing.children = json_array();
-    err = tree_children(replica->tree, &at, &who, cookie_of(after), add_child, &listing, &attr,
-                        &is_end);
-    json = json_pack("{s:o, s:s, s:o, s:i, s:i, s:I, s:I, s:b, s:o, s:o}", "path",
-                     json_of_name(path.data, path.len), "kind", kind_of(&attr), "mode",
-                     json_sprintf("%04o", attr.mode & 07777), "uid", (int)attr.uid, "gid",
-                     (int)attr.gid, "bytes", (json_int_t)attr.data_bytes, "changed_ms",
-                     (json_int_t)(attr.mtime_ns / 1000000), "is_readable", err == ERR_OK, "data",
-                     data_json(replica, &at, &shown), "children", listing.children);
+    err = tree_children(replica->tree, &at, &who, after != NULL ? strtoull(after, NULL, 10) : 0,
+                        add_child, &listing, &attr, &is_end);
+    json_t *json = json_pack("{s:o, s:s, s:o, s:i, s:i, s:I, s:I, s:b, s:o, s:o}", "path",
+                             json_of_name(path.data, path.len), "kind", kind_of(&attr), "mode",
+                             json_sprintf("%04o", attr.mode & 07777), "uid", (int)attr.uid, "gid",
+                             (int)attr.gid, "bytes", (json_int_t)attr.data_bytes, "changed_ms",
+                             (json_int_t)(attr.mtime_ns / 1000000), "is_readable", err == ERR_OK,
+                             "data", data_json(replica, &at, &shown), "children", listing.children);
     (void)json_object_set_new(json, "shown_bytes", json_integer((json_int_t)shown));
     if (err == ERR_OK && !is_end) {
         (void)json_object_set_new(json, "after", json_sprintf("%" PRIu64, listing.cookie));

@@ -84,32 +84,6 @@ static void add_word(struct replica *replica, json_t *to, const char *word)
 
 /* ---- commands ---- */
 
-static void put_ruok(struct replica *replica, json_t *to)
-{
-    (void)replica;
-    (void)to;
-}
-
-static void put_monitor(struct replica *replica, json_t *to)
-{
-    add_word(replica, to, "mntr");
-}
-
-static void put_configuration(struct replica *replica, json_t *to)
-{
-    add_word(replica, to, "conf");
-}
-
-static void put_environment(struct replica *replica, json_t *to)
-{
-    add_word(replica, to, "envi");
-}
-
-static void put_dirs(struct replica *replica, json_t *to)
-{
-    add_word(replica, to, "dirs");
-}
-
 static void put_read_only(struct replica *replica, json_t *to)
 {
     struct health health;
@@ -194,25 +168,15 @@ static void put_voters(struct replica *replica, json_t *to)
     (void)json_object_set_new(to, "current_config", config);
 }
 
-/* Parses the next number in *text, and advances *text past it. */
-static json_t *take_number(const char **text)
-{
-    char *end = NULL;
-    const char *digits = *text + strcspn(*text, "0123456789");
-    unsigned long number = strtoul(digits, &end, 10);
-
-    *text = end;
-    return json_integer((json_int_t)number);
-}
-
 static void put_watches(struct replica *replica, json_t *to)
 {
     static const char *const keys[] = {"num_connections", "num_paths", "num_total_watches"};
     struct buffer memory = {0};
-    const char *text = text_of(replica, "wchs", &memory);
+    char *text = text_of(replica, "wchs", &memory);
 
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
-        (void)json_object_set_new(to, keys[i], take_number(&text));
+        unsigned long number = strtoul(text + strcspn(text, "0123456789"), &text, 10);
+        (void)json_object_set_new(to, keys[i], json_integer((json_int_t)number));
     }
     buffer_done(&memory);
 }
@@ -221,21 +185,22 @@ static void put_watches(struct replica *replica, json_t *to)
 
 static const struct command {
     const char *name;
-    const char *others[2]; /* aliases */
-    bool always;           /* also answered before this replica serves */
-    void (*put)(struct replica *replica, json_t *to);
+    const char *aliases[2];
+    bool always;      /* also answered before this replica serves */
+    const char *word; /* the four-letter word that supplies the result; NULL: none */
+    void (*put)(struct replica *replica, json_t *to); /* NULL: none */
 } commands[] = {
-    {"configuration", {"conf", "config"}, false, put_configuration},
-    {"dirs", {NULL, NULL}, false, put_dirs},
-    {"environment", {"env", "envi"}, true, put_environment},
-    {"is_read_only", {"isro", NULL}, false, put_read_only},
-    {"leader", {"lead", NULL}, false, put_leader},
-    {"monitor", {"mntr", NULL}, false, put_monitor},
-    {"ruok", {NULL, NULL}, false, put_ruok},
-    {"server_stats", {"srvr", NULL}, false, put_stats},
-    {"stats", {"stat", NULL}, false, put_stats},
-    {"voting_view", {"voting", NULL}, true, put_voters},
-    {"watch_summary", {"wchs", NULL}, false, put_watches},
+    {"configuration", {"conf", "config"}, .word = "conf"},
+    {"dirs", .word = "dirs"},
+    {"environment", {"env", "envi"}, .always = true, .word = "envi"},
+    {"is_read_only", {"isro"}, .put = put_read_only},
+    {"leader", {"lead"}, .put = put_leader},
+    {"monitor", {"mntr"}, .word = "mntr"},
+    {.name = "ruok"},
+    {"server_stats", {"srvr"}, .put = put_stats},
+    {"stats", {"stat"}, .put = put_stats},
+    {"voting_view", {"voting"}, .always = true, .put = put_voters},
+    {"watch_summary", {"wchs"}, .put = put_watches},
 };
 #define COMMANDS (sizeof(commands) / sizeof(commands[0]))
 
@@ -244,8 +209,8 @@ static const struct command *find_command(const char *name)
     for (size_t i = 0; i < COMMANDS; i++) {
         const struct command *command = &commands[i];
         if (strcmp(command->name, name) == 0 ||
-            (command->others[0] != NULL && strcmp(command->others[0], name) == 0) ||
-            (command->others[1] != NULL && strcmp(command->others[1], name) == 0)) {
+            (command->aliases[0] != NULL && strcmp(command->aliases[0], name) == 0) ||
+            (command->aliases[1] != NULL && strcmp(command->aliases[1], name) == 0)) {
             return command;
         }
     }
@@ -268,18 +233,19 @@ enum err answer_commands(const struct question *question, struct answer *answer)
 {
     const char *name = question->rest + strspn(question->rest, "/");
     const struct command *command = find_command(name);
-    json_t *json = json_object();
     json_t *error = json_null();
 
     if (*name == '\0') {
-        json_decref(json);
         return list_commands(answer);
     }
+    json_t *json = json_object();
     if (command == NULL) {
         error = json_sprintf("Unknown command: %s", name);
     } else if (!command->always && !question->replica->serving) {
         error = json_string("This ZooKeeper instance is not currently serving requests");
-    } else {
+    } else if (command->word != NULL) {
+        add_word(question->replica, json, command->word);
+    } else if (command->put != NULL) {
         command->put(question->replica, json);
     }
     (void)json_object_set_new(json, "command", json_string(command != NULL ? command->name : name));

@@ -4,8 +4,6 @@
  * their sizes. A change is shown only if an anonymous client could list its directory at the time of the change, and is
  * not denied access to that directory now.
  */
-#include "server/http/histories.h"
-
 #include <stdlib.h>
 #include <string.h>
 

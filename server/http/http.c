@@ -13,21 +13,20 @@
 #include <unistd.h>
 
 #include "common/limits.h"
-#include "common/logging.h"
 #include "common/parse.h"
 #include "server/http/answer.h"
 #include "server/http/rollout_survey.h"
 #include "server/http/time_series.h"
 
 #define CONNECTIONS_HTTP_MAX 64u
-#define CONNECTIONS_LEAVING  64u /* evicted connections, which the next run of the library closes */
+#define CONNECTIONS_EVICTED  64u /* evicted connections, which the next run of the library closes */
 #define CONNECTION_SECONDS   10u /* idle timeout */
 #define CONNECTION_BYTES     32768u
-#define RUN_NS               UINT64_C(10000000) /* a longer run refuses slow pages */
+#define RUN_NS               UINT64_C(10000000) /* after this time, a run of the library refuses slow pages */
 
-struct visitor {
-    int fd;          /* -1: unused, or evicted */
-    uint64_t ask_ns; /* time of the connect or the last request */
+struct http_client {
+    int fd;             /* -1: unused, or evicted */
+    uint64_t active_ns; /* time of the connect or the last request */
 };
 
 struct http {
@@ -40,8 +39,8 @@ struct http {
     struct time_series series;
     uv_timer_t surveyor;
     struct rollout_survey survey;
-    size_t visitor_count;
-    struct visitor visitors[CONNECTIONS_HTTP_MAX + CONNECTIONS_LEAVING];
+    size_t client_count;
+    struct http_client clients[CONNECTIONS_HTTP_MAX + CONNECTIONS_EVICTED];
     struct http_names names;
     char memory[HTTP_NAMES_MAX][ADDRESS_BYTES_MAX + 1];
 };
@@ -71,45 +70,45 @@ bool http_host_is_known(const struct http_names *names, const char *host)
 
 /* ---- connections ---- */
 
-/* The library calls this when a connection opens or closes. *context is its struct visitor. */
+/* The library calls this when a connection opens or closes. *context is its struct http_client. */
 static void on_connection(void *arg, struct MHD_Connection *connection, void **context,
                           enum MHD_ConnectionNotificationCode what)
 {
     struct http *http = arg;
-    struct visitor *visitor = http->visitors;
+    struct http_client *client = http->clients;
 
     if (what == MHD_CONNECTION_NOTIFY_CLOSED) {
-        visitor = *context;
-        http->visitor_count -= visitor->fd >= 0 ? 1 : 0;
-        *visitor = (struct visitor){.fd = -1};
+        client = *context;
+        http->client_count -= client->fd >= 0 ? 1 : 0;
+        *client = (struct http_client){.fd = -1};
         return;
     }
-    while (visitor->ask_ns != 0) { /* The library's connection limit guarantees a free slot. */
-        visitor++;
+    while (client->active_ns != 0) { /* The library's connection limit guarantees a free slot. */
+        client++;
     }
-    *visitor = (struct visitor){
+    *client = (struct http_client){
         .fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
-        .ask_ns = uv_hrtime(),
+        .active_ns = uv_hrtime(),
     };
-    http->visitor_count++;
-    *context = visitor;
+    http->client_count++;
+    *context = client;
 }
 
 /* Evicts the connection that has been idle longest, so that idle connections cannot lock others out. */
 static void evict_oldest(struct http *http)
 {
-    struct visitor *oldest = NULL;
+    struct http_client *oldest = NULL;
 
-    for (size_t i = 0; i < sizeof(http->visitors) / sizeof(http->visitors[0]); i++) {
-        struct visitor *visitor = &http->visitors[i];
-        if (visitor->fd >= 0 && (oldest == NULL || visitor->ask_ns < oldest->ask_ns)) {
-            oldest = visitor;
+    for (size_t i = 0; i < sizeof(http->clients) / sizeof(http->clients[0]); i++) {
+        struct http_client *client = &http->clients[i];
+        if (client->fd >= 0 && (oldest == NULL || client->active_ns < oldest->active_ns)) {
+            oldest = client;
         }
     }
     if (oldest != NULL) {
         (void)shutdown(oldest->fd, SHUT_RDWR);
         oldest->fd = -1;
-        http->visitor_count--;
+        http->client_count--;
     }
 }
 
@@ -117,8 +116,8 @@ static void evict_oldest(struct http *http)
 
 struct page {
     const char *path;
-    bool has_more; /* the page also handles subpaths */
-    bool is_long;  /* takes a millisecond or more to build */
+    bool has_subpaths; /* the page also handles subpaths */
+    bool is_slow;      /* takes a millisecond or more to build */
     answer_fn *answer;
 };
 
@@ -147,7 +146,7 @@ static const char *rest_of(const struct page *page, const char *path)
     if (strncmp(path, page->path, len) != 0) {
         return NULL;
     }
-    return path[len] == '\0' || (page->has_more && path[len] == '/') ? path + len : NULL;
+    return path[len] == '\0' || (page->has_subpaths && path[len] == '/') ? path + len : NULL;
 }
 
 static enum err refuse(struct answer *answer, unsigned status, const char *why)
@@ -174,7 +173,7 @@ static enum err find_answer(struct http *http, struct question *question, const 
     for (size_t i = 0; i < sizeof(pages) / sizeof(pages[0]); i++) {
         question->rest = rest_of(&pages[i], path);
         if (question->rest != NULL) {
-            bool is_late = pages[i].is_long && uv_hrtime() - http->run_ns > RUN_NS;
+            bool is_late = pages[i].is_slow && uv_hrtime() - http->run_ns > RUN_NS;
             return is_late ? refuse(answer, MHD_HTTP_SERVICE_UNAVAILABLE, "busy: try again")
                            : pages[i].answer(question, answer);
         }
@@ -227,9 +226,9 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     (void)version;
     (void)body;
     if (*is_again == NULL) {
-        struct visitor *visitor =
+        struct http_client *client =
             MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
-        visitor->ask_ns = uv_hrtime();
+        client->active_ns = uv_hrtime();
         *is_again = http;
         return MHD_YES;
     }
@@ -300,7 +299,7 @@ void http_accept(void *arg, int fd)
         (void)close(fd);
         return;
     }
-    if (http->visitor_count >= CONNECTIONS_HTTP_MAX) {
+    if (http->client_count >= CONNECTIONS_HTTP_MAX) {
         evict_oldest(http);
     }
     /* The library closes the descriptor, also on failure. */
@@ -311,16 +310,6 @@ void http_accept(void *arg, int fd)
 
 /* ---- lifecycle ---- */
 
-static void copy_names(struct http *http, const struct http_names *names)
-{
-    for (size_t i = 0; i < HTTP_NAMES_MAX; i++) {
-        if (names->name[i] != NULL) {
-            (void)snprintf(http->memory[i], sizeof(http->memory[i]), "%s", names->name[i]);
-            http->names.name[i] = http->memory[i];
-        }
-    }
-}
-
 struct http *http_new(uv_loop_t *loop, struct replica *replica, const struct http_names *names)
 {
     struct http *http = calloc(1, sizeof(*http));
@@ -330,13 +319,18 @@ struct http *http_new(uv_loop_t *loop, struct replica *replica, const struct htt
         return NULL;
     }
     http->replica = replica;
-    for (size_t i = 0; i < sizeof(http->visitors) / sizeof(http->visitors[0]); i++) {
-        http->visitors[i].fd = -1;
+    for (size_t i = 0; i < sizeof(http->clients) / sizeof(http->clients[0]); i++) {
+        http->clients[i].fd = -1;
     }
-    copy_names(http, names);
+    for (size_t i = 0; i < HTTP_NAMES_MAX; i++) {
+        if (names->name[i] != NULL) {
+            (void)snprintf(http->memory[i], sizeof(http->memory[i]), "%s", names->name[i]);
+            http->names.name[i] = http->memory[i];
+        }
+    }
     http->daemon = MHD_start_daemon(
         MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET, 0, NULL, NULL, on_request, http,
-        MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_HTTP_MAX + CONNECTIONS_LEAVING,
+        MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_HTTP_MAX + CONNECTIONS_EVICTED,
         MHD_OPTION_NOTIFY_CONNECTION, on_connection, http, MHD_OPTION_CONNECTION_TIMEOUT,
         CONNECTION_SECONDS, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_BYTES,
         MHD_OPTION_END);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The Prometheus metrics of a replica, one table row each. packaging/monitoring has a dashboard and alerts for them.
+ * The Prometheus metrics of a replica, and of the members. packaging/monitoring has a dashboard and alerts.
  */
 #include <inttypes.h>
 #include <protobuf-c/protobuf-c.h>
@@ -13,197 +13,222 @@
 #include "server/clients/session.h"
 #include "server/ensemble/health.h"
 #include "server/http/answer.h"
-#include "server/http/histories.h"
-#include "server/http/metrics_health.h"
 #include "server/http/rollout_survey.h"
 #include "server/native/native.h"
 
-/* The sources of the metrics, collected once per request. */
-struct sources {
-    struct replica *replica;
+/* The text of the metrics. It keeps the first error, so that only the end needs a check. */
+struct output {
+    struct buffer *text;
+    enum err err;
+};
+
+static void note(struct output *out, enum err err)
+{
+    out->err = out->err != ERR_OK ? out->err : err;
+}
+
+#define PRINT(out, ...) note(out, buffer_printf((out)->text, __VA_ARGS__))
+
+static void head(struct output *out, const char *name, const char *type, const char *help)
+{
+    note(out, prometheus_head(out->text, name, type, help));
+}
+
+static void gauge(struct output *out, const char *name, const char *help, uint64_t value)
+{
+    head(out, name, "gauge", help);
+    note(out, prometheus_value(out->text, name, "", value));
+}
+
+static void counter(struct output *out, const char *name, const char *help, uint64_t value)
+{
+    head(out, name, "counter", help);
+    note(out, prometheus_value(out->text, name, "", value));
+}
+
+static void histogram(struct output *out, const char *name, const char *help,
+                      const struct histogram *from)
+{
+    head(out, name, "histogram", help);
+    note(out, prometheus_histogram(out->text, name, "", from));
+}
+
+/* ---- this replica ---- */
+
+static void put_replica(struct output *out, struct replica *replica, const struct health *health)
+{
     struct raft_status raft;
-    struct replica_host host;
-    struct health health;
-    uint64_t disk_bytes;
-    uint64_t disk_free_bytes;
-};
+    uint64_t applied = replica->applied_index;
 
-struct metric {
-    const char *name; /* without the prefix quorumfs_ */
-    const char *type;
-    const char *help;
-    uint64_t (*value)(const struct sources *sources);
-};
+    replica_raft_status(replica, &raft);
+    head(out, "info", "gauge", "version of the program");
+    PRINT(out, "quorumfs_info{version=\"%s\",id=\"%" PRIu64 "\"} 1\n", version_text,
+          replica->identity.id);
+    gauge(out, "up", "1 if this replica answers reads", replica->serving);
+    gauge(out, "ready", "1 if this replica accepts changes", health->state != HEALTH_NO_CHANGES);
+    gauge(out, "is_leader", "1 if this replica is the leader",
+          replica->leader == replica->identity.id);
+    gauge(out, "term", "Raft term; each election begins a new one", raft.term);
+    gauge(out, "commit_index", "index of the last entry that a majority has on disk",
+          raft.commit_index);
+    gauge(out, "applied_index", "index of the last entry applied to the tree", applied);
+    gauge(out, "apply_lag_entries", "committed entries that are not applied yet",
+          raft.commit_index > applied ? raft.commit_index - applied : 0);
+    gauge(out, "feature_level", "feature level of the ensemble", tree_feature_level(replica->tree));
+    gauge(out, "nodes", "nodes in the tree", tree_node_count(replica->tree));
+    gauge(out, "data_bytes", "bytes of data in all nodes", tree_data_bytes(replica->tree));
+    gauge(out, "sessions", "sessions in the ensemble", sessions_count(replica->sessions));
+    gauge(out, "locks", "held locks and waiting lock requests in the ensemble",
+          tree_lock_count(replica->tree));
+    gauge(out, "promises", "nodes cached by mounts, whose changes this replica must report",
+          watches_count(replica->watches));
+    gauge(out, "connections", "client connections of this replica", replica->clients->count);
+    gauge(out, "pending_changes", "changes from clients of this replica that are not applied yet",
+          proposals_count(replica->proposals));
+    gauge(out, "pending_bytes", "bytes of the pending changes",
+          proposals_bytes(replica->proposals));
+    counter(out, "reads_total", "read requests of clients", replica->stats.reads);
+    counter(out, "watch_events_total", "watch events sent to ZooKeeper clients",
+            replica->events_sent);
+}
 
-/* ---- values ---- */
+static void put_process(struct output *out, const struct replica *replica)
+{
+    struct replica_host host = {0};
+    uint64_t disk_bytes = 0;
+    uint64_t free_bytes = 0;
 
-#define VALUE(name, expression)                         \
-    static uint64_t name(const struct sources *sources) \
-    {                                                   \
-        return (uint64_t)(expression);                  \
-    }
-
-VALUE(get_up, sources->replica->serving)
-VALUE(get_ready, sources->health.state != HEALTH_NO_CHANGES)
-VALUE(get_is_leader, sources->replica->leader == sources->replica->identity.id)
-VALUE(get_term, sources->raft.term)
-VALUE(get_commit, sources->raft.commit_index)
-VALUE(get_applied, sources->replica->applied_index)
-VALUE(get_lag, sources->raft.commit_index > sources->replica->applied_index
-                   ? sources->raft.commit_index - sources->replica->applied_index
-                   : 0)
-VALUE(get_level, tree_feature_level(sources->replica->tree))
-VALUE(get_nodes, tree_node_count(sources->replica->tree))
-VALUE(get_data, tree_data_bytes(sources->replica->tree))
-VALUE(get_sessions, sessions_count(sources->replica->sessions))
-VALUE(get_locks, tree_lock_count(sources->replica->tree))
-VALUE(get_promises, watches_count(sources->replica->watches))
-VALUE(get_connections, sources->replica->clients->count)
-VALUE(get_pending, proposals_count(sources->replica->proposals))
-VALUE(get_pending_bytes, proposals_bytes(sources->replica->proposals))
-VALUE(get_reads, sources->replica->stats.reads)
-VALUE(get_events, sources->replica->events_sent)
-VALUE(get_store_bytes, sources->host.store_bytes)
-VALUE(get_log_bytes, sources->host.log_bytes)
-VALUE(get_disk, sources->disk_bytes)
-VALUE(get_disk_free, sources->disk_free_bytes)
-VALUE(get_files, sources->host.files_open)
-VALUE(get_files_max, sources->host.files_max)
-VALUE(get_uptime, (sources->replica->now_ms - sources->replica->started_ms) / 1000)
-
-static const struct metric metrics[] = {
-    {"up", "gauge", "1 if this replica answers reads", get_up},
-    {"ready", "gauge", "1 if this replica accepts changes", get_ready},
-    {"is_leader", "gauge", "1 if this replica is the leader", get_is_leader},
-    {"term", "gauge", "Raft term; each election begins a new one", get_term},
-    {"commit_index", "gauge", "index of the last entry that a majority has on disk", get_commit},
-    {"applied_index", "gauge", "index of the last entry applied to the tree", get_applied},
-    {"apply_lag_entries", "gauge", "committed entries that are not applied yet", get_lag},
-    {"feature_level", "gauge", "feature level of the ensemble", get_level},
-    {"nodes", "gauge", "nodes in the tree", get_nodes},
-    {"data_bytes", "gauge", "bytes of data in all nodes", get_data},
-    {"sessions", "gauge", "sessions in the ensemble", get_sessions},
-    {"locks", "gauge", "held locks and waiting lock requests in the ensemble", get_locks},
-    {"promises", "gauge", "nodes cached by mounts, whose changes this replica must report",
-     get_promises},
-    {"connections", "gauge", "client connections of this replica", get_connections},
-    {"pending_changes", "gauge", "changes from clients of this replica that are not applied yet",
-     get_pending},
-    {"pending_bytes", "gauge", "bytes of the pending changes", get_pending_bytes},
-    {"reads_total", "counter", "read requests of clients", get_reads},
-    {"watch_events_total", "counter", "watch events sent to ZooKeeper clients", get_events},
-    {"store_bytes", "gauge", "size of the tree's files on disk", get_store_bytes},
-    {"log_bytes", "gauge", "size of the log's files on disk", get_log_bytes},
-    {"disk_bytes", "gauge", "size of the file system of the data folder", get_disk},
-    {"disk_free_bytes", "gauge", "free space in the file system of the data folder", get_disk_free},
-    {"open_files", "gauge", "open file descriptors of the process", get_files},
-    {"open_files_max", "gauge", "limit of open file descriptors", get_files_max},
-    {"uptime_seconds", "gauge", "time since the start of the process", get_uptime},
-};
-
-/* ---- text ---- */
+    replica->env.host(replica->env.context, &host);
+    replica->env.disk_space(replica->env.context, &disk_bytes, &free_bytes);
+    gauge(out, "store_bytes", "size of the tree's files on disk", host.store_bytes);
+    gauge(out, "log_bytes", "size of the log's files on disk", host.log_bytes);
+    gauge(out, "disk_bytes", "size of the file system of the data folder", disk_bytes);
+    gauge(out, "disk_free_bytes", "free space in the file system of the data folder", free_bytes);
+    gauge(out, "open_files", "open file descriptors of the process", host.files_open);
+    gauge(out, "open_files_max", "limit of open file descriptors", host.files_max);
+    gauge(out, "uptime_seconds", "time since the start of the process",
+          (replica->now_ms - replica->started_ms) / 1000);
+}
 
 /* Writes one histogram for each kind of request that has occurred. `kinds` is indexed by the field numbers of `of`. */
-static enum err put_kinds(struct buffer *out, const char *name,
-                          const ProtobufCMessageDescriptor *of, const struct histogram *kinds,
-                          unsigned count)
+static void put_kinds(struct output *out, const char *name, const char *help,
+                      const ProtobufCMessageDescriptor *of, const struct histogram *kinds,
+                      unsigned count)
 {
-    enum err err = ERR_OK;
-
-    for (unsigned i = 0; i < count && err == ERR_OK; i++) {
+    head(out, name, "histogram", help);
+    for (unsigned i = 0; i < count; i++) {
         const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field(of, i);
         char label[64];
         if (field != NULL && histogram_count(&kinds[i]) != 0) {
             (void)snprintf(label, sizeof(label), "operation=\"%s\"", field->name);
-            err = prometheus_histogram(out, name, label, &kinds[i]);
+            note(out, prometheus_histogram(out->text, name, label, &kinds[i]));
         }
     }
-    return err;
 }
 
-static enum err put_requests(struct buffer *out, const struct stats *stats)
+static void put_latencies(struct output *out, const struct stats *stats)
 {
-    enum err err = prometheus_head(out, "change_seconds", "histogram",
-                                   "time from the arrival of a change to its answer");
-
-    if (err != ERR_OK) {
-        return err;
-    }
-    err =
-        put_kinds(out, "change_seconds", &wire__op__descriptor, stats->operation, STATS_OPERATIONS);
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = prometheus_head(
-        out, "read_seconds", "histogram",
-        "time from the arrival of a read to its answer; one read in 16 is measured");
-    if (err != ERR_OK) {
-        return err;
-    }
-    return put_kinds(out, "read_seconds", &wire__request__descriptor, stats->read, STATS_READS);
+    histogram(out, "log_sync_seconds", "time to write and sync a group of log entries",
+              &stats->sync);
+    histogram(out, "commit_seconds", "time on the leader from appending an entry to committing it",
+              &stats->commit);
+    histogram(out, "apply_seconds", "time to apply a group of committed entries", &stats->apply);
+    put_kinds(out, "change_seconds", "time from the arrival of a change to its answer",
+              &wire__op__descriptor, stats->operation, STATS_OPERATIONS);
+    put_kinds(out, "read_seconds",
+              "time from the arrival of a read to its answer; one read in 16 is measured",
+              &wire__request__descriptor, stats->read, STATS_READS);
 }
 
-static enum err put_latencies(struct buffer *out, const struct stats *stats)
+/* ---- the members ----
+ * Every replica shows all members, so one scrape target is enough for the alerts. */
+
+#define MEMBER_GAUGES 5u
+
+struct member_gauge {
+    const char *name;
+    const char *help;
+    bool is_known;
+    double value;
+};
+
+static struct member_gauge member_gauge(const struct health_member *member, size_t index)
 {
-    const struct {
-        const char *name;
-        const char *help;
-        const struct histogram *from;
-    } rows[] = {
-        {"log_sync_seconds", "time to write and sync a group of log entries", &stats->sync},
-        {"commit_seconds", "time on the leader from appending an entry to committing it",
-         &stats->commit},
-        {"apply_seconds", "time to apply a group of committed entries", &stats->apply},
+    const struct member_gauge gauges[MEMBER_GAUGES] = {
+        {"member_up", "1 if both this replica and the leader reach the member", true,
+         member->has[RISK_UNREACHABLE] ? 0 : 1},
+        {"member_disk_bytes", "size of the file system of the member's data folder",
+         member->version != NULL, (double)member->disk_bytes},
+        {"member_disk_free_bytes", "free space in the file system of the data folder",
+         member->version != NULL, (double)member->disk_free_bytes},
+        {"member_clock_ahead_seconds", "how far the member's clock is ahead of the agreed time",
+         member->has_clock, (double)member->clock_ahead_ms / 1000},
+        {"member_lag_entries", "log entries that the member lacks, according to the leader",
+         member->has_lag, (double)member->lag_entries},
     };
-    enum err err = ERR_OK;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]) && err == ERR_OK; i++) {
-        err = prometheus_head(out, rows[i].name, "histogram", rows[i].help);
-        if (err == ERR_OK) {
-            err = prometheus_histogram(out, rows[i].name, "", rows[i].from);
+    return gauges[index];
+}
+
+static void put_member_gauge(struct output *out, const struct health *health, size_t index)
+{
+    struct member_gauge row = member_gauge(&(struct health_member){0}, index);
+
+    head(out, row.name, "gauge", row.help);
+    for (size_t i = 0; i < health->member_count; i++) {
+        row = member_gauge(&health->member[i], index);
+        if (row.is_known) {
+            PRINT(out, "quorumfs_%s{member=\"%" PRIu64 "\"} %.16g\n", row.name,
+                  health->member[i].id, row.value);
         }
     }
-    return err;
+}
+
+static void put_health(struct output *out, const struct health *health)
+{
+    const struct health_member *end = health->member + health->member_count;
+
+    head(out, "health", "gauge", "1 if this replica sees the ensemble in this state");
+    for (unsigned i = 0; i < HEALTH_STATES; i++) {
+        PRINT(out, "quorumfs_health{state=\"%s\"} %d\n", health_state_name((enum health_state)i),
+              health->state == i ? 1 : 0);
+    }
+    head(out, "spare_voters", "gauge",
+         "voters that may still fail; negative if there is no majority");
+    PRINT(out, "quorumfs_spare_voters %d\n", health->spare_voters);
+    for (size_t i = 0; i < MEMBER_GAUGES; i++) {
+        put_member_gauge(out, health, i);
+    }
+    head(out, "member_info", "gauge",
+         "version of a member that is up, or unknown if it reports none");
+    for (const struct health_member *member = health->member; member < end; member++) {
+        if (!member->has[RISK_UNREACHABLE]) {
+            PRINT(out, "quorumfs_member_info{member=\"%" PRIu64 "\",version=\"%s\"} 1\n",
+                  member->id, member->version != NULL ? member->version : "unknown");
+        }
+    }
+    head(out, "member_risk", "gauge", "1 if the member has this problem");
+    for (const struct health_member *member = health->member; member < end; member++) {
+        for (unsigned risk = 0; risk < HEALTH_RISKS; risk++) {
+            PRINT(out, "quorumfs_member_risk{member=\"%" PRIu64 "\",reason=\"%s\"} %d\n",
+                  member->id, health_risk_name((enum health_risk)risk), member->has[risk] ? 1 : 0);
+        }
+    }
 }
 
 enum err answer_metrics(const struct question *question, struct answer *answer)
 {
     struct replica *replica = question->replica;
-    const struct replica_env *env = &replica->env;
-    struct sources sources = {.replica = replica};
-    struct buffer *out = &answer->body;
-    enum err err = buffer_printf(out,
-                                 "# HELP quorumfs_info version of the program\n"
-                                 "# TYPE quorumfs_info gauge\n"
-                                 "quorumfs_info{version=\"%s\",id=\"%" PRIu64 "\"} 1\n",
-                                 version_text, replica->identity.id);
+    struct output out = {.text = &answer->body};
+    struct health health;
 
-    replica_raft_status(replica, &sources.raft);
-    health_evaluate(replica, &sources.health);
-    env->host(env->context, &sources.host);
-    env->disk_space(env->context, &sources.disk_bytes, &sources.disk_free_bytes);
-    for (size_t i = 0; i < sizeof(metrics) / sizeof(metrics[0]) && err == ERR_OK; i++) {
-        const struct metric *metric = &metrics[i];
-        err = prometheus_head(out, metric->name, metric->type, metric->help);
-        if (err == ERR_OK) {
-            err = prometheus_value(out, metric->name, "", metric->value(&sources));
-        }
-    }
-    if (err == ERR_OK) {
-        err = put_latencies(out, &replica->stats);
-    }
-    if (err == ERR_OK) {
-        err = put_requests(out, &replica->stats);
-    }
-    if (err == ERR_OK) {
-        err = histories_metrics(replica, out);
-    }
-    if (err == ERR_OK) {
-        err = rollout_survey_metrics(question->survey, out);
-    }
+    health_evaluate(replica, &health);
+    put_replica(&out, replica, &health);
+    put_process(&out, replica);
+    put_latencies(&out, &replica->stats);
+    note(&out, histories_metrics(replica, out.text));
+    note(&out, rollout_survey_metrics(question->survey, out.text));
+    put_health(&out, &health);
     answer->type = "text/plain; version=0.0.4";
-    if (err != ERR_OK) {
-        return err;
-    }
-    return metrics_put_health(out, &sources.health);
+    return out.err;
 }

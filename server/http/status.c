@@ -2,6 +2,9 @@
  *
  * The data of the status page, as JSON: the state of this replica, the members, the last minutes, sessions, locks,
  * slow changes, large directories, rollouts. Long lists are truncated, and `more` is then set.
+ *
+ * Also the health checks for load balancers and supervisors. Without a majority a replica still answers reads, which
+ * may be stale, but accepts no change.
  */
 #include <inttypes.h>
 #include <protobuf-c/protobuf-c.h>
@@ -24,6 +27,27 @@
 #define LOCKS_SHOWN    200u
 
 /* ---- health and members ---- */
+
+static enum err report_health(const struct replica *replica, bool is_good_anyway,
+                              struct answer *answer)
+{
+    struct health health;
+
+    health_evaluate(replica, &health);
+    bool is_good = is_good_anyway || health.state != HEALTH_NO_CHANGES;
+    answer->status = is_good ? 200 : 503;
+    return buffer_printf(&answer->body, "%s\n", is_good ? "ok" : health.refusal);
+}
+
+enum err answer_health(const struct question *question, struct answer *answer)
+{
+    return report_health(question->replica, question->replica->serving, answer);
+}
+
+enum err answer_ready(const struct question *question, struct answer *answer)
+{
+    return report_health(question->replica, /* is_good_anyway */ false, answer);
+}
 
 static json_t *number_if(bool is_known, json_int_t value)
 {
@@ -119,13 +143,15 @@ static bool add_session(void *arg, const struct tree_session *session)
     return !list->has_more;
 }
 
+struct lock {
+    uint64_t session;
+    uint64_t ino;
+    enum lock_space space;
+    bool waits;
+};
+
 struct lock_list {
-    struct {
-        uint64_t session;
-        uint64_t ino;
-        enum lock_space space;
-        bool waits;
-    } lock[LOCKS_SHOWN];
+    struct lock lock[LOCKS_SHOWN];
     size_t count;
     bool has_more;
     uint64_t session; /* the session whose locks are being listed */
@@ -137,10 +163,7 @@ static bool add_lock(void *arg, uint64_t ino, enum lock_space space, bool waits)
 
     list->has_more = list->count == LOCKS_SHOWN;
     if (!list->has_more) {
-        list->lock[list->count].session = list->session;
-        list->lock[list->count].ino = ino;
-        list->lock[list->count].space = space;
-        list->lock[list->count++].waits = waits;
+        list->lock[list->count++] = (struct lock){list->session, ino, space, waits};
     }
     return !list->has_more;
 }
@@ -171,14 +194,12 @@ static json_t *locks_json(struct replica *replica, const struct lock_list *locks
     json_t *list = json_array();
 
     for (size_t i = 0; i < locks->count; i++) {
-        const char *kind = locks->lock[i].space == LOCK_FLOCK   ? "flock"
-                           : locks->lock[i].space == LOCK_RANGE ? "fcntl"
-                                                                : "lock";
-        (void)json_array_append_new(list, json_pack("{s:o, s:s, s:o, s:b}", "path",
-                                                    json_of_path(replica, locks->lock[i].ino),
-                                                    "kind", kind, "session",
-                                                    session_id_json(locks->lock[i].session),
-                                                    "waits", locks->lock[i].waits));
+        const struct lock *lock = &locks->lock[i];
+        const char *other = lock->space == LOCK_RANGE ? "fcntl" : "lock";
+        (void)json_array_append_new(
+            list, json_pack("{s:o, s:s, s:o, s:b}", "path", json_of_path(replica, lock->ino),
+                            "kind", lock->space == LOCK_FLOCK ? "flock" : other, "session",
+                            session_id_json(lock->session), "waits", lock->waits));
     }
     return list;
 }
@@ -233,7 +254,7 @@ static int compare_children(const void *a, const void *b)
     const struct stats_large *left = a;
     const struct stats_large *right = b;
 
-    return left->children < right->children ? 1 : left->children > right->children ? -1 : 0;
+    return (left->children < right->children) - (left->children > right->children);
 }
 
 static json_t *large_json(struct replica *replica)
