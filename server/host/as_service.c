@@ -117,10 +117,10 @@ static enum err check_place(const struct need *need, struct buffer *error)
         bool is_there = is_below(need->real, places[i].folder) ||
                         (places[i].is_hidden && is_below(need->path, places[i].folder));
         if (is_there && (places[i].is_hidden || need->is_written)) {
-            (void)buffer_printf(error, "%s = %s: the service cannot %s %s: choose another folder",
-                                need->key, need->value, places[i].is_hidden ? "see" : "write below",
-                                places[i].folder);
-            return ERR_ACCESS;
+            return EXPLAIN(error, ERR_ACCESS,
+                           "%s = %s: the service cannot %s %s: choose another folder", need->key,
+                           need->value, places[i].is_hidden ? "see" : "write below",
+                           places[i].folder);
         }
     }
     return ERR_OK;
@@ -150,10 +150,9 @@ static enum err check_ports(const struct config *config, struct buffer *error)
 
     for (size_t i = 0; i < count; i++) {
         if (ports[i].address->port < first) {
-            (void)buffer_printf(error,
-                                "%s: the service may not listen on port %u: choose one from %u on",
-                                ports[i].key, (unsigned)ports[i].address->port, (unsigned)first);
-            return ERR_ACCESS;
+            return EXPLAIN(error, ERR_ACCESS,
+                           "%s: the service may not listen on port %u: choose one from %u on",
+                           ports[i].key, (unsigned)ports[i].address->port, (unsigned)first);
         }
     }
     return ERR_OK;
@@ -177,9 +176,8 @@ static enum err check_user(const struct passwd *user, const struct needs *needs,
 {
     if (initgroups(user->pw_name, user->pw_gid) != 0 || setgid(user->pw_gid) != 0 ||
         setuid(user->pw_uid) != 0) {
-        (void)buffer_printf(error, "cannot check as the user %s: %s", user->pw_name,
-                            strerror(errno));
-        return ERR_PERM;
+        return EXPLAIN(error, ERR_PERM, "cannot check as the user %s: %s", user->pw_name,
+                       strerror(errno));
     }
     for (size_t i = 0; i < needs->count; i++) {
         const struct need *need = &needs->need[i];
@@ -187,10 +185,9 @@ static enum err check_user(const struct passwd *user, const struct needs *needs,
             const char *remedy = need->is_missing_data
                                      ? "mount the disk of the data folder, or create the folder"
                                      : "change its owner or mode, or those of the folders above it";
-            (void)buffer_printf(error, "%s: the service's user %s cannot %s %s: %s; %s", need->key,
-                                user->pw_name, need->is_written ? "write in" : "read", need->path,
-                                strerror(errno), remedy);
-            return ERR_ACCESS;
+            return EXPLAIN(error, ERR_ACCESS, "%s: the service's user %s cannot %s %s: %s; %s",
+                           need->key, user->pw_name, need->is_written ? "write in" : "read",
+                           need->path, strerror(errno), remedy);
         }
     }
     return ERR_OK;

@@ -5,8 +5,6 @@
  */
 #pragma once
 
-#include "common/buffer.h"
-#include "common/err.h"
 #include "server/host/config.h"
 
 /* Does nothing unless root checks a file in the service's folder. May switch the process to the service's user.

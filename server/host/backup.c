@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <string.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 #include <zlib.h>
@@ -56,12 +55,11 @@ static void write_bytes(struct writing *writing, const void *bytes, size_t len)
 static bool has_room(const struct writing *writing)
 {
     struct statvfs disk;
-    uint64_t low = 0;
 
     if (fstatvfs(writing->fd, &disk) != 0) {
         return true;
     }
-    low = (uint64_t)disk.f_blocks * disk.f_frsize / LOG_SPACE_PART;
+    uint64_t low = (uint64_t)disk.f_blocks * disk.f_frsize / LOG_SPACE_PART;
     low = low < LOG_LOW_SPACE_BYTES ? low : LOG_LOW_SPACE_BYTES;
     return (uint64_t)disk.f_bavail * disk.f_frsize > 2 * low;
 }
@@ -117,23 +115,9 @@ static void write_head(struct writing *writing, const struct kv *kv)
     tree_free(tree);
 }
 
-static void write_end(struct writing *writing)
-{
-    uint8_t end[ROW_HEAD_BYTES + 8] = {0};
-
-    put_be64(end + ROW_HEAD_BYTES, writing->count);
-    write_bytes(writing, end, sizeof(end));
-}
-
-static void on_wake(void *arg)
-{
-    (void)arg; /* nothing is written to the checkpoint */
-}
-
 static enum err write_rows(struct writing *writing)
 {
-    struct store_options options = {
-        .folder = writing->work->store, .read_only = true, .wake = on_wake};
+    struct store_options options = {.folder = writing->work->store, .read_only = true};
     struct store *store = NULL;
     struct buffer error = {0};
     enum err err = store_open(&options, &store, &error);
@@ -144,7 +128,9 @@ static enum err write_rows(struct writing *writing)
         if (writing->err == ERR_OK) {
             kv.scan(kv.context, "", 0, 0, write_row, writing);
         }
-        write_end(writing);
+        uint8_t end[ROW_HEAD_BYTES + 8] = {0};
+        put_be64(end + ROW_HEAD_BYTES, writing->count);
+        write_bytes(writing, end, sizeof(end));
         err = writing->err;
     }
     store_close(store);
@@ -154,30 +140,27 @@ static enum err write_rows(struct writing *writing)
 
 enum err backup_write(const struct backup_work *work)
 {
-    struct writing writing = {.work = work};
     int fd = open(work->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    int synced = fd >= 0 ? dup(fd) : -1; /* gzclose closes `fd` */
-    enum err err = ERR_OK;
+    enum err err = ERR_MEMORY;
 
     if (fd < 0) {
         return errno == EEXIST ? ERR_EXISTS : err_from_errno(errno);
     }
-    writing.fd = synced;
-    writing.file = synced >= 0 ? gzdopen(fd, "wb1") : NULL;
+    int synced = dup(fd); /* gzclose closes `fd` */
+    struct writing writing = {
+        .work = work, .fd = synced, .file = synced >= 0 ? gzdopen(fd, "wb1") : NULL};
     if (writing.file == NULL) {
-        err = ERR_MEMORY;
         (void)close(fd);
-        goto out;
-    }
-    (void)gzbuffer(writing.file, GZIP_BYTES);
-    err = write_rows(&writing);
-    if (gzclose(writing.file) != Z_OK && err == ERR_OK) {
-        err = errno == ENOSPC ? ERR_NO_SPACE : ERR_IO;
+    } else {
+        (void)gzbuffer(writing.file, GZIP_BYTES);
+        err = write_rows(&writing);
+        if (gzclose(writing.file) != Z_OK && err == ERR_OK) {
+            err = errno == ENOSPC ? ERR_NO_SPACE : ERR_IO;
+        }
     }
     if (err == ERR_OK && fsync(synced) != 0) {
         err = err_from_errno(errno);
     }
-out:
     if (synced >= 0) {
         (void)close(synced);
     }

@@ -65,15 +65,13 @@ static bool read_row(const struct reading *reading, const struct kv *to, uint64_
 {
     uint8_t head[ROW_HEAD_BYTES];
     uint8_t end[8];
-    size_t key_len = 0;
-    size_t value_len = 0;
 
     *out_err = ERR_CORRUPT;
     if (!read_bytes(reading, head, sizeof(head))) {
         return false;
     }
-    key_len = get_be32(head);
-    value_len = get_be32(head + 4);
+    size_t key_len = get_be32(head);
+    size_t value_len = get_be32(head + 4);
     if (key_len == 0) {
         /* zlib verifies the checksum only on a read past the last byte, and reports an error if it is missing. */
         int code = Z_OK;

@@ -9,21 +9,20 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/check.h"
 #include "common/ini.h"
 #include "common/limits.h"
 #include "common/parse.h"
 #include "common/version.h"
 #include "server/host/config_keys.h"
 
-/* minimum segments in the retained log, since only whole ones are removed */
+/* The retained log has at least this many segments, because compaction removes only whole ones. */
 #define KEPT_SEGMENTS 4u
 
 struct reading {
@@ -35,6 +34,8 @@ struct reading {
     bool in_members;      /* the current section is [members] */
     bool seen[CONFIG_KEYS];
 };
+
+#define COMPLAIN(reading, ...) EXPLAIN((reading)->error, ERR_CONFIG, __VA_ARGS__)
 
 void config_default(struct config *config)
 {
@@ -66,7 +67,7 @@ void config_default(struct config *config)
 
 /* Older releases took the whole value, with quotes and comment, as the path. If that path exists, it is still used
  * instead of the parsed value. */
-static const char *value_meant(const struct ini_line *line, const struct config_key *key)
+static const char *value_of(const struct ini_line *line, const struct config_key *key)
 {
     bool is_old = key->is_literal && line->literal[0] != '\0' &&
                   strcmp(line->literal, line->value) != 0 && access(line->literal, F_OK) == 0;
@@ -90,30 +91,32 @@ static size_t key_find(const char *name)
     return i;
 }
 
-static bool take_line(struct reading *reading, const struct ini_line *line)
+static enum err take_line(struct reading *reading, const struct ini_line *line)
 {
+    if (line->section != NULL) {
+        reading->in_members = strcasecmp(line->section, "members") == 0;
+        return reading->in_members ? ERR_OK
+                                   : COMPLAIN(reading, "unknown section [%s]", line->section);
+    }
     size_t at = key_find(line->key);
-    const struct config_key *key = &config_keys[at];
+    const char *name = line->key;
+    const char *value = line->value;
+    const char *why = NULL;
+    char memory[CONFIG_WHY_BYTES];
 
     if (reading->in_members) {
-        return config_take_member(line->key, line->value, reading->config, reading->error);
+        why = config_take_member(name, value, reading->config);
+    } else if (at == CONFIG_KEYS) {
+        why = "unknown key";
+    } else if (reading->seen[at] && !config_keys[at].is_repeated) {
+        why = "this key is given twice";
+    } else {
+        reading->seen[at] = true;
+        name = config_keys[at].name;
+        value = value_of(line, &config_keys[at]);
+        why = config_take(&config_keys[at], value, reading->config, memory);
     }
-    if (at == CONFIG_KEYS || (reading->seen[at] && !key->is_repeated)) {
-        (void)buffer_printf(reading->error, "%s = %s: %s", line->key, line->value,
-                            at == CONFIG_KEYS ? "unknown key" : "this key is given twice");
-        return false;
-    }
-    reading->seen[at] = true;
-    return key->take(key, value_meant(line, key), reading->config, reading->error);
-}
-
-static bool take_section(struct reading *reading, const char *name)
-{
-    reading->in_members = strcasecmp(name, "members") == 0;
-    if (!reading->in_members) {
-        (void)buffer_printf(reading->error, "unknown section [%s]", name);
-    }
-    return reading->in_members;
+    return why == NULL ? ERR_OK : COMPLAIN(reading, "%s = %s: %s", name, value, why);
 }
 
 static enum err read_lines(struct reading *reading)
@@ -123,9 +126,7 @@ static enum err read_lines(struct reading *reading)
     enum err err = ini_read(reading->path, /* is_secret */ false, text, reading->error);
 
     while (err == ERR_OK && ini_next(text, &line, reading->error)) {
-        bool is_good =
-            line.section != NULL ? take_section(reading, line.section) : take_line(reading, &line);
-        err = is_good ? ERR_OK : ERR_CONFIG;
+        err = take_line(reading, &line);
     }
     if (err == ERR_MEMORY) {
         (void)buffer_printf(reading->error, "%s", err_text(err));
@@ -140,20 +141,6 @@ static enum err read_lines(struct reading *reading)
 
 /* ---- checks across keys ---- */
 
-/* Records an error that belongs to no single line; `format` names key and value. */
-__attribute__((format(printf, 2, 3))) static enum err complain(struct reading *reading,
-                                                               const char *format, ...)
-{
-    char text[CONFIG_PATH_BYTES + 256];
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)vsnprintf(text, sizeof(text), format, arguments);
-    va_end(arguments);
-    (void)buffer_printf(reading->error, "%s", text);
-    return ERR_CONFIG;
-}
-
 /* A key file, and the destination of its content. */
 struct key_file {
     const char *name; /* the configuration key */
@@ -162,20 +149,28 @@ struct key_file {
     size_t *len;
 };
 
-static enum err check_key_file(struct reading *reading, const struct key_file *file,
-                               const struct stat *attr)
+static enum err read_key(struct reading *reading, const struct key_file *file, int fd)
 {
-    if (!S_ISREG(attr->st_mode)) {
-        return complain(reading, "%s = %s: not a file", file->name, file->path);
+    struct stat attr = {0};
+
+    if (fd < 0 || fstat(fd, &attr) != 0) {
+        return COMPLAIN(reading, "%s = %s: %s", file->name, file->path, strerror(errno));
     }
-    if ((attr->st_mode & 077) != 0) {
-        return complain(reading, "%s = %s: mode %04o lets other users access it: run chmod 600",
-                        file->name, file->path, (unsigned)(attr->st_mode & 07777));
+    if (!S_ISREG(attr.st_mode)) {
+        return COMPLAIN(reading, "%s = %s: not a file", file->name, file->path);
     }
-    if (attr->st_size < (off_t)KEY_BYTES_MIN || attr->st_size > (off_t)KEY_BYTES_MAX) {
-        return complain(reading, "%s = %s: %lld bytes, wanted %u to %u", file->name, file->path,
-                        (long long)attr->st_size, KEY_BYTES_MIN, KEY_BYTES_MAX);
+    if ((attr.st_mode & 077) != 0) {
+        return COMPLAIN(reading, "%s = %s: mode %04o lets other users access it: run chmod 600",
+                        file->name, file->path, (unsigned)(attr.st_mode & 07777));
     }
+    if (attr.st_size < (off_t)KEY_BYTES_MIN || attr.st_size > (off_t)KEY_BYTES_MAX) {
+        return COMPLAIN(reading, "%s = %s: %lld bytes, wanted %u to %u", file->name, file->path,
+                        (long long)attr.st_size, KEY_BYTES_MIN, KEY_BYTES_MAX);
+    }
+    if (read(fd, file->key, KEY_BYTES_MAX) != (ssize_t)attr.st_size) {
+        return COMPLAIN(reading, "%s = %s: cannot be read", file->name, file->path);
+    }
+    *file->len = (size_t)attr.st_size;
     return ERR_OK;
 }
 
@@ -200,32 +195,14 @@ static void warn_of_editors(const struct key_file *file)
 
 static enum err read_key_file(struct reading *reading, const struct key_file *file)
 {
-    struct stat attr = {0};
-    enum err err = ERR_OK;
-    ssize_t len = 0;
-    int fd = -1;
-
     if (file->path[0] == '\0') {
         return ERR_OK;
     }
-    fd = open(file->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* a pipe must not hang */
-    if (fd < 0 || fstat(fd, &attr) != 0) {
-        err = complain(reading, "%s = %s: %s", file->name, file->path, strerror(errno));
-        goto out;
+    int fd = open(file->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* A pipe must not block. */
+    enum err err = read_key(reading, file, fd);
+    if (err == ERR_OK) {
+        warn_of_editors(file);
     }
-    err = check_key_file(reading, file, &attr);
-    if (err != ERR_OK) {
-        goto out;
-    }
-    len = read(fd, file->key, KEY_BYTES_MAX);
-    if (len != (ssize_t)attr.st_size) {
-        err = complain(reading, "%s = %s: cannot be read", file->name, file->path);
-        goto out;
-    }
-    *file->len = (size_t)len;
-    warn_of_editors(file);
-
-out:
     if (fd >= 0) {
         (void)close(fd);
     }
@@ -241,7 +218,7 @@ static enum err read_key_files(struct reading *reading)
     enum err err = read_key_file(reading, &newest);
 
     if (err == ERR_OK && config->old_key_file[0] != '\0' && config->key_len == 0) {
-        return complain(reading, "old_key_file = %s: key_file must be set too",
+        return COMPLAIN(reading, "old_key_file = %s: key_file must be set too",
                         config->old_key_file);
     }
     if (err != ERR_OK) {
@@ -258,7 +235,7 @@ static enum err check_addresses(struct reading *reading)
     for (size_t i = 0; i < members->count; i++) {
         for (size_t j = i + 1; j < members->count; j++) {
             if (strcmp(members->member[i].address, members->member[j].address) == 0) {
-                return complain(
+                return COMPLAIN(
                     reading, "members %" PRIu64 " and %" PRIu64 " have the same address %s",
                     members->member[i].id, members->member[j].id, members->member[i].address);
             }
@@ -266,7 +243,7 @@ static enum err check_addresses(struct reading *reading)
     }
     for (size_t i = 0; i < config->listen_count; i++) {
         if (config_is_same_address(&config->listen[i], &config->peer_listen)) {
-            return complain(reading, "listen and peer_listen have the same address %s, port %u",
+            return COMPLAIN(reading, "listen and peer_listen have the same address %s, port %u",
                             config->peer_listen.host, (unsigned)config->peer_listen.port);
         }
     }
@@ -280,16 +257,16 @@ static enum err check_members(struct reading *reading)
     const struct raft_member *self = raft_members_find(members, config->id);
 
     if (members->count == 0) {
-        return complain(reading, "[members] is missing or empty");
+        return COMPLAIN(reading, "[members] is missing or empty");
     }
     if (self == NULL) {
-        return complain(reading, "id = %" PRIu64 ": not among the [members]", config->id);
+        return COMPLAIN(reading, "id = %" PRIu64 ": not among the [members]", config->id);
     }
     if (config->peer_listen.host[0] == '\0' && members->count > 1) {
-        config_listen_as(self, config);
+        config->peer_listen = config_address_of(self);
     }
     if (config->peer_listen.host[0] != '\0' && reading->config->key_file[0] == '\0') {
-        return complain(reading, "key_file is missing: replicas need a shared key");
+        return COMPLAIN(reading, "key_file is missing: replicas need a shared key");
     }
     return check_addresses(reading);
 }
@@ -299,15 +276,15 @@ static enum err check_timers(struct reading *reading)
     const struct config *config = reading->config;
 
     if (config->election_min_ms < 3 * config->heartbeat_ms) {
-        return complain(reading, "election_min_ms = %u: must be at least 3 times heartbeat_ms = %u",
+        return COMPLAIN(reading, "election_min_ms = %u: must be at least 3 times heartbeat_ms = %u",
                         config->election_min_ms, config->heartbeat_ms);
     }
     if (config->election_max_ms <= config->election_min_ms) {
-        return complain(reading, "election_max_ms = %u: must be more than election_min_ms = %u",
+        return COMPLAIN(reading, "election_max_ms = %u: must be more than election_min_ms = %u",
                         config->election_max_ms, config->election_min_ms);
     }
     if (config->zookeeper.timeout_ms_max < config->zookeeper.timeout_ms_min) {
-        return complain(reading, "zk_timeout_ms_max = %u: must be at least zk_timeout_ms_min = %u",
+        return COMPLAIN(reading, "zk_timeout_ms_max = %u: must be at least zk_timeout_ms_min = %u",
                         config->zookeeper.timeout_ms_max, config->zookeeper.timeout_ms_min);
     }
     return ERR_OK;
@@ -316,20 +293,19 @@ static enum err check_timers(struct reading *reading)
 static enum err check_all(struct reading *reading)
 {
     const struct config *config = reading->config;
-    enum err err = ERR_OK;
 
     if (!reading->seen[key_find("id")] || !reading->seen[key_find("data")]) {
-        return complain(reading, "%s is missing", reading->seen[key_find("id")] ? "data" : "id");
+        return COMPLAIN(reading, "%s is missing", reading->seen[key_find("id")] ? "data" : "id");
     }
     if (config->listen_count == 0 && config->socket[0] == '\0') {
-        return complain(reading, "listen and socket are both none: no client could connect");
+        return COMPLAIN(reading, "listen and socket are both none: no client could connect");
     }
     if ((config->tls_cert[0] == '\0') != (config->tls_key[0] == '\0') ||
         (config->tls_cert[0] == '\0') != (config->tls_ca[0] == '\0')) {
-        return complain(reading, "tls_cert, tls_key and tls_ca must be set together");
+        return COMPLAIN(reading, "tls_cert, tls_key and tls_ca must be set together");
     }
     reading->config->zookeeper.has_certificates = config->tls_cert[0] != '\0';
-    err = check_members(reading);
+    enum err err = check_members(reading);
     if (err != ERR_OK) {
         return err;
     }
@@ -341,18 +317,18 @@ static enum err check_all(struct reading *reading)
 }
 
 /* Prefixes the error message with "FILE: " or "FILE:LINE: ". */
-static enum err refused(struct reading *reading)
+static enum err add_location(struct reading *reading)
 {
-    struct buffer text = {0};
+    struct buffer *error = reading->error;
+    struct buffer text = *error;
 
+    *error = (struct buffer){.max = text.max};
     if (reading->error_line > 0) {
-        (void)buffer_printf(&text, "%s:%d: ", reading->path, reading->error_line);
+        (void)buffer_printf(error, "%s:%d: ", reading->path, reading->error_line);
     } else {
-        (void)buffer_printf(&text, "%s: ", reading->path);
+        (void)buffer_printf(error, "%s: ", reading->path);
     }
-    (void)buffer_append(&text, reading->error->data, reading->error->len);
-    buffer_clear(reading->error);
-    (void)buffer_printf(reading->error, "%.*s", (int)text.len, (const char *)text.data);
+    (void)buffer_printf(error, "%s", text.len != 0 ? (const char *)text.data : "");
     buffer_done(&text);
     return ERR_CONFIG;
 }
@@ -360,22 +336,69 @@ static enum err refused(struct reading *reading)
 enum err config_read(const char *path, struct config *config, struct buffer *error)
 {
     struct reading reading = {.path = path, .config = config, .error = error};
-    enum err err = ERR_OK;
 
     config_default(config);
     config->members.count = 0;
     config->listen_count = 0;
     (void)snprintf(config->socket, sizeof(config->socket), "/run/quorumfs/quorumd.sock");
     buffer_clear(error);
-    err = read_lines(&reading);
+    enum err err = read_lines(&reading);
     if (!reading.seen[key_find("listen")]) {
         config->listen_count = 1; /* the default address */
     }
     if (err == ERR_OK) {
         err = check_all(&reading);
     }
-    return err == ERR_OK ? ERR_OK : refused(&reading);
+    return err == ERR_OK ? ERR_OK : add_location(&reading);
 }
+
+/* ---- reloading ---- */
+
+static void copy_live_settings(struct config *config, const struct config *fresh)
+{
+    /* Turning certificates on or off needs a restart. */
+    bool switches_tls = (config->tls_cert[0] == '\0') != (fresh->tls_cert[0] == '\0');
+    struct buffer names = {0};
+
+    for (const struct config_key *key = config_keys; key < config_keys + CONFIG_KEYS; key++) {
+        void *field = (uint8_t *)config + key->at;
+        const void *wanted = (const uint8_t *)fresh + key->at;
+        if (key->is_live && !(switches_tls && strncmp(key->name, "tls_", 4) == 0)) {
+            memcpy(field, wanted, key->bytes);
+        } else if (memcmp(field, wanted, key->bytes) != 0) {
+            (void)buffer_printf(&names, "%s%s", names.len != 0 ? " " : "", key->name);
+        }
+    }
+    memcpy(config->key, fresh->key, sizeof(config->key));
+    memcpy(config->old_key, fresh->old_key, sizeof(config->old_key));
+    config->key_len = fresh->key_len;
+    config->old_key_len = fresh->old_key_len;
+    if (names.len != 0) {
+        log_warn("config", "restart_needed", "keys=\"%s\"", (const char *)names.data);
+    }
+    buffer_done(&names);
+}
+
+bool config_reload(const char *path, struct config *config)
+{
+    struct config *fresh = calloc(1, sizeof(*fresh));
+    struct buffer error = {0};
+    bool is_good = fresh != NULL && config_read(path, fresh, &error) == ERR_OK;
+
+    if (is_good) {
+        copy_live_settings(config, fresh);
+        log_info("config", "reloaded", "path=\"%s\"", path);
+    } else {
+        log_error("config", "refused",
+                  "reason=\"%s\" action=\"the old configuration stays in use\"",
+                  explanation(&error, ERR_MEMORY));
+    }
+    buffer_done(&error);
+    free(fresh);
+    return is_good;
+}
+
+/* ---- derived settings ---- */
 
 /* The `listen` address that most clients can reach. */
 static const struct config_address *widest_listen(const struct config *config)
@@ -397,9 +420,7 @@ void config_clients_at(const struct config *config, char *out, size_t out_bytes)
     int len = 0;
 
     if (config_is_any_host(at.host)) {
-        enum err err =
-            parse_address(self->address, CONFIG_PORT, at.host, sizeof(at.host), &at.port);
-        CHECK_OP(err, ==, ERR_OK); /* config_take_member made this text */
+        at = config_address_of(self);
     }
     if (config->listen_count != 0) {
         len = snprintf(out, out_bytes, strchr(at.host, ':') != NULL ? "[%s]:%u" : "%s:%u", at.host,

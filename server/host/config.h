@@ -53,10 +53,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
 #include "common/logging.h"
 #include "server/base/env.h"
+#include "server/host/explain.h"
 #include "server/raft/raft.h"
 
 #define LISTEN_MAX        8u
@@ -118,6 +117,11 @@ void config_default(struct config *config);
  * members, or a key file that is unreadable, open to others or of a wrong length. `error` then gets one sentence
  * that names the file, the line (if any), the key and the value. */
 enum err config_read(const char *path, struct config *config, struct buffer *error);
+
+/* Rereads the file while the replica runs. Updates the settings in `config` that can change at run time: the log level,
+ * the peer keys and the certificate files. Logs the other changed keys. False: the file is invalid, the reason is
+ * logged, and nothing has changed. */
+bool config_reload(const char *path, struct config *config);
 
 /* Writes the host:port advertised to clients: `advertise`, else the first `listen` address that other hosts can
  * reach, else the first one. A wildcard address is replaced by this replica's host under [members]. "": the replica

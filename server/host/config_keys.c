@@ -27,75 +27,87 @@
 #define HOST_BYTES_MAX   240u /* so that [HOST]:PORT fits into ADDRESS_BYTES_MAX */
 #define SOCKET_BYTES_MAX (sizeof(((struct sockaddr_un *)0)->sun_path) - 1)
 
+/* A value from the file, and its destination. */
+struct setting {
+    const struct config_key *key;
+    const char *value;
+    struct config *config;
+    void *field;
+    char *why; /* CONFIG_WHY_BYTES for a formatted reason */
+};
+
 /* ---- generic parsers ---- */
 
-/* Reports a bad value; returns false. */
-static bool bad(struct buffer *error, const char *name, const char *value, const char *why)
+static bool is_word(const struct setting *setting, const char *word)
 {
-    (void)buffer_printf(error, "%s = %s: %s", name, value, why);
-    return false;
+    return strcasecmp(setting->value, word) == 0;
 }
 
-static void *field_of(const struct config_key *key, struct config *config)
+static const char *take_text(struct setting *setting)
 {
-    return (uint8_t *)config + key->at;
+    if (strlen(setting->value) >= setting->key->bytes) {
+        return "is too long";
+    }
+    memcpy(setting->field, setting->value, strlen(setting->value) + 1);
+    return NULL;
 }
 
-static bool take_text(const struct config_key *key, const char *value, struct config *config,
-                      struct buffer *error)
+static const char *take_path(struct setting *setting)
 {
-    if (strlen(value) >= key->bytes) {
-        return bad(error, key->name, value, "is too long");
+    if (setting->value[0] == '\0') {
+        return "a path is needed";
     }
-    memcpy(field_of(key, config), value, strlen(value) + 1);
-    return true;
+    return take_text(setting) != NULL ? "too long" : NULL;
 }
 
-static bool take_path(const struct config_key *key, const char *value, struct config *config,
-                      struct buffer *error)
+static void store_number(const struct setting *setting, uint64_t number)
 {
-    if (value[0] == '\0') {
-        return bad(error, key->name, value, "a path is needed");
-    }
-    if (strlen(value) >= key->bytes) {
-        return bad(error, key->name, value, "too long");
-    }
-    memcpy(field_of(key, config), value, strlen(value) + 1);
-    return true;
-}
-
-static bool take_number(const struct config_key *key, const char *value, struct config *config,
-                        struct buffer *error)
-{
-    uint64_t number = 0;
-    char why[80];
-
-    if (parse_u64(value, key->min, key->max, &number) != ERR_OK) {
-        (void)snprintf(why, sizeof(why), "must be a number from %" PRIu64 " to %" PRIu64, key->min,
-                       key->max);
-        return bad(error, key->name, value, why);
-    }
-    if (key->bytes == sizeof(uint64_t)) {
-        *(uint64_t *)field_of(key, config) = number;
+    if (setting->key->bytes == sizeof(uint64_t)) {
+        *(uint64_t *)setting->field = number;
     } else {
-        CHECK(key->bytes == sizeof(uint32_t) && number <= UINT32_MAX);
-        *(uint32_t *)field_of(key, config) = (uint32_t)number;
+        CHECK(setting->key->bytes == sizeof(uint32_t) && number <= UINT32_MAX);
+        *(uint32_t *)setting->field = (uint32_t)number;
     }
-    return true;
 }
 
-static bool take_bool(const struct config_key *key, const char *value, struct config *config,
-                      struct buffer *error)
+static const char *take_number(struct setting *setting)
 {
-    bool *field = field_of(key, config);
+    const struct config_key *key = setting->key;
+    uint64_t number = 0;
 
-    *field = strcasecmp(value, "true") == 0;
-    return *field || strcasecmp(value, "false") == 0 ||
-           bad(error, key->name, value, "must be true or false");
+    if (parse_u64(setting->value, key->min, key->max, &number) != ERR_OK) {
+        (void)snprintf(setting->why, CONFIG_WHY_BYTES,
+                       "must be a number from %" PRIu64 " to %" PRIu64, key->min, key->max);
+        return setting->why;
+    }
+    store_number(setting, number);
+    return NULL;
 }
 
-static bool parse_host_port(const char *name, const char *value, uint16_t default_port,
-                            struct config_address *to, struct buffer *error)
+static const char *take_size(struct setting *setting)
+{
+    const struct config_key *key = setting->key;
+    bool is_gib = key->max >= (uint64_t)KIB * MIB;
+    uint64_t bytes = 0;
+
+    if (parse_bytes(setting->value, key->min, key->max, &bytes) != ERR_OK) {
+        (void)snprintf(setting->why, CONFIG_WHY_BYTES,
+                       "must be a size from %" PRIu64 "M to %" PRIu64 "%c", key->min / MIB,
+                       key->max / MIB / (is_gib ? KIB : 1), is_gib ? 'G' : 'M');
+        return setting->why;
+    }
+    store_number(setting, bytes);
+    return NULL;
+}
+
+static const char *take_bool(struct setting *setting)
+{
+    *(bool *)setting->field = is_word(setting, "true");
+    return is_word(setting, "true") || is_word(setting, "false") ? NULL : "must be true or false";
+}
+
+static const char *parse_host_port(const char *value, uint16_t default_port,
+                                   struct config_address *to)
 {
     struct config_address address = {.port = 0};
 
@@ -103,176 +115,135 @@ static bool parse_host_port(const char *name, const char *value, uint16_t defaul
     if (parse_address(value, default_port, address.host, HOST_BYTES_MAX + 1, &address.port) !=
             ERR_OK ||
         address.host[0] == '/' || strcmp(address.host, "unix") == 0) {
-        return bad(error, name, value, "must be HOST, HOST:PORT or [IPV6]:PORT");
+        return "must be HOST, HOST:PORT or [IPV6]:PORT";
     }
     *to = address;
-    return true;
+    return NULL;
 }
 
 /* ---- parsers for single keys ---- */
 
-/* The kernel limits the path of a unix socket to SOCKET_BYTES_MAX. */
-static bool take_socket(const struct config_key *key, const char *value, struct config *config,
-                        struct buffer *error)
+static const char *take_socket(struct setting *setting)
 {
-    if (strcasecmp(value, "none") == 0) {
-        config->socket[0] = '\0';
-        return true;
+    if (is_word(setting, "none")) {
+        setting->config->socket[0] = '\0';
+        return NULL;
     }
-    if (strlen(value) > SOCKET_BYTES_MAX) {
-        return bad(error, key->name, value, "too long for a unix socket");
-    }
-    return take_path(key, value, config, error);
+    return strlen(setting->value) > SOCKET_BYTES_MAX ? "too long for a unix socket"
+                                                     : take_path(setting);
 }
 
-static bool take_peer_listen(const struct config_key *key, const char *value, struct config *config,
-                             struct buffer *error)
+static const char *take_peer_listen(struct setting *setting)
 {
-    return parse_host_port(key->name, value, PEER_PORT, &config->peer_listen, error);
+    return parse_host_port(setting->value, PEER_PORT, setting->field);
 }
 
-static bool take_http(const struct config_key *key, const char *value, struct config *config,
-                      struct buffer *error)
+static const char *take_http(struct setting *setting)
 {
-    config->http_is_default = false;
-    config->http.host[0] = '\0';
-    return strcasecmp(value, "none") == 0 ||
-           parse_host_port(key->name, value, CONFIG_HTTP_PORT, &config->http, error);
+    setting->config->http_is_default = false;
+    setting->config->http.host[0] = '\0';
+    return is_word(setting, "none")
+               ? NULL
+               : parse_host_port(setting->value, CONFIG_HTTP_PORT, setting->field);
 }
 
-static bool take_listen(const struct config_key *key, const char *value, struct config *config,
-                        struct buffer *error)
+static const char *take_listen(struct setting *setting)
 {
+    struct config *config = setting->config;
     struct config_address *address = &config->listen[config->listen_count];
 
-    if (strcasecmp(value, "none") == 0) {
-        return true;
+    if (is_word(setting, "none")) {
+        return NULL;
     }
     if (config->listen_count == LISTEN_MAX) {
-        return bad(error, key->name, value, "too many addresses");
+        return "too many addresses";
     }
-    if (!parse_host_port(key->name, value, CONFIG_PORT, address, error)) {
-        return false;
+    const char *why = parse_host_port(setting->value, CONFIG_PORT, address);
+    if (why != NULL) {
+        return why;
     }
     for (size_t i = 0; i < config->listen_count; i++) {
         if (config_is_same_address(&config->listen[i], address)) {
-            return bad(error, key->name, value, "this address is given twice");
+            return "this address is given twice";
         }
     }
     config->listen_count++;
-    return true;
+    return NULL;
 }
 
 /* Without a port, the port of `listen` applies. */
-static bool take_advertise(const struct config_key *key, const char *value, struct config *config,
-                           struct buffer *error)
+static const char *take_advertise(struct setting *setting)
 {
-    return parse_host_port(key->name, value, /* default_port */ 0, &config->advertise, error) &&
-           (!config_is_any_host(config->advertise.host) ||
-            bad(error, key->name, value, "must be an address that clients can connect to"));
+    const char *why = parse_host_port(setting->value, /* default_port */ 0, setting->field);
+
+    return why == NULL && config_is_any_host(setting->config->advertise.host)
+               ? "must be an address that clients can connect to"
+               : why;
 }
 
-static bool take_plain(const struct config_key *key, const char *value, struct config *config,
-                       struct buffer *error)
+static const char *take_plain(struct setting *setting)
 {
-    config->plain_everywhere = strcasecmp(value, "everywhere") == 0;
-    return config->plain_everywhere || strcasecmp(value, "loopback") == 0 ||
-           bad(error, key->name, value, "must be loopback or everywhere");
+    setting->config->plain_everywhere = is_word(setting, "everywhere");
+    return setting->config->plain_everywhere || is_word(setting, "loopback")
+               ? NULL
+               : "must be loopback or everywhere";
 }
 
-static bool take_log_level(const struct config_key *key, const char *value, struct config *config,
-                           struct buffer *error)
+static const char *take_log_level(struct setting *setting)
 {
     static const char *const levels[] = {"error", "warn", "info", "debug"};
 
     for (size_t i = 0; i < sizeof(levels) / sizeof(levels[0]); i++) {
-        if (strcasecmp(value, levels[i]) == 0) {
-            config->log_level = (enum log_level)i;
-            return true;
+        if (is_word(setting, levels[i])) {
+            setting->config->log_level = (enum log_level)i;
+            return NULL;
         }
     }
-    return bad(error, key->name, value, "must be error, warn, info or debug");
+    return "must be error, warn, info or debug";
 }
 
-static bool take_log_keep(const struct config_key *key, const char *value, struct config *config,
-                          struct buffer *error)
+static const char *take_log_keep(struct setting *setting)
 {
-    bool is_good = take_number(key, value, config, error);
+    const char *why = take_number(setting);
 
-    config->log_keep_bytes *= is_good ? MIB : 1;
-    return is_good;
-}
-
-static bool take_file_bytes(const struct config_key *key, const char *value, struct config *config,
-                            struct buffer *error)
-{
-    return parse_bytes(value, key->min, key->max, &config->file_bytes_max) == ERR_OK ||
-           bad(error, key->name, value, "must be a size from 1M to 64M");
-}
-
-static bool take_cache_bytes(const struct config_key *key, const char *value, struct config *config,
-                             struct buffer *error)
-{
-    return parse_bytes(value, key->min, key->max, &config->cache_bytes_max) == ERR_OK ||
-           bad(error, key->name, value, "must be a size from 1M to 64G");
-}
-
-static bool take_packet_bytes(const struct config_key *key, const char *value,
-                              struct config *config, struct buffer *error)
-{
-    uint64_t bytes = 0;
-
-    if (parse_bytes(value, key->min, key->max, &bytes) != ERR_OK) {
-        return bad(error, key->name, value, "must be a size from 1M to 64M");
-    }
-    config->zookeeper.packet_bytes_max = (uint32_t)bytes;
-    return true;
+    setting->config->log_keep_bytes *= why == NULL ? MIB : 1;
+    return why;
 }
 
 /* Accepts a comma-separated list of four-letter lowercase words, or a star. */
-static bool take_words(const struct config_key *key, const char *value, struct config *config,
-                       struct buffer *error)
+static const char *take_words(struct setting *setting)
 {
-    const char *at = value;
-
-    while (*at != '\0') {
+    for (const char *at = setting->value; *at != '\0'; at += strspn(at, ", ")) {
         size_t len = strcspn(at, ", ");
         if (!(len == 1 && *at == '*') &&
             !(len == 4 && strspn(at, "abcdefghijklmnopqrstuvwxyz") >= 4)) {
-            return bad(error, key->name, value,
-                       "must be four-letter words separated by commas, or *");
+            return "must be four-letter words separated by commas, or *";
         }
         at += len;
-        at += strspn(at, ", ");
     }
-    return take_text(key, value, config, error);
+    return take_text(setting);
 }
 
-static bool take_super_user(const struct config_key *key, const char *value, struct config *config,
-                            struct buffer *error)
+static const char *take_super_user(struct setting *setting)
 {
-    bool is_sasl = strncmp(value, "sasl:", 5) == 0;
+    const char *value = setting->value;
+    bool has_scheme = strncmp(value, "sasl:", 5) == 0 || strncmp(value, "x509:", 5) == 0;
 
-    if ((!is_sasl && strncmp(value, "x509:", 5) != 0) || value[5] == '\0') {
-        return bad(error, key->name, value, "must be sasl:USER or x509:NAME");
-    }
-    return take_text(key, value, config, error);
+    return has_scheme && value[5] != '\0' ? take_text(setting) : "must be sasl:USER or x509:NAME";
 }
 
 /* Validates the ACL but stores it as text: a replica without ZooKeeper clients never uses it. */
-static bool take_default_acl(const struct config_key *key, const char *value, struct config *config,
-                             struct buffer *error)
+static const char *take_default_acl(struct setting *setting)
 {
     struct buffer list = {0};
-    enum err err = acl_parse(value, strlen(value), &list);
+    enum err err = acl_parse(setting->value, strlen(setting->value), &list);
 
     buffer_done(&list);
-    if (err != ERR_OK || strlen(value) >= key->bytes) {
-        return bad(error, key->name, value,
-                   "must be SCHEME:ID:PERMISSIONS of world, digest, ip, sasl or x509, "
-                   "separated by commas");
+    if (err != ERR_OK || take_text(setting) != NULL) {
+        return "must be SCHEME:ID:PERMISSIONS of world, digest, ip, sasl or x509, "
+               "separated by commas";
     }
-    return take_text(key, value, config, error);
+    return NULL;
 }
 
 /* ---- the keys ---- */
@@ -288,9 +259,9 @@ const struct config_key config_keys[CONFIG_KEYS] = {
     {"socket", take_socket, FIELD(socket)},
     {"peer_listen", take_peer_listen, FIELD(peer_listen)},
     {"http", take_http, FIELD(http)},
-    {"key_file", take_path, FIELD(key_file), .is_literal = true},
-    {"old_key_file", take_path, FIELD(old_key_file), .is_literal = true},
-    {"log_level", take_log_level, FIELD(log_level)},
+    {"key_file", take_path, FIELD(key_file), .is_live = true, .is_literal = true},
+    {"old_key_file", take_path, FIELD(old_key_file), .is_live = true, .is_literal = true},
+    {"log_level", take_log_level, FIELD(log_level), .is_live = true},
     {"heartbeat_ms", take_number, FIELD(heartbeat_ms), .min = 1, .max = TIMER_MS_MAX},
     {"election_min_ms", take_number, FIELD(election_min_ms), .min = 1, .max = TIMER_MS_MAX},
     {"election_max_ms", take_number, FIELD(election_max_ms), .min = 1, .max = TIMER_MS_MAX},
@@ -298,18 +269,18 @@ const struct config_key config_keys[CONFIG_KEYS] = {
      .max = LOG_KEEP_MIB_MAX},
     {"feature_level", take_number, FIELD(feature_level), .min = FEATURE_BASE,
      .max = FEATURE_LEVEL_MAX},
-    {"file_bytes_max", take_file_bytes, FIELD(file_bytes_max), .min = FILE_BYTES_MAX,
+    {"file_bytes_max", take_size, FIELD(file_bytes_max), .min = FILE_BYTES_MAX,
      .max = FILE_BYTES_LIMIT},
-    {"cache_bytes_max", take_cache_bytes, FIELD(cache_bytes_max), .min = MIB,
+    {"cache_bytes_max", take_size, FIELD(cache_bytes_max), .min = MIB,
      .max = 64 * (uint64_t)KIB * MIB},
     {"container_check_ms", take_number, FIELD(container_check_ms), .min = 1, .max = DAY_MS},
-    {"tls_cert", take_path, FIELD(tls_cert)},
-    {"tls_key", take_path, FIELD(tls_key)},
-    {"tls_ca", take_path, FIELD(tls_ca)},
+    {"tls_cert", take_path, FIELD(tls_cert), .is_live = true},
+    {"tls_key", take_path, FIELD(tls_key), .is_live = true},
+    {"tls_ca", take_path, FIELD(tls_ca), .is_live = true},
     {"zk_words", take_words, FIELD(zookeeper.words)},
     {"zk_connections_max", take_number, FIELD(zookeeper.connections_max), .min = 0,
      .max = CONNECTIONS_MAX},
-    {"jute_maxbuffer", take_packet_bytes, FIELD(zookeeper.packet_bytes_max), .min = FILE_BYTES_MAX,
+    {"jute_maxbuffer", take_size, FIELD(zookeeper.packet_bytes_max), .min = FILE_BYTES_MAX,
      .max = FILE_BYTES_LIMIT},
     {"zk_timeout_ms_min", take_number, FIELD(zookeeper.timeout_ms_min),
      .min = SESSION_TIMEOUT_MS_MIN, .max = SESSION_TIMEOUT_MS_MAX},
@@ -327,6 +298,12 @@ const struct config_key config_keys[CONFIG_KEYS] = {
     {"zk_sasl_remove_realm", take_bool, FIELD(sasl_remove_realm)},
 };
 
+const char *config_take(const struct config_key *key, const char *value, struct config *config,
+                        char why[static CONFIG_WHY_BYTES])
+{
+    return key->take(&(struct setting){key, value, config, (uint8_t *)config + key->at, why});
+}
+
 /* ---- addresses of members ---- */
 
 bool config_is_any_host(const char *host)
@@ -339,8 +316,7 @@ bool config_is_same_address(const struct config_address *a, const struct config_
     return a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
-bool config_take_member(const char *name, const char *value, struct config *config,
-                        struct buffer *error)
+const char *config_take_member(const char *name, const char *value, struct config *config)
 {
     struct raft_members *members = &config->members;
     struct config_address address = {.port = 0};
@@ -348,19 +324,20 @@ bool config_take_member(const char *name, const char *value, struct config *conf
     size_t at = 0;
 
     if (parse_u64(name, 1, ID_MAX, &id) != ERR_OK) {
-        return bad(error, name, value, "a member's id must be a number from 1 to 65535");
+        return "a member's id must be a number from 1 to 65535";
     }
     if (members->count == MEMBERS_MAX) {
-        return bad(error, name, value, "too many members");
+        return "too many members";
     }
-    if (!parse_host_port(name, value, PEER_PORT, &address, error)) {
-        return false;
+    const char *why = parse_host_port(value, PEER_PORT, &address);
+    if (why != NULL) {
+        return why;
     }
     while (at < members->count && members->member[at].id < id) {
         at++;
     }
     if (at < members->count && members->member[at].id == id) {
-        return bad(error, name, value, "this member is given twice");
+        return "this member is given twice";
     }
     memmove(&members->member[at + 1], &members->member[at],
             (members->count - at) * sizeof(members->member[0]));
@@ -369,13 +346,15 @@ bool config_take_member(const char *name, const char *value, struct config *conf
                    strchr(address.host, ':') != NULL ? "[%.240s]:%u" : "%.240s:%u", address.host,
                    (unsigned)address.port);
     members->count++;
-    return true;
+    return NULL;
 }
 
-void config_listen_as(const struct raft_member *member, struct config *config)
+struct config_address config_address_of(const struct raft_member *member)
 {
-    struct config_address *to = &config->peer_listen;
-    enum err err = parse_address(member->address, PEER_PORT, to->host, sizeof(to->host), &to->port);
+    struct config_address address = {.port = 0};
+    enum err err =
+        parse_address(member->address, PEER_PORT, address.host, sizeof address.host, &address.port);
 
-    CHECK_OP(err, ==, ERR_OK); /* config_take_member made this text */
+    CHECK_OP(err, ==, ERR_OK);
+    return address;
 }

@@ -6,15 +6,17 @@
 
 #include "server/host/config.h"
 
+struct setting;
+
 struct config_key {
     const char *name;
-    /* Parses the value into its field. False: the value is invalid, and `error` says why. */
-    bool (*take)(const struct config_key *key, const char *value, struct config *config,
-                 struct buffer *error);
+    /* Parses the value into its field. Returns NULL, or the reason why the value is invalid. */
+    const char *(*take)(struct setting *setting);
     size_t at; /* offset of the field in struct config */
     size_t bytes;
     uint64_t min; /* range of a numeric value */
     uint64_t max;
+    bool is_live;     /* a reload changes the setting; other keys need a restart */
     bool is_repeated; /* the key may appear more than once */
     /* Older releases took quotes, and a # after a space, as part of this path. */
     bool is_literal;
@@ -23,12 +25,15 @@ struct config_key {
 #define CONFIG_KEYS 37u
 extern const struct config_key config_keys[CONFIG_KEYS];
 
-/* Parses a line of the section [members], whose key is the id. False: it is invalid, and `error` says why. */
-bool config_take_member(const char *name, const char *value, struct config *config,
-                        struct buffer *error);
+/* Both functions return NULL, or the reason why the value is invalid. `why` may hold that text. */
+#define CONFIG_WHY_BYTES 80u
+const char *config_take(const struct config_key *key, const char *value, struct config *config,
+                        char why[static CONFIG_WHY_BYTES]);
+/* Parses a line of the section [members], whose key is the id. */
+const char *config_take_member(const char *name, const char *value, struct config *config);
 
-/* Sets peer_listen to the member's address; the port defaults to the peer port. */
-void config_listen_as(const struct raft_member *member, struct config *config);
+/* The address of a member that config_take_member has made. */
+struct config_address config_address_of(const struct raft_member *member);
 
 /* True if the host is a wildcard address. */
 bool config_is_any_host(const char *host);

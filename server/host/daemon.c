@@ -13,9 +13,8 @@
 #include <inttypes.h>
 #include <openssl/rand.h>
 #include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
@@ -26,18 +25,16 @@
 #include "server/host/data.h"
 #include "server/host/health_log.h"
 #include "server/host/host.h"
-#include "server/host/identity.h"
 #include "server/host/login.h"
 #include "server/host/ports.h"
-#include "server/host/reload.h"
 #include "server/host/snapshots.h"
 #include "server/http/http.h"
 #include "server/net/client_conn.h"
 #include "server/net/peer_conn.h"
 #include "server/replica.h"
 
-#define SWEEP_MS     1000u
-#define HAND_OVER_MS 1000u /* on shutdown, a leader waits this long for its successor */
+#define SWEEP_MS    1000u
+#define TRANSFER_MS 1000u /* on shutdown, a leader waits this long for its successor */
 
 struct daemon {
     const char *path; /* path of the configuration; NULL: none */
@@ -47,7 +44,7 @@ struct daemon {
     int lock_fd;
     uv_loop_t loop;
     uv_prepare_t prepare;
-    uv_idle_t again; /* active: another turn is due at once */
+    uv_idle_t idle; /* active: another turn is due at once */
     uv_timer_t timer;
     uv_async_t woken; /* signaled by the log thread and the store thread */
     uv_signal_t on_term;
@@ -64,16 +61,14 @@ struct daemon {
     struct http *http;
     struct snapshots *snapshots;
     struct health_log health_log;
-    bool start_due; /* consensus starts in the next turn */
+    bool must_start; /* consensus starts in the next turn */
     bool is_serving;
     uint64_t sweep_ms;
     uint64_t watchdog_ms; /* interval of systemd watchdog notifications; 0: none */
     uint64_t watchdog_due_ms;
-    uint64_t leave_ms; /* shutdown deadline, set by SIGTERM */
-    bool is_leaving;
-    bool begin_anew; /* a snapshot is complete: restart to install it */
-    bool has_left;
-    bool failed;
+    uint64_t stop_ms; /* shutdown deadline, set by SIGTERM */
+    bool is_stopping;
+    bool must_restart; /* a snapshot is complete: restart to install it */
 };
 
 /* ---- struct replica_env ---- */
@@ -221,7 +216,7 @@ static void env_diverged(void *context, uint64_t index)
         log_error(
             "daemon", "diverged_not_noted",
             "reason=\"%s\" action=\"empty the data folder before you start this replica again\"",
-            error.data != NULL ? (const char *)error.data : err_text(ERR_MEMORY));
+            explanation(&error, ERR_MEMORY));
     }
     buffer_done(&error);
 }
@@ -253,7 +248,7 @@ static void env_formed(void *context, const struct replica_identity *identity)
     if (err != ERR_OK) {
         env_fail(context, err, error.data != NULL ? (const char *)error.data : "forming");
     }
-    daemon->start_due = true;
+    daemon->must_start = true;
     uv_async_send(&daemon->woken);
 }
 
@@ -265,7 +260,7 @@ static void snapshot_complete(void *arg)
     struct daemon *daemon = arg;
 
     log_info("daemon", "begins_anew", "reason=\"installing a snapshot\"");
-    daemon->begin_anew = true;
+    daemon->must_restart = true;
     uv_async_send(&daemon->woken);
 }
 
@@ -297,7 +292,7 @@ static void start_consensus(struct daemon *daemon)
 {
     enum err err = log_thread_start(daemon->data.log, wake, daemon, &daemon->log_thread);
 
-    daemon->start_due = false;
+    daemon->must_start = false;
     if (err == ERR_OK) {
         err = replica_start(daemon->replica, &daemon->data.log_state, clock_monotonic_ms());
     }
@@ -307,27 +302,15 @@ static void start_consensus(struct daemon *daemon)
     snapshots_start(daemon->snapshots);
 }
 
-static void notify_ready(struct daemon *daemon)
+static void notify_systemd(struct daemon *daemon, uint64_t now_ms)
 {
-    if (daemon->is_serving || !replica_is_serving(daemon->replica)) {
-        return;
+    if (!daemon->is_serving && replica_is_serving(daemon->replica)) {
+        daemon->is_serving = true;
+        (void)sd_notify(0, "READY=1");
     }
-    daemon->is_serving = true;
-    (void)sd_notify(0, "READY=1");
-}
-
-static void notify_watchdog(struct daemon *daemon, uint64_t now_ms)
-{
     if (daemon->watchdog_ms != 0 && now_ms >= daemon->watchdog_due_ms) {
         daemon->watchdog_due_ms = now_ms + daemon->watchdog_ms;
         (void)sd_notify(0, "WATCHDOG=1");
-    }
-}
-
-static void close_handle(uv_handle_t *handle)
-{
-    if (!uv_is_closing(handle)) {
-        uv_close(handle, NULL);
     }
 }
 
@@ -342,40 +325,31 @@ static void note_hup(int number)
 }
 
 /* Closes all handles, so that the loop ends. */
-static void leave(struct daemon *daemon)
+static void stop(struct daemon *daemon)
 {
-    if (daemon->has_left) {
-        return;
-    }
-    daemon->has_left = true;
     client_conns_close(daemon->clients);
     snapshots_stop(daemon->snapshots);
     peer_conns_close(daemon->peers);
     http_close(daemon->http);
     ports_close(&daemon->ports);
-    close_handle((uv_handle_t *)&daemon->prepare);
-    close_handle((uv_handle_t *)&daemon->again);
-    close_handle((uv_handle_t *)&daemon->timer);
-    close_handle((uv_handle_t *)&daemon->on_term);
-    close_handle((uv_handle_t *)&daemon->on_int);
-    close_handle((uv_handle_t *)&daemon->on_hup);
+    uv_close((uv_handle_t *)&daemon->prepare, NULL);
+    uv_close((uv_handle_t *)&daemon->idle, NULL);
+    uv_close((uv_handle_t *)&daemon->timer, NULL);
+    uv_close((uv_handle_t *)&daemon->on_term, NULL);
+    uv_close((uv_handle_t *)&daemon->on_int, NULL);
+    uv_close((uv_handle_t *)&daemon->on_hup, NULL);
     (void)signal(SIGHUP, note_hup);
 }
 
 /* True if the loop may end now. On shutdown, a leader waits until another has taken over or the deadline passes. */
-static bool may_leave(const struct daemon *daemon, uint64_t now_ms)
+static bool may_stop(const struct daemon *daemon, uint64_t now_ms)
 {
     struct raft_status status;
 
     replica_raft_status(daemon->replica, &status);
-    return daemon->begin_anew ||
-           (daemon->is_leaving &&
-            (now_ms >= daemon->leave_ms || status.role != RAFT_LEADER || status.peer_count == 0));
-}
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
+    return daemon->must_restart ||
+           (daemon->is_stopping &&
+            (now_ms >= daemon->stop_ms || status.role != RAFT_LEADER || status.peer_count == 0));
 }
 
 static void on_timer(uv_timer_t *timer)
@@ -383,7 +357,7 @@ static void on_timer(uv_timer_t *timer)
     (void)timer; /* only wakes the loop */
 }
 
-static void on_again(uv_idle_t *idle)
+static void on_idle(uv_idle_t *idle)
 {
     (void)idle; /* only keeps the loop from blocking */
 }
@@ -391,35 +365,33 @@ static void on_again(uv_idle_t *idle)
 static void turn(uv_prepare_t *prepare)
 {
     struct daemon *daemon = prepare->data;
-    uint64_t now_ms = 0;
-    uint64_t deadline = 0;
 
-    if (daemon->start_due) {
+    if (daemon->must_start) {
         start_consensus(daemon);
     }
     stream_hub_resume(&daemon->hub);
-    now_ms = clock_monotonic_ms();
+    uint64_t now_ms = clock_monotonic_ms();
     poll_log(daemon, now_ms);
-    deadline = peer_conns_turn(daemon->peers, now_ms);
-    deadline = least(deadline, replica_turn(daemon->replica, now_ms, clock_realtime_ns()));
+    uint64_t peers_due_ms = peer_conns_turn(daemon->peers, now_ms);
+    uint64_t replica_due_ms = replica_turn(daemon->replica, now_ms, clock_realtime_ns());
     daemon->hub.is_suspended = replica_is_notifying(daemon->replica);
-    deadline = least(deadline, store_deadline_ms(daemon->data.store));
+    uint64_t store_due_ms = store_deadline_ms(daemon->data.store);
+    uint64_t deadline = MIN(MIN(peers_due_ms, replica_due_ms), store_due_ms);
     snapshots_turn(daemon->snapshots, now_ms);
     if (now_ms >= daemon->sweep_ms) {
         client_conns_sweep(daemon->clients, now_ms);
         health_log_update(&daemon->health_log, daemon->replica);
         daemon->sweep_ms = now_ms + SWEEP_MS;
     }
-    notify_ready(daemon);
-    notify_watchdog(daemon, now_ms);
+    notify_systemd(daemon, now_ms);
     if (stream_hub_flush(&daemon->hub)) {
-        uv_idle_start(&daemon->again, on_again);
+        uv_idle_start(&daemon->idle, on_idle);
     } else {
-        uv_idle_stop(&daemon->again);
+        uv_idle_stop(&daemon->idle);
     }
     now_ms = clock_monotonic_ms();
-    if (may_leave(daemon, now_ms)) {
-        leave(daemon);
+    if (may_stop(daemon, now_ms)) {
+        stop(daemon);
         return;
     }
     uv_update_time(&daemon->loop);
@@ -431,12 +403,12 @@ static void on_signal(uv_signal_t *signal, int number)
     struct daemon *daemon = signal->data;
 
     log_info("daemon", "leaving", "signal=%d", number);
-    if (daemon->is_leaving) {
-        daemon->leave_ms = 0; /* a second signal: stop at once */
+    if (daemon->is_stopping) {
+        daemon->stop_ms = 0; /* a second signal: stop at once */
         return;
     }
-    daemon->is_leaving = true;
-    daemon->leave_ms = clock_monotonic_ms() + HAND_OVER_MS;
+    daemon->is_stopping = true;
+    daemon->stop_ms = clock_monotonic_ms() + TRANSFER_MS;
     replica_time(daemon->replica, clock_monotonic_ms());
     replica_transfer_leader(daemon->replica);
 }
@@ -465,7 +437,7 @@ static void renew_certificates(struct daemon *daemon)
     } else {
         log_error("config", "certificates_refused",
                   "reason=\"%s\" action=\"the old certificates stay in use\"",
-                  error.data != NULL ? (const char *)error.data : err_text(ERR_MEMORY));
+                  explanation(&error, ERR_MEMORY));
     }
     buffer_done(&error);
 }
@@ -475,7 +447,7 @@ static void on_hup(uv_signal_t *signal, int number)
     struct daemon *daemon = signal->data;
 
     (void)number;
-    if (daemon->path == NULL || !reload_config(daemon->path, daemon->config)) {
+    if (daemon->path == NULL || !config_reload(daemon->path, daemon->config)) {
         return;
     }
     logging_set_level(daemon->config->log_level);
@@ -497,13 +469,11 @@ static uint64_t random_u64(void)
 
 static enum err open_peers(struct daemon *daemon)
 {
-    struct bulk_events bulk = {.arg = NULL};
-
     daemon->snapshots = snapshots_new(daemon->config->data, snapshot_complete, daemon);
     if (daemon->snapshots == NULL) {
         return ERR_MEMORY;
     }
-    bulk = snapshots_events(daemon->snapshots);
+    const struct bulk_events bulk = snapshots_events(daemon->snapshots);
     daemon->peers = peer_conns_new(&daemon->hub, daemon->replica, &daemon->self, &bulk);
     if (daemon->peers == NULL) {
         return ERR_MEMORY;
@@ -573,7 +543,7 @@ static enum err open_replica(struct daemon *daemon)
     take_keys(daemon);
     daemon->clients = client_conns_new(&daemon->hub, daemon->replica, config->plain_everywhere,
                                        daemon->certificates);
-    daemon->start_due = daemon->data.identity.formed;
+    daemon->must_start = daemon->data.identity.formed;
     return daemon->clients != NULL ? open_peers(daemon) : ERR_MEMORY;
 }
 
@@ -597,14 +567,13 @@ static enum err open_loop(struct daemon *daemon)
         stream_hub_init(&daemon->hub, &daemon->loop) != ERR_OK ||
         uv_async_init(&daemon->loop, &daemon->woken, on_woken) != 0 ||
         uv_prepare_init(&daemon->loop, &daemon->prepare) != 0 ||
-        uv_idle_init(&daemon->loop, &daemon->again) != 0 ||
+        uv_idle_init(&daemon->loop, &daemon->idle) != 0 ||
         uv_timer_init(&daemon->loop, &daemon->timer) != 0 ||
         uv_signal_init(&daemon->loop, &daemon->on_term) != 0 ||
         uv_signal_init(&daemon->loop, &daemon->on_int) != 0 ||
         uv_signal_init(&daemon->loop, &daemon->on_hup) != 0) {
         return ERR_MEMORY;
     }
-    daemon->woken.data = daemon;
     daemon->prepare.data = daemon;
     daemon->on_term.data = daemon;
     daemon->on_int.data = daemon;
@@ -707,25 +676,20 @@ static void run(struct daemon *daemon)
     log_info("daemon", "left", "");
 }
 
-int daemon_run(const char *path, struct config *config)
+enum err daemon_run(const char *path, struct config *config, struct buffer *error)
 {
     /* On failure, process exit cleans up threads and files; nothing is left half written. */
     static struct daemon daemon;
-    struct buffer error = {0};
-    enum err err = ERR_OK;
 
     raise_limits();
     do {
         daemon = (struct daemon){.path = path, .config = config, .lock_fd = -1};
-        err = open_all(&daemon, &error);
+        enum err err = open_all(&daemon, error);
         if (err != ERR_OK) {
-            (void)fprintf(stderr, "quorumd: %s\n",
-                          error.data != NULL ? (const char *)error.data : err_text(err));
-            buffer_done(&error);
-            return err == ERR_CONFIG ? 2 : 1;
+            return err;
         }
         run(&daemon);
         close_all(&daemon);
-    } while (daemon.begin_anew && !daemon.is_leaving);
-    return 0;
+    } while (daemon.must_restart && !daemon.is_stopping);
+    return ERR_OK;
 }

@@ -7,7 +7,7 @@
 
 #include "server/host/config.h"
 
-/* Runs until SIGTERM or SIGINT (returns 0; a leader first transfers leadership) or until a fatal error (returns 1).
- * Startup errors are one line "quorumd: ..." on stderr. `path` is the configuration file, reread on SIGHUP; NULL:
- * none. */
-int daemon_run(const char *path, struct config *config);
+/* Runs until SIGTERM or SIGINT; a leader first transfers leadership. A fatal error exits the process with status 1.
+ * If the start fails, `error` gets one sentence and the process must exit. `path` is the configuration file, reread on
+ * SIGHUP; NULL: none. */
+enum err daemon_run(const char *path, struct config *config, struct buffer *error);

@@ -12,25 +12,113 @@
 #include <stdio.h>
 
 #include "common/logging.h"
-#include "server/host/data_inspect.h"
-#include "server/host/identity.h"
+#include "server/base/newest_members.h"
 #include "server/host/memory.h"
 #include "server/store/snapshot.h"
+#include "server/tree/tree.h"
 
-#define CACHE_MEMORY_PART \
-    8 /* use 1/8 of the memory: several replicas and their clients may share a machine */
+/* The cache gets an eighth of the memory, because several replicas and their clients may share a machine. */
+#define CACHE_MEMORY_PART 8
+
+/* ---- checks ---- */
+
+static enum err read_log(void *context, uint64_t index, size_t bytes_max, size_t count_max,
+                         struct raft_entry **out, size_t *out_count)
+{
+    return log_read(context, index, bytes_max, count_max, out, out_count);
+}
+
+enum err data_find_members(const struct data *data, struct tree *tree, struct newest_members *out)
+{
+    return newest_members_find(tree, &data->identity.founders, data->log_state.last_index, read_log,
+                               data->log, out);
+}
+
+enum err data_check_log(const struct data *data, struct buffer *error)
+{
+    if (data->identity.formed && data->log_state.last_index == 0) {
+        return EXPLAIN(error, ERR_CORRUPT,
+                       "%s/log is empty, but the identity file says that it held data",
+                       data->folder);
+    }
+    return ERR_OK;
+}
+
+enum err data_check_vote(const struct data *data, struct buffer *error)
+{
+    if (!data->log_state.vote_is_lost || !data->identity.formed) {
+        return ERR_OK;
+    }
+    struct newest_members newest;
+    const struct kv rows = store_kv(data->store);
+    struct tree *tree = tree_new(&rows);
+    enum err err = tree != NULL ? data_find_members(data, tree, &newest) : ERR_MEMORY;
+
+    tree_free(tree);
+    if (err == ERR_OK && !newest_members_is_alone(&newest, &data->log_state, &data->identity)) {
+        return EXPLAIN(
+            error, ERR_CORRUPT,
+            "%s/log/vote is missing or damaged: this replica has lost its vote; move the data "
+            "folder away and start again, and the other replicas rebuild this one",
+            data->folder);
+    }
+    return err;
+}
+
+enum err data_explain_mismatch(const struct data *data, uint64_t applied, struct buffer *error)
+{
+    return EXPLAIN(error, ERR_CORRUPT,
+                   "log and tree in %s do not match: applied %" PRIu64 ", log from %" PRIu64
+                   " to %" PRIu64,
+                   data->folder, applied, data->log_state.first_index, data->log_state.last_index);
+}
 
 /* ---- opening ---- */
 
-static enum err open_log(struct data *data, struct buffer *error)
+enum err data_open_log(const struct config *config, unsigned flags, struct log **out,
+                       struct log_state *state, struct buffer *error)
 {
-    char folder[CONFIG_PATH_BYTES + 8];
-    struct log_options options = {
-        .folder = folder, .io = &log_io_system, .segment_bytes = data->segment_bytes};
-    enum err err = ERR_OK;
+    static struct log_io read_only; /* outlives the log */
+    const struct data_path folder = data_path(config->data, "log");
+    const struct log_options options = {.folder = folder.text,
+                                        .io = (flags & DATA_LOG_READ_ONLY) != 0 ? &read_only
+                                                                                : &log_io_system,
+                                        .segment_bytes = config_segment_bytes(config),
+                                        .give_up_damaged = (flags & DATA_LOG_GIVE_UP_DAMAGED) != 0};
 
-    (void)snprintf(folder, sizeof(folder), "%s/log", data->folder);
-    err = log_open(&options, &data->log, &data->log_state, error);
+    read_only = data_read_only_io();
+    return log_open(&options, out, state, error);
+}
+
+enum err data_open_store(const char *folder, struct store_options options, struct store **out,
+                         struct buffer *error)
+{
+    const struct data_path path = data_path(folder, "store");
+
+    options.folder = path.text;
+    return store_open(&options, out, error);
+}
+
+enum err data_open(struct data *data, const struct config *config, uint64_t incarnation,
+                   void (*wake)(void *arg), void *arg, struct buffer *error)
+{
+    const struct store_options options = {
+        .row_cache_bytes = config->cache_bytes_max != 0 ? config->cache_bytes_max
+                                                        : memory_limit("") / CACHE_MEMORY_PART,
+        .wake = wake,
+        .wake_arg = arg};
+
+    *data = (struct data){.folder = config->data};
+    enum err err = identity_open(data->folder, config->id, incarnation, &data->identity, error);
+    if (err == ERR_OK) {
+        err = identity_refuse_diverged(data->folder, error);
+    }
+    if (err == ERR_OK) {
+        err = snapshot_install(data->folder, &data->installing, error);
+    }
+    if (err == ERR_OK) {
+        err = data_open_log(config, /* flags */ 0, &data->log, &data->log_state, error);
+    }
     if (err != ERR_OK) {
         return err;
     }
@@ -39,54 +127,11 @@ static enum err open_log(struct data *data, struct buffer *error)
                  "bytes=%" PRIu64 " last_index=%" PRIu64 " reason=\"the write was cut off\"",
                  data->log_state.torn_bytes, data->log_state.last_index);
     }
-    if (data->identity.formed && data->log_state.last_index == 0) {
-        (void)buffer_printf(error, "%s is empty, but the identity file says that it held data",
-                            folder);
-        return ERR_CORRUPT;
-    }
-    return ERR_OK;
-}
-
-static enum err open_store(struct data *data, uint64_t cache_bytes_max, void (*wake)(void *arg),
-                           void *arg, struct buffer *error)
-{
-    char folder[CONFIG_PATH_BYTES + 8];
-    struct store_options options = {.folder = folder,
-                                    .row_cache_bytes = cache_bytes_max != 0
-                                                           ? cache_bytes_max
-                                                           : memory_limit("") / CACHE_MEMORY_PART,
-                                    .wake = wake,
-                                    .wake_arg = arg};
-
-    (void)snprintf(folder, sizeof(folder), "%s/store", data->folder);
-    return store_open(&options, &data->store, error);
-}
-
-enum err data_open(struct data *data, const struct config *config, uint64_t incarnation,
-                   void (*wake)(void *arg), void *arg, struct buffer *error)
-{
-    enum err err = ERR_OK;
-
-    *data = (struct data){.folder = config->data, .segment_bytes = config_segment_bytes(config)};
-    err = identity_open(data->folder, config->id, incarnation, &data->identity, error);
+    err = data_check_log(data, error);
     if (err == ERR_OK) {
-        err = identity_refuse_diverged(data->folder, error);
+        err = data_open_store(data->folder, options, &data->store, error);
     }
-    if (err == ERR_OK) {
-        err = snapshot_install(data->folder, &data->installing, error);
-    }
-    if (err == ERR_OK) {
-        err = open_log(data, error);
-    }
-    if (err == ERR_OK) {
-        err = open_store(data, config->cache_bytes_max, wake, arg, error);
-    }
-    if (err == ERR_OK) {
-        const struct kv rows = store_kv(data->store);
-        err = data_inspect_vote(data->folder, &data->identity, &rows, data->log, &data->log_state,
-                                error);
-    }
-    return err;
+    return err != ERR_OK ? err : data_check_vote(data, error);
 }
 
 /* Resets the log to start after a snapshot. Its old entries are in the snapshot, or conflict with it and were never
@@ -112,12 +157,11 @@ static enum err restart_log(struct data *data, uint64_t index, uint64_t term)
 enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct buffer *error)
 {
     uint64_t term_in_log = 0;
-    enum err err = ERR_OK;
 
     if (!data->installing) {
         return ERR_OK;
     }
-    err = log_term(data->log, index, &term_in_log);
+    enum err err = log_term(data->log, index, &term_in_log);
     if (err == ERR_NO_NODE || (err == ERR_OK && term_in_log != term)) {
         err = restart_log(data, index, term);
     }
@@ -125,11 +169,10 @@ enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct b
         err = snapshot_install_end(data->folder);
     }
     if (err != ERR_OK) {
-        (void)buffer_printf(error,
-                            "cannot fit the log in %s, from entry %" PRIu64
-                            " on, to the snapshot of entry %" PRIu64 ": %s",
-                            data->folder, data->log_state.first_index, index, err_text(err));
-        return err;
+        return EXPLAIN(error, err,
+                       "cannot fit the log in %s, from entry %" PRIu64
+                       " on, to the snapshot of entry %" PRIu64 ": %s",
+                       data->folder, data->log_state.first_index, index, err_text(err));
     }
     log_info("daemon", "snapshot_installed", "index=%" PRIu64 " term=%" PRIu64 " log_from=%" PRIu64,
              index, term, data->log_state.first_index);
@@ -142,40 +185,41 @@ void data_close(struct data *data)
     log_close(data->log);
 }
 
-/* ---- forming ---- */
+/* ---- members ---- */
 
-/* Writes entry 1 to the log, replacing any left by an interrupted attempt to form. */
-static enum err log_found(struct data *data, const struct replica_identity *identity)
+enum err data_append_members(struct log *log, const struct raft_members *members, uint64_t index,
+                             uint64_t term, int64_t time_ns)
 {
-    struct buffer members = {0};
-    struct raft_entry *entry = NULL;
-    enum err err = raft_members_encode(&identity->founders, &members);
+    struct buffer bytes = {0};
+    enum err err = raft_members_encode(members, &bytes);
+    struct raft_entry *entry =
+        err == ERR_OK ? raft_entry_new(RAFT_ENTRY_MEMBERS, bytes.data, bytes.len) : NULL;
 
-    if (err == ERR_OK && data->log_state.last_index != 0) {
-        err = log_truncate(data->log, data->log_state.first_index);
+    buffer_done(&bytes);
+    if (entry == NULL) {
+        return err != ERR_OK ? err : ERR_MEMORY;
     }
-    if (err == ERR_OK) {
-        entry = raft_entry_new(RAFT_ENTRY_MEMBERS, members.data, members.len);
-        err = entry != NULL ? ERR_OK : ERR_MEMORY;
-    }
-    if (err == ERR_OK) {
-        entry->index = 1;
-        entry->term = 1;
-        entry->time_ns = identity->founded_ns;
-        err = log_append(data->log, &entry, 1);
-        raft_entry_unref(entry);
-    }
-    buffer_done(&members);
+    entry->index = index;
+    entry->term = term;
+    entry->time_ns = time_ns;
+    err = log_append(log, &entry, 1);
+    raft_entry_unref(entry);
     return err;
 }
 
 enum err data_form(struct data *data, const struct replica_identity *identity, struct buffer *error)
 {
-    enum err err = log_found(data, identity);
+    /* An interrupted attempt to form may have left an entry. */
+    enum err err = data->log_state.last_index != 0
+                       ? log_truncate(data->log, data->log_state.first_index)
+                       : ERR_OK;
 
+    if (err == ERR_OK) {
+        err = data_append_members(data->log, &identity->founders, /* index */ 1, /* term */ 1,
+                                  identity->founded_ns);
+    }
     if (err != ERR_OK) {
-        (void)buffer_printf(error, "cannot write the first entry: %s", err_text(err));
-        return err;
+        return EXPLAIN(error, err, "cannot write the first entry: %s", err_text(err));
     }
     err = identity_save(data->folder, identity, error);
     if (err != ERR_OK) {

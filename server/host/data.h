@@ -1,17 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Opens and closes the on-disk state of a replica as one unit: identity, log and store. Event loop thread only,
- * before consensus starts and after it ends.
+ * before consensus starts and after it ends. The offline commands use the helpers at the end.
  */
 #pragma once
 
 #include "server/host/config.h"
+#include "server/host/identity.h"
 #include "server/log/log.h"
 #include "server/store/store.h"
 
+struct newest_members;
+struct tree;
+
 struct data {
     const char *folder;
-    size_t segment_bytes; /* size of a log segment */
     struct replica_identity identity;
     struct log *log;
     struct log_state log_state;
@@ -30,3 +33,30 @@ enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct b
 enum err data_form(struct data *data, const struct replica_identity *identity,
                    struct buffer *error);
 void data_close(struct data *data);
+
+/* ---- helpers for --check, --restore and --recover-alone ---- */
+
+enum data_log_flag {
+    DATA_LOG_READ_ONLY = 1,       /* recover in memory, and change no file */
+    DATA_LOG_GIVE_UP_DAMAGED = 2, /* see struct log_options */
+};
+
+/* The file operations for DATA_LOG_READ_ONLY. */
+struct log_io data_read_only_io(void);
+/* Opens DATA/log, as log_open does. `flags` is a set of enum data_log_flag. */
+enum err data_open_log(const struct config *config, unsigned flags, struct log **out,
+                       struct log_state *state, struct buffer *error);
+/* Opens DATA/store, as store_open does, and fills in options.folder for that. */
+enum err data_open_store(const char *folder, struct store_options options, struct store **out,
+                         struct buffer *error);
+/* Appends an entry with these members to the log. */
+enum err data_append_members(struct log *log, const struct raft_members *members, uint64_t index,
+                             uint64_t term, int64_t time_ns);
+/* Finds the newest members in the open log or, if it has none, in the tree. */
+enum err data_find_members(const struct data *data, struct tree *tree, struct newest_members *out);
+/* ERR_CORRUPT: the ensemble has formed, but the open log is empty. */
+enum err data_check_log(const struct data *data, struct buffer *error);
+/* ERR_CORRUPT: the open log has lost the replica's vote, and another replica may rely on that vote. */
+enum err data_check_vote(const struct data *data, struct buffer *error);
+/* Returns ERR_CORRUPT, and explains that the log does not match a tree with this applied index. */
+enum err data_explain_mismatch(const struct data *data, uint64_t applied, struct buffer *error);

@@ -9,51 +9,36 @@
 #include <pwd.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/sysinfo.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "server/host/identity.h"
+
 #define FILES_MAX 100000u /* most files scanned per folder */
 
-/* Counts the entries of a folder, and the bytes of its files. */
-static void measure_folder(const char *path, uint64_t *out_count, uint64_t *out_bytes)
+/* The total size of the files in a folder. */
+static uint64_t folder_bytes(const char *path)
 {
     DIR *folder = opendir(path);
     const struct dirent *entry = NULL;
     struct stat attr;
+    uint64_t bytes = 0;
 
-    *out_count = 0;
-    *out_bytes = 0;
     if (folder == NULL) {
-        return;
+        return 0;
     }
-    for (entry = readdir(folder); entry != NULL && *out_count < FILES_MAX;
-         entry = readdir(folder)) {
-        if (entry->d_name[0] == '.') {
-            continue;
-        }
-        (*out_count)++;
-        if (fstatat(dirfd(folder), entry->d_name, &attr, AT_SYMLINK_NOFOLLOW) == 0 &&
+    for (size_t count = 0; count < FILES_MAX && (entry = readdir(folder)) != NULL; count++) {
+        if (entry->d_name[0] != '.' &&
+            fstatat(dirfd(folder), entry->d_name, &attr, AT_SYMLINK_NOFOLLOW) == 0 &&
             S_ISREG(attr.st_mode)) {
-            *out_bytes += (uint64_t)attr.st_size;
+            bytes += (uint64_t)attr.st_size;
         }
     }
     (void)closedir(folder);
-}
-
-static void describe_data(const struct config *config, struct replica_host *out)
-{
-    char folder[CONFIG_PATH_BYTES + 8];
-    uint64_t count = 0;
-
-    (void)snprintf(out->data, sizeof(out->data), "%s", config->data);
-    (void)snprintf(folder, sizeof(folder), "%s/store", config->data);
-    measure_folder(folder, &count, &out->store_bytes);
-    (void)snprintf(folder, sizeof(folder), "%s/log", config->data);
-    measure_folder(folder, &count, &out->log_bytes);
+    return bytes;
 }
 
 /* Counts the open descriptors. Since Linux 6.2 the size of the folder gives the count; listing tens of thousands
@@ -101,14 +86,6 @@ void host_find_user(void)
     (void)getpwuid_r(geteuid(), &user.entry, user.bytes, sizeof(user.bytes), &user.found);
 }
 
-static void describe_user(struct replica_host *out)
-{
-    if (user.found != NULL) {
-        (void)snprintf(out->user, sizeof(out->user), "%s", user.found->pw_name);
-        (void)snprintf(out->home, sizeof(out->home), "%s", user.found->pw_dir);
-    }
-}
-
 static void describe_machine(struct replica_host *out)
 {
     struct utsname names;
@@ -129,8 +106,13 @@ static void describe_machine(struct replica_host *out)
 void host_describe(const struct config *config, struct replica_host *out)
 {
     out->client_port = config->listen_count != 0 ? config->listen[0].port : 0;
-    describe_data(config, out);
+    (void)snprintf(out->data, sizeof(out->data), "%s", config->data);
+    out->store_bytes = folder_bytes(data_path(config->data, "store").text);
+    out->log_bytes = folder_bytes(data_path(config->data, "log").text);
     describe_process(out);
-    describe_user(out);
+    if (user.found != NULL) {
+        (void)snprintf(out->user, sizeof(out->user), "%s", user.found->pw_name);
+        (void)snprintf(out->home, sizeof(out->home), "%s", user.found->pw_dir);
+    }
     describe_machine(out);
 }

@@ -33,10 +33,22 @@
 #include "common/disk.h"
 #include "common/parse.h"
 
-#define PATH_BYTES     600u
 #define FILE_BYTES     16384u /* more than any identity needs */
 #define CHECKSUM_BYTES 26u    /* "checksum " + 16 digits + newline */
 #define HEX_BYTES_MAX  8192u
+
+struct data_path data_path(const char *data, const char *name)
+{
+    struct data_path path;
+
+    (void)snprintf(path.text, sizeof path.text, "%s/%s", data, name);
+    return path;
+}
+
+bool data_has(const char *data, const char *name)
+{
+    return access(data_path(data, name).text, F_OK) == 0;
+}
 
 static enum err failed(struct buffer *error, const char *what, const char *path, int errno_value)
 {
@@ -54,60 +66,49 @@ static enum err sync_folder(const char *folder, struct buffer *error)
 
 static enum err make_folder(const char *path, struct buffer *error)
 {
-    if (mkdir(path, 0700) != 0 && errno != EEXIST) {
-        return failed(error, "make", path, errno);
-    }
-    return ERR_OK;
+    return mkdir(path, 0700) == 0 || errno == EEXIST ? ERR_OK : failed(error, "make", path, errno);
 }
 
 /* Also writes to the lock file, to detect an unwritable folder now. */
-static enum err take_lock(const char *path, int *out_fd, struct buffer *error)
+static enum err take_lock(int fd, const char *path, struct buffer *error)
 {
     char pid[32];
     int len = snprintf(pid, sizeof(pid), "%ld\n", (long)getpid());
-    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 
-    if (fd < 0) {
-        return failed(error, "write", path, errno);
-    }
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
-        enum err err = ERR_BUSY;
-        if (errno == EWOULDBLOCK) {
-            (void)buffer_printf(error, "the data folder is in use by another replica (%s)", path);
-        } else {
-            err = failed(error, "lock", path, errno);
-        }
-        (void)close(fd);
-        return err;
+        return errno != EWOULDBLOCK
+                   ? failed(error, "lock", path, errno)
+                   : EXPLAIN(error, ERR_BUSY, "the data folder is in use by another replica (%s)",
+                             path);
     }
     if (ftruncate(fd, 0) != 0 || pwrite(fd, pid, (size_t)len, 0) != len) {
-        enum err err = failed(error, "write", path, errno);
-        (void)close(fd);
-        return err;
+        return failed(error, "write", path, errno);
     }
-    *out_fd = fd;
     return ERR_OK;
 }
 
 enum err identity_lock(const char *data, int *out_lock_fd, struct buffer *error)
 {
-    char path[PATH_BYTES];
+    const struct data_path path = data_path(data, "lock");
     enum err err = make_folder(data, error);
 
     if (err != ERR_OK) {
         return err;
     }
-    (void)snprintf(path, sizeof(path), "%s/lock", data);
-    err = take_lock(path, out_lock_fd, error);
-    if (err == ERR_OK) {
-        (void)snprintf(path, sizeof(path), "%s/log", data);
-        err = make_folder(path, error);
-        if (err != ERR_OK) {
-            (void)close(*out_lock_fd);
-            *out_lock_fd = -1;
-        }
+    int fd = open(path.text, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return failed(error, "write", path.text, errno);
     }
-    return err;
+    err = take_lock(fd, path.text, error);
+    if (err == ERR_OK) {
+        err = make_folder(data_path(data, "log").text, error);
+    }
+    if (err != ERR_OK) {
+        (void)close(fd);
+        return err;
+    }
+    *out_lock_fd = fd;
+    return ERR_OK;
 }
 
 void identity_note_ports(int lock_fd, const uint16_t *ports, size_t count)
@@ -173,96 +174,67 @@ static enum err write_file(const char *path, const struct buffer *text, struct b
 enum err identity_save(const char *data, const struct replica_identity *identity,
                        struct buffer *error)
 {
-    char path[PATH_BYTES];
-    char temporary[PATH_BYTES];
+    const struct data_path path = data_path(data, "identity");
+    const struct data_path temporary = data_path(data, "identity.new");
     struct buffer text = {0};
     enum err err = print_identity(identity, &text);
 
-    (void)snprintf(path, sizeof(path), "%s/identity", data);
-    (void)snprintf(temporary, sizeof(temporary), "%s/identity.new", data);
-    if (err != ERR_OK) {
-        (void)buffer_printf(error, "cannot write %s: %s", path, err_text(err));
-    } else {
-        err = write_file(temporary, &text, error);
-    }
+    err = err != ERR_OK ? EXPLAIN(error, err, "cannot write %s: %s", path.text, err_text(err))
+                        : write_file(temporary.text, &text, error);
     buffer_done(&text);
-    if (err == ERR_OK && rename(temporary, path) != 0) {
-        err = failed(error, "replace", path, errno);
-    }
     if (err != ERR_OK) {
         return err;
     }
-    return sync_folder(data, error);
+    return rename(temporary.text, path.text) == 0 ? sync_folder(data, error)
+                                                  : failed(error, "replace", path.text, errno);
 }
 
 /* ---- divergence ---- */
 
-static void path_of_diverged(const char *data, char path[static PATH_BYTES])
-{
-    (void)snprintf(path, PATH_BYTES, "%s/diverged", data);
-}
-
 enum err identity_note_diverged(const char *data, uint64_t index, struct buffer *error)
 {
-    char path[PATH_BYTES];
     struct buffer text = {0};
-    enum err written = ERR_OK;
-    enum err err = ERR_OK;
 
-    path_of_diverged(data, path);
     (void)buffer_printf(
         &text, "The tree differs from that of the majority since entry %" PRIu64 " or before.\n",
         index);
-    written = write_file(path, &text, error);
+    enum err written = write_file(data_path(data, "diverged").text, &text, error);
     buffer_done(&text);
     /* On a full disk the file may be empty, but only its name matters. */
-    err = sync_folder(data, error);
+    enum err err = sync_folder(data, error);
     return written != ERR_OK && written != ERR_NO_SPACE ? written : err;
-}
-
-bool identity_is_diverged(const char *data)
-{
-    char path[PATH_BYTES];
-
-    path_of_diverged(data, path);
-    return access(path, F_OK) == 0;
 }
 
 enum err identity_refuse_diverged(const char *data, struct buffer *error)
 {
-    char path[PATH_BYTES];
-
-    if (!identity_is_diverged(data)) {
+    if (!data_has(data, "diverged")) {
         return ERR_OK;
     }
-    path_of_diverged(data, path);
-    (void)buffer_printf(
-        error,
-        "%s exists: the tree of this replica differed from that of the majority; move "
+    return EXPLAIN(
+        error, ERR_CORRUPT,
+        "%s/diverged exists: the tree of this replica differed from that of the majority; move "
         "the data folder away and start again, and the other replicas rebuild this one",
-        path);
-    return ERR_CORRUPT;
+        data);
 }
 
 enum err identity_clear_diverged(const char *data, struct buffer *error)
 {
-    char path[PATH_BYTES];
+    const struct data_path path = data_path(data, "diverged");
 
-    path_of_diverged(data, path);
-    if (unlink(path) != 0 && errno != ENOENT) {
-        return failed(error, "remove", path, errno);
+    if (unlink(path.text) != 0 && errno != ENOENT) {
+        return failed(error, "remove", path.text, errno);
     }
     return sync_folder(data, error);
 }
 
 /* ---- reading ---- */
 
-/* Decodes hexadecimal digits. False: they are invalid or too many. */
+/* Decodes hexadecimal digits. False: they are missing, invalid or too many. */
 static bool parse_hex(const char *digits, uint8_t *to, size_t bytes_max, size_t *out_len)
 {
-    size_t len = strlen(digits);
+    size_t len = digits != NULL ? strlen(digits) : 0;
 
-    if (len % 2 != 0 || len / 2 > bytes_max) {
+    if (digits == NULL || len % 2 != 0 || len / 2 > bytes_max) {
         return false;
     }
     for (size_t i = 0; i < len; i += 2) {
@@ -302,29 +274,19 @@ static bool parse_number(const char *text, int base, uint64_t *out)
     return errno == 0 && *end == '\0';
 }
 
-static bool parse_founders(const char *digits, struct raft_members *out)
-{
-    uint8_t bytes[HEX_BYTES_MAX];
-    size_t len = 0;
-
-    return digits != NULL && parse_hex(digits, bytes, sizeof(bytes), &len) &&
-           raft_members_decode(bytes, len, out) == ERR_OK;
-}
-
 static bool parse_formed(char **rest, struct replica_identity *out)
 {
-    const char *ensemble = next_value(rest, "ensemble");
-    const char *founded = next_value(rest, "founded");
+    uint8_t founders[HEX_BYTES_MAX];
     uint64_t founded_ns = 0;
     size_t len = 0;
 
-    if (ensemble == NULL || !parse_hex(ensemble, out->ensemble, ENSEMBLE_ID_BYTES, &len) ||
-        len != ENSEMBLE_ID_BYTES || !parse_number(founded, 10, &founded_ns) ||
-        !parse_founders(next_value(rest, "founders"), &out->founders)) {
+    if (!parse_hex(next_value(rest, "ensemble"), out->ensemble, ENSEMBLE_ID_BYTES, &len) ||
+        len != ENSEMBLE_ID_BYTES || !parse_number(next_value(rest, "founded"), 10, &founded_ns) ||
+        !parse_hex(next_value(rest, "founders"), founders, sizeof founders, &len)) {
         return false;
     }
     out->founded_ns = (int64_t)founded_ns;
-    return true;
+    return raft_members_decode(founders, len, &out->founders) == ERR_OK;
 }
 
 /* `text` is the file's content, NUL-terminated. */
@@ -332,7 +294,6 @@ static bool parse_identity(char *text, size_t len, struct replica_identity *out)
 {
     char checksum[CHECKSUM_BYTES + 1];
     char *rest = text;
-    const char *version = NULL;
     uint64_t formed = 0;
 
     if (len <= CHECKSUM_BYTES || strlen(text) != len) {
@@ -344,7 +305,7 @@ static bool parse_identity(char *text, size_t len, struct replica_identity *out)
         return false;
     }
     *out = (struct replica_identity){.formed = false};
-    version = next_value(&rest, "quorumfs-identity");
+    const char *version = next_value(&rest, "quorumfs-identity");
     if (version == NULL || strcmp(version, "1") != 0 ||
         !parse_number(next_value(&rest, "id"), 10, &out->id) ||
         !parse_number(next_value(&rest, "incarnation"), 16, &out->incarnation) ||
@@ -358,40 +319,31 @@ static bool parse_identity(char *text, size_t len, struct replica_identity *out)
 static enum err read_identity(int fd, const char *path, struct replica_identity *out,
                               struct buffer *error)
 {
-    char *text = calloc(1, FILE_BYTES + 1);
-    ssize_t len = 0;
-    enum err err = ERR_OK;
+    char text[FILE_BYTES + 1] = "";
+    ssize_t len = read(fd, text, FILE_BYTES);
 
-    if (text == NULL) {
-        (void)buffer_printf(error, "cannot read %s: %s", path, err_text(ERR_MEMORY));
-        return ERR_MEMORY;
-    }
-    len = read(fd, text, FILE_BYTES);
     if (len < 0) {
-        err = failed(error, "read", path, errno);
-    } else if (!parse_identity(text, (size_t)len, out)) {
-        (void)buffer_printf(error,
-                            "%s is damaged: this replica may have forgotten a vote, so it must not "
-                            "start; replace it by a new one",
-                            path);
-        err = ERR_CORRUPT;
+        return failed(error, "read", path, errno);
     }
-    free(text);
-    return err;
+    if (!parse_identity(text, (size_t)len, out)) {
+        return EXPLAIN(error, ERR_CORRUPT,
+                       "%s is damaged: this replica may have forgotten a vote, so it must not "
+                       "start; replace it by a new one",
+                       path);
+    }
+    return ERR_OK;
 }
 
 /* Refuses a subfolder that is not empty or not readable; a missing one is fine. */
 static enum err refuse_files(const char *data, const char *name, struct buffer *error)
 {
-    char path[PATH_BYTES];
+    const struct data_path path = data_path(data, name);
     const struct dirent *entry = NULL;
     bool any = false;
-    DIR *folder = NULL;
+    DIR *folder = opendir(path.text);
 
-    (void)snprintf(path, sizeof(path), "%s/%s", data, name);
-    folder = opendir(path);
     if (folder == NULL) {
-        return errno == ENOENT ? ERR_OK : failed(error, "read", path, errno);
+        return errno == ENOENT ? ERR_OK : failed(error, "read", path.text, errno);
     }
     while (!any && (entry = readdir(folder)) != NULL) {
         any = strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
@@ -401,13 +353,13 @@ static enum err refuse_files(const char *data, const char *name, struct buffer *
         (void)buffer_printf(error,
                             "%s holds files, but %s has no identity: this replica may have "
                             "forgotten a vote, so it must not start",
-                            path, data);
+                            path.text, data);
     }
     return any ? ERR_CORRUPT : ERR_OK;
 }
 
 /* Splits `data` into its parent folder, with "." appended, and its name. */
-static void split(const char *data, char parent[PATH_BYTES], char name[PATH_BYTES])
+static void split(const char *data, char parent[DATA_PATH_BYTES], char name[DATA_PATH_BYTES])
 {
     size_t end = strlen(data);
     size_t begin = 0;
@@ -418,8 +370,8 @@ static void split(const char *data, char parent[PATH_BYTES], char name[PATH_BYTE
     for (begin = end; begin > 0 && data[begin - 1] != '/';) {
         begin--;
     }
-    (void)snprintf(parent, PATH_BYTES, "%.*s.", (int)begin, data);
-    (void)snprintf(name, PATH_BYTES, "%.*s", (int)(end - begin), data + begin);
+    (void)snprintf(parent, DATA_PATH_BYTES, "%.*s.", (int)begin, data);
+    (void)snprintf(name, DATA_PATH_BYTES, "%.*s", (int)(end - begin), data + begin);
 }
 
 /* True if `entry` is `name` plus a comment, like "q # tree" for "q". */
@@ -435,23 +387,21 @@ static bool has_comment(const char *entry, const char *name)
  * replica must not start with an empty folder beside the old one. */
 static enum err refuse_commented_name(const char *data, struct buffer *error)
 {
-    char folder[PATH_BYTES];
-    char name[PATH_BYTES];
-    char path[PATH_BYTES + NAME_MAX + 16];
+    char folder[DATA_PATH_BYTES];
+    char name[DATA_PATH_BYTES];
+    char path[DATA_PATH_BYTES + NAME_MAX + 16];
     const struct dirent *entry = NULL;
-    DIR *parent = NULL;
     enum err err = ERR_OK;
 
     split(data, folder, name);
-    parent = opendir(folder);
+    DIR *parent = opendir(folder);
     while (err == ERR_OK && parent != NULL && (entry = readdir(parent)) != NULL) {
         (void)snprintf(path, sizeof(path), "%s/%s/identity", folder, entry->d_name);
         if (has_comment(entry->d_name, name) && access(path, F_OK) == 0) {
-            (void)buffer_printf(error,
-                                "%s holds no replica, but \"%s\" beside it does: an older release "
-                                "read a comment as part of the name; rename that folder",
-                                data, entry->d_name);
-            err = ERR_CONFIG;
+            err = EXPLAIN(error, ERR_CONFIG,
+                          "%s holds no replica, but \"%s\" beside it does: an older release "
+                          "read a comment as part of the name; rename that folder",
+                          data, entry->d_name);
         }
     }
     if (parent != NULL) {
@@ -461,7 +411,7 @@ static enum err refuse_commented_name(const char *data, struct buffer *error)
 }
 
 /* Checks that a folder without an identity may get one. */
-static enum err refuse_old(const char *data, struct buffer *error)
+static enum err check_unused(const char *data, struct buffer *error)
 {
     enum err err = refuse_files(data, "log", error);
 
@@ -475,40 +425,21 @@ static enum err refuse_old(const char *data, struct buffer *error)
     return refuse_commented_name(data, error);
 }
 
-static enum err make_identity(const char *data, uint64_t id, uint64_t incarnation,
-                              struct replica_identity *out, struct buffer *error)
-{
-    enum err err = refuse_old(data, error);
-
-    if (err == ERR_OK && disk_sync_parent(data) != 0) {
-        err = failed(error, "sync the folder above", data, errno);
-    }
-    if (err != ERR_OK) {
-        return err;
-    }
-    *out = (struct replica_identity){.id = id, .incarnation = incarnation};
-    return identity_save(data, out, error);
-}
-
 /* Reads DATA/identity and checks its id. ERR_NO_NODE: there is no such file. */
 static enum err read_own(const char *data, uint64_t id, struct replica_identity *out,
                          struct buffer *error)
 {
-    char path[PATH_BYTES];
-    enum err err = ERR_OK;
-    int fd = -1;
+    const struct data_path path = data_path(data, "identity");
+    int fd = open(path.text, O_RDONLY | O_CLOEXEC);
 
-    (void)snprintf(path, sizeof(path), "%s/identity", data);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
-        return errno == ENOENT ? ERR_NO_NODE : failed(error, "read", path, errno);
+        return errno == ENOENT ? ERR_NO_NODE : failed(error, "read", path.text, errno);
     }
-    err = read_identity(fd, path, out, error);
+    enum err err = read_identity(fd, path.text, out, error);
     (void)close(fd);
     if (err == ERR_OK && out->id != id) {
-        (void)buffer_printf(error, "%s belongs to replica %" PRIu64 ", not to %" PRIu64, path,
-                            out->id, id);
-        return ERR_CONFIG;
+        return EXPLAIN(error, ERR_CONFIG, "%s belongs to replica %" PRIu64 ", not to %" PRIu64,
+                       path.text, out->id, id);
     }
     return err;
 }
@@ -518,7 +449,18 @@ enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,
 {
     enum err err = read_own(data, id, out, error);
 
-    return err == ERR_NO_NODE ? make_identity(data, id, incarnation, out, error) : err;
+    if (err != ERR_NO_NODE) {
+        return err;
+    }
+    err = check_unused(data, error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (disk_sync_parent(data) != 0) {
+        return failed(error, "sync the folder above", data, errno);
+    }
+    *out = (struct replica_identity){.id = id, .incarnation = incarnation};
+    return identity_save(data, out, error);
 }
 
 /* ---- read-only checks ---- */
@@ -536,19 +478,15 @@ static enum err try_writing(const char *path, const char *folder, const char *wh
 /* Finds out whether the lock is held, and reads the pid and the ports from the lock file. */
 static void inspect_lock(const char *data, struct identity_found *out)
 {
-    char path[PATH_BYTES];
     char text[LOCK_BYTES + 1] = "";
-    const char *ports = NULL;
-    int fd = -1;
+    int fd = open(data_path(data, "lock").text, O_RDONLY | O_CLOEXEC);
 
-    (void)snprintf(path, sizeof(path), "%s/lock", data);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return;
     }
     out->is_used = flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
     if (out->is_used && read(fd, text, LOCK_BYTES) > 0) {
-        ports = strstr(text, "ports ");
+        const char *ports = strstr(text, "ports ");
         (void)snprintf(out->ports, sizeof(out->ports), "%s",
                        ports != NULL ? ports + strlen("ports") : "");
         text[strcspn(text, "\n")] = '\0';
@@ -560,32 +498,25 @@ static void inspect_lock(const char *data, struct identity_found *out)
 enum err identity_inspect(const char *data, uint64_t id, struct identity_found *out,
                           struct buffer *error)
 {
-    char folder[PATH_BYTES];
-    char path[PATH_BYTES];
     struct stat attr;
-    enum err err = ERR_OK;
 
     *out = (struct identity_found){.is_used = false};
     if (stat(data, &attr) != 0) {
-        split(data, folder, path);
-        err = try_writing(data, folder, "make", error);
-        if (err != ERR_OK) {
-            return err;
-        }
-        return refuse_commented_name(data, error);
+        char parent[DATA_PATH_BYTES];
+        char name[DATA_PATH_BYTES];
+        split(data, parent, name);
+        enum err err = try_writing(data, parent, "make", error);
+        return err != ERR_OK ? err : refuse_commented_name(data, error);
     }
-    (void)snprintf(path, sizeof(path), "%s/lock", data);
-    err = try_writing(path, data, "write", error);
-    (void)snprintf(path, sizeof(path), "%s/log", data);
-    if (err != ERR_OK) {
-        return err;
+    enum err err = try_writing(data_path(data, "lock").text, data, "write", error);
+    if (err == ERR_OK) {
+        err = try_writing(data_path(data, "log").text, data, "make", error);
     }
-    err = try_writing(path, data, "make", error);
     if (err != ERR_OK) {
         return err;
     }
     inspect_lock(data, out);
     err = read_own(data, id, &out->identity, error);
     out->has_identity = err == ERR_OK;
-    return err == ERR_NO_NODE ? refuse_old(data, error) : err;
+    return err == ERR_NO_NODE ? check_unused(data, error) : err;
 }

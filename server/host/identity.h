@@ -15,11 +15,21 @@
 
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
 #include "server/base/env.h"
+#include "server/host/explain.h"
 
 #define LOCK_BYTES 160u /* maximum size of the lock file: a pid and the ports */
+
+#define DATA_PATH_BYTES 600u
+
+struct data_path {
+    char text[DATA_PATH_BYTES];
+};
+
+/* The path DATA/name. */
+struct data_path data_path(const char *data, const char *name);
+/* True if DATA/name exists. */
+bool data_has(const char *data, const char *name);
 
 /* Creates the folder (0700, not its parents) and DATA/log if missing, takes the lock, and checks that it can write.
  * The caller keeps *out_lock_fd open for the life of the process. ERR_BUSY: another replica uses the folder; ERR_IO,
@@ -49,7 +59,6 @@ enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,
 
 /* Durably records that the tree in the folder differs from that of a majority of the voters at entry `index`. */
 enum err identity_note_diverged(const char *data, uint64_t index, struct buffer *error);
-bool identity_is_diverged(const char *data);
 /* ERR_CORRUPT, with a sentence in `error`, if a divergence was recorded. */
 enum err identity_refuse_diverged(const char *data, struct buffer *error);
 /* Removes the record of a divergence. */

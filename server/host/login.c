@@ -58,21 +58,20 @@ static enum err add_user(const struct ini_line *line, struct buffer *error)
 {
     struct user *users =
         reallocarray(service.users, service.user_count + 1, sizeof(service.users[0]));
-    struct user user = {0};
 
     if (users == NULL) {
         return ERR_MEMORY;
     }
     service.users = users;
-    if (line->section != NULL || service.user_count == USERS_MAX ||
-        find_user(line->key, strlen(line->key)) != NULL) {
-        (void)buffer_printf(error, "%s: %s", line->section != NULL ? line->section : line->key,
-                            line->section != NULL             ? "this file cannot have sections"
-                            : service.user_count == USERS_MAX ? "too many users"
-                                                              : "this user is given twice");
-        return ERR_CONFIG;
+    if (line->section != NULL) {
+        return EXPLAIN(error, ERR_CONFIG, "%s: this file cannot have sections", line->section);
     }
-    user = (struct user){.name = strdup(line->key), .password = strdup(line->value)};
+    if (service.user_count == USERS_MAX || find_user(line->key, strlen(line->key)) != NULL) {
+        return EXPLAIN(error, ERR_CONFIG, "%s: %s", line->key,
+                       service.user_count == USERS_MAX ? "too many users"
+                                                       : "this user is given twice");
+    }
+    struct user user = {.name = strdup(line->key), .password = strdup(line->value)};
     if (user.name == NULL || user.password == NULL) {
         free(user.name);
         free(user.password);
@@ -172,20 +171,17 @@ static enum err read_keytab(const char *path, struct buffer *error)
     enum err err = ERR_OK;
 
     if (access(path, R_OK) != 0) {
-        (void)buffer_printf(error, "%s: cannot be read", path);
-        return ERR_CONFIG;
+        return EXPLAIN(error, ERR_CONFIG, "%s: cannot be read", path);
     }
     if (krb5_init_context(&krb5) != 0) {
-        (void)buffer_printf(error, "Kerberos is not set up: see /etc/krb5.conf");
-        return ERR_CONFIG;
+        return EXPLAIN(error, ERR_CONFIG, "Kerberos is not set up: see /etc/krb5.conf");
     }
     if (krb5_get_default_realm(krb5, &realm) == 0) {
         (void)snprintf(service.realm, sizeof(service.realm), "%s", realm);
         krb5_free_default_realm(krb5, realm);
     }
     if (krb5_kt_resolve(krb5, path, &keytab) != 0 || !find_host(krb5, keytab)) {
-        (void)buffer_printf(error, "%s: it has no key for " SERVICE "/HOST@REALM", path);
-        err = ERR_CONFIG;
+        err = EXPLAIN(error, ERR_CONFIG, "%s: it has no key for " SERVICE "/HOST@REALM", path);
     }
     if (keytab != NULL) {
         (void)krb5_kt_close(krb5, keytab);
@@ -217,15 +213,13 @@ static void shorten(char *name)
 static bool name_of(const struct login *login, char *to, size_t to_bytes)
 {
     const void *found = NULL;
-    const char *name = NULL;
-    bool has_realm = false;
     int len = 0;
 
     if (sasl_getprop(login->sasl, SASL_USERNAME, &found) != SASL_OK || found == NULL) {
         return false;
     }
-    name = found;
-    has_realm = strchr(name, '@') != NULL;
+    const char *name = found;
+    bool has_realm = strchr(name, '@') != NULL;
     if (login->is_kerberos) {
         len = snprintf(to, to_bytes, "%s%s%s", name, has_realm ? "" : "@",
                        has_realm ? "" : service.realm);
@@ -264,7 +258,6 @@ enum err login_step(void *context, struct login **login, const void *token, size
     int status = SASL_OK;
     bool is_first = *login == NULL;
     bool is_kerberos = len != 0;
-    bool has_name = false;
 
     (void)context;
     *out = (struct login_answer){.len = 0};
@@ -286,16 +279,12 @@ enum err login_step(void *context, struct login **login, const void *token, size
         status = sasl_server_step((*login)->sasl, token, (unsigned)len, &out->token, &answer_len);
     }
     out->len = answer_len;
-    if (status == SASL_CONTINUE) {
+    if (status == SASL_CONTINUE ||
+        (status == SASL_OK && name_of(*login, out->user, sizeof(out->user)))) {
         return ERR_OK;
     }
-    if (status == SASL_OK) {
-        has_name = name_of(*login, out->user, sizeof(out->user));
-    }
-    if (!has_name) {
-        (void)snprintf(out->reason, sizeof(out->reason), "%s", sasl_errdetail((*login)->sasl));
-    }
-    return has_name ? ERR_OK : ERR_ACCESS;
+    (void)snprintf(out->reason, sizeof(out->reason), "%s", sasl_errdetail((*login)->sasl));
+    return ERR_ACCESS;
 }
 
 void login_free(void *context, struct login *login)
@@ -345,9 +334,9 @@ static bool is_own_realm(const char *text, size_t len)
 
 /* A client may only ask to be authorized as itself. The Java client appends its realm, which libsasl2 omits. */
 /* NOLINTNEXTLINE(readability-function-size): libsasl2 wants these parameters */
-static int on_wish(sasl_conn_t *sasl, void *context, const char *wanted, unsigned wanted_len,
-                   const char *proved, unsigned proved_len, const char *realm, unsigned realm_len,
-                   struct propctx *properties)
+static int on_authorize(sasl_conn_t *sasl, void *context, const char *wanted, unsigned wanted_len,
+                        const char *proved, unsigned proved_len, const char *realm,
+                        unsigned realm_len, struct propctx *properties)
 {
     bool is_same =
         wanted_len >= proved_len && memcmp(wanted, proved, proved_len) == 0 &&
@@ -380,7 +369,7 @@ enum err login_begin(const struct config *config, struct buffer *error)
     static const sasl_callback_t callbacks[] = {
         {SASL_CB_GETOPT, (int (*)(void))(void (*)(void))on_option, NULL},
         {SASL_CB_LOG, (int (*)(void))(void (*)(void))on_log, NULL},
-        {SASL_CB_PROXY_POLICY, (int (*)(void))(void (*)(void))on_wish, NULL},
+        {SASL_CB_PROXY_POLICY, (int (*)(void))(void (*)(void))on_authorize, NULL},
         {SASL_CB_LIST_END, NULL, NULL},
     };
     enum err err = ERR_OK;
@@ -394,8 +383,7 @@ enum err login_begin(const struct config *config, struct buffer *error)
     }
     if (err == ERR_OK && (sasl_server_init(callbacks, LOOKUP) != SASL_OK ||
                           sasl_auxprop_add_plugin(LOOKUP, on_lookup_begin) != SASL_OK)) {
-        (void)buffer_printf(error, "cannot initialize libsasl2");
-        err = ERR_CONFIG;
+        err = EXPLAIN(error, ERR_CONFIG, "cannot initialize libsasl2");
     }
     return err;
 }

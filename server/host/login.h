@@ -8,8 +8,6 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
 #include "server/host/config.h"
 
 /* True if a SASL mechanism is configured. */

@@ -135,112 +135,77 @@ static bool parse_arguments(int argc, char **argv, struct arguments *out, int *o
     return fit_together(out);
 }
 
-static int complain(struct buffer *error)
+static enum err check(const struct config *config, const char *path, struct buffer *error)
 {
-    (void)fprintf(stderr, "quorumd: %s\n",
-                  error->data != NULL ? (const char *)error->data : "out of memory");
-    buffer_done(error);
-    return EXIT_USAGE;
-}
-
-static int recover(const struct config *config, bool yes)
-{
-    enum recover_result result = RECOVER_NEEDED;
-    struct buffer text = {0};
-    struct buffer error = {0};
-    enum err err = recover_alone(config, yes, &result, &text, &error);
-
-    if (text.data != NULL) {
-        (void)fputs((const char *)text.data, stdout);
-    }
-    buffer_done(&text);
-    if (err != ERR_OK) {
-        int status = complain(&error);
-        return err == ERR_CONFIG ? status : EXIT_FAILURE;
-    }
-    buffer_done(&error);
-    if (result == RECOVER_NEEDED) {
-        (void)fputs("quorumd: nothing was changed; to proceed, use --recover-alone --yes\n",
-                    stderr);
-        return EXIT_USAGE;
-    }
-    return EXIT_SUCCESS;
-}
-
-static int put_back(const struct config *config, const char *path)
-{
-    struct buffer text = {0};
-    struct buffer error = {0};
-    enum err err = restore(config, path, &text, &error);
-
-    if (err != ERR_OK) {
-        int status = complain(&error);
-        return err == ERR_CONFIG ? status : EXIT_FAILURE;
-    }
-    (void)fputs((const char *)text.data, stdout);
-    buffer_done(&text);
-    return EXIT_SUCCESS;
-}
-
-static int give(const struct config *config, const char *path, const char *user)
-{
-    struct buffer error = {0};
-    enum err err = owner_give(config, path, user, &error);
-
-    if (err != ERR_OK) {
-        int status = complain(&error);
-        return err == ERR_CONFIG ? status : EXIT_FAILURE;
-    }
-    return EXIT_SUCCESS;
-}
-
-static int check(const struct config *config, const char *path)
-{
-    struct buffer error = {0};
     bool is_running = false;
-    enum err err = preflight(config, &is_running, &error);
+    enum err err = preflight(config, &is_running, error);
 
     if (err == ERR_OK) {
-        err = as_service_check(config, path, &error);
+        err = as_service_check(config, path, error);
     }
-    if (err != ERR_OK) {
-        int status = complain(&error);
-        return err == ERR_CONFIG ? status : EXIT_FAILURE;
+    if (err == ERR_OK) {
+        (void)puts(is_running ? "configuration is good; the replica runs"
+                              : "configuration is good");
     }
-    buffer_done(&error);
-    (void)puts(is_running ? "configuration is good; the replica runs" : "configuration is good");
-    return EXIT_SUCCESS;
+    return err;
+}
+
+/* Runs the requested task. `text` gets its output. ERR_CONFIG also stands for wrong usage. */
+static enum err run(const struct arguments *arguments, struct buffer *text, struct buffer *error)
+{
+    static struct config config; /* too large for the stack of a small machine */
+    enum recover_result result = RECOVER_NEEDED;
+
+    config_default(&config);
+    if (arguments->config != NULL && config_read(arguments->config, &config, error) != ERR_OK) {
+        return ERR_CONFIG;
+    }
+    if (arguments->give_to != NULL) {
+        return owner_give(&config, arguments->config, arguments->give_to, error);
+    }
+    if (login_is_wanted(&config) && login_begin(&config, error) != ERR_OK) {
+        return ERR_CONFIG;
+    }
+    if (arguments->check) {
+        return check(&config, arguments->config, error);
+    }
+    if (arguments->restore != NULL) {
+        return restore(&config, arguments->restore, text, error);
+    }
+    config.join = arguments->join;
+    logging_set_level(config.log_level);
+    host_find_user();
+    if (!arguments->recover_alone) {
+        return daemon_run(arguments->config, &config, error);
+    }
+    enum err err = recover_alone(&config, arguments->yes, &result, text, error);
+    if (err == ERR_OK && result == RECOVER_NEEDED) {
+        buffer_clear(error);
+        return EXPLAIN(error, ERR_CONFIG,
+                       "nothing was changed; to proceed, use --recover-alone --yes");
+    }
+    return err;
 }
 
 int main(int argc, char **argv)
 {
-    static struct config config; /* too large for the stack of a small machine */
     struct arguments arguments = {0};
+    struct buffer text = {0};
     struct buffer error = {0};
     int status = 0;
 
     if (!parse_arguments(argc, argv, &arguments, &status)) {
         return status;
     }
-    config_default(&config);
-    if (arguments.config != NULL && config_read(arguments.config, &config, &error) != ERR_OK) {
-        return complain(&error);
+    enum err err = run(&arguments, &text, &error);
+    if (text.data != NULL) {
+        (void)fputs((const char *)text.data, stdout);
     }
-    if (arguments.give_to != NULL) {
-        return give(&config, arguments.config, arguments.give_to);
+    if (err != ERR_OK) {
+        (void)fprintf(stderr, "quorumd: %s\n", explanation(&error, err));
+        status = err == ERR_CONFIG ? EXIT_USAGE : EXIT_FAILURE;
     }
-    if (login_is_wanted(&config) && login_begin(&config, &error) != ERR_OK) {
-        return complain(&error);
-    }
-    if (arguments.check) {
-        return check(&config, arguments.config);
-    }
-    if (arguments.restore != NULL) {
-        return put_back(&config, arguments.restore);
-    }
-    config.join = arguments.join;
-    logging_set_level(config.log_level);
-    host_find_user();
-    return arguments.recover_alone ? recover(&config, arguments.yes)
-                                   : daemon_run(arguments.config, &config);
+    buffer_done(&text);
+    buffer_done(&error);
+    return err == ERR_OK ? EXIT_SUCCESS : status;
 }

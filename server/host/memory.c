@@ -24,18 +24,15 @@ static uint64_t read_limit(const char *root, const char *mount, const char *grou
     char path[3 * LINE_BYTES];
     char text[32] = "";
     uint64_t limit = UINT64_MAX;
-    FILE *file = NULL;
 
     (void)snprintf(path, sizeof(path), "%s/sys/fs/cgroup/%s%s/%s", root, mount, group, name);
-    file = fopen(path, "re");
+    FILE *file = fopen(path, "re");
     if (file == NULL) {
         return UINT64_MAX;
     }
     if (fgets(text, sizeof(text), file) != NULL) {
         text[strcspn(text, "\n")] = '\0';
-        if (parse_u64(text, 0, UINT64_MAX, &limit) != ERR_OK) {
-            limit = UINT64_MAX;
-        }
+        (void)parse_u64(text, 0, UINT64_MAX, &limit);
     }
     (void)fclose(file);
     return limit;
@@ -82,10 +79,9 @@ uint64_t memory_limit(const char *root)
 {
     uint64_t limit = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
     char line[LINE_BYTES];
-    FILE *groups = NULL;
 
     (void)snprintf(line, sizeof(line), "%s/proc/self/cgroup", root);
-    groups = fopen(line, "re");
+    FILE *groups = fopen(line, "re");
     if (groups == NULL) {
         return limit;
     }

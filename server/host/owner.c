@@ -137,11 +137,10 @@ static enum err refuse_running(const struct config *config)
     if (!found.is_used || stat(path, &process) != 0 || process.st_uid == walk.user->pw_uid) {
         return ERR_OK;
     }
-    (void)buffer_printf(walk.error,
-                        "the replica on %s (pid %" PRIu64
-                        ") does not run as the user %s yet: stop or restart it first",
-                        config->data, found.pid, walk.user->pw_name);
-    return ERR_BUSY;
+    return EXPLAIN(walk.error, ERR_BUSY,
+                   "the replica on %s (pid %" PRIu64
+                   ") does not run as the user %s yet: stop or restart it first",
+                   config->data, found.pid, walk.user->pw_name);
 }
 
 /* A missing folder may be on a disk that is not mounted. With a new folder in its place, the replica would assume that
@@ -155,9 +154,8 @@ static enum err refuse_missing(const char *data)
         found.st_uid == walk.user->pw_uid) {
         return ERR_OK; /* The replica can create the folder itself. */
     }
-    (void)buffer_printf(walk.error,
-                        "the data folder %s does not exist: mount its disk, or create it", data);
-    return ERR_NO_NODE;
+    return EXPLAIN(walk.error, ERR_NO_NODE,
+                   "the data folder %s does not exist: mount its disk, or create it", data);
 }
 
 static enum err give_replica_names(const char *folder)
@@ -178,16 +176,14 @@ static enum err give_data(const char *data)
     struct stat found;
 
     if (owner_makes_folder(data) && mkdir(data, 0700) != 0 && errno != EEXIST) {
-        (void)buffer_printf(walk.error, "cannot make %s: %s", data, strerror(errno));
-        return ERR_IO;
+        return EXPLAIN(walk.error, ERR_IO, "cannot make %s: %s", data, strerror(errno));
     }
     /* The folder may be a link to another disk. */
     if (realpath(data, real) == NULL || lstat(real, &found) != 0) {
         if (errno == ENOENT) {
             return refuse_missing(data);
         }
-        (void)buffer_printf(walk.error, "cannot read %s: %s", data, strerror(errno));
-        return ERR_IO;
+        return EXPLAIN(walk.error, ERR_IO, "cannot read %s: %s", data, strerror(errno));
     }
     if (!owner_gives_folder(real)) {
         return ERR_OK;
@@ -247,8 +243,7 @@ enum err owner_give(const struct config *config, const char *config_path, const 
     walk.error = error;
     walk.user = getpwnam(user);
     if (walk.user == NULL) {
-        (void)buffer_printf(error, "--give-to: there is no user '%s'", user);
-        return ERR_CONFIG;
+        return EXPLAIN(error, ERR_CONFIG, "--give-to: there is no user '%s'", user);
     }
     enum err err = refuse_running(config);
     for (size_t i = 0; i < count && err == ERR_OK; i++) {

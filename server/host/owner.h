@@ -5,8 +5,6 @@
  */
 #pragma once
 
-#include "common/buffer.h"
-#include "common/err.h"
 #include "server/host/config.h"
 
 #define OWNER_FILES 7u

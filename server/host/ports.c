@@ -4,29 +4,108 @@
  */
 #include "server/host/ports.h"
 
+#include <errno.h>
+#include <netdb.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
 #include "common/logging.h"
-#include "server/host/addresses.h"
 #include "server/host/identity.h"
 #include "server/net/listener.h"
 
-static enum err open_tcp(struct ports *ports, uv_loop_t *loop, enum port_kind kind,
-                         const struct config_address *address, struct buffer *error)
-{
-    struct port *port = &ports->port[ports->count];
-    enum err err = listener_open_tcp(loop, address->host, address->port, &port->listener, error);
+#define TRIES 3u /* another program may have the spare port on the second address */
 
-    port->kind = kind;
-    ports->count += err == ERR_OK ? 1u : 0u;
-    return err;
+/* ---- overlapping addresses ----
+ * The kernel decides whether two addresses overlap: both are bound to one spare port. That covers names, wildcards and
+ * IPv4-mapped IPv6 as this host has them set up. */
+
+/* Returns a bound descriptor, or -1. Uses the first address of the name, as listener.c does. */
+static int bind_to(const char *host, const char *port, bool *out_is_used)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
+    struct addrinfo *list = NULL;
+
+    *out_is_used = false;
+    if (getaddrinfo(host, port, &hints, &list) != 0) {
+        return -1;
+    }
+    int fd = socket(list->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd >= 0 && bind(fd, list->ai_addr, list->ai_addrlen) != 0) {
+        *out_is_used = errno == EADDRINUSE;
+        (void)close(fd);
+        fd = -1;
+    }
+    freeaddrinfo(list);
+    return fd;
 }
 
-static enum err open_unix(struct ports *ports, uv_loop_t *loop, const char *path,
+/* True if the hosts cannot share a port. False if an address cannot be bound at all: the later listen reports that. */
+static bool collide(const char *host, const char *other_host)
+{
+    struct sockaddr_storage bound;
+    socklen_t len = sizeof bound;
+    char port[NI_MAXSERV];
+    bool is_used = false;
+    int first = bind_to(host, "0", &is_used);
+
+    if (first < 0) {
+        return false;
+    }
+    if (getsockname(first, (struct sockaddr *)&bound, &len) == 0 &&
+        getnameinfo((struct sockaddr *)&bound, len, NULL, 0, port, sizeof port, NI_NUMERICSERV) ==
+            0) {
+        int second = bind_to(other_host, port, &is_used);
+        if (second >= 0) {
+            (void)close(second);
+        }
+    }
+    (void)close(first);
+    return is_used;
+}
+
+static bool overlap(const struct config_address *a, const struct config_address *b)
+{
+    bool has_collided = a->port == b->port;
+
+    for (unsigned i = 0; i < TRIES && has_collided; i++) {
+        has_collided = collide(a->host, b->host);
+    }
+    return has_collided;
+}
+
+enum err ports_check_overlap(const struct config *config, struct buffer *error)
+{
+    struct config_port ports[CONFIG_PORTS_MAX];
+    size_t count = config_list_ports(config, ports);
+
+    for (size_t i = 0; i < count; i++) {
+        for (size_t j = 0; j < i; j++) {
+            const struct config_address *later = ports[i].address;
+            if (overlap(ports[j].address, later)) {
+                return EXPLAIN(error, ERR_BUSY,
+                               "cannot listen on %s:%u (%s): %s has this port on %s; choose "
+                               "another port, or only one of the addresses",
+                               later->host, (unsigned)later->port, ports[i].key, ports[j].key,
+                               ports[j].address->host);
+            }
+        }
+    }
+    return ERR_OK;
+}
+
+/* ---- listening ---- */
+
+/* Opens a TCP socket, or the unix socket `path` if `address` is NULL. */
+static enum err open_port(struct ports *ports, uv_loop_t *loop, enum port_kind kind,
+                          const struct config_address *address, const char *path,
                           struct buffer *error)
 {
     struct port *port = &ports->port[ports->count];
-    enum err err = listener_open_unix(loop, path, &port->listener, error);
+    enum err err = address != NULL ? listener_open_tcp(loop, address->host, address->port,
+                                                       &port->listener, error)
+                                   : listener_open_unix(loop, path, &port->listener, error);
 
-    port->kind = PORT_CLIENTS;
+    port->kind = kind;
     ports->count += err == ERR_OK ? 1u : 0u;
     return err;
 }
@@ -35,7 +114,7 @@ static enum err open_unix(struct ports *ports, uv_loop_t *loop, const char *path
 static enum err open_http(struct ports *ports, uv_loop_t *loop, const struct config *config,
                           struct buffer *error)
 {
-    enum err err = open_tcp(ports, loop, PORT_HTTP, &config->http, error);
+    enum err err = open_port(ports, loop, PORT_HTTP, &config->http, NULL, error);
 
     if (err != ERR_OK && config->http_is_default) {
         log_info("daemon", "no_http_port", "reason=\"%s\" action=\"set http in the configuration\"",
@@ -65,16 +144,16 @@ static void note_ports(const struct ports *opened, const struct config *config, 
 enum err ports_open(struct ports *ports, uv_loop_t *loop, const struct config *config, int lock_fd,
                     struct buffer *error)
 {
-    enum err err = addresses_check_overlap(config, error);
+    enum err err = ports_check_overlap(config, error);
 
     for (size_t i = 0; i < config->listen_count && err == ERR_OK; i++) {
-        err = open_tcp(ports, loop, PORT_CLIENTS, &config->listen[i], error);
+        err = open_port(ports, loop, PORT_CLIENTS, &config->listen[i], NULL, error);
     }
     if (err == ERR_OK && config->socket[0] != '\0') {
-        err = open_unix(ports, loop, config->socket, error);
+        err = open_port(ports, loop, PORT_CLIENTS, NULL, config->socket, error);
     }
     if (err == ERR_OK && config->peer_listen.host[0] != '\0') {
-        err = open_tcp(ports, loop, PORT_PEERS, &config->peer_listen, error);
+        err = open_port(ports, loop, PORT_PEERS, &config->peer_listen, NULL, error);
     }
     if (err == ERR_OK && config->http.host[0] != '\0') {
         err = open_http(ports, loop, config, error);

@@ -4,16 +4,23 @@
  */
 #include "server/host/preflight.h"
 
+#include <inttypes.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/logging.h"
 #include "net/tls.h"
-#include "server/host/addresses.h"
-#include "server/host/data_inspect.h"
-#include "server/host/identity.h"
+#include "server/host/config_keys.h"
+#include "server/host/data.h"
+#include "server/host/ports.h"
 #include "server/net/listener.h"
+
+/* <fcntl.h> defines unused macros with these names. */
+#undef LOCK_READ
+#undef LOCK_WRITE
+#include "server/tree/tree.h"
 
 /* ---- addresses ---- */
 
@@ -55,7 +62,7 @@ static enum err try_addresses(const struct config *config, const struct identity
 {
     struct config_port ports[CONFIG_PORTS_MAX];
     size_t count = config_list_ports(config, ports);
-    enum err err = addresses_check_overlap(config, error);
+    enum err err = ports_check_overlap(config, error);
 
     for (size_t i = 0; i < config->listen_count && err == ERR_OK; i++) {
         err = try_tcp(ports[i].address, found, error);
@@ -69,12 +76,36 @@ static enum err try_addresses(const struct config *config, const struct identity
     return err;
 }
 
+/* Resolves the names of the other members. ERR_NO_NODE. */
+static enum err resolve_members(const struct config *config, struct buffer *error)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+
+    for (size_t i = 0; i < config->members.count; i++) {
+        const struct raft_member *member = &config->members.member[i];
+        const struct config_address address = config_address_of(member);
+        struct addrinfo *list = NULL;
+        if (member->id == config->id) {
+            continue;
+        }
+        int status = getaddrinfo(address.host, NULL, &hints, &list);
+        if (status != 0) {
+            return EXPLAIN(error, ERR_NO_NODE,
+                           "member %" PRIu64 ": cannot resolve %s: %s; correct the name, or "
+                           "add it to the DNS or to /etc/hosts",
+                           member->id, address.host, gai_strerror(status));
+        }
+        freeaddrinfo(list);
+    }
+    return ERR_OK;
+}
+
 /* An unresolvable member would make a first start wait forever. Later it is only a warning: the log defines the
  * members, and a host that has left the DNS must not make a reload fail. */
 static enum err try_members(const struct config *config, const struct identity_found *found,
                             struct buffer *error)
 {
-    enum err err = addresses_check_members(config, error);
+    enum err err = resolve_members(config, error);
 
     if (err != ERR_OK && found->has_identity && found->identity.formed && error->data != NULL) {
         log_warn("config", "member_unknown", "reason=\"%s\"", (const char *)error->data);
@@ -96,6 +127,67 @@ static enum err try_certificates(const struct config *config, struct buffer *err
     return err;
 }
 
+/* ---- log and tree ---- */
+
+static enum err check_tree(const struct config *config, const struct data *data,
+                           const struct tree *tree, struct buffer *error)
+{
+    const struct log_state *state = &data->log_state;
+    uint64_t applied = tree_applied_index(tree);
+    uint32_t level = tree_feature_level(tree);
+    uint64_t term = 0;
+
+    if (level > config->feature_level) {
+        return EXPLAIN(error, ERR_UNSUPPORTED,
+                       "%s has feature level %u, but this program or its configuration allows "
+                       "only %u: a newer quorumd is needed",
+                       config->data, (unsigned)level, (unsigned)config->feature_level);
+    }
+    if (state->first_index > applied + 1 || state->last_index < applied ||
+        (applied >= state->first_index &&
+         (log_term(data->log, applied, &term) != ERR_OK || term != tree_applied_term(tree)))) {
+        return data_explain_mismatch(data, applied, error);
+    }
+    return ERR_OK;
+}
+
+/* Skips the check if there is no store, which a start would create, or if a pending snapshot will replace it. */
+static enum err try_store(const struct config *config, struct data *data, struct buffer *error)
+{
+    if (!data_has(data->folder, "store") || data_has(data->folder, "incoming.complete")) {
+        return ERR_OK;
+    }
+    enum err err = data_open_store(data->folder, (struct store_options){.read_only = true},
+                                   &data->store, error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    const struct kv rows = store_kv(data->store);
+    struct tree *tree = tree_new(&rows);
+    err = tree != NULL ? check_tree(config, data, tree, error) : ERR_MEMORY;
+    tree_free(tree);
+    return err != ERR_OK ? err : data_check_vote(data, error);
+}
+
+static enum err try_data(const struct config *config, const struct replica_identity *identity,
+                         struct buffer *error)
+{
+    struct data data = {.folder = config->data, .identity = *identity};
+    enum err err = identity_refuse_diverged(config->data, error);
+
+    if (err == ERR_OK) {
+        err = data_open_log(config, DATA_LOG_READ_ONLY, &data.log, &data.log_state, error);
+    }
+    if (err == ERR_OK) {
+        err = data_check_log(&data, error);
+    }
+    if (err == ERR_OK && identity->formed) {
+        err = try_store(config, &data, error);
+    }
+    data_close(&data);
+    return err;
+}
+
 enum err preflight(const struct config *config, bool *out_is_running, struct buffer *error)
 {
     struct identity_found found;
@@ -112,6 +204,6 @@ enum err preflight(const struct config *config, bool *out_is_running, struct buf
         err = try_members(config, &found, error);
     }
     return err == ERR_OK && found.has_identity && !found.is_used
-               ? data_inspect(config, &found.identity, error)
+               ? try_data(config, &found.identity, error)
                : err;
 }

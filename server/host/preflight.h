@@ -6,8 +6,6 @@
 
 #include <stdbool.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
 #include "server/host/config.h"
 
 /* Checks the data folder (write access, identity, and that log and tree are intact and match) and the addresses.

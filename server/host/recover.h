@@ -20,8 +20,6 @@
 
 #include <stdbool.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
 #include "server/host/config.h"
 
 enum recover_result {

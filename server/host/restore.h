@@ -5,8 +5,6 @@
  */
 #pragma once
 
-#include "common/buffer.h"
-#include "common/err.h"
 #include "server/host/config.h"
 
 /* `text` describes the result. ERR_EXISTS: the folder holds a replica. The errors of backup_read leave nothing in

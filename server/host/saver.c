@@ -22,8 +22,8 @@
 #include "server/host/backup.h"
 #include "server/store/snapshot.h"
 
-#define ALONE_MS 30000u /* a client that has not polled for this long is gone */
-/* The timeout instead of ALONE_MS while another client waits. Clients poll ten times a second. */
+#define ABANDONED_MS 30000u /* a client that has not polled for this long is gone */
+/* The timeout instead of ABANDONED_MS while another client waits. Clients poll ten times a second. */
 #define SILENT_MS 1000u
 
 enum saver_state {
@@ -38,19 +38,19 @@ struct saver {
     uv_loop_t *loop;
     struct store *store;
     enum saver_state state;
-    uint64_t id;       /* id of the client's request */
-    uint64_t now_ms;   /* time of the newest turn */
-    uint64_t heard_ms; /* time of the client's last poll */
+    uint64_t id;        /* id of the client's request */
+    uint64_t now_ms;    /* time of the newest turn */
+    uint64_t polled_ms; /* time of the client's last poll */
     enum err err;
     bool with_keys;
-    bool again; /* another client took over: discard the running step */
+    bool must_restart; /* another client took over: discard the running step */
     atomic_bool stop;
     uv_work_t work;
     char checkpoint[SAVE_PATH_BYTES]; /* folder of the checkpoint */
     char file[SAVE_PATH_BYTES];
 };
 
-static void forget(struct saver *saver)
+static void discard(struct saver *saver)
 {
     (void)unlink(saver->file);
     (void)disk_remove_folder(saver->checkpoint);
@@ -60,7 +60,7 @@ static void forget(struct saver *saver)
 static void fail(struct saver *saver, enum err err)
 {
     log_warn("snapshot", "not_saved", "err=%s", err_name(err));
-    forget(saver);
+    discard(saver);
     saver->err = err;
     saver->state = SAVER_FAILED;
 }
@@ -75,7 +75,7 @@ struct saver *saver_new(uv_loop_t *loop, struct store *store, const char *data)
         saver->now_ms = clock_monotonic_ms();
         (void)snprintf(saver->checkpoint, sizeof(saver->checkpoint), "%s/saving", data);
         (void)snprintf(saver->file, sizeof(saver->file), "%s/saved", data);
-        forget(saver);
+        discard(saver);
     }
     return saver;
 }
@@ -86,7 +86,7 @@ static enum err start(struct saver *saver)
 {
     enum err err = store_checkpoint_start(saver->store, saver->checkpoint);
 
-    saver->again = false;
+    saver->must_restart = false;
     if (err == ERR_OK) {
         atomic_store(&saver->stop, false);
         saver->state = SAVER_CHECKPOINT;
@@ -95,12 +95,10 @@ static enum err start(struct saver *saver)
 }
 
 /* Restarts the save after the discarded step has ended. */
-static void start_again(struct saver *saver)
+static void restart(struct saver *saver)
 {
-    enum err err = ERR_OK;
-
-    forget(saver);
-    err = start(saver);
+    discard(saver);
+    enum err err = start(saver);
     if (err != ERR_OK) {
         fail(saver, err);
     }
@@ -124,8 +122,8 @@ static void on_written(uv_work_t *work, int status)
     struct saver *saver = work->data;
 
     (void)status;
-    if (saver->again) {
-        start_again(saver);
+    if (saver->must_restart) {
+        restart(saver);
         return;
     }
     if (saver->err != ERR_OK) {
@@ -141,8 +139,8 @@ bool saver_checkpointed(struct saver *saver, enum err err)
     if (saver->state != SAVER_CHECKPOINT) {
         return false;
     }
-    if (saver->again) {
-        start_again(saver);
+    if (saver->must_restart) {
+        restart(saver);
         return true;
     }
     saver->work.data = saver;
@@ -161,20 +159,20 @@ bool saver_checkpointed(struct saver *saver, enum err err)
 
 static enum err begin(struct saver *saver, const Wire__Save *wanted)
 {
-    bool is_under_way = saver->state == SAVER_CHECKPOINT || saver->state == SAVER_WRITES;
+    bool is_running = saver->state == SAVER_CHECKPOINT || saver->state == SAVER_WRITES;
     enum err err = ERR_OK;
 
     if (saver->state != SAVER_IDLE && saver->id == wanted->id) {
         return ERR_OK;
     }
-    if (saver->state != SAVER_IDLE && saver->now_ms <= saver->heard_ms + SILENT_MS) {
+    if (saver->state != SAVER_IDLE && saver->now_ms <= saver->polled_ms + SILENT_MS) {
         return ERR_BUSY;
     }
-    if (is_under_way) {
+    if (is_running) {
         atomic_store(&saver->stop, true);
-        saver->again = true;
+        saver->must_restart = true;
     } else {
-        forget(saver); /* Safe during a copy: the copying client has the file open. */
+        discard(saver); /* Safe during a copy: the copying client has the file open. */
         err = start(saver);
     }
     if (err == ERR_OK) {
@@ -195,7 +193,7 @@ enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_st
     if (saver->state == SAVER_IDLE || saver->id != wanted->id) {
         return wanted->taken ? ERR_OK : ERR_NO_NODE;
     }
-    saver->heard_ms = saver->now_ms;
+    saver->polled_ms = saver->now_ms;
     *out = (struct save_state){.is_ready = saver->state == SAVER_READY};
     (void)snprintf(out->path, sizeof(out->path), "%s", saver->file);
     out->bytes = stat(saver->file, &file) == 0 ? (uint64_t)file.st_size : 0;
@@ -204,7 +202,7 @@ enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_st
         return saver->err;
     }
     if (wanted->taken && saver->state == SAVER_READY) {
-        forget(saver);
+        discard(saver);
     }
     return ERR_OK;
 }
@@ -213,20 +211,20 @@ enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_st
 
 void saver_turn(struct saver *saver, uint64_t now_ms)
 {
-    bool is_alone = saver->state != SAVER_IDLE && now_ms > saver->heard_ms + ALONE_MS;
+    bool is_abandoned = saver->state != SAVER_IDLE && now_ms > saver->polled_ms + ABANDONED_MS;
 
     saver->now_ms = now_ms;
-    if (is_alone && saver->state == SAVER_WRITES) {
+    if (is_abandoned && saver->state == SAVER_WRITES) {
         atomic_store(&saver->stop, true);
-    } else if (is_alone && saver->state != SAVER_CHECKPOINT) {
-        forget(saver);
+    } else if (is_abandoned && saver->state != SAVER_CHECKPOINT) {
+        discard(saver);
     }
 }
 
 void saver_stop(struct saver *saver)
 {
     atomic_store(&saver->stop, true);
-    saver->again = false;
+    saver->must_restart = false;
 }
 
 void saver_free(struct saver *saver)

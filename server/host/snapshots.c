@@ -13,7 +13,6 @@
 #include <stdlib.h>
 
 #include "common/limits.h"
-#include "common/logging.h"
 #include "server/host/saver.h"
 #include "server/net/snapshot_receive.h"
 #include "server/net/snapshot_send.h"
