@@ -20,7 +20,7 @@
 #define RUNTIME_FOLDER "/run/quorumfs" /* systemd makes it for the service */
 #define NEEDS_MAX      (OWNER_FILES + 3u)
 
-/* The service needs this access to a path. */
+/* A path that the service needs, and the access that it needs. */
 struct need {
     const char *key;
     const char *value;
@@ -104,23 +104,24 @@ static void list_needs(const struct config *config, const char *config_path, str
 
 /* ---- the unit ---- */
 
-static enum err check_place(const struct need *need, struct buffer *error)
+/* Refuses a path that the systemd unit hides from the service or makes read-only. */
+static enum err check_sandbox(const struct need *need, struct buffer *error)
 {
     static const struct {
         const char *folder;
         bool is_hidden; /* false: the folder is read-only */
-    } places[] = {{"/home", true},  {"/root", true},    {"/run/user", true},
-                  {"/tmp", true},   {"/var/tmp", true}, {"/usr", false},
-                  {"/boot", false}, {"/efi", false},    {"/etc", false}};
+    } restricted[] = {{"/home", true},  {"/root", true},    {"/run/user", true},
+                      {"/tmp", true},   {"/var/tmp", true}, {"/usr", false},
+                      {"/boot", false}, {"/efi", false},    {"/etc", false}};
 
-    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
-        bool is_there = is_below(need->real, places[i].folder) ||
-                        (places[i].is_hidden && is_below(need->path, places[i].folder));
-        if (is_there && (places[i].is_hidden || need->is_written)) {
+    for (size_t i = 0; i < sizeof restricted / sizeof restricted[0]; i++) {
+        bool is_inside = is_below(need->real, restricted[i].folder) ||
+                         (restricted[i].is_hidden && is_below(need->path, restricted[i].folder));
+        if (is_inside && (restricted[i].is_hidden || need->is_written)) {
             return EXPLAIN(error, ERR_ACCESS,
                            "%s = %s: the service cannot %s %s: choose another folder", need->key,
-                           need->value, places[i].is_hidden ? "see" : "write below",
-                           places[i].folder);
+                           need->value, restricted[i].is_hidden ? "see" : "write below",
+                           restricted[i].folder);
         }
     }
     return ERR_OK;
@@ -132,13 +133,14 @@ static uint64_t first_unprivileged_port(void)
     char text[16] = "";
     uint64_t port = 1024;
 
-    if (file != NULL && fgets(text, sizeof text, file) != NULL) {
+    if (file == NULL) {
+        return port;
+    }
+    if (fgets(text, sizeof text, file) != NULL) {
         text[strcspn(text, "\n")] = '\0';
         (void)parse_u64(text, 0, UINT16_MAX, &port);
     }
-    if (file != NULL) {
-        (void)fclose(file);
-    }
+    (void)fclose(file);
     return port;
 }
 
@@ -164,7 +166,7 @@ static enum err check_unit(const struct config *config, const struct needs *need
     enum err err = check_ports(config, error);
 
     for (size_t i = 0; i < needs->count && err == ERR_OK; i++) {
-        err = check_place(&needs->need[i], error);
+        err = check_sandbox(&needs->need[i], error);
     }
     return err;
 }

@@ -306,10 +306,9 @@ static enum err check_all(struct reading *reading)
     }
     reading->config->zookeeper.has_certificates = config->tls_cert[0] != '\0';
     enum err err = check_members(reading);
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        err = check_timers(reading);
     }
-    err = check_timers(reading);
     if (err != ERR_OK) {
         return err;
     }
@@ -400,8 +399,8 @@ bool config_reload(const char *path, struct config *config)
 
 /* ---- derived settings ---- */
 
-/* The `listen` address that most clients can reach. */
-static const struct config_address *widest_listen(const struct config *config)
+/* The first `listen` address that other hosts can reach, or else the first one. */
+static const struct config_address *public_listen(const struct config *config)
 {
     for (size_t i = 0; i < config->listen_count; i++) {
         if (!parse_is_loopback(config->listen[i].host)) {
@@ -414,7 +413,7 @@ static const struct config_address *widest_listen(const struct config *config)
 void config_clients_at(const struct config *config, char *out, size_t out_bytes)
 {
     const struct raft_member *self = raft_members_find(&config->members, config->id);
-    const struct config_address *listen = widest_listen(config);
+    const struct config_address *listen = public_listen(config);
     struct config_address at = config->advertise.host[0] != '\0' ? config->advertise : *listen;
     uint16_t port = at.port != 0 ? at.port : listen->port;
     int len = 0;

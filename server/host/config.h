@@ -1,51 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The configuration of a replica: an INI file, checked as a whole before anything starts.
- *
- *     id = 1                               this replica's id among the members
- *     data = /var/lib/quorumfs             folder; its parent must exist
- *     listen = 127.0.0.1:2181              clients (repeatable); `none`: no TCP
- *     advertise = db1.example:2181         address announced to clients; default: from listen
- *     plain = loopback                     unencrypted clients: from this machine only, or `everywhere`
- *     socket = /run/quorumfs/quorumd.sock  clients; `none`: no unix socket
- *     peer_listen = 127.0.0.1:2888         replicas; default: its address under [members]
- *     http = 127.0.0.1:8080                metrics, health checks and a status page; or `none`
- *     key_file = /etc/quorumfs/peer.key    shared secret of the replicas, mode 0600; needed when
- *                                          there are two members or more, or a peer_listen
- *     old_key_file = PATH                  the previous key, also accepted during a rotation
- *     log_level = info                     error, warn, info, debug
- *     heartbeat_ms = 50
- *     election_min_ms = 300                at least 3 heartbeats
- *     election_max_ms = 600                more than election_min_ms
- *     file_bytes_max = 64M                 maximum size of a file, 1M to 64M
- *     cache_bytes_max = SIZE               node cache; default: an eighth of the memory
- *     container_check_ms = 60000           how often a leader looks for empty containers and nodes whose
- *                                          time to live has expired
- *     tls_cert = PATH                      certificate of this replica, for clients that have one (PEM),
- *     tls_key = PATH                       its key,
- *     tls_ca = PATH                        and the authorities whose clients are accepted
- *     zk_words = srvr                      four-letter words that are answered; `*`: all
- *     zk_connections_max = 60              ZooKeeper connections per address; 0: no limit
- *     jute_maxbuffer = 1M                  largest request of a ZooKeeper client: 1M to 64M
- *     zk_timeout_ms_min = 4000             range of their session timeouts
- *     zk_timeout_ms_max = 40000
- *     zk_super_digest = super:BASE64       the client that bypasses ACLs; default: none
- *     zk_super_user = sasl:NAME            the same by SASL, or x509:NAME by a certificate
- *     zk_read_only = false                 without a leader, serve reads to clients that ask for it
- *     zk_reconfig_enabled = false          clients may change the members if they may write
- *                                          /zookeeper/config
- *     zk_default_acl = world:anyone:r      the ACL that ZooKeeper clients see on nodes of others; default:
- *                                          none: the modes of the nodes apply
- *     zk_enforce_quota = false             quotas below /zookeeper/quota warn and refuse
- *     zk_sasl_users = FILE                 a line NAME = PASSWORD for each user of DIGEST-MD5
- *     zk_sasl_keytab = FILE                for Kerberos: the key of zookeeper/HOST@REALM
- *     zk_sasl_remove_host = false          kafka/host1@REALM is known as kafka@REALM
- *     zk_sasl_remove_realm = false         and without @REALM
- *     [members]                            the initial voters, the same in every file
- *     1 = 127.0.0.1:2888
- *
- * common/ini.h describes the syntax. Keys, sections and keywords are case-insensitive. Relative paths start
- * at the working directory. Thread: any.
+ * The configuration of a replica: an INI file, checked as a whole before anything starts. quorumd(8) describes the
+ * keys, and common/ini.h the syntax. Keys, sections and keywords are case-insensitive. Relative paths start at the
+ * working directory. Thread: any.
  */
 #pragma once
 
@@ -71,32 +28,32 @@ struct config_address {
 };
 
 struct config {
-    uint64_t id;
+    uint64_t id; /* this replica's id among the members */
     char data[CONFIG_PATH_BYTES];
     struct config_address listen[LISTEN_MAX];
     size_t listen_count;
     /* host "": derived from `listen`; port 0: the port of `listen` */
     struct config_address advertise;
-    bool plain_everywhere;
+    bool plain_everywhere;             /* unencrypted clients may connect from other hosts too */
     char socket[CONFIG_PATH_BYTES];    /* "": none */
     struct config_address peer_listen; /* host "": a single replica without peers */
     struct config_address http;        /* host "": none */
-    bool http_is_default;              /* not configured, so it is no error if the port is taken */
+    bool http_is_default;              /* the key is not set, so a port in use is no error */
     char key_file[CONFIG_PATH_BYTES];  /* "": none */
     uint8_t key[KEY_BYTES_MAX];        /* content of key_file */
     size_t key_len;
-    char old_key_file[CONFIG_PATH_BYTES]; /* "": none */
+    char old_key_file[CONFIG_PATH_BYTES]; /* also accepted during a key rotation; "": none */
     uint8_t old_key[KEY_BYTES_MAX];
     size_t old_key_len;
     enum log_level log_level;
     uint32_t heartbeat_ms;
     uint32_t election_min_ms;
     uint32_t election_max_ms;
-    uint32_t feature_level;   /* the highest level to use; holds back an upgrade */
-    uint64_t file_bytes_max;  /* data of a node, FILE_BYTES_MAX to FILE_BYTES_LIMIT */
-    uint64_t cache_bytes_max; /* 0: a fraction of the memory */
-    uint32_t container_check_ms;
-    uint64_t log_keep_bytes; /* log retained for replicas that fall behind */
+    uint32_t feature_level;      /* the highest level to use; a lower one delays an upgrade */
+    uint64_t file_bytes_max;     /* data of a node, FILE_BYTES_MAX to FILE_BYTES_LIMIT */
+    uint64_t cache_bytes_max;    /* 0: a fraction of the memory */
+    uint32_t container_check_ms; /* interval at which a leader reaps nodes */
+    uint64_t log_keep_bytes;     /* log retained for replicas that fall behind */
     struct zk_options zookeeper;
     char tls_cert[CONFIG_PATH_BYTES]; /* for clients with certificates; "": none */
     char tls_key[CONFIG_PATH_BYTES];

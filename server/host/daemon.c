@@ -56,7 +56,7 @@ struct daemon {
     struct replica *replica;
     struct client_conns *clients;
     struct peer_conns *peers;
-    struct raft_members dialed; /* the members to dial, kept here until `peers` exists */
+    struct raft_members dialed; /* the members to connect to; stored here until `peers` exists */
     struct ports ports;
     struct http *http;
     struct snapshots *snapshots;
@@ -314,8 +314,8 @@ static void notify_systemd(struct daemon *daemon, uint64_t now_ms)
     }
 }
 
-/* Records a SIGHUP that arrives while no loop runs, as during startup. It is handled when the loop starts, instead
- * of killing the process. */
+/* A SIGHUP may arrive while no loop runs, as during startup. It must not kill the process, so it is recorded here and
+ * handled when the loop starts. */
 static volatile sig_atomic_t has_hup;
 
 static void note_hup(int number)
@@ -415,7 +415,7 @@ static void on_signal(uv_signal_t *signal, int number)
 
 /* ---- the configuration ---- */
 
-static void take_keys(struct daemon *daemon)
+static void set_peer_keys(struct daemon *daemon)
 {
     const struct config *config = daemon->config;
 
@@ -451,7 +451,7 @@ static void on_hup(uv_signal_t *signal, int number)
         return;
     }
     logging_set_level(daemon->config->log_level);
-    take_keys(daemon);
+    set_peer_keys(daemon);
     if (daemon->certificates != NULL) {
         renew_certificates(daemon);
     }
@@ -540,7 +540,7 @@ static enum err open_replica(struct daemon *daemon)
     if (daemon->replica == NULL) {
         return ERR_MEMORY;
     }
-    take_keys(daemon);
+    set_peer_keys(daemon);
     daemon->clients = client_conns_new(&daemon->hub, daemon->replica, config->plain_everywhere,
                                        daemon->certificates);
     daemon->must_start = daemon->data.identity.formed;
@@ -617,8 +617,8 @@ static enum err open_all(struct daemon *daemon, struct buffer *error)
     return err == ERR_OK && config->http.host[0] != '\0' ? open_http(daemon) : err;
 }
 
-/* Raises the descriptor limit to its maximum, for CONNECTIONS_MAX and the files of the store. */
-static void raise_limits(void)
+/* Sets up the signals, and raises the descriptor limit for CONNECTIONS_MAX and the files of the store. */
+static void prepare_process(void)
 {
     struct rlimit files = {0};
 
@@ -681,7 +681,7 @@ enum err daemon_run(const char *path, struct config *config, struct buffer *erro
     /* On failure, process exit cleans up threads and files; nothing is left half written. */
     static struct daemon daemon;
 
-    raise_limits();
+    prepare_process();
     do {
         daemon = (struct daemon){.path = path, .config = config, .lock_fd = -1};
         enum err err = open_all(&daemon, error);

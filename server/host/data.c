@@ -9,7 +9,6 @@
 #include "server/host/data.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "common/logging.h"
 #include "server/base/newest_members.h"
@@ -131,7 +130,10 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
     if (err == ERR_OK) {
         err = data_open_store(data->folder, options, &data->store, error);
     }
-    return err != ERR_OK ? err : data_check_vote(data, error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return data_check_vote(data, error);
 }
 
 /* Resets the log to start after a snapshot. Its old entries are in the snapshot, or conflict with it and were never

@@ -179,8 +179,11 @@ enum err identity_save(const char *data, const struct replica_identity *identity
     struct buffer text = {0};
     enum err err = print_identity(identity, &text);
 
-    err = err != ERR_OK ? EXPLAIN(error, err, "cannot write %s: %s", path.text, err_text(err))
-                        : write_file(temporary.text, &text, error);
+    if (err != ERR_OK) {
+        (void)buffer_printf(error, "cannot write %s: %s", path.text, err_text(err));
+    } else {
+        err = write_file(temporary.text, &text, error);
+    }
     buffer_done(&text);
     if (err != ERR_OK) {
         return err;
@@ -506,7 +509,10 @@ enum err identity_inspect(const char *data, uint64_t id, struct identity_found *
         char name[DATA_PATH_BYTES];
         split(data, parent, name);
         enum err err = try_writing(data, parent, "make", error);
-        return err != ERR_OK ? err : refuse_commented_name(data, error);
+        if (err != ERR_OK) {
+            return err;
+        }
+        return refuse_commented_name(data, error);
     }
     enum err err = try_writing(data_path(data, "lock").text, data, "write", error);
     if (err == ERR_OK) {

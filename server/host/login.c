@@ -103,7 +103,7 @@ static enum err read_users(const char *path, struct buffer *error)
     return err;
 }
 
-/* Gives libsasl2 the password of a user. The name may have our realm appended. */
+/* Gives libsasl2 the password of a user. libsasl2 may have appended the realm to the name. */
 static int on_lookup(void *context, sasl_server_params_t *params, unsigned flags, const char *name,
                      unsigned len)
 {
@@ -191,7 +191,7 @@ static enum err read_keytab(const char *path, struct buffer *error)
 }
 
 /* Removes HOST and REALM from PRIMARY/HOST@REALM, as the options demand. */
-static void shorten(char *name)
+static void strip_principal(char *name)
 {
     char *realm = strrchr(name, '@');
     char *host = strchr(name, '/');
@@ -223,14 +223,14 @@ static bool name_of(const struct login *login, char *to, size_t to_bytes)
     if (login->is_kerberos) {
         len = snprintf(to, to_bytes, "%s%s%s", name, has_realm ? "" : "@",
                        has_realm ? "" : service.realm);
-        shorten(to);
+        strip_principal(to);
     } else {
         len = snprintf(to, to_bytes, "%.*s", (int)strcspn(name, "@"), name);
     }
     return len > 0 && (size_t)len < to_bytes;
 }
 
-/* Clients of DIGEST-MD5 begin with an empty token. */
+/* NULL: no memory. */
 static struct login *login_new(bool is_kerberos)
 {
     const sasl_security_properties_t no_layer = {.maxbufsize = 0,
@@ -257,7 +257,7 @@ enum err login_step(void *context, struct login **login, const void *token, size
     unsigned int answer_len = 0;
     int status = SASL_OK;
     bool is_first = *login == NULL;
-    bool is_kerberos = len != 0;
+    bool is_kerberos = len != 0; /* A DIGEST-MD5 client begins with an empty token. */
 
     (void)context;
     *out = (struct login_answer){.len = 0};

@@ -58,7 +58,7 @@ struct arguments {
     bool yes;
 };
 
-static bool fit_together(const struct arguments *arguments)
+static bool check_arguments(const struct arguments *arguments)
 {
     int tasks = (arguments->join ? 1 : 0) + (arguments->check ? 1 : 0) +
                 (arguments->recover_alone ? 1 : 0) + (arguments->restore != NULL ? 1 : 0) +
@@ -78,7 +78,7 @@ static bool fit_together(const struct arguments *arguments)
     return wrong == NULL;
 }
 
-/* True: continue. False: exit with *out_status. */
+/* Returns false if the program must exit with *out_status. */
 static bool parse_arguments(int argc, char **argv, struct arguments *out, int *out_status)
 {
     static const struct option options[] = {
@@ -132,7 +132,7 @@ static bool parse_arguments(int argc, char **argv, struct arguments *out, int *o
                       argv[optind]);
         return false;
     }
-    return fit_together(out);
+    return check_arguments(out);
 }
 
 static enum err check(const struct config *config, const char *path, struct buffer *error)

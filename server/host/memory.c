@@ -3,7 +3,7 @@
  * Finds the memory limit of this process.
  *
  * A cgroup is bound by its own limits and by those of all its ancestors. In a container, the cgroup's path may be the
- * one that the host sees. Then only the ancestors nearest to the root exist in the container.
+ * one that the host sees. Then only the folders of its topmost ancestors exist in the container.
  */
 #include "server/host/memory.h"
 
@@ -38,7 +38,7 @@ static uint64_t read_limit(const char *root, const char *mount, const char *grou
     return limit;
 }
 
-static uint64_t least(uint64_t a, uint64_t b)
+static uint64_t lower(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
@@ -63,12 +63,12 @@ static uint64_t limit_of_group(const char *root, const char *names, char *group)
     while (end != NULL) {
         *end = '\0';
         if (names[0] == '\0') {
-            limit = least(limit, read_limit(root, "", group, "memory.max"));
-            limit = least(limit, read_limit(root, "", group, "memory.high"));
+            limit = lower(limit, read_limit(root, "", group, "memory.max"));
+            limit = lower(limit, read_limit(root, "", group, "memory.high"));
         } else {
             /* A shared hierarchy is mounted under its joined names. Single names are symlinks, which may be missing. */
-            limit = least(limit, read_limit(root, names, group, old));
-            limit = least(limit, read_limit(root, "memory", group, old));
+            limit = lower(limit, read_limit(root, names, group, old));
+            limit = lower(limit, read_limit(root, "memory", group, old));
         }
         end = strrchr(group, '/');
     }
@@ -96,7 +96,7 @@ uint64_t memory_limit(const char *root)
         names++;
         group[strcspn(group, "\n")] = '\0';
         if (names[0] == '\0' || has_memory(names)) {
-            limit = least(limit, limit_of_group(root, names, group));
+            limit = lower(limit, limit_of_group(root, names, group));
         }
     }
     (void)fclose(groups);

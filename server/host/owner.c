@@ -29,7 +29,7 @@ static const char *const replica_names[] = {
     "identity", "identity.new",      "lock",       "log",    "diverged", "store", "store.old",
     "incoming", "incoming.complete", "checkpoint", "saving", "saved"};
 
-/* For the callback of nftw, which gets no argument. */
+/* The state is global because the callback of nftw gets no argument. */
 static struct {
     const struct passwd *user;
     struct buffer *error;
@@ -37,7 +37,7 @@ static struct {
 } walk;
 
 /* Chowns `name`; `path` is for the message. */
-static bool give_one(const char *path, const char *name, const struct stat *found)
+static bool chown_one(const char *path, const char *name, const struct stat *found)
 {
     if (found->st_uid == walk.user->pw_uid ||
         lchown(name, walk.user->pw_uid, walk.user->pw_gid) == 0 || errno == ENOENT) {
@@ -48,7 +48,7 @@ static bool give_one(const char *path, const char *name, const struct stat *foun
     return false;
 }
 
-static int give(const char *path, const struct stat *found, int kind, struct FTW *place)
+static int chown_entry(const char *path, const struct stat *found, int kind, struct FTW *place)
 {
     if (place->level == 0) {
         walk.device = found->st_dev;
@@ -60,7 +60,7 @@ static int give(const char *path, const struct stat *found, int kind, struct FTW
     }
     /* Use the name relative to the current folder: the running replica could swap a folder of the
      * path for a symlink. */
-    return give_one(path, path + place->base, found) ? FTW_CONTINUE : FTW_STOP;
+    return chown_one(path, path + place->base, found) ? FTW_CONTINUE : FTW_STOP;
 }
 
 /* True for an entry that an unused data folder would not have. A new disk has lost+found, and a failed start leaves
@@ -93,14 +93,6 @@ static bool is_unused(const char *folder)
     return has_nothing;
 }
 
-static bool holds_replica(const char *folder)
-{
-    char path[PATH_MAX + sizeof("/identity")];
-
-    (void)snprintf(path, sizeof(path), "%s/identity", folder);
-    return access(path, F_OK) == 0;
-}
-
 static bool real_folder_of(const char *path, char out[PATH_MAX])
 {
     char copy[PATH_MAX];
@@ -109,9 +101,9 @@ static bool real_folder_of(const char *path, char out[PATH_MAX])
     return realpath(dirname(copy), out) != NULL;
 }
 
-static enum err give_all(const char *path)
+static enum err chown_tree(const char *path)
 {
-    if (nftw(path, give, FOLDERS_OPEN_MAX, FTW_PHYS | FTW_CHDIR | FTW_ACTIONRETVAL) == 0 ||
+    if (nftw(path, chown_entry, FOLDERS_OPEN_MAX, FTW_PHYS | FTW_CHDIR | FTW_ACTIONRETVAL) == 0 ||
         errno == ENOENT) {
         return ERR_OK;
     }
@@ -130,8 +122,8 @@ static enum err refuse_running(const struct config *config)
     struct stat process;
     char path[32];
 
-    (void)identity_inspect(config->data, config->id, &found,
-                           &ignored); /* The start reports damage. */
+    /* A damaged folder is no error here: the start reports it. */
+    (void)identity_inspect(config->data, config->id, &found, &ignored);
     buffer_done(&ignored);
     (void)snprintf(path, sizeof(path), "/proc/%" PRIu64, found.pid);
     if (!found.is_used || stat(path, &process) != 0 || process.st_uid == walk.user->pw_uid) {
@@ -158,19 +150,7 @@ static enum err refuse_missing(const char *data)
                    "the data folder %s does not exist: mount its disk, or create it", data);
 }
 
-static enum err give_replica_names(const char *folder)
-{
-    char path[PATH_MAX + NAME_MAX + 1];
-    enum err err = ERR_OK;
-
-    for (size_t i = 0; i < sizeof(replica_names) / sizeof(replica_names[0]) && err == ERR_OK; i++) {
-        (void)snprintf(path, sizeof(path), "%s/%s", folder, replica_names[i]);
-        err = give_all(path);
-    }
-    return err;
-}
-
-static enum err give_data(const char *data)
+static enum err chown_data(const char *data)
 {
     char real[PATH_MAX];
     struct stat found;
@@ -188,7 +168,13 @@ static enum err give_data(const char *data)
     if (!owner_gives_folder(real)) {
         return ERR_OK;
     }
-    return give_one(real, real, &found) ? give_replica_names(real) : ERR_IO;
+    enum err err = chown_one(real, real, &found) ? ERR_OK : ERR_IO;
+    for (size_t i = 0; i < sizeof(replica_names) / sizeof(replica_names[0]) && err == ERR_OK; i++) {
+        char path[PATH_MAX + NAME_MAX + 1];
+        (void)snprintf(path, sizeof(path), "%s/%s", real, replica_names[i]);
+        err = chown_tree(path);
+    }
+    return err;
 }
 
 size_t owner_list_files(const struct config *config, struct owner_file out[OWNER_FILES])
@@ -226,7 +212,10 @@ bool owner_gives_file(const char *path, const char *config_path)
 
 bool owner_gives_folder(const char *data)
 {
-    return holds_replica(data) || is_unused(data);
+    char path[PATH_MAX + sizeof("/identity")];
+
+    (void)snprintf(path, sizeof(path), "%s/identity", data);
+    return access(path, F_OK) == 0 || is_unused(data);
 }
 
 bool owner_makes_folder(const char *data)
@@ -247,10 +236,10 @@ enum err owner_give(const struct config *config, const char *config_path, const 
     }
     enum err err = refuse_running(config);
     for (size_t i = 0; i < count && err == ERR_OK; i++) {
-        err = owner_gives_file(files[i].path, config_path) ? give_all(files[i].path) : ERR_OK;
+        err = owner_gives_file(files[i].path, config_path) ? chown_tree(files[i].path) : ERR_OK;
     }
     if (err != ERR_OK) {
         return err;
     }
-    return give_data(config->data);
+    return chown_data(config->data);
 }

@@ -166,7 +166,10 @@ static enum err try_store(const struct config *config, struct data *data, struct
     struct tree *tree = tree_new(&rows);
     err = tree != NULL ? check_tree(config, data, tree, error) : ERR_MEMORY;
     tree_free(tree);
-    return err != ERR_OK ? err : data_check_vote(data, error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return data_check_vote(data, error);
 }
 
 static enum err try_data(const struct config *config, const struct replica_identity *identity,

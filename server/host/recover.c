@@ -23,7 +23,7 @@ struct survivor {
     const struct config *config;
     int lock_fd;
     struct data data;
-    bool is_damaged; /* the log is open read-only until cut_log has truncated it */
+    bool is_damaged; /* the log is open read-only until truncate_log has truncated it */
     struct tree *tree;
     struct newest_members newest;
 };
@@ -68,7 +68,7 @@ static enum err new_ensemble(struct survivor *survivor, struct buffer *error)
     return identity_save(survivor->data.folder, identity, error);
 }
 
-/* Opens a damaged log read-only, as it will be after the cut, so that nothing is changed before all checks have
+/* Opens a damaged log read-only, as it will be after truncation, so that nothing is changed before all checks have
  * passed. */
 static enum err open_log(struct survivor *survivor, bool yes, struct buffer *error)
 {
@@ -99,7 +99,7 @@ static enum err open_tree(struct survivor *survivor, struct buffer *error)
 }
 
 /* A truncated log may end before the applied index of the intact tree. The log is then reset to start there. */
-static enum err fit_cut_log(struct survivor *survivor)
+static enum err align_truncated_log(struct survivor *survivor)
 {
     struct log_state *state = &survivor->data.log_state;
     uint64_t applied = tree_applied_index(survivor->tree);
@@ -116,7 +116,7 @@ static enum err fit_cut_log(struct survivor *survivor)
 }
 
 /* Refuses a log that does not match the tree, as a start would. Even an ensemble of one could not run on such a log. */
-static enum err check_fit(struct survivor *survivor, struct buffer *error)
+static enum err check_log_matches(struct survivor *survivor, struct buffer *error)
 {
     const struct log_state *state = &survivor->data.log_state;
     uint64_t applied = tree_applied_index(survivor->tree);
@@ -147,9 +147,12 @@ static enum err open_all(struct survivor *survivor, bool yes, struct buffer *err
         err = open_tree(survivor, error);
     }
     if (err == ERR_OK) {
-        err = fit_cut_log(survivor);
+        err = align_truncated_log(survivor);
     }
-    return err != ERR_OK ? err : check_fit(survivor, error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return check_log_matches(survivor, error);
 }
 
 /* ---- the old members ---- */
@@ -165,7 +168,7 @@ static enum err find_members(struct survivor *survivor, struct buffer *error)
     return err;
 }
 
-/* This replica among the members. NULL: it was removed, or the member with its id had another data folder. */
+/* Finds this replica among the members. NULL: it was removed, or the member with its id had another data folder. */
 static const struct raft_member *find_self(const struct survivor *survivor)
 {
     const struct raft_member *self =
@@ -282,7 +285,7 @@ static enum err append_members(struct survivor *survivor)
 
 /* Saves the new ensemble id and then truncates the damaged log. The old ensemble relies on the lost entries, so the
  * truncated log must never be used under its id. */
-static enum err cut_log(struct survivor *survivor, struct buffer *error)
+static enum err truncate_log(struct survivor *survivor, struct buffer *error)
 {
     enum err err = new_ensemble(survivor, error);
 
@@ -296,7 +299,7 @@ static enum err cut_log(struct survivor *survivor, struct buffer *error)
     if (err != ERR_OK) {
         return err;
     }
-    return fit_cut_log(survivor);
+    return align_truncated_log(survivor);
 }
 
 static enum err form_ensemble(struct survivor *survivor, struct buffer *text, struct buffer *error)
@@ -356,7 +359,7 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
         err = find_members(&survivor, error);
     }
     if (err == ERR_OK && survivor.is_damaged) {
-        err = cut_log(&survivor, error);
+        err = truncate_log(&survivor, error);
     }
     if (err == ERR_OK) {
         err = decide(&survivor, yes, out, text, error);

@@ -43,7 +43,7 @@ struct saver {
     uint64_t polled_ms; /* time of the client's last poll */
     enum err err;
     bool with_keys;
-    bool must_restart; /* another client took over: discard the running step */
+    bool must_restart; /* another client has taken over; the running step is discarded */
     atomic_bool stop;
     uv_work_t work;
     char checkpoint[SAVE_PATH_BYTES]; /* folder of the checkpoint */
@@ -113,7 +113,7 @@ static void write_file(uv_work_t *work)
                                        .stop = &saver->stop};
 
     saver->err = backup_write(&wanted);
-    /* Do this here, off the loop: the checkpoint may hold the last links to files, and deleting those is slow. */
+    /* Remove the checkpoint on this thread: it may hold the last links to files, and deleting those is slow. */
     (void)disk_remove_folder(saver->checkpoint);
 }
 
@@ -172,7 +172,7 @@ static enum err begin(struct saver *saver, const Wire__Save *wanted)
         atomic_store(&saver->stop, true);
         saver->must_restart = true;
     } else {
-        discard(saver); /* Safe during a copy: the copying client has the file open. */
+        discard(saver); /* A client that is still copying the file has it open, so this is safe. */
         err = start(saver);
     }
     if (err == ERR_OK) {

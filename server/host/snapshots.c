@@ -54,13 +54,13 @@ static void ended(void *context, uint64_t replica, uint64_t index)
 }
 
 /* A random snapshot id. Two snapshots of one replica must have different ids. */
-static uint64_t random_name(void *context)
+static uint64_t random_id(void *context)
 {
-    uint64_t name = 0;
+    uint64_t id = 0;
 
     (void)context;
-    (void)RAND_bytes((unsigned char *)&name, sizeof(name));
-    return name != 0 ? name : 1;
+    (void)RAND_bytes((unsigned char *)&id, sizeof(id));
+    return id != 0 ? id : 1;
 }
 
 /* ---- struct bulk_events ---- */
@@ -142,7 +142,7 @@ enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct rep
         .checkpoint = checkpoint,
         .pin = pin,
         .ended = ended,
-        .random = random_name,
+        .random = random_id,
     };
 
     snapshots->replica = replica;
@@ -169,8 +169,8 @@ void snapshots_wanted(struct snapshots *snapshots, uint64_t replica)
 
 uint64_t snapshots_compactable(const struct snapshots *snapshots, uint64_t index)
 {
-    uint64_t taken = snapshot_receiver_index(snapshots->receiver);
-    uint64_t last = taken < snapshots->pinned ? taken : snapshots->pinned;
+    uint64_t received = snapshot_receiver_index(snapshots->receiver);
+    uint64_t last = received < snapshots->pinned ? received : snapshots->pinned;
 
     return last < index ? last + 1 : index;
 }

@@ -25,7 +25,8 @@ struct listing {
     json_t *changes;
 };
 
-static enum err list_at(struct tree *tree, const uint8_t *path, size_t len, uint64_t zxid)
+/* Checks that an anonymous client may list the directory as of `zxid`; 0 means now. */
+static enum err check_listable(struct tree *tree, const uint8_t *path, size_t len, uint64_t zxid)
 {
     const struct tree_address at = {.path = path, .path_len = len != 0 ? len : 1, .zxid = zxid};
     const struct tree_identity who = anonymous();
@@ -39,7 +40,8 @@ static enum err list_at(struct tree *tree, const uint8_t *path, size_t len, uint
 /* Gets the path of a directory. False: an anonymous client may not list it. */
 static bool find_public_path(struct tree *tree, uint64_t ino, struct buffer *out)
 {
-    return tree_path(tree, ino, out) == ERR_OK && list_at(tree, out->data, out->len, 0) == ERR_OK;
+    return tree_path(tree, ino, out) == ERR_OK &&
+           check_listable(tree, out->data, out->len, 0) == ERR_OK;
 }
 
 /* The absolute path of a change; NULL: it is hidden. */
@@ -54,9 +56,9 @@ static json_t *path_json(struct listing *listing, struct node_name below, uint64
     }
     const uint8_t *slash = memrchr(path->data, '/', path->len);
     size_t len = below.len != 0 ? (size_t)(slash - path->data) : path->len;
-    bool is_shown = list_at(listing->tree, path->data, len, 0) != ERR_ACCESS &&
-                    (list_at(listing->tree, path->data, len, zxid) == ERR_OK ||
-                     list_at(listing->tree, path->data, len, zxid - 1) == ERR_OK);
+    bool is_shown = check_listable(listing->tree, path->data, len, 0) != ERR_ACCESS &&
+                    (check_listable(listing->tree, path->data, len, zxid) == ERR_OK ||
+                     check_listable(listing->tree, path->data, len, zxid - 1) == ERR_OK);
     return is_shown ? json_of_name(path->data, path->len) : NULL;
 }
 

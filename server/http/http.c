@@ -70,7 +70,7 @@ bool http_host_is_known(const struct http_names *names, const char *host)
 
 /* ---- connections ---- */
 
-/* The library calls this when a connection opens or closes. *context is its struct http_client. */
+/* The library calls this when a connection opens or closes. *context points to the connection's slot. */
 static void on_connection(void *arg, struct MHD_Connection *connection, void **context,
                           enum MHD_ConnectionNotificationCode what)
 {
@@ -213,7 +213,7 @@ static enum MHD_Result send_answer(struct MHD_Connection *connection, struct ans
 /* NOLINTNEXTLINE(readability-function-size): libmicrohttpd wants these parameters */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *path,
                                   const char *method, const char *version, const char *body,
-                                  size_t *body_len, void **is_again)
+                                  size_t *body_len, void **request_state)
 {
     struct http *http = arg;
     struct question question = {.replica = http->replica,
@@ -225,11 +225,11 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
 
     (void)version;
     (void)body;
-    if (*is_again == NULL) {
+    if (*request_state == NULL) {
         struct http_client *client =
             MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
         client->active_ns = uv_hrtime();
-        *is_again = http;
+        *request_state = http;
         return MHD_YES;
     }
     if (*body_len != 0) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reads the rollout state (tree_rollout.h) page by page with the rights of an anonymous client, and adds it up. Hosts
- * choose their paths and output, so every list has a limit.
+ * can report any number of paths and any output, so every list has a limit.
  */
 #include "server/http/rollout_survey.h"
 

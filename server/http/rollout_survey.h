@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The state of all rollouts, for the status page and the metrics. Counting thousands of hosts takes longer than a
- * request may, so a survey counts them in the background, one page in a turn. Event loop thread only.
+ * request may, so a background count (a "survey") reads one page per turn. Event loop thread only.
  */
 #pragma once
 

@@ -271,7 +271,7 @@ static bool is_repeated(struct jute_in first, size_t before, const struct line *
 
 enum err zk_acl_take(struct jute_in *in, const struct zk_client *zk, struct buffer *out)
 {
-    size_t count = jute_count(in, ZK_ACL_LEAST);
+    size_t count = jute_count(in, ZK_ACL_BYTES_MIN);
     const struct jute_in first = *in;
     enum err err = count != 0 && count <= ACL_LINES_MAX ? ERR_OK : ERR_ACL_INVALID;
 

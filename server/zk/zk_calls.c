@@ -5,8 +5,8 @@
  * Invariants:
  *   1. Answers are sent in request order.
  *   2. No read sees a write that its session sent later. No command is proposed after zk->barrier, the first call that
- *      could see it. Reads before the barrier run in the turn that applies the command before them, so each command
- *      finds its call at the head of the queue.
+ *      could see it. A read before the barrier runs in the turn that applies the preceding command, so the call of an
+ *      applied command is always at the head of the queue.
  *   3. A call in zk->calls is counted in client->waiting, with its bytes.
  *   4. Commands are numbered from 1, without gaps, in each epoch of the session.
  */
@@ -19,8 +19,8 @@
 
 #define KEEP_BYTES (64u * KIB) /* buffer capacity kept for the next answer */
 
-/* Limit for the total answer size of quick reads. Later commands may already be proposed, so these reads cannot wait
- * for the client to drain its send queue. */
+/* A quick read lets later commands be proposed before it runs. So it cannot wait for the client to drain its send
+ * queue, and the total size of such answers needs a limit. */
 #define QUICK_BYTES_MAX (SEND_QUEUE_BYTES_MAX / 2)
 
 /* Approximate size of the deferred writes that are proposed in one turn: about 10 ms of work. */
@@ -146,7 +146,8 @@ static bool is_cached(struct replica *replica, int32_t type, const uint8_t *body
 
 /* Like is_cached, but returns false without a check once ROWS_FETCHED_MAX stalled clients wait for the disk in this
  * turn. The store fetches no more rows at a time. */
-static bool is_cached_now(struct replica *replica, int32_t type, const uint8_t *body, size_t len)
+static bool is_cached_within_limit(struct replica *replica, int32_t type, const uint8_t *body,
+                                   size_t len)
 {
     struct zk *zk = replica->zk;
 
@@ -166,25 +167,20 @@ static bool can_read_now(struct replica *replica, struct client *client, int32_t
                          const uint8_t *body, size_t len)
 {
     return zk_can_send(replica, client, /* for_large */ false) &&
-           is_cached_now(replica, type, body, len) &&
+           is_cached_within_limit(replica, type, body, len) &&
            (zk_can_send(replica, client, /* for_large */ true) ||
             !zk_is_large_read(replica, type, body, len));
 }
 
-static void stall(struct zk *all, struct zk_client *zk)
+/* Adds the client to the stalled clients, which each turn tries to resume, or removes it. */
+static void set_stalled(struct zk *all, struct zk_client *zk, bool is_stalled)
 {
-    if (!zk->is_stalled) {
-        zk->is_stalled = true;
+    if (is_stalled && !zk->is_stalled) {
         TAILQ_INSERT_TAIL(&all->stalled, zk, in_stalled);
-    }
-}
-
-static void unstall(struct zk *all, struct zk_client *zk)
-{
-    if (zk->is_stalled) {
-        zk->is_stalled = false;
+    } else if (!is_stalled && zk->is_stalled) {
         TAILQ_REMOVE(&all->stalled, zk, in_stalled);
     }
+    zk->is_stalled = is_stalled;
 }
 
 /* Decides whether a queued read is quick, that is, whether later commands may be proposed before it runs. */
@@ -214,7 +210,7 @@ static bool read_first(struct replica *replica, struct client *client, struct zk
 
     if (zk->proposed == 0 && !can_read_now(replica, client, call->type, call->body, call->len)) {
         defer_writes(zk, call);
-        stall(replica->zk, zk);
+        set_stalled(replica->zk, zk, true);
         return false;
     }
     if (read_now(replica, client, call, call->body, call->len)) {
@@ -245,23 +241,6 @@ static void answer_sync(struct replica *replica, struct client *client, const st
     zk_answer_send(replica, client, &out);
 }
 
-static void close_session(struct replica *replica, struct client *client, struct zk_call *call)
-{
-    call->state = CALL_PROPOSED;
-    zk_of(client)->proposed++;
-    if (command_close(replica, client, /* call */ 0) != ERR_OK) {
-        zk_client_end(replica, client, "out of memory");
-    }
-}
-
-static void reconfigure(struct replica *replica, struct client *client, struct zk_call *call)
-{
-    call->state = CALL_RECONFIG;
-    if (zk_reconfig_begin(replica, client, call) != ERR_OK) {
-        zk_client_end(replica, client, "out of memory");
-    }
-}
-
 /* Refuses a change in a read-only session, which exists only without a leader. If the ensemble knows the session, it
  * ends by its timeout. Returns false if the call is not a change. */
 static bool refuse_change(struct replica *replica, struct client *client,
@@ -283,6 +262,8 @@ static bool refuse_change(struct replica *replica, struct client *client,
 /* Tries to answer the first call. Returns false if it is not answered yet. */
 static bool answer(struct replica *replica, struct client *client, struct zk_call *call)
 {
+    enum err err = ERR_OK;
+
     if (call->state == CALL_SYNCED) {
         answer_sync(replica, client, call);
         return true;
@@ -301,14 +282,21 @@ static bool answer(struct replica *replica, struct client *client, struct zk_cal
         zk_sasl(replica, client, call);
         return true;
     case ZK_CLOSE_SESSION:
-        close_session(replica, client, call);
-        return false;
+        call->state = CALL_PROPOSED;
+        zk_of(client)->proposed++;
+        err = command_close(replica, client, /* call */ 0);
+        break;
     case ZK_RECONFIG:
-        reconfigure(replica, client, call);
-        return false;
+        call->state = CALL_RECONFIG;
+        err = zk_reconfig_begin(replica, client, call);
+        break;
     default:
         return read_first(replica, client, call);
     }
+    if (err != ERR_OK) {
+        zk_client_end(replica, client, "out of memory");
+    }
+    return false;
 }
 
 /* ---- writes ---- */
@@ -330,7 +318,7 @@ static enum err propose(struct replica *replica, struct client *client, struct z
 /* True if the call is still a barrier. A read may have become a barrier only because many reads preceded it. Such a
  * read is checked again once the client has drained enough of its send queue. The first call stays a barrier, because
  * it is not waiting for a command. */
-static bool is_barrier_still(struct replica *replica, struct client *client, struct zk_call *call)
+static bool remains_barrier(struct replica *replica, struct client *client, struct zk_call *call)
 {
     struct zk_client *zk = zk_of(client);
 
@@ -363,7 +351,7 @@ static void propose_deferred(struct replica *replica, struct client *client)
     enum err err = ERR_OK;
 
     for (; call != NULL && bytes < DEFERRED_BYTES_TURN && err == ERR_OK &&
-           (call->state == CALL_DEFERRED || !is_barrier_still(replica, client, call));
+           (call->state == CALL_DEFERRED || !remains_barrier(replica, client, call));
          call = next) {
         next = TAILQ_NEXT(call, link);
         if (call->state == CALL_DEFERRED) {
@@ -376,7 +364,7 @@ static void propose_deferred(struct replica *replica, struct client *client)
     if (err != ERR_OK) {
         zk_client_end(replica, client, "out of memory");
     } else if (call != NULL && bytes >= DEFERRED_BYTES_TURN) {
-        stall(replica->zk, zk);
+        set_stalled(replica->zk, zk, true);
         replica->zk->has_deferred = true;
     }
 }
@@ -389,12 +377,12 @@ static void run_calls(struct replica *replica, struct client *client)
     struct zk_client *zk = zk_of(client);
     struct zk_call *call = TAILQ_FIRST(&zk->calls);
 
-    while (call != NULL && !zk->is_leaving && client->session != 0 &&
+    while (call != NULL && !zk->is_ending && client->session != 0 &&
            answer(replica, client, call)) {
         call_answered(replica, client, call);
         call = TAILQ_FIRST(&zk->calls);
     }
-    if (!zk->is_leaving && client->session != 0) {
+    if (!zk->is_ending && client->session != 0) {
         propose_deferred(replica, client);
     }
 }
@@ -467,8 +455,8 @@ static enum err take_write(struct replica *replica, struct client *client, struc
 
     zk->written_bytes =
         TAILQ_EMPTY(&zk->calls) || bytes > zk->written_bytes ? bytes : zk->written_bytes;
-    /* Count the long data of a deferred write to throttle the client: the tree can stage little more than one request of
-     * that size (STAGED_BYTES_MAX). */
+    /* Count the long data of a deferred write to throttle the client: the tree can stage little more than one request
+     * of that size (STAGED_BYTES_MAX). */
     header->pending_bytes = is_deferred ? zk->pieces.bytes : 0;
     zk_pieces_assign(zk, header);
     header->state = is_deferred ? CALL_DEFERRED : CALL_PROPOSED;
@@ -534,7 +522,7 @@ void zk_calls_drop(struct replica *replica, struct zk_client *zk)
     while (!TAILQ_EMPTY(&zk->calls)) {
         call_free(replica, zk, TAILQ_FIRST(&zk->calls));
     }
-    unstall(replica->zk, zk);
+    set_stalled(replica->zk, zk, false);
 }
 
 void zk_stalled_turn(struct replica *replica)
@@ -548,7 +536,7 @@ void zk_stalled_turn(struct replica *replica)
     all->is_resuming = true;
     while (zk != NULL) { /* Clients that stall again are queued after `last`. */
         struct zk_client *next = zk != last ? TAILQ_NEXT(zk, in_stalled) : NULL;
-        unstall(all, zk);
+        set_stalled(all, zk, false);
         run_calls(replica, zk->client);
         zk = next;
     }

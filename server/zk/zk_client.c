@@ -44,7 +44,7 @@ struct zk *zk_new(const struct zk_options *options)
     TAILQ_INIT(&zk->listings);
     TAILQ_INIT(&zk->reports);
     TAILQ_INIT(&zk->dir_cache.complete);
-    TAILQ_INIT(&zk->dir_cache.unread);
+    TAILQ_INIT(&zk->dir_cache.loading);
     return zk;
 }
 
@@ -157,7 +157,7 @@ bool zk_take_multi_header(struct jute_in *in, int32_t *out_type)
 
 void zk_client_end(struct replica *replica, struct client *client, const char *reason)
 {
-    zk_of(client)->is_leaving = true;
+    zk_of(client)->is_ending = true;
     client_end(replica, client, reason);
 }
 
@@ -193,15 +193,6 @@ void zk_answer_code(struct replica *replica, struct client *client, int32_t xid,
 
 /* ---- the session ---- */
 
-static uint32_t clamp_timeout(const struct zk_options *options, int32_t wanted_ms)
-{
-    const struct session_limits limits = {.min_ms = options->timeout_ms_min,
-                                          .max_ms = options->timeout_ms_max,
-                                          .default_ms = options->timeout_ms_min};
-
-    return session_clamp(wanted_ms > 0 ? (uint32_t)wanted_ms : 0, &limits);
-}
-
 /* Answers a ConnectRequest. `result` is NULL if there is no such session. */
 static void answer_connect(struct replica *replica, struct client *client,
                            const struct tree_result *result)
@@ -228,7 +219,7 @@ static void refuse_session(struct replica *replica, struct client *client)
 }
 
 /* Opens a session that exists only on this connection. A client that already has a session keeps its id. Only a
- * majority knows whether that session is still alive, so the client finds out later. */
+ * majority knows whether that session is still alive, so the client learns that when it reconnects. */
 static void open_read_only(struct replica *replica, struct client *client, uint64_t session,
                            const struct jute_bytes *password)
 {
@@ -262,7 +253,8 @@ static enum err take_connect(struct replica *replica, struct client *client, con
                              size_t len)
 {
     struct jute_in in = jute_in(packet, len);
-    int32_t version = jute_int(&in);
+    (void)jute_int(
+        &in); /* As in ZooKeeper, any protocol version and any trailing bytes are accepted. */
     int64_t zxid_seen = jute_long(&in);
     int32_t timeout_ms = jute_int(&in);
     uint64_t session = (uint64_t)jute_long(&in);
@@ -270,9 +262,7 @@ static enum err take_connect(struct replica *replica, struct client *client, con
     bool knows_read_only = in.left > 0; /* Clients before 3.4 omit the flag. */
     bool is_read_only = replica->zk->serves_read_only && knows_read_only && jute_bool(&in);
 
-    /* As in ZooKeeper, any version and any trailing bytes are accepted. */
-    (void)version;
-    zk_of(client)->asked = true;
+    zk_of(client)->has_connect_request = true;
     zk_of(client)->knows_read_only = knows_read_only;
     if (in.bad) {
         return ERR_MALFORMED;
@@ -285,7 +275,10 @@ static enum err take_connect(struct replica *replica, struct client *client, con
         return ERR_NOT_READY; /* The client has seen a newer state than this replica has. */
     }
     client->phase = CLIENT_GREETED;
-    zk_of(client)->timeout_ms = clamp_timeout(&replica->zk->options, timeout_ms);
+    const struct session_limits limits = {.min_ms = replica->zk->options.timeout_ms_min,
+                                          .max_ms = replica->zk->options.timeout_ms_max,
+                                          .default_ms = replica->zk->options.timeout_ms_min};
+    zk_of(client)->timeout_ms = session_clamp(timeout_ms > 0 ? (uint32_t)timeout_ms : 0, &limits);
     set_name(client);
     if (session != 0 && password.len != PASSWORD_BYTES) {
         refuse_session(replica, client);
@@ -367,7 +360,7 @@ enum err zk_client_begin(struct replica *replica, struct client *client)
                              .knows_x509 = replica->zk->options.has_certificates,
                              .last = ZK_LAST_NONE,
                              .arrived_ms = replica->now_ms,
-                             .since_ns = replica->time_ns};
+                             .connected_ns = replica->time_ns};
     TAILQ_INIT(&zk->calls);
     client->own = zk;
     client->protocol = &zk_protocol;
@@ -400,8 +393,8 @@ enum err zk_packet(struct replica *replica, struct client *client, const uint8_t
     }
     zk_count_received(replica, client, len);
     zk_of(client)->arrived_ms = replica->now_ms;
-    if (!zk_of(client)->asked) {
-        replica->zk->sessions_asked++;
+    if (!zk_of(client)->has_connect_request) {
+        replica->zk->connect_requests++;
         return take_connect(replica, client, packet, len);
     }
     enum err err = take_request(replica, client, packet, len);
@@ -455,13 +448,13 @@ static void close_unserved(struct replica *replica, const char *reason)
 
     LIST_FOREACH(client, &replica->zk->clients, link)
     {
-        if (!client->is_leaving && cannot_serve(replica, client)) {
+        if (!client->is_ending && cannot_serve(replica, client)) {
             zk_client_end(replica, client->client, reason);
         }
     }
 }
 
-static void follow_leader(struct replica *replica)
+static void track_leader(struct replica *replica)
 {
     struct zk *zk = replica->zk;
 
@@ -482,7 +475,7 @@ static void follow_leader(struct replica *replica)
     if (replica->now_ms - zk->leaderless_ms < LEADERLESS_MS) {
         return;
     }
-    /* Clients that connect meanwhile get a grace period too. */
+    /* Restart the wait, so that clients that connect from now on get a grace period too. */
     zk->leaderless_ms = replica->now_ms;
     zk->serves_read_only = zk->options.read_only;
     close_unserved(replica, "no leader");
@@ -490,7 +483,7 @@ static void follow_leader(struct replica *replica)
 
 bool zk_turn(struct replica *replica)
 {
-    follow_leader(replica);
+    track_leader(replica);
     zk_stalled_turn(replica);
     zk_reconfigs_turn(replica);
     free_closed(replica->zk, WATCHES_PAGE);

@@ -30,7 +30,7 @@ bool zk_cached_dir_is_complete(const struct zk_cached_dir *cached)
 static struct zk_cached_dir_list *list_of(struct zk_dir_cache *dir_cache,
                                           const struct zk_cached_dir *cached)
 {
-    return zk_cached_dir_is_complete(cached) ? &dir_cache->complete : &dir_cache->unread;
+    return zk_cached_dir_is_complete(cached) ? &dir_cache->complete : &dir_cache->loading;
 }
 
 static void drop(struct zk_dir_cache *dir_cache, struct zk_cached_dir *cached)
@@ -60,11 +60,11 @@ static struct zk_cached_dir *begin(struct replica *replica, const struct node_at
         return NULL;
     }
     zk_packed_init(&cached->packed, &dir_cache->memory);
-    TAILQ_INSERT_TAIL(&dir_cache->unread, cached, link);
+    TAILQ_INSERT_TAIL(&dir_cache->loading, cached, link);
     return cached;
 }
 
-/* ---- reading ---- */
+/* ---- loading ---- */
 
 struct page {
     struct zk_cached_dir *cached;
@@ -72,7 +72,7 @@ struct page {
     enum err err;
 };
 
-static bool read_name(void *arg, struct node_name name, uint64_t cookie)
+static bool load_name(void *arg, struct node_name name, uint64_t cookie)
 {
     struct page *page = arg;
     struct zk_cached_dir *cached = page->cached;
@@ -96,18 +96,18 @@ static bool is_too_long(const struct zk_cached_dir *cached)
 }
 
 /* Loads the next page. Returns false if the list cannot be kept and was freed. */
-static bool read_page(struct replica *replica, struct zk_cached_dir *cached, size_t names)
+static bool load_page(struct replica *replica, struct zk_cached_dir *cached, size_t names)
 {
     struct zk_dir_cache *dir_cache = &replica->zk->dir_cache;
     struct page page = {.cached = cached, .left = names};
-    bool is_end = tree_child_names(replica->tree, cached->ino, cached->cookie, read_name, &page);
+    bool is_end = tree_child_names(replica->tree, cached->ino, cached->cookie, load_name, &page);
 
     if (page.err != ERR_OK || (!is_end && is_too_long(cached))) {
         drop(dir_cache, cached);
         return false;
     }
     if (is_end) {
-        TAILQ_REMOVE(&dir_cache->unread, cached, link);
+        TAILQ_REMOVE(&dir_cache->loading, cached, link);
         cached->cookie = UINT64_MAX;
         TAILQ_INSERT_TAIL(&dir_cache->complete, cached, link);
     }
@@ -126,9 +126,9 @@ struct zk_cached_dir *zk_dir_cache_find(struct replica *replica, const struct no
     }
     if (cached != NULL && !zk_cached_dir_is_complete(cached)) {
         /* A client needs this list now, so load it first. */
-        TAILQ_REMOVE(&dir_cache->unread, cached, link);
-        TAILQ_INSERT_HEAD(&dir_cache->unread, cached, link);
-        if (dir->children <= ZK_LISTING_PAGE && !read_page(replica, cached, SIZE_MAX)) {
+        TAILQ_REMOVE(&dir_cache->loading, cached, link);
+        TAILQ_INSERT_HEAD(&dir_cache->loading, cached, link);
+        if (dir->children <= ZK_LISTING_PAGE && !load_page(replica, cached, SIZE_MAX)) {
             return NULL;
         }
     }
@@ -156,19 +156,19 @@ bool zk_dir_cache_turn(struct replica *replica)
     if (oldest != NULL && replica->now_ms - oldest->used_ms >= ZK_DIR_CACHE_IDLE_MS) {
         drop(dir_cache, oldest);
     }
-    if (!TAILQ_EMPTY(&dir_cache->unread)) {
-        (void)read_page(replica, TAILQ_FIRST(&dir_cache->unread), ZK_DIR_CACHE_PAGE);
+    if (!TAILQ_EMPTY(&dir_cache->loading)) {
+        (void)load_page(replica, TAILQ_FIRST(&dir_cache->loading), ZK_DIR_CACHE_PAGE);
     }
     while (dir_cache->memory > ZK_DIR_CACHE_BYTES_MAX && dir_cache->by_ino != NULL) {
         oldest = TAILQ_FIRST(&dir_cache->complete);
-        drop(dir_cache, oldest != NULL ? oldest : TAILQ_FIRST(&dir_cache->unread));
+        drop(dir_cache, oldest != NULL ? oldest : TAILQ_FIRST(&dir_cache->loading));
     }
-    return !TAILQ_EMPTY(&dir_cache->unread);
+    return !TAILQ_EMPTY(&dir_cache->loading);
 }
 
 /* ---- changes ---- */
 
-static void follow(struct zk_dir_cache *dir_cache, const struct zk_name_step *step)
+static void apply_step(struct zk_dir_cache *dir_cache, const struct zk_name_step *step)
 {
     struct zk_cached_dir *cached = find(dir_cache, step->dir);
     uint64_t cookie = cached != NULL ? tree_cookie(step->name) : 0;
@@ -192,7 +192,7 @@ void zk_names_apply_change(struct replica *replica, const struct tree_change *ch
     size_t count = dir_cache->by_ino != NULL ? zk_name_steps(change, steps) : 0;
 
     for (size_t i = 0; i < count; i++) {
-        follow(dir_cache, &steps[i]);
+        apply_step(dir_cache, &steps[i]);
     }
     if (change->kind == CHANGE_CREATED && change->parent_attr.children == ZK_DIR_CACHE_NAMES_MIN &&
         !LIST_EMPTY(&replica->zk->clients) && dir_cache->memory < ZK_DIR_CACHE_BYTES_MAX &&
@@ -206,8 +206,8 @@ void zk_dir_cache_done(struct zk_dir_cache *dir_cache)
     while (!TAILQ_EMPTY(&dir_cache->complete)) {
         drop(dir_cache, TAILQ_FIRST(&dir_cache->complete));
     }
-    while (!TAILQ_EMPTY(&dir_cache->unread)) {
-        drop(dir_cache, TAILQ_FIRST(&dir_cache->unread));
+    while (!TAILQ_EMPTY(&dir_cache->loading)) {
+        drop(dir_cache, TAILQ_FIRST(&dir_cache->loading));
     }
     CHECK_OP(dir_cache->memory, ==, 0u);
 }

@@ -29,7 +29,7 @@ TAILQ_HEAD(zk_cached_dir_list, zk_cached_dir);
 struct zk_dir_cache {
     struct zk_cached_dir *by_ino;
     struct zk_cached_dir_list complete; /* fully loaded; least recently used first */
-    struct zk_cached_dir_list unread;   /* incomplete; the first is being loaded */
+    struct zk_cached_dir_list loading;  /* incomplete; the first is being loaded */
     size_t memory; /* bytes of all parts, including those that only views still use */
 };
 

@@ -5,7 +5,7 @@
  */
 #include "server/zk/zk_event_access.h"
 
-/* A node on the path, as it is after the entry, or as it was when it was removed. */
+/* A node on the path of an event. It has its state after the entry, or its last state if the entry removed it. */
 struct ancestor {
     struct node_attr attr;
     struct buffer acl;
@@ -67,27 +67,27 @@ static bool may_see(const struct zk_event_node *subject, const struct tree_ident
 {
     struct ancestor node = {.attr = *subject->attr};
     uint64_t ino = node.attr.ino;
-    bool may = !node.attr.has_acl || load(subject, ino, &node);
+    bool is_allowed = !node.attr.has_acl || load(subject, ino, &node);
     struct tree_guard guard = guard_of(&node);
     bool is_native = node.attr.native;
     bool is_placed = false;
 
-    may = may && tree_guard_grants(subject->tree, &guard, who, ACL_READ);
-    while (may && ino != ROOT_INO) {
+    is_allowed = is_allowed && tree_guard_grants(subject->tree, &guard, who, ACL_READ);
+    while (is_allowed && ino != ROOT_INO) {
         /* The parent of `top` is taken to be `dir`, but only once: a transaction may have moved `dir` below `top`,
          * and the walk would then never end. */
         bool is_top = ino == subject->top && !is_placed;
         is_placed = is_placed || is_top;
         ino = is_top ? subject->dir : node.attr.parent;
-        may = load(subject, ino, &node);
+        is_allowed = load(subject, ino, &node);
         guard = guard_of(&node);
         /* The root never blocks access to nodes that ZooKeeper clients created. */
-        may = may &&
-              (tree_guard_opens(subject->tree, &guard, who) || (ino == ROOT_INO && !is_native));
+        is_allowed = is_allowed && (tree_guard_opens(subject->tree, &guard, who) ||
+                                    (ino == ROOT_INO && !is_native));
         is_native = is_native || node.attr.native;
     }
     buffer_done(&node.acl);
-    return may;
+    return is_allowed;
 }
 
 bool zk_may_see_event(struct zk_event_node *subject, const struct zk_client *zk)
@@ -96,10 +96,10 @@ bool zk_may_see_event(struct zk_event_node *subject, const struct zk_client *zk)
     static const uint8_t anyone[] = "\0\0\0\0\5world\0\6anyone";
     const struct tree_identity others = {.zookeeper = anyone, .zookeeper_len = sizeof anyone - 1};
 
-    if (subject->who == VISIBILITY_UNKNOWN) {
-        subject->who = may_see(subject, &others) ? VISIBLE_TO_ALL : VISIBLE_TO_SOME;
+    if (subject->visibility == VISIBILITY_UNKNOWN) {
+        subject->visibility = may_see(subject, &others) ? VISIBLE_TO_ALL : VISIBLE_TO_SOME;
     }
-    if (subject->who == VISIBLE_TO_ALL) {
+    if (subject->visibility == VISIBLE_TO_ALL) {
         return true;
     }
     struct tree_identity who = zk_identity(zk);

@@ -6,7 +6,7 @@
 
 #include "server/zk/zk_internal.h"
 
-/* The node of an event. Its location is given explicitly, because the tree only knows the location after the entry. */
+/* The node of an event. The caller gives its location, because the tree knows only the location after the entry. */
 struct zk_event_node {
     struct tree *tree;
     const struct tree_result *result; /* result of the entry; describes the removed nodes */
@@ -19,7 +19,7 @@ struct zk_event_node {
         VISIBILITY_UNKNOWN, /* initial value */
         VISIBLE_TO_ALL,
         VISIBLE_TO_SOME,
-    } who; /* cached, because thousands of clients may watch a node */
+    } visibility; /* cached, because thousands of clients may watch a node */
 };
 
 bool zk_may_see_event(struct zk_event_node *subject, const struct zk_client *zk);

@@ -180,7 +180,7 @@ static enum err put_names_part(struct replica *replica, struct zk_listing *listi
         }
         zk_put_multi_header(&out, ZK_GET_CHILDREN, false, ZK_OK);
         jute_put_int(&out, (int32_t)dir.children);
-        zk_names_take(&listing->names, replica->tree, &dir, &listing->packet);
+        zk_names_write(&listing->names, replica->tree, &dir, &listing->packet);
     }
     return out.err != ERR_OK
                ? out.err

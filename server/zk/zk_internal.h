@@ -33,8 +33,8 @@
 #define ZK_TICK_MS 2000u /* tickTime of ZooKeeper's default configuration */
 
 /* Minimum encoded sizes of an ACL entry and of a string, in bytes. */
-#define ZK_ACL_LEAST  12u
-#define ZK_TEXT_LEAST 4u
+#define ZK_ACL_BYTES_MIN  12u
+#define ZK_TEXT_BYTES_MIN 4u
 
 enum zk_call_state {
     CALL_WAITS,    /* waits for earlier calls */
@@ -54,11 +54,12 @@ struct zk_call {
     int32_t type;
     enum zk_call_state state;
     bool continues; /* continues in the next call, which answers both (ZK_CONTINUES) */
-    bool is_quick;  /* a read that runs as soon as it is first, even if the send queue is full */
+    bool
+        is_quick; /* a read that later writes do not wait for; it runs even if the send queue is full */
     size_t quick_bytes;   /* estimated answer size; 0 unless is_quick */
     size_t names_bytes;   /* bytes that the names created by the call add to a listing */
-    uint32_t data_from;   /* the call's long data has numbers in (data_from, data_to] */
-    uint32_t data_to;     /* see data_from */
+    uint32_t data_from;   /* the last long data field before those of this call */
+    uint32_t data_to;     /* the last long data field of this call */
     size_t pending_bytes; /* for client_add_pending: the body and long data that waits with it */
     uint64_t arrived_ms;
     uint64_t begin_us;   /* for a read: from replica_read_begins */
@@ -73,15 +74,15 @@ TAILQ_HEAD(zk_calls, zk_call);
 struct zk_client {
     LIST_ENTRY(zk_client) link;
     struct client *client;
-    bool asked;           /* the client's ConnectRequest has arrived */
-    bool knows_read_only; /* the client expects the read-only flag in the answer */
-    bool is_read_only;    /* read-only session: there is no leader */
-    bool is_leaving;      /* the connection is closing */
+    bool has_connect_request; /* the client's ConnectRequest has arrived */
+    bool knows_read_only;     /* the client expects the read-only flag in the answer */
+    bool is_read_only;        /* read-only session: there is no leader */
+    bool is_ending;           /* the connection is closing */
     uint32_t timeout_ms;
     struct zk_calls calls;
     struct zk_call *barrier; /* later writes are deferred; NULL: writes are proposed at once */
     size_t proposed;         /* number of proposed calls */
-    size_t written_bytes;    /* at least the size of the largest write in `calls` */
+    size_t written_bytes;    /* upper bound for the size of a write in `calls` */
     size_t quick_bytes;      /* sum over `calls` */
     size_t names_bytes;      /* sum over `calls` */
     struct zk_pieces pieces; /* long data */
@@ -94,7 +95,7 @@ struct zk_client {
     struct zk_counts counts;
     struct zk_last last;
     uint64_t arrived_ms;        /* arrival of the connection, then of its newest packet */
-    int64_t since_ns;           /* time of connecting, by the wall clock */
+    int64_t connected_ns;       /* time of connecting, by the wall clock */
     struct zk_address *address; /* NULL: not counted */
     struct zk_listing *listing; /* the long read of the first call, or NULL */
     struct zk_reconfig *reconfig;
@@ -116,9 +117,9 @@ struct zk {
     struct zk_sizes proposals; /* sizes of the commands applied as leader */
     uint64_t received_bytes;
     uint64_t sent_bytes;
-    uint64_t sessions_asked; /* number of ConnectRequests */
-    uint64_t refused;        /* connections over the limit of their address */
-    uint64_t too_large;      /* packets refused for their size */
+    uint64_t connect_requests; /* number of ConnectRequests */
+    uint64_t refused;          /* connections over the limit of their address */
+    uint64_t too_large;        /* packets refused for their size */
     uint64_t auth_failed;
     struct zk_log_limit refusal_log;
     struct zk_log_limit quota_log;
@@ -127,7 +128,7 @@ struct zk {
     size_t client_count;
     LIST_HEAD(, zk_client) closed;             /* closed clients that still have watches */
     TAILQ_HEAD(zk_stalled, zk_client) stalled; /* longest waiting first */
-    size_t cold_count;                 /* stalled clients found waiting for the disk in this turn */
+    size_t cold_count;                 /* stalled clients that wait for the disk in this turn */
     bool is_resuming;                  /* zk_stalled_turn is running */
     bool has_deferred;                 /* a stalled client has writes ready to propose */
     TAILQ_HEAD(, zk_report) reports;   /* least recently served first */
@@ -138,7 +139,7 @@ struct zk {
     LIST_HEAD(, zk_reconfig) reconfigs;
     struct buffer answer;    /* answer to the current read */
     uint64_t leaderless_ms;  /* start of the wait for a leader; 0: there is one */
-    bool serves_read_only;   /* no leader for a long time: read-only sessions are accepted */
+    bool serves_read_only;   /* the leader is missing, and read-only sessions are accepted */
     uint64_t leads_since_ms; /* 0: not the leader */
     struct buffer out;       /* the packet being built */
 };
@@ -252,7 +253,7 @@ enum err zk_check_acl(struct replica *replica, const struct client *client,
 enum err zk_put_data(struct replica *replica, struct client *client, const struct jute_bytes *path,
                      struct jute_out *out);
 
-/* ---- zk_list.c: reads of many turns ---- */
+/* ---- zk_list.c ---- */
 
 /* Starts a long read for `call`, the client's first call. Calls zk_first_answered at its end. ERR_MEMORY. */
 enum err zk_list_begin(struct replica *replica, struct client *client, struct zk_call *call);

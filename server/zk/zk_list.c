@@ -82,8 +82,8 @@ static enum err send_head(struct replica *replica, struct zk_listing *listing, s
     return ERR_OK;
 }
 
-/* Finds the size of the names, from the cache or by counting; sets *out_is_known once it is known. The path may lead to a
- * different directory in each turn. */
+/* Finds the size of the names, from the cache or by counting; sets *out_is_known once it is known. The path may lead to
+ * a different directory in each turn. */
 static enum err find_names(struct replica *replica, struct zk_listing *listing,
                            const struct node_attr *dir, size_t *out_bytes, bool *out_is_known)
 {
@@ -137,7 +137,7 @@ static enum err begin_children(struct replica *replica, struct zk_listing *listi
         err = send_head(replica, listing, names_bytes);
     }
     if (!listing->is_packed) {
-        zk_names_take(&listing->names, replica->tree, &dir, &listing->packet);
+        zk_names_write(&listing->names, replica->tree, &dir, &listing->packet);
     }
     return err;
 }
@@ -229,8 +229,8 @@ static void free_listing(struct zk *zk, struct zk_listing *listing)
     free(listing);
 }
 
-/* After the names, sends the end of the answer and then each deferred packet separately. ZooKeeper's C client overlooks a
- * second packet in the same TLS record (net/stream_write.c). */
+/* After the names, sends the end of the answer and then each deferred packet separately. ZooKeeper's C client overlooks
+ * a second packet in the same TLS record (net/stream_write.c). */
 static void send_trailer(struct replica *replica, struct zk_listing *listing)
 {
     const struct buffer *trailer = &listing->trailer;

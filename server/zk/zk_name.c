@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Escapes names that ZooKeeper does not allow, and unescapes them. A "strange" name is one that needs escaping.
+ * Escapes names that ZooKeeper does not allow, and unescapes them.
  */
 #include "server/zk/zk_name.h"
 
@@ -43,8 +43,8 @@ static size_t decode(const uint8_t *name, size_t len, uint8_t *to)
     return any && memchr(to, '/', count) == NULL && memchr(to, '\0', count) == NULL ? count : 0;
 }
 
-/* True if the name needs escaping. */
-static bool is_strange(const uint8_t *name, size_t len)
+/* True if ZooKeeper forbids the name, or if it looks like the escaped form of a name that needs an escape. */
+static bool needs_escape(const uint8_t *name, size_t len)
 {
     uint8_t inner[NAME_BYTES_MAX];
 
@@ -76,7 +76,7 @@ static size_t allowed_at(const uint8_t *name, size_t len)
     return 0;
 }
 
-/* ---- out ---- */
+/* ---- escaping ---- */
 
 static bool is_plain(const uint8_t *bytes, size_t len)
 {
@@ -92,7 +92,7 @@ size_t zk_name_len(const uint8_t *name, size_t len)
 {
     size_t shown = len;
 
-    if (is_plain(name, len) || !is_strange(name, len)) {
+    if (is_plain(name, len) || !needs_escape(name, len)) {
         return len;
     }
     for (size_t i = 0; i < len;) {
@@ -103,7 +103,7 @@ size_t zk_name_len(const uint8_t *name, size_t len)
     return shown;
 }
 
-static void put_strange(struct jute_out *out, const uint8_t *name, size_t len)
+static void put_escaped(struct jute_out *out, const uint8_t *name, size_t len)
 {
     for (size_t i = 0; i < len && out->err == ERR_OK;) {
         size_t allowed = allowed_at(name + i, len - i);
@@ -117,8 +117,8 @@ static void put_strange(struct jute_out *out, const uint8_t *name, size_t len)
 /* Writes a name without a length prefix. */
 static void put_name(struct jute_out *out, const uint8_t *name, size_t len)
 {
-    if (is_strange(name, len)) {
-        put_strange(out, name, len);
+    if (needs_escape(name, len)) {
+        put_escaped(out, name, len);
     } else if (out->err == ERR_OK) {
         out->err = buffer_append(out->buffer, name, len);
     }
@@ -161,36 +161,27 @@ void zk_path_put(struct jute_out *out, const uint8_t *path, size_t len)
     }
 }
 
-/* ---- in ---- */
+/* ---- unescaping ---- */
 
-#define SHOWN_BYTES_MAX (NAME_BYTES_MAX * 3)
+#define ESCAPED_BYTES_MAX (NAME_BYTES_MAX * 3)
 
 /* Unescapes a name. Returns `name` itself or bytes in `memory`. */
-static struct node_name name_meant(const uint8_t *name, size_t len,
-                                   uint8_t memory[static SHOWN_BYTES_MAX])
+static struct node_name unescaped_name(const uint8_t *name, size_t len,
+                                       uint8_t memory[static ESCAPED_BYTES_MAX])
 {
-    size_t count = len <= SHOWN_BYTES_MAX ? decode(name, len, memory) : 0;
+    size_t count = len <= ESCAPED_BYTES_MAX ? decode(name, len, memory) : 0;
 
-    return count != 0 && count <= NAME_BYTES_MAX && is_strange(memory, count)
+    return count != 0 && count <= NAME_BYTES_MAX && needs_escape(memory, count)
                ? (struct node_name){.len = count, .bytes = memory}
                : (struct node_name){.len = len, .bytes = name};
 }
 
-/* Appends the unescaped name. */
-static enum err take_name(struct buffer *to, const uint8_t *name, size_t len)
-{
-    uint8_t memory[SHOWN_BYTES_MAX];
-    struct node_name meant = name_meant(name, len, memory);
-
-    return buffer_append(to, meant.bytes, meant.len);
-}
-
 uint64_t zk_name_cookie(const uint8_t *name, size_t len)
 {
-    uint8_t memory[SHOWN_BYTES_MAX];
+    uint8_t memory[ESCAPED_BYTES_MAX];
 
     return tree_cookie(memchr(name, '%', len) != NULL
-                           ? name_meant(name, len, memory)
+                           ? unescaped_name(name, len, memory)
                            : (struct node_name){.len = len, .bytes = name});
 }
 
@@ -204,9 +195,11 @@ struct jute_bytes zk_path_unescaped(struct jute_bytes path, struct buffer *memor
     buffer_clear(memory);
     for (size_t at = 0; at < path.len && err == ERR_OK;) {
         size_t end = name_end(path.data, path.len, at + 1);
+        uint8_t scratch[ESCAPED_BYTES_MAX];
+        struct node_name name = unescaped_name(path.data + at + 1, end - at - 1, scratch);
         err = buffer_append_u8(memory, '/');
         if (err == ERR_OK) {
-            err = take_name(memory, path.data + at + 1, end - at - 1);
+            err = buffer_append(memory, name.bytes, name.len);
         }
         at = end;
     }

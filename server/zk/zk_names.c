@@ -5,27 +5,27 @@
  * The read proceeds in cookie order, so each change is either behind the cursor or ahead of it.
  *   - Counting: a change behind the cursor adjusts the count at once, and the read will find a change ahead of it. The
  *     count is correct for the moment when the read ends.
- *   - Taking (writing the names that existed at a past moment): a name added later is recognised by its row and
+ *   - Writing the names that existed at a past moment: a name added later is recognised by its row and
  *     skipped. If an older name is removed ahead of the cursor, it is written at once, because the read would miss it.
  *
- * Invariant: when taking ends, exactly the names of that moment have been written.
+ * Invariant: when writing ends, exactly the names of that moment have been written.
  */
 #include "common/check.h"
 #include "server/zk/zk_internal.h"
 
 #define LENGTH_BYTES 4u /* length prefix of each name */
 
-void zk_names_take(struct zk_names *names, const struct tree *tree, const struct node_attr *dir,
-                   struct buffer *to)
+void zk_names_write(struct zk_names *names, const struct tree *tree, const struct node_attr *dir,
+                    struct buffer *to)
 {
     *names = (struct zk_names){.ino = dir->ino,
                                .count = dir->children,
-                               .is_taking = true,
-                               .then = tree_now(tree),
+                               .is_writing = true,
+                               .moment = tree_now(tree),
                                .out = {.buffer = to}};
 }
 
-static void take(struct zk_names *names, const uint8_t *name, size_t len)
+static void write_name(struct zk_names *names, const uint8_t *name, size_t len)
 {
     CHECK_OP(names->count, >, 0u);
     names->count--;
@@ -50,11 +50,11 @@ static bool read_name(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     }
     zk_spend(&page->left, 1);
     names->cookie = cookie;
-    if (!names->is_taking) {
+    if (!names->is_writing) {
         names->count++;
         names->bytes += LENGTH_BYTES + zk_name_len(name, name_len);
-    } else if (tree_was_named(&names->then, attr->ino, attr->moved)) {
-        take(names, name, name_len);
+    } else if (tree_was_named(&names->moment, attr->ino, attr->moved)) {
+        write_name(names, name, name_len);
     }
     return names->out.err == ERR_OK;
 }
@@ -68,13 +68,13 @@ enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, 
         tree_children(tree, &at, &zk_trusted, names->cookie, read_name, &page, &attr, out_end);
 
     *left = page.left;
-    if (err == ERR_NOT_DIR || (err == ERR_STALE && names->is_taking)) {
+    if (err == ERR_NOT_DIR || (err == ERR_STALE && names->is_writing)) {
         err = ERR_OK; /* A file has no names; a removed directory was emptied first. */
         *out_end = true;
     }
     err = names->out.err != ERR_OK ? names->out.err : err;
     if (err == ERR_OK && *out_end) {
-        CHECK_OP(names->count, ==, names->is_taking ? 0 : attr.children);
+        CHECK_OP(names->count, ==, names->is_writing ? 0 : attr.children);
         names->ino = UINT64_MAX;
     }
     return err;
@@ -112,13 +112,13 @@ static void follow(struct zk_names *names, const struct zk_name_step *step)
 {
     bool is_behind = tree_cookie(step->name) <= names->cookie;
 
-    if (!names->is_taking && is_behind) {
+    if (!names->is_writing && is_behind) {
         size_t bytes = LENGTH_BYTES + zk_name_len(step->name.bytes, step->name.len);
         names->count = step->is_added ? names->count + 1 : names->count - 1;
         names->bytes = step->is_added ? names->bytes + bytes : names->bytes - bytes;
-    } else if (names->is_taking && !is_behind && !step->is_added &&
-               tree_was_named(&names->then, step->ino, step->moved)) {
-        take(names, step->name.bytes, step->name.len);
+    } else if (names->is_writing && !is_behind && !step->is_added &&
+               tree_was_named(&names->moment, step->ino, step->moved)) {
+        write_name(names, step->name.bytes, step->name.len);
     }
 }
 

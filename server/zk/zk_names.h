@@ -7,21 +7,21 @@
 #include "common/jute.h"
 #include "server/tree/tree.h"
 
-/* With only `ino` set, the read counts. When the count ends, `count` and `bytes` describe the directory at that moment. */
+/* With only `ino` set, the read counts. At its end, `count` and `bytes` describe the directory at that moment. */
 struct zk_names {
     uint64_t ino;    /* the directory; UINT64_MAX: no read in progress */
     uint64_t cookie; /* cookie of the last name that was read */
-    uint64_t count;  /* counting: names read so far; taking: names still to write */
+    uint64_t count;  /* counting: names read so far; writing: names still to write */
     uint64_t bytes;  /* counting: their size in a packet */
-    bool is_taking;
-    struct tree_moment then; /* taking: the point in time to list */
+    bool is_writing;
+    struct tree_moment moment; /* writing: the point in time to list */
     struct jute_out out;
 };
 
-/* Starts "taking": writing exactly the directory's current names into `to`, in any order. The caller may empty `to` at
+/* Starts writing exactly the directory's current names into `to`, in any order. The caller may empty `to` at
  * any time. */
-void zk_names_take(struct zk_names *names, const struct tree *tree, const struct node_attr *dir,
-                   struct buffer *to);
+void zk_names_write(struct zk_names *names, const struct tree *tree, const struct node_attr *dir,
+                    struct buffer *to);
 
 /* Reads up to *left more names and subtracts them from *left. Sets *out_end when the read has ended. ERR_MEMORY,
  * ERR_TOO_BIG: a name did not fit into `to`; ERR_STALE: the directory was removed during a count. */

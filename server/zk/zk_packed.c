@@ -6,7 +6,7 @@
  * Invariants:
  *   1. A part holds, in any order, the names with cookies from `first` of its slot up to `first` of the next slot. The
  *      first part also holds all lower cookies.
- *   2. A part with more than one user is never modified; a writer copies it first.
+ *   2. A part with more than one reference is never modified; a writer copies it first.
  */
 #include "server/zk/zk_packed.h"
 
@@ -22,7 +22,7 @@
 #define LENGTH_BYTES 4u /* length prefix of each name */
 
 struct part {
-    size_t users; /* reference count: the set and its views */
+    size_t refs; /* reference count: the set and its views */
     struct buffer names;
 };
 
@@ -39,7 +39,7 @@ static size_t memory_of(const struct part *part)
 }
 
 /* NULL: no memory. */
-static struct part *new_part(size_t *memory, const uint8_t *names, size_t len)
+static struct part *part_new(size_t *memory, const uint8_t *names, size_t len)
 {
     struct part *part = calloc(1, sizeof(*part));
 
@@ -47,16 +47,16 @@ static struct part *new_part(size_t *memory, const uint8_t *names, size_t len)
         free(part);
         return NULL;
     }
-    part->users = 1;
+    part->refs = 1;
     *memory += memory_of(part);
     return part;
 }
 
-static void leave_part(size_t *memory, struct part *part)
+static void part_unref(size_t *memory, struct part *part)
 {
-    CHECK_OP(part->users, >, 0u);
-    part->users--;
-    if (part->users == 0) {
+    CHECK_OP(part->refs, >, 0u);
+    part->refs--;
+    if (part->refs == 0) {
         *memory -= memory_of(part);
         buffer_done(&part->names);
         free(part);
@@ -78,26 +78,26 @@ static struct slot *slot_at(const struct zk_packed *packed, size_t at)
 static enum err insert_slot(struct zk_packed *packed, size_t at, uint64_t first, struct part *part)
 {
     struct slot slot = {.first = first, .part = part};
-    size_t behind = count_of(packed) - at;
+    size_t following = count_of(packed) - at;
     enum err err = part != NULL ? buffer_append(&packed->slots, &slot, sizeof(slot)) : ERR_MEMORY;
 
     if (err != ERR_OK) {
         if (part != NULL) {
-            leave_part(packed->memory, part);
+            part_unref(packed->memory, part);
         }
         return err;
     }
-    memmove(slot_at(packed, at) + 1, slot_at(packed, at), behind * sizeof(slot));
+    memmove(slot_at(packed, at) + 1, slot_at(packed, at), following * sizeof(slot));
     *slot_at(packed, at) = slot;
     return ERR_OK;
 }
 
 static void remove_slot(struct zk_packed *packed, size_t at)
 {
-    size_t behind = count_of(packed) - at - 1;
+    size_t following = count_of(packed) - at - 1;
 
-    leave_part(packed->memory, slot_at(packed, at)->part);
-    memmove(slot_at(packed, at), slot_at(packed, at) + 1, behind * sizeof(struct slot));
+    part_unref(packed->memory, slot_at(packed, at)->part);
+    memmove(slot_at(packed, at), slot_at(packed, at) + 1, following * sizeof(struct slot));
     packed->slots.len -= sizeof(struct slot);
 }
 
@@ -118,15 +118,15 @@ static size_t find_slot(const struct zk_packed *packed, uint64_t cookie)
 }
 
 /* Returns the slot's part for writing, after copying it if it is shared. NULL: no memory. */
-static struct part *own_part(struct zk_packed *packed, size_t at)
+static struct part *writable_part(struct zk_packed *packed, size_t at)
 {
     struct slot *slot = slot_at(packed, at);
     struct part *copy = slot->part;
 
-    if (copy->users > 1) {
-        copy = new_part(packed->memory, copy->names.data, copy->names.len);
+    if (copy->refs > 1) {
+        copy = part_new(packed->memory, copy->names.data, copy->names.len);
         if (copy != NULL) {
-            leave_part(packed->memory, slot->part);
+            part_unref(packed->memory, slot->part);
             slot->part = copy;
         }
     }
@@ -151,7 +151,7 @@ static uint64_t cookie_of(const struct jute_bytes *entry)
     return zk_name_cookie(entry->data + LENGTH_BYTES, entry->len - LENGTH_BYTES);
 }
 
-/* The cookie at which to split a part. 0: all names have the same cookie, which a client can arrange. */
+/* The cookie at which to split a part. 0: all names have the same cookie; a client can choose such names. */
 static uint64_t find_middle(const struct buffer *names)
 {
     uint64_t low = UINT64_MAX;
@@ -174,22 +174,22 @@ static enum err split(struct zk_packed *packed, size_t slot)
     enum err err = ERR_OK;
 
     if (middle == 0) {
-        return ERR_TOO_BIG; /* each further name would be slower */
+        return ERR_TOO_BIG; /* The part would grow without limit. */
     }
     for (size_t at = 0; at < names->len && err == ERR_OK;) {
         struct jute_bytes entry = take_entry(names, &at);
         err = buffer_append(&sides[cookie_of(&entry) >= middle ? 1 : 0], entry.data, entry.len);
     }
     struct part *lower =
-        err == ERR_OK ? new_part(packed->memory, sides[0].data, sides[0].len) : NULL;
+        err == ERR_OK ? part_new(packed->memory, sides[0].data, sides[0].len) : NULL;
     err = lower == NULL ? ERR_MEMORY
                         : insert_slot(packed, slot + 1, middle,
-                                      new_part(packed->memory, sides[1].data, sides[1].len));
+                                      part_new(packed->memory, sides[1].data, sides[1].len));
     if (err == ERR_OK) {
-        leave_part(packed->memory, slot_at(packed, slot)->part);
+        part_unref(packed->memory, slot_at(packed, slot)->part);
         slot_at(packed, slot)->part = lower;
     } else if (lower != NULL) {
-        leave_part(packed->memory, lower);
+        part_unref(packed->memory, lower);
     }
     buffer_done(&sides[0]);
     buffer_done(&sides[1]);
@@ -207,19 +207,19 @@ static enum err make_room(struct zk_packed *packed, uint64_t cookie, size_t byte
         return ERR_OK;
     }
     return count == 0 || cookie > packed->highest
-               ? insert_slot(packed, count, cookie, new_part(packed->memory, NULL, 0))
+               ? insert_slot(packed, count, cookie, part_new(packed->memory, NULL, 0))
                : split(packed, at);
 }
 
 enum err zk_packed_add(struct zk_packed *packed, uint64_t cookie, const uint8_t *name, size_t len)
 {
     enum err err = make_room(packed, cookie, LENGTH_BYTES + len);
-    struct part *part = err == ERR_OK ? own_part(packed, find_slot(packed, cookie)) : NULL;
-    struct jute_out out = {.buffer = part != NULL ? &part->names : NULL, .err = err};
+    struct part *part = err == ERR_OK ? writable_part(packed, find_slot(packed, cookie)) : NULL;
 
     if (part == NULL) {
         return err != ERR_OK ? err : ERR_MEMORY;
     }
+    struct jute_out out = {.buffer = &part->names};
     *packed->memory -= memory_of(part);
     size_t before = part->names.len;
     zk_name_put(&out, name, len);
@@ -249,7 +249,7 @@ static size_t find_entry(const struct buffer *names, const struct buffer *wanted
 }
 
 /* Merges a part with its neighbour if both have become small. */
-static enum err join(struct zk_packed *packed, size_t at)
+static enum err merge(struct zk_packed *packed, size_t at)
 {
     size_t low = at != 0 && at + 1 == count_of(packed) ? at - 1 : at;
     struct part *part = slot_at(packed, low)->part;
@@ -261,7 +261,7 @@ static enum err join(struct zk_packed *packed, size_t at)
     if (part->names.len + next->len > PART_BYTES / 2) {
         return ERR_OK;
     }
-    part = own_part(packed, low);
+    part = writable_part(packed, low);
     if (part == NULL) {
         return ERR_MEMORY;
     }
@@ -279,7 +279,7 @@ enum err zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8
 
     CHECK_OP(packed->count, >, 0u);
     size_t slot = find_slot(packed, cookie);
-    struct part *part = own_part(packed, slot);
+    struct part *part = writable_part(packed, slot);
     buffer_clear(&packed->wanted);
     zk_name_put(&wanted, name, len);
     if (part == NULL || wanted.err != ERR_OK) {
@@ -291,7 +291,7 @@ enum err zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8
             part->names.len - at);
     packed->bytes -= packed->wanted.len;
     packed->count--;
-    return join(packed, slot);
+    return merge(packed, slot);
 }
 
 void zk_packed_init(struct zk_packed *packed, size_t *memory)
@@ -302,7 +302,7 @@ void zk_packed_init(struct zk_packed *packed, size_t *memory)
 void zk_packed_done(struct zk_packed *packed)
 {
     for (size_t i = 0; i < count_of(packed); i++) {
-        leave_part(packed->memory, slot_at(packed, i)->part);
+        part_unref(packed->memory, slot_at(packed, i)->part);
     }
     buffer_done(&packed->slots);
     buffer_done(&packed->wanted);
@@ -310,7 +310,7 @@ void zk_packed_done(struct zk_packed *packed)
 
 /* ---- views ---- */
 
-static struct part *seen_at(const struct zk_packed_view *view, size_t at)
+static struct part *view_part(const struct zk_packed_view *view, size_t at)
 {
     return ((struct part **)(void *)view->parts.data)[at];
 }
@@ -324,7 +324,7 @@ enum err zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_vi
             zk_packed_view_done(out);
             return ERR_MEMORY;
         }
-        part->users++;
+        part->refs++;
     }
     return ERR_OK;
 }
@@ -332,11 +332,11 @@ enum err zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_vi
 const struct buffer *zk_packed_next(struct zk_packed_view *view)
 {
     if (view->at != 0) {
-        leave_part(view->memory, seen_at(view, view->at - 1));
+        part_unref(view->memory, view_part(view, view->at - 1));
     }
     view->at++;
     return (view->at - 1) * sizeof(struct part *) < view->parts.len
-               ? &seen_at(view, view->at - 1)->names
+               ? &view_part(view, view->at - 1)->names
                : NULL;
 }
 
@@ -345,7 +345,7 @@ void zk_packed_view_done(struct zk_packed_view *view)
     /* The part before `at` was returned last and is still referenced. */
     for (size_t i = view->at != 0 ? view->at - 1 : 0; i * sizeof(struct part *) < view->parts.len;
          i++) {
-        leave_part(view->memory, seen_at(view, i));
+        part_unref(view->memory, view_part(view, i));
     }
     buffer_done(&view->parts);
     *view = (struct zk_packed_view){.at = 0};

@@ -9,12 +9,12 @@
 #include "common/err.h"
 
 struct zk_packed {
-    struct buffer slots; /* array of struct slot (zk_packed.c) */
-    struct buffer wanted;
-    uint64_t highest; /* highest cookie ever added */
-    uint64_t count;   /* number of names */
-    size_t bytes;     /* their size in an answer */
-    size_t *memory;   /* memory counter shared by all zk_packed */
+    struct buffer slots;  /* array of struct slot (zk_packed.c) */
+    struct buffer wanted; /* scratch space for the name to remove */
+    uint64_t highest;     /* highest cookie ever added */
+    uint64_t count;       /* number of names */
+    size_t bytes;         /* their size in an answer */
+    size_t *memory;       /* memory counter shared by all zk_packed */
 };
 
 /* A snapshot of the names, in any order. */

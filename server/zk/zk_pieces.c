@@ -32,7 +32,7 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
 {
     struct zk_client *zk = zk_of(client);
 
-    if (zk == NULL || !zk->asked) {
+    if (zk == NULL || !zk->has_connect_request) {
         return ERR_MALFORMED;
     }
     replica->zk->received_bytes += piece->len;

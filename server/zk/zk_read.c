@@ -388,7 +388,7 @@ static enum err set_watches(struct reading *reading, size_t lists)
     enum err err = ERR_OK;
 
     for (size_t list = 0; list < lists; list++) {
-        for (size_t left = jute_count(&in, ZK_TEXT_LEAST); left > 0; left--) {
+        for (size_t left = jute_count(&in, ZK_TEXT_BYTES_MIN); left > 0; left--) {
             in.bad = jute_bytes(&in).is_null || in.bad;
         }
     }
@@ -396,7 +396,7 @@ static enum err set_watches(struct reading *reading, size_t lists)
         return ERR_MALFORMED;
     }
     for (size_t list = 0; list < lists; list++) {
-        for (size_t left = jute_count(&reading->in, ZK_TEXT_LEAST); left > 0 && err == ERR_OK;
+        for (size_t left = jute_count(&reading->in, ZK_TEXT_BYTES_MIN); left > 0 && err == ERR_OK;
              left--) {
             struct jute_bytes path = take_path(reading);
             err = set_watch(reading, &path, (enum watch_list)list, zxid);
@@ -482,7 +482,7 @@ size_t zk_answer_bytes(const struct replica *replica, const struct client *clien
         now = node_of(replica, body, len).children;
         return now > ZK_LISTING_PAGE
                    ? SIZE_MAX
-                   : now * (ZK_TEXT_LEAST + NAME_BYTES_MAX) + zk_of(client)->names_bytes;
+                   : now * (ZK_TEXT_BYTES_MIN + NAME_BYTES_MAX) + zk_of(client)->names_bytes;
     case ZK_GET_ACL:
     case ZK_WHO_AM_I:
         return ACL_BYTES_MAX;

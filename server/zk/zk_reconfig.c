@@ -114,7 +114,7 @@ static enum err read_request(const struct zk_call *call, struct request *out, st
     return check_joining(out, error);
 }
 
-/* The members as this replica knows them. */
+/* Reads the members and the version from this replica's text. */
 static enum err read_config(struct replica *replica, struct quorum_servers *out,
                             uint64_t *out_version)
 {
@@ -159,9 +159,7 @@ static void plan_add(struct plan *plan, Wire__MembersAction action,
     Wire__MembersChange *change = &plan->change[plan->count];
 
     CHECK_OP(plan->count, <, CHANGES_MAX);
-    wire__members_change__init(change);
-    change->action = action;
-    change->id = server->id;
+    *change = *WIRE(MembersChange, members_change, .action = action, .id = server->id);
     if (action == WIRE__MEMBERS_ACTION__MEMBERS_ADD) {
         change->address = wire_text(server->address);
     }
@@ -187,21 +185,21 @@ static const char *check_server(const struct request *request, const struct quor
     return NULL;
 }
 
+/* `known` is the server in the current membership, or NULL. */
 static void plan_server(struct plan *plan, const struct quorum_server *known,
                         const struct quorum_server *wanted)
 {
     if (known == NULL) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_ADD, wanted);
     }
-    if (wanted->voter && known != NULL && !known->voter) {
-        plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_PROMOTE, wanted);
-    }
     if (!wanted->voter) { /* Demote a learner too, so that it is not promoted later. */
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE, wanted);
+    } else if (known != NULL && !known->voter) {
+        plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_PROMOTE, wanted);
     }
 }
 
-/* ERR_INVALID with a message in `error`. */
+/* Lists the changes that turn `now` into the requested members. ERR_INVALID with a message in `error`. */
 static enum err make_plan(const struct request *request, const struct quorum_servers *now,
                           struct plan *plan, struct buffer *error)
 {
@@ -231,7 +229,7 @@ static enum err make_plan(const struct request *request, const struct quorum_ser
     return ERR_OK;
 }
 
-/* ---- asking the leader ---- */
+/* ---- sending to the leader ---- */
 
 /* True if the error has changed nothing and a retry may soon succeed. */
 static bool is_transient(const struct zk_reconfig *reconfig, enum err err)
@@ -247,30 +245,21 @@ static void log_refused(const struct zk_reconfig *reconfig, const char *why)
              why);
 }
 
-/* Makes the plan and returns the version of the text that it is based on. */
-static enum err plan_now(struct replica *replica, const struct zk_reconfig *reconfig,
-                         struct plan *plan, uint64_t *out_version)
+static void send_to_leader(struct replica *replica, struct zk_reconfig *reconfig)
 {
+    Wire__Reconfig message = WIRE__RECONFIG__INIT;
+    struct plan plan;
     struct quorum_servers now;
     struct buffer error = {0};
-    enum err err = read_config(replica, &now, out_version);
+    enum err err = read_config(replica, &now, &message.version);
 
     if (err == ERR_OK) {
-        err = make_plan(&reconfig->request, &now, plan, &error);
+        err = make_plan(&reconfig->request, &now, &plan, &error);
     }
     if (err == ERR_INVALID) {
         log_refused(reconfig, (const char *)error.data);
     }
     buffer_done(&error);
-    return err;
-}
-
-static void send_to_leader(struct replica *replica, struct zk_reconfig *reconfig)
-{
-    Wire__Reconfig message = WIRE__RECONFIG__INIT;
-    struct plan plan;
-    enum err err = plan_now(replica, reconfig, &plan, &message.version);
-
     if (err == ERR_OK) {
         if (reconfig->request.version != ZK_ANY_VERSION) {
             message.version = (uint64_t)reconfig->request.version;
@@ -391,7 +380,7 @@ void zk_reconfig_drop(struct zk_client *client)
     }
 }
 
-/* For a change that has begun: answers once this replica's text shows it, or after the timeout. */
+/* Answers once this replica's text shows the change that the leader has begun, or after the timeout. */
 static void answer_if_done(struct replica *replica, struct zk_reconfig *reconfig, bool is_late)
 {
     struct quorum_servers now;

@@ -74,7 +74,7 @@ static void put_details(const struct zk_client *zk, struct zk_text *out)
     const struct zk_latency *latency = &zk->counts.latency;
 
     ZK_PRINT(out, ",sid=0x%" PRIx64 ",lop=%s,est=%" PRId64 ",to=%" PRIu32, zk->client->session,
-             zk_type_name(last->type), zk->since_ns / 1000000, zk->timeout_ms);
+             zk_type_name(last->type), zk->connected_ns / 1000000, zk->timeout_ms);
     if (last->xid >= 0) {
         ZK_PRINT(out, ",lcxid=0x%" PRIx64, (uint64_t)last->xid);
     }
@@ -94,7 +94,7 @@ static bool step_connections(struct zk_report *report)
     }
     /* The number in brackets is 1 if the server is reading from the connection. */
     ZK_PRINT(&report->out, " /%s[%d](queued=%zu,recved=%" PRIu64 ",sent=%" PRIu64,
-             zk->client->origin.address, zk->asked && !zk->client->was_full ? 1 : 0,
+             zk->client->origin.address, zk->has_connect_request && !zk->client->was_full ? 1 : 0,
              zk->client->waiting, zk->counts.received, zk->counts.sent);
     if (report->kind == REPORT_CONS && zk->client->session != 0) {
         put_details(zk, &report->out);
@@ -453,7 +453,7 @@ bool zk_reports_turn(struct replica *replica)
 
     TAILQ_FOREACH(report, &replica->zk->reports, link)
     {
-        if (!zk_of(report->client)->is_leaving &&
+        if (!zk_of(report->client)->is_ending &&
             zk_can_send(replica, report->client, /* for_large */ false)) {
             TAILQ_REMOVE(&replica->zk->reports, report, link);
             TAILQ_INSERT_TAIL(&replica->zk->reports, report, link);

@@ -10,7 +10,7 @@
  *   1. A watch is in its path's list, in its watcher's list, and in the table of pairs. Its bits are never 0.
  *   2. A path is in the table as long as it has watches.
  *   3. A client gets an event once, however many of its watches match.
- *   4. The sums always cover all watches, so that no turn has to count 400,000 of them.
+ *   4. The sums are always up to date, so that no turn has to count 400,000 watches.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -187,14 +187,14 @@ static unsigned count_kinds(unsigned bits)
            ((bits & (BITS_CHILD | WATCH_CHILD_RECURSIVE)) != 0 ? 1u : 0u);
 }
 
-/* Updates the sums when a watch starts (`is_more`) or stops watching data. */
-static void count_data(struct zk_watches *watches, const struct zk_watch *watch, bool is_more)
+/* Updates the sums when a watch starts or stops watching data. */
+static void count_data(struct zk_watches *watches, const struct zk_watch *watch, bool is_added)
 {
     struct zk_watch_sums *sums = &watches->sums;
     size_t *of_path = &watch->path->data_watches;
     size_t *of_watcher = &watch->watcher->data_watches;
 
-    if (is_more) {
+    if (is_added) {
         sums->watches++;
         sums->paths += (*of_path)++ == 0 ? 1 : 0;
         sums->watchers += (*of_watcher)++ == 0 ? 1 : 0;
@@ -230,8 +230,8 @@ static void set_bits(struct zk_watches *watches, struct zk_watch *watch, unsigne
 }
 
 /* True if the client may watch one more path of this length. */
-static bool has_room(const struct zk_watches *watches, struct zk_watcher *watcher, size_t len,
-                     size_t all_bytes_max)
+static bool is_within_limits(const struct zk_watches *watches, struct zk_watcher *watcher,
+                             size_t len, size_t all_bytes_max)
 {
     if (watcher->watches_bytes + ZK_WATCH_BYTES + len <= ZK_WATCHES_BYTES_MAX &&
         watches->bytes + ZK_WATCH_BYTES + len <= all_bytes_max) {
@@ -254,7 +254,7 @@ static enum err add(struct zk_watches *watches, struct zk_watcher *watcher, cons
     }
     struct watched_path *path = path_find(watches, bytes, len);
     struct zk_watch *watch = path != NULL ? pair_find(watches, path, watcher) : NULL;
-    if (watch == NULL && !has_room(watches, watcher, len, all_bytes_max)) {
+    if (watch == NULL && !is_within_limits(watches, watcher, len, all_bytes_max)) {
         return ERR_LIMIT;
     }
     path = path != NULL ? path : path_add(watches, bytes, len);
@@ -340,20 +340,21 @@ static void set_node(struct watch_event *event, const struct node_attr *attr, ui
     event->subject.attr = attr;
     event->subject.top = attr->ino;
     event->subject.dir = dir;
-    event->subject.who = VISIBILITY_UNKNOWN;
+    event->subject.visibility = VISIBILITY_UNKNOWN;
 }
 
-static void notify_watcher(struct watch_event *event, struct zk_watcher *watcher)
+/* Sends the event, unless the client has got it already or may not see the node. */
+static void notify(struct watch_event *event, struct zk_watcher *watcher)
 {
-    uint64_t stamp = event->replica->zk->watches.stamp;
+    struct replica *replica = event->replica;
 
-    if (watcher->client != NULL && watcher->stamp != stamp) {
-        watcher->stamp = stamp;
-        if (zk_may_see_event(&event->subject, zk_of(watcher->client))) {
-            zk_event_send(event->replica, watcher->client, event->type,
-                          tree_zookeeper_zxid(event->replica->tree, event->subject.result->zxid),
-                          event->path, event->len);
-        }
+    if (watcher->client == NULL || watcher->stamp == replica->zk->watches.stamp) {
+        return;
+    }
+    watcher->stamp = replica->zk->watches.stamp;
+    if (zk_may_see_event(&event->subject, zk_of(watcher->client))) {
+        uint64_t zxid = tree_zookeeper_zxid(replica->tree, event->subject.result->zxid);
+        zk_event_send(replica, watcher->client, event->type, zxid, event->path, event->len);
     }
 }
 
@@ -368,7 +369,7 @@ static void notify_watchers(struct watch_event *event, const uint8_t *bytes, siz
     while (watch != NULL) {
         struct zk_watch *next = LIST_NEXT(watch, in_path);
         if ((watch->bits & bits) != 0) {
-            notify_watcher(event, watch->watcher);
+            notify(event, watch->watcher);
             set_bits(watches, watch, watch->bits & ~(bits & BITS_ONCE));
         }
         watch = next;
@@ -469,7 +470,7 @@ static enum err subtree_event(const struct side *side, enum zk_event event,
         below.len = get_be16(paths->data + at);
         below.path = paths->data + at + 2;
         below.subject.attr = &below_attr;
-        below.subject.who = VISIBILITY_UNKNOWN;
+        below.subject.visibility = VISIBILITY_UNKNOWN;
         buffer_clear(&path);
         err = buffer_append(&path, now->path, now->len);
         if (err == ERR_OK) {

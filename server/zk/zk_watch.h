@@ -19,7 +19,7 @@ struct zk_watcher {
     size_t watches_bytes;  /* counted against ZK_WATCHES_BYTES_MAX */
     bool is_full;          /* reaching a limit has been logged */
     struct client *client; /* NULL: disconnected */
-    uint64_t stamp;        /* stamp of the newest event sent to the client */
+    uint64_t stamp;        /* number of the newest event that matched a watch of the client */
 };
 
 enum zk_watch_bit {
@@ -69,7 +69,7 @@ struct zk_watches {
     size_t recursive;       /* number of recursive watches */
     uint64_t count;         /* data watches plus child watches */
     struct zk_watch_sums sums;
-    uint64_t stamp; /* stamp of the newest event */
+    uint64_t stamp; /* number of the newest event */
     size_t bytes;   /* the sum of all watches_bytes */
     size_t gone_at; /* for the current entry; see struct zk_event_node */
     LIST_HEAD(, zk_watch_cursor) cursors;

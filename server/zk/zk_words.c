@@ -185,7 +185,7 @@ static void put_counters(struct replica *replica, struct zk_text *out)
     put_row(out, "max_file_descriptor_count", host.files_max);
     put_sizes(out, &zk->answers, "client_response_size");
     put_row(out, "auth_failed_count", zk->auth_failed);
-    put_row(out, "connection_request_count", zk->sessions_asked);
+    put_row(out, "connection_request_count", zk->connect_requests);
     put_row(out, "connection_rejected", zk->refused);
     put_row(out, "large_requests_rejected", zk->too_large);
     put_row(out, "bytes_received_count", zk->received_bytes);

@@ -14,7 +14,7 @@
 #include "common/version.h"
 #include "server/zk/zk_internal.h"
 
-#define PART_LEAST     18u /* minimum bytes of a part: header, path and version */
+#define PART_BYTES_MIN 18u /* minimum bytes of a part: header, path and version */
 #define SEQUENCE_BYTES 11u /* suffix of a sequential node's name */
 
 /* The operation that takes the place of a refused request in the log. */
@@ -36,8 +36,8 @@ enum create_mode {
 struct part {
     Wire__Part wire;
     bool is_in_multi;
-    bool wants_stat; /* a create2 in a multi */
-    bool knows_null; /* the tree can keep null as the data of a node */
+    bool wants_stat;  /* a create2 in a multi */
+    bool stores_null; /* the feature level allows null as the data of a node */
     Wire__Address at;
     struct buffer path; /* buffer for the unescaped path */
     struct buffer acl;
@@ -64,12 +64,13 @@ size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len)
     if (type == ZK_MULTI) {
         return len; /* Each part is longer than its name. */
     }
-    return zk_is_create(type) ? ZK_TEXT_LEAST + jute_bytes(&in).len + SEQUENCE_BYTES : 0;
+    return zk_is_create(type) ? ZK_TEXT_BYTES_MIN + jute_bytes(&in).len + SEQUENCE_BYTES : 0;
 }
 
 /* ---- paths ---- */
 
-static bool has_slash(const struct jute_bytes *path)
+/* True if the path has a slash and no NUL. The tree checks the names of a create or a delete. */
+static bool has_parent(const struct jute_bytes *path)
 {
     return path->len != 0 && memrchr(path->data, '/', path->len) != NULL &&
            memchr(path->data, '\0', path->len) == NULL;
@@ -96,7 +97,7 @@ static bool is_valid(const struct jute_bytes *path)
 }
 
 /* True for the paths that no client can remove. */
-static bool is_special(const struct jute_bytes *path)
+static bool is_protected(const struct jute_bytes *path)
 {
     static const char *const special[] = {"/", "/zookeeper", ZOOKEEPER_CONFIG_PATH,
                                           "/zookeeper/quota"};
@@ -173,7 +174,7 @@ static enum err take_create(struct jute_in *in, int32_t type, const struct zk_cl
         err = ERR_INVALID; /* ZooKeeper accepts this and crashes. */
     }
 
-    if (err == ERR_OK && !has_slash(&path)) {
+    if (err == ERR_OK && !has_parent(&path)) {
         err = path.is_null ? ERR_MALFORMED : ERR_INVALID;
     }
     if (err == ERR_OK) {
@@ -187,7 +188,7 @@ static enum err take_create(struct jute_in *in, int32_t type, const struct zk_cl
         mode == MODE_SEQUENTIAL || mode == MODE_EPHEMERAL_SEQUENTIAL || mode == MODE_SEQUENTIAL_TTL;
     part->create = *WIRE(CreateOp, create_op, .at = &part->at, .kind = WIRE__KIND__KIND_PLAIN,
                          .mode = PLAIN_MODE, .data = wire_bytes(data.bytes.data, data.bytes.len),
-                         .null_data = data.bytes.is_null && part->knows_null, .stage = data.stage,
+                         .null_data = data.bytes.is_null && part->stores_null, .stage = data.stage,
                          .stage_parts = data.stage_parts,
                          .ephemeral = is_ephemeral && type != ZK_CREATE_CONTAINER,
                          .sequential = is_sequential, .container = type == ZK_CREATE_CONTAINER,
@@ -208,7 +209,7 @@ static enum err take_update(struct jute_in *in, int32_t type, const struct zk_cl
     bool has_version = wanted != ZK_ANY_VERSION;
     uint32_t version = has_version ? (uint32_t)wanted : 0;
 
-    if (type == ZK_DELETE ? !has_slash(&path) || is_special(&path) : !is_valid(&path)) {
+    if (type == ZK_DELETE ? !has_parent(&path) || is_protected(&path) : !is_valid(&path)) {
         return type == ZK_DELETE && path.is_null ? ERR_MALFORMED : ERR_INVALID;
     }
     if (acl_err != ERR_OK || !set_address(part, &path)) {
@@ -222,7 +223,7 @@ static enum err take_update(struct jute_in *in, int32_t type, const struct zk_cl
     } else if (type == ZK_SET_DATA) {
         part->write = *WIRE(WriteOp, write_op, .at = &part->at, .truncate = true,
                             .append = wire_bytes(data.bytes.data, data.bytes.len),
-                            .null_data = data.bytes.is_null && part->knows_null,
+                            .null_data = data.bytes.is_null && part->stores_null,
                             .stage = data.stage, .stage_parts = data.stage_parts,
                             .bytes_max = data.stage != 0 ? FILE_BYTES_LIMIT : 0,
                             .if_version = has_version, .version = version);
@@ -306,7 +307,7 @@ enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op
 static enum err write_one(struct replica *replica, struct client *client, int32_t type,
                           struct jute_in *in)
 {
-    struct part part = {.knows_null = tree_feature_level(replica->tree) >= FEATURE_POSIX};
+    struct part part = {.stores_null = tree_feature_level(replica->tree) >= FEATURE_POSIX};
     Wire__Part *parts[] = {&part.wire};
     enum err err = ERR_OK;
 
@@ -338,11 +339,11 @@ static void parts_free(struct part *parts, size_t count)
 
 /* Parses the parts of a multi, which may only be changes and checks. With `continues`, the end marker comes in a later
  * packet. ERR_MALFORMED, ERR_MEMORY. */
-static enum err take_parts(struct jute_in *in, const struct zk_client *zk, bool knows_null,
+static enum err take_parts(struct jute_in *in, const struct zk_client *zk, bool stores_null,
                            bool continues, struct part **out_parts, size_t *out_count)
 {
-    size_t parts_max = knows_null ? MULTI_PARTS_LIMIT : MULTI_PARTS_MAX;
-    size_t capacity = in->left / PART_LEAST < parts_max ? in->left / PART_LEAST : parts_max;
+    size_t parts_max = stores_null ? MULTI_PARTS_LIMIT : MULTI_PARTS_MAX;
+    size_t capacity = in->left / PART_BYTES_MIN < parts_max ? in->left / PART_BYTES_MIN : parts_max;
     struct part *parts = calloc(capacity + 1, sizeof *parts);
     size_t count = 0;
     int32_t type = 0;
@@ -358,7 +359,7 @@ static enum err take_parts(struct jute_in *in, const struct zk_client *zk, bool 
         }
         *out_count = ++count;
         parts[count - 1].is_in_multi = true;
-        parts[count - 1].knows_null = knows_null;
+        parts[count - 1].stores_null = stores_null;
         parts[count - 1].wants_stat = type == ZK_CREATE2;
         take_part(in, type, zk, &parts[count - 1]);
     }
@@ -394,8 +395,8 @@ static enum err write_multi(struct replica *replica, struct client *client, stru
     struct part *parts = NULL;
     Wire__Part **pointers = NULL;
     size_t count = 0;
-    bool knows_null = tree_feature_level(replica->tree) >= FEATURE_POSIX;
-    enum err err = take_parts(in, zk_of(client), knows_null, continues, &parts, &count);
+    bool stores_null = tree_feature_level(replica->tree) >= FEATURE_POSIX;
+    enum err err = take_parts(in, zk_of(client), stores_null, continues, &parts, &count);
 
     if (err == ERR_OK) {
         err = want_stats(zk_of(client), parts, count);
@@ -466,16 +467,16 @@ static int32_t type_of_part(const struct tree_part *part, bool wants_stat)
 static void put_part(const struct tree *tree, struct jute_out *out, const struct tree_part *part,
                      bool wants_stat, struct buffer *memory)
 {
-    struct jute_out shown = {.buffer = memory};
+    struct jute_out escaped = {.buffer = memory};
     int32_t type = type_of_part(part, wants_stat);
 
     zk_put_multi_header(out, type, false, ZK_OK);
     if (part->created) {
         buffer_clear(memory);
-        zk_path_put(&shown, part->path.bytes, part->path.len);
+        zk_path_put(&escaped, part->path.bytes, part->path.len);
         struct jute_in in = jute_in(memory->data, memory->len);
         const struct jute_bytes path = jute_bytes(&in);
-        zk_note(&out->err, shown.err);
+        zk_note(&out->err, escaped.err);
         put_created(tree, out, type, &path, part->name, &part->attr);
     } else if (type == ZK_SET_DATA) {
         zk_put_stat(tree, out, &part->attr);

@@ -27,9 +27,9 @@ struct zk_pieces {
     uint32_t arrived;   /* number of the newest long data field */
     uint32_t assigned;  /* number of the newest field assigned to a request */
     size_t bytes;       /* size of the data after `assigned` */
-    size_t names_bytes; /* size in a listing of the arriving transaction's new names */
+    size_t names_bytes; /* bytes that the arriving transaction's new names add to a listing */
     struct zk_parts parts;
-    /* one byte per part of the arriving transaction, 1: answer with a Stat; trailing zeros are not stored */
+    /* Byte N is 1 if part N of the arriving transaction is answered with a Stat. Trailing zeros are not stored. */
     struct buffer stats;
 };
 

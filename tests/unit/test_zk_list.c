@@ -401,7 +401,7 @@ static void list_what_is_read(struct replica_fixture *fixture, struct client_con
     buffer_clear(&conn->bytes);
     list(fixture, conn, "/0", /* watches */ false);
     asker_turn_once(fixture);
-    assert_false(TAILQ_EMPTY(&dir_cache_of(fixture)->unread));
+    assert_false(TAILQ_EMPTY(&dir_cache_of(fixture)->loading));
 }
 
 TEST_F(names_that_cannot_be_kept_are_read_in_another_way)
@@ -435,7 +435,7 @@ TEST_F(names_stay_in_memory_until_nobody_has_listed_them_for_long)
     size_t len = 0;
 
     list_what_is_read(fixture, conn);
-    cached = TAILQ_FIRST(&dir_cache_of(fixture)->unread);
+    cached = TAILQ_FIRST(&dir_cache_of(fixture)->loading);
     list(fixture, other, "/0", /* watches */ false);
     turn_until_whole(fixture, conn);
     turn_until_whole(fixture, other);
