@@ -72,7 +72,7 @@ static enum err refuse(struct peer *peer, uint64_t id, const char *why, const ch
 /* True if another incarnation of this id is still connected. A replica with an empty folder may replace a member that
  * lost its data, but not a running member. Otherwise a replica with a copied configuration would replace it. */
 static bool is_id_in_use(const struct replica *replica, const struct peer *peer,
-                      const struct replica_hello *hello)
+                         const struct replica_hello *hello)
 {
     return peer != NULL && peer->known && peer->incarnation != hello->incarnation &&
            replica_is_connected(replica, peer->id);

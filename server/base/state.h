@@ -15,7 +15,7 @@
 
 /* server/ensemble/member_changes.c */
 struct member_changes {
-    uint64_t due_ms;
+    uint64_t due_ms; /* time of the next check for a due change */
 };
 
 /* server/ensemble/members.c */

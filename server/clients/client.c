@@ -48,7 +48,7 @@ bool client_origin_of_key(struct replica *replica, const char *name, struct clie
 }
 
 uint64_t client_secret_of_key(struct replica *replica, const char *name,
-                          uint8_t secret[KEY_SECRET_BYTES])
+                              uint8_t secret[KEY_SECRET_BYTES])
 {
     struct tree_client_key key;
     if (!tree_client_key_find(replica->tree, name, &key)) {

@@ -35,7 +35,7 @@ struct client_protocol {
     void (*confirmed)(struct replica *replica, struct client *client, uint64_t ping);
     /* The membership change that the client requested has begun (ERR_OK) or was refused. */
     void (*members_answered)(struct replica *replica, struct client *client, uint64_t call,
-                         enum err err);
+                             enum err err);
     /* The connection has closed. Frees client->own and ends the client's waits. */
     void (*closed)(struct replica *replica, struct client *client);
 };
@@ -93,7 +93,7 @@ bool client_origin_of_key(struct replica *replica, const char *name, struct clie
 
 /* Gets the secret that a client must know to authenticate with the key `name`. Returns the key's id; 0: no such key. */
 uint64_t client_secret_of_key(struct replica *replica, const char *name,
-                          uint8_t secret[KEY_SECRET_BYTES]);
+                              uint8_t secret[KEY_SECRET_BYTES]);
 
 /* NULL: no memory or CONNECTIONS_MAX. */
 struct client *client_opened(struct replica *replica, struct client_conn *conn,

@@ -24,6 +24,7 @@ struct session_limits {
     uint32_t default_ms; /* used if the client requests no timeout */
 };
 
+/* Returns the timeout to grant for the wanted one; 0 asks for the default. */
 uint32_t session_clamp(uint32_t wanted_ms, const struct session_limits *limits);
 
 struct session_request {

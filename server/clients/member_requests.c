@@ -31,7 +31,7 @@ static struct member_request *find(struct replica *replica, uint64_t number)
 enum err member_requests_begin(struct replica *replica, struct client *client, uint64_t call,
                                Wire__MembersChange *change, Wire__Reconfig *reconfig)
 {
-    struct member_request *request = find(replica, 0);
+    struct member_request *request = find(replica, /* a free slot */ 0);
 
     if (replica->leader == 0) {
         return ERR_NO_LEADER;

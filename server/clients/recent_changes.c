@@ -20,7 +20,7 @@
 #include "common/check.h"
 #include "common/limits.h"
 
-#define CACHE_SLOTS   1024u /* slots in the path cache */
+#define CACHE_SLOTS     1024u /* slots in the path cache */
 #define RECORD_OVERHEAD 16u   /* malloc overhead per record, in bytes */
 
 /* A slot of the path cache. */
@@ -227,7 +227,8 @@ static const struct tree_change *removal_of(const struct entry *entry, size_t fr
 
 /* Looks up the path of an uncached directory in the tree. The names of directories that this entry removed come from
  * its changes. */
-static enum err path_from_tree(const struct entry *entry, size_t from, uint64_t ino, struct buffer *out)
+static enum err path_from_tree(const struct entry *entry, size_t from, uint64_t ino,
+                               struct buffer *out)
 {
     struct buffer below = {0}; /* the names of the removed directories */
     enum err err = tree_path(entry->tree, ino, out);

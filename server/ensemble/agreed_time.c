@@ -47,7 +47,7 @@ void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, 
 
 /* True if this clock belongs to a voter that reported it recently. */
 static bool is_live_voter(const struct clock_report *report, const struct raft_members *members,
-                   uint64_t now_ms)
+                          uint64_t now_ms)
 {
     const struct raft_member *member = raft_members_find(members, report->id);
 

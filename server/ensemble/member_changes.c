@@ -28,7 +28,7 @@
 #include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
 
-#define CHECK_MS    100u  /* interval of the leader's check for a due change */
+#define CHECK_MS   100u  /* interval of the leader's check for a due change */
 #define CAUGHT_UP  1000u /* entries that a new voter may lack */
 #define HOST_BYTES 256u
 
@@ -269,7 +269,7 @@ enum err member_changes_execute(const struct replica *replica, Wire__MembersChan
         uint64_t version = 0;
         CHECK(reconfig != NULL);
         if (!reconfig_is_published(replica, &version)) {
-            return ERR_MEMBERS_BUSY; /* The members have changed, and the tree does not say so yet. */
+            return ERR_MEMBERS_BUSY; /* The tree does not show the newest members yet. */
         }
         return version == reconfig->version
                    ? execute_parts(replica, reconfig->changes, reconfig->n_changes)

@@ -71,7 +71,7 @@ static void take_round(const struct replica *replica)
 static void reset_silence(const struct replica *replica, struct peer *peer)
 {
     bool should_send = peer->version[0] != '\0' || peer->id == replica->leader ||
-                        (replica->role == RAFT_LEADER && !peer->empty);
+                       (replica->role == RAFT_LEADER && !peer->empty);
 
     if (peer->heard_ms == 0) {
         peer->heard_ms = replica->now_ms;

@@ -23,7 +23,7 @@ static bool is_inside(struct replica *replica, const struct client *client, uint
 
 /* Copies the attributes, as the client may see them, to `room`. NULL: the client may not see the node. */
 static Wire__Attr *visible_attr(struct replica *replica, const struct client *client,
-                         const Wire__Attr *attr, Wire__Attr *room)
+                                const Wire__Attr *attr, Wire__Attr *room)
 {
     if (attr == NULL || !is_inside(replica, client, attr->ino)) {
         return NULL;
@@ -40,7 +40,7 @@ static Wire__Attr *visible_attr(struct replica *replica, const struct client *cl
 
 /* Like visible_attr, for an answer. Also drops the promise that the answer granted on a hidden node. */
 static Wire__Attr *answer_attr(struct replica *replica, const struct client *client,
-                            const Wire__Attr *attr, Wire__Attr *room)
+                               const Wire__Attr *attr, Wire__Attr *room)
 {
     Wire__Attr *own = visible_attr(replica, client, attr, room);
 
@@ -143,7 +143,8 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
 /* ---- events ---- */
 
 /* Revokes the promise on a node that is now outside. */
-static void revoke_if_outside(struct replica *replica, struct client *client, uint64_t zxid, uint64_t ino)
+static void revoke_if_outside(struct replica *replica, struct client *client, uint64_t zxid,
+                              uint64_t ino)
 {
     struct watcher *watcher = &native_of(client)->watcher;
 
@@ -158,8 +159,8 @@ static void revoke_if_outside(struct replica *replica, struct client *client, ui
 
 /* Adjusts the event for a file that has lost a name inside. If all its remaining links are outside, the event reports
  * the file as removed. */
-static void hide_outside_links(struct replica *replica, const struct client *client, Wire__Event *event,
-                     Wire__Attr *room)
+static void hide_outside_links(struct replica *replica, const struct client *client,
+                               Wire__Event *event, Wire__Attr *room)
 {
     const Wire__Attr *left = event->left_attr;
 
@@ -207,8 +208,8 @@ static void send_moved(struct replica *replica, struct client *client, Wire__Eve
 
 /* Reports a rename of which only one name is inside. The client sees the old node at that name (if any) removed, and
  * the new node (if any) created. */
-static void send_half_rename(struct replica *replica, struct client *client, const Wire__Event *event,
-                      bool is_from_inside)
+static void send_half_rename(struct replica *replica, struct client *client,
+                             const Wire__Event *event, bool is_from_inside)
 {
     Wire__Event gone =
         *WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REMOVED, .zxid = event->zxid,
@@ -270,7 +271,7 @@ static void send_change(struct replica *replica, struct client *client, const Wi
     bool is_rename = event->kind == WIRE__EVENT_KIND__EVENT_RENAMED;
     bool changes_names = is_removal || is_rename || event->kind == WIRE__EVENT_KIND__EVENT_CREATED;
     bool is_from_inside = changes_names ? is_dir_inside(replica, client, event->parent, is_removal)
-                                      : is_name_inside(replica, client, event);
+                                        : is_name_inside(replica, client, event);
     bool is_to_inside = is_rename ? is_inside(replica, client, event->to_parent) : is_from_inside;
 
     if (is_from_inside && is_to_inside) {

@@ -23,12 +23,12 @@
 #include "server/native/feed.h"
 #include "server/native/read.h"
 
-#define BATCH_MAX     1024u  /* changes per message */
+#define BATCH_MAX       1024u  /* changes per message */
 #define CHANGE_OVERHEAD 48u    /* approximate size of a Change without its paths */
-#define PROGRESS_MS   1000u  /* minimum interval between progress-only messages */
-#define TURN_WORK_MAX 50000u /* work budget per turn; scanning one record costs 1 */
-#define WORK_BYTES    64u    /* sending this many bytes costs 1 */
-#define WORK_RIGHTS   32u    /* cost of a permission check */
+#define PROGRESS_MS     1000u  /* minimum interval between progress-only messages */
+#define TURN_WORK_MAX   50000u /* work budget per turn; scanning one record costs 1 */
+#define WORK_BYTES      64u    /* sending this many bytes costs 1 */
+#define WORK_RIGHTS     32u    /* cost of a permission check */
 
 /* The rate limit of paced streams, in credits. Examining a stream costs 1 credit. */
 #define MESSAGE_CREDIT 64u
@@ -233,9 +233,10 @@ static bool matches(const struct feed *feed, const struct change_record *record)
     if (path_matches(feed, record->bytes, record->path_len)) {
         return true;
     }
-    return record->kind == CHANGE_RENAMED && (path_matches(feed, to_path, record->to_path_len) ||
-                                              moves_watched(feed, record->bytes, record->path_len) ||
-                                              moves_watched(feed, to_path, record->to_path_len));
+    return record->kind == CHANGE_RENAMED &&
+           (path_matches(feed, to_path, record->to_path_len) ||
+            moves_watched(feed, record->bytes, record->path_len) ||
+            moves_watched(feed, to_path, record->to_path_len));
 }
 
 /* True if the client may list the directory now, and therefore may see its names. */

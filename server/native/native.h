@@ -13,17 +13,17 @@ struct node_attr;
 struct tree_change;
 
 struct native_client {
-    bool hello_waits;      /* ClientHello arrived before this replica serves */
-    bool is_leaderless;    /* the client was last told that there is no leader */
-    bool promises;         /* the client caches answers, so it is sent events */
-    bool knows_faces;      /* false for an older mount, which derives a node's type from its content */
-    size_t name_bytes_max; /* longer names are sent shortened (short_names.c) */
+    bool hello_waits;   /* ClientHello arrived before this replica serves */
+    bool is_leaderless; /* the client was last told that there is no leader */
+    bool promises;      /* the client caches answers, so it is sent events */
+    bool knows_faces;   /* false for an older mount, which derives a node's type from its content */
+    size_t name_bytes_max;   /* longer names are sent shortened (short_names.c) */
     uint64_t confirmed_ping; /* the newest ping that the leader has confirmed */
-    uint64_t reported_ping; /* the newest confirmed ping reported to the client */
-    uint64_t reported_ms;   /* when reported_ping was reported */
-    uint64_t marked_zxid;   /* the newest entry the client knows (restored.c); 0: none */
-    uint64_t mark; /* the mark of that entry */
-    struct watcher watcher; /* the client's promises */
+    uint64_t reported_ping;  /* the newest confirmed ping reported to the client */
+    uint64_t reported_ms;    /* when reported_ping was reported */
+    uint64_t marked_zxid;    /* the newest entry the client knows (restored.c); 0: none */
+    uint64_t mark;           /* the mark of that entry */
+    struct watcher watcher;  /* the client's promises */
     size_t feed_count;
     LIST_HEAD(, feed) feeds;
     LIST_HEAD(, native_wait) waits;

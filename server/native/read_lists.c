@@ -11,7 +11,7 @@
 #include "server/tree/tree_history.h"
 
 #define CHILDREN_BYTES_DEFAULT (64u * KIB)
-#define ENTRY_OVERHEAD     160u /* approximate size of an Entry without its name */
+#define ENTRY_OVERHEAD         160u /* approximate size of an Entry without its name */
 
 /* A list being collected. `bytes` moves as it grows, so the rows get their pointers into it only at the end. */
 struct list {

@@ -12,12 +12,12 @@
 
 #include "server/zk/zk.h"
 
-#define SET_WATCHES  101u
-#define SET_WATCHES2 105u
-#define LISTS        3u
-#define LISTS2       5u
-#define TYPE_AT      4u /* offset of the type in the head */
-#define PATH_BYTES_MIN   4u
+#define SET_WATCHES    101u
+#define SET_WATCHES2   105u
+#define LISTS          3u
+#define LISTS2         5u
+#define TYPE_AT        4u /* offset of the type in the head */
+#define PATH_BYTES_MIN 4u
 
 static unsigned lists_of(uint32_t type)
 {
@@ -106,7 +106,8 @@ static enum frame_state take_count(struct cutting *cutting)
         return state;
     }
     count = count == UINT32_MAX ? 0 : count; /* a null list */
-    if (count > (request->left - cutting->at - 4) / PATH_BYTES_MIN || open_list(cutting) != ERR_OK) {
+    if (count > (request->left - cutting->at - 4) / PATH_BYTES_MIN ||
+        open_list(cutting) != ERR_OK) {
         return FRAME_MALFORMED;
     }
     request->list++;
