@@ -9,15 +9,16 @@
 
 #include "common/check.h"
 #include "common/key_file.h"
+#include "common/omap.h"
 #include "fs/ctl/ctl.h"
 
 #define READ_BYTES   65536u
 #define PAUSE_MS     100u
 #define PIPELINE_MAX 1024u /* changes in flight */
 
-bool ctl_client_new(struct ctl *ctl, const struct client_options *wanted, struct client **out)
+bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct client **out)
 {
-    struct client_options options = *wanted;
+    struct client_options options = *given;
     struct buffer error = {0};
     struct tls_psk key;
 
@@ -32,7 +33,7 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *wanted, struct
     options.servers = ctl->servers;
     options.program = "quorumctl";
     enum err err = client_new(&ctl->loop, &options, out, &error);
-    if (err == ERR_INVALID) { /* The fsname of a mount may be anything. */
+    if (err == ERR_INVALID) { /* Only the list that comes from a mount is not checked yet. */
         (void)fprintf(stderr,
                       "quorumctl: the mount's list of servers is invalid: %s; use --server\n",
                       error.data != NULL ? (const char *)error.data : err_text(err));
@@ -124,7 +125,8 @@ void ctl_pause(struct ctl *ctl)
 
 /* ---- requests ---- */
 
-struct question {
+/* A request that ctl_ask waits for. */
+struct pending {
     bool done;
     enum err err;
     Wire__Answer **out; /* NULL: the caller does not want the answer */
@@ -147,20 +149,20 @@ enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out)
 
 static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
 {
-    struct question *question = arg;
+    struct pending *pending = arg;
 
-    question->done = true;
-    question->err = err;
-    if (answer != NULL && question->out != NULL && ctl_copy(answer, question->out) != ERR_OK) {
-        question->err = ERR_MEMORY;
+    pending->done = true;
+    pending->err = err;
+    if (answer != NULL && pending->out != NULL && ctl_copy(answer, pending->out) != ERR_OK) {
+        pending->err = ERR_MEMORY;
     }
 }
 
 enum err ctl_ask_details(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
 {
-    struct question question = {.out = out};
+    struct pending pending = {.out = out};
     struct call_options options = {
-        .timeout_ms = ctl->timeout_ms, .done = on_answer, .arg = &question};
+        .timeout_ms = ctl->timeout_ms, .done = on_answer, .arg = &pending};
     enum err err = ERR_OK;
 
     if (out != NULL) {
@@ -170,14 +172,14 @@ enum err ctl_ask_details(struct ctl *ctl, Wire__Request *request, Wire__Answer *
     if (call == NULL) {
         return err;
     }
-    while (!question.done) {
+    while (!pending.done) {
         if (ctl->interrupted && call != NULL) {
             client_cancel(ctl->client, call);
             call = NULL; /* Cancel only once. */
         }
         (void)uv_run(&ctl->loop, UV_RUN_ONCE);
     }
-    return question.err;
+    return pending.err;
 }
 
 enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
@@ -237,9 +239,14 @@ void ctl_free(Wire__Answer *answer)
     wire_free(answer != NULL ? &answer->base : NULL);
 }
 
+int ctl_compare(ProtobufCBinaryData a, ProtobufCBinaryData b)
+{
+    return omap_compare(a.data, a.len, b.data, b.len);
+}
+
 bool ctl_is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b)
 {
-    return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
+    return a.len == b.len && ctl_compare(a, b) == 0;
 }
 
 enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out)
@@ -278,8 +285,8 @@ void ctl_close(struct ctl *ctl)
     (void)uv_loop_close(&ctl->loop);
     ctl->loop_open = false;
     answers_done(&ctl->answers);
-    ctl_free(ctl->waiting);
-    ctl->waiting = NULL;
+    ctl_free(ctl->last_health);
+    ctl->last_health = NULL;
 }
 
 /* ---- pipelines ---- */

@@ -6,8 +6,6 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -22,7 +20,6 @@
 #include "fs/ctl/ctl.h"
 
 #define AUTHORITY     "ca" /* its files are ca.pem and ca.key */
-#define CANNOT        "OpenSSL failed to create a certificate"
 #define VALID_S       (365L * 24 * 3600)
 #define WRONG_CLOCK_S (24L * 3600) /* tolerated clock skew */
 
@@ -132,7 +129,7 @@ static bool read_identity(const char *name, struct identity *out)
 
 /* ---- certificates ---- */
 
-static bool extend(X509 *certificate, X509 *issuer, int nid, const char *value)
+static bool add_extension(X509 *certificate, X509 *issuer, int nid, const char *value)
 {
     X509V3_CTX context;
 
@@ -166,25 +163,26 @@ static bool make_identity(const char *name, const struct identity *issuer, const
                                       -1, 0) == 1 &&
            X509_set_issuer_name(certificate, X509_get_subject_name(issuer->certificate)) == 1 &&
            X509_set_pubkey(certificate, key) == 1 &&
-           extend(certificate, issuer->certificate, NID_basic_constraints,
-                  is_authority ? "critical,CA:TRUE" : "critical,CA:FALSE") &&
-           extend(certificate, issuer->certificate, NID_key_usage,
-                  is_authority ? "critical,keyCertSign,cRLSign" : "critical,digitalSignature") &&
-           extend(certificate, issuer->certificate, NID_subject_key_identifier, "hash") &&
-           extend(certificate, issuer->certificate, NID_authority_key_identifier, "keyid") &&
+           add_extension(certificate, issuer->certificate, NID_basic_constraints,
+                         is_authority ? "critical,CA:TRUE" : "critical,CA:FALSE") &&
+           add_extension(certificate, issuer->certificate, NID_key_usage,
+                         is_authority ? "critical,keyCertSign,cRLSign"
+                                      : "critical,digitalSignature") &&
+           add_extension(certificate, issuer->certificate, NID_subject_key_identifier, "hash") &&
+           add_extension(certificate, issuer->certificate, NID_authority_key_identifier, "keyid") &&
            (names == NULL ||
-            extend(certificate, issuer->certificate, NID_subject_alt_name, names)) &&
+            add_extension(certificate, issuer->certificate, NID_subject_alt_name, names)) &&
            X509_sign(certificate, issuer->key, EVP_sha256()) != 0;
 }
 
-/* Loads the folder's authority, or creates it. */
-static bool open_authority(struct identity *out)
+/* Makes an identity as make_identity does, and writes its files. False: reported on stderr. */
+static bool create(const char *name, const struct identity *issuer, const char *names,
+                   struct identity *out)
 {
-    if (access(AUTHORITY ".key", F_OK) == 0) {
-        return read_identity(AUTHORITY, out);
+    if (!make_identity(issuer != NULL ? name : "quorumfs " AUTHORITY, issuer, names, out)) {
+        return complain(name, "OpenSSL failed to create a certificate");
     }
-    return make_identity("quorumfs " AUTHORITY, NULL, NULL, out) ? write_identity(AUTHORITY, out)
-                                                                 : complain(AUTHORITY, CANNOT);
+    return write_identity(name, out);
 }
 
 /* ---- the command ---- */
@@ -261,13 +259,12 @@ static bool make(const char *name, const char *names)
 {
     struct identity authority = {.key = NULL};
     struct identity identity = {.key = NULL};
-    bool is_made = false;
+    /* The first call for a folder creates the authority. */
+    bool has_authority = access(AUTHORITY ".key", F_OK) == 0
+                             ? read_identity(AUTHORITY, &authority)
+                             : create(AUTHORITY, NULL, NULL, &authority);
+    bool is_made = has_authority && create(name, &authority, names, &identity);
 
-    if (open_authority(&authority)) {
-        is_made = make_identity(name, &authority, names, &identity)
-                      ? write_identity(name, &identity)
-                      : complain(name, CANNOT);
-    }
     identity_done(&identity);
     identity_done(&authority);
     return is_made;

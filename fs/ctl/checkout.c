@@ -146,7 +146,7 @@ static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
 }
 
 /* Computes checkout->stamp. Returns ERR_TOO_BIG if the data exceeds checkout->bytes_max. */
-static enum err measure(const struct subtree *subtree, struct checkout *checkout)
+static enum err stamp_and_check_size(const struct subtree *subtree, struct checkout *checkout)
 {
     uint64_t bytes = 0;
 
@@ -192,7 +192,7 @@ enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid
         err = ERR_NO_NODE;
     }
     if (err == ERR_OK) {
-        err = measure(&subtree, out);
+        err = stamp_and_check_size(&subtree, out);
     }
     if (err == ERR_OK) {
         out->attr = subtree.nodes[0].attr;

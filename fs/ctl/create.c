@@ -9,20 +9,20 @@
 #include "common/path.h"
 #include "fs/ctl/node.h"
 
-/* Creates the missing ancestors of `path`. */
-static enum err create_parents(struct ctl *ctl, const struct buffer *path, uint32_t mask)
+/* Creates the missing ancestors of ctl->path. */
+static enum err create_parents(struct ctl *ctl)
 {
-    const struct node parent = {.kind = WIRE__KIND__KIND_DIR, .mode = 0777 & ~mask};
+    const struct node parent = {.kind = WIRE__KIND__KIND_DIR, .mode = 0777 & ~node_mask()};
     struct pipeline pipeline = {.ctl = ctl, .harmless = ERR_EXISTS};
-    const char *text = (const char *)path->data;
+    const char *text = (const char *)ctl->path.data;
     const char *name = NULL;
     size_t name_len = 0;
     enum err err = ERR_OK;
 
     for (size_t offset = 0; err == ERR_OK && pipeline.err == ERR_OK &&
-                            path_next(text, path->len, &offset, &name, &name_len);) {
+                            path_next(text, ctl->path.len, &offset, &name, &name_len);) {
         size_t len = (size_t)(name - text) + name_len;
-        err = len < path->len ? node_start(&pipeline, AT_PATH(text, len), &parent) : ERR_OK;
+        err = len < ctl->path.len ? node_start(&pipeline, AT_PATH(text, len), &parent) : ERR_OK;
     }
     enum err failed = pipeline_wait(&pipeline);
     return failed != ERR_OK ? failed : err;
@@ -113,7 +113,7 @@ static enum ctl_exit make(struct ctl *ctl, const struct node *node)
     }
     enum err err = ctl->path.len == 1 ? ERR_EXISTS /* the root */ : ERR_OK;
     if (err == ERR_OK && ctl->given['p']) {
-        err = create_parents(ctl, &ctl->path, node_mask());
+        err = create_parents(ctl);
     }
     if (err == ERR_OK) {
         err = node_create(ctl, AT_TARGET(ctl), node, &answer);

@@ -66,11 +66,6 @@ static const char global_help[] =
     "  --timeout S            give up after S seconds (default 10)\n"
     "  --help                 show this help\n";
 
-static const char general_help[] = "Usage: quorumctl [OPTION]... COMMAND [ARGUMENT]...\n"
-                                   "Show and change the tree of a quorumfs ensemble.\n"
-                                   "\n"
-                                   "Commands:\n";
-
 static const char general_tail[] =
     "  --version              show the version\n"
     "\n"
@@ -88,36 +83,12 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     const char *blank = ctl->command != NULL ? " " : "";
     va_list arguments;
 
-    (void)fputs("quorumctl: ", stderr);
-    if (ctl->command != NULL) {
-        (void)fprintf(stderr, "%s: ", name);
-    }
+    (void)fprintf(stderr, "quorumctl: %s%s", name, ctl->command != NULL ? ": " : "");
     va_start(arguments, format);
     (void)vfprintf(stderr, format, arguments);
     va_end(arguments);
     (void)fprintf(stderr, "\nTry 'quorumctl%s%s --help'\n", blank, name);
     return CTL_USAGE;
-}
-
-/* Formats an error. An unreachable ensemble and a bad path get special messages. */
-static enum err failure_text(const struct ctl *ctl, const char *path, enum err err,
-                             struct buffer *out)
-{
-    struct client_status status = {.server = "?"};
-
-    if (ctl->client != NULL) {
-        client_status(ctl->client, &status);
-    }
-    if (status.server[0] == '\0' && (err == ERR_TIMEOUT || err == ERR_NO_LEADER)) {
-        (void)buffer_printf(
-            out, "no replica answers%s: ", err == ERR_NO_LEADER ? " and nothing was changed" : "");
-        client_explain(ctl->client, out);
-        return ERR_OK;
-    }
-    if (err == ERR_BAD_NAME && path != NULL && path[0] != '/') {
-        return buffer_printf(out, "invalid path: it must begin with / or be inside a mount");
-    }
-    return buffer_printf(out, "%s", err_text(err));
 }
 
 static enum ctl_exit print_failure(const struct ctl *ctl, const char *path, enum err err,
@@ -142,15 +113,23 @@ enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
 
 enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, json_t *object)
 {
-    struct buffer text = {0};
+    struct client_status status = {.server = "?"};
+    struct buffer reasons = {0};
+    const char *text = err_text(err);
 
-    if (failure_text(ctl, path, err, &text) != ERR_OK) {
-        (void)fprintf(stderr, "quorumctl: %s\n", err_text(ERR_MEMORY));
-        json_decref(object);
-        return ctl_failed(ctl);
+    if (ctl->client != NULL) {
+        client_status(ctl->client, &status);
     }
-    enum ctl_exit code = print_failure(ctl, path, err, (const char *)text.data, object);
-    buffer_done(&text);
+    if (status.server[0] == '\0' && (err == ERR_TIMEOUT || err == ERR_NO_LEADER) &&
+        buffer_printf(&reasons, "no replica answers%s: ",
+                      err == ERR_NO_LEADER ? " and nothing was changed" : "") == ERR_OK) {
+        client_explain(ctl->client, &reasons);
+        text = (const char *)reasons.data;
+    } else if (err == ERR_BAD_NAME && path != NULL && path[0] != '/') {
+        text = "invalid path: it must begin with / or be inside a mount";
+    }
+    enum ctl_exit code = print_failure(ctl, path, err, text, object);
+    buffer_done(&reasons);
     return code;
 }
 
@@ -173,8 +152,7 @@ enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err
 
 enum ctl_exit ctl_failed(const struct ctl *ctl)
 {
-    bool own = ctl->command != NULL && ctl->command->failed != CTL_OK;
-    return own ? ctl->command->failed : CTL_FAILED;
+    return ctl->command->failed != CTL_OK ? ctl->command->failed : CTL_FAILED;
 }
 
 enum ctl_exit ctl_end(const struct ctl *ctl, const char *path, enum err err)
@@ -190,7 +168,10 @@ static void print_help(const struct command *command)
                      global_help);
         return;
     }
-    (void)fputs(general_help, stdout);
+    (void)puts("Usage: quorumctl [OPTION]... COMMAND [ARGUMENT]...\n"
+               "Show and change the tree of a quorumfs ensemble.\n"
+               "\n"
+               "Commands:");
     for (size_t i = 0; i < COMMANDS; i++) {
         (void)printf("  %-9s %s\n", commands[i]->name, commands[i]->summary);
     }
@@ -237,12 +218,12 @@ static enum ctl_exit take_servers(struct ctl *ctl)
     servers_done(&servers);
     buffer_done(&error);
     ctl->servers = optarg;
-    ctl->places_known = true;
+    ctl->is_ensemble_chosen = true;
     return code;
 }
 
-/* Handles a global option. CTL_OK with *out_done: help or version was printed. */
-static enum ctl_exit take_global(struct ctl *ctl, int option, bool *out_done)
+/* Handles a global option. Sets *out_done after it has printed the help or the version. */
+static enum ctl_exit take_global_option(struct ctl *ctl, int option, bool *out_done)
 {
     uint64_t seconds = 0;
 
@@ -278,7 +259,7 @@ static enum ctl_exit take_global(struct ctl *ctl, int option, bool *out_done)
     return CTL_OK;
 }
 
-/* The options of a command as getopt_long wants them. */
+/* The options of a command in the form that getopt_long takes. */
 struct getopt_tables {
     char letters[2 * CTL_OPTIONS_MAX + 3];
     struct option longs[GLOBAL_OPTIONS + CTL_OPTIONS_MAX + 1];
@@ -328,7 +309,7 @@ static enum ctl_exit bad_option(const struct ctl *ctl, int option)
     return ctl_usage(ctl, "unknown option '%s'", word);
 }
 
-static enum ctl_exit take_own(struct ctl *ctl, int letter)
+static enum ctl_exit take_command_option(struct ctl *ctl, int letter)
 {
     CHECK(ctl->command != NULL);
     ctl->given[letter] = true;
@@ -358,7 +339,8 @@ static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
         if (option == '?' || option == ':') {
             return bad_option(ctl, option);
         }
-        code = option >= OPTION_SERVER ? take_global(ctl, option, out_done) : take_own(ctl, option);
+        code = option >= OPTION_SERVER ? take_global_option(ctl, option, out_done)
+                                       : take_command_option(ctl, option);
     }
     ctl->dashes = strcmp(ctl->argv[optind - 1], "--") == 0;
     ctl->argc -= optind;

@@ -36,8 +36,7 @@ enum ctl_exit {
 
 /* An option of one command. */
 struct ctl_option {
-    /* Index into `given` and `value`; 0 ends the list. Below ' ': the option has only a long
-     * name. */
+    /* Index into `given` and `value`; 0 ends the list. Below ' ': the option has only a long name. */
     char letter;
     const char *long_name; /* NULL: none */
     bool has_value;
@@ -65,14 +64,14 @@ struct ctl {
     size_t list_count;
     bool dashes;       /* -- preceded the remaining arguments */
     const char *mount; /* the value of --mount */
-    /* stop waiting: ctl_ask returns ERR_CANCELED, or ERR_OK if the answer came first */
+    /* Ends all waits: ctl_ask then returns ERR_CANCELED, unless the answer came first. */
     bool interrupted;
     struct buffer servers_found; /* servers of the mount that was named */
     struct buffer key_found;     /* key file of that mount */
     struct buffer mountpoint;    /* paths below it are paths of the tree; empty: none */
     struct buffer subtree;       /* the directory of the tree that is mounted there */
-    struct buffer path;          /* set by ctl_open */
-    bool places_known;           /* --server or --mount has chosen the ensemble */
+    struct buffer path;          /* the path in the tree that the command works on */
+    bool is_ensemble_chosen;     /* --server or --mount has chosen the ensemble */
     uv_loop_t loop;
     bool loop_open;
     uv_timer_t timer; /* ends a ctl_wait */
@@ -81,7 +80,7 @@ struct ctl {
     struct client *client;
     struct answers answers; /* of ctl_fetch */
     /* for `status`: the health report of a replica that is not serving; NULL: none */
-    Wire__Answer *waiting;
+    Wire__Answer *last_health;
 };
 
 /* The address of the node that the command works on. */
@@ -92,7 +91,7 @@ struct command {
     const char *name;
     const char *arguments; /* for the usage line */
     const char *summary;   /* one line for the list of commands */
-    const char *help;      /* what it does, then its options; 80 columns */
+    const char *help;      /* a description, then the options; 80 columns */
     struct ctl_option options[CTL_OPTIONS_MAX];
     char many; /* the option that may be given more than once: all its values are in `list` */
     int arguments_min;
@@ -177,8 +176,7 @@ bool ctl_connect_as(struct ctl *ctl, const struct client_options *options);
 /* Makes a further client after ctl_connect, as ctl_connect_as does. The caller closes it. */
 bool ctl_client_new(struct ctl *ctl, const struct client_options *options, struct client **out);
 
-/* Starts a command on a node: resolves `argument` into ctl->path and connects. False: reported on
- * stderr. */
+/* Starts a command on a node: resolves `argument` into ctl->path and connects. False: reported on stderr. */
 bool ctl_open(struct ctl *ctl, const char *argument, bool session);
 
 /* From now on the signal sets ctl->interrupted instead of ending the program. Call after ctl_connect. */
@@ -212,7 +210,8 @@ enum err ctl_require_level(struct ctl *ctl, uint32_t level);
 enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out);
 void ctl_free(Wire__Answer *answer); /* NULL is fine */
 
-/* True if two fields of answers have the same bytes. */
+/* These compare two fields of answers bytewise. */
+int ctl_compare(ProtobufCBinaryData a, ProtobufCBinaryData b);
 bool ctl_is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b);
 
 /* Reads standard input if `text` is "-", else takes the text itself. ERR_FILE_TOO_BIG above bytes_max. */
@@ -227,7 +226,7 @@ struct pipeline {
     struct ctl *ctl;
     enum err harmless; /* error to ignore: another client has already made the change */
     size_t count;      /* changes not answered yet */
-    uint64_t done;     /* how many changes were made here */
+    uint64_t done;     /* changes that have succeeded */
     enum err err;      /* the first error; ERR_TIMEOUT (unknown outcome) overrides any other */
 };
 

@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -47,21 +46,21 @@ static int signal_children(int number)
 void family_begin(struct family *family)
 {
     CHECK(prctl(PR_SET_CHILD_SUBREAPER, 1) == 0);
-    *family = (struct family){.alone = signal_children(0) == 0};
+    *family = (struct family){.has_all_children = signal_children(0) == 0};
 }
 
 void family_reap(struct family *family)
 {
-    /* Unless `alone`, wait only for the program's group: this process has unrelated children. */
-    pid_t which = family->alone ? -1 : -family->head;
+    /* If this process has unrelated children, wait only for the program's group. */
+    pid_t which = family->has_all_children ? -1 : -family->program;
     int status = 0;
     pid_t child = 0;
 
     while ((child = waitpid(which, &status, WNOHANG | WUNTRACED)) > 0) {
-        bool is_head = child == family->head;
-        if (is_head && WIFSTOPPED(status)) {
+        bool is_program = child == family->program;
+        if (is_program && WIFSTOPPED(status)) {
             family->stopped = WSTOPSIG(status);
-        } else if (is_head) {
+        } else if (is_program) {
             family->ended = true;
             family->status = status;
         }
@@ -71,10 +70,10 @@ void family_reap(struct family *family)
 
 void family_kill(struct family *family)
 {
-    if (family->head > 1) {
-        (void)kill(-family->head, SIGKILL);
+    if (family->program > 1) {
+        (void)kill(-family->program, SIGKILL);
     }
-    if (family->alone) {
+    if (family->has_all_children) {
         (void)signal_children(SIGKILL);
     }
     family_reap(family);

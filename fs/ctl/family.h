@@ -13,9 +13,9 @@
 #include <sys/types.h>
 
 struct family {
-    pid_t head; /* the program: leader of its process group; 0: none yet */
-    bool alone; /* all our children belong to this family */
-    bool ended; /* the program has ended; `status` is from waitpid */
+    pid_t program;         /* leads its process group; 0: not started yet */
+    bool has_all_children; /* all our children belong to this family */
+    bool ended;            /* the program has ended; `status` is from waitpid */
     int status;
     int stopped;   /* the signal that stopped the program since the last check; 0: none */
     bool is_empty; /* no process of the family is left */
@@ -28,7 +28,7 @@ void family_begin(struct family *family);
 void family_reap(struct family *family);
 
 /* Kills the family with SIGKILL and reaps it. If processes remain, call this again at the next
- * SIGCHLD. If `alone` is false, only the process group is killed. */
+ * SIGCHLD. If `has_all_children` is false, only the process group is killed. */
 void family_kill(struct family *family);
 
 /* The program's exit code, or 128 plus the number of the signal that killed it. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl get: the data of a node, byte for byte.
+ * quorumctl get: prints the data of a node, byte for byte.
  */
 #include "fs/ctl/moment.h"
 #include "fs/ctl/node.h"

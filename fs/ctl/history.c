@@ -4,7 +4,6 @@
  */
 #include <stdlib.h>
 
-#include "common/omap.h"
 #include "common/parse.h"
 #include "common/text.h"
 #include "fs/ctl/journal.h"
@@ -33,7 +32,7 @@ static int compare_paths(const void *a, const void *b)
     const Wire__LoggedChange *left = *(const Wire__LoggedChange *const *)a;
     const Wire__LoggedChange *right = *(const Wire__LoggedChange *const *)b;
 
-    return omap_compare(left->path.data, left->path.len, right->path.data, right->path.len);
+    return ctl_compare(left->path, right->path);
 }
 
 static struct busiest find_busiest(const struct journal *journal)

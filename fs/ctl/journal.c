@@ -30,18 +30,18 @@ static bool is_new_content(const Wire__LoggedChange *rename)
 
 /* If the change is a rename that gave the scope its current path, switches the scope to the old path and sets
  * journal->rename. */
-static enum err follow(struct journal *journal, const Wire__LoggedChange *logged)
+static enum err follow_rename(struct journal *journal, const Wire__LoggedChange *logged)
 {
     ProtobufCBinaryData scope = wire_bytes(journal->scope, strlen(journal->scope));
     ProtobufCBinaryData from = logged->path;
     ProtobufCBinaryData to = logged->to_path;
-    bool is_again = journal->rename != NULL && journal->rename->zxid == logged->zxid;
+    bool is_same_entry = journal->rename != NULL && journal->rename->zxid == logged->zxid;
     char *old = NULL;
 
     if (logged->kind != WIRE__EVENT_KIND__EVENT_RENAMED || !journal_is_within(scope, to) ||
         is_new_content(logged) ||
         (scope.len == to.len && logged->node_kind != WIRE__KIND__KIND_DIR) ||
-        (is_again && journal->renames == RENAMES_MAX)) {
+        (is_same_entry && journal->renames == RENAMES_MAX)) {
         return ERR_OK;
     }
     if (asprintf(&old, "%.*s%s", (int)from.len, (const char *)from.data, journal->scope + to.len) <
@@ -54,7 +54,7 @@ static enum err follow(struct journal *journal, const Wire__LoggedChange *logged
     }
     journal->scope = old;
     journal->rename = logged;
-    journal->renames = is_again ? journal->renames + 1 : 1;
+    journal->renames = is_same_entry ? journal->renames + 1 : 1;
     journal->next_zxid = logged->zxid;
     journal->next_skip = 0;
     return ERR_OK;
@@ -87,7 +87,7 @@ static enum err end_entry(struct journal *journal)
     journal->pending = 0;
     for (size_t i = 0; err == ERR_OK && i < count && journal->rename == rename; i++) {
         journal->count++;
-        err = follow(journal, entry[i].logged);
+        err = follow_rename(journal, entry[i].logged);
     }
     return err;
 }

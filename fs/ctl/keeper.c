@@ -5,7 +5,7 @@
  * Invariants:
  *   1. While the program runs and needs the session, the launcher has a deadline at which it considers
  *      the keeper frozen. That deadline is before the end of the session.
- *   2. Once `kills` is set, nothing is released until the family is empty.
+ *   2. Once `is_killing` is set, nothing is released until the family is empty.
  */
 #include "fs/ctl/keeper.h"
 
@@ -16,14 +16,14 @@
 #include "common/clock.h"
 #include "common/limits.h"
 
-#define NAME              "quorum-keeper"
-#define LOOKS_PER_TIMEOUT 40u /* checks of the lease in one session timeout */
+#define NAME               "quorum-keeper"
+#define CHECKS_PER_TIMEOUT 40u /* checks of the lease in one session timeout */
 
-/* ---- the program's end ---- */
+/* ---- the end of the program ---- */
 
 static void kill_all(struct keeper *keeper)
 {
-    keeper->kills = true;
+    keeper->is_killing = true;
     keeper->ctl->interrupted = true;
     family_kill(&keeper->family);
 }
@@ -42,10 +42,10 @@ static void stop_launcher(const struct keeper *keeper, int number)
     bool had_terminal = launcher->has_terminal;
 
     if (number == SIGTSTP && !is_job(launcher)) {
-        (void)kill(-keeper->family.head, SIGCONT);
+        (void)kill(-keeper->family.program, SIGCONT);
         return;
     }
-    launcher_take_terminal(launcher, keeper->family.head);
+    launcher_take_terminal(launcher, keeper->family.program);
     /* ^Z stops the whole job, including a script that runs quorumctl. */
     (void)kill(had_terminal ? -launcher->group : launcher->pid, SIGSTOP);
 }
@@ -57,7 +57,7 @@ static void on_child(struct keeper *keeper)
     if (!keeper->running) {
         return;
     }
-    if (keeper->kills) {
+    if (keeper->is_killing) {
         family_kill(family);
     } else {
         family_reap(family);
@@ -69,7 +69,8 @@ static void on_child(struct keeper *keeper)
     if (family->ended) {
         keeper->ctl->interrupted = true;
     }
-    if (family->ended && !keeper->kills && (WIFSIGNALED(family->status) || keeper->asked)) {
+    if (family->ended && !keeper->is_killing &&
+        (WIFSIGNALED(family->status) || keeper->is_terminating)) {
         /* Kill the remaining descendants: their work may be half done, or may depend on the lock. */
         kill_all(keeper);
     }
@@ -77,7 +78,7 @@ static void on_child(struct keeper *keeper)
 
 /* ---- signals ---- */
 
-static void before_program(struct keeper *keeper, int number)
+static void on_signal_before_program(struct keeper *keeper, int number)
 {
     bool ends_wait = number == SIGINT || number == SIGTERM || number == SIGHUP || number == SIGQUIT;
 
@@ -89,10 +90,10 @@ static void before_program(struct keeper *keeper, int number)
     }
 }
 
-static void to_program(struct keeper *keeper, int number)
+static void forward_signal(struct keeper *keeper, int number)
 {
     struct launcher *launcher = &keeper->launcher;
-    pid_t program = keeper->family.head;
+    pid_t program = keeper->family.program;
 
     if (number == SIGCONT) {
         pid_t foreground = tcgetpgrp(STDIN_FILENO);
@@ -108,15 +109,15 @@ static void on_signal(uv_signal_t *handle, int number)
 {
     struct keeper *keeper = handle->data;
 
-    if (keeper->over) {
+    if (keeper->is_cleaning_up) {
         return;
     }
     if (number == SIGCHLD) {
         on_child(keeper);
     } else if (keeper->running && !keeper->family.ended) {
-        to_program(keeper, number);
+        forward_signal(keeper, number);
     } else if (!keeper->running) {
-        before_program(keeper, number);
+        on_signal_before_program(keeper, number);
     }
 }
 
@@ -128,7 +129,7 @@ static void on_launcher_gone(uv_poll_t *handle, int status, int events)
 
     (void)uv_poll_stop(handle);
     keeper->orphaned = true;
-    if (keeper->over) {
+    if (keeper->is_cleaning_up) {
         return;
     }
     keeper->ctl->interrupted = true;
@@ -169,7 +170,7 @@ static void notify_launcher(struct keeper *keeper, uint64_t kill_at_ms)
 
 static void report_loss(struct keeper *keeper, const char *why)
 {
-    keeper->asked = true;
+    keeper->is_terminating = true;
     (void)fprintf(stderr, "quorumctl: %s %s: lost: %s; terminating the program\n",
                   keeper->ctl->command->name, keeper->path, why);
 }
@@ -180,18 +181,18 @@ static void check_lease(struct keeper *keeper)
     if (!keeper->running || !keeper->needs_session || keeper->family.ended) {
         return;
     }
-    const struct lease_guard_input seen = read_lease(keeper);
-    enum lease_guard_state state = lease_guard_update(&keeper->lease_guard, &seen);
+    const struct lease_guard_input input = read_lease(keeper);
+    enum lease_guard_state state = lease_guard_update(&keeper->lease_guard, &input);
     notify_launcher(keeper, lease_guard_launcher_kills_ms(&keeper->lease_guard));
     if (state == LEASE_VALID) {
         return;
     }
-    if (!keeper->asked) {
-        report_loss(keeper, seen.lost ? "the session has ended" : "the ensemble does not answer");
-        (void)kill(-keeper->family.head, SIGTERM);
-        (void)kill(-keeper->family.head, SIGCONT);
+    if (!keeper->is_terminating) {
+        report_loss(keeper, input.lost ? "the session has ended" : "the ensemble does not answer");
+        (void)kill(-keeper->family.program, SIGTERM);
+        (void)kill(-keeper->family.program, SIGCONT);
     }
-    if (state == LEASE_LOST && !keeper->kills) {
+    if (state == LEASE_LOST && !keeper->is_killing) {
         kill_all(keeper);
     }
 }
@@ -205,7 +206,7 @@ static void on_deadline(uv_timer_t *timer)
 {
     struct keeper *keeper = timer->data;
 
-    keeper->late = true;
+    keeper->timed_out = true;
     keeper->ctl->interrupted = true;
 }
 
@@ -275,7 +276,7 @@ enum ctl_exit keeper_stop_code(const struct keeper *keeper)
     if (keeper->stop_signal != 0) {
         return (enum ctl_exit)(CTL_SIGNAL + keeper->stop_signal);
     }
-    return keeper->late ? CTL_NOT_ACQUIRED : CTL_OK;
+    return keeper->timed_out ? CTL_NOT_ACQUIRED : CTL_OK;
 }
 
 enum ctl_exit keeper_fail(const struct keeper *keeper, const char *path, enum err err)
@@ -293,7 +294,7 @@ void keeper_limit_wait(struct keeper *keeper, uint64_t wait_ms)
 void keeper_end_wait(struct keeper *keeper)
 {
     (void)uv_timer_stop(&keeper->deadline);
-    keeper->late = false;
+    keeper->timed_out = false;
     keeper->ctl->interrupted = keeper->orphaned || keeper->stop_signal != 0;
 }
 
@@ -306,23 +307,23 @@ static bool watch_lease(struct keeper *keeper)
 
     keeper->losses_at_start = keeper->losses;
     client_status(keeper->ctl->client, &status);
-    const struct lease_guard_input seen = read_lease(keeper);
-    lease_guard_begin(&keeper->lease_guard, status.timeout_ms, &seen);
+    const struct lease_guard_input input = read_lease(keeper);
+    lease_guard_begin(&keeper->lease_guard, status.timeout_ms, &input);
     if (keeper->lease_guard.state != LEASE_VALID) {
         return false;
     }
-    uint64_t every_ms = status.timeout_ms / LOOKS_PER_TIMEOUT;
+    uint64_t every_ms = status.timeout_ms / CHECKS_PER_TIMEOUT;
     (void)uv_timer_start(&keeper->check_lease, on_check_lease, every_ms, every_ms);
     notify_launcher(keeper, lease_guard_launcher_kills_ms(&keeper->lease_guard));
     return true;
 }
 
-static enum ctl_exit code_of(struct keeper *keeper)
+static enum ctl_exit exit_code_of(struct keeper *keeper)
 {
     if (keeper->orphaned) {
         return CTL_BROKEN;
     }
-    if (keeper->asked) {
+    if (keeper->is_terminating) {
         atomic_store(&keeper->launcher.shared->lost, true);
         return CTL_LOST;
     }
@@ -335,15 +336,15 @@ static void supervise_program(struct keeper *keeper)
     const struct family *family = &keeper->family;
 
     keeper->running = true;
-    atomic_store(&keeper->launcher.shared->program, family->head);
+    atomic_store(&keeper->launcher.shared->program, family->program);
     check_lease(keeper); /* Starting the program may have taken long. */
-    while (!family->ended || (keeper->kills && !family->is_empty)) {
+    while (!family->ended || (keeper->is_killing && !family->is_empty)) {
         ctl_wait(keeper->ctl, UINT64_MAX);
         if (keeper->turn != NULL && !family->ended) {
             keeper->turn(keeper);
         }
     }
-    launcher_take_terminal(&keeper->launcher, family->head);
+    launcher_take_terminal(&keeper->launcher, family->program);
 }
 
 enum ctl_exit keeper_run(struct keeper *keeper)
@@ -355,13 +356,13 @@ enum ctl_exit keeper_run(struct keeper *keeper)
     }
     if (keeper->needs_session && !watch_lease(keeper)) {
         report_loss(keeper, "the ensemble does not answer");
-        return code_of(keeper);
+        return exit_code_of(keeper);
     }
     code = launcher_start_program(keeper->ctl, &keeper->launcher, keeper->program,
-                                  &keeper->family.head);
+                                  &keeper->family.program);
     if (code == CTL_OK) {
         supervise_program(keeper);
-        code = code_of(keeper);
+        code = exit_code_of(keeper);
     }
     (void)uv_timer_stop(&keeper->check_lease);
     notify_launcher(keeper, UINT64_MAX);
@@ -370,14 +371,14 @@ enum ctl_exit keeper_run(struct keeper *keeper)
 
 void keeper_begin_cleanup(struct keeper *keeper)
 {
-    keeper->over = true;
+    keeper->is_cleaning_up = true;
     keeper->ctl->interrupted = false;
     keeper->ctl->timeout_ms = keeper->session_ms;
 }
 
 /* `pkill quorumctl` must kill only the launcher: if both processes die at once, nobody ends the
  * program. */
-static void take_name(const struct keeper *keeper)
+static void set_process_name(const struct keeper *keeper)
 {
     char title[64];
 
@@ -422,7 +423,7 @@ static enum ctl_exit keeper_main(const struct launcher *launcher, void *arg)
     const sigset_t signals = launcher_signals();
 
     keeper->launcher = *launcher;
-    take_name(keeper);
+    set_process_name(keeper);
     family_begin(&keeper->family);
     if (!ctl_connect_as(keeper->ctl, &options)) {
         return CTL_BROKEN;

@@ -25,7 +25,8 @@ struct keeper {
     uint32_t session_ms;                          /* session timeout */
     bool needs_session;                           /* terminate the program if the session is lost */
     enum ctl_exit (*work)(struct keeper *keeper); /* the command's work within the session */
-    void (*turn)(struct keeper *keeper); /* while the program runs, after each turn; or NULL */
+    /* called after each event while the program runs; may be NULL */
+    void (*turn)(struct keeper *keeper);
 
     /* Updated by events from the ensemble. */
     bool attached;           /* the client has (re)attached; cleared before each request */
@@ -37,11 +38,11 @@ struct keeper {
     struct launcher launcher;
     int stop_signal; /* signal that came before the program ran; 0: none */
     bool orphaned;   /* the launcher is gone */
-    bool late;       /* the timeout of keeper_limit_wait has expired */
+    bool timed_out;  /* the timeout of keeper_limit_wait has expired */
     bool running;
-    bool over;  /* keeper_begin_cleanup was called: signals do not set ctl->interrupted any more */
-    bool asked; /* the program was asked to end, because the lease has ended */
-    bool kills; /* the whole family is being killed */
+    bool is_cleaning_up;      /* after keeper_begin_cleanup: signals do not set ctl->interrupted */
+    bool is_terminating;      /* the program was asked to end, because the lease has ended */
+    bool is_killing;          /* the whole family is being killed */
     uint64_t losses_at_start; /* `losses` when the program began */
     struct lease_guard lease_guard;
     struct family family;

@@ -25,7 +25,7 @@ enum {
 /* ---- add ---- */
 
 /* Makes an empty output file private to its owner, for `quorumctl key add web > web.key`. */
-static void close_to_others(int fd)
+static void make_private(int fd)
 {
     struct stat stat;
 
@@ -43,7 +43,7 @@ static enum err print_key(const struct ctl *ctl, const char *name, const uint8_t
     if (err != ERR_OK) {
         return err;
     }
-    close_to_others(STDOUT_FILENO);
+    make_private(STDOUT_FILENO);
     if (ctl->json) {
         ctl_json_print(OBJECT(FIELD("name", name), FIELD("file", text)));
     } else {
@@ -112,7 +112,7 @@ static enum ctl_exit add_key(struct ctl *ctl, const char *name)
 
 /* ---- ls ---- */
 
-static void print_one(const Wire__Key *key)
+static void print_row(const Wire__Key *key)
 {
     (void)printf("%-24.*s %.19s %8" PRIu64 "  %s%s%s%s\n", (int)key->name.len,
                  (const char *)key->name.data, ctl_time_text(key->added_ns).text, key->sessions,
@@ -151,7 +151,7 @@ static enum ctl_exit list_keys(struct ctl *ctl)
             if (ctl->json) {
                 (void)json_array_append_new(all, key_json(page->keys[i]));
             } else {
-                print_one(page->keys[i]);
+                print_row(page->keys[i]);
             }
         }
         end = page->end || page->n_keys == 0;

@@ -89,13 +89,13 @@ static void end_program(const struct launcher *launcher, struct family *family)
 
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGCHLD);
-    family->head = atomic_load(&launcher->shared->program);
+    family->program = atomic_load(&launcher->shared->program);
     family_kill(family);
     while (!family->is_empty) {
         (void)next_signal(&set, clock_boottime_ms() + REAP_MS);
         family_kill(family);
     }
-    launcher_take_terminal(launcher, family->head);
+    launcher_take_terminal(launcher, family->program);
 }
 
 static void on_state(void *arg, enum client_state state)
@@ -142,7 +142,8 @@ static enum ctl_exit exit_code_of(struct ctl *ctl, const struct launcher *launch
     }
     (void)fprintf(stderr, "quorumctl: %s: its process quorum-keeper was killed (signal %d); %s\n",
                   name, WTERMSIG(outcome->status),
-                  family->head != 0 ? "the program was terminated" : "the program was not started");
+                  family->program != 0 ? "the program was terminated"
+                                       : "the program was not started");
     end_session(ctl, launcher);
     return CTL_BROKEN;
 }

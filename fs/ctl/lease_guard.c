@@ -19,30 +19,30 @@ static void move(struct lease_guard *guard, enum lease_guard_state to)
 }
 
 void lease_guard_begin(struct lease_guard *guard, uint32_t timeout_ms,
-                       const struct lease_guard_input *seen)
+                       const struct lease_guard_input *input)
 {
-    bool is_valid = !seen->lost && seen->now_ms < seen->lease_until_ms;
+    bool is_valid = !input->lost && input->now_ms < input->lease_until_ms;
 
     *guard = (struct lease_guard){.state = is_valid ? LEASE_VALID : LEASE_LOST,
-                                  .lease_until_ms = seen->lease_until_ms,
+                                  .lease_until_ms = input->lease_until_ms,
                                   .timeout_ms = timeout_ms};
 }
 
 enum lease_guard_state lease_guard_update(struct lease_guard *guard,
-                                          const struct lease_guard_input *seen)
+                                          const struct lease_guard_input *input)
 {
-    if (seen->lost) {
+    if (input->lost) {
         move(guard, LEASE_LOST);
     }
-    if (guard->state == LEASE_VALID && seen->lease_until_ms > guard->lease_until_ms) {
+    if (guard->state == LEASE_VALID && input->lease_until_ms > guard->lease_until_ms) {
         /* The lease may have lapsed and been renewed between two checks. That is safe: the session never ended. */
-        guard->lease_until_ms = seen->lease_until_ms;
+        guard->lease_until_ms = input->lease_until_ms;
     }
-    if (guard->state == LEASE_VALID && seen->now_ms >= guard->lease_until_ms) {
+    if (guard->state == LEASE_VALID && input->now_ms >= guard->lease_until_ms) {
         move(guard, LEASE_ENDED);
     }
     if (guard->state == LEASE_ENDED &&
-        seen->now_ms >= guard->lease_until_ms + sixteenths(guard, 2)) {
+        input->now_ms >= guard->lease_until_ms + sixteenths(guard, 2)) {
         move(guard, LEASE_LOST);
     }
     return guard->state;

@@ -43,11 +43,11 @@ struct lease_guard_input {
 
 /* Starts in VALID if the lease is valid, else in LOST. */
 void lease_guard_begin(struct lease_guard *guard, uint32_t timeout_ms,
-                       const struct lease_guard_input *seen);
+                       const struct lease_guard_input *input);
 
-/* Updates the state from `seen` and returns it. */
+/* Updates the state from `input` and returns it. */
 enum lease_guard_state lease_guard_update(struct lease_guard *guard,
-                                          const struct lease_guard_input *seen);
+                                          const struct lease_guard_input *input);
 
 /* The time at which the launcher kills the keeper, unless it gets a later time first. */
 uint64_t lease_guard_launcher_kills_ms(const struct lease_guard *guard);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl log: prints who changed what at and below a path, oldest first.
+ * quorumctl log: prints the changes at and below a path with their writers, oldest first.
  */
 #include <stdlib.h>
 #include <string.h>

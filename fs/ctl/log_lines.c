@@ -38,7 +38,7 @@ struct joining {
 
 /* True if changes by this writer may be merged as the steps of one save. That excludes quorumctl, whose runs are
  * separate actions, and hidden writers, which cannot be told apart. */
-static bool may_take_steps(ProtobufCBinaryData writer)
+static bool may_merge(ProtobufCBinaryData writer)
 {
     static const char hidden[] = "- - -";
     static const char name[] = " quorumctl";
@@ -48,18 +48,19 @@ static bool may_take_steps(ProtobufCBinaryData writer)
            (writer.len < len || memcmp(writer.data + writer.len - len, name, len) != 0);
 }
 
+/* True if both changes are in one entry, or one writer has made them in quick succession. */
 static bool is_one_action(const Wire__LoggedChange *a, const Wire__LoggedChange *b)
 {
     const Wire__LoggedChange *earlier = a->time_ns < b->time_ns ? a : b;
     const Wire__LoggedChange *later = earlier == a ? b : a;
 
     return a->zxid == b->zxid ||
-           (ctl_is_equal(a->writer, b->writer) && may_take_steps(a->writer) &&
+           (ctl_is_equal(a->writer, b->writer) && may_merge(a->writer) &&
             (uint64_t)later->time_ns - (uint64_t)earlier->time_ns <= PAUSE_MAX_NS);
 }
 
 /* Returns the newest line of the path, if the current change may continue it. */
-static struct log_line *open_line(const struct joining *joining, ProtobufCBinaryData path)
+static struct log_line *continued_line(const struct joining *joining, ProtobufCBinaryData path)
 {
     const struct omap_entry *entry = omap_get(joining->newest, path.data, path.len);
     size_t index = 0;
@@ -130,7 +131,7 @@ static void drop_previous(struct joining *joining, struct log_line *line)
 /* Handles a node that appears at the path, either by creation or by a rename from a temporary name. */
 static void arrive(struct joining *joining, ProtobufCBinaryData path, bool replaces)
 {
-    struct log_line *line = open_line(joining, path);
+    struct log_line *line = continued_line(joining, path);
 
     if (has_vacated(line, path)) {
         line->kind = LOG_LINE_REPLACED;
@@ -149,7 +150,7 @@ static void arrive(struct joining *joining, ProtobufCBinaryData path, bool repla
 static void take_data(struct joining *joining)
 {
     const Wire__LoggedChange *change = joining->change;
-    struct log_line *open = open_line(joining, change->path);
+    struct log_line *open = continued_line(joining, change->path);
     bool is_save = is_save_of(open, change->path);
     struct log_line *line = open;
 
@@ -166,7 +167,7 @@ static void take_data(struct joining *joining)
 static void take_attr(struct joining *joining)
 {
     const Wire__LoggedChange *change = joining->change;
-    struct log_line *line = open_line(joining, change->path);
+    struct log_line *line = continued_line(joining, change->path);
     enum log_line_kind kind = change->rights ? LOG_LINE_RIGHTS : LOG_LINE_ATTRIBUTE;
 
     if (is_save_of(line, change->path)) {
@@ -182,7 +183,7 @@ static void take_attr(struct joining *joining)
 static void take_removal(struct joining *joining)
 {
     ProtobufCBinaryData path = joining->change->path;
-    struct log_line *line = open_line(joining, path);
+    struct log_line *line = continued_line(joining, path);
 
     if (is_save_of(line, path) && line->is_new && !ctl_is_equal(path, joining->scope)) {
         drop_previous(joining, line);
@@ -198,7 +199,7 @@ static void take_removal(struct joining *joining)
 static void take_rename(struct joining *joining)
 {
     const Wire__LoggedChange *change = joining->change;
-    struct log_line *source = open_line(joining, change->path);
+    struct log_line *source = continued_line(joining, change->path);
     bool may_join =
         joining->joins && !change->exchanged && change->node_kind != WIRE__KIND__KIND_DIR;
 
@@ -209,7 +210,7 @@ static void take_rename(struct joining *joining)
         arrive(joining, change->to_path, change->replaced);
     } else if (may_join && !journal_is_within(change->path, joining->scope) &&
                (change->replaced ||
-                has_vacated(open_line(joining, change->to_path), change->to_path))) {
+                has_vacated(continued_line(joining, change->to_path), change->to_path))) {
         arrive(joining, change->to_path, /* replaces */ true);
     } else {
         struct log_line *line = add_line(
@@ -219,7 +220,7 @@ static void take_rename(struct joining *joining)
     }
 }
 
-static void take(struct joining *joining)
+static void take_change(struct joining *joining)
 {
     Wire__EventKind kind = joining->change->kind;
 
@@ -239,7 +240,7 @@ static void take(struct joining *joining)
 /* ---- the result ---- */
 
 /* True if a nearby line of another kind belongs to the same action. The temporary file's line is then left out. */
-static bool is_explained(const struct joining *joining, size_t index)
+static bool is_part_of_save(const struct joining *joining, size_t index)
 {
     const struct log_line *line = &joining->lines[index];
 
@@ -269,7 +270,7 @@ static void finish(struct joining *joining)
     size_t count = 0;
 
     for (size_t i = 0; i < joining->count; i++) {
-        if (lines[i].kind == LOG_LINE_TEMPORARY && is_explained(joining, i)) {
+        if (lines[i].kind == LOG_LINE_TEMPORARY && is_part_of_save(joining, i)) {
             lines[i].is_dropped = true;
         }
     }
@@ -293,7 +294,7 @@ enum err log_lines_make(const struct journal_change *changes, size_t count, bool
         const struct journal_change *change = &changes[count - 1 - joining.position];
         joining.change = change->logged;
         joining.scope = wire_bytes(change->scope, strlen(change->scope));
-        take(&joining);
+        take_change(&joining);
     }
     if (joining.err == ERR_OK) {
         finish(&joining);

@@ -4,17 +4,13 @@
  */
 #include <stdlib.h>
 
-#include "common/omap.h"
 #include "common/word.h"
 #include "fs/ctl/moment.h"
 #include "fs/ctl/node.h"
 
 static int compare_names(const void *a, const void *b)
 {
-    ProtobufCBinaryData left = (*(Wire__Entry *const *)a)->name;
-    ProtobufCBinaryData right = (*(Wire__Entry *const *)b)->name;
-
-    return omap_compare(left.data, left.len, right.data, right.len);
+    return ctl_compare((*(Wire__Entry *const *)a)->name, (*(Wire__Entry *const *)b)->name);
 }
 
 static void print_entries(const struct ctl *ctl, Wire__Entry *const *entries, size_t count)

@@ -11,7 +11,7 @@
 
 #define WAIT_S_DEFAULT 60u
 #define WAIT_S_MAX     86400u
-#define OFFLINE_MS     2000u /* a member that has just started is reached within this time */
+#define OFFLINE_MS     2000u /* time to connect to a member that has just started */
 #define TRANSFER_MS    3000u /* the leader abandons a transfer within this time */
 #define TRANSFERS_MAX  3u
 #define ID_MAX         65535u
@@ -120,16 +120,16 @@ static enum err ask_leader(struct ctl *ctl, uint64_t *out_replica, uint64_t *out
 }
 
 /* Requests the change, retrying after transient errors. */
-static enum err begin(struct ctl *ctl, struct wanted *wanted)
+static enum err request_change(struct ctl *ctl, struct wanted *wanted)
 {
     uint64_t offline_until_ms = clock_monotonic_ms() + OFFLINE_MS;
 
     for (;;) {
         enum err err = ctl_ask(ctl, REQUEST_MEMBERS_CHANGE(&wanted->message), NULL);
         uint64_t now_ms = clock_monotonic_ms();
-        bool may_pass = is_transient(err) || (err == ERR_MEMBER_AWAY && now_ms < offline_until_ms);
+        bool may_retry = is_transient(err) || (err == ERR_MEMBER_AWAY && now_ms < offline_until_ms);
 
-        if (!may_pass || now_ms >= wanted->until_ms) {
+        if (!may_retry || now_ms >= wanted->until_ms) {
             return err;
         }
         ctl_pause(ctl);
@@ -168,7 +168,7 @@ static bool removes_connected_replica(const struct wanted *wanted)
            wanted->replica == wanted->message.id;
 }
 
-static bool has_ended(struct ctl *ctl, const struct wanted *wanted)
+static bool is_complete(struct ctl *ctl, const struct wanted *wanted)
 {
     Wire__Answer *answer = NULL;
     uint64_t replica = 0;
@@ -204,9 +204,9 @@ static enum err explain(struct ctl *ctl, const struct wanted *wanted, enum err e
 }
 
 /* Returns false if the change is not complete by `until_ms` or within --wait. */
-static bool await_end(struct ctl *ctl, const struct wanted *wanted, uint64_t until_ms)
+static bool await_completion(struct ctl *ctl, const struct wanted *wanted, uint64_t until_ms)
 {
-    while (!has_ended(ctl, wanted)) {
+    while (!is_complete(ctl, wanted)) {
         uint64_t now_ms = clock_monotonic_ms();
         if (now_ms >= until_ms || now_ms >= wanted->until_ms) {
             return false;
@@ -224,12 +224,13 @@ static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
 
     for (unsigned tries = 1;; tries++) {
         if (err == ERR_OK) {
-            err = begin(ctl, wanted);
+            err = request_change(ctl, wanted);
         }
         if (err != ERR_OK) {
             return ctl_fail(ctl, wanted->change->name, explain(ctl, wanted, err));
         }
-        if (await_end(ctl, wanted, is_transfer ? clock_monotonic_ms() + TRANSFER_MS : UINT64_MAX)) {
+        if (await_completion(ctl, wanted,
+                             is_transfer ? clock_monotonic_ms() + TRANSFER_MS : UINT64_MAX)) {
             break;
         }
         if (clock_monotonic_ms() >= wanted->until_ms) {

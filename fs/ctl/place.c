@@ -169,7 +169,7 @@ bool ctl_use_mount(struct ctl *ctl, const char *path)
     buffer_done(&ctl->mountpoint); /* With --mount, arguments are paths in the tree. */
     buffer_done(&ctl->subtree);
     if (err == ERR_OK && found) {
-        ctl->places_known = true;
+        ctl->is_ensemble_chosen = true;
         return true;
     }
     (void)fprintf(stderr, "quorumctl: no quorumfs is mounted at %s\n", path);
@@ -181,7 +181,7 @@ enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
     struct buffer real = {0};
     const char *rest = argument;
     bool found = false;
-    enum err err = ctl->places_known ? ERR_OK : use_mount_of(ctl, argument, &real, &found);
+    enum err err = ctl->is_ensemble_chosen ? ERR_OK : use_mount_of(ctl, argument, &real, &found);
 
     buffer_clear(out);
     if (err == ERR_OK && found) {

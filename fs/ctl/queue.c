@@ -16,8 +16,8 @@
 #include "fs/ctl/node.h"
 
 /* Requests the lock, or releases it if `wanted` is NULL. */
-static enum err lock_change(struct ctl *ctl, const struct queue_lock *lock,
-                            const struct queue_wanted *wanted, Wire__Answer **out)
+static enum err request_lock(struct ctl *ctl, const struct queue_lock *lock,
+                             const struct queue_wanted *wanted, Wire__Answer **out)
 {
     bool is_slots = lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS;
 
@@ -32,7 +32,8 @@ static enum err lock_change(struct ctl *ctl, const struct queue_lock *lock,
 }
 
 /* Asks whether the ticket is still queued, because the grant event may have been lost during a reconnect. */
-static enum err look_again(struct keeper *keeper, const struct queue_lock *lock, uint64_t ticket)
+static enum err recheck_ticket(struct keeper *keeper, const struct queue_lock *lock,
+                               uint64_t ticket)
 {
     Wire__Answer *answer = NULL;
 
@@ -65,7 +66,7 @@ static enum err await_grant(struct keeper *keeper, struct queue_lock *lock, uint
             ctl_wait(keeper->ctl, UINT64_MAX);
             continue;
         }
-        enum err err = look_again(keeper, lock, ticket);
+        enum err err = recheck_ticket(keeper, lock, ticket);
         if (err != ERR_OK && err != ERR_SESSION_EXPIRED) {
             return err;
         }
@@ -77,7 +78,7 @@ bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock)
     return keeper->losses == lock->losses && keeper_has_lease(keeper);
 }
 
-/* Waits for a valid lease, which proves that the lock is ours. That the ticket is no longer queued proves nothing,
+/* Waits for a valid lease, which proves that the lock is ours. A ticket that has left the queue proves nothing,
  * because the session may have ended. */
 static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock)
 {
@@ -104,8 +105,8 @@ static enum err check_path(struct ctl *ctl, uint64_t ino)
 
 /* Makes one attempt to get the lock. After ERR_SESSION_EXPIRED or ERR_STALE the caller starts over. *old is the lock on
  * the node that previously had the path (ino 0: none); this function releases it. */
-static enum err take_once(struct keeper *keeper, const struct queue_wanted *wanted,
-                          struct queue_lock *old, struct queue_lock *lock)
+static enum err try_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
+                            struct queue_lock *old, struct queue_lock *lock)
 {
     Wire__Answer *answer = NULL;
     Wire__Attr attr;
@@ -117,7 +118,7 @@ static enum err take_once(struct keeper *keeper, const struct queue_wanted *want
     }
     lock->ino = attr.ino;
     keeper->attached = false;
-    err = lock_change(keeper->ctl, lock, wanted, &answer);
+    err = request_lock(keeper->ctl, lock, wanted, &answer);
     if (err != ERR_OK) {
         return err;
     }
@@ -163,7 +164,7 @@ enum err queue_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
     *out = (struct queue_lock){.space = wanted->space};
     while (err == ERR_STALE || err == ERR_SESSION_EXPIRED) {
         out->owner++;
-        err = keeper->ctl->interrupted ? ERR_CANCELED : take_once(keeper, wanted, &old, out);
+        err = keeper->ctl->interrupted ? ERR_CANCELED : try_acquire(keeper, wanted, &old, out);
     }
     if (err == ERR_OK) {
         keeper_end_wait(keeper);
@@ -174,7 +175,7 @@ enum err queue_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
 
 void queue_release(struct keeper *keeper, const struct queue_lock *lock)
 {
-    enum err err = lock_change(keeper->ctl, lock, NULL, NULL);
+    enum err err = request_lock(keeper->ctl, lock, NULL, NULL);
 
     if (err != ERR_OK && err != ERR_SESSION_EXPIRED) {
         (void)fprintf(

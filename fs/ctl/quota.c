@@ -2,8 +2,6 @@
  *
  * quorumctl quota: shows or sets the limits of a directory's subtree.
  */
-#include <stdio.h>
-
 #include "common/parse.h"
 #include "fs/ctl/node.h"
 

@@ -28,8 +28,8 @@
 #include "fs/ctl/reload_state.h"
 #include "fs/ctl/watch.h"
 
-#define WAIT_FACTOR   10u   /* constant changes delay a round by at most this many debounce times */
-#define READ_AGAIN_MS 500u  /* after a state could not be read */
+#define WAIT_FACTOR   10u   /* the longest delay of a round, in debounce times */
+#define READ_AGAIN_MS 500u  /* pause after a failed read */
 #define POLL_MS       5000u /* on average, between two calls of poll_rollout */
 
 enum round {
@@ -56,11 +56,11 @@ struct rounds {
     int status;           /* exit status of the last --exec command */
     /* state.version of the last state, if it must not be tried again; else 0 */
     uint64_t refused_version;
-    uint64_t running_content; /* state.content of the state that the host runs; 0: unknown */
-    struct state running;     /* with --back: the last state that worked */
-    bool is_directory;        /* the last state may have children */
-    enum err idle_reported;   /* why there was no state to apply, as last printed */
-    enum err copy_reported;   /* why there was no copy, as last printed */
+    uint64_t running_content;  /* state.content of the state that the host runs; 0: unknown */
+    struct state running;      /* with --back: the last state that worked */
+    bool is_directory;         /* the last state may have children */
+    enum err no_state_printed; /* why there was no state to apply, as last printed */
+    enum err no_copy_printed;  /* why there was no copy, as last printed */
 };
 
 static bool is_missing(enum err err)
@@ -177,10 +177,10 @@ static enum err add_copy(struct rounds *rounds, struct state *state)
     if (err != ERR_OK && !prevents_copy(err)) {
         return err;
     }
-    if (err != ERR_OK && err != rounds->copy_reported) {
+    if (err != ERR_OK && err != rounds->no_copy_printed) {
         print_no_copy(rounds, err);
     }
-    rounds->copy_reported = err;
+    rounds->no_copy_printed = err;
     return ERR_OK;
 }
 
@@ -225,7 +225,7 @@ static int try_command(struct rounds *rounds, const struct state *state, const c
 
     if (status != 0) {
         shell_tail(&rounds->shell, &output);
-        state_explain(rounds->ctl, state, output.data, output.len, &text);
+        state_rewrite_paths(rounds->ctl, state, output.data, output.len, &text);
         report_refusal(rounds, status, text.data, text.len);
     }
     buffer_done(&output);
@@ -233,8 +233,8 @@ static int try_command(struct rounds *rounds, const struct state *state, const c
     return status;
 }
 
-/* Makes sure that rounds->running can be used. The state is read from the history again if a restart has lost it, or if
- * a command or a cleaner of /tmp has changed its copy. */
+/* Returns true if rounds->running can be used. The state is read from the history again if a restart has lost it, or
+ * if a command or a cleaner of /tmp has changed its copy. */
 static bool find_running(struct rounds *rounds)
 {
     struct state *running = &rounds->running;
@@ -317,7 +317,7 @@ static enum round run_commands(struct rounds *rounds, struct state *state)
 
 static enum round take_state(struct rounds *rounds, struct state *state)
 {
-    rounds->idle_reported = ERR_OK;
+    rounds->no_state_printed = ERR_OK;
     rounds->is_directory = state->attr.kind == WIRE__KIND__KIND_DIR || state->attr.children != 0;
     if (state->version != 0 && state->version == rounds->refused_version) {
         return ROUND_SKIPPED;
@@ -330,18 +330,18 @@ static enum round take_state(struct rounds *rounds, struct state *state)
 }
 
 /* Leaves the host at its current state, because `err` prevents it from taking another. */
-static void stay(struct rounds *rounds, enum err err, uint64_t zxid)
+static void keep_current_state(struct rounds *rounds, enum err err, uint64_t zxid)
 {
     static const char gone[] = "the node does not exist";
     uint64_t running_zxid = rounds->report.running_zxid;
 
-    if (rounds->idle_reported != err) {
+    if (rounds->no_state_printed != err) {
         (void)fprintf(stderr, "quorumctl: watch %s: %s\n", rounds->path,
                       is_missing(err) ? "the node does not exist; waiting for it"
                                       : "'rollout only' keeps this host at a state that no history "
                                         "has; the host keeps its files until 'rollout all'");
     }
-    rounds->idle_reported = err;
+    rounds->no_state_printed = err;
     rounds->refused_version = 0;
     rounds->report = (struct report){.running_zxid = running_zxid};
     if (is_missing(err) && running_zxid != 0) {
@@ -351,10 +351,10 @@ static void stay(struct rounds *rounds, enum err err, uint64_t zxid)
 }
 
 /* True if the host is pinned and the last round has already handled the pinned state. */
-static bool is_at_pin(const struct rounds *rounds)
+static bool has_handled_pin(const struct rounds *rounds)
 {
     return rounds->pinned_zxid != 0 && rounds->pinned_zxid == rounds->report.zxid &&
-           rounds->idle_reported == ERR_OK;
+           rounds->no_state_printed == ERR_OK;
 }
 
 static enum round fail(const struct rounds *rounds, enum err err)
@@ -374,13 +374,13 @@ static enum round run_round(struct rounds *rounds, struct state *state)
         rounds->pinned_zxid != 0 && (err == ERR_HISTORY_EXPIRED || err == ERR_NO_HISTORY);
 
     if (is_missing(err) || is_pin_lost) {
-        stay(rounds, is_missing(err) ? ERR_NO_NODE : err, zxid);
+        keep_current_state(rounds, is_missing(err) ? ERR_NO_NODE : err, zxid);
         return ROUND_SKIPPED;
     }
     if (err != ERR_OK) {
         return fail(rounds, err);
     }
-    if (is_at_pin(rounds)) {
+    if (has_handled_pin(rounds)) {
         return ROUND_SKIPPED;
     }
     /* The state includes all changes up to its zxid: these need no further round. */
@@ -425,7 +425,7 @@ static void poll_rollout(struct rounds *rounds)
 
 /* ---- changes ---- */
 
-static void changed(struct watching *watching, uint64_t zxid)
+static void note_change(struct watching *watching, uint64_t zxid)
 {
     uint64_t now_ms = uv_now(&watching->ctl->loop);
 
@@ -440,13 +440,13 @@ static void changed(struct watching *watching, uint64_t zxid)
 
 void reload_changes(void *arg, Wire__Change *const *changes, size_t count)
 {
-    changed(arg, changes[count - 1]->zxid);
+    note_change(arg, changes[count - 1]->zxid);
 }
 
 void reload_gap(void *arg, uint64_t from, uint64_t to)
 {
     (void)from;
-    changed(arg, to);
+    note_change(arg, to);
 }
 
 /* ---- the loop ---- */
@@ -521,7 +521,7 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
         splays = round != ROUND_FAILED;
         if (round == ROUND_FAILED && !watching_is_over(watching)) {
             pause_for(watching, READ_AGAIN_MS);
-            changed(watching, watching->changed_zxid);
+            note_change(watching, watching->changed_zxid);
         } else if (watching->once) {
             return round == ROUND_RAN ? (enum ctl_exit)rounds->status : CTL_FAILED;
         }
@@ -541,7 +541,7 @@ enum ctl_exit reload_run(struct watching *watching, const struct reload_options 
     CHECK(setenv("QUORUMFS_HOST", options->host, /* overwrite */ 1) == 0);
     client_watch_more(watching->watch);
     if (!watching->once) {
-        changed(watching, 0);
+        note_change(watching, 0);
     }
     enum ctl_exit code = run_rounds(&rounds);
     state_done(&rounds.running);

@@ -58,16 +58,11 @@ static void on_readable(uv_poll_t *handle, int status, int events)
     (void)relay_some(handle->data);
 }
 
-static bool relay_is_open(const struct shell_relay *relay)
-{
-    return relay->poll.data != NULL;
-}
-
 static void drain(struct shell *shell)
 {
     for (size_t i = 0; i < 2; i++) {
         struct shell_relay *relay = &shell->relays[i];
-        bool has_more = relay_is_open(relay);
+        bool has_more = relay->poll.data != NULL;
         for (unsigned reads = 0; has_more && reads < DRAIN_READS; reads++) {
             has_more = relay_some(relay);
         }
@@ -77,7 +72,7 @@ static void drain(struct shell *shell)
 /* Returns the descriptor that a command writes to. Without a pipe that is `to` itself, and the tail stays empty. */
 static int relay_open(struct shell *shell, struct shell_relay *relay, int to)
 {
-    if (relay_is_open(relay)) {
+    if (relay->poll.data != NULL) {
         return relay->ends[1];
     }
     if (pipe2(relay->ends, O_CLOEXEC) != 0) {
@@ -173,7 +168,7 @@ void shell_done(struct shell *shell)
     drain(shell);
     for (size_t i = 0; i < 2; i++) {
         struct shell_relay *relay = &shell->relays[i];
-        if (relay_is_open(relay)) {
+        if (relay->poll.data != NULL) {
             close_and_wait((uv_handle_t *)&relay->poll);
             (void)close(relay->ends[0]);
             (void)close(relay->ends[1]);

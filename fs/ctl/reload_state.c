@@ -27,15 +27,10 @@
 
 /* ---- hashes ---- */
 
-/* Never 0. */
+/* Extends a hash. The result is never 0, which means "unknown". */
 static uint64_t hash_with(uint64_t hash, const void *bytes, size_t len)
 {
     return XXH3_64bits_withSeed(bytes, len, hash) | 1u;
-}
-
-static uint64_t hash_of_data(const struct state *state)
-{
-    return hash_with(0, state->data.data, state->data.len);
 }
 
 /* 0: the file cannot be read. */
@@ -83,7 +78,7 @@ static uint64_t hash_of_copy(const struct state *state)
 {
     char *tops[] = {(char *)state->copy.path.data, NULL};
     FTS *walk = fts_open(tops, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
-    uint64_t hash = hash_of_data(state);
+    uint64_t hash = hash_with(0, state->data.data, state->data.len);
 
     if (walk == NULL) {
         return 0;
@@ -125,7 +120,9 @@ enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out)
     if (err == ERR_OK) {
         out->zxid = zxid != 0 ? zxid : version.zxid;
         out->attr = version.attr;
-        set_content(out, has_data(out) && out->attr.children == 0 ? hash_of_data(out) : 0);
+        set_content(out, has_data(out) && out->attr.children == 0
+                             ? hash_with(0, out->data.data, out->data.len)
+                             : 0);
     }
     return err;
 }
@@ -198,7 +195,7 @@ static bool make_file(const struct buffer *data, struct buffer *out_name)
 
 /* ---- commands ---- */
 
-/* NULL removes the variable. */
+/* Sets an environment variable, or removes it if `value` is NULL. */
 static void set_text(const char *name, const void *value)
 {
     CHECK((value != NULL ? setenv(name, value, /* overwrite */ 1) : unsetenv(name)) == 0);
@@ -243,8 +240,8 @@ static size_t match(const uint8_t *bytes, size_t len, const struct buffer *name)
                : 0;
 }
 
-void state_explain(const struct ctl *ctl, const struct state *state, const uint8_t *output,
-                   size_t len, struct buffer *out)
+void state_rewrite_paths(const struct ctl *ctl, const struct state *state, const uint8_t *output,
+                         size_t len, struct buffer *out)
 {
     for (size_t at = 0; at < len;) {
         size_t name_len = match(output + at, len - at, &state->file) +

@@ -39,8 +39,8 @@ bool state_export(const struct ctl *ctl, struct state *state);
 void state_unexport(struct state *state);
 
 /* Appends the output of a command, with the watched path in place of the names of the private files. */
-void state_explain(const struct ctl *ctl, const struct state *state, const uint8_t *output,
-                   size_t len, struct buffer *out);
+void state_rewrite_paths(const struct ctl *ctl, const struct state *state, const uint8_t *output,
+                         size_t len, struct buffer *out);
 
 /* Removes all private files and zeroes the struct. */
 void state_done(struct state *state);

@@ -102,9 +102,9 @@ static enum err find_quota(struct ctl *ctl, uint64_t directory, uint64_t *out)
     return err;
 }
 
-/* Chooses the parent of the staging directory. This is the nearest directory with a quota or a history setting, or else
- * the root, because a rename cannot cross such a border. If ZooKeeper quotas exist, it is the target's parent, because
- * they count by path. */
+/* Chooses the parent of the staging directory: the nearest directory above the target with a quota or a history
+ * setting, or else the root. A rename cannot cross such a border. If ZooKeeper quotas exist, the target's parent is
+ * chosen, because they count by path. */
 static enum err choose_directory(const struct restore *restore, uint64_t *out)
 {
     static const char limits[] = "/zookeeper/quota";

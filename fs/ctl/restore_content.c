@@ -34,6 +34,7 @@ static bool is_new(const struct content *content)
     return content->today == NULL;
 }
 
+/* True if the user has the rights of the node's owner. */
 static bool is_own(const struct content *content)
 {
     return content->plan->user.is_root || content->node->uid == content->plan->user.uid;
@@ -59,8 +60,8 @@ static void add_setattr(const struct content *content, Wire__SetattrOp *op)
 /* ---- new nodes ---- */
 
 /* Sets owner and mode of a new node in the model, as a replica will. */
-static void predict(const struct plan *plan, const struct subtree_node *past,
-                    struct plan_node *node)
+static void predict_rights(const struct plan *plan, const struct subtree_node *past,
+                           struct plan_node *node)
 {
     const struct restore_user *user = &plan->user;
     const struct plan_node *dir = node->parent != SUBTREE_NONE ? &plan->nodes[node->parent] : NULL;
@@ -76,7 +77,7 @@ static void predict(const struct plan *plan, const struct subtree_node *past,
         node->gid = dir != NULL ? dir->gid : plan->above.gid;
     }
     node->passes_acl = dir != NULL ? dir->passes_acl : plan->above.has_xattrs;
-    node->is_mode_off = node->passes_acl || past->attr.kind == WIRE__KIND__KIND_PLAIN;
+    node->is_mode_uncertain = node->passes_acl || past->attr.kind == WIRE__KIND__KIND_PLAIN;
     if (passes_group && past->attr.kind == WIRE__KIND__KIND_DIR) {
         node->mode |= S_ISGID;
     }
@@ -87,8 +88,8 @@ void plan_create(struct plan *plan, size_t index)
     struct plan_node *node = &plan->nodes[index];
     const struct subtree_node *past = &plan->past->nodes[node->past];
     const Wire__Attr *attr = &past->attr;
-    /* Without data a new PLAIN node would show as a directory. */
-    bool is_emptied =
+    /* A mount would show a new plain node without data as a directory, so it is created as a file. */
+    bool is_empty_file =
         attr->kind == WIRE__KIND__KIND_PLAIN && !subtree_is_dir(past) && attr->data_bytes == 0;
     const char *target = past->target != NULL ? past->target : "";
     Wire__Answer *xattrs = NULL;
@@ -97,22 +98,22 @@ void plan_create(struct plan *plan, size_t index)
         ctl_free(xattrs);
         return;
     }
-    predict(plan, past, node);
+    predict_rights(plan, past, node);
     plan_add(plan, index,
              PART(CREATE, Create, create, .at = PLAN_AT(plan, index, 0),
-                  .kind = is_emptied ? WIRE__KIND__KIND_FILE : attr->kind, .mode = node->mode,
+                  .kind = is_empty_file ? WIRE__KIND__KIND_FILE : attr->kind, .mode = node->mode,
                   .uid = node->uid, .gid = node->gid, .rdev = attr->rdev,
                   .data = wire_bytes(target, strlen(target)),
-                  .container = attr->container && !is_emptied,
-                  .ttl_ms = is_emptied ? 0 : attr->ttl_ms, .null_data = attr->null_data,
+                  .container = attr->container && !is_empty_file,
+                  .ttl_ms = is_empty_file ? 0 : attr->ttl_ms, .null_data = attr->null_data,
                   .acl = xattrs->acl_of_mode ? wire_bytes(NULL, 0) : xattrs->acl));
     ctl_free(xattrs);
-    plan_tell(plan, index, "created");
+    plan_describe(plan, index, "created");
     if (attr->kind > WIRE__KIND__KIND_DIR) {
-        plan_tell(plan, index, "%s", word_of_kind(attr->kind));
+        plan_describe(plan, index, "%s", word_of_kind(attr->kind));
     } else if (!subtree_is_dir(past)) {
-        plan_tell(plan, index, "%" PRIu64 " byte%s", attr->data_bytes,
-                  attr->data_bytes == 1 ? "" : "s");
+        plan_describe(plan, index, "%" PRIu64 " byte%s", attr->data_bytes,
+                      attr->data_bytes == 1 ? "" : "s");
     }
 }
 
@@ -156,7 +157,7 @@ static void restore_data(struct content *content)
     if (attr->kind > WIRE__KIND__KIND_DIR || has_past_data(content)) {
         return;
     }
-    plan_unlock(plan, content->index, S_IWUSR);
+    plan_permit(plan, content->index, S_IWUSR);
     (void)plan_check(plan, content->index,
                      subtree_join(plan->past->top, content->past->path, &path));
     Wire__Address at = address_of(content);
@@ -169,8 +170,8 @@ static void restore_data(struct content *content)
     buffer_done(&path);
     content->loses_privileges = true;
     if (!is_new(content)) {
-        plan_tell(plan, content->index, "%" PRIu64 " -> %" PRIu64 " bytes",
-                  content->today->attr.data_bytes, attr->data_bytes);
+        plan_describe(plan, content->index, "%" PRIu64 " -> %" PRIu64 " bytes",
+                      content->today->attr.data_bytes, attr->data_bytes);
     }
 }
 
@@ -195,12 +196,12 @@ static void restore_owner(struct content *content)
         node->gid = sets_gid ? attr->gid : node->gid;
     }
     if ((sets_uid || sets_gid) && !is_new(content)) {
-        plan_tell(content->plan, content->index, "owner %u:%u -> %u:%u", content->today->attr.uid,
-                  content->today->attr.gid, node->uid, node->gid);
+        plan_describe(content->plan, content->index, "owner %u:%u -> %u:%u",
+                      content->today->attr.uid, content->today->attr.gid, node->uid, node->gid);
     }
     if (node->uid != attr->uid || node->gid != attr->gid) {
-        plan_tell(content->plan, content->index, "only root can restore the owner %u:%u", attr->uid,
-                  attr->gid);
+        plan_describe(content->plan, content->index, "only root can restore the owner %u:%u",
+                      attr->uid, attr->gid);
     }
 }
 
@@ -218,13 +219,14 @@ static bool add_xattr(const struct content *content, ProtobufCBinaryData name,
     struct plan *plan = content->plan;
 
     if (!plan->user.is_root && begins_with(name, "security.")) {
-        plan_tell(plan, content->index, "only root can restore a security attribute");
+        plan_describe(plan, content->index, "only root can restore a security attribute");
         return false;
     }
     if (begins_with(name, "user.")) {
-        plan_unlock(plan, content->index, S_IWUSR);
+        plan_permit(plan, content->index, S_IWUSR);
     }
-    content->node->is_mode_off = content->node->is_mode_off || begins_with(name, ACL_ACCESS);
+    content->node->is_mode_uncertain =
+        content->node->is_mode_uncertain || begins_with(name, ACL_ACCESS);
     Wire__Address at = address_of(content);
     plan_add(plan, content->index,
              PART(XATTR, Xattr, xattr, .at = &at, .name = name, .remove = value == NULL,
@@ -232,6 +234,7 @@ static bool add_xattr(const struct content *content, ProtobufCBinaryData name,
     return true;
 }
 
+/* True if an earlier part has removed this attribute, the file capabilities, as a side effect. */
 static bool is_cleared(const struct content *content, const Wire__Xattr *xattr)
 {
     return content->loses_privileges && xattr->name.len == strlen(CAPABILITY) &&
@@ -275,8 +278,8 @@ static void restore_zookeeper_acl(const struct content *content, const Wire__Ans
 {
     add_setattr(content, WIRE(SetattrOp, setattr_op, .set_acl = true,
                               .acl = past->acl_of_mode ? wire_bytes(NULL, 0) : past->acl));
-    content->node->is_mode_off = true;
-    plan_tell(content->plan, content->index, "ZooKeeper ACL");
+    content->node->is_mode_uncertain = true;
+    plan_describe(content->plan, content->index, "ZooKeeper ACL");
 }
 
 static void restore_xattrs(const struct content *content)
@@ -297,7 +300,7 @@ static void restore_xattrs(const struct content *content)
         err = subtree_xattrs(plan->today, content->today, &today);
     }
     if (err == ERR_OK && add_xattrs(content, past, today) && !is_new(content)) {
-        plan_tell(plan, content->index, "ACL or attributes");
+        plan_describe(plan, content->index, "ACL or attributes");
     }
     if (err == ERR_OK && today != NULL && !subtree_has_same_acl(past, today)) {
         restore_zookeeper_acl(content, past);
@@ -327,13 +330,14 @@ static void restore_mode(const struct content *content)
     if (!subtree_is_dir(content->past) && (node->uid != attr->uid || node->gid != attr->gid)) {
         mode &= ~SET_ID_BITS;
     }
-    bool is_off = node->is_mode_off || (content->loses_privileges && (mode & SET_ID_BITS) != 0);
-    if (mode != node->mode || (is_off && is_own(content))) {
+    bool is_uncertain =
+        node->is_mode_uncertain || (content->loses_privileges && (mode & SET_ID_BITS) != 0);
+    if (mode != node->mode || (is_uncertain && is_own(content))) {
         add_setattr(content, WIRE(SetattrOp, setattr_op, .set_mode = true, .mode = mode));
     }
     if (!is_new(content) && mode != content->today->attr.mode) {
-        plan_tell(content->plan, content->index, "mode %04o -> %04o", content->today->attr.mode,
-                  mode);
+        plan_describe(content->plan, content->index, "mode %04o -> %04o", content->today->attr.mode,
+                      mode);
     }
 }
 
@@ -348,7 +352,7 @@ static void restore_lifetime(const struct content *content)
     }
     add_setattr(content, WIRE(SetattrOp, setattr_op, .set_lifetime = true, .lifetime = lifetime));
     if (!is_new(content)) {
-        plan_tell(content->plan, content->index, "lifetime %s", word_of_lifetime(lifetime));
+        plan_describe(content->plan, content->index, "lifetime %s", word_of_lifetime(lifetime));
     }
 }
 

@@ -16,7 +16,7 @@ struct matching {
     const struct subtree *today;
     const struct restore_user *user;
     struct restore_match *matches;
-    size_t *places;         /* for each past name: index of the node that has that name today */
+    size_t *namesakes;      /* for each past name: index of the node that has this name today */
     bool *is_used;          /* for each node of today */
     struct omap *today_ino; /* be64(ino) be64(index) of today's nodes, without the top */
     struct omap *past_ino;  /* like today_ino, for the past nodes */
@@ -50,7 +50,7 @@ static enum err index_all(struct omap *map, const struct subtree *subtree)
     enum err err = ERR_OK;
 
     for (size_t i = 1; err == ERR_OK && i < subtree->count; i++) {
-        if (!subtree->nodes[i].is_pastless) {
+        if (!subtree->nodes[i].is_unrecorded) {
             err = index_add(map, subtree->nodes[i].attr.ino, i);
         }
     }
@@ -101,9 +101,9 @@ static bool has_no_other_names(const struct matching *matching, size_t index,
 
     for (size_t i = index; today->links > 1 && i != SUBTREE_NONE;
          i = index_find(matching->past_ino, ino, i + 1)) {
-        size_t place = matching->places[i];
-        shared += place != SUBTREE_NONE && !matching->is_used[place] &&
-                  matching->today->nodes[place].attr.ino == today->ino;
+        size_t namesake = matching->namesakes[i];
+        shared += namesake != SUBTREE_NONE && !matching->is_used[namesake] &&
+                  matching->today->nodes[namesake].attr.ino == today->ino;
     }
     return today->links <= 1 || shared == today->links;
 }
@@ -113,12 +113,12 @@ static bool is_substitute(const struct matching *matching, size_t index)
 {
     const struct restore_user *user = matching->user;
     const struct subtree_node *past = &matching->past->nodes[index];
-    size_t place = matching->places[index];
+    size_t namesake = matching->namesakes[index];
 
-    if (place == SUBTREE_NONE || matching->is_used[place]) {
+    if (namesake == SUBTREE_NONE || matching->is_used[namesake]) {
         return false;
     }
-    const struct subtree_node *today = &matching->today->nodes[place];
+    const struct subtree_node *today = &matching->today->nodes[namesake];
     /* A non-root user cannot chown, so a file of theirs that now has another owner must be created anew. */
     bool is_foreign = !user->is_root && !subtree_is_dir(past) && past->attr.uid == user->uid &&
                       today->attr.uid != user->uid;
@@ -129,7 +129,7 @@ static bool is_substitute(const struct matching *matching, size_t index)
 }
 
 /* Matches a past name with one of today's nodes, or with none. */
-static enum err take(struct matching *matching, size_t index, size_t today)
+static enum err record_match(struct matching *matching, size_t index, size_t today)
 {
     uint64_t ino = matching->past->nodes[index].attr.ino;
     size_t first = index_find(matching->firsts, ino, 0);
@@ -144,21 +144,21 @@ static enum err take(struct matching *matching, size_t index, size_t today)
 
 /* ---- the passes ---- */
 
-static enum err find_place(struct matching *matching, size_t index)
+static enum err find_namesake(struct matching *matching, size_t index)
 {
     const struct subtree_node *past = &matching->past->nodes[index];
     struct restore_match *match = &matching->matches[index];
-    size_t *place = &matching->places[index];
+    size_t *namesake = &matching->namesakes[index];
     enum err err = ERR_OK;
 
     *match = (struct restore_match){.today = SUBTREE_NONE, .first = SUBTREE_NONE};
-    *place = index == 0 && matching->today->count != 0 ? 0 : SUBTREE_NONE;
+    *namesake = index == 0 && matching->today->count != 0 ? 0 : SUBTREE_NONE;
     if (index != 0) {
         const struct restore_match *dir = &matching->matches[past->parent];
         match->is_skipped = dir->is_skipped;
-        err = restore_match_child(matching->today, dir->today, past, place);
+        err = restore_match_child(matching->today, dir->today, past, namesake);
     }
-    if (*place != SUBTREE_NONE && matching->today->nodes[*place].is_pastless) {
+    if (*namesake != SUBTREE_NONE && matching->today->nodes[*namesake].is_unrecorded) {
         match->is_skipped = true;
     }
     return err;
@@ -166,7 +166,7 @@ static enum err find_place(struct matching *matching, size_t index)
 
 static enum err match_directory(struct matching *matching, size_t index)
 {
-    enum err err = find_place(matching, index);
+    enum err err = find_namesake(matching, index);
 
     if (err != ERR_OK || matching->matches[index].is_skipped ||
         !may_have_children(&matching->past->nodes[index])) {
@@ -174,42 +174,44 @@ static enum err match_directory(struct matching *matching, size_t index)
     }
     size_t today = find_moved(matching, index);
     if (today == SUBTREE_NONE && is_substitute(matching, index)) {
-        today = matching->places[index];
+        today = matching->namesakes[index];
     }
-    return take(matching, index, today);
+    return record_match(matching, index, today);
 }
 
 static enum err match_unmoved(struct matching *matching, size_t index)
 {
-    size_t place = matching->places[index];
+    size_t namesake = matching->namesakes[index];
     bool is_unmoved =
-        place != SUBTREE_NONE && !matching->is_used[place] &&
-        matching->today->nodes[place].attr.ino == matching->past->nodes[index].attr.ino;
+        namesake != SUBTREE_NONE && !matching->is_used[namesake] &&
+        matching->today->nodes[namesake].attr.ino == matching->past->nodes[index].attr.ino;
 
-    return is_unmoved ? take(matching, index, place) : ERR_OK;
+    return is_unmoved ? record_match(matching, index, namesake) : ERR_OK;
 }
 
 static enum err match_moved(struct matching *matching, size_t index)
 {
     size_t today = find_moved(matching, index);
 
-    return today != SUBTREE_NONE ? take(matching, index, today) : ERR_OK;
+    return today != SUBTREE_NONE ? record_match(matching, index, today) : ERR_OK;
 }
 
 static enum err match_rest(struct matching *matching, size_t index)
 {
     uint64_t ino = matching->past->nodes[index].attr.ino;
     size_t first = index_find(matching->firsts, ino, 0);
-    size_t place = matching->places[index];
+    size_t namesake = matching->namesakes[index];
 
     if (first == SUBTREE_NONE) {
-        return take(matching, index, is_substitute(matching, index) ? place : SUBTREE_NONE);
+        return record_match(matching, index,
+                            is_substitute(matching, index) ? namesake : SUBTREE_NONE);
     }
     const struct subtree_node *nodes = matching->today->nodes;
     size_t node = matching->matches[first].today;
-    bool is_linked = place != SUBTREE_NONE && node != SUBTREE_NONE && !matching->is_used[place] &&
-                     nodes[place].attr.ino == nodes[node].attr.ino;
-    return take(matching, index, is_linked ? place : SUBTREE_NONE);
+    bool is_linked = namesake != SUBTREE_NONE && node != SUBTREE_NONE &&
+                     !matching->is_used[namesake] &&
+                     nodes[namesake].attr.ino == nodes[node].attr.ino;
+    return record_match(matching, index, is_linked ? namesake : SUBTREE_NONE);
 }
 
 static enum err run_passes(struct matching *matching)
@@ -243,7 +245,7 @@ enum err restore_match(const struct subtree *past, const struct subtree *today,
         .today = today,
         .user = user,
         .matches = out,
-        .places = calloc(past->count + 1, sizeof(size_t)),
+        .namesakes = calloc(past->count + 1, sizeof(size_t)),
         .is_used = calloc(today->count + 1, sizeof(bool)),
         .today_ino = omap_new(),
         .past_ino = omap_new(),
@@ -251,11 +253,11 @@ enum err restore_match(const struct subtree *past, const struct subtree *today,
     };
     enum err err = ERR_MEMORY;
 
-    if (matching.places != NULL && matching.is_used != NULL && matching.today_ino != NULL &&
+    if (matching.namesakes != NULL && matching.is_used != NULL && matching.today_ino != NULL &&
         matching.past_ino != NULL && matching.firsts != NULL) {
         err = run_passes(&matching);
     }
-    free(matching.places);
+    free(matching.namesakes);
     free(matching.is_used);
     omap_free(matching.today_ino);
     omap_free(matching.past_ino);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Matches each name of a past subtree with the node of today that the restore will reuse for it. A node that still
- * exists is used again, wherever it is now. Else the node that has the name today is used, if it is of the same kind.
- * So a restore keeps watches, locks and open files where it can. Pure.
+ * Matches each name of a past subtree with the current node that the restore will reuse for it. A node that still
+ * exists is reused, wherever it is now. Otherwise the node that now has the name is reused, if it is of the same kind.
+ * So a restore preserves watches, locks and open files where it can. Pure.
  */
 #pragma once
 
@@ -13,7 +13,7 @@ struct restore_match {
     /* Index of the primary name among the node's hard links, which may be this name. The primary name either is matched
      * with an existing node or is created before the other links. */
     size_t first;
-    bool is_skipped; /* this name or an ancestor is taken by a pastless node (subtree.h) */
+    bool is_skipped; /* this name or an ancestor is taken by an unrecorded node (subtree.h) */
 };
 
 /* The user who restores. */

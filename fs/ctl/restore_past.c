@@ -35,7 +35,7 @@ struct restore {
  *
  * A directory is unseen if it existed at the moment, but is missing from the history. It had its own history setting,
  * which was removed later. A restore must not mistake it for a newer directory and delete it. A directory may also be
- * missing from the past subtree because it had another path at that time; the journal tells which.
+ * missing from the past subtree because it had another path at that time; the journal has that path.
  */
 
 /* Follows the renames of a path back to the moment, and looks it up there. */
@@ -60,7 +60,7 @@ static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool
     return *out || err == ERR_ACCESS ? ERR_OK : err;
 }
 
-/* Marks today's unseen directories, and all that they contain, as pastless. Both subtrees have the same top. */
+/* Marks today's unseen directories, and all that they contain, as unrecorded. Both subtrees have the same top. */
 static enum err mark_unseen(const struct subtree *past, struct subtree *today)
 {
     /* the inode numbers of the past nodes that may be directories today */
@@ -75,15 +75,15 @@ static enum err mark_unseen(const struct subtree *past, struct subtree *today)
     }
     for (size_t i = 1; err == ERR_OK && i < today->count; i++) {
         struct subtree_node *node = &today->nodes[i];
-        node->is_pastless = node->is_pastless || today->nodes[node->parent].is_pastless;
-        if (node->is_pastless || !subtree_is_dir(node) || node->attr.czxid > past->zxid ||
+        node->is_unrecorded = node->is_unrecorded || today->nodes[node->parent].is_unrecorded;
+        if (node->is_unrecorded || !subtree_is_dir(node) || node->attr.czxid > past->zxid ||
             omap_get(seen, &node->attr.ino, sizeof node->attr.ino) != NULL) {
             continue;
         }
         err = subtree_join(today->top, node->path, &today->path);
         if (err == ERR_OK) {
             err = is_unseen(today->ctl, (const char *)today->path.data, past->zxid,
-                            &node->is_pastless);
+                            &node->is_unrecorded);
         }
     }
     omap_free(seen);
@@ -348,7 +348,7 @@ static enum ctl_exit read_and_restore(struct restore *restore, const char *argum
     struct ctl *ctl = restore->ctl;
 
     restore->past = (struct subtree){.ctl = ctl, .top = from, .zxid = restore->moment.zxid};
-    restore->today = (struct subtree){.ctl = ctl, .top = to, .marks_pastless = true};
+    restore->today = (struct subtree){.ctl = ctl, .top = to, .marks_unrecorded = true};
     enum err err = subtree_read(&restore->past);
     if (err != ERR_OK) {
         return subtree_fail(&restore->past, err);

@@ -15,7 +15,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define CHANGES_DIR    (S_IWUSR | S_IXUSR)
+#define DIR_WRITE_BITS (S_IWUSR | S_IXUSR)
 #define TEMPORARY_NAME ".quorumctl-restore-%zu"
 
 /* ---- the model ---- */
@@ -80,7 +80,7 @@ ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot)
     return wire_bytes(path->data, path->len);
 }
 
-void plan_tell(struct plan *plan, size_t node, const char *format, ...)
+void plan_describe(struct plan *plan, size_t node, const char *format, ...)
 {
     struct buffer *why = &plan->nodes[node].why;
     char *text = NULL;
@@ -95,7 +95,7 @@ void plan_tell(struct plan *plan, size_t node, const char *format, ...)
     free(len < 0 ? NULL : text);
 }
 
-void plan_unlock(struct plan *plan, size_t node, uint32_t bits)
+void plan_permit(struct plan *plan, size_t node, uint32_t bits)
 {
     if (node == SUBTREE_NONE || plan->user.is_root) {
         return;
@@ -154,7 +154,7 @@ static void make_model(struct plan *plan)
 
 /* ---- removals ---- */
 
-/* Marks the nodes that are needed or pastless, and the directories above them. */
+/* Marks the nodes that are needed or unrecorded, and the directories above them. */
 static void mark_kept(struct plan *plan)
 {
     struct plan_node *nodes = plan->nodes;
@@ -163,7 +163,7 @@ static void mark_kept(struct plan *plan)
         nodes[i].is_kept = false;
     }
     for (size_t i = 0; i < plan->count; i++) {
-        if (nodes[i].past == SUBTREE_NONE && !plan->today->nodes[i].is_pastless) {
+        if (nodes[i].past == SUBTREE_NONE && !plan->today->nodes[i].is_unrecorded) {
             continue;
         }
         for (size_t at = i; at != SUBTREE_NONE && !nodes[at].is_kept; at = nodes[at].parent) {
@@ -182,7 +182,7 @@ static void remove_unneeded(struct plan *plan)
         if (node->is_kept || node->is_removed) {
             continue;
         }
-        plan_unlock(plan, node->parent, CHANGES_DIR);
+        plan_permit(plan, node->parent, DIR_WRITE_BITS);
         guard(plan, i);
         plan_add(plan, i,
                  PART(REMOVE, Remove, remove, .at = PLAN_AT(plan, i, 0), .if_version = true,
@@ -191,15 +191,15 @@ static void remove_unneeded(struct plan *plan)
     }
 }
 
-/* Tells the user what happens to a node that did not exist in the past. If a directory stays, this undoes any change of
- * its mode by plan_unlock. */
+/* Describes the fate of a node that did not exist in the past. If a directory stays, this undoes any change of its mode
+ * by plan_permit. */
 static void finish_unneeded(struct plan *plan, size_t index)
 {
     const struct plan_node *node = &plan->nodes[index];
     const struct subtree_node *today = &plan->today->nodes[index];
 
     if (node->is_removed) {
-        plan_tell(plan, index, "removed");
+        plan_describe(plan, index, "removed");
         return;
     }
     if (node->name == NULL) {
@@ -210,8 +210,8 @@ static void finish_unneeded(struct plan *plan, size_t index)
                  PART(SETATTR, Setattr, setattr, .at = PLAN_AT(plan, index, 0), .set_mode = true,
                       .mode = today->attr.mode));
     }
-    if (!today->is_pastless) {
-        plan_tell(plan, index, "stays: it contains nodes that have no past");
+    if (!today->is_unrecorded) {
+        plan_describe(plan, index, "stays: it contains nodes that have no past");
     }
 }
 
@@ -221,10 +221,10 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
 {
     struct plan_node *node = &plan->nodes[index];
 
-    plan_unlock(plan, node->parent, CHANGES_DIR);
-    plan_unlock(plan, parent, CHANGES_DIR);
+    plan_permit(plan, node->parent, DIR_WRITE_BITS);
+    plan_permit(plan, parent, DIR_WRITE_BITS);
     if (parent != node->parent && subtree_is_dir(&plan->today->nodes[index])) {
-        plan_unlock(plan, index, S_IWUSR); /* Moving a directory changes its "..". */
+        plan_permit(plan, index, S_IWUSR); /* Moving a directory changes its "..". */
     }
     guard(plan, index);
     Wire__Address *from = PLAN_AT(plan, index, 0);
@@ -268,7 +268,7 @@ static void add_name(struct plan *plan, size_t past, size_t parent)
     plan->node_of[past] = index;
     plan->nodes[index] = (struct plan_node){
         .parent = parent, .name = name_of(plan, &plan->past->nodes[past]), .past = past};
-    plan_unlock(plan, parent, CHANGES_DIR);
+    plan_permit(plan, parent, DIR_WRITE_BITS);
     if (first == past) {
         plan_create(plan, index);
         return;
@@ -276,7 +276,7 @@ static void add_name(struct plan *plan, size_t past, size_t parent)
     plan_add(plan, index,
              PART(LINK, Link, link, .at = PLAN_AT(plan, plan->node_of[first], 0),
                   .to = PLAN_AT(plan, index, 1)));
-    plan_tell(plan, index, "hard link to %s", relative(&plan->past->nodes[first]));
+    plan_describe(plan, index, "hard link to %s", relative(&plan->past->nodes[first]));
 }
 
 static void place(struct plan *plan, size_t past)
@@ -290,9 +290,10 @@ static void place(struct plan *plan, size_t past)
     }
     size_t occupant = find_occupant(plan, past, parent);
     if (plan->matches[past].is_skipped) {
-        plan_tell(plan, occupant, "stays: %s",
-                  plan->today->nodes[occupant].attr.owner != 0 ? "it is ephemeral now"
-                                                               : "it has no past in this history");
+        plan_describe(plan, occupant, "stays: %s",
+                      plan->today->nodes[occupant].attr.owner != 0
+                          ? "it is ephemeral now"
+                          : "it has no past in this history");
         return;
     }
     if (occupant != SUBTREE_NONE && occupant != node) {
@@ -302,7 +303,7 @@ static void place(struct plan *plan, size_t past)
         add_name(plan, past, parent);
     } else if (node != occupant) {
         move(plan, node, parent, name_of(plan, wanted));
-        plan_tell(plan, node, "renamed back from %s", relative(&plan->today->nodes[node]));
+        plan_describe(plan, node, "renamed back from %s", relative(&plan->today->nodes[node]));
     }
 }
 

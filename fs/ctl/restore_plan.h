@@ -20,8 +20,8 @@ struct plan_node {
     uint32_t mode;
     uint32_t uid;
     uint32_t gid;
-    bool passes_acl;  /* new children may inherit a default ACL */
-    bool is_mode_off; /* a part may have changed the mode as a side effect */
+    bool passes_acl;        /* new children may inherit a default ACL */
+    bool is_mode_uncertain; /* a part may have changed the mode as a side effect */
     bool is_removed;
     bool is_kept;      /* this node or a descendant survives the current round of removals */
     struct buffer why; /* for the user: what happens to the name; empty: nothing */
@@ -45,7 +45,7 @@ struct plan {
 };
 
 /* Makes the plan; this reads data and attributes that may differ. ERR_TOO_BIG: too many changes for one transaction.
- * ERR_NOT_EMPTY: a directory that contains pastless nodes is in the way. Errors of reads. */
+ * ERR_NOT_EMPTY: a directory that contains unrecorded nodes is in the way. Errors of reads. */
 enum err plan_make(struct plan *plan);
 void plan_done(struct plan *plan);
 
@@ -65,11 +65,11 @@ ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot);
 #define PLAN_AT(plan, node, slot) WIRE(Address, address, .path = plan_at(plan, node, slot))
 
 /* Appends to the text that tells the user what happens to the node. */
-void plan_tell(struct plan *plan, size_t node, const char *format, ...)
+void plan_describe(struct plan *plan, size_t node, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
 /* Temporarily adds missing permission `bits` to a node that the user owns. plan_content sets the final mode. */
-void plan_unlock(struct plan *plan, size_t node, uint32_t bits);
+void plan_permit(struct plan *plan, size_t node, uint32_t bits);
 
 /* ---- restore_content.c ---- */
 

@@ -5,7 +5,6 @@
  * The replicas remove a batch of nodes with each entry. Below FEATURE_SUBTREES the command lists the subtree itself and
  * pipelines the removes of each directory, so that they do not each wait for a disk flush.
  */
-
 #include "common/limits.h"
 #include "common/version.h"
 #include "fs/ctl/node.h"
@@ -24,14 +23,6 @@ static void show_progress(const struct removal *removal)
 
 /* ---- in batches ---- */
 
-static void note_refused(struct removal *removal, const ProtobufCBinaryData *below)
-{
-    const struct buffer *path = &removal->pipeline.ctl->path;
-
-    (void)buffer_printf(&removal->where, "%s%.*s", path->len > 1 ? (const char *)path->data : "",
-                        (int)below->len, (const char *)below->data);
-}
-
 static enum err remove_batches(struct removal *removal)
 {
     struct ctl *ctl = removal->pipeline.ctl;
@@ -45,7 +36,10 @@ static enum err remove_batches(struct removal *removal)
             removal->pipeline.done += answer->removed_nodes;
             show_progress(removal);
         } else if (answer != NULL && answer->name.len != 0) {
-            note_refused(removal, &answer->name);
+            /* The answer names the refused node by its path below ctl->path. */
+            (void)buffer_printf(&removal->where, "%s%.*s",
+                                ctl->path.len > 1 ? (const char *)ctl->path.data : "",
+                                (int)answer->name.len, (const char *)answer->name.data);
         }
         ctl_free(answer);
     }
@@ -61,11 +55,9 @@ static enum err remove_child(struct removal *removal, struct buffer *path, const
                              unsigned depth)
 {
     size_t len = path->len;
-    enum err err = len == 1 ? ERR_OK : buffer_append_u8(path, '/');
+    enum err err = buffer_printf(path, "%s%.*s", len == 1 ? "" : "/", (int)child->name.len,
+                                 (const char *)child->name.data);
 
-    if (err == ERR_OK) {
-        err = buffer_append(path, child->name.data, child->name.len);
-    }
     if (err == ERR_OK && child->attr->children > 0) {
         err = depth < DEPTH_MAX ? remove_children(removal, path, depth + 1) : ERR_LOOP;
     }

@@ -24,11 +24,6 @@ struct goal {
 
 /* ---- the verdict ---- */
 
-static bool has_hosts(const Wire__Rollout *row)
-{
-    return row->applied + row->refused + row->waiting + row->pinned != 0;
-}
-
 static bool is_enough(const Wire__Rollout *row, const struct goal *goal)
 {
     if (goal->hosts != 0) {
@@ -37,8 +32,8 @@ static bool is_enough(const Wire__Rollout *row, const struct goal *goal)
     return row->applied * 100 >= goal->percent * (row->applied + row->waiting);
 }
 
-/* Finds the newest change among all paths, and returns the number of hosts that have applied it. Paths with only absent
- * hosts do not count. */
+/* Finds the newest change among all paths, and returns the number of hosts that have applied it. A path does not count
+ * if all its hosts are away. */
 static uint64_t hosts_with_newest(const struct rollout_table *table)
 {
     uint64_t zxid = 0;
@@ -46,7 +41,8 @@ static uint64_t hosts_with_newest(const struct rollout_table *table)
 
     for (size_t i = 0; i < table->row_count; i++) {
         const Wire__Rollout *row = table->rows[i];
-        if (has_hosts(row) && row->zxid >= zxid) {
+        bool has_hosts = row->applied + row->refused + row->waiting + row->pinned != 0;
+        if (has_hosts && row->zxid >= zxid) {
             count = row->applied + (row->zxid == zxid ? count : 0);
             zxid = row->zxid;
         }
@@ -68,8 +64,7 @@ static enum ctl_exit verdict(const struct rollout_table *table, const struct goa
     return is_done ? CTL_OK : CTL_INCOMPLETE;
 }
 
-/* Prints a hint if no host can take the change, because the table alone does not show the remedy. True if it printed
- * one. */
+/* If no host can take the change, prints the remedy, which the table does not show, and returns true. */
 static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *table)
 {
     const char *why = "no host runs 'quorumctl watch --exec' on this path or below it; "
@@ -226,7 +221,8 @@ static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
 
 /* ---- only and all ---- */
 
-/* A pin may precede its file. But after a typing error, all hosts would take the change that was meant for a few. */
+/* A path may be pinned before it exists. But if the path is mistyped, all hosts take a change that was meant for a
+ * few. */
 static void warn_if_missing(struct ctl *ctl)
 {
     if (ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL) == ERR_NO_NODE) {
@@ -321,9 +317,16 @@ static const struct action {
     {"all", "PATH", 1, {0}, run_all},
 };
 
-static enum ctl_exit run_action(struct ctl *ctl, const struct action *action, int argc, char **argv)
+static enum ctl_exit run(struct ctl *ctl)
 {
-    if (argc != action->argument_count) {
+    const struct action *action = actions;
+
+    while (strcmp(ctl->argv[0], action->name) != 0) {
+        if (++action == actions + sizeof actions / sizeof actions[0]) {
+            return ctl_usage(ctl, "status, wait, only or all, not '%s'", ctl->argv[0]);
+        }
+    }
+    if (ctl->argc - 1 != action->argument_count) {
         return ctl_usage(ctl, "%s takes %s", action->name, action->arguments);
     }
     for (const struct ctl_option *option = ctl->command->options; option->letter != 0; option++) {
@@ -331,17 +334,7 @@ static enum ctl_exit run_action(struct ctl *ctl, const struct action *action, in
             return ctl_usage(ctl, "%s does not take --%s", action->name, option->long_name);
         }
     }
-    return action->run(ctl, argv);
-}
-
-static enum ctl_exit run(struct ctl *ctl)
-{
-    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
-        if (strcmp(ctl->argv[0], actions[i].name) == 0) {
-            return run_action(ctl, &actions[i], ctl->argc - 1, ctl->argv + 1);
-        }
-    }
-    return ctl_usage(ctl, "status, wait, only or all, not '%s'", ctl->argv[0]);
+    return action->run(ctl, ctl->argv + 1);
 }
 
 const struct command command_rollout = {

@@ -8,27 +8,19 @@
 #include "fs/ctl/rollout_table.h"
 
 #include <stdlib.h>
-#include <string.h>
-
-#include "common/omap.h"
-
-static int compare_bytes(ProtobufCBinaryData a, ProtobufCBinaryData b)
-{
-    return omap_compare(a.data, a.len, b.data, b.len);
-}
 
 static int compare_rows(const void *a, const void *b)
 {
-    return compare_bytes((*(Wire__Rollout *const *)a)->path, (*(Wire__Rollout *const *)b)->path);
+    return ctl_compare((*(Wire__Rollout *const *)a)->path, (*(Wire__Rollout *const *)b)->path);
 }
 
 static int compare_reports(const void *a, const void *b)
 {
     const Wire__HostReport *left = *(Wire__HostReport *const *)a;
     const Wire__HostReport *right = *(Wire__HostReport *const *)b;
-    int order = compare_bytes(left->path, right->path);
+    int order = ctl_compare(left->path, right->path);
 
-    return order != 0 ? order : compare_bytes(left->host, right->host);
+    return order != 0 ? order : ctl_compare(left->host, right->host);
 }
 
 /* Lists the rows and reports of all pages, sorted. */

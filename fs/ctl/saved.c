@@ -9,7 +9,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -41,8 +40,8 @@ struct saved {
     struct buffer blocks; /* array of struct block */
     struct buffer keys;
     /* Windows for `get`, chosen by the key's first byte, because rows of one kind are read in order. */
-    struct window got[WINDOWS];
-    struct window scanned;
+    struct window for_get[WINDOWS];
+    struct window for_scan;
     struct tree *tree;
     enum err err; /* error from writing the file */
 };
@@ -89,8 +88,8 @@ static void put(void *context, const void *key, size_t key_len, const void *valu
 
 /* Returns bytes of the file, valid until the window's next use. Aborts on an error, because the
  * tree cannot handle a failed read. */
-static const uint8_t *look(const struct saved *saved, struct window *window, uint64_t at,
-                           size_t len)
+static const uint8_t *read_window(const struct saved *saved, struct window *window, uint64_t at,
+                                  size_t len)
 {
     struct buffer *bytes = &window->bytes;
     bool is_there = at >= window->at && at + len <= window->at + bytes->len;
@@ -116,12 +115,12 @@ static const uint8_t *look(const struct saved *saved, struct window *window, uin
 static uint64_t row_at(const struct saved *saved, struct window *window, uint64_t at,
                        struct row *out)
 {
-    const uint8_t *head = look(saved, window, at, ROW_HEAD_BYTES);
+    const uint8_t *head = read_window(saved, window, at, ROW_HEAD_BYTES);
     size_t key_len = get_be32(head);
     size_t value_len = get_be32(head + 4);
     size_t len = ROW_HEAD_BYTES + key_len + value_len;
 
-    head = look(saved, window, at, len);
+    head = read_window(saved, window, at, len);
     *out = (struct row){.key = head + ROW_HEAD_BYTES,
                         .key_len = key_len,
                         .value = head + ROW_HEAD_BYTES + key_len,
@@ -166,7 +165,7 @@ static uint64_t seek(const struct saved *saved, struct window *window, const uin
 static bool get(void *context, const void *key, size_t key_len, struct buffer *out)
 {
     struct saved *saved = context;
-    struct window *window = &saved->got[*(const uint8_t *)key % WINDOWS];
+    struct window *window = &saved->for_get[*(const uint8_t *)key % WINDOWS];
     struct row row;
 
     buffer_clear(out);
@@ -185,11 +184,11 @@ static void scan(void *context, const void *from, size_t from_len, size_t prefix
 {
     struct saved *saved = context;
     struct row row;
-    uint64_t next = seek(saved, &saved->scanned, from, from_len, &row);
+    uint64_t next = seek(saved, &saved->for_scan, from, from_len, &row);
 
     while (next != 0 && row.key_len >= prefix_len && memcmp(row.key, from, prefix_len) == 0 &&
            each(arg, row.key, row.key_len, row.value, row.value_len)) {
-        next = next < saved->bytes ? row_at(saved, &saved->scanned, next, &row) : 0;
+        next = next < saved->bytes ? row_at(saved, &saved->for_scan, next, &row) : 0;
     }
 }
 
@@ -277,8 +276,8 @@ void saved_close(struct saved *saved)
     buffer_done(&saved->blocks);
     buffer_done(&saved->keys);
     for (size_t i = 0; i < WINDOWS; i++) {
-        buffer_done(&saved->got[i].bytes);
+        buffer_done(&saved->for_get[i].bytes);
     }
-    buffer_done(&saved->scanned.bytes);
+    buffer_done(&saved->for_scan.bytes);
     free(saved);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Opens a snapshot file as a read-only tree, using the replicas' own code (server/tree/tree.h). No other program then
- * needs to know the row formats of this or older releases.
+ * Opens a snapshot file as a read-only tree, using the replicas' own code (server/tree/tree.h). So quorumctl does
+ * not need to know the row formats of this or older releases.
  *
  * The rows are stored in an unlinked file in TMPDIR or /var/tmp. Memory does not grow with the snapshot.
  */

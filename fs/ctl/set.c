@@ -3,7 +3,6 @@
  * quorumctl set: replaces the data of a node atomically. Large data is staged in parts, invisible
  * to readers, and then replaces the old data in one step.
  */
-
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
 

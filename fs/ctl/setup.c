@@ -42,11 +42,11 @@ bool setup_complain(const char *format, ...)
 
 /* ---- which host this is ---- */
 
-enum place {
-    PLACE_ELSEWHERE,
-    PLACE_HERE,
-    PLACE_LOOPBACK, /* this host, by an address that others cannot reach */
-    PLACE_UNKNOWN,  /* the name has no address */
+enum location {
+    HOST_ELSEWHERE,
+    HOST_HERE,
+    HOST_LOOPBACK, /* this host, by an address that others cannot reach */
+    HOST_UNKNOWN,  /* the name has no address */
 };
 
 static bool is_loopback(const struct sockaddr *address)
@@ -70,36 +70,37 @@ static bool is_own(const struct addrinfo *address)
     return is_bound;
 }
 
-static enum place place_of(const char *host)
+static enum location locate(const char *host)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM};
     struct addrinfo *found = NULL;
-    enum place place = PLACE_ELSEWHERE;
+    enum location location = HOST_ELSEWHERE;
 
     if (getaddrinfo(host, NULL, &hints, &found) != 0) {
-        return PLACE_UNKNOWN;
+        return HOST_UNKNOWN;
     }
-    for (const struct addrinfo *at = found; at != NULL && place != PLACE_HERE; at = at->ai_next) {
+    for (const struct addrinfo *at = found; at != NULL && location != HOST_HERE; at = at->ai_next) {
         if (is_own(at)) {
-            place = is_loopback(at->ai_addr) ? PLACE_LOOPBACK : PLACE_HERE;
+            location = is_loopback(at->ai_addr) ? HOST_LOOPBACK : HOST_HERE;
         }
     }
     freeaddrinfo(found);
-    return place;
+    return location;
 }
 
-/* Finds this host in the list. Sets *out_hidden if its name resolves to loopback, as in Debian's /etc/hosts. */
-static bool find_own(struct setup *setup, bool *out_hidden)
+/* Finds this host in the list. Sets *out_loopback_only if its name resolves to loopback, as in Debian's
+ * /etc/hosts. */
+static bool find_own(struct setup *setup, bool *out_loopback_only)
 {
     setup->own = setup->count;
     for (size_t i = 0; i < setup->count; i++) {
         const struct setup_host *host = &setup->hosts[i];
-        enum place place = place_of(host->host);
-        if (place == PLACE_UNKNOWN) {
+        enum location location = locate(host->host);
+        if (location == HOST_UNKNOWN) {
             return setup_complain("%s has no address: add it to /etc/hosts, or give an address",
                                   host->host);
         }
-        if (place == PLACE_ELSEWHERE) {
+        if (location == HOST_ELSEWHERE) {
             continue;
         }
         if (setup->own != setup->count) {
@@ -107,7 +108,7 @@ static bool find_own(struct setup *setup, bool *out_hidden)
                                   host->argument);
         }
         setup->own = i;
-        *out_hidden = place == PLACE_LOOPBACK;
+        *out_loopback_only = location == HOST_LOOPBACK;
     }
     return setup->own != setup->count ||
            setup_complain("this host is not in the list: name it by one of its own addresses");
@@ -133,7 +134,7 @@ static bool write_file(const char *path, mode_t mode, const char *text)
     return true;
 }
 
-static bool write_key(struct setup *setup)
+bool setup_write_key(struct setup *setup)
 {
     char text[SETUP_KEY_BYTES + 1];
 
@@ -152,11 +153,11 @@ static bool make_key(struct setup *setup)
         (void)snprintf(&setup->key[2 * i], 3, "%02x", bytes[i]);
     }
     explicit_bzero(bytes, sizeof bytes);
-    return write_key(setup);
+    return setup_write_key(setup);
 }
 
-/* Reads the key of an earlier run. Every byte of the file is part of the key, so it must have the form that write_key
- * writes on the other hosts. */
+/* Reads the key of an earlier run. Every byte of the file is part of the key, so it must have the form that
+ * setup_write_key writes on the other hosts. */
 static bool read_key(struct setup *setup)
 {
     FILE *file = fopen(KEY_FILE, "re");
@@ -225,7 +226,7 @@ static bool check_configuration(const struct setup *setup)
                                                    "It is not replaced: remove it to start over");
 }
 
-static bool write_configuration(const struct setup *setup, bool is_hidden)
+static bool write_configuration(const struct setup *setup, bool is_loopback_only)
 {
     struct buffer text = {0};
     enum err err = buffer_printf(&text,
@@ -237,7 +238,7 @@ static bool write_configuration(const struct setup *setup, bool is_hidden)
                                  "key_file = " KEY_FILE "\n",
                                  setup->own + 1);
 
-    if (err == ERR_OK && is_hidden) {
+    if (err == ERR_OK && is_loopback_only) {
         err = buffer_printf(&text,
                             "# This host's name resolves to a loopback address here.\n"
                             "peer_listen = 0.0.0.0:%u\n",
@@ -329,26 +330,25 @@ static enum ctl_exit take_hosts(struct setup *setup, int argc, char **argv)
 /* Skips the steps that an earlier run has completed. */
 static bool set_up(struct setup *setup)
 {
-    bool is_first = false;
-    bool is_hidden = false;
+    bool is_loopback_only = false;
     bool has_key = access(KEY_FILE, F_OK) == 0;
     bool is_configured = access(CONFIGURATION, F_OK) == 0;
 
-    if (!find_own(setup, &is_hidden) || (is_configured && !check_configuration(setup))) {
+    if (!find_own(setup, &is_loopback_only) || (is_configured && !check_configuration(setup))) {
         return false;
     }
     if (mkdir(FOLDER, 0755) != 0 && errno != EEXIST) {
         return setup_complain(FOLDER ": %s%s", strerror(errno),
                               errno == EACCES ? ": run it as root" : "");
     }
-    is_first = setup->own == 0;
+    bool is_first = setup->own == 0;
     if (is_first && !(has_key ? read_key(setup) : make_key(setup))) {
         return false;
     }
-    if (!is_first && !has_key && !setup_take_key(setup, write_key)) {
+    if (!is_first && !has_key && !setup_take_key(setup)) {
         return false;
     }
-    return (is_configured || write_configuration(setup, is_hidden)) && check_replica() &&
+    return (is_configured || write_configuration(setup, is_loopback_only)) && check_replica() &&
            (!is_first || setup->count == 1 || setup_give_key(setup)) && start_replica();
 }
 

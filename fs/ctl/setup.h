@@ -29,12 +29,15 @@ struct setup {
 /* Prints "quorumctl: setup: ..." on stderr. Returns false. */
 bool setup_complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
+/* Writes setup->key to the key file. False: reported on stderr. */
+bool setup_write_key(struct setup *setup);
+
 /* ---- setup_key.c ---- */
 
 /* Shows a code and sends the key to each host that proves it knows the code, until all have the
  * key. False: reported on stderr. */
 bool setup_give_key(struct setup *setup);
 
-/* Prompts for the code, fetches the key from the first host, stores it with `write` and confirms to
- * the first host. False: reported on stderr. */
-bool setup_take_key(struct setup *setup, bool (*write)(struct setup *setup));
+/* Prompts for the code, fetches the key from the first host, stores it and confirms to the first host.
+ * False: reported on stderr. */
+bool setup_take_key(struct setup *setup);

@@ -4,8 +4,8 @@
  * its command ends. Both sides use the code as their pre-shared TLS key (net/tls.h). Without it nobody can get the
  * key or substitute another.
  *
- *     host 2, 3, ...   members of its command line
- *     host 1           key KEY      or: other MEMBERS, if its own command named others
+ *     host 2, 3, ...   the hosts of its command line
+ *     host 1           key KEY      or "other HOSTS", if its own command line names other hosts
  *     host 2, 3, ...   done
  */
 #include <ctype.h>
@@ -27,10 +27,9 @@
  * omitted as easily confused. */
 #define CODE_LETTERS       "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
 #define CODE_BYTES         16u
-#define CODE_GROUP         4u
 #define KEY_NAME           "setup-" /* followed by the id of the requesting host */
 #define WAIT_MS            3600000u
-#define LOOK_MS            1000u
+#define POLL_MS            1000u
 #define EXCHANGE_MS        10000u /* idle timeout of a connection */
 #define EXCHANGE_BYTES_MAX 8192u
 
@@ -52,15 +51,6 @@ static bool make_code(struct code *code)
     }
     code->text[CODE_BYTES] = '\0';
     return true;
-}
-
-static void print_code(const struct code *code)
-{
-    (void)printf("\n    ");
-    for (size_t i = 0; i < CODE_BYTES; i += CODE_GROUP) {
-        (void)printf("%s%.*s", i != 0 ? "-" : "", (int)CODE_GROUP, code->text + i);
-    }
-    (void)printf("\n\n");
 }
 
 /* Accepts lower case, and dashes or white space between the groups. */
@@ -143,7 +133,7 @@ static bool send_all(int fd, const struct buffer *bytes)
 }
 
 /* Feeds received bytes to TLS and sends its reply. */
-static bool take_bytes(struct exchange *exchange, const void *bytes, size_t len)
+static bool feed_tls(struct exchange *exchange, const void *bytes, size_t len)
 {
     struct buffer out = {0};
 
@@ -159,7 +149,7 @@ static bool receive(struct exchange *exchange)
     ssize_t count = recv(exchange->fd, bytes, sizeof bytes, 0);
 
     return count > 0 && exchange->plain.len < EXCHANGE_BYTES_MAX &&
-           take_bytes(exchange, bytes, (size_t)count);
+           feed_tls(exchange, bytes, (size_t)count);
 }
 
 /* Runs the handshake, in which both sides prove that they know the code. */
@@ -204,7 +194,7 @@ static bool write_line(struct exchange *exchange, const char *word, const char *
     return is_sent;
 }
 
-static void limit_silence(int fd, uint32_t ms)
+static void set_timeout(int fd, uint32_t ms)
 {
     const struct timeval wait = {.tv_sec = ms / 1000, .tv_usec = ms % 1000 * 1000};
 
@@ -229,7 +219,7 @@ static int connect_to(const struct setup_host *host, uint32_t timeout_ms, const 
     }
     for (const struct addrinfo *at = found; at != NULL && fd < 0; at = at->ai_next) {
         fd = socket(at->ai_family, at->ai_socktype | SOCK_CLOEXEC, at->ai_protocol);
-        limit_silence(fd, timeout_ms);
+        set_timeout(fd, timeout_ms);
         if (fd >= 0 && connect(fd, at->ai_addr, at->ai_addrlen) != 0) {
             *out_error = strerror(errno == EINPROGRESS ? ETIMEDOUT : errno);
             (void)close(fd);
@@ -245,7 +235,7 @@ static int connect_to(const struct setup_host *host, uint32_t timeout_ms, const 
 struct key_server {
     struct setup *setup;
     struct code code;
-    size_t asks; /* index of the requesting host */
+    size_t peer; /* index of the requesting host */
 };
 
 static bool find_code(void *arg, const char *name, struct tls_psk *out)
@@ -257,7 +247,7 @@ static bool find_code(void *arg, const char *name, struct tls_psk *out)
         parse_u64(name + sizeof KEY_NAME - 1, 2, key_server->setup->count, &id) != ERR_OK) {
         return false;
     }
-    key_server->asks = (size_t)id - 1;
+    key_server->peer = (size_t)id - 1;
     *out = key_of_code(&key_server->code, (size_t)id);
     return true;
 }
@@ -273,10 +263,9 @@ static bool members_line(const struct setup *setup, struct buffer *out)
     return err == ERR_OK || setup_complain("out of memory");
 }
 
-static void hand_over(struct key_server *key_server, struct exchange *exchange, const char *members)
+static void send_key(struct key_server *key_server, struct exchange *exchange, const char *members)
 {
     struct setup *setup = key_server->setup;
-    struct setup_host *host = NULL;
 
     if (!handshake(exchange)) {
         if (exchange->state == TLS_FAILED) {
@@ -284,7 +273,7 @@ static void hand_over(struct key_server *key_server, struct exchange *exchange, 
         }
         return;
     }
-    host = &setup->hosts[key_server->asks];
+    struct setup_host *host = &setup->hosts[key_server->peer];
     const char *theirs = read_line(exchange);
     if (theirs == NULL) {
         return;
@@ -309,7 +298,7 @@ static void hand_over(struct key_server *key_server, struct exchange *exchange, 
 static bool has_replica(const struct setup_host *host)
 {
     const char *error = NULL;
-    int fd = connect_to(host, LOOK_MS / 2, &error);
+    int fd = connect_to(host, POLL_MS / 2, &error);
     char byte = 0;
     bool has_one = fd >= 0 && recv(fd, &byte, 1, 0) == 1;
 
@@ -341,12 +330,12 @@ static void serve(struct key_server *key_server, int listener, const char *membe
     if (exchange.fd < 0) {
         return;
     }
-    limit_silence(exchange.fd, EXCHANGE_MS);
+    set_timeout(exchange.fd, EXCHANGE_MS);
     if (recv(exchange.fd, &first, 1, MSG_PEEK) == 1 && first != TLS_FIRST_BYTE) {
         /* This is not TLS, so the peer may be a replica that is already running. */
         look_for_replicas(key_server->setup);
     } else if (first != 0 && (exchange.tls = tls_new_server(&server)) != NULL) {
-        hand_over(key_server, &exchange, members);
+        send_key(key_server, &exchange, members);
     }
     exchange_done(&exchange);
     (void)fflush(stdout);
@@ -388,7 +377,8 @@ static int listen_on(uint16_t port)
 static void print_instructions(const struct setup *setup, const struct code *code)
 {
     (void)printf("Run the same command on the other hosts, and enter this code there:\n");
-    print_code(code);
+    (void)printf("\n    %.4s-%.4s-%.4s-%.4s\n\n", code->text, code->text + 4, code->text + 8,
+                 code->text + 12);
     (void)printf("Waiting for");
     for (size_t i = 1; i < setup->count; i++) {
         if (!setup->hosts[i].is_done) {
@@ -417,16 +407,16 @@ bool setup_give_key(struct setup *setup)
         return setup_complain("port %u: %s", (unsigned)port, strerror(errno));
     }
     look_for_replicas(setup);
-    bool is_fine = make_code(&key_server.code) && members_line(setup, &members);
-    if (is_fine && !all_are_done(setup)) {
+    bool is_ok = make_code(&key_server.code) && members_line(setup, &members);
+    if (is_ok && !all_are_done(setup)) {
         print_instructions(setup, &key_server.code);
     }
-    while (is_fine && !all_are_done(setup)) {
+    while (is_ok && !all_are_done(setup)) {
         struct pollfd poll_fd = {.fd = listener, .events = POLLIN};
-        if (poll(&poll_fd, 1, (int)LOOK_MS) > 0) {
+        if (poll(&poll_fd, 1, (int)POLL_MS) > 0) {
             serve(&key_server, listener, (const char *)members.data);
         } else if (clock_monotonic_ms() > until_ms) {
-            is_fine =
+            is_ok =
                 setup_complain("not all hosts connected within an hour: run this command again");
         } else {
             look_for_replicas(setup);
@@ -434,10 +424,10 @@ bool setup_give_key(struct setup *setup)
     }
     buffer_done(&members);
     (void)close(listener);
-    return is_fine;
+    return is_ok;
 }
 
-/* ---- the others ---- */
+/* ---- the other hosts ---- */
 
 static bool complain_of_first(const struct setup_host *first, const char *reason)
 {
@@ -446,13 +436,12 @@ static bool complain_of_first(const struct setup_host *first, const char *reason
                           first->host, (unsigned)first->port, reason);
 }
 
-static bool take_over(struct setup *setup, struct exchange *exchange,
-                      bool (*write)(struct setup *setup))
+static bool fetch_key(struct setup *setup, struct exchange *exchange)
 {
     const struct setup_host *first = &setup->hosts[0];
     struct buffer members = {0};
 
-    if (!take_bytes(exchange, NULL, 0) || !handshake(exchange)) {
+    if (!feed_tls(exchange, NULL, 0) || !handshake(exchange)) {
         return exchange->state == TLS_FAILED
                    ? setup_complain("the code is not the one that %s shows now", first->argument)
                    : complain_of_first(first, "the connection was closed");
@@ -470,11 +459,11 @@ static bool take_over(struct setup *setup, struct exchange *exchange,
             first->argument, answer + strcspn(answer, " "));
     }
     (void)snprintf(setup->key, sizeof setup->key, "%s", answer + 4);
-    return write(setup) && (write_line(exchange, "done", "") ||
-                            complain_of_first(first, "the connection was closed"));
+    return setup_write_key(setup) && (write_line(exchange, "done", "") ||
+                                      complain_of_first(first, "the connection was closed"));
 }
 
-bool setup_take_key(struct setup *setup, bool (*write)(struct setup *setup))
+bool setup_take_key(struct setup *setup)
 {
     const struct setup_host *first = &setup->hosts[0];
     struct code code;
@@ -487,7 +476,7 @@ bool setup_take_key(struct setup *setup, bool (*write)(struct setup *setup))
     struct exchange exchange = {.fd = connect_to(first, setup->ctl->timeout_ms, &error)};
     exchange.tls = exchange.fd >= 0 ? tls_new_client(&psk) : NULL;
     bool is_taken =
-        exchange.tls != NULL ? take_over(setup, &exchange, write) : complain_of_first(first, error);
+        exchange.tls != NULL ? fetch_key(setup, &exchange) : complain_of_first(first, error);
     exchange_done(&exchange);
     return is_taken;
 }

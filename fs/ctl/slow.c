@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl slow: where the time of slow changes went.
+ * quorumctl slow: lists slow changes, with the time that each step took.
  */
 #include "fs/ctl/ctl.h"
 

@@ -19,7 +19,7 @@
 
 #define COPY_BYTES (256u * KIB)
 #define LINE_BYTES 256u
-/* one ctl_pause each; together longer than a replica takes to forget a killed client */
+/* Each try waits one ctl_pause. Together they outlast the time in which a replica forgets a killed client. */
 #define BUSY_TRIES 30u
 
 static enum ctl_exit complain(const char *what, const char *path, const char *why)
@@ -58,7 +58,7 @@ static bool copy(struct ctl *ctl, int from, int to)
 
 /* Hard-links the file if it is on the same filesystem: a copy would double the space. Links the
  * descriptor, because the old name may refer to another client's snapshot by now. */
-static bool take_name(int from, const char *name)
+static bool link_file(int from, const char *name)
 {
     char source[64];
 
@@ -97,7 +97,7 @@ static bool rename_durably(int file, const char *name, const char *path)
 
 /* The file gets its final name only when complete. Its temporary name contains the `id` of this
  * save, because other hosts may save to the same path on a shared disk. */
-static enum ctl_exit take_to_file(struct ctl *ctl, uint64_t id, int from, const char *path)
+static enum ctl_exit store_in_file(struct ctl *ctl, uint64_t id, int from, const char *path)
 {
     char *name = NULL;
     enum ctl_exit code = CTL_OK;
@@ -106,7 +106,7 @@ static enum ctl_exit take_to_file(struct ctl *ctl, uint64_t id, int from, const 
     if (asprintf(&name, "%s.%016" PRIx64 ".partial", path, id) < 0) {
         return complain("write", path, err_text(ERR_MEMORY));
     }
-    bool is_linked = take_name(from, name);
+    bool is_linked = link_file(from, name);
     if (!is_linked) {
         ctl_catch_signals(ctl); /* Nobody else would remove the partial file. */
         to = open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -134,7 +134,7 @@ static bool is_special(const char *path)
     return stat(path, &attr) == 0 && !S_ISREG(attr.st_mode) && !S_ISDIR(attr.st_mode);
 }
 
-static enum ctl_exit take_to_special(struct ctl *ctl, int from, const char *path)
+static enum ctl_exit store_in_special(struct ctl *ctl, int from, const char *path)
 {
     int to = open(path, O_WRONLY | O_CLOEXEC);
     bool is_written = to >= 0 && copy(ctl, from, to);
@@ -154,7 +154,7 @@ static bool has_saved_size(int file, const Wire__Saved *saved)
     return fstat(file, &attr) == 0 && (uint64_t)attr.st_size == saved->bytes;
 }
 
-static enum ctl_exit take(struct ctl *ctl, uint64_t id, const Wire__Saved *saved, const char *path)
+static enum ctl_exit store(struct ctl *ctl, uint64_t id, const Wire__Saved *saved, const char *path)
 {
     char source[PATH_BYTES_MAX];
     enum ctl_exit code = CTL_OK;
@@ -177,7 +177,7 @@ static enum ctl_exit take(struct ctl *ctl, uint64_t id, const Wire__Saved *saved
         /* Follow symlinks. Otherwise saving to /dev/stdout would replace that link with a regular file. */
         char *real = realpath(path, NULL);
         const char *to = real != NULL ? real : path;
-        code = is_special(to) ? take_to_special(ctl, from, to) : take_to_file(ctl, id, from, to);
+        code = is_special(to) ? store_in_special(ctl, from, to) : store_in_file(ctl, id, from, to);
         free(real);
     }
     (void)close(from);
@@ -220,7 +220,7 @@ static enum ctl_exit save(struct ctl *ctl, const char *path)
     enum err err =
         getrandom(&id, sizeof id, 0) == (ssize_t)sizeof id ? await_file(ctl, id, &answer) : ERR_IO;
     enum ctl_exit code =
-        err == ERR_OK ? take(ctl, id, answer->saved, path) : ctl_fail(ctl, NULL, err);
+        err == ERR_OK ? store(ctl, id, answer->saved, path) : ctl_fail(ctl, NULL, err);
 
     ctl_free(answer);
     if (err == ERR_OK) {

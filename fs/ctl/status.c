@@ -190,7 +190,7 @@ static enum ctl_exit fail_with_health(const struct ctl *ctl, enum err err,
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    const struct client_options options = {.health = keep_health, .arg = &ctl->waiting};
+    const struct client_options options = {.health = keep_health, .arg = &ctl->last_health};
     Wire__Answer *answer = NULL;
 
     if (!ctl_connect_as(ctl, &options)) {
@@ -198,8 +198,9 @@ static enum ctl_exit run(struct ctl *ctl)
     }
     enum err err = ctl_fetch(ctl, REQUEST_STATUS(), &answer);
     if (err != ERR_OK) {
-        return ctl->waiting != NULL ? fail_with_health(ctl, err, ctl->waiting->status->health)
-                                    : ctl_fail(ctl, NULL, err);
+        return ctl->last_health != NULL
+                   ? fail_with_health(ctl, err, ctl->last_health->status->health)
+                   : ctl_fail(ctl, NULL, err);
     }
     const Wire__Status *status = answer->status;
     if (status == NULL) {

@@ -58,19 +58,19 @@ static enum err add_child(struct subtree *subtree, const char *dir, const Wire__
     return add(subtree, path, entry->attr);
 }
 
-/* Sets node->is_pastless. The node's path is in subtree->path. */
+/* Sets node->is_unrecorded. The node's path is in subtree->path. */
 static enum err mark(struct subtree *subtree, struct subtree_node *node)
 {
     Wire__Answer *answer = NULL;
 
     /* The ensemble itself writes /zookeeper. */
-    node->is_pastless =
+    node->is_unrecorded =
         node->attr.owner != 0 || strcmp((const char *)subtree->path.data, "/zookeeper") == 0;
-    if (node->is_pastless || node->path[0] == '\0' || !subtree_is_dir(node)) {
+    if (node->is_unrecorded || node->path[0] == '\0' || !subtree_is_dir(node)) {
         return ERR_OK;
     }
     enum err err = ctl_ask_details(subtree->ctl, REQUEST_HISTORY_READ(AT_JOINED(subtree)), &answer);
-    node->is_pastless =
+    node->is_unrecorded =
         answer != NULL && answer->history != NULL && answer->history->ino == node->attr.ino;
     ctl_free(answer);
     return err == ERR_NO_HISTORY ? ERR_OK : err;
@@ -111,12 +111,12 @@ static enum err visit(struct subtree *subtree, size_t index)
     struct list list = {0};
     enum err err = subtree_join(subtree->top, dir, &subtree->path);
 
-    if (err == ERR_OK && subtree->marks_pastless) {
+    if (err == ERR_OK && subtree->marks_unrecorded) {
         err = mark(subtree, node);
     }
     if (err == ERR_OK && node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
         err = read_target(subtree, node);
-    } else if (err == ERR_OK && !node->is_pastless && has_children(node)) {
+    } else if (err == ERR_OK && !node->is_unrecorded && has_children(node)) {
         bool fits = subtree->zxid != 0 || node->attr.children <= room_of(subtree);
         err = fits ? list_read(subtree->ctl, AT_JOINED(subtree), &list) : ERR_TOO_BIG;
     }

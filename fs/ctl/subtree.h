@@ -16,8 +16,8 @@ struct subtree_node {
     Wire__Attr attr;
     char *target; /* target of a symbolic link, owned; else NULL */
     /* True for a node that the history does not record: an ephemeral node, or a directory with its own history setting.
-     * Set only with `marks_pastless`. subtree_read leaves out its children. */
-    bool is_pastless;
+     * Set only with `marks_unrecorded`. subtree_read leaves out its children. */
+    bool is_unrecorded;
 };
 
 /* The caller sets the first five fields and zeroes the rest. */
@@ -25,7 +25,7 @@ struct subtree {
     struct ctl *ctl;
     const char *top; /* a path of the tree; must outlive the subtree */
     uint64_t zxid;   /* 0: the current state, which may change while it is read */
-    bool marks_pastless;
+    bool marks_unrecorded;
     size_t nodes_max;           /* 0: SUBTREE_NODES_MAX */
     struct subtree_node *nodes; /* in the order of subtree_order; nodes[0] is the top */
     size_t count;

@@ -239,7 +239,7 @@ static void wait_for_time(struct top *top)
 
 /* ---- the command ---- */
 
-/* The first round only counts: rates are known from the second one on. */
+/* The first round prints nothing, because a rate needs two samples. */
 static enum err show_round(struct top *top, bool is_first)
 {
     struct sample sample = {0};

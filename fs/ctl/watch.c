@@ -149,7 +149,7 @@ static enum ctl_exit print_run(struct watching *watching)
 
 /* ---- the command ---- */
 
-/* Waits for a replica that says where the stream begins. */
+/* Waits until a replica has reported the zxid at which the stream begins. */
 static void wait_for_start(struct watching *watching)
 {
     uint64_t until_ms = uv_now(&watching->ctl->loop) + watching->ctl->timeout_ms;
