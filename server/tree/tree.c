@@ -40,7 +40,7 @@ void tree_state_store(struct tree *tree)
     uint8_t row[STATE_ROW_BYTES] = {STATE_FORMAT};
 
     fields_encode(state_fields, tree, row + 1);
-    row_put_local(tree, STATE_KEY, row, sizeof(row));
+    tree->kv.put(tree->kv.context, STATE_KEY.bytes, STATE_KEY.len, row, sizeof(row));
 }
 
 static void state_check(const struct buffer *row)

@@ -137,8 +137,9 @@ bool pin_admits(const struct pin *pin, const char *host)
     CHECK_OP(pin->only.len, <, sizeof patterns);
     memcpy(patterns, pin->only.bytes, pin->only.len);
     patterns[pin->only.len] = '\0';
-    for (char *rest = patterns; rest != NULL;) {
-        if (fnmatch(strsep(&rest, ","), host, FNM_CASEFOLD) == 0) {
+    for (size_t at = 0; at <= pin->only.len; at += strlen(patterns + at) + 1) {
+        patterns[at + strcspn(patterns + at, ",")] = '\0';
+        if (fnmatch(patterns + at, host, FNM_CASEFOLD) == 0) {
             return true;
         }
     }

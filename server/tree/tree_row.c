@@ -28,33 +28,12 @@ uint64_t digest_with(uint64_t digest, const void *bytes, size_t len)
 /* Writes a big-endian number of up to 8 bytes. */
 static void put_number(uint8_t *to, uint64_t number, size_t bytes)
 {
-    if (bytes == 8) { /* the usual case takes one instruction */
-        put_be64(to, number);
-        return;
-    }
     for (size_t i = bytes; i > 0; i--, number >>= 8) {
         to[i - 1] = (uint8_t)number;
     }
 }
 
 /* ---- keys ---- */
-
-struct row_key key_of(enum row_kind kind, uint64_t number)
-{
-    struct row_key key = {.len = NUMBER_PREFIX_BYTES, .bytes = {(uint8_t)kind}};
-
-    put_be64(key.bytes + 1, number);
-    return key;
-}
-
-struct row_key key_of_pair(enum row_kind kind, uint64_t first, uint64_t second)
-{
-    struct row_key key = key_of(kind, first);
-
-    put_be64(key.bytes + key.len, second);
-    key.len = NAME_AT;
-    return key;
-}
 
 uint64_t tree_cookie(struct node_name name)
 {
@@ -110,19 +89,28 @@ uint64_t row_second(const struct row *row)
 
 /* ---- values ---- */
 
+/* Reads a member of 1, 4 or 8 bytes. */
+static uint64_t member_get(const void *member, size_t size)
+{
+    if (size == 1) {
+        return *(const uint8_t *)member;
+    }
+    return size == 4 ? *(const uint32_t *)member : *(const uint64_t *)member;
+}
+
 uint8_t *fields_encode(const struct row_field *fields, const void *from, uint8_t *to)
 {
-    for (; fields->bytes != 0; to += fields->bytes, fields++) {
+    for (; fields->bytes != 0; fields++) {
+        size_t bytes = fields->bytes;
         const void *member = (const char *)from + fields->offset;
-        if (fields->size > 8) {
-            memcpy(to, member, fields->bytes);
-        } else if (fields->size == 8) {
-            put_number(to, *(const uint64_t *)member, fields->bytes);
-        } else if (fields->size == 4) {
-            put_number(to, *(const uint32_t *)member, fields->bytes);
+        if (bytes == 8) { /* the usual case */
+            put_be64(to, *(const uint64_t *)member);
+        } else if (bytes > 8) {
+            memcpy(to, member, bytes);
         } else {
-            put_number(to, *(const uint8_t *)member, fields->bytes);
+            put_number(to, member_get(member, fields->size), bytes);
         }
+        to += bytes;
     }
     return to;
 }
@@ -143,11 +131,12 @@ void fields_decode(const struct row_field *fields, const uint8_t *from, size_t l
     for (size_t at = 0; fields->bytes != 0 && at < len; at += fields->bytes, fields++) {
         void *member = (char *)out + fields->offset;
         CHECK_OP(at + fields->bytes, <=, len);
-        if (fields->size > 8) {
+        if (fields->bytes == 8) { /* the usual case */
+            *(uint64_t *)member = get_be64(from + at);
+        } else if (fields->bytes > 8) {
             memcpy(member, from + at, fields->bytes);
         } else if (fields->size == 8) {
-            *(uint64_t *)member =
-                fields->bytes == 8 ? get_be64(from + at) : get_number(from + at, fields->bytes);
+            *(uint64_t *)member = get_number(from + at, fields->bytes);
         } else if (fields->size == 4) {
             *(uint32_t *)member = (uint32_t)get_number(from + at, fields->bytes);
         } else {

@@ -115,8 +115,23 @@ struct row {
 
 /* ---- keys ---- */
 
-struct row_key key_of(enum row_kind kind, uint64_t number);
-struct row_key key_of_pair(enum row_kind kind, uint64_t first, uint64_t second);
+static inline struct row_key key_of(enum row_kind kind, uint64_t number)
+{
+    struct row_key key = {.len = NUMBER_PREFIX_BYTES, .bytes = {(uint8_t)kind}};
+
+    put_be64(key.bytes + 1, number);
+    return key;
+}
+
+static inline struct row_key key_of_pair(enum row_kind kind, uint64_t first, uint64_t second)
+{
+    struct row_key key = key_of(kind, first);
+
+    put_be64(key.bytes + key.len, second);
+    key.len += 8;
+    return key;
+}
+
 struct row_key key_of_child(uint64_t parent, struct node_name name);
 struct row_key key_of_chunk(uint64_t ino, uint32_t chunk);
 struct row_key key_of_bytes(const uint8_t *bytes, size_t len); /* any key; points into `bytes` */
@@ -131,8 +146,8 @@ uint64_t row_second(const struct row *row);
 /* ---- values ---- */
 
 /* Describes one member of a struct in a row. A member of 1, 4 or 8 bytes is stored as a big-endian number of `bytes`
- * bytes. A larger member is an array and is copied. A list of fields gives their order in the row, and ends with
- * {0}. */
+ * bytes, at most its own size. A larger member is an array and is copied. A list of fields gives their order in the
+ * row, and ends with {0}. */
 struct row_field {
     size_t offset;
     size_t size;
