@@ -17,7 +17,6 @@
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/removed.h"
-#include "fs/mount/ops/ops.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 #include "fs/mount/tasks/task.h"
@@ -26,9 +25,8 @@
 enum err modules_new(struct mount *mount)
 {
     static enum err (*const news[])(struct mount * mount) = {
-        order_new, names_new,      removals_new,   publishes_new,
-        tasks_new, locks_new,      lifetimes_new,  statfs_cache_new,
-        lease_new, prefetches_new, unfinished_new, view_nodes_new,
+        order_new,     names_new, removals_new,   publishes_new,  tasks_new,      locks_new,
+        lifetimes_new, lease_new, prefetches_new, unfinished_new, view_nodes_new,
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof news / sizeof news[0] && err == ERR_OK; i++) {
@@ -59,9 +57,8 @@ void modules_free(struct mount *mount)
     inode_free_all(mount);
     view_nodes_free(mount->view_nodes);
     lease_free(mount->lease);
-    statfs_cache_free(mount->statfs_cache);
     lifetimes_free(mount->lifetimes);
-    locks_free(mount->locks);
+    timer_free(mount->lock_timer);
     tasks_free(mount->tasks);
     publishes_free(mount->publishes);
     timer_free(mount->finish_timer);

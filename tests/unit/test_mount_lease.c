@@ -144,7 +144,7 @@ TEST_F(a_file_that_was_refused_a_lock_lives_on)
     assert_false(lease_is_dead(mount, locks.handle));
     assert_true(publish_is_pending(locks.file));
     owner_release_handle(locks.handle);
-    assert_null(mount->locks->releases); /* There is no lock to release. */
+    assert_null(mount->releases); /* There is no lock to release. */
 }
 
 TEST_F(a_file_lives_on_if_no_program_was_told_of_its_lock)

@@ -43,7 +43,7 @@ TEST_F(an_unlock_continues_after_its_caller_is_gone)
     assert_int_equal(locks.fixture.call[1].options.timeout_ms, 0);
     locks_end_lease(1);
     assert_int_equal(locks.replies[1], EIO);
-    assert_non_null(mount->locks->releases);
+    assert_non_null(mount->releases);
     locks_answer(1, ERR_OK, false);
 }
 
@@ -81,7 +81,7 @@ TEST_F(an_unlock_that_finds_the_client_full_is_sent_later)
     locks_wait_for_calls(2);
     locks_expect_give_back(1);
     locks_answer(1, ERR_OK, false);
-    assert_null(mount->locks->releases);
+    assert_null(mount->releases);
 }
 
 TEST_F(without_a_leader_no_program_waits_for_an_unlock)
@@ -93,7 +93,7 @@ TEST_F(without_a_leader_no_program_waits_for_an_unlock)
     assert_int_equal(locks.replies[1], ETIMEDOUT);
     locks_expect_give_back(1);
     locks_answer(1, ERR_OK, false);
-    assert_null(mount->locks->releases);
+    assert_null(mount->releases);
 }
 
 TEST_F(an_owner_requests_a_lock_again_after_its_unlock_is_done)
@@ -435,7 +435,7 @@ TEST_F(a_lock_of_a_lost_session_is_not_given_back_in_another)
     locks.fixture.status.session = LOCKS_SESSION + 1;
     fixture_answer(&locks.fixture, 1, ERR_SESSION_EXPIRED, NULL);
     assert_int_equal(locks.fixture.call_count, 2);
-    assert_null(mount->locks->releases);
+    assert_null(mount->releases);
 }
 
 /* The program may write the same bytes again, and then nothing is missing. */

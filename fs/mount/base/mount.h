@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/statvfs.h>
 
 #include <uv.h>
 
@@ -36,11 +37,9 @@ struct mount {
     struct publishes *publishes;
     struct timer *finish_timer; /* unfinished.c */
     struct tasks *tasks;
-    struct locks *locks;
     struct lease *lease;
     struct lifetimes *lifetimes;
     struct replay *replay; /* NULL: inotify=off */
-    struct statfs_cache *statfs_cache;
     struct view_nodes *view_nodes;
 
     /* Tables and lists, each maintained by the file of the same name. */
@@ -79,6 +78,16 @@ struct mount {
     uint64_t requests;   /* from the kernel, not counting FORGET and INTERRUPT */
     bool names_promised; /* the kernel knows FUSE_NOTIFY_INC_EPOCH and may keep names */
     bool direct_maps;    /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
+
+    /* locks/lock.c and locks/release.c */
+    struct lock_task *lock_tasks; /* lock requests in progress */
+    struct release *releases;     /* unlocks in progress */
+    struct timer *lock_timer;     /* repeats calls that did not fit into the client's queue */
+
+    /* ops_statfs.c */
+    struct statvfs statfs; /* the last answer */
+    bool statfs_in_flight;
+    uint64_t statfs_asked_ms; /* time of the last request */
 
     /* ops_moved.c: replay workers and name invalidations are paused */
     struct retry_pause {

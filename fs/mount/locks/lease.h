@@ -10,8 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "fs/mount/base/mount.h"
 #include "fs/mount/files/handle.h"
 

@@ -198,14 +198,14 @@ static enum process_relative relative_of(Wire__Lifetime policy)
     return policy == WIRE__LIFETIME__LIFETIME_GROUP ? PROCESS_LEADER : PROCESS_ITSELF;
 }
 
-static bool is_of_process(Wire__Lifetime policy)
+static bool is_owned_by_process(Wire__Lifetime policy)
 {
     return policy == WIRE__LIFETIME__LIFETIME_PROCESS ||
            policy == WIRE__LIFETIME__LIFETIME_PARENT || policy == WIRE__LIFETIME__LIFETIME_GROUP;
 }
 
 /* Warns, once, that a process cannot be watched. Its nodes then live as long as the session. */
-static void note_foreign(struct mount *mount, Wire__Lifetime policy)
+static void warn_unwatchable(struct mount *mount, Wire__Lifetime policy)
 {
     if (!mount->lifetimes->foreign_logged) {
         mount->lifetimes->foreign_logged = true;
@@ -224,7 +224,7 @@ enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, bool opens,
     }
     out->ephemeral = true;
     mount->lifetimes->any = true;
-    if (!is_fd && !is_of_process(policy)) {
+    if (!is_fd && !is_owned_by_process(policy)) {
         return ERR_OK;
     }
     struct owned *owned = calloc(1, sizeof *owned);
@@ -238,7 +238,7 @@ enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, bool opens,
         if (err != ERR_OK || owned->process.process == NULL) {
             free(owned);
             if (err == ERR_OK) {
-                note_foreign(mount, policy);
+                warn_unwatchable(mount, policy);
             }
             return err;
         }

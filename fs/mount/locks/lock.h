@@ -5,9 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/wire.h"
 #include "fs/mount/locks/release.h"
 #include "fs/mount/tasks/task.h"
@@ -15,10 +12,10 @@
 /* A lock request on an open file. */
 struct lock_task {
     struct task task;
-    struct lock_task *previous; /* in mount->locks->tasks */
+    struct lock_task *previous; /* in mount->lock_tasks */
     struct lock_task *next;
     struct lock_wanted wanted;
-    bool asks;         /* locks or unlocks; false: only queries */
+    bool asks;         /* the request has begun to lock or unlock; false for a query */
     bool awaits_turn;  /* waits for earlier unlocks */
     bool query_is_due; /* a ticket query is due, but the client's queue was full */
     uint64_t ticket;   /* ticket of the queued request; 0: none */

@@ -5,9 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "fs/mount/files/handle.h"
 #include "fs/mount/locks/release.h"
 

@@ -5,9 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "fs/mount/locks/unlock_flush.h"
 #include "fs/mount/locks/watched.h"
 #include "fs/mount/nodes/inode.h"
@@ -22,7 +19,7 @@ struct lock_wanted {
     uint64_t end; /* last byte */
     uint32_t pid;
     bool wait;
-    struct process_family holder; /* lock.c: the requester; it may have exited before the unlock */
+    struct process_family holder; /* the requesting process, which may exit before the unlock */
 };
 
 /* Builds the request for this struct lock_wanted on a node, like the macros of fs/client/request.h. */
@@ -47,7 +44,7 @@ enum owner_state {
 struct release {
     struct mount *mount;
     struct inode *inode;      /* one reference */
-    struct release *previous; /* in handle->locks, later in mount->locks->releases */
+    struct release *previous; /* in handle->locks, later in mount->releases */
     struct release *next;
     struct lock_wanted lock; /* the unlock to send; its type is NONE */
     enum owner_state state;  /* lock.c: valid until the release begins */
@@ -99,14 +96,8 @@ bool release_is_ahead(const struct mount *mount, const struct inode *inode, bool
 /* Schedules a retry of the unlocks and ticket queries for which the client's queue had no room. */
 void release_try_later(struct mount *mount);
 
-/* mount->locks. */
-struct locks {
-    struct lock_task *tasks;  /* lock requests in progress */
-    struct release *releases; /* unlocks in progress */
-    struct timer *retry;
-};
-enum err locks_new(struct mount *mount); /* ERR_MEMORY */
-void locks_free(struct locks *locks);
+/* Creates mount->lock_timer. ERR_MEMORY. */
+enum err locks_new(struct mount *mount);
 
 /* Call at unmount, after all calls have ended. */
 void release_done(struct mount *mount);

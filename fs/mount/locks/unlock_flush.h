@@ -5,10 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "fs/mount/base/process.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/inode.h"

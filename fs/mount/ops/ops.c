@@ -89,10 +89,7 @@ bool ops_has_level(struct mount *mount, uint32_t level)
         return mount->feature_level >= level;
     }
     mount->level_due_ms = now_ms + LEVEL_MS;
-    struct call_options options = {
-        .timeout_ms = mount->options->timeo_ms, .done = ops_take_level, .arg = mount};
-    enum err err = ERR_OK;
-    (void)client_call(mount->client, REQUEST_STATUS(), &options, &err);
+    (void)mount_ask(mount, REQUEST_STATUS(), ops_take_level, mount);
     return false;
 }
 

@@ -208,8 +208,6 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
  * (rights.h). */
 bool ops_rights_wait(struct task *task, const struct rights *wanted);
 
-/* ops_statfs.c: answered from mount->statfs_cache, which is fetched at the start and refreshed now and then. */
+/* ops_statfs.c: answered from mount->statfs, which is fetched at the start and refreshed now and then. */
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid);
 void ops_refresh_statfs(struct mount *mount);
-enum err statfs_cache_new(struct mount *mount); /* ERR_MEMORY */
-void statfs_cache_free(struct statfs_cache *statfs_cache);

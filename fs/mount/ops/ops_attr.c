@@ -5,9 +5,6 @@
  */
 #include "fs/mount/ops/ops.h"
 
-#include <errno.h>
-#include <string.h>
-
 #include "common/clock.h"
 #include "common/version.h"
 #include "fs/mount/files/mapped.h"
@@ -16,7 +13,6 @@
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/files/version.h"
 #include "fs/mount/files/writer.h"
-#include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/removed.h"

@@ -5,7 +5,6 @@
  */
 #include "fs/mount/ops/ops.h"
 
-#include <errno.h>
 #include <poll.h>
 
 #include "fs/mount/files/unfinished.h"
@@ -68,7 +67,8 @@ static void flushed(struct task *task, enum err err)
     (void)owner_release(task->inode, task->fi.lock_owner, task);
 }
 
-/* `publishes`: publish the pending changes. `sent`: a publish is already in flight. */
+/* Publishes the pending changes if `publishes` is set, or else awaits the publish in flight if `sent` is set. Then
+ * releases the caller's locks and answers. */
 static void flush_start(struct task *task, bool publishes, bool sent)
 {
     bool waits = publishes || sent;
@@ -136,7 +136,7 @@ void ops_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     owner_release_handle(handle);
     lifetime_closed(mount, handle);
     if (handle->failed != ERR_OK) {
-        mount->publishes->lost_closes++; /* The closer was exiting and never got the error. */
+        mount->publishes->lost_closes++; /* The program exited without getting the error. */
     }
     handle_close(mount, handle);
     (void)fuse_reply_err(req, 0);

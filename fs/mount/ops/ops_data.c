@@ -223,7 +223,7 @@ static bool is_being_written(const struct inode *inode)
 
 /* True if the caller may copy the source's data. The copy gets different permissions than the source, and for a rename
  * the kernel checks only the directory's permissions. */
-static bool may_reveal(const struct task *task, const struct inode *source)
+static bool may_copy(const struct task *task, const struct inode *source)
 {
     uid_t uid = fuse_req_ctx(task->req)->uid;
     return (uid == 0 || uid == source->attr.uid) &&
@@ -240,7 +240,7 @@ static bool can_move(struct rename_task *rename)
     const struct inode *source = ops_data_is_name(from->name) ? dir : child_of(from, from->name);
     return source != NULL &&
            (source == dir || inode_type(&source->attr, inode_face(&source->attr)) == S_IFREG) &&
-           may_reveal(&from->task, source) && !is_being_written(source) && dir->publish == NULL &&
+           may_copy(&from->task, source) && !is_being_written(source) && dir->publish == NULL &&
            rename->to_parent == dir && dir->attr.lifetime == WIRE__LIFETIME__LIFETIME_PERSISTENT &&
            (rename->flags & ~(unsigned)RENAME_NOREPLACE) == 0 &&
            ops_has_level(from->task.mount, FEATURE_POSIX);

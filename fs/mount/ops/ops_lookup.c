@@ -80,17 +80,17 @@ static void lookup_send(struct task *task)
 
 /* ---- "." and "..": for a file handle (open_by_handle_at(2), NFS) whose inode the kernel has forgotten ---- */
 
-struct number_task {
+struct ino_task {
     struct task task;
     uint64_t nodeid; /* from the file handle; 0: use the nodeid of the directory found */
     bool wants_parent;
 };
 
-static void number_reply(struct task *task)
+static void ino_reply(struct task *task)
 {
     struct mount *mount = task->mount;
     struct inode *inode = task->inode;
-    uint64_t nodeid = ((struct number_task *)(void *)task)->nodeid;
+    uint64_t nodeid = ((struct ino_task *)(void *)task)->nodeid;
     struct fuse_entry_param entry = {
         .ino = nodeid != 0 ? nodeid : inode_nodeid(mount, inode->ino, FACE_DIR)};
     if (inode->gone || ((entry.ino & 1) == 0 && kinode_add(mount, inode, entry.ino) == NULL)) {
@@ -105,12 +105,12 @@ static void number_reply(struct task *task)
     task_end(task);
 }
 
-static void number_found(struct task *task, enum err err, const Wire__Answer *answer)
+static void ino_found(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    struct number_task *number = (void *)task;
-    if (err == ERR_OK && number->wants_parent) {
-        number->wants_parent = false;
-        task_look_up(task, answer->attr->parent, "", 0, number_found);
+    struct ino_task *by_ino = (void *)task;
+    if (err == ERR_OK && by_ino->wants_parent) {
+        by_ino->wants_parent = false;
+        task_look_up(task, answer->attr->parent, "", 0, ino_found);
         return;
     }
     err = err == ERR_NO_NODE ? ERR_STALE : err;
@@ -120,26 +120,26 @@ static void number_found(struct task *task, enum err err, const Wire__Answer *an
         return;
     }
     inode_ref(task->inode);
-    task_reply(task, number_reply);
+    task_reply(task, ino_reply);
 }
 
-static void look_up_number(fuse_req_t req, fuse_ino_t nodeid, bool wants_parent)
+static void look_up_ino(fuse_req_t req, fuse_ino_t nodeid, bool wants_parent)
 {
-    struct number_task *number = task_new(req, NULL, sizeof *number);
-    if (number == NULL) {
+    struct ino_task *by_ino = task_new(req, NULL, sizeof *by_ino);
+    if (by_ino == NULL) {
         return;
     }
-    const struct mount *mount = number->task.mount;
+    const struct mount *mount = by_ino->task.mount;
     uint64_t ino = nodeid == FUSE_ROOT_ID ? mount->root_ino : kinode_ino(mount, nodeid);
-    number->nodeid = (nodeid & 1) == 0 && !wants_parent ? nodeid : 0;
-    number->wants_parent = wants_parent;
-    task_look_up(&number->task, ino, "", 0, number_found);
+    by_ino->nodeid = (nodeid & 1) == 0 && !wants_parent ? nodeid : 0;
+    by_ino->wants_parent = wants_parent;
+    task_look_up(&by_ino->task, ino, "", 0, ino_found);
 }
 
 void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
 {
     if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
-        look_up_number(req, parent_nodeid, name[1] == '.');
+        look_up_ino(req, parent_nodeid, name[1] == '.');
         return;
     }
     if (ops_data_is_name(name)) {
@@ -236,7 +236,7 @@ static void fill_add(struct fill *fill, const char *name, const struct fuse_entr
 }
 
 /* Adds ".", ".." and DATA_NAME, which are not children. They have no nodeid, so they do not count as lookups. */
-static void fill_own(struct fill *fill)
+static void fill_special_names(struct fill *fill)
 {
     const struct list_task *list = fill->list;
     const struct mount *mount = list->task.mount;
@@ -339,7 +339,7 @@ static void readdir_reply(struct list_task *list, size_t from)
         task_fail(task, ERR_MEMORY);
         return;
     }
-    fill_own(&fill);
+    fill_special_names(&fill);
     while (to < listing->count && !fill.full) {
         fill_child(&fill, listing, to);
         to += !fill.full;

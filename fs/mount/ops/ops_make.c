@@ -78,7 +78,7 @@ static void fill_create(const struct make_task *make, Wire__CreateOp *create)
         create->mode |= create->kind == WIRE__KIND__KIND_DIR ? (uint32_t)S_ISGID : 0;
     }
     if (make->target != NULL) {
-        create->data = wire_bytes(make->target, strlen(make->target));
+        create->data = wire_text(make->target);
     }
 }
 
@@ -107,7 +107,7 @@ static void make_in(struct make_task *make)
     if (create->kind == WIRE__KIND__KIND_DIR || create->ephemeral) {
         /* Scripts use mkdir as a lock, so record the holder for later queries. */
         process_describe(choice.holder, task->mount->options->name, holder, sizeof holder);
-        create->holder = wire_bytes(holder, strlen(holder));
+        create->holder = wire_text(holder);
     }
     task_call(task, request, made);
 }

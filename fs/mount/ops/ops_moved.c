@@ -21,7 +21,7 @@
 /* Bounds the wait: the lock's holder may be waiting for the program in a way that the mount cannot see. */
 #define PAUSES_MAX 100u
 
-/* A pause of RETRY_PAUSE_MS is enough for a thread's next lookup. Threads can extend the pause to about
+/* Each lookup pauses workers and invalidations for RETRY_PAUSE_MS. Further lookups extend the pause to about
  * RETRY_PAUSE_MS_MAX in total. Workers and invalidations then run for GAP_MS before the next pause. */
 #define RETRY_PAUSE_MS     20u
 #define RETRY_PAUSE_MS_MAX 200u
@@ -48,7 +48,7 @@ bool ops_pause_for_retry(const struct task *task, const struct inode *dir)
         set_pause(mount, now_ms + RETRY_PAUSE_MS);
     }
     uint64_t locked = inval_names_dir(mount->inval);
-    return replay_works_beside(mount, dir) ||
+    return replay_holds_other_lock(mount, dir) ||
            (locked != 0 && (dir == NULL || locked != inode_nodeid(mount, dir->ino, FACE_DIR)));
 }
 
@@ -71,17 +71,17 @@ void ops_reply_found(struct task *task)
      * program has consumed this answer. */
     bool will_move = is_for_program && replay_will_move(mount, inode);
     bool is_moved = (is_known_dir || will_move) && may_be_elsewhere(mount, inode);
-    bool may_be_second = retry_is_possible(mount, tid);
-    if (may_be_second && !is_moved &&
+    bool may_be_retry = retry_is_possible(mount, tid);
+    if (may_be_retry && !is_moved &&
         (moved_lately(mount, named->parent) || replay_will_move(mount, named->parent))) {
-        may_be_second = false; /* The thread has entered the directory. */
+        may_be_retry = false; /* The thread has entered the directory. */
         if (mount->retry_pause.tid == tid) {
             set_pause(mount, 0);
         }
     }
     /* For the replay of an older move, only the ancestors in a second try pause the workers. Otherwise a program that
      * polls the directory would keep the workers from ever catching up. */
-    bool needs_pause = is_moved || (may_be_second && is_known_dir && !will_move);
+    bool needs_pause = is_moved || (may_be_retry && is_known_dir && !will_move);
     if (needs_pause && ops_pause_for_retry(task, named->parent) && named->pauses++ < PAUSES_MAX) {
         task_pause(task, ops_reply_found);
         return;

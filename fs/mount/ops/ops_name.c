@@ -13,7 +13,6 @@
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/names.h"
-#include "fs/mount/replay/replay.h"
 
 /* ---- removing ---- */
 
@@ -113,7 +112,8 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
     if (names_find(mount, dir, rename->to_name, rename->to_name_len, &ino) &&
         ino != NAMES_NO_NODE) {
         struct inode *known = inode_find(mount, ino);
-        if (known != NULL && known->attr.links > 1) { /* A cancel's answer has no replaced_attr. */
+        /* If the rename was committed before its cancel, the answer lacks replaced_attr even if other links remain. */
+        if (known != NULL && known->attr.links > 1) {
             inode_lose_name(known, dir->ino, rename->to_name, rename->to_name_len);
         } else {
             lifetime_removed(mount, ino);

@@ -17,14 +17,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/files/version.h"
 #include "fs/mount/files/writer.h"
-#include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/moved.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests of replay workers. A worker may do only the operation that was announced to it (replay.h). The operation
+ * Requests of replay workers. A worker may do only the operation that it was ordered to do (replay.h). The operation
  * changes nothing: its answers are built from committed state. A worker's lookups see the names as they were before
  * the oldest pending replay. Any other operation fails with EIO.
  */
@@ -115,8 +115,8 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     return true;
 }
 
-/* The calling worker's operation if it was announced for this name, or NULL. */
-static struct replay_op *announced(fuse_req_t req, fuse_ino_t parent, const char *name)
+/* The calling worker's operation if it is about this name, or NULL. */
+static struct replay_op *ordered_at(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct replay_op *op = replay_op_of(task_mount(req), fuse_req_ctx(req)->pid);
     return op != NULL && is_place(&op->order->at, parent, name) ? op : NULL;
@@ -124,7 +124,7 @@ static struct replay_op *announced(fuse_req_t req, fuse_ino_t parent, const char
 
 static void make(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    const struct replay_op *op = announced(req, parent, name);
+    const struct replay_op *op = ordered_at(req, parent, name);
     if (op != NULL && replay_makes_node(op->what.kind)) {
         reply_entry(req, op->node, replay_face(op));
     } else {
@@ -152,7 +152,8 @@ static void replay_symlink(fuse_req_t req, const char *target, fuse_ino_t parent
 }
 
 /* A handle through which nothing is ever published. */
-static struct handle *quiet_handle(fuse_req_t req, struct inode *inode, struct fuse_file_info *fi)
+static struct handle *open_for_worker(fuse_req_t req, struct inode *inode,
+                                      struct fuse_file_info *fi)
 {
     struct handle *handle = handle_open(task_mount(req), inode, O_RDONLY, 0);
     if (handle != NULL) {
@@ -170,9 +171,9 @@ static void replay_create(fuse_req_t req, fuse_ino_t parent, const char *name, m
     (void)mode;
     struct mount *mount = task_mount(req);
     struct fuse_entry_param entry;
-    struct replay_op *op = announced(req, parent, name);
+    struct replay_op *op = ordered_at(req, parent, name);
     struct handle *handle =
-        op != NULL && op->what.kind == REPLAY_CREATE ? quiet_handle(req, op->node, fi) : NULL;
+        op != NULL && op->what.kind == REPLAY_CREATE ? open_for_worker(req, op->node, fi) : NULL;
     if (handle == NULL) {
         (void)fuse_reply_err(req, EIO);
         return;
@@ -186,13 +187,13 @@ static void replay_create(fuse_req_t req, fuse_ino_t parent, const char *name, m
 
 static void replay_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    const struct replay_op *op = announced(req, parent, name);
+    const struct replay_op *op = ordered_at(req, parent, name);
     (void)fuse_reply_err(req, op != NULL && op->what.kind == REPLAY_UNLINK ? 0 : EIO);
 }
 
 static void replay_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    const struct replay_op *op = announced(req, parent, name);
+    const struct replay_op *op = ordered_at(req, parent, name);
     (void)fuse_reply_err(req, op != NULL && op->what.kind == REPLAY_RMDIR ? 0 : EIO);
 }
 
@@ -200,7 +201,7 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
                           const char *to_name, unsigned int flags)
 {
     (void)flags;
-    struct replay_op *op = announced(req, parent, name);
+    struct replay_op *op = ordered_at(req, parent, name);
     if (op != NULL) {
         op->is_moved =
             replay_has_two_places(op->what.kind) && is_place(&op->order->to, to_parent, to_name);
@@ -208,8 +209,8 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
     (void)fuse_reply_err(req, op != NULL && op->is_moved ? 0 : EIO);
 }
 
-/* The calling worker's operation if it was announced for this node, or NULL. */
-static struct replay_op *announced_node(fuse_req_t req, fuse_ino_t nodeid)
+/* The calling worker's operation if it is about this node, or NULL. */
+static struct replay_op *ordered_on(fuse_req_t req, fuse_ino_t nodeid)
 {
     struct mount *mount = task_mount(req);
     enum face face = FACE_FILE;
@@ -224,9 +225,9 @@ static struct replay_op *announced_node(fuse_req_t req, fuse_ino_t nodeid)
 
 static void replay_open_node(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
-    struct replay_op *op = announced_node(req, nodeid);
+    struct replay_op *op = ordered_on(req, nodeid);
     struct handle *handle =
-        op != NULL && replay_opens(op->what.kind) ? quiet_handle(req, op->node, fi) : NULL;
+        op != NULL && replay_opens(op->what.kind) ? open_for_worker(req, op->node, fi) : NULL;
     if (handle == NULL) {
         (void)fuse_reply_err(req, EIO);
     } else if (fuse_reply_open(req, fi) != 0) {
@@ -247,7 +248,7 @@ static void replay_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr,
                            struct fuse_file_info *fi)
 {
     (void)attr, (void)valid, (void)fi;
-    const struct replay_op *op = announced_node(req, nodeid);
+    const struct replay_op *op = ordered_on(req, nodeid);
     if (op != NULL && (op->what.kind == REPLAY_ATTR || replay_opens(op->what.kind))) {
         reply_attr(req, op->node, nodeid);
     } else {

@@ -4,7 +4,6 @@
  */
 #include "fs/mount/ops/ops.h"
 
-#include <stdlib.h>
 #include <sys/param.h>
 #include <sys/statvfs.h>
 
@@ -13,12 +12,6 @@
 #define STATFS_BLOCK  4096u
 #define STATFS_AGE_MS 1000u
 #define NODES_FREE    (1u << 30) /* the tree is bounded by the disk, not by a table */
-
-struct statfs_cache {
-    struct statvfs known;
-    bool asked;
-    uint64_t asked_ms; /* time of the last request */
-};
 
 static uint64_t rest(uint64_t max, uint64_t used)
 {
@@ -45,8 +38,8 @@ static void statfs_limit(struct statvfs *out, const Wire__Quota *quota)
 static void statfs_done(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct mount *mount = arg;
-    struct statvfs *out = &mount->statfs_cache->known;
-    mount->statfs_cache->asked = false;
+    struct statvfs *out = &mount->statfs;
+    mount->statfs_in_flight = false;
     if (err != ERR_OK || answer == NULL) {
         return;
     }
@@ -65,17 +58,13 @@ static void statfs_done(void *arg, enum err err, const Wire__Answer *answer)
 
 void ops_refresh_statfs(struct mount *mount)
 {
-    struct statfs_cache *cache = mount->statfs_cache;
-    struct call_options options = {
-        .timeout_ms = mount->options->timeo_ms, .done = statfs_done, .arg = mount};
-    enum err err = ERR_OK;
-    cache->known.f_bsize = STATFS_BLOCK;
-    cache->known.f_frsize = STATFS_BLOCK;
-    cache->known.f_namemax = MAX(cache->known.f_namemax, NAME_BYTES_OLD);
-    if (!cache->asked) {
-        cache->asked_ms = uv_now(mount->loop);
-        (void)client_call(mount->client, REQUEST_STATFS(AT_INO(mount->root_ino)), &options, &err);
-        cache->asked = err == ERR_OK;
+    mount->statfs.f_bsize = STATFS_BLOCK;
+    mount->statfs.f_frsize = STATFS_BLOCK;
+    mount->statfs.f_namemax = MAX(mount->statfs.f_namemax, NAME_BYTES_OLD);
+    if (!mount->statfs_in_flight) {
+        Wire__Request *request = REQUEST_STATFS(AT_INO(mount->root_ino));
+        mount->statfs_asked_ms = uv_now(mount->loop);
+        mount->statfs_in_flight = mount_ask(mount, request, statfs_done, mount) == ERR_OK;
     }
 }
 
@@ -88,19 +77,8 @@ void ops_statfs(fuse_req_t req, fuse_ino_t nodeid)
     if (dir != NULL && face == FACE_DIR && process_mounts(fuse_req_ctx(req)->pid)) {
         overlay_add_layer(mount, dir);
     }
-    (void)fuse_reply_statfs(req, &mount->statfs_cache->known);
-    if (uv_now(mount->loop) - mount->statfs_cache->asked_ms > STATFS_AGE_MS) {
+    (void)fuse_reply_statfs(req, &mount->statfs);
+    if (uv_now(mount->loop) - mount->statfs_asked_ms > STATFS_AGE_MS) {
         ops_refresh_statfs(mount);
     }
-}
-
-enum err statfs_cache_new(struct mount *mount)
-{
-    mount->statfs_cache = calloc(1, sizeof *mount->statfs_cache);
-    return mount->statfs_cache != NULL ? ERR_OK : ERR_MEMORY;
-}
-
-void statfs_cache_free(struct statfs_cache *statfs_cache)
-{
-    free(statfs_cache);
 }

@@ -15,7 +15,6 @@
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/kernel/device.h"
-#include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/replay/replay.h"

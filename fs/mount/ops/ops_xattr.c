@@ -23,7 +23,6 @@
 #include "fs/mount/files/rights.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/files/writer.h"
-#include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/virtual.h"
@@ -55,7 +54,6 @@ struct xattr_task {
     size_t size; /* buffer size when reading; length of `value` when setting */
     int flags;
     char *value; /* a copy of the value while the change waits, or NULL */
-    size_t name_len;
     char name[XATTR_NAME_BYTES_MAX + 1];
 };
 
@@ -72,13 +70,15 @@ static void reply_bytes(struct task *task, const void *bytes, size_t len)
     task_end(task);
 }
 
-static void reply_done(struct task *task, enum err err, const struct buffer *out)
+/* Replies with `out`, or with the error, and frees `out`. */
+static void reply_buffer(struct task *task, enum err err, struct buffer *out)
 {
     if (err != ERR_OK) {
         task_fail(task, err);
     } else {
         reply_bytes(task, out->data, out->len);
     }
+    buffer_done(out);
 }
 
 /* ---- reading ---- */
@@ -86,9 +86,7 @@ static void reply_done(struct task *task, enum err err, const struct buffer *out
 static void reply_virtual(struct task *task, const Wire__Attr *attr, const Wire__Answer *asked)
 {
     struct buffer out = {0};
-    enum err err = virtual_write(xattr_of(task)->name, attr, asked, &out);
-    reply_done(task, err, &out);
-    buffer_done(&out);
+    reply_buffer(task, virtual_write(xattr_of(task)->name, attr, asked, &out), &out);
 }
 
 /* Applies the answer of an XattrsRead. False: the task has failed. */
@@ -138,43 +136,24 @@ static bool is_capability(struct task *task)
     return strcmp(xattr_of(task)->name, XATTR_CAPABILITY) == 0;
 }
 
-static void reply_value(struct task *task, const struct buffer *xattrs)
+/* Replies with the value of the task's attribute. If the task has no name, replies with all names, each with a NUL. */
+static void reply_stored(struct task *task, const struct buffer *xattrs)
 {
-    for (size_t at = 0; at < xattrs->len;) {
+    const ProtobufCBinaryData wanted = wire_text(xattr_of(task)->name);
+    struct buffer names = {0};
+    enum err err = ERR_OK;
+    for (size_t at = 0; at < xattrs->len && err == ERR_OK;) {
         const ProtobufCBinaryData name = next_bytes(xattrs, &at);
         const ProtobufCBinaryData value = next_bytes(xattrs, &at);
-        if (name.len == xattr_of(task)->name_len &&
-            memcmp(name.data, xattr_of(task)->name, name.len) == 0) {
+        if (wanted.len == 0) {
+            err = xattr_list_add(task->req, &names, name.data, name.len);
+        } else if (name.len == wanted.len && memcmp(name.data, wanted.data, name.len) == 0) {
             task->inode->showed_capability = task->inode->showed_capability || is_capability(task);
             reply_bytes(task, value.data, value.len);
             return;
         }
     }
-    task_fail(task, ERR_XATTR_NONE);
-}
-
-/* Names, each with its NUL. */
-static void reply_names(struct task *task, const struct buffer *xattrs)
-{
-    struct buffer out = {0};
-    enum err err = ERR_OK;
-    for (size_t at = 0; at < xattrs->len && err == ERR_OK;) {
-        const ProtobufCBinaryData name = next_bytes(xattrs, &at);
-        (void)next_bytes(xattrs, &at);
-        err = xattr_list_add(task->req, &out, name.data, name.len);
-    }
-    reply_done(task, err, &out);
-    buffer_done(&out);
-}
-
-/* Replies with the value of the attribute, or with all names if the name is empty. */
-static void reply_stored(struct task *task, const struct buffer *xattrs)
-{
-    if (xattr_of(task)->name_len != 0) {
-        reply_value(task, xattrs);
-    } else {
-        reply_names(task, xattrs);
-    }
+    reply_buffer(task, wanted.len == 0 ? err : ERR_XATTR_NONE, &names);
 }
 
 static enum err take_stored(struct inode *inode, const Wire__Answer *answer)
@@ -215,7 +194,7 @@ static void stored_answered(struct task *task, enum err err, const Wire__Answer 
     inode_unref(mount, inode);
 }
 
-/* Begins a request about an attribute (empty: all). NULL: the request has been answered. */
+/* Creates the task for a request about one attribute, or about all if `name` is empty. NULL: the request has been answered. */
 static struct task *xattr_task(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size)
 {
     enum face face = FACE_FILE;
@@ -227,8 +206,7 @@ static struct task *xattr_task(fuse_req_t req, fuse_ino_t nodeid, const char *na
     xattr->nodeid = nodeid;
     xattr->face = face;
     xattr->size = size;
-    xattr->name_len = strlen(name);
-    memcpy(xattr->name, name, xattr->name_len + 1);
+    memcpy(xattr->name, name, strlen(name) + 1);
     return &xattr->task;
 }
 
@@ -305,7 +283,7 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
 }
 
 /* Before a write the kernel looks for capabilities and removes them. A writer on another host may remove them between
- * the two steps. Ignore the resulting ERR_XATTR_NONE, which would make write(2) fail. */
+ * the two steps. The removal then fails with ERR_XATTR_NONE, which is ignored, because it would make write(2) fail. */
 static void removed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_XATTR_NONE && is_capability(task) && task->inode->showed_capability) {
@@ -465,11 +443,10 @@ static void change(struct task *task, const struct new_value *value, int flags)
         task_fail(task, err);
         return;
     }
-    Wire__Request *request =
-        REQUEST_XATTR(AT_INO(task->inode->ino), .name = wire_bytes(xattr->name, xattr->name_len),
-                      .remove = value == NULL, .create = (flags & XATTR_CREATE) != 0,
-                      .replace = (flags & XATTR_REPLACE) != 0,
-                      .beyond_user = strncmp(xattr->name, SPACE_USER, strlen(SPACE_USER)) != 0);
+    Wire__Request *request = REQUEST_XATTR(
+        AT_INO(task->inode->ino), .name = wire_text(xattr->name), .remove = value == NULL,
+        .create = (flags & XATTR_CREATE) != 0, .replace = (flags & XATTR_REPLACE) != 0,
+        .beyond_user = strncmp(xattr->name, SPACE_USER, strlen(SPACE_USER)) != 0);
     if (value != NULL) {
         request->op->xattr->value = wire_bytes(value->bytes, value->len);
         request->op->xattr->kill_sgid = task->kills_privilege;

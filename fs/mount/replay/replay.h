@@ -12,9 +12,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <sys/types.h>
 
 #include "common/err.h"
@@ -52,7 +49,7 @@ struct replay_op {
     const struct replay_order *order; /* as sent to a worker; NULL: not started */
     unsigned failures;
     unsigned collisions;
-    bool is_catch_up;  /* replaces lost events; if it is lost too, nothing replaces it */
+    bool is_catch_up;  /* makes up for lost events, and is not made up for if it is lost too */
     bool is_moved;     /* the kernel has done the rename */
     bool changed_here; /* this host has changed the name since: the replay will fail */
 };
@@ -79,9 +76,8 @@ struct replay_before replay_before(struct mount *mount, const Wire__Event *event
 void replay_event(struct mount *mount, const Wire__Event *event,
                   const struct replay_before *before);
 
-/* Call when reclaiming of promises starts. The nodes that the kernel references are then kept, so that the names of
- * changed nodes stay known. They are released when reclaiming has ended (replay_reclaimed) and the resulting replays
- * are queued. */
+/* Call when the mount starts and ends reclaiming its promises after a reconnect. All inodes are kept in memory
+ * meanwhile, and until the resulting replays are queued, so that the old names of changed nodes stay known. */
 void replay_reclaiming(struct mount *mount);
 void replay_reclaimed(struct mount *mount);
 
@@ -102,8 +98,9 @@ bool replay_will_move(const struct mount *mount, const struct inode *dir);
 /* True if a worker is about to open the file for writing, or has it open. */
 bool replay_will_open(const struct mount *mount, const struct inode *file);
 
-/* True if a worker is changing a name and does not need the lock of `dir` for it. `dir` may be NULL. */
-bool replay_works_beside(const struct mount *mount, const struct inode *dir);
+/* True if a worker may hold kernel locks for a change of names, and can finish without the lock of `dir`. A request
+ * that holds the lock of `dir` can then wait for the worker. `dir` may be NULL. */
+bool replay_holds_other_lock(const struct mount *mount, const struct inode *dir);
 /* Keeps workers from starting name changes before this time (clock_monotonic_ms); 0 ends the pause. */
 void replay_pause(struct mount *mount, uint64_t until_ms);
 

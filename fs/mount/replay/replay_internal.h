@@ -125,7 +125,7 @@ void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject);
 /* Queues RMDIR or UNLINK, depending on the subject's face. */
 void replay_queue_removal(struct replay *replay, const struct replay_subject *subject);
-/* Queues a rename of from->node. A name in a directory that the kernel does not reference is ignored. */
+/* Queues a rename of from->node. Either name may be in a directory that the kernel does not reference. */
 void replay_queue_move(struct replay *replay, const struct replay_subject *from,
                        const struct replay_subject *to);
 /* If the node's face is no longer `was`, queues removal of the old face and creation of the new one. */

@@ -255,7 +255,7 @@ void replay_workers_start(struct replay *replay)
     }
 }
 
-bool replay_works_beside(const struct mount *mount, const struct inode *dir)
+bool replay_holds_other_lock(const struct mount *mount, const struct inode *dir)
 {
     for (size_t i = 0; mount->replay != NULL && i < REPLAY_WORKERS; i++) {
         const struct worker *worker = mount->replay->worker[i];
