@@ -24,7 +24,7 @@ struct key {
 /* False if the text is not the base64 of KEY_SECRET_BYTES bytes. */
 static bool take_secret(const char *text, uint8_t secret[KEY_SECRET_BYTES])
 {
-    uint8_t bytes[KEY_SECRET_BYTES + 2]; /* OpenSSL writes zeros for the padding */
+    uint8_t bytes[KEY_SECRET_BYTES + 2] = {0}; /* OpenSSL writes zeros for the padding */
     uint8_t again[SECRET_TEXT_BYTES + 1];
     bool is_good = strlen(text) == SECRET_TEXT_BYTES &&
                    EVP_DecodeBlock(bytes, (const uint8_t *)text, (int)SECRET_TEXT_BYTES) > 0;

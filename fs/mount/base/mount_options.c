@@ -475,7 +475,7 @@ enum err mount_options_parse(int argc, char *const *argv, bool root, struct moun
     if (err == ERR_OK) {
         err = check_key_file(out, error);
     }
-    if (err == ERR_OK) {
+    if (err == ERR_OK && !out->remount) {
         err = name_source(out);
     }
     return err == ERR_OK ? set_string(&out->mountpoint, "%s", argv[optind + 1]) : err;

@@ -158,7 +158,8 @@ static enum err fetch_append(struct fetch *fetch, const Wire__Answer *answer)
         return ++fetch->restarts < RESTARTS_MAX ? ERR_OK : ERR_BUSY;
     }
     uint64_t rest = attr->data_bytes - fetch->bytes;
-    if (attr->data_bytes > FILE_BYTES_LIMIT || fetch->bytes > attr->data_bytes ||
+    if (attr->data_bytes > FILE_BYTES_LIMIT ||
+        (fetch->content != NULL && fetch->content->len != attr->data_bytes) ||
         answer->data.len > rest || (answer->data.len == 0 && rest > 0)) {
         return ERR_MALFORMED;
     }

@@ -160,12 +160,6 @@ static void unnamed_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
     buffer_done(&names);
 }
 
-static bool is_stored(const char *name)
-{
-    return (strncmp(name, "user.", 5) == 0 && !virtual_is_name(name)) ||
-           strncmp(name, "trusted.", 8) == 0 || strncmp(name, "security.", 9) == 0;
-}
-
 /* Sets the mode from the ACL. An ACL that is equivalent to a mode is not stored. */
 static enum err set_acl(fuse_req_t req, struct inode *inode, const char *acl, size_t len)
 {
@@ -188,10 +182,11 @@ static void unnamed_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name
     if (!ops_name_fits(req, name)) {
         return;
     }
+    enum err name_err = virtual_is_name(name) ? ERR_UNSUPPORTED : xattr_check_name(name);
     if (strcmp(name, ACL_OF_USERS) == 0 && ops_has_level(task_mount(req), FEATURE_NEW_FILES)) {
         err = set_acl(req, inode, value, size);
-    } else if (!is_stored(name)) {
-        err = ERR_UNSUPPORTED;
+    } else if (name_err != ERR_OK) {
+        err = name_err;
     } else if ((flags & XATTR_CREATE) != 0 && find(inode, name) != NULL) {
         err = ERR_EXISTS;
     } else if ((flags & XATTR_REPLACE) != 0 && find(inode, name) == NULL) {

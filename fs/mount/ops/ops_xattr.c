@@ -28,23 +28,14 @@
 #include "fs/mount/nodes/virtual.h"
 #include "fs/mount/tasks/xattr.h"
 
-#define SPACE_USER "user."
-
 /* The most bytes of attributes that are cached for one node. */
 #define CACHED_XATTRS_BYTES_MAX 8192u
 
-/* ERR_OK if attributes of this name can be stored; otherwise ERR_INVALID or ERR_UNSUPPORTED. */
+/* Like xattr_check_name, but also accepts the names of the two ACLs. */
 static enum err check_name(const char *name)
 {
-    static const char *const spaces[] = {SPACE_USER, XATTR_TRUSTED, "security."};
-    for (size_t i = 0; i < sizeof spaces / sizeof spaces[0]; i++) {
-        if (strncmp(name, spaces[i], strlen(spaces[i])) == 0) {
-            return name[strlen(spaces[i])] != '\0' ? ERR_OK : ERR_INVALID;
-        }
-    }
-    return strcmp(name, ACL_OF_USERS) == 0 || strcmp(name, "system.posix_acl_default") == 0
-               ? ERR_OK
-               : ERR_UNSUPPORTED;
+    bool is_acl = strcmp(name, ACL_OF_USERS) == 0 || strcmp(name, "system.posix_acl_default") == 0;
+    return is_acl ? ERR_OK : xattr_check_name(name);
 }
 
 struct xattr_task {
@@ -446,7 +437,7 @@ static void change(struct task *task, const struct new_value *value, int flags)
     Wire__Request *request = REQUEST_XATTR(
         AT_INO(task->inode->ino), .name = wire_text(xattr->name), .remove = value == NULL,
         .create = (flags & XATTR_CREATE) != 0, .replace = (flags & XATTR_REPLACE) != 0,
-        .beyond_user = strncmp(xattr->name, SPACE_USER, strlen(SPACE_USER)) != 0);
+        .beyond_user = strncmp(xattr->name, XATTR_USER, strlen(XATTR_USER)) != 0);
     if (value != NULL) {
         request->op->xattr->value = wire_bytes(value->bytes, value->len);
         request->op->xattr->kill_sgid = task->kills_privilege;

@@ -9,6 +9,17 @@
 
 #include "fs/mount/base/process.h"
 
+enum err xattr_check_name(const char *name)
+{
+    static const char *const spaces[] = {XATTR_USER, XATTR_TRUSTED, "security."};
+    for (size_t i = 0; i < sizeof spaces / sizeof spaces[0]; i++) {
+        if (strncmp(name, spaces[i], strlen(spaces[i])) == 0) {
+            return name[strlen(spaces[i])] != '\0' ? ERR_OK : ERR_INVALID;
+        }
+    }
+    return ERR_UNSUPPORTED;
+}
+
 void xattr_reply(fuse_req_t req, size_t size, const void *bytes, size_t len)
 {
     if (size == 0) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replies to GETXATTR and LISTXATTR.
+ * Checks the names of extended attributes, and replies to GETXATTR and LISTXATTR.
  */
 #pragma once
 
@@ -9,8 +9,13 @@
 
 #include "common/buffer.h"
 
+#define XATTR_USER       "user."
 #define XATTR_TRUSTED    "trusted."
 #define XATTR_CAPABILITY "security.capability"
+
+/* Checks that the tree can store an attribute with this name. Fails with ERR_UNSUPPORTED for an unknown namespace, and
+ * with ERR_INVALID if nothing follows the namespace. */
+enum err xattr_check_name(const char *name);
 
 /* Replies with a value or a list, or with ERANGE. `size` is that of the caller's buffer; 0 asks for the length only. */
 void xattr_reply(fuse_req_t req, size_t size, const void *bytes, size_t len);
