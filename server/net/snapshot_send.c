@@ -166,6 +166,7 @@ static void checkpoint_failed(struct snapshot_sender *sender, enum err err)
             end_receiver(sender, &sender->receiver[i], 0);
         }
     }
+    drop_snapshot(sender); /* the last receiver may have ended during the checkpoint */
 }
 
 static void take_checkpoint(struct snapshot_sender *sender)

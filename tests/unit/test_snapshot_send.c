@@ -21,6 +21,7 @@ static struct {
     size_t chunk_len;
     unsigned chunks;
     unsigned checkpoints;
+    uint64_t pinned;
 } seen;
 
 /* ---- in place of server/net/peer_conn.c ---- */
@@ -82,7 +83,7 @@ static enum err checkpoint(void *context, const char *folder, uint64_t *out_inde
 static void pin(void *context, uint64_t index)
 {
     (void)context;
-    (void)index;
+    seen.pinned = index;
 }
 
 static void ended(void *context, uint64_t replica, uint64_t index)
@@ -113,8 +114,8 @@ static void read_at(struct snapshot_sender *sender, uv_loop_t *loop, uint64_t of
     }
 }
 
-/* A receiver wants a snapshot, and the checkpoint is made. */
-static void want(struct snapshot_sender *sender, uv_loop_t *loop)
+/* A receiver wants a snapshot, and the checkpoint begins. */
+static void begin_checkpoint(struct snapshot_sender *sender, uv_loop_t *loop)
 {
     unsigned before = seen.checkpoints;
 
@@ -122,6 +123,12 @@ static void want(struct snapshot_sender *sender, uv_loop_t *loop)
     while (seen.checkpoints == before) {
         (void)uv_run(loop, UV_RUN_ONCE);
     }
+}
+
+/* A receiver wants a snapshot, and the checkpoint is made. */
+static void want(struct snapshot_sender *sender, uv_loop_t *loop)
+{
+    begin_checkpoint(sender, loop);
     snapshot_sender_checkpointed(sender, ERR_OK);
 }
 
@@ -207,6 +214,20 @@ TEST(a_checkpoint_is_removed_by_the_pool_and_the_next_one_waits_for_that)
     assert_int_equal(seen.bytes, 7);
     close_sender(sender, &loop);
     uv_sem_destroy(&let_go);
+}
+
+TEST(a_checkpoint_that_fails_after_its_last_receiver_has_ended_unpins_the_log)
+{
+    uv_loop_t loop;
+    struct snapshot_sender *sender = open_sender(&loop);
+    Wire__SnapshotEnd *end = WIRE(SnapshotEnd, snapshot_end, .installed = true);
+
+    begin_checkpoint(sender, &loop);
+    assert_int_equal(snapshot_sender_end(sender, TAKER, end), ERR_OK);
+    assert_int_equal(seen.pinned, 7);
+    snapshot_sender_checkpointed(sender, ERR_NO_SPACE);
+    assert_int_equal(seen.pinned, UINT64_MAX);
+    close_sender(sender, &loop);
 }
 
 int main(void)
