@@ -469,7 +469,8 @@ void snapshot_sender_closed(struct snapshot_sender *sender, struct peer_conn *co
     struct reader *reader = find_reader(sender, conn);
     struct receiver *receiver = reader != NULL ? find_receiver(sender, reader->replica) : NULL;
 
-    if (receiver != NULL) {
+    /* A receiver that waits for a checkpoint has no offer to repeat: the connection belonged to an older snapshot. */
+    if (receiver != NULL && sender->snapshot.id != 0) {
         receiver->reads = false; /* the receiver may have restarted and forgotten the offer */
         receiver->offered_ms = clock_monotonic_ms();
     }

@@ -9,6 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/clock.h"
+
 #define TAKER 3u
 
 static struct {
@@ -227,6 +229,26 @@ TEST(a_checkpoint_that_fails_after_its_last_receiver_has_ended_unpins_the_log)
     assert_int_equal(seen.pinned, 7);
     snapshot_sender_checkpointed(sender, ERR_NO_SPACE);
     assert_int_equal(seen.pinned, UINT64_MAX);
+    close_sender(sender, &loop);
+}
+
+TEST(a_connection_that_closes_during_the_next_checkpoint_causes_no_empty_offer)
+{
+    uv_loop_t loop;
+    struct snapshot_sender *sender = open_sender(&loop);
+
+    want(sender, &loop);
+    read_at(sender, &loop, 0);
+    Wire__SnapshotEnd *end = WIRE(SnapshotEnd, snapshot_end, .snapshot = seen.snapshot);
+    assert_int_equal(snapshot_sender_end(sender, TAKER, end), ERR_OK);
+    begin_checkpoint(sender, &loop);
+    seen.snapshot = 0;
+
+    snapshot_sender_closed(sender, (struct peer_conn *)(void *)&seen);
+    snapshot_sender_turn(sender, clock_monotonic_ms() + 1000);
+    assert_int_equal(seen.snapshot, 0);
+    snapshot_sender_checkpointed(sender, ERR_OK);
+    assert_int_equal(seen.snapshot, 42);
     close_sender(sender, &loop);
 }
 
