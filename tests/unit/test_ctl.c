@@ -318,7 +318,7 @@ TEST(paths_are_cleaned_and_bad_ones_refused)
     } good[] = {{"/", "/"},           {"/a", "/a"},      {"/a/", "/a"},      {"//a///b", "/a/b"},
                 {"/a/./b", "/a/b"},   {"/a/../b", "/b"}, {"/../../a", "/a"}, {"/a/..", "/"},
                 {"/a/...", "/a/..."}, {"/a b", "/a b"}};
-    struct ctl ctl = {.servers = "", .places_known = true};
+    struct ctl ctl = {.servers = "", .is_ensemble_chosen = true};
     struct buffer path = {0};
 
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
