@@ -19,22 +19,69 @@ static struct ensemble_node *node_of(struct ensemble *e, uint64_t id)
     return &e->node[id];
 }
 
-const char *ensemble_message_name(enum raft_message_type type)
+struct raft_entry *ensemble_entry(uint64_t index, uint64_t term, const char *data)
 {
-    static const char *const names[] = {
-        [RAFT_MSG_PREVOTE] = "PREVOTE",
-        [RAFT_MSG_PREVOTE_ANSWER] = "PREVOTE_ANSWER",
-        [RAFT_MSG_VOTE] = "VOTE",
-        [RAFT_MSG_VOTE_ANSWER] = "VOTE_ANSWER",
-        [RAFT_MSG_APPEND] = "APPEND",
-        [RAFT_MSG_APPEND_ANSWER] = "APPEND_ANSWER",
-        [RAFT_MSG_HEARTBEAT] = "HEARTBEAT",
-        [RAFT_MSG_HEARTBEAT_ANSWER] = "HEARTBEAT_ANSWER",
-        [RAFT_MSG_READ_INDEX] = "READ_INDEX",
-        [RAFT_MSG_READ_INDEX_ANSWER] = "READ_INDEX_ANSWER",
-        [RAFT_MSG_TRANSFER] = "TRANSFER",
-    };
-    return names[type];
+    struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, data, strlen(data));
+
+    CHECK(entry != NULL);
+    entry->index = index;
+    entry->term = term;
+    return entry;
+}
+
+struct raft_members ensemble_members(size_t count)
+{
+    struct raft_members members = {.count = count};
+
+    for (size_t i = 0; i < count; i++) {
+        members.member[i] = (struct raft_member){
+            .id = i + 1, .incarnation = 100 + i, .voter = true, .address = "host:2888"};
+    }
+    return members;
+}
+
+void ensemble_members_remove(struct raft_members *members, size_t position)
+{
+    members->count--;
+    memmove(&members->member[position], &members->member[position + 1],
+            (members->count - position) * sizeof(members->member[0]));
+}
+
+struct raft_config ensemble_config(uint64_t id, uint64_t incarnation, uint64_t seed)
+{
+    return (struct raft_config){.id = id,
+                                .incarnation = incarnation,
+                                .seed = seed,
+                                .heartbeat_ms = 50,
+                                .election_min_ms = 300,
+                                .election_max_ms = 600};
+}
+
+void ensemble_entries_add(struct raft_entry ***entries, size_t *count, struct raft_entry *entry)
+{
+    if ((*count & (*count - 1)) == 0) { /* The array doubles at each power of two. */
+        *entries = realloc(*entries, (2 * *count + 1) * sizeof(struct raft_entry *));
+        CHECK(*entries != NULL);
+    }
+    (*entries)[(*count)++] = raft_entry_ref(entry);
+}
+
+static void entries_free(struct raft_entry **entries, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        raft_entry_unref(entries[i]);
+    }
+    free(entries);
+}
+
+static struct raft_entry **entries_copy(struct raft_entry *const *entries, size_t count)
+{
+    struct raft_entry **copy = NULL;
+
+    for (size_t copied = 0; copied < count;) {
+        ensemble_entries_add(&copy, &copied, entries[copied]);
+    }
+    return copy;
 }
 
 const char *ensemble_role_name(enum raft_role role)
@@ -68,26 +115,28 @@ static void trace_entries(struct ensemble *e, struct raft_entry *const *entries,
     }
 }
 
-static void trace_place(struct ensemble *e, const struct raft_message *m)
-{
-    if (m->log_index != 0 || m->log_term != 0) {
-        TRACE(e, " log=%" PRIu64, m->log_index);
-    }
-    if (m->log_term != 0) {
-        TRACE(e, "/%" PRIu64, m->log_term);
-    }
-}
-
 static void trace_message(struct ensemble *e, const struct raft_message *m)
 {
+    static const char *const types[] = {"",
+                                        "PREVOTE",
+                                        "PREVOTE_ANSWER",
+                                        "VOTE",
+                                        "VOTE_ANSWER",
+                                        "APPEND",
+                                        "APPEND_ANSWER",
+                                        "HEARTBEAT",
+                                        "HEARTBEAT_ANSWER",
+                                        "READ_INDEX",
+                                        "READ_INDEX_ANSWER",
+                                        "TRANSFER"};
     bool read = m->type == RAFT_MSG_READ_INDEX || m->type == RAFT_MSG_READ_INDEX_ANSWER;
 
-    if (!e->traced) {
-        return;
+    TRACE(e, "%" PRIu64 ">%" PRIu64 " %s term=%" PRIu64, m->from, m->to, types[m->type], m->term);
+    if (m->log_term != 0) {
+        TRACE(e, " log=%" PRIu64 "/%" PRIu64, m->log_index, m->log_term);
+    } else if (m->log_index != 0) {
+        TRACE(e, " log=%" PRIu64, m->log_index);
     }
-    TRACE(e, "%" PRIu64 ">%" PRIu64 " %s term=%" PRIu64, m->from, m->to,
-          ensemble_message_name(m->type), m->term);
-    trace_place(e, m);
     if (m->commit != 0) {
         TRACE(e, " commit=%" PRIu64, m->commit);
     }
@@ -95,15 +144,11 @@ static void trace_message(struct ensemble *e, const struct raft_message *m)
         /* A follower numbers its requests from a random start; the trace shows only the low digits. */
         TRACE(e, " context=%" PRIu64, read ? m->context % 1000 : m->context);
     }
-    if (m->reject) {
-        TRACE(e, " reject");
-    }
+    TRACE(e, "%s", m->reject ? " reject" : "");
     if (m->hint_index != 0) {
         TRACE(e, " hint=%" PRIu64 "/%" PRIu64, m->hint_index, m->hint_term);
     }
-    if (m->force) {
-        TRACE(e, " force");
-    }
+    TRACE(e, "%s", m->force ? " force" : "");
     trace_entries(e, m->entries, m->entry_count);
     TRACE(e, "\n");
 }
@@ -133,12 +178,7 @@ static void trace_save(struct ensemble *e, uint64_t id, const struct raft_effect
 static void disk_append(struct ensemble_node *node, struct raft_entry *entry)
 {
     CHECK_OP(entry->index, ==, node->entry_count + 1);
-    if (node->entry_count == node->entry_capacity) {
-        node->entry_capacity = node->entry_capacity != 0 ? 2 * node->entry_capacity : 64;
-        node->entries = realloc(node->entries, node->entry_capacity * sizeof(struct raft_entry *));
-        CHECK(node->entries != NULL);
-    }
-    node->entries[node->entry_count++] = raft_entry_ref(entry);
+    ensemble_entries_add(&node->entries, &node->entry_count, entry);
 }
 
 static void disk_truncate(struct ensemble_node *node, uint64_t index)
@@ -151,11 +191,9 @@ static void disk_truncate(struct ensemble_node *node, uint64_t index)
 void ensemble_disk_add(struct ensemble *e, uint64_t id, uint64_t term, const char *data)
 {
     struct ensemble_node *node = node_of(e, id);
-    struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, data, strlen(data));
+    struct raft_entry *entry = ensemble_entry(node->entry_count + 1, term, data);
 
-    CHECK(node->raft == NULL && entry != NULL);
-    entry->index = node->entry_count + 1;
-    entry->term = term;
+    CHECK(node->raft == NULL);
     disk_append(node, entry);
     raft_entry_unref(entry);
     node->term = node->term < term ? term : node->term;
@@ -169,14 +207,12 @@ void ensemble_disk_lose(struct ensemble *e, uint64_t id, uint64_t last, bool kno
     CHECK(node->raft == NULL && last > 0 && last < end->index);
     node->lost_index = knows ? end->index : 0;
     node->lost_term = knows ? end->term : 0;
-    while (node->entry_count > last) {
-        raft_entry_unref(node->entries[--node->entry_count]);
-    }
+    disk_truncate(node, last + 1);
 }
 
 static void save_add(struct ensemble_node *node, const struct raft_effects *effects)
 {
-    struct ensemble_save *save = NULL;
+    struct ensemble_save **end = &node->saves;
 
     if (effects->lost_index != 0) {
         node->lost_index = effects->lost_index;
@@ -186,83 +222,57 @@ static void save_add(struct ensemble_node *node, const struct raft_effects *effe
         CHECK(!effects->truncate);
         return;
     }
-    save = calloc(1, sizeof(*save));
-    CHECK(save != NULL);
-    save->save_term = effects->save_term;
-    save->term = effects->term;
-    save->vote = effects->vote;
-    save->truncate = effects->truncate;
-    save->truncate_index = effects->truncate_index;
-    save->count = effects->save_count;
-    save->entries = calloc(save->count + 1, sizeof(struct raft_entry *));
-    CHECK(save->entries != NULL);
-    for (size_t i = 0; i < save->count; i++) {
-        save->entries[i] = raft_entry_ref(effects->save[i]);
+    while (*end != NULL) {
+        end = &(*end)->next;
     }
-    node->saved_entries += save->count;
-    *node->saves_end = save;
-    node->saves_end = &save->next;
+    *end = malloc(sizeof(**end));
+    CHECK(*end != NULL);
+    **end = (struct ensemble_save){.effects = *effects,
+                                   .entries = entries_copy(effects->save, effects->save_count),
+                                   .count = effects->save_count};
+    node->saved_entries += effects->save_count;
 }
 
-/* Writes the first pieces of a save: piece 1 is the record, piece 2 the truncation, then one piece for each entry. */
-static void save_write(struct ensemble_node *node, const struct ensemble_save *save, size_t pieces)
+/* Writes the first pieces of the oldest save and removes the save. Piece 1 is the vote record, piece 2 the truncation,
+ * and each entry is one more. */
+static void save_write(struct ensemble_node *node, size_t pieces)
 {
-    if (pieces > 0 && save->save_term) {
-        CHECK(save->term > node->term || (save->term == node->term && node->vote == 0));
-        node->term = save->term;
-        node->vote = save->vote;
+    struct ensemble_save *save = node->saves;
+    const struct raft_effects *asked = &save->effects;
+
+    if (pieces > 0 && asked->save_term) {
+        CHECK(asked->term > node->term || (asked->term == node->term && node->vote == 0));
+        node->term = asked->term;
+        node->vote = asked->vote;
     }
-    if (pieces > 1 && save->truncate) {
-        CHECK_OP(save->truncate_index, <=, node->entry_count);
-        disk_truncate(node, save->truncate_index);
+    if (pieces > 1 && asked->truncate) {
+        CHECK_OP(asked->truncate_index, <=, node->entry_count);
+        disk_truncate(node, asked->truncate_index);
     }
     for (size_t i = 0; i < save->count && i + 2 < pieces; i++) {
         disk_append(node, save->entries[i]);
     }
-}
-
-static void save_free(struct ensemble_save *save)
-{
-    for (size_t i = 0; i < save->count; i++) {
-        raft_entry_unref(save->entries[i]);
-    }
-    free(save->entries);
-    free(save);
-}
-
-static struct ensemble_save *save_take(struct ensemble_node *node)
-{
-    struct ensemble_save *save = node->saves;
-
     node->saves = save->next;
-    if (node->saves == NULL) {
-        node->saves_end = &node->saves;
-    }
-    return save;
+    entries_free(save->entries, save->count);
+    free(save);
 }
 
 bool ensemble_sync_one(struct ensemble *e, uint64_t id)
 {
     struct ensemble_node *node = node_of(e, id);
-    struct ensemble_save *done = NULL;
 
     if (node->raft == NULL || node->saves == NULL) {
         return false;
     }
-    done = save_take(node);
-    save_write(node, done, SIZE_MAX);
-    if (done->save_term) {
-        ensemble_step_only(e, id,
-                           (struct raft_event){.type = RAFT_EV_TERM_SAVED, .term = done->term});
+    const struct raft_effects done = node->saves->effects;
+    save_write(node, SIZE_MAX);
+    if (done.save_term) {
+        ensemble_step_only(e, id, RAFT_EVENT(TERM_SAVED, .term = done.term));
     }
-    if (done->count > 0) {
-        const struct raft_entry *last = done->entries[done->count - 1];
-        ensemble_step_only(e, id,
-                           (struct raft_event){.type = RAFT_EV_LOG_SAVED,
-                                               .index = last->index,
-                                               .term = last->term});
+    if (done.save_count > 0) {
+        const struct raft_entry *last = node->entries[node->entry_count - 1];
+        ensemble_step_only(e, id, RAFT_EVENT(LOG_SAVED, .index = last->index, .term = last->term));
     }
-    save_free(done);
     ensemble_turn(e, id);
     return true;
 }
@@ -275,42 +285,15 @@ void ensemble_sync(struct ensemble *e, uint64_t id)
 
 /* ---- network ---- */
 
-static void packet_add(struct ensemble *e, const struct raft_message *message)
+void ensemble_send(struct ensemble *e, const struct raft_message *message)
 {
     struct ensemble_packet *packet = calloc(1, sizeof(*packet));
 
     CHECK(packet != NULL);
     packet->message = *message;
-    packet->message.entries = calloc(message->entry_count + 1, sizeof(struct raft_entry *));
-    CHECK(packet->message.entries != NULL);
-    for (size_t i = 0; i < message->entry_count; i++) {
-        packet->message.entries[i] = raft_entry_ref(message->entries[i]);
-    }
+    packet->message.entries = entries_copy(message->entries, message->entry_count);
     *e->packets_end = packet;
     e->packets_end = &packet->next;
-}
-
-static void packet_free(struct ensemble_packet *packet)
-{
-    for (size_t i = 0; i < packet->message.entry_count; i++) {
-        raft_entry_unref(packet->message.entries[i]);
-    }
-    free(packet->message.entries);
-    free(packet);
-}
-
-static void packet_unlink(struct ensemble *e, const struct ensemble_packet *packet)
-{
-    struct ensemble_packet **at = &e->packets;
-
-    while (*at != packet) {
-        CHECK(*at != NULL);
-        at = &(*at)->next;
-    }
-    *at = packet->next;
-    if (*at == NULL) {
-        e->packets_end = at;
-    }
 }
 
 size_t ensemble_packet_count(const struct ensemble *e)
@@ -346,8 +329,18 @@ struct ensemble_packet *ensemble_find(const struct ensemble *e, enum raft_messag
 
 void ensemble_drop(struct ensemble *e, struct ensemble_packet *packet)
 {
-    packet_unlink(e, packet);
-    packet_free(packet);
+    struct ensemble_packet **at = &e->packets;
+
+    while (*at != packet) {
+        CHECK(*at != NULL);
+        at = &(*at)->next;
+    }
+    *at = packet->next;
+    if (*at == NULL) {
+        e->packets_end = at;
+    }
+    entries_free(packet->message.entries, packet->message.entry_count);
+    free(packet);
 }
 
 void ensemble_drop_all(struct ensemble *e, uint64_t from, uint64_t to)
@@ -362,29 +355,18 @@ void ensemble_drop_all(struct ensemble *e, uint64_t from, uint64_t to)
     }
 }
 
-void ensemble_duplicate(struct ensemble *e, const struct ensemble_packet *packet)
-{
-    packet_add(e, &packet->message);
-}
-
 void ensemble_deliver(struct ensemble *e, struct ensemble_packet *packet)
 {
-    uint64_t to = packet->message.to;
-    enum err err = ERR_OK;
-
-    packet_unlink(e, packet);
-    if (node_of(e, to)->raft != NULL) {
-        err = ensemble_step(
-            e, to, (struct raft_event){.type = RAFT_EV_MESSAGE, .message = &packet->message});
+    if (node_of(e, packet->message.to)->raft != NULL) {
+        enum err err = ensemble_message(e, packet->message);
         CHECK_OP(err, ==, ERR_OK);
     }
-    packet_free(packet);
+    ensemble_drop(e, packet);
 }
 
 enum err ensemble_message(struct ensemble *e, struct raft_message message)
 {
-    return ensemble_step(e, message.to,
-                         (struct raft_event){.type = RAFT_EV_MESSAGE, .message = &message});
+    return ensemble_step(e, message.to, RAFT_EVENT(MESSAGE, .message = &message));
 }
 
 /* ---- turns ---- */
@@ -433,9 +415,7 @@ static void apply(struct ensemble *e, struct ensemble_node *node, uint64_t apply
     }
     CHECK_OP(apply_index, <=, node->entry_count); /* only entries on its own disk */
     TRACE(e, "%" PRIu64 ": apply %" PRIu64 "\n", node->id, apply_index);
-    CHECK(ensemble_step_only(e, node->id,
-                             (struct raft_event){.type = RAFT_EV_APPLIED, .index = apply_index}) ==
-          ERR_OK);
+    CHECK(ensemble_step_only(e, node->id, RAFT_EVENT(APPLIED, .index = apply_index)) == ERR_OK);
     ensemble_check_turn(e, node->id);
     node->applied_index = apply_index;
 }
@@ -460,7 +440,7 @@ static bool effects_round(struct ensemble *e, struct ensemble_node *node)
     for (size_t i = 0; i < effects->message_count; i++) {
         trace_message(e, &effects->messages[i]);
         ensemble_check_packet(e, &effects->messages[i]);
-        packet_add(e, &effects->messages[i]);
+        ensemble_send(e, &effects->messages[i]);
     }
     memcpy(fetches, effects->fetches, fetch_count * sizeof(fetches[0]));
     take_reads(e, node, effects);
@@ -503,34 +483,47 @@ enum err ensemble_step(struct ensemble *e, uint64_t id, struct raft_event event)
 
 enum err ensemble_propose(struct ensemble *e, uint64_t id, const char *data)
 {
-    struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, data, strlen(data));
-    enum err err = ERR_OK;
+    struct raft_entry *entry = ensemble_entry(0, 0, data);
 
-    CHECK(entry != NULL);
     entry->time_ns = (int64_t)e->now_ms * 1000000;
-    err = ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_PROPOSE, .entry = entry});
+    enum err err = ensemble_step(e, id, RAFT_EVENT(PROPOSE, .entry = entry));
     raft_entry_unref(entry);
     return err;
 }
 
 enum err ensemble_read(struct ensemble *e, uint64_t id, uint64_t context)
 {
-    return ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_READ, .context = context});
+    return ensemble_step(e, id, RAFT_EVENT(READ, .context = context));
 }
 
 enum err ensemble_change(struct ensemble *e, uint64_t id, const struct raft_members *wanted)
 {
-    return ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_CHANGE, .members = wanted});
+    return ensemble_step(e, id, RAFT_EVENT(CHANGE, .members = wanted));
 }
 
 void ensemble_tick(struct ensemble *e, uint64_t id)
 {
-    CHECK(ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_TICK}) == ERR_OK);
+    CHECK(ensemble_step(e, id, RAFT_EVENT(TICK)) == ERR_OK);
 }
 
 void ensemble_wait(struct ensemble *e, uint64_t ms)
 {
     e->now_ms += ms;
+}
+
+void ensemble_advance(struct ensemble *e, uint64_t ms)
+{
+    e->now_ms += ms;
+    for (uint64_t id = 1; id <= e->count; id++) {
+        if (e->node[id].raft != NULL && e->node[id].deadline_ms <= e->now_ms) {
+            ensemble_tick(e, id);
+        }
+    }
+}
+
+void ensemble_closed(struct ensemble *e, uint64_t id, uint64_t peer)
+{
+    CHECK(ensemble_step(e, id, RAFT_EVENT(PEER_CLOSED, .peer = peer)) == ERR_OK);
 }
 
 void ensemble_timeout(struct ensemble *e, uint64_t id)
@@ -575,7 +568,7 @@ struct raft_status ensemble_status(const struct ensemble *e, uint64_t id)
     return status;
 }
 
-/* ---- life ---- */
+/* ---- starts, crashes and snapshots ---- */
 
 /* Finds the newest member list on the disk, and the list before it. */
 static void disk_members(const struct ensemble_node *node, struct raft_start *out)
@@ -595,14 +588,8 @@ void ensemble_start(struct ensemble *e, uint64_t id, uint64_t applied_index)
 {
     struct ensemble_node *node = node_of(e, id);
     const struct raft_entry *last = node->entries[node->entry_count - 1];
-    struct raft_config config = {
-        .id = id,
-        .incarnation = 99 + id,
-        .seed = e->seed + id + 100 * node->lives,
-        .heartbeat_ms = 50,
-        .election_min_ms = 300,
-        .election_max_ms = 600,
-    };
+    struct raft_config config =
+        ensemble_config(id, node->incarnation, e->seed + id + 100 * node->lives);
     struct raft_start start = {
         .term = node->term,
         .vote = node->vote,
@@ -632,11 +619,9 @@ void ensemble_crash(struct ensemble *e, uint64_t id, size_t pieces)
     raft_free(node->raft);
     node->raft = NULL;
     while (node->saves != NULL) {
-        struct ensemble_save *save = save_take(node);
-        size_t whole = save->count + 2;
-        save_write(node, save, pieces);
+        size_t whole = node->saves->count + 2;
+        save_write(node, pieces);
         pieces -= whole < pieces ? whole : pieces;
-        save_free(save);
     }
     free(node->reads);
     node->reads = NULL;
@@ -650,8 +635,7 @@ void ensemble_compact(struct ensemble *e, uint64_t id, uint64_t index)
 
     CHECK(index > node->first_index && index <= node->applied_index + 1);
     node->first_index = index;
-    CHECK(ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_COMPACTED, .index = index}) ==
-          ERR_OK);
+    CHECK(ensemble_step(e, id, RAFT_EVENT(COMPACTED, .index = index)) == ERR_OK);
 }
 
 /* Replaces the log of a stopped peer with the node's applied entries. The peer keeps its later entries if it has the
@@ -661,9 +645,7 @@ static void disk_copy(const struct ensemble_node *from, struct ensemble_node *to
     uint64_t end = from->applied_index;
 
     if (to->entry_count < end || to->entries[end - 1]->term != from->entries[end - 1]->term) {
-        while (to->entry_count > 0) {
-            raft_entry_unref(to->entries[--to->entry_count]);
-        }
+        disk_truncate(to, 1);
         for (size_t i = 0; i < end; i++) {
             disk_append(to, from->entries[i]);
         }
@@ -681,45 +663,38 @@ uint64_t ensemble_snapshot_wanted(const struct ensemble *e, uint64_t id)
     return 0;
 }
 
-void ensemble_snapshot(struct ensemble *e, uint64_t id, uint64_t to, bool taken)
+void ensemble_snapshot(struct ensemble *e, uint64_t id, uint64_t to, bool installed)
 {
     struct ensemble_node *node = node_of(e, id);
     struct ensemble_node *receiver = node_of(e, to);
     uint64_t end = node->applied_index;
 
     node->snapshots &= ~(UINT64_C(1) << to);
-    taken = taken && receiver->raft != NULL && receiver->applied_index < end;
-    if (taken) {
+    installed = installed && receiver->raft != NULL && receiver->applied_index < end;
+    if (installed) {
         ensemble_crash(e, receiver->id, SIZE_MAX);
         disk_copy(node, receiver);
         ensemble_start(e, receiver->id, end);
     }
     CHECK(ensemble_step(e, id,
-                        (struct raft_event){.type = RAFT_EV_SNAPSHOT_ENDED,
-                                            .peer = to,
-                                            .index = taken ? end : 0}) == ERR_OK);
+                        RAFT_EVENT(SNAPSHOT_ENDED, .peer = to, .index = installed ? end : 0)) ==
+          ERR_OK);
 }
 
+/* Puts entry 1, the members, on the disk of a new node. */
 static void disk_form(struct ensemble *e, struct ensemble_node *node, size_t learners)
 {
-    struct raft_members members = {.count = e->count};
+    struct raft_members members = ensemble_members(e->count);
     struct buffer bytes = {0};
-    struct raft_entry *entry = NULL;
 
-    for (size_t i = 0; i < e->count; i++) {
-        members.member[i] = (struct raft_member){
-            .id = i + 1,
-            .incarnation = 100 + i,
-            .voter = i < e->count - learners,
-            .address = "host:2888",
-        };
+    for (size_t i = e->count - learners; i < e->count; i++) {
+        members.member[i].voter = false;
     }
     CHECK(raft_members_encode(&members, &bytes) == ERR_OK);
-    entry = raft_entry_new(RAFT_ENTRY_MEMBERS, bytes.data, bytes.len);
+    struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_MEMBERS, bytes.data, bytes.len);
     CHECK(entry != NULL);
     entry->index = 1;
     entry->term = 1;
-    node->term = 1;
     disk_append(node, entry);
     raft_entry_unref(entry);
     buffer_done(&bytes);
@@ -735,26 +710,13 @@ struct ensemble *ensemble_new(size_t count, size_t learners, uint64_t seed)
     e->now_ms = START_MS;
     e->packets_end = &e->packets;
     for (uint64_t id = 1; id <= count; id++) {
-        e->node[id].id = id;
-        e->node[id].first_index = 1;
-        e->node[id].saves_end = &e->node[id].saves;
+        e->node[id] =
+            (struct ensemble_node){.id = id, .incarnation = 99 + id, .term = 1, .first_index = 1};
         disk_form(e, &e->node[id], learners);
     }
     for (uint64_t id = 1; id <= count; id++) {
-        ensemble_start(e, id, 1 /* the members are applied */);
+        ensemble_start(e, id, /* applied_index */ 1);
     }
-    return e;
-}
-
-struct ensemble *ensemble_new_leader(size_t count)
-{
-    struct ensemble *e = ensemble_new(count, 0, 1);
-
-    ensemble_elect(e, 1);
-    for (uint64_t id = 2; id <= count; id++) {
-        ensemble_crash(e, id, 0);
-    }
-    e->by_hand = true;
     return e;
 }
 
@@ -765,14 +727,11 @@ void ensemble_free(struct ensemble *e)
     }
     ensemble_drop_all(e, 0, 0);
     for (uint64_t id = 1; id <= e->count; id++) {
-        struct ensemble_node *node = &e->node[id];
         ensemble_crash(e, id, 0);
-        disk_truncate(node, 1);
-        free(node->entries);
+        entries_free(e->node[id].entries, e->node[id].entry_count);
     }
     free(e->facts);
-    free(e->committed);
-    free(e->committed_hash);
+    entries_free(e->committed, e->committed_count);
     buffer_done(&e->trace);
     free(e);
 }

@@ -16,14 +16,13 @@
 
 #define ENSEMBLE_NODES_MAX 7u
 
+/* An event as an expression, such as RAFT_EVENT(TICK) or RAFT_EVENT(READ, .context = 7). */
+#define RAFT_EVENT(...) ((struct raft_event){.type = RAFT_EV_##__VA_ARGS__})
+
 /* The data that one turn asks to save. */
 struct ensemble_save {
     struct ensemble_save *next;
-    bool save_term;
-    uint64_t term;
-    uint64_t vote;
-    bool truncate;
-    uint64_t truncate_index;
+    struct raft_effects effects; /* only the term, the vote and the truncation are used */
     struct raft_entry **entries;
     size_t count;
 };
@@ -35,16 +34,15 @@ struct ensemble_packet {
 
 struct ensemble_node {
     uint64_t id;
+    uint64_t incarnation;
     struct raft *raft; /* NULL: down */
     /* The durable image: entry i is entries[i - 1]. */
     uint64_t term;
     uint64_t vote;
     struct raft_entry **entries;
     size_t entry_count;
-    size_t entry_capacity;
     /* Not yet durable, oldest first. */
     struct ensemble_save *saves;
-    struct ensemble_save **saves_end;
     uint64_t lost_index; /* end of the entries that the node knows it has lost; 0: none */
     uint64_t lost_term;
     uint64_t first_index; /* earlier entries are compacted: only checks see them */
@@ -75,17 +73,19 @@ struct ensemble {
     /* History for the rules: the leader of each term, the votes, the committed entries. */
     struct ensemble_fact *facts;
     size_t fact_count;
-    size_t fact_capacity;
-    uint64_t *committed; /* term of each committed entry, by index */
-    uint64_t *committed_hash;
-    uint64_t committed_count;
+    struct raft_entry **committed; /* entry i is committed[i - 1] */
+    size_t committed_count;
 };
+
+/* Returns a command entry with one reference. */
+struct raft_entry *ensemble_entry(uint64_t index, uint64_t term, const char *data);
+/* Returns `count` voters with ids from 1 and incarnations from 100. */
+struct raft_members ensemble_members(size_t count);
+void ensemble_members_remove(struct raft_members *members, size_t position);
+struct raft_config ensemble_config(uint64_t id, uint64_t incarnation, uint64_t seed);
 
 /* Makes and starts `count` nodes, at time 1000 ms. The last `learners` nodes do not vote. */
 struct ensemble *ensemble_new(size_t count, size_t learners, uint64_t seed);
-/* Makes `count` voters. Node 1 leads term 2 and has entries 1 and 2. The others are down: the test writes their
- * messages. */
-struct ensemble *ensemble_new_leader(size_t count);
 void ensemble_free(struct ensemble *e);
 
 /* Starts a node from its disk; the tree is at `applied_index`. */
@@ -113,13 +113,17 @@ void ensemble_compact(struct ensemble *e, uint64_t id, uint64_t index);
 /* Returns a peer that needs a snapshot of the node, or 0. */
 uint64_t ensemble_snapshot_wanted(const struct ensemble *e, uint64_t id);
 /* The peer installs the node's snapshot and restarts with it, or the transfer fails. */
-void ensemble_snapshot(struct ensemble *e, uint64_t id, uint64_t to, bool taken);
+void ensemble_snapshot(struct ensemble *e, uint64_t id, uint64_t to, bool installed);
 /* Injects a message that no node has sent. The caller sets `from` and `to`. */
 enum err ensemble_message(struct ensemble *e, struct raft_message message);
 /* Moves the clock to the node's deadline, if that lies ahead, and ticks it. */
 void ensemble_timeout(struct ensemble *e, uint64_t id);
 /* Moves the clock. */
 void ensemble_wait(struct ensemble *e, uint64_t ms);
+/* Moves the clock and ticks each node whose deadline has come. */
+void ensemble_advance(struct ensemble *e, uint64_t ms);
+/* Tells a node that its connection to `peer` has broken. */
+void ensemble_closed(struct ensemble *e, uint64_t id, uint64_t peer);
 /* Ticks a node now. */
 void ensemble_tick(struct ensemble *e, uint64_t id);
 
@@ -135,8 +139,8 @@ struct ensemble_packet *ensemble_find(const struct ensemble *e, enum raft_messag
 /* Takes the packet out of the network and delivers it, if its receiver is up. */
 void ensemble_deliver(struct ensemble *e, struct ensemble_packet *packet);
 void ensemble_drop(struct ensemble *e, struct ensemble_packet *packet);
-/* Puts the same message at the end of the network once more. */
-void ensemble_duplicate(struct ensemble *e, const struct ensemble_packet *packet);
+/* Puts a copy of the message at the end of the network. */
+void ensemble_send(struct ensemble *e, const struct raft_message *message);
 /* Drops all packets from node `from` to node `to`; 0 matches any node. */
 void ensemble_drop_all(struct ensemble *e, uint64_t from, uint64_t to);
 
@@ -149,8 +153,10 @@ struct raft_status ensemble_status(const struct ensemble *e, uint64_t id);
 /* Returns the term of an entry in the node's memory or on its disk; 0: no such entry. */
 uint64_t ensemble_entry_term(const struct ensemble *e, uint64_t id, uint64_t index);
 
-const char *ensemble_message_name(enum raft_message_type type);
 const char *ensemble_role_name(enum raft_role role);
+
+/* Appends a reference to a growing array of entries. */
+void ensemble_entries_add(struct raft_entry ***entries, size_t *count, struct raft_entry *entry);
 
 /* Checks the rules that must always hold. Every turn calls it. See raft_ensemble_rules.c. */
 void ensemble_check_turn(struct ensemble *e, uint64_t id);

@@ -6,52 +6,42 @@
 #include "tests/lib/raft_ensemble.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/check.h"
 
-enum fact_kind {
-    FACT_LEADER = 1, /* term -> its leader */
-    FACT_VOTE,       /* term, voter -> candidate */
-};
+#define LEADER 0u /* in place of a voter */
 
+/* In a term, a voter has voted for a node. With LEADER as the voter, the node has led the term. */
 struct ensemble_fact {
-    enum fact_kind kind;
     uint64_t term;
     uint64_t voter;
-    uint64_t who;
+    uint64_t node;
 };
 
 /* A fact about a term must stay true, also across crashes. */
-static void fact_check(struct ensemble *e, struct ensemble_fact fact)
+static void fact_check(struct ensemble *e, uint64_t term, uint64_t voter, uint64_t node)
 {
     for (size_t i = e->fact_count; i > 0; i--) {
-        const struct ensemble_fact *known = &e->facts[i - 1];
-        if (known->kind == fact.kind && known->term == fact.term && known->voter == fact.voter) {
-            CHECK_OP(known->who, ==, fact.who);
+        if (e->facts[i - 1].term == term && e->facts[i - 1].voter == voter) {
+            CHECK_OP(e->facts[i - 1].node, ==, node);
             return;
         }
     }
-    if (e->fact_count == e->fact_capacity) {
-        e->fact_capacity = e->fact_capacity != 0 ? 2 * e->fact_capacity : 64;
-        e->facts = realloc(e->facts, e->fact_capacity * sizeof(*e->facts));
-        CHECK(e->facts != NULL);
-    }
-    e->facts[e->fact_count++] = fact;
+    e->facts = realloc(e->facts, (e->fact_count + 1) * sizeof(*e->facts));
+    CHECK(e->facts != NULL);
+    e->facts[e->fact_count++] = (struct ensemble_fact){term, voter, node};
 }
 
-static uint64_t entry_hash(const struct raft_entry *entry)
+static bool are_equal(const struct raft_entry *a, const struct raft_entry *b)
 {
-    uint64_t hash = UINT64_C(0xCBF29CE484222325) ^ entry->type ^ (uint64_t)entry->time_ns << 8;
-
-    for (uint32_t i = 0; i < entry->len; i++) {
-        hash = (hash ^ entry->data[i]) * UINT64_C(0x100000001B3);
-    }
-    return hash;
+    return a->term == b->term && a->type == b->type && a->time_ns == b->time_ns &&
+           a->len == b->len && memcmp(a->data, b->data, a->len) == 0;
 }
 
-static const struct raft_entry *entry_of(const struct ensemble_node *node, uint64_t index)
+static struct raft_entry *entry_of(const struct ensemble_node *node, uint64_t index)
 {
-    const struct raft_entry *entry = node->raft != NULL ? raft_entry_at(node->raft, index) : NULL;
+    struct raft_entry *entry = node->raft != NULL ? raft_entry_at(node->raft, index) : NULL;
 
     if (entry == NULL && index >= 1 && index <= node->entry_count) {
         entry = node->entries[index - 1];
@@ -91,33 +81,30 @@ static void check_durable(const struct ensemble *e, uint64_t id, uint64_t index,
 /* State machine safety: all nodes commit the same entry at an index. */
 static void check_committed(struct ensemble *e, uint64_t id, uint64_t index)
 {
-    const struct raft_entry *entry = entry_of(&e->node[id], index);
+    struct raft_entry *entry = entry_of(&e->node[id], index);
 
     CHECK(entry != NULL);
     if (index <= e->committed_count) {
-        CHECK_OP(e->committed[index - 1], ==, entry->term);
-        CHECK(e->committed_hash[index - 1] == entry_hash(entry));
+        CHECK(are_equal(e->committed[index - 1], entry));
         return;
     }
     CHECK_OP(index, ==, e->committed_count + 1);
     check_durable(e, id, index, entry->term);
-    if ((index & (index - 1)) == 0) {
-        size_t bytes = 2 * index * sizeof(*e->committed);
-        e->committed = realloc(e->committed, bytes);
-        e->committed_hash = realloc(e->committed_hash, bytes);
-        CHECK(e->committed != NULL && e->committed_hash != NULL);
-    }
-    e->committed[index - 1] = entry->term;
-    e->committed_hash[index - 1] = entry_hash(entry);
-    e->committed_count = index;
+    /* A copy shows a core that changes the entry later; a reference would change with it. */
+    struct raft_entry *copy = raft_entry_new(entry->type, entry->data, entry->len);
+    CHECK(copy != NULL);
+    copy->term = entry->term;
+    copy->time_ns = entry->time_ns;
+    ensemble_entries_add(&e->committed, &e->committed_count, copy);
+    raft_entry_unref(copy);
 }
 
 /* Leader completeness: a leader has every entry that was committed before. */
-static void check_leader(struct ensemble *e, uint64_t id, const struct raft_status *status)
+static void check_leader(struct ensemble *e, uint64_t id, uint64_t term)
 {
-    fact_check(e, (struct ensemble_fact){.kind = FACT_LEADER, .term = status->term, .who = id});
-    for (uint64_t i = 1; i <= e->committed_count && e->committed[i - 1] < status->term; i++) {
-        CHECK_OP(ensemble_entry_term(e, id, i), ==, e->committed[i - 1]);
+    fact_check(e, term, LEADER, id);
+    for (uint64_t i = 1; i <= e->committed_count && e->committed[i - 1]->term < term; i++) {
+        CHECK_OP(ensemble_entry_term(e, id, i), ==, e->committed[i - 1]->term);
     }
 }
 
@@ -137,7 +124,7 @@ void ensemble_check_turn(struct ensemble *e, uint64_t id)
         check_committed(e, id, i);
     }
     if (status.role == RAFT_LEADER) {
-        check_leader(e, id, &status);
+        check_leader(e, id, status.term);
     }
     for (uint64_t i = node->applied_index + 1; i <= status.applied_index; i++) {
         check_committed(e, id, i);
@@ -154,24 +141,16 @@ void ensemble_check_packet(struct ensemble *e, const struct raft_message *messag
         return;
     }
     if (of_own_term) {
-        CHECK_OP(message->term, <=, node->term); /* durable before it is sent */
+        CHECK_OP(message->term, <=, node->term); /* A term is durable before it is sent. */
     }
-    if (message->type == RAFT_MSG_VOTE) {
-        CHECK(node->term > message->term || node->vote == message->from);
-        fact_check(e, (struct ensemble_fact){.kind = FACT_VOTE,
-                                             .term = message->term,
-                                             .voter = message->from,
-                                             .who = message->from});
-    }
-    if (message->type == RAFT_MSG_VOTE_ANSWER && !message->reject) {
-        CHECK(node->term > message->term || node->vote == message->to);
-        fact_check(e, (struct ensemble_fact){.kind = FACT_VOTE,
-                                             .term = message->term,
-                                             .voter = message->from,
-                                             .who = message->to});
+    if (message->type == RAFT_MSG_VOTE ||
+        (message->type == RAFT_MSG_VOTE_ANSWER && !message->reject)) {
+        uint64_t candidate = message->type == RAFT_MSG_VOTE ? message->from : message->to;
+        CHECK(node->term > message->term || node->vote == candidate);
+        fact_check(e, message->term, message->from, candidate);
     }
     if (message->type == RAFT_MSG_PREVOTE || message->type == RAFT_MSG_VOTE) {
-        /* votes compare the durable ends of logs */
+        /* Votes compare the durable ends of logs. */
         CHECK_OP(message->log_index, <=, node->entry_count);
         CHECK_OP(node->entries[message->log_index - 1]->term, ==, message->log_term);
     }
@@ -188,14 +167,11 @@ void ensemble_check_logs(const struct ensemble *e)
             const struct ensemble_node *one = &e->node[a];
             const struct ensemble_node *other = &e->node[b];
             bool equal = false;
-            size_t i =
-                one->entry_count < other->entry_count ? one->entry_count : other->entry_count;
-            for (; i > 0; i--) {
-                bool same = one->entries[i - 1]->term == other->entries[i - 1]->term;
-                CHECK(same || !equal);
-                equal = equal || same;
-                CHECK(!same ||
-                      entry_hash(one->entries[i - 1]) == entry_hash(other->entries[i - 1]));
+            for (size_t i = one->entry_count; i > 0; i--) {
+                if (i <= other->entry_count) {
+                    equal = equal || one->entries[i - 1]->term == other->entries[i - 1]->term;
+                    CHECK(!equal || are_equal(one->entries[i - 1], other->entries[i - 1]));
+                }
             }
         }
     }

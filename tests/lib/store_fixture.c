@@ -4,9 +4,12 @@
  */
 #include "tests/lib/store_fixture.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/check.h"
@@ -71,6 +74,12 @@ void store_fixture_close(struct store_fixture *fixture)
     fixture->store = NULL;
 }
 
+void store_fixture_reopen(struct store_fixture *fixture)
+{
+    store_fixture_close(fixture);
+    store_fixture_open(fixture);
+}
+
 void store_fixture_done(struct store_fixture *fixture)
 {
     store_fixture_close(fixture);
@@ -78,6 +87,33 @@ void store_fixture_done(struct store_fixture *fixture)
     (void)pthread_cond_destroy(&fixture->woken);
     (void)pthread_mutex_destroy(&fixture->lock);
     test_folder_remove(fixture->folder);
+}
+
+pid_t store_fixture_spawn(struct store_fixture *fixture, const char *argument, size_t bytes)
+{
+    int ends[2];
+    char byte = 0;
+
+    CHECK(pipe(ends) == 0 && fflush(stdout) == 0);
+    pid_t child = fork();
+    if (child == 0) {
+        CHECK(prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && dup2(ends[1], STDOUT_FILENO) >= 0);
+        _exit(execl("/proc/self/exe", "child", fixture->folder, argument, NULL));
+    }
+    CHECK(child > 0 && close(ends[1]) == 0);
+    fixture->child_output = ends[0];
+    for (size_t i = 0; i < bytes; i++) {
+        CHECK(read(ends[0], &byte, 1) == 1);
+    }
+    return child;
+}
+
+void store_fixture_kill(struct store_fixture *fixture, pid_t child)
+{
+    int status = 0;
+
+    CHECK(kill(child, SIGKILL) == 0 && waitpid(child, &status, 0) == child);
+    CHECK(WIFSIGNALED(status) && close(fixture->child_output) == 0);
 }
 
 void store_fixture_wait(struct store_fixture *fixture)
@@ -90,11 +126,16 @@ void store_fixture_wait(struct store_fixture *fixture)
     CHECK_OP(pthread_mutex_unlock(&fixture->lock), ==, 0);
 }
 
-void store_fixture_drain(struct store_fixture *fixture, uint64_t *now_ms)
+void store_fixture_freeze(struct store_fixture *fixture, uint64_t *now_ms)
 {
     store_poll(fixture->store, *now_ms, 0);
     *now_ms += OVERLAY_FREEZE_MS;
     store_poll(fixture->store, *now_ms, 0);
+}
+
+void store_fixture_drain(struct store_fixture *fixture, uint64_t *now_ms)
+{
+    store_fixture_freeze(fixture, now_ms);
     store_fixture_wait(fixture);
     store_poll(fixture->store, *now_ms, 0);
 }
@@ -125,48 +166,78 @@ const char *store_fixture_get(struct store_fixture *fixture, const char *key)
 #define MODEL_VALUE_MAX  6000u /* large enough that some values go to blob files */
 #define MODEL_VALUE_SOME 64u   /* most values are shorter than this */
 
-void store_fixture_change(struct store_fixture *fixture, struct omap *model, unsigned *seed)
+size_t store_fixture_key(unsigned *seed, uint8_t key[STORE_FIXTURE_KEY_BYTES])
 {
-    char key[16];
-    char value[MODEL_VALUE_MAX];
-    unsigned size = (unsigned)rand_r(seed);
-    int key_len = snprintf(key, sizeof(key), "%u", (unsigned)rand_r(seed) % MODEL_KEYS);
-    size_t value_len = size % 16 == 0 ? size / 16 % MODEL_VALUE_MAX : size / 16 % MODEL_VALUE_SOME;
+    static const uint8_t letters[4] = {0x00, 'a', 'b', 0xff};
+    unsigned number = (unsigned)rand_r(seed) % MODEL_KEYS;
 
-    if (rand_r(seed) % 4 == 0) {
-        fixture->kv.remove(fixture->kv.context, key, (size_t)key_len);
-        omap_remove(model, key, (size_t)key_len);
-        return;
+    for (size_t i = 0; i < STORE_FIXTURE_KEY_BYTES; i++) {
+        key[i] = letters[number >> 2 * i & 3];
     }
-    memset(value, rand_r(seed), value_len);
-    fixture->kv.put(fixture->kv.context, key, (size_t)key_len, value, value_len);
-    CHECK_OP(omap_put(model, key, (size_t)key_len, value, value_len), ==, ERR_OK);
+    return 1 + number % STORE_FIXTURE_KEY_BYTES;
 }
 
-struct check {
+void store_fixture_change(struct store_fixture *fixture, struct omap *model, unsigned *seed)
+{
+    uint8_t key[STORE_FIXTURE_KEY_BYTES];
+    uint8_t value[MODEL_VALUE_MAX];
+    unsigned size = (unsigned)rand_r(seed);
+    size_t key_len = store_fixture_key(seed, key);
+    size_t value_len = size / 16 % (size % 16 == 0 ? MODEL_VALUE_MAX : MODEL_VALUE_SOME);
+    bool is_remove = rand_r(seed) % 3 == 0;
+
+    memset(value, rand_r(seed), value_len);
+    if (fixture != NULL && is_remove) {
+        fixture->kv.remove(fixture->kv.context, key, key_len);
+    } else if (fixture != NULL) {
+        fixture->kv.put(fixture->kv.context, key, key_len, value, value_len);
+    }
+    if (model != NULL && is_remove) {
+        omap_remove(model, key, key_len);
+    } else if (model != NULL) {
+        CHECK(omap_put(model, key, key_len, value, value_len) == ERR_OK);
+    }
+}
+
+struct scan {
     const struct omap *model;
     const struct omap_entry *next;
+    const void *prefix;
+    size_t prefix_len;
+    size_t left; /* how many more rows the scan accepts */
 };
+
+static bool expects_row(const struct scan *scan)
+{
+    return scan->left > 0 && scan->next != NULL && scan->next->key_len >= scan->prefix_len &&
+           memcmp(scan->next->key, scan->prefix, scan->prefix_len) == 0;
+}
 
 static bool check_row(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                       size_t value_len)
 {
-    struct check *check = arg;
-    const struct omap_entry *next = check->next;
+    struct scan *scan = arg;
 
-    CHECK(next != NULL);
-    CHECK_OP(omap_compare(key, key_len, next->key, next->key_len), ==, 0);
-    CHECK_OP(omap_compare(value, value_len, next->value, next->value_len), ==, 0);
-    check->next = omap_next(check->model, next);
-    return true;
+    CHECK(expects_row(scan));
+    CHECK(omap_compare(key, key_len, scan->next->key, scan->next->key_len) == 0);
+    CHECK(omap_compare(value, value_len, scan->next->value, scan->next->value_len) == 0);
+    scan->next = omap_next(scan->model, scan->next);
+    return --scan->left > 0;
 }
 
 void store_fixture_check(struct store_fixture *fixture, const struct omap *model)
 {
-    struct check check = {.model = model, .next = omap_seek(model, NULL, 0)};
+    store_fixture_check_scan(fixture, model, "", 0, 0, SIZE_MAX);
+}
 
-    fixture->kv.scan(fixture->kv.context, "", 0, 0, check_row, &check);
-    CHECK(check.next == NULL);
+void store_fixture_check_scan(struct store_fixture *fixture, const struct omap *model,
+                              const void *from, size_t from_len, size_t prefix_len,
+                              size_t count_max)
+{
+    struct scan scan = {model, omap_seek(model, from, from_len), from, prefix_len, count_max};
+
+    fixture->kv.scan(fixture->kv.context, from, from_len, prefix_len, check_row, &scan);
+    CHECK(!expects_row(&scan));
 }
 
 struct omap *store_fixture_copy(const struct omap *model)

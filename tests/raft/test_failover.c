@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How long an ensemble is without a leader after the leader was killed: its connections break, a
- * hop of a message takes up to a millisecond, a sync of the disk up to five.
+ * Measures how long an ensemble is without a leader after the leader was killed. Its connections break, a message
+ * takes up to one millisecond, and a sync of the disk up to five.
  */
 #include <inttypes.h>
 
@@ -33,7 +33,7 @@ static void millisecond(struct ensemble *e, uint64_t *sync_at)
             sync_at[id] = e->now_ms + 1 + (e->now_ms * 7 + id) % SYNC_MS;
         }
         if (sync_at[id] != 0 && e->now_ms >= sync_at[id]) {
-            ensemble_sync(e, id); /* the log writes all waiting saves as one group */
+            ensemble_sync(e, id); /* The log writes all waiting saves as one group. */
             sync_at[id] = 0;
         }
         if (e->now_ms >= node->deadline_ms) {
@@ -58,34 +58,31 @@ static uint64_t failover_ms(size_t nodes, uint64_t seed)
     struct ensemble *e = ensemble_new(nodes, 0, seed);
     uint64_t sync_at[ENSEMBLE_NODES_MAX + 1] = {0};
     uint64_t old = 0;
-    uint64_t killed_ms = 0;
-    uint64_t took_ms = 0;
 
     for (size_t i = 0; i < MS_MAX && (old == 0 || i < 2000); i++) {
         millisecond(e, sync_at);
         old = leader_of(e);
         if (old != 0 && i % 3 == 0) {
-            (void)ensemble_propose(e, old, "work"); /* disks are busy when the leader dies */
+            (void)ensemble_propose(e, old, "work"); /* This keeps the disks busy. */
         }
     }
     assert_true(old != 0);
     ensemble_crash(e, old, 0);
-    killed_ms = e->now_ms;
+    uint64_t killed_ms = e->now_ms;
     for (uint64_t id = 1; id <= e->count; id++) {
         uint64_t closed_ms = (seed + id * 5) % CLOSED_MS;
         while (e->now_ms < killed_ms + closed_ms && id != old) {
             millisecond(e, sync_at);
         }
         if (id != old) {
-            ensemble_drop_all(e, old, id); /* a connection ends after its last byte */
-            (void)ensemble_step(e, id,
-                                (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = old});
+            ensemble_drop_all(e, old, id); /* No message arrives after the connection has ended. */
+            ensemble_closed(e, id, old);
         }
     }
     while (leader_of(e) == 0 && e->now_ms - killed_ms < MS_MAX) {
         millisecond(e, sync_at);
     }
-    took_ms = e->now_ms - killed_ms;
+    uint64_t took_ms = e->now_ms - killed_ms;
     ensemble_free(e);
     return took_ms;
 }

@@ -1,101 +1,124 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of common/parse.
+ * Tests of common/parse and common/path: numbers, addresses, names and paths.
  */
-#include "common/parse.h"
-#include "tests/lib/test.h"
+#include "common/path.h"
+#include "tests/lib/asserts.h"
 
-#define ROWS(array) (sizeof(array) / sizeof((array)[0]))
+#define REFUSED 77u /* A parser that refuses a text must leave this value in its result. */
 
-TEST(numbers_within_the_range_are_taken)
+static uint64_t number(const char *text, uint64_t min, uint64_t max)
 {
-    uint64_t value = 0;
+    uint64_t value = REFUSED;
+    enum err err = parse_u64(text, min, max, &value);
 
-    assert_int_equal(parse_u64("0", 0, 10, &value), ERR_OK);
-    assert_true(value == 0);
-    assert_int_equal(parse_u64("10", 0, 10, &value), ERR_OK);
-    assert_true(value == 10);
-    assert_int_equal(parse_u64("0007", 7, 7, &value), ERR_OK);
-    assert_true(value == 7);
-    assert_int_equal(parse_u64("18446744073709551615", 0, UINT64_MAX, &value), ERR_OK);
-    assert_true(value == UINT64_MAX);
+    assert_row_equal(text, err, value == REFUSED ? ERR_INVALID : ERR_OK);
+    return value;
 }
 
-TEST(numbers_outside_the_range_change_nothing)
+static uint64_t bytes(const char *text, uint64_t min, uint64_t max)
 {
-    static const char *const bad[] = {"4", "11", "18446744073709551616",
-                                      "99999999999999999999999999999999999999999"};
-    uint64_t value = 77;
+    uint64_t value = REFUSED;
+    enum err err = parse_bytes(text, min, max, &value);
 
-    for (size_t i = 0; i < ROWS(bad); i++) {
-        assert_int_equal(parse_u64(bad[i], 5, 10, &value), ERR_INVALID);
-    }
-    assert_int_equal(parse_u64("18446744073709551616", 0, UINT64_MAX, &value), ERR_INVALID);
-    assert_int_equal(parse_u64("5", 0, 4, &value), ERR_INVALID);
-    assert_int_equal(parse_u64("1", 0, 0, &value), ERR_INVALID);
-    assert_true(value == 77);
+    assert_row_equal(text, err, value == REFUSED ? ERR_INVALID : ERR_OK);
+    return value;
+}
+
+static uint32_t mode(const char *text)
+{
+    uint32_t value = REFUSED;
+    enum err err = parse_mode(text, &value);
+
+    assert_row_equal(text, err, value == REFUSED ? ERR_INVALID : ERR_OK);
+    return value;
+}
+
+/* Returns "HOST PORT", or "refused" if both results are unchanged. The default port is 99. */
+static const char *address(const char *text, size_t host_bytes)
+{
+    char host[64] = "old";
+    uint16_t port = REFUSED;
+    enum err err = parse_address(text, 99, host, host_bytes, &port);
+    bool is_unchanged = port == REFUSED && strcmp(host, "old") == 0;
+
+    assert_row_equal(text, err, is_unchanged ? ERR_INVALID : ERR_OK);
+    return is_unchanged ? "refused" : formatted("%s %u", host, port);
+}
+
+TEST(only_numbers_within_the_range_are_accepted)
+{
+    assert_int_equal(number("0", 0, 10), 0);
+    assert_int_equal(number("10", 0, 10), 10);
+    assert_int_equal(number("0007", 7, 7), 7);
+    assert_int_equal(number("18446744073709551615", 0, UINT64_MAX), UINT64_MAX);
+    assert_int_equal(number("18446744073709551616", 0, UINT64_MAX), REFUSED);
+    assert_int_equal(number("18446744073709551616", 5, 10), REFUSED);
+    assert_int_equal(number("99999999999999999999999999999999999999999", 5, 10), REFUSED);
+    assert_int_equal(number("4", 5, 10), REFUSED);
+    assert_int_equal(number("11", 5, 10), REFUSED);
+    assert_int_equal(number("5", 0, 4), REFUSED);
+    assert_int_equal(number("1", 0, 0), REFUSED);
 }
 
 TEST(text_that_is_not_wholly_a_number_is_refused)
 {
     static const char *const bad[] = {"",    " 1",  "1 ", "+1", "-1", "0x10", "1k",
                                       "1.0", "1\n", "a",  "/",  ":",  "\xb2", "١"};
-    uint64_t value = 77;
 
-    for (size_t i = 0; i < ROWS(bad); i++) {
-        assert_int_equal(parse_u64(bad[i], 0, UINT64_MAX, &value), ERR_INVALID);
+    for (size_t i = 0; i < COUNT(bad); i++) {
+        assert_row_equal(bad[i], number(bad[i], 0, UINT64_MAX), REFUSED);
     }
-    assert_true(value == 77);
+}
+
+TEST(sizes_take_a_suffix_and_keep_their_bounds)
+{
+    static const char *const bad[] = {"",   "K",   "k",  "1KK",  "1t",
+                                      "-1", "1 M", "2M", "0x1K", "18446744073709551615G"};
+
+    assert_int_equal(bytes("4096", 0, MIB), 4096);
+    assert_int_equal(bytes("3K", 0, MIB), 3072);
+    assert_int_equal(bytes("3k", 0, MIB), 3072);
+    assert_int_equal(bytes("1M", 1, MIB), 1u << 20);
+    assert_int_equal(bytes("64m", 0, UINT64_MAX), 1u << 26);
+    assert_int_equal(bytes("2G", 0, UINT64_MAX), 1u << 31);
+    assert_int_equal(bytes("2g", 0, UINT64_MAX), 1u << 31);
+    assert_int_equal(bytes("1K", 1025, UINT64_MAX), REFUSED);
+    for (size_t i = 0; i < COUNT(bad); i++) {
+        assert_row_equal(bad[i], bytes(bad[i], 0, MIB), REFUSED);
+    }
 }
 
 TEST(modes_are_octal_up_to_07777)
 {
     static const char *const bad[] = {"", "8", "0x1ff", "10000", "-1", "rwx", "0o755"};
-    uint32_t mode = 0;
 
-    assert_int_equal(parse_mode("755", &mode), ERR_OK);
-    assert_int_equal(mode, 0755);
-    assert_int_equal(parse_mode("0644", &mode), ERR_OK);
-    assert_int_equal(mode, 0644);
-    assert_int_equal(parse_mode("07777", &mode), ERR_OK);
-    assert_int_equal(mode, 07777);
-    assert_int_equal(parse_mode("0", &mode), ERR_OK);
-    assert_int_equal(mode, 0);
-    mode = 77;
-    for (size_t i = 0; i < ROWS(bad); i++) {
-        assert_int_equal(parse_mode(bad[i], &mode), ERR_INVALID);
+    assert_int_equal(mode("755"), 0755);
+    assert_int_equal(mode("0644"), 0644);
+    assert_int_equal(mode("07777"), 07777);
+    assert_int_equal(mode("0"), 0);
+    for (size_t i = 0; i < COUNT(bad); i++) {
+        assert_row_equal(bad[i], mode(bad[i]), REFUSED);
     }
-    assert_int_equal(mode, 77);
 }
 
 TEST(addresses_are_split_into_host_and_port)
 {
-    static const struct {
-        const char *text;
-        const char *host;
-        uint16_t port;
-    } rows[] = {
-        {"localhost:2181", "localhost", 2181},
-        {"localhost", "localhost", 99},
-        {"10.0.0.1:1", "10.0.0.1", 1},
-        {"node-1.example.org:65535", "node-1.example.org", 65535},
-        {"[::1]:2182", "::1", 2182},
-        {"[fe80::1%eth0]", "fe80::1%eth0", 99},
-        {"unix:/run/quorum/1.sock", "/run/quorum/1.sock", 0},
-        {"unix:/a:b c", "/a:b c", 0},
-    };
-
-    for (size_t i = 0; i < ROWS(rows); i++) {
-        char host[64] = "";
-        uint16_t port = 7;
-
-        assert_int_equal(parse_address(rows[i].text, 99, host, sizeof(host), &port), ERR_OK);
-        assert_string_equal(host, rows[i].host);
-        assert_int_equal(port, rows[i].port);
-    }
+    assert_string_equal(address("localhost:2181", 64), "localhost 2181");
+    assert_string_equal(address("localhost", 64), "localhost 99");
+    assert_string_equal(address("10.0.0.1:1", 64), "10.0.0.1 1");
+    assert_string_equal(address("node-1.example.org:65535", 64), "node-1.example.org 65535");
+    assert_string_equal(address("[::1]:2182", 64), "::1 2182");
+    assert_string_equal(address("[fe80::1%eth0]", 64), "fe80::1%eth0 99");
+    assert_string_equal(address("unix:/run/quorum/1.sock", 64), "/run/quorum/1.sock 0");
+    assert_string_equal(address("unix:/a:b c", 64), "/a:b c 0");
+    /* The host must fit with its NUL. */
+    assert_string_equal(address("abcd:1", 5), "abcd 1");
+    assert_string_equal(address("abcde:1", 5), "refused");
+    assert_string_equal(address("unix:/abcd", 5), "refused");
 }
 
-TEST(bad_addresses_change_nothing)
+TEST(bad_addresses_are_refused)
 {
     static const char *const bad[] = {
         "",          ":2181",    "host:",       "host:0",  "host:65536",    "host:x",
@@ -103,50 +126,99 @@ TEST(bad_addresses_change_nothing)
         "[::1]:",    "[host]:1", "host name:1", "a/b:1",   "unix:",         "unix:relative",
         "[::1]2181", "host:-1",  "host: 1",     "host:1 ", "h\xc3\xb6st:1",
     };
-    char host[64] = "before";
-    uint16_t port = 7;
 
-    for (size_t i = 0; i < ROWS(bad); i++) {
-        assert_int_equal(parse_address(bad[i], 99, host, sizeof(host), &port), ERR_INVALID);
+    for (size_t i = 0; i < COUNT(bad); i++) {
+        assert_row_equal(bad[i], strcmp(address(bad[i], 64), "refused"), 0);
     }
-    assert_string_equal(host, "before");
-    assert_int_equal(port, 7);
 }
 
-TEST(host_must_fit_with_its_nul)
-{
-    char host[5] = "";
-    uint16_t port = 7;
+/* ---- names and paths ---- */
 
-    assert_int_equal(parse_address("abcd:1", 99, host, sizeof(host), &port), ERR_OK);
-    assert_string_equal(host, "abcd");
-    assert_int_equal(parse_address("abcde:1", 99, host, sizeof(host), &port), ERR_INVALID);
-    assert_int_equal(parse_address("unix:/abcd", 99, host, sizeof(host), &port), ERR_INVALID);
-    assert_string_equal(host, "abcd");
+static enum err check_name(const void *name, size_t len)
+{
+    return path_name_check(name, len, NAME_BYTES_MAX);
 }
 
-TEST(bytes_take_a_suffix_and_keep_their_bounds)
+TEST(a_name_is_any_bytes_except_slash_and_nul_but_not_dot_or_dot_dot)
 {
-    uint64_t value = 5;
-    assert_int_equal(parse_bytes("4096", 0, 1u << 20, &value), ERR_OK);
-    assert_int_equal(value, 4096);
-    assert_int_equal(parse_bytes("3K", 0, 1u << 20, &value), ERR_OK);
-    assert_int_equal(value, 3072);
-    assert_int_equal(parse_bytes("1M", 1, 1u << 20, &value), ERR_OK);
-    assert_int_equal(value, 1u << 20);
-    assert_int_equal(parse_bytes("2G", 0, UINT64_MAX, &value), ERR_OK);
-    assert_int_equal(value, 1ull << 31);
-    assert_int_equal(parse_bytes("3k", 0, 1u << 20, &value), ERR_OK);
-    assert_int_equal(value, 3072);
-    assert_int_equal(parse_bytes("64m", 0, UINT64_MAX, &value), ERR_OK);
-    assert_int_equal(value, 1u << 26);
-    assert_int_equal(parse_bytes("2g", 0, UINT64_MAX, &value), ERR_OK);
-    assert_int_equal(value, 1ull << 31);
-    const char *const bad[] = {"",   "K",   "k",  "1KK",  "1t",
-                               "-1", "1 M", "2M", "0x1K", "18446744073709551615G"};
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        assert_int_equal(parse_bytes(bad[i], 0, 1u << 20, &value), ERR_INVALID);
+    for (unsigned byte = 0; byte < 256; byte++) {
+        bool is_bad = byte == 0 || byte == '/' || byte == '.';
+        assert_int_equal(check_name(&(uint8_t){(uint8_t)byte}, 1), is_bad ? ERR_BAD_NAME : ERR_OK);
     }
-    assert_int_equal(parse_bytes("1K", 1025, UINT64_MAX, &value), ERR_INVALID);
-    assert_int_equal(value, 1ull << 31);
+    assert_int_equal(check_name("a\0b", 3), ERR_BAD_NAME);
+    assert_int_equal(check_name("a/b", 3), ERR_BAD_NAME);
+    assert_int_equal(check_name("", 0), ERR_BAD_NAME);
+    assert_int_equal(check_name("..", 2), ERR_BAD_NAME);
+    assert_ok(check_name("...", 3));
+    assert_ok(check_name(".a", 2));
+    assert_ok(check_name("..a", 3));
+    assert_ok(check_name("a.", 2));
+}
+
+TEST(paths_are_checked_name_by_name)
+{
+    static const char *const good[] = {"/", "/a", "/a/b", "/a/.b/..c", "/ /\n"};
+    static const char *const bad[] = {"",     "a",   "a/b",  "//",    "/a/", "/a//b",
+                                      "/./a", "/..", "/a/.", "/a/..", "//a", "./a"};
+
+    for (size_t i = 0; i < COUNT(good); i++) {
+        assert_row_equal(good[i], path_check(good[i], strlen(good[i]), NAME_BYTES_MAX), ERR_OK);
+    }
+    for (size_t i = 0; i < COUNT(bad); i++) {
+        assert_row_equal(bad[i], path_check(bad[i], strlen(bad[i]), NAME_BYTES_MAX), ERR_BAD_NAME);
+    }
+    assert_int_equal(path_check("/a\0b", 4, NAME_BYTES_MAX), ERR_BAD_NAME);
+}
+
+TEST(the_lengths_of_names_and_paths_are_limited)
+{
+    char path[PATH_BYTES_MAX + 1];
+
+    for (size_t i = 0; i < sizeof(path); i++) {
+        path[i] = i % 128 == 0 ? '/' : 'p';
+    }
+    assert_ok(path_check(path, PATH_BYTES_MAX, NAME_BYTES_MAX));
+    assert_int_equal(path_check(path, PATH_BYTES_MAX + 1, NAME_BYTES_MAX), ERR_NAME_TOO_LONG);
+    memset(path + 1, 'p', sizeof(path) - 1);
+    assert_ok(path_check(path, 1 + NAME_BYTES_MAX, NAME_BYTES_MAX));
+    assert_ok(path_check(path, 1 + NAME_BYTES_OLD, NAME_BYTES_OLD));
+    assert_int_equal(path_check(path, 2 + NAME_BYTES_OLD, NAME_BYTES_OLD), ERR_NAME_TOO_LONG);
+    path[0] = 'p';
+    assert_ok(check_name(path, NAME_BYTES_MAX));
+    assert_int_equal(check_name(path, NAME_BYTES_MAX + 1), ERR_NAME_TOO_LONG);
+}
+
+/* Returns each name of the path in brackets. */
+static const char *names_of(const char *path)
+{
+    const char *text = "";
+    const char *name = NULL;
+    size_t name_len = 0;
+    size_t offset = 0;
+
+    while (path_next(path, strlen(path), &offset, &name, &name_len)) {
+        text = formatted("%s[%.*s]", text, (int)name_len, name);
+    }
+    assert_false(path_next(path, strlen(path), &offset, &name, &name_len));
+    return text;
+}
+
+static const char *parent_and_name(const char *path)
+{
+    const char *name = NULL;
+    size_t name_len = 0;
+    size_t parent_len = 0;
+
+    path_split(path, strlen(path), &parent_len, &name, &name_len);
+    assert_ptr_equal(name + name_len, path + strlen(path));
+    return formatted("%.*s %s", (int)parent_len, path, name);
+}
+
+TEST(a_path_splits_into_its_names_or_into_parent_and_name)
+{
+    assert_string_equal(names_of("/a/bc/def"), "[a][bc][def]");
+    assert_string_equal(names_of("/"), "");
+    assert_string_equal(parent_and_name("/a"), "/ a");
+    assert_string_equal(parent_and_name("/a/b"), "/a b");
+    assert_string_equal(parent_and_name("/long/er/path"), "/long/er path");
 }

@@ -7,7 +7,7 @@
 
 TEST(a_time_counts_in_the_first_bucket_that_holds_it)
 {
-    struct histogram histogram = {.total_us = 0};
+    struct histogram histogram = {0};
 
     histogram_add(&histogram, 0);
     histogram_add(&histogram, 100);
@@ -22,7 +22,7 @@ TEST(a_time_counts_in_the_first_bucket_that_holds_it)
 
 TEST(a_quantile_is_the_bound_of_the_bucket_where_it_lies)
 {
-    struct histogram histogram = {.total_us = 0};
+    struct histogram histogram = {0};
 
     assert_int_equal(histogram_quantile_us(&histogram, 0.99), 0);
     for (unsigned i = 0; i < 99; i++) {
@@ -36,16 +36,14 @@ TEST(a_quantile_is_the_bound_of_the_bucket_where_it_lies)
 
 TEST(the_difference_of_two_copies_has_the_times_between_them)
 {
-    struct histogram histogram = {.total_us = 0};
-    struct histogram before = {.total_us = 0};
-    struct histogram since = {.total_us = 0};
-    struct histogram both = {.total_us = 0};
+    struct histogram histogram = {0};
+    struct histogram both = {0};
 
     histogram_add(&histogram, 50);
-    before = histogram;
+    struct histogram before = histogram;
     histogram_add(&histogram, 50);
     histogram_add(&histogram, UINT64_MAX / 4);
-    since = histogram_since(&histogram, &before);
+    struct histogram since = histogram_since(&histogram, &before);
     assert_int_equal(since.bucket[0], 1);
     assert_int_equal(since.longer, 1);
     histogram_join(&both, &before);

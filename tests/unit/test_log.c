@@ -1,255 +1,190 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/log: appending, reading, truncating, segments, and the {term, vote} record,
- * without damage. Damage is in test_log_recover.c, faults at random in test_log_random.c.
+ * Tests of server/log without damage: appending, reading, truncating, segments, and the vote record.
  */
 #include <unistd.h>
 
-#include "common/limits.h"
 #include "tests/lib/log_fixture.h"
-#include "tests/lib/test.h"
 
 #define SEGMENT_BYTES (64u * KIB)
 
-static struct log_fixture env;
-
-static int setup(void **state)
+static int setup(UNUSED void **state)
 {
-    *state = &env;
-    log_fixture_init(&env, /* seed */ 1, SEGMENT_BYTES);
-    log_fixture_open(&env);
+    new_log(/* seed */ 1, SEGMENT_BYTES);
     return 0;
 }
 
-FIXTURE(void, setup, log_fixture_teardown);
+FIXTURE(void, setup, free_log);
 
-static size_t segment_count_of_disk(void)
+static size_t count_segments(void)
 {
     size_t count = 0;
 
     for (uint64_t index = 1; index < 10000; index++) {
-        char path[64];
-        uint64_t len = 0;
-        (void)snprintf(path, sizeof(path), "%s/%020zu.log", LOG_FIXTURE_FOLDER, (size_t)index);
-        count += sim_disk_bytes(env.disk, path, &len) != NULL;
+        count += has_segment(index);
     }
     return count;
 }
 
-TEST_F(new_log_is_empty)
+TEST_F(a_new_log_is_empty)
 {
-    struct raft_entry *entry = NULL;
-    size_t count = 7;
-    uint64_t term = 0;
-
-    assert_int_equal(env.state.term, 0);
-    assert_int_equal(env.state.vote, 0);
-    assert_int_equal(env.state.first_index, 1);
-    assert_int_equal(env.state.last_index, 0);
-    assert_int_equal(log_read(env.log, 1, 100, 1, &entry, &count), ERR_NO_NODE);
-    assert_int_equal(count, 0);
-    assert_int_equal(log_term(env.log, 0, &term), ERR_OK);
-    assert_int_equal(term, 0);
-    assert_int_equal(log_term(env.log, 1, &term), ERR_NO_NODE);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.first_index, 1);
-    assert_int_equal(env.state.last_index, 0);
+    assert_vote(0, 0);
+    assert_log(1, 0, 0, 0);
+    assert_int_equal(failed_read(1), ERR_NO_NODE);
+    assert_int_equal(term_at(0), 0);
+    assert_int_equal(term_at(1), NO_TERM);
+    lose_power();
+    assert_log(1, 0, 0, 0);
 }
 
 TEST_F(appended_entries_survive_power_loss)
 {
-    log_fixture_append(&env, 1, 3, 1, 100);
-    log_fixture_append(&env, 4, 1, 2, 0);
-    log_fixture_append(&env, 5, 2, 2, 5000);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.first_index, 1);
-    assert_int_equal(env.state.last_index, 6);
-    assert_int_equal(env.state.last_term, 2);
-    assert_int_equal(env.state.last_time_ns, 6000000000);
-    assert_int_equal(env.state.torn_bytes, 0);
-    for (uint64_t i = 1; i <= 3; i++) {
-        log_fixture_check(&env, i, 1, 100);
-    }
-    log_fixture_check(&env, 4, 2, 0);
-    log_fixture_check(&env, 5, 2, 5000);
-    log_fixture_check(&env, 6, 2, 5000);
+    append(1, 3, 1, 100);
+    append(4, 4, 2, 0);
+    append(5, 6, 2, 5000);
+    lose_power();
+    assert_log(1, 6, 0, 2);
+    assert_int_equal(tested.state.last_time_ns, 6000000000);
+    assert_int_equal(tested.state.torn_bytes, 0);
+    expect_entries(1, 3, 1, 100);
+    expect_entries(4, 4, 2, 0);
+    expect_entries(5, 6, 2, 5000);
 }
 
-TEST_F(entries_that_fit_one_group_cost_one_sync)
+TEST_F(entries_that_fit_one_group_cost_one_sync_and_an_empty_truncation_none)
 {
-    uint64_t syncs = sim_disk_sync_count(env.disk);
+    uint64_t syncs = sim_disk_sync_count(tested.disk);
 
-    log_fixture_append(&env, 1, 100, 1, 100);
-    assert_int_equal(sim_disk_sync_count(env.disk), syncs + 1);
+    append(1, 100, 1, 100);
+    assert_int_equal(sim_disk_sync_count(tested.disk), syncs + 1);
+    assert_ok(log_truncate(tested.log, 101));
+    assert_int_equal(sim_disk_sync_count(tested.disk), syncs + 1);
+    append(101, 101, 1, 50);
 }
 
-static uint64_t write_end;
+static uint64_t write_end; /* the end of the written part of the segment */
 
 static ssize_t note_write(void *context, int fd, const void *from, size_t len, off_t offset)
 {
     uint64_t end = (uint64_t)offset + len;
 
     write_end = end > write_end ? end : write_end;
-    return sim_disk_io(env.disk)->pwrite(context, fd, from, len, offset);
+    return sim_disk_io(tested.disk)->pwrite(context, fd, from, len, offset);
 }
 
 /* Each first write to reserved space makes the next fdatasync of a real file system slower. */
 TEST_F(small_groups_rarely_reach_space_that_was_never_written)
 {
-    static struct log_io io;
     size_t reached = 0;
-    uint64_t len = 0;
 
-    log_fixture_done(&env);
-    log_fixture_init(&env, /* seed */ 1, 4 * SEGMENT_BYTES);
-    io = *sim_disk_io(env.disk);
-    io.pwrite = note_write;
-    env.io = &io;
-    log_fixture_open(&env);
+    new_disk(/* seed */ 1, 4 * SEGMENT_BYTES);
+    tested.io.pwrite = note_write;
+    open_log();
     write_end = 0;
     for (uint64_t i = 1; i <= 500; i++) {
         uint64_t before = write_end;
-        log_fixture_append(&env, i, 1, 1, 100);
-        reached += write_end > before ? 1 : 0;
+        append(i, i, 1, 100);
+        reached += write_end > before;
     }
     assert_int_equal(reached, 4);
-    (void)sim_disk_bytes(env.disk, LOG_FIXTURE_SEGMENT, &len);
-    assert_int_equal(len, 4 * SEGMENT_BYTES);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.last_index, 500);
-    log_fixture_check(&env, 500, 1, 100);
+    assert_int_equal(file_bytes(FIRST_SEGMENT), 4 * SEGMENT_BYTES);
+    lose_power();
+    assert_log(1, 500, 0, 1);
+    expect_entries(1, 500, 1, 100);
 }
 
-TEST_F(entries_beyond_a_group_are_written_as_several)
+TEST_F(entries_beyond_a_group_are_written_as_several_groups)
 {
-    uint64_t syncs = sim_disk_sync_count(env.disk);
+    uint64_t syncs = sim_disk_sync_count(tested.disk);
 
-    /* Three such entries fit into a group; four do not. */
-    log_fixture_append(&env, 1, 7, 1, FILE_BYTES_MAX);
-    assert_true(sim_disk_sync_count(env.disk) >= syncs + 3);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.last_index, 7);
-    for (uint64_t i = 1; i <= 7; i++) {
-        log_fixture_check(&env, i, 1, FILE_BYTES_MAX);
-    }
+    append(1, 7, 1, FILE_BYTES_MAX); /* Three such entries fit into a group; four do not. */
+    assert_true(sim_disk_sync_count(tested.disk) >= syncs + 3);
+    lose_power();
+    assert_log(1, 7, 0, 1);
+    expect_entries(1, 7, 1, FILE_BYTES_MAX);
 }
 
-TEST_F(read_stops_at_each_of_its_limits)
+/* Reads entries with one call, and returns their number. The term of entry i must be 1 + i / 100. */
+static size_t read_from(uint64_t index, size_t bytes_max, size_t count_max, size_t len)
 {
-    struct raft_entry *out[64];
+    struct raft_entry *entries[512];
     size_t count = 0;
 
-    log_fixture_append(&env, 1, 10, 1, 100);
-    log_fixture_append(&env, 11, 10, 1, 100);
-    assert_int_equal(log_read(env.log, 8, 1000000, 64, out, &count), ERR_OK);
-    assert_int_equal(count, 13);
+    assert_ok(log_read(tested.log, index, bytes_max, count_max, entries, &count));
     for (size_t i = 0; i < count; i++) {
-        log_fixture_check_entry(out[i], 8 + i, 1, 100);
-        raft_entry_unref(out[i]);
+        consume_entry(entries[i], index + i, 1 + (index + i) / 100, len);
     }
-    assert_int_equal(log_read(env.log, 8, 1000000, 5, out, &count), ERR_OK);
-    assert_int_equal(count, 5);
-    for (size_t i = 0; i < count; i++) {
-        raft_entry_unref(out[i]);
-    }
-    assert_int_equal(log_read(env.log, 8, 350, 64, out, &count), ERR_OK);
-    assert_int_equal(count, 3);
-    for (size_t i = 0; i < count; i++) {
-        raft_entry_unref(out[i]);
-    }
-    assert_int_equal(log_read(env.log, 21, 350, 64, out, &count), ERR_NO_NODE);
-    assert_int_equal(log_read(env.log, 0, 350, 64, out, &count), ERR_NO_NODE);
+    return count;
 }
 
-TEST_F(entries_lie_in_many_segments_and_are_found)
+TEST_F(a_read_stops_at_each_of_its_limits)
 {
-    struct raft_entry *out[512];
-    size_t count = 0;
+    append(1, 10, 1, 100);
+    append(11, 20, 1, 100);
+    assert_int_equal(read_from(8, 1000000, 64, 100), 13);
+    assert_int_equal(read_from(8, 1000000, 5, 100), 5);
+    assert_int_equal(read_from(8, 350, 64, 100), 3);
+    assert_int_equal(failed_read(21), ERR_NO_NODE);
+    assert_int_equal(failed_read(0), ERR_NO_NODE);
+}
 
+TEST_F(entries_in_many_segments_are_found_in_both_directions)
+{
     for (uint64_t i = 1; i <= 500; i++) {
-        log_fixture_append(&env, i, 1, 1 + i / 100, 1000);
+        append(i, i, 1 + i / 100, 1000);
     }
-    assert_true(segment_count_of_disk() >= 8);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.last_index, 500);
+    assert_true(count_segments() >= 8);
+    lose_power();
+    assert_log(1, 500, 0, 6);
     for (uint64_t i = 500; i >= 1; i--) {
-        log_fixture_check(&env, i, 1 + i / 100, 1000);
+        expect_entries(i, i, 1 + i / 100, 1000);
     }
-    assert_int_equal(log_read(env.log, 1, SIZE_MAX, 512, out, &count), ERR_OK);
-    assert_int_equal(count, 500);
-    for (size_t i = 0; i < count; i++) {
-        log_fixture_check_entry(out[i], i + 1, 1 + (i + 1) / 100, 1000);
-        raft_entry_unref(out[i]);
-    }
+    assert_int_equal(read_from(1, SIZE_MAX, 512, 1000), 500);
 }
 
 TEST_F(truncated_entries_are_gone_and_can_be_rewritten)
 {
-    uint64_t term = 0;
-
-    log_fixture_append(&env, 1, 10, 1, 50);
-    assert_int_equal(log_truncate(env.log, 6), ERR_OK);
-    assert_int_equal(log_term(env.log, 6, &term), ERR_NO_NODE);
-    log_fixture_check(&env, 5, 1, 50);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.last_index, 5);
-    assert_int_equal(env.state.last_term, 1);
-    assert_int_equal(env.state.last_time_ns, 5000000000);
-    log_fixture_append(&env, 6, 3, 2, 70);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.last_index, 8);
-    log_fixture_check(&env, 5, 1, 50);
-    log_fixture_check(&env, 6, 2, 70);
-    log_fixture_check(&env, 8, 2, 70);
+    append(1, 10, 1, 50);
+    assert_ok(log_truncate(tested.log, 6));
+    assert_int_equal(term_at(6), NO_TERM);
+    expect_entries(1, 5, 1, 50);
+    lose_power();
+    assert_log(1, 5, 0, 1);
+    assert_int_equal(tested.state.last_time_ns, 5000000000);
+    append(6, 8, 2, 70);
+    lose_power();
+    assert_log(1, 8, 0, 2);
+    expect_entries(1, 5, 1, 50);
+    expect_entries(6, 8, 2, 70);
 }
 
-TEST_F(truncation_after_the_end_does_nothing)
+TEST_F(a_truncation_of_everything_leaves_an_empty_log)
 {
-    uint64_t syncs = 0;
-
-    log_fixture_append(&env, 1, 3, 1, 50);
-    syncs = sim_disk_sync_count(env.disk);
-    assert_int_equal(log_truncate(env.log, 4), ERR_OK);
-    assert_int_equal(sim_disk_sync_count(env.disk), syncs);
-    log_fixture_append(&env, 4, 1, 1, 50);
+    append(1, 3, 1, 50);
+    assert_ok(log_truncate(tested.log, 1));
+    lose_power();
+    assert_log(1, 0, 0, 0);
+    append(1, 2, 4, 60);
+    expect_entries(1, 2, 4, 60);
 }
 
-TEST_F(truncation_of_everything_leaves_an_empty_log)
+TEST_F(a_truncation_removes_whole_segments)
 {
-    log_fixture_append(&env, 1, 3, 1, 50);
-    assert_int_equal(log_truncate(env.log, 1), ERR_OK);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.first_index, 1);
-    assert_int_equal(env.state.last_index, 0);
-    assert_int_equal(env.state.last_term, 0);
-    log_fixture_append(&env, 1, 2, 4, 60);
-    log_fixture_check(&env, 1, 4, 60);
-    log_fixture_check(&env, 2, 4, 60);
+    append_groups(1, 300, 1);
+    assert_true(count_segments() >= 4);
+    expect_entries(300, 300, 1, LEN); /* This opens a segment that is about to be removed. */
+    assert_ok(log_truncate(tested.log, 20));
+    assert_int_equal(count_segments(), 1);
+    expect_groups(19);
+    append_groups(20, 200, 3);
+    expect_entries(200, 200, 3, LEN);
+    lose_power();
+    assert_log(1, 200, 0, 3);
+    expect_entries(1, 19, 1, LEN);
+    expect_entries(20, 200, 3, LEN);
 }
 
-TEST_F(truncation_removes_whole_segments)
-{
-    for (uint64_t i = 1; i <= 300; i++) {
-        log_fixture_append(&env, i, 1, 1, 1000);
-    }
-    assert_true(segment_count_of_disk() >= 4);
-    /* The reader is in a segment that is about to be removed. */
-    log_fixture_check(&env, 300, 1, 1000);
-    assert_int_equal(log_truncate(env.log, 20), ERR_OK);
-    assert_int_equal(segment_count_of_disk(), 1);
-    log_fixture_check(&env, 19, 1, 1000);
-    for (uint64_t i = 20; i <= 200; i++) {
-        log_fixture_append(&env, i, 1, 3, 900);
-    }
-    log_fixture_check(&env, 200, 3, 900);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.last_index, 200);
-    for (uint64_t i = 1; i <= 200; i++) {
-        log_fixture_check(&env, i, i < 20 ? 1 : 3, i < 20 ? 1000 : 900);
-    }
-}
-
-TEST_F(truncations_on_top_of_each_other_show_the_newest_entries)
+TEST_F(after_overlapping_truncations_the_newest_entries_are_read)
 {
     uint64_t term_of[21] = {0};
     uint64_t last = 0;
@@ -257,110 +192,69 @@ TEST_F(truncations_on_top_of_each_other_show_the_newest_entries)
     for (uint64_t term = 1; term <= 40; term++) {
         uint64_t from = 1 + term * 7 % 11;
         from = from > last + 1 ? last + 1 : from;
-        assert_int_equal(log_truncate(env.log, from), ERR_OK);
-        log_fixture_append(&env, from, 1 + term % 5, term, 40);
-        log_fixture_append(&env, from + 1 + term % 5, 2, term, 40);
         last = from + 2 + term % 5;
-        for (uint64_t i = from; i <= last; i++) {
-            term_of[i] = term;
-        }
+        assert_ok(log_truncate(tested.log, from));
+        append(from, last - 2, term, 40);
+        append(last - 1, last, term, 40);
         for (uint64_t i = 1; i <= last; i++) {
-            log_fixture_check(&env, i, term_of[i], 40);
+            term_of[i] = i >= from ? term : term_of[i];
+            expect_entries(i, i, term_of[i], 40);
         }
     }
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.last_index, last);
+    lose_power();
+    assert_log(1, last, 0, 40);
     for (uint64_t i = 1; i <= last; i++) {
-        log_fixture_check(&env, i, term_of[i], 40);
+        expect_entries(i, i, term_of[i], 40);
     }
 }
 
 TEST_F(term_and_vote_survive_power_loss)
 {
     for (uint64_t term = 1; term <= 5; term++) {
-        assert_int_equal(log_save_term(env.log, term, term % 3), ERR_OK);
+        assert_ok(log_save_term(tested.log, term, term % 3));
         if (term != 3) {
-            log_fixture_reopen(&env);
-            assert_int_equal(env.state.term, term);
-            assert_int_equal(env.state.vote, term % 3);
+            lose_power();
+            assert_vote(term, term % 3);
         }
     }
 }
 
-TEST_F(failed_log_writes_nothing_more)
+TEST_F(a_failed_log_writes_nothing_more)
 {
-    log_fixture_append(&env, 1, 1, 1, 10);
-    sim_disk_fail_at(env.disk, 2, /* EIO */ 5);
-    assert_int_equal(log_fixture_try_append(env.log, 2, 1, 1, 10), ERR_IO);
-    assert_int_equal(log_save_term(env.log, 9, 9), ERR_IO);
-    assert_int_equal(log_truncate(env.log, 1), ERR_IO);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.term, 0);
-    assert_true(env.state.last_index == 1 || env.state.last_index == 2);
+    append(1, 1, 1, 10);
+    sim_disk_fail_at(tested.disk, 2, EIO);
+    assert_int_equal(try_append(2, 2, 1, 10), ERR_IO);
+    assert_int_equal(log_save_term(tested.log, 9, 9), ERR_IO);
+    assert_int_equal(log_truncate(tested.log, 1), ERR_IO);
+    lose_power();
+    assert_vote(0, 0);
+    assert_in_range(tested.state.last_index, 1, 2);
 }
 
-TEST_F(a_full_disk_is_reported_as_full)
+TEST_F(the_log_works_on_real_files_and_leaves_no_others)
 {
-    uint64_t index = 1;
-    enum err err = ERR_OK;
-
-    sim_disk_set_space(env.disk, 4ul * SEGMENT_BYTES);
-    while (err == ERR_OK && index < 1000) {
-        err = log_fixture_try_append(env.log, index, 1, 1, 1000);
-        index += err == ERR_OK;
-    }
-    assert_int_equal(err, ERR_NO_SPACE);
-    assert_true(index > 2 * SEGMENT_BYTES / 1536);
-    sim_disk_set_space(env.disk, 0);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.last_index, index - 1);
-}
-
-TEST(system_calls_of_linux_serve_the_log)
-{
-    char folder[] = "/tmp/test_log.XXXXXX";
-    struct log_options options = {.io = &log_io_system, .segment_bytes = SEGMENT_BYTES};
-    struct log *log = NULL;
-    struct log_state found;
     static const char *const names[] = {"reserve", "vote", "end", "00000000000000000001.log",
                                         "00000000000000000030.log"};
-    char path[64];
+    char folder[] = "/tmp/test_log.XXXXXX";
 
-    assert_non_null(mkdtemp(folder));
-    options.folder = folder;
-    assert_int_equal(log_open(&options, &log, &found, NULL), ERR_OK);
-    for (uint64_t i = 1; i <= 200; i++) {
-        assert_int_equal(log_fixture_try_append(log, i, 1, 1, 1000), ERR_OK);
+    close_log();
+    tested.io = log_io_system;
+    tested.options.folder = mkdtemp(folder);
+    open_log();
+    append_groups(1, 200, 1);
+    assert_ok(log_save_term(tested.log, 3, 2));
+    assert_ok(log_truncate(tested.log, 30));
+    append(30, 31, 3, LEN); /* The first segment is full, so index 30 begins another. */
+    restart();
+    assert_vote(3, 2);
+    assert_log(1, 31, 0, 3);
+    close_log();
+    for (size_t i = 0; i < COUNT(names); i++) {
+        assert_row_equal(names[i], unlink(formatted("%s/%s", folder, names[i])), 0);
     }
-    assert_int_equal(log_save_term(log, 3, 2), ERR_OK);
-    /* The first segment is full, so that index 30 begins another. */
-    assert_int_equal(log_truncate(log, 30), ERR_OK);
-    assert_int_equal(log_fixture_try_append(log, 30, 2, 3, 1000), ERR_OK);
-    log_close(log);
-    assert_int_equal(log_open(&options, &log, &found, NULL), ERR_OK);
-    assert_int_equal(found.term, 3);
-    assert_int_equal(found.vote, 2);
-    assert_int_equal(found.last_index, 31);
-    assert_int_equal(found.last_term, 3);
-    log_close(log);
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        (void)snprintf(path, sizeof(path), "%s/%s", folder, names[i]);
-        assert_int_equal(unlink(path), 0);
-    }
-    /* The log has left no other file in the folder. */
     assert_int_equal(rmdir(folder), 0);
-}
 
-TEST(missing_folder_is_an_error_with_its_name)
-{
-    struct log_options options = {.io = &log_io_system, .folder = "/nonexistent/log"};
-    struct log *log = NULL;
-    struct log_state found;
-    struct buffer error = {0};
-
-    assert_int_equal(log_open(&options, &log, &found, &error), ERR_IO);
-    assert_null(log);
-    assert_non_null(strstr((const char *)error.data, "/nonexistent/log"));
-    assert_non_null(strstr((const char *)error.data, "No such file"));
-    buffer_done(&error);
+    assert_int_equal(try_open(), ERR_IO);
+    assert_contains(tested.error.data, folder);
+    assert_contains(tested.error.data, "No such file");
 }

@@ -1,26 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/log: taking away old entries (compact) and all entries (reset), with a crash at
- * every file call of either.
+ * Tests of server/log: removing old entries (compaction) and all entries (reset), with a crash at every file call.
  */
-#include <errno.h>
-#include <inttypes.h>
-
-#include "common/limits.h"
 #include "tests/lib/log_fixture.h"
-#include "tests/lib/test.h"
 
 #define SEGMENT_BYTES (16u * KIB)
-#define LEN           900u                      /* length of an entry */
-#define GROUP_BYTES   (2u * LOG_FIXTURE_SECTOR) /* file space of one such entry */
-#define PER_SEGMENT   ((SEGMENT_BYTES - LOG_FIXTURE_FIRST_OFFSET) / GROUP_BYTES)
-#define LAST          (3 * PER_SEGMENT + 4) /* in the fourth segment */
-
-static struct log_fixture env;
+#define PER_SEGMENT   ((SEGMENT_BYTES - SECTOR) / GROUP_BYTES)
+#define LAST          (3 * PER_SEGMENT + 4) /* This entry is in the fourth segment. */
+#define RESET_TERM    55u
+#define CRASH_KINDS   5u
 
 static uint64_t term_of(uint64_t index)
 {
-    return 1 + index / 10;
+    return index == 0 ? 0 : 1 + index / 10;
 }
 
 static uint64_t first_of_segment(uint64_t number)
@@ -28,341 +20,283 @@ static uint64_t first_of_segment(uint64_t number)
     return number * PER_SEGMENT + 1;
 }
 
-/* Four segments of groups of one entry each. */
-static int setup(void **state)
+static int setup(UNUSED void **state)
 {
-    *state = &env;
-    log_fixture_init(&env, /* seed */ 3, SEGMENT_BYTES);
-    log_fixture_open(&env);
+    new_log(/* seed */ 3, SEGMENT_BYTES);
     for (uint64_t i = 1; i <= LAST; i++) {
-        log_fixture_append(&env, i, 1, term_of(i), LEN);
+        append(i, i, term_of(i), LEN);
     }
-    assert_int_equal(log_save_term(env.log, 77, 2), ERR_OK);
+    assert_ok(log_save_term(tested.log, 77, 2));
     return 0;
 }
 
-FIXTURE(void, setup, log_fixture_teardown);
+FIXTURE(void, setup, free_log);
 
-static bool has_segment(struct log_fixture *at, uint64_t first_index)
+/* Neither a compaction nor a reset may change the vote record. */
+static void expect_state(uint64_t first, uint64_t last, uint64_t before_term, uint64_t last_term)
 {
-    char path[64];
-    uint64_t len = 0;
-
-    (void)snprintf(path, sizeof(path), "%s/%020" PRIu64 ".log", LOG_FIXTURE_FOLDER, first_index);
-    return sim_disk_bytes(at->disk, path, &len) != NULL;
+    assert_log(first, last, before_term, last_term);
+    assert_vote(77, 2);
 }
 
-/* The log must hold exactly the entries [first, LAST] of setup, for its reader and after a restart, and accept
- * appends. */
-static void check_entries(struct log_fixture *at, uint64_t first)
+/* The log must hold exactly the entries of `setup` from `first` on. */
+static void expect_from(uint64_t first)
 {
-    uint64_t term = 0;
-    struct raft_entry *entry = NULL;
-    size_t count = 0;
-
     for (uint64_t i = first; i <= LAST; i++) {
-        log_fixture_check(at, i, term_of(i), LEN);
+        expect_entries(i, i, term_of(i), LEN);
     }
-    assert_int_equal(log_last_index(at->log), LAST);
-    assert_int_equal(log_term(at->log, first - 1, &term), ERR_OK);
-    assert_int_equal(term, first > 1 ? term_of(first - 1) : 0);
-    assert_int_equal(log_read(at->log, first - 1, 1000, 1, &entry, &count), ERR_NO_NODE);
-    if (first > 2) {
-        assert_int_equal(log_term(at->log, first - 2, &term), ERR_NO_NODE);
+    assert_int_equal(log_last_index(tested.log), LAST);
+    assert_int_equal(term_at(first - 1), term_of(first - 1));
+    assert_int_equal(failed_read(first - 1), ERR_NO_NODE);
+    assert_true(first <= 2 || term_at(first - 2) == NO_TERM);
+}
+
+/* Like expect_from, for a log that was just opened. */
+static void expect_opened_from(uint64_t first)
+{
+    expect_state(first, LAST, term_of(first - 1), term_of(LAST));
+    expect_from(first);
+}
+
+/* Closes the log and loses all unsynced data (kind 0) or a random part of it. */
+static void crash(unsigned kind)
+{
+    close_log();
+    if (kind == 0) {
+        sim_disk_lose_unsynced(tested.disk);
+    } else {
+        sim_disk_crash(tested.disk);
     }
 }
 
-static void check_state(const struct log_state *state, uint64_t first, uint64_t last,
-                        uint64_t before_term, uint64_t last_term)
+/* Opens the saved log, and lets the nth file call after that fail. Each `variant` draws other random numbers: a crash
+ * while everything is synced changes only those numbers. */
+static void open_failing_at(uint64_t nth, unsigned variant)
 {
-    assert_int_equal(state->first_index, first);
-    assert_int_equal(state->last_index, last);
-    assert_int_equal(state->before_term, before_term);
-    assert_int_equal(state->last_term, last_term);
-    assert_int_equal(state->term, 77);
-    assert_int_equal(state->vote, 2);
+    restore_disk();
+    for (unsigned i = 0; i < variant; i++) {
+        sim_disk_crash(tested.disk);
+    }
+    open_log();
+    sim_disk_fail_at(tested.disk, nth, EIO);
 }
 
-/* ---- compact ---- */
+/* ---- compaction ---- */
 
-TEST_F(compaction_removes_whole_segments_of_older_entries)
+static void compact(uint64_t index, uint64_t expected_first)
 {
-    check_entries(&env, 1);
-    assert_int_equal(log_compact(env.log, first_of_segment(1) - 1), ERR_OK);
-    check_entries(&env, 1);
-    assert_int_equal(log_compact(env.log, first_of_segment(1)), ERR_OK);
-    check_entries(&env, first_of_segment(1));
-    assert_false(has_segment(&env, 1));
-    assert_int_equal(log_compact(env.log, first_of_segment(3) - 1), ERR_OK);
-    check_entries(&env, first_of_segment(2));
-    assert_int_equal(log_compact(env.log, 1), ERR_OK);
-    log_fixture_reopen(&env);
-    check_state(&env.state, first_of_segment(2), LAST, term_of(first_of_segment(2) - 1),
-                term_of(LAST));
-    check_entries(&env, first_of_segment(2));
-    assert_int_equal(log_compact(env.log, LAST), ERR_OK);
-    check_entries(&env, first_of_segment(3));
-    log_fixture_append(&env, LAST + 1, 1, 99, LEN);
-    log_fixture_reopen(&env);
-    log_fixture_check(&env, LAST + 1, 99, LEN);
+    assert_ok(log_compact(tested.log, index));
+    expect_from(expected_first);
 }
 
-TEST_F(compaction_of_everything_leaves_an_empty_log_that_takes_appends)
+TEST_F(a_compaction_removes_whole_segments_of_older_entries)
 {
-    uint64_t term = 0;
+    expect_from(1);
+    compact(first_of_segment(1) - 1, 1);
+    compact(first_of_segment(1), first_of_segment(1));
+    assert_false(has_segment(1));
+    compact(first_of_segment(3) - 1, first_of_segment(2));
+    compact(1, first_of_segment(2));
+    lose_power();
+    expect_opened_from(first_of_segment(2));
+    compact(LAST, first_of_segment(3));
+    append_groups(LAST + 1, LAST + 1, 99);
+    lose_power();
+    expect_entries(LAST + 1, LAST + 1, 99, LEN);
+}
 
-    assert_int_equal(log_compact(env.log, LAST + 1), ERR_OK);
-    assert_int_equal(log_term(env.log, LAST, &term), ERR_OK);
-    assert_int_equal(term, term_of(LAST));
-    assert_int_equal(log_compact(env.log, LAST + 5), ERR_OK);
-    log_fixture_reopen(&env);
-    check_state(&env.state, LAST + 1, LAST, term_of(LAST), term_of(LAST));
-    assert_int_equal(env.state.last_time_ns, (int64_t)LAST * 1000000000);
-    log_fixture_append(&env, LAST + 1, 2, 50, LEN);
-    log_fixture_reopen(&env);
-    check_state(&env.state, LAST + 1, LAST + 2, term_of(LAST), 50);
-    log_fixture_check(&env, LAST + 1, 50, LEN);
+TEST_F(a_compaction_of_everything_leaves_an_empty_log_that_accepts_appends)
+{
+    compact(LAST + 1, LAST + 1);
+    compact(LAST + 5, LAST + 1);
+    lose_power();
+    expect_opened_from(LAST + 1);
+    assert_int_equal(tested.state.last_time_ns, (int64_t)LAST * 1000000000);
+    append(LAST + 1, LAST + 2, 50, LEN);
+    lose_power();
+    expect_state(LAST + 1, LAST + 2, term_of(LAST), 50);
+    expect_entries(LAST + 1, LAST + 2, 50, LEN);
 }
 
 TEST_F(entries_after_a_compaction_can_be_truncated)
 {
     uint64_t first = first_of_segment(2);
 
-    assert_int_equal(log_compact(env.log, first), ERR_OK);
-    assert_int_equal(log_truncate(env.log, first), ERR_OK);
-    log_fixture_reopen(&env);
-    check_state(&env.state, first, first - 1, term_of(first - 1), term_of(first - 1));
-    log_fixture_append(&env, first, 3, 60, LEN);
-    log_fixture_reopen(&env);
-    check_state(&env.state, first, first + 2, term_of(first - 1), 60);
+    compact(first, first);
+    assert_ok(log_truncate(tested.log, first));
+    lose_power();
+    expect_state(first, first - 1, term_of(first - 1), term_of(first - 1));
+    append(first, first + 2, 60, LEN);
+    lose_power();
+    expect_state(first, first + 2, term_of(first - 1), 60);
 }
 
 TEST_F(a_limit_in_bytes_decides_how_much_to_keep)
 {
-    uint64_t full = LOG_FIXTURE_FIRST_OFFSET + PER_SEGMENT * GROUP_BYTES;
-    uint64_t tail = LOG_FIXTURE_FIRST_OFFSET + 4 * GROUP_BYTES;
+    uint64_t full = SECTOR + PER_SEGMENT * GROUP_BYTES;
+    uint64_t tail = SECTOR + 4 * GROUP_BYTES;
 
-    assert_int_equal(log_bytes(env.log), 3 * full + tail);
-    assert_int_equal(log_index_of_bytes(env.log, 0), first_of_segment(3));
-    assert_int_equal(log_index_of_bytes(env.log, tail), first_of_segment(3));
-    assert_int_equal(log_index_of_bytes(env.log, tail + 1), first_of_segment(2));
-    assert_int_equal(log_index_of_bytes(env.log, tail + full), first_of_segment(2));
-    assert_int_equal(log_index_of_bytes(env.log, 100 * full), 1);
-    assert_int_equal(log_compact(env.log, log_index_of_bytes(env.log, full)), ERR_OK);
-    assert_int_equal(log_bytes(env.log), full + tail);
-    check_entries(&env, first_of_segment(2));
+    assert_int_equal(log_bytes(tested.log), 3 * full + tail);
+    assert_int_equal(log_index_of_bytes(tested.log, 0), first_of_segment(3));
+    assert_int_equal(log_index_of_bytes(tested.log, tail), first_of_segment(3));
+    assert_int_equal(log_index_of_bytes(tested.log, tail + 1), first_of_segment(2));
+    assert_int_equal(log_index_of_bytes(tested.log, tail + full), first_of_segment(2));
+    assert_int_equal(log_index_of_bytes(tested.log, 100 * full), 1);
+    compact(log_index_of_bytes(tested.log, full), first_of_segment(2));
+    assert_int_equal(log_bytes(tested.log), full + tail);
 }
 
-/* ---- crashes ---- */
-
-/* Simulates a power loss; `way` selects the kind. */
-static void crash(struct log_fixture *at, unsigned way)
+/* Lets each file call of a compaction fail in turn, and crashes. Returns the number of failed compactions. */
+static unsigned crash_in_compactions(uint64_t index)
 {
-    log_fixture_close(at);
-    if (way == 0) {
-        sim_disk_lose_unsynced(at->disk);
-    } else {
-        sim_disk_crash(at->disk);
+    unsigned round = 0;
+
+    for (enum err err = ERR_IO; err != ERR_OK || round % CRASH_KINDS != 0; round++) {
+        open_failing_at(1 + round / CRASH_KINDS, round % CRASH_KINDS);
+        err = log_compact(tested.log, index);
+        crash(round % CRASH_KINDS);
+        open_log();
+        uint64_t first = tested.state.first_index;
+        assert_true(first == LAST + 1 || first % PER_SEGMENT == 1);
+        assert_in_range(first, err == ERR_OK ? index - PER_SEGMENT + 1 : 1, index);
+        expect_opened_from(first);
+        append_groups(LAST + 1, LAST + 1, 99);
+        lose_power();
+        assert_int_equal(tested.state.last_index, LAST + 1);
     }
+    return round - CRASH_KINDS;
 }
 
-#define CRASH_WAYS 5u
-
-/* Returns a copy of the closed fixture whose nth file call after opening fails. A copy of a disk draws the same
- * random numbers as the disk; a crash while everything is synced changes only those numbers. */
-static void open_copy(struct log_fixture *copy, uint64_t nth, unsigned draws)
+TEST_F(a_crash_at_any_file_call_of_a_compaction_loses_no_later_entry)
 {
-    log_fixture_copy(copy, &env);
-    for (unsigned i = 0; i < draws; i++) {
-        sim_disk_crash(copy->disk);
-    }
-    log_fixture_open(copy);
-    sim_disk_fail_at(copy->disk, nth, EIO);
-}
-
-TEST_F(crash_at_every_file_call_of_a_compaction_loses_no_later_entry)
-{
-    static const uint64_t upto[] = {2 * PER_SEGMENT + 3, LAST + 1};
-    unsigned failures = 0;
-
-    log_fixture_close(&env);
-    for (size_t i = 0; i < sizeof(upto) / sizeof(upto[0]); i++) {
-        enum err err = ERR_IO;
-        for (uint64_t nth = 1; err != ERR_OK; nth++) {
-            for (unsigned way = 0; way < CRASH_WAYS; way++) {
-                struct log_fixture copy;
-                open_copy(&copy, nth, way);
-                err = log_compact(copy.log, upto[i]);
-                failures += err != ERR_OK;
-                crash(&copy, way);
-                log_fixture_open(&copy);
-                uint64_t first = copy.state.first_index;
-                check_state(&copy.state, first, LAST, first > 1 ? term_of(first - 1) : 0,
-                            term_of(LAST));
-                assert_true(first == LAST + 1 || first % PER_SEGMENT == 1);
-                assert_true(first <= upto[i]);
-                assert_true(err != ERR_OK || first + PER_SEGMENT > upto[i]);
-                check_entries(&copy, first);
-                log_fixture_append(&copy, LAST + 1, 1, 99, LEN);
-                log_fixture_reopen(&copy);
-                assert_int_equal(copy.state.last_index, LAST + 1);
-                log_fixture_done(&copy);
-            }
-        }
-    }
-    assert_true(failures > 40);
+    save_disk();
+    assert_true(crash_in_compactions(2 * PER_SEGMENT + 3) + crash_in_compactions(LAST + 1) > 40);
 }
 
 /* ---- reset ---- */
 
-#define RESET_TERM 55u
-
-static void check_reset(struct log_fixture *at, uint64_t index)
-{
-    uint64_t term = 0;
-
-    check_state(&at->state, index + 1, index, RESET_TERM, RESET_TERM);
-    assert_int_equal(log_term(at->log, index, &term), ERR_OK);
-    assert_int_equal(term, RESET_TERM);
-    assert_int_equal(log_term(at->log, index + 1, &term), ERR_NO_NODE);
-    for (uint64_t i = 0; i < 4; i++) {
-        assert_int_equal(has_segment(at, first_of_segment(i)), first_of_segment(i) == index + 1);
-    }
-    for (uint64_t i = 1; i <= 2 * PER_SEGMENT; i++) {
-        log_fixture_append(at, index + i, 1, 56, LEN);
-    }
-    log_fixture_reopen(at);
-    check_state(&at->state, index + 1, index + 2 * PER_SEGMENT, RESET_TERM, 56);
-    log_fixture_check(at, index + 1, 56, LEN);
-    log_fixture_check(at, index + 2 * PER_SEGMENT, 56, LEN);
-}
-
-/* After the log, at its end, inside it, at the start of a segment, and before the log. */
+/* These lie after the log, at its end, inside it, at the ends of segments, and at its start. */
 static const uint64_t reset_indexes[] = {10000,       LAST, LAST - 1,       3 * PER_SEGMENT,
                                          PER_SEGMENT, 1,    PER_SEGMENT + 3};
-#define RESET_COUNT (sizeof(reset_indexes) / sizeof(reset_indexes[0]))
 
-TEST_F(a_reset_log_begins_after_any_index)
+/* The log that was just opened must be the one of `setup` or its reset to `index`. Returns true for the latter. */
+static bool is_reset(uint64_t index)
 {
-    log_fixture_close(&env);
-    for (size_t i = 0; i < RESET_COUNT; i++) {
-        struct log_fixture copy;
-        log_fixture_copy(&copy, &env);
-        log_fixture_open(&copy);
-        log_fixture_check(&copy, LAST, term_of(LAST), LEN); /* opens a reader */
-        assert_int_equal(log_reset(copy.log, reset_indexes[i], RESET_TERM), ERR_OK);
-        assert_int_equal(log_last_index(copy.log), reset_indexes[i]);
-        log_fixture_reopen(&copy);
-        check_reset(&copy, reset_indexes[i]);
-        log_fixture_done(&copy);
-    }
-}
-
-TEST_F(reset_log_can_be_used_at_once_and_reset_again)
-{
-    assert_int_equal(log_reset(env.log, 500, 20), ERR_OK);
-    log_fixture_append(&env, 501, 3, 21, LEN);
-    log_fixture_check(&env, 503, 21, LEN);
-    assert_int_equal(log_truncate(env.log, 501), ERR_OK);
-    log_fixture_append(&env, 501, 1, 22, LEN);
-    assert_int_equal(log_reset(env.log, 400, 23), ERR_OK);
-    assert_int_equal(log_reset(env.log, 400, 24), ERR_OK);
-    log_fixture_append(&env, 401, 3, 25, LEN);
-    log_fixture_reopen(&env);
-    check_state(&env.state, 401, 403, 24, 25);
-    assert_int_equal(log_reset(env.log, 0, 0), ERR_OK);
-    log_fixture_reopen(&env);
-    check_state(&env.state, 1, 0, 0, 0);
-}
-
-/* True if the log is the old one; otherwise it must be the new one. */
-static bool is_old(struct log_fixture *at, uint64_t index)
-{
-    if (at->state.before_term == RESET_TERM) {
-        check_state(&at->state, index + 1, index, RESET_TERM, RESET_TERM);
+    if (tested.state.before_term != RESET_TERM) {
+        expect_opened_from(1);
         return false;
     }
-    check_state(&at->state, 1, LAST, 0, term_of(LAST));
-    check_entries(at, 1);
+    expect_state(index + 1, index, RESET_TERM, RESET_TERM);
     return true;
 }
 
-TEST_F(crash_at_every_file_call_of_a_reset_leaves_the_old_log_or_the_new)
+/* A log that was reset must have no old segment, and must accept appends. */
+static void expect_usable_after(uint64_t index)
+{
+    assert_int_equal(term_at(index), RESET_TERM);
+    assert_int_equal(term_at(index + 1), NO_TERM);
+    for (uint64_t i = 0; i < 4; i++) {
+        assert_int_equal(has_segment(first_of_segment(i)), first_of_segment(i) == index + 1);
+    }
+    append_groups(index + 1, index + 2 * PER_SEGMENT, 56);
+    lose_power();
+    expect_state(index + 1, index + 2 * PER_SEGMENT, RESET_TERM, 56);
+    expect_entries(index + 1, index + 2 * PER_SEGMENT, 56, LEN);
+}
+
+TEST_F(a_log_can_be_reset_to_any_index)
+{
+    save_disk();
+    for (size_t i = 0; i < COUNT(reset_indexes); i++) {
+        restore_disk();
+        open_log();
+        expect_entries(LAST, LAST, term_of(LAST), LEN); /* This opens a segment for reading. */
+        assert_ok(log_reset(tested.log, reset_indexes[i], RESET_TERM));
+        assert_int_equal(log_last_index(tested.log), reset_indexes[i]);
+        lose_power();
+        assert_true(is_reset(reset_indexes[i]));
+        expect_usable_after(reset_indexes[i]);
+    }
+}
+
+TEST_F(a_reset_log_can_be_used_at_once_and_reset_again)
+{
+    assert_ok(log_reset(tested.log, 500, 20));
+    append(501, 503, 21, LEN);
+    expect_entries(501, 503, 21, LEN);
+    assert_ok(log_truncate(tested.log, 501));
+    append(501, 501, 22, LEN);
+    assert_ok(log_reset(tested.log, 400, 23));
+    assert_ok(log_reset(tested.log, 400, 24));
+    append(401, 403, 25, LEN);
+    lose_power();
+    expect_state(401, 403, 24, 25);
+    assert_ok(log_reset(tested.log, 0, 0));
+    lose_power();
+    expect_state(1, 0, 0, 0);
+}
+
+TEST_F(a_crash_at_any_file_call_of_a_reset_leaves_the_old_log_or_the_new)
 {
     unsigned seen[2] = {0};
 
-    log_fixture_close(&env);
-    for (size_t i = 0; i < RESET_COUNT; i++) {
+    save_disk();
+    for (size_t i = 0; i < COUNT(reset_indexes); i++) {
         enum err err = ERR_IO;
-        for (uint64_t nth = 1; err != ERR_OK; nth++) {
-            for (unsigned way = 0; way < CRASH_WAYS; way++) {
-                struct log_fixture copy;
-                open_copy(&copy, nth, way);
-                err = log_reset(copy.log, reset_indexes[i], RESET_TERM);
-                crash(&copy, way);
-                log_fixture_open(&copy);
-                bool old = is_old(&copy, reset_indexes[i]);
-                assert_false(old && err == ERR_OK);
-                seen[old]++;
-                if (!old) {
-                    check_reset(&copy, reset_indexes[i]);
-                }
-                log_fixture_done(&copy);
+        for (unsigned round = 0; err != ERR_OK || round % CRASH_KINDS != 0; round++) {
+            open_failing_at(1 + round / CRASH_KINDS, round % CRASH_KINDS);
+            err = log_reset(tested.log, reset_indexes[i], RESET_TERM);
+            crash(round % CRASH_KINDS);
+            open_log();
+            bool is_new = is_reset(reset_indexes[i]);
+            assert_true(is_new || err != ERR_OK);
+            seen[is_new]++;
+            if (is_new) {
+                expect_usable_after(reset_indexes[i]);
             }
         }
     }
     assert_true(seen[0] > 50 && seen[1] > 50);
 }
 
-TEST_F(crash_at_every_file_call_of_the_start_after_a_cut_off_reset_changes_nothing)
+TEST_F(a_crash_in_the_start_after_an_interrupted_reset_changes_nothing)
 {
     unsigned failures = 0;
 
-    log_fixture_close(&env);
-    for (uint64_t nth = 1; nth <= 12; nth++) {
-        bool had_failure = true;
-        for (uint64_t second = 1; had_failure; second++) {
-            struct log_fixture copy;
-            open_copy(&copy, nth, (unsigned)second);
-            (void)log_reset(copy.log, PER_SEGMENT, RESET_TERM);
-            crash(&copy, (unsigned)second % CRASH_WAYS);
-            struct log_fixture twin;
-            log_fixture_copy(&twin, &copy);
-            log_fixture_open(&twin);
-            bool old = is_old(&twin, PER_SEGMENT);
-            log_fixture_done(&twin);
-            sim_disk_fail_at(copy.disk, second, EIO);
-            enum err err = log_fixture_try_open(&copy);
+    save_disk();
+    for (uint64_t reset_call = 1; reset_call <= 12; reset_call++) {
+        bool has_failed = true;
+        for (unsigned open_call = 1; has_failed; open_call++) {
+            open_failing_at(reset_call, open_call);
+            (void)log_reset(tested.log, PER_SEGMENT, RESET_TERM);
+            crash(open_call % CRASH_KINDS);
+            struct log_fixture original = open_copy();
+            bool is_new = is_reset(PER_SEGMENT);
+            close_copy(original);
+            sim_disk_fail_at(tested.disk, open_call, EIO);
+            enum err err = try_open();
             assert_true(err == ERR_OK || err == ERR_IO);
             failures += err != ERR_OK;
-            had_failure = !sim_disk_will_fail(copy.disk);
-            crash(&copy, (unsigned)second / CRASH_WAYS % CRASH_WAYS);
-            log_fixture_open(&copy);
-            assert_int_equal(is_old(&copy, PER_SEGMENT), old);
-            log_fixture_done(&copy);
+            has_failed = !sim_disk_will_fail(tested.disk);
+            crash(open_call / CRASH_KINDS % CRASH_KINDS);
+            open_log();
+            assert_int_equal(is_reset(PER_SEGMENT), is_new);
         }
     }
     assert_true(failures > 200);
 }
 
-TEST_F(damaged_header_is_refused_also_beside_a_newer_generation)
+TEST_F(a_damaged_header_is_refused_even_beside_a_newer_generation)
 {
-    struct log_fixture copy;
-
-    log_fixture_close(&env);
-    /* The new segment is published, the removal of the old ones fails. */
-    for (uint64_t nth = 1;; nth++) {
-        open_copy(&copy, nth, 0);
-        (void)log_reset(copy.log, 1000, RESET_TERM);
-        if (has_segment(&copy, 1001) && has_segment(&copy, 1)) {
-            break;
-        }
-        log_fixture_done(&copy);
-        assert_true(nth < 50);
+    save_disk();
+    /* Find the failure that leaves both the new segment and the old ones. */
+    for (uint64_t nth = 1; !has_segment(1001) || !has_segment(1); nth++) {
+        assert_true(nth <= 50);
+        open_failing_at(nth, 0);
+        (void)log_reset(tested.log, 1000, RESET_TERM);
     }
-    log_fixture_close(&copy);
-    sim_disk_flip(copy.disk, LOG_FIXTURE_SEGMENT, 15, 0); /* damages the segment's generation */
-    assert_int_equal(log_fixture_try_open(&copy), ERR_CORRUPT);
-    assert_non_null(strstr((const char *)copy.error.data, "a bad segment header"));
-    log_fixture_done(&copy);
+    close_log();
+    sim_disk_flip(tested.disk, FIRST_SEGMENT, 15, 0); /* This byte is in the generation. */
+    assert_int_equal(try_open(), ERR_CORRUPT);
+    assert_contains(tested.error.data, "a bad segment header");
 }

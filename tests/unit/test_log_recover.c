@@ -3,611 +3,443 @@
  * Tests of starting a log with damaged files. A torn write is dropped; an entry that was durable is never dropped
  * silently (docs/consensus.md, "The log on disk").
  */
-#include <inttypes.h>
 #include <xxhash.h>
 
-#include "common/limits.h"
 #include "tests/lib/log_fixture.h"
-#include "tests/lib/test.h"
 
-#define SEGMENT_BYTES (32u * KIB)
-#define LEN           600u                      /* length of an entry */
-#define GROUP_BYTES   (2u * LOG_FIXTURE_SECTOR) /* file space of one such entry */
+#define SEGMENT_BYTES      (32u * KIB)
+#define PER_SEGMENT        ((SEGMENT_BYTES - SECTOR) / GROUP_BYTES)
+#define GROUP_HEADER_BYTES 48u
+#define HEADERS_BYTES      (GROUP_HEADER_BYTES + 32u) /* of a group and its first entry */
+#define VOTE               LOG_FOLDER "/vote"
 
-static struct log_fixture env;
-
-static int setup(void **state)
+static int setup(UNUSED void **state)
 {
-    *state = &env;
-    log_fixture_init(&env, /* seed */ 2, SEGMENT_BYTES);
-    log_fixture_open(&env);
+    new_log(/* seed */ 2, SEGMENT_BYTES);
     return 0;
 }
 
-FIXTURE(void, setup, log_fixture_teardown);
+FIXTURE(void, setup, free_log);
 
-/* Groups of one entry each, from index 1, all of one term. */
-static void append_groups(size_t count)
+/* Writes entries 1 to `last` as groups of their own, and saves the disk. */
+static void save_groups(uint64_t last)
 {
-    for (uint64_t i = 1; i <= count; i++) {
-        log_fixture_append(&env, i, 1, 1, LEN);
-    }
+    append_groups(1, last, 1);
+    save_disk();
 }
 
-static uint64_t offset_of(uint64_t index)
+static void append_data(uint64_t index, uint8_t type, const void *data, size_t len)
 {
-    return LOG_FIXTURE_FIRST_OFFSET + (index - 1) * GROUP_BYTES;
-}
+    struct raft_entry *entry = raft_entry_new(type, data, len);
 
-/* The open must fail with one sentence that names a file. */
-static void check_refused(struct log_fixture *at)
-{
-    assert_int_equal(log_fixture_try_open(at), ERR_CORRUPT);
-    assert_true(at->error.len > 0);
-    assert_non_null(strstr((const char *)at->error.data, LOG_FIXTURE_FOLDER "/"));
-}
-
-/* The log must hold the entries 1..last and accept appends. */
-static void check_recovered(struct log_fixture *at, uint64_t last)
-{
-    log_fixture_open(at);
-    assert_int_equal(at->state.last_index, last);
-    for (uint64_t i = 1; i <= last; i++) {
-        log_fixture_check(at, i, 1, LEN);
-    }
-    log_fixture_append(at, last + 1, 1, 1, LEN);
-    log_fixture_close(at);
-    sim_disk_lose_unsynced(at->disk);
-    log_fixture_open(at);
-    assert_int_equal(at->state.last_index, last + 1);
-    assert_int_equal(at->state.torn_bytes, 0);
-    log_fixture_check(at, last + 1, 1, LEN);
-}
-
-TEST_F(cut_at_every_byte_of_the_last_group_leaves_the_groups_before)
-{
-    append_groups(4);
-    log_fixture_close(&env);
-    for (uint64_t len = offset_of(4); len < offset_of(5); len++) {
-        struct log_fixture copy;
-        log_fixture_copy(&copy, &env);
-        sim_disk_cut(copy.disk, LOG_FIXTURE_SEGMENT, len);
-        check_recovered(&copy, 3);
-        log_fixture_done(&copy);
-    }
-}
-
-TEST_F(zeros_from_every_byte_of_the_last_group_leave_the_groups_before)
-{
-    append_groups(4);
-    log_fixture_close(&env);
-    /* The loop stops at the last byte of the data; padding follows. */
-    for (uint64_t from = offset_of(4); from < offset_of(4) + 48 + 32 + LEN; from++) {
-        struct log_fixture copy;
-        log_fixture_copy(&copy, &env);
-        sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT, from, offset_of(5) - from);
-        check_recovered(&copy, 3);
-        log_fixture_done(&copy);
-    }
-}
-
-/* Gives the last group its own sectors of zeros, which look like missing sectors. Returns the end of the group. */
-static uint64_t append_sparse_group(uint64_t index)
-{
-    uint8_t data[6 * LOG_FIXTURE_SECTOR] = {0};
-    struct raft_entry *entry = NULL;
-
-    memset(data, 7, 100);
-    memset(data + 3 * LOG_FIXTURE_SECTOR, 7, 100);
-    entry = raft_entry_new(RAFT_ENTRY_COMMAND, data, sizeof(data));
-    assert_non_null(entry);
     entry->index = index;
     entry->term = 1;
-    assert_int_equal(log_append(env.log, &entry, 1), ERR_OK);
+    assert_ok(log_append(tested.log, &entry, 1));
     raft_entry_unref(entry);
-    return offset_of(index) + 7 * (uint64_t)LOG_FIXTURE_SECTOR;
 }
 
-/* Flips each bit of [from, to), one at a time. */
-static void check_changed_bits_are_refused(uint64_t from, uint64_t to)
+static const uint8_t *bytes_of(const char *path)
 {
-    for (uint64_t at = from; at < to; at++) {
-        for (unsigned bit = 0; bit < 8; bit++) {
-            sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, at, bit);
-            check_refused(&env);
-            sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, at, bit);
-        }
-    }
+    return sim_disk_bytes(tested.disk, path, &(uint64_t){0});
 }
 
-TEST_F(changed_bit_in_the_last_group_is_refused)
+static void overwrite(const char *path, uint64_t offset, const void *bytes, size_t len)
 {
-    append_groups(4);
-    log_fixture_close(&env);
-    check_changed_bits_are_refused(offset_of(4), offset_of(5));
-}
+    const struct log_io *io = &tested.io;
+    int fd = io->open(io->context, path, O_RDWR, 0);
 
-TEST_F(changed_bit_in_a_last_group_with_zeros_is_refused)
-{
-    uint64_t end = 0;
-
-    append_groups(1);
-    end = append_sparse_group(2);
-    log_fixture_close(&env);
-    check_changed_bits_are_refused(offset_of(2), end);
-}
-
-TEST_F(changed_bit_in_a_last_truncation_is_refused)
-{
-    append_groups(4);
-    assert_int_equal(log_truncate(env.log, 3), ERR_OK);
-    log_fixture_close(&env);
-    check_changed_bits_are_refused(offset_of(5), offset_of(5) + LOG_FIXTURE_SECTOR);
-}
-
-TEST_F(a_changed_bit_after_the_last_group_loses_nothing)
-{
-    append_groups(4);
-    log_fixture_close(&env);
-    for (uint64_t at = offset_of(5); at < offset_of(6); at++) {
-        struct log_fixture copy;
-        log_fixture_copy(&copy, &env);
-        sim_disk_flip(copy.disk, LOG_FIXTURE_SEGMENT, at, (unsigned)(at % 8));
-        check_recovered(&copy, 4);
-        log_fixture_done(&copy);
-    }
-}
-
-/* Tries every subset of the group's sectors that were not zeros. */
-TEST_F(last_group_without_some_of_its_sectors_is_dropped)
-{
-    const unsigned sectors = 7;
-    const unsigned zeros =
-        1u << 1 | 1u << 2 | 1u << 4 | 1u << 5; /* these were zeros from the start */
-
-    append_groups(1);
-    (void)append_sparse_group(2);
-    log_fixture_close(&env);
-    for (unsigned missing = 1; missing < 1u << sectors; missing++) {
-        struct log_fixture copy;
-        log_fixture_copy(&copy, &env);
-        for (unsigned i = 0; i < sectors; i++) {
-            if ((missing >> i & 1u) != 0) {
-                sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT,
-                              offset_of(2) + (uint64_t)i * LOG_FIXTURE_SECTOR, LOG_FIXTURE_SECTOR);
-            }
-        }
-        if ((missing & ~zeros) == 0) {
-            log_fixture_open(&copy);
-            assert_int_equal(copy.state.last_index, 2);
-        } else {
-            check_recovered(&copy, 1);
-        }
-        log_fixture_done(&copy);
-    }
-}
-
-TEST_F(changed_bit_at_any_byte_before_the_last_group_is_refused)
-{
-    append_groups(4);
-    log_fixture_close(&env);
-    for (uint64_t at = 0; at < offset_of(4); at++) {
-        struct log_fixture copy;
-        log_fixture_copy(&copy, &env);
-        sim_disk_flip(copy.disk, LOG_FIXTURE_SEGMENT, at, (unsigned)(at % 8));
-        check_refused(&copy);
-        /* A refused start changes nothing, so the second is refused too. */
-        check_refused(&copy);
-        log_fixture_done(&copy);
-    }
-}
-
-TEST_F(changed_bit_in_the_last_group_of_an_older_segment_is_refused)
-{
-    uint64_t len = 0;
-    uint64_t last = (SEGMENT_BYTES - LOG_FIXTURE_FIRST_OFFSET) / GROUP_BYTES;
-    char second[64];
-
-    append_groups(last + 3);
-    log_fixture_close(&env);
-    (void)snprintf(second, sizeof(second), "%s/%020" PRIu64 ".log", LOG_FIXTURE_FOLDER, last + 1);
-    assert_non_null(sim_disk_bytes(env.disk, second, &len));
-    for (uint64_t at = offset_of(last); at < offset_of(last + 1); at += 11) {
-        struct log_fixture copy;
-        log_fixture_copy(&copy, &env);
-        sim_disk_flip(copy.disk, LOG_FIXTURE_SEGMENT, at, (unsigned)(at % 8));
-        check_refused(&copy);
-        log_fixture_done(&copy);
-    }
-}
-
-/* Makes three segments and returns the first index of the second and third. */
-static void three_segments(uint64_t *second, uint64_t *third)
-{
-    uint64_t per_segment = (SEGMENT_BYTES - LOG_FIXTURE_FIRST_OFFSET) / GROUP_BYTES;
-
-    append_groups(2 * per_segment + 2);
-    *second = per_segment + 1;
-    *third = 2 * per_segment + 1;
-}
-
-/* Rewrites the last group, which has one entry, in the format of older programs, without a trailer. */
-static void make_old(uint64_t index)
-{
-    const struct log_io *io = sim_disk_io(env.disk);
-    uint8_t group[GROUP_BYTES];
-    uint64_t len = 0;
-    uint64_t checksum = 0;
-    int fd = -1;
-
-    memcpy(group, sim_disk_bytes(env.disk, LOG_FIXTURE_SEGMENT, &len) + offset_of(index),
-           sizeof(group));
-    group[48 + 29] = 0;
-    memset(group + sizeof(group) - 16, 0, 16);
-    checksum = XXH3_64bits(group + 8, sizeof(group) - 8);
-    for (size_t i = 0; i < 8; i++) {
-        group[i] = (uint8_t)(checksum >> (56 - 8 * i));
-    }
-    fd = io->open(io->context, LOG_FIXTURE_SEGMENT, /* O_RDWR */ 2, 0);
-    assert_int_equal(io->pwrite(io->context, fd, group, sizeof(group), (off_t)offset_of(index)),
-                     sizeof(group));
+    assert_int_equal(io->pwrite(io->context, fd, bytes, len, (off_t)offset), len);
     assert_int_equal(io->fdatasync(io->context, fd), 0);
     assert_int_equal(io->close(io->context, fd), 0);
 }
 
-TEST_F(a_group_without_a_trailer_is_read_and_checked)
+/* Restores the saved disk and flips one bit of the byte at `offset`. */
+static void restore_and_flip(const char *path, uint64_t offset)
 {
-    append_groups(4);
-    log_fixture_close(&env);
-    make_old(4);
-    for (uint64_t sector = 0; sector < 2; sector++) {
-        struct log_fixture copy;
-        log_fixture_copy(&copy, &env);
-        sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT, offset_of(4) + sector * LOG_FIXTURE_SECTOR,
-                      LOG_FIXTURE_SECTOR);
-        check_recovered(&copy, 3);
-        log_fixture_done(&copy);
+    restore_disk();
+    sim_disk_flip(tested.disk, path, offset, (unsigned)(offset % 8));
+}
+
+/* Restores the saved disk and zeroes a range of the first segment. */
+static void restore_and_zero(uint64_t from, uint64_t to)
+{
+    restore_disk();
+    sim_disk_zero(tested.disk, FIRST_SEGMENT, from, to - from);
+}
+
+/* The open must fail with a message that names a file. */
+static void expect_refused(void)
+{
+    assert_int_equal(try_open(), ERR_CORRUPT);
+    assert_contains(tested.error.data, LOG_FOLDER "/");
+}
+
+/* The log must open with the entries 1 to `last`, and accept appends. */
+static void expect_recovered(uint64_t last)
+{
+    open_log();
+    assert_int_equal(tested.state.last_index, last);
+    expect_groups(last);
+    append_groups(last + 1, last + 1, 1);
+    lose_power();
+    assert_int_equal(tested.state.last_index, last + 1);
+    assert_int_equal(tested.state.torn_bytes, 0);
+    expect_entries(last + 1, last + 1, 1, LEN);
+}
+
+/* Flips each bit of a range of the first segment, one at a time. */
+static void expect_each_flip_refused(uint64_t from, uint64_t to)
+{
+    for (uint64_t bit = 8 * from; bit < 8 * to; bit++) {
+        sim_disk_flip(tested.disk, FIRST_SEGMENT, bit / 8, bit % 8);
+        expect_refused();
+        sim_disk_flip(tested.disk, FIRST_SEGMENT, bit / 8, bit % 8);
     }
-    sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, offset_of(4) + 300, 0);
-    check_refused(&env);
-    sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, offset_of(4) + 300, 0);
-    check_recovered(&env, 4);
 }
 
-TEST_F(damaged_entries_and_all_later_ones_are_dropped_on_request)
+TEST_F(a_last_group_that_is_cut_at_any_byte_is_dropped)
 {
-    uint64_t second = 0;
-    uint64_t third = 0;
-
-    three_segments(&second, &third);
-    log_fixture_close(&env);
-    sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, offset_of(7) + 60, 3);
-    check_refused(&env);
-    env.give_up_damaged = true;
-    log_fixture_open(&env);
-    assert_true(env.state.gave_up);
-    log_fixture_close(&env);
-    env.give_up_damaged = false;
-    check_recovered(&env, 6);
+    save_groups(4);
+    for (uint64_t len = offset_of(4); len < offset_of(5); len++) {
+        restore_disk();
+        sim_disk_cut(tested.disk, FIRST_SEGMENT, len);
+        expect_recovered(3);
+    }
 }
 
-TEST_F(missing_segment_between_others_is_refused)
+TEST_F(a_last_group_with_zeros_from_any_byte_of_its_data_is_dropped)
 {
-    const struct log_io *io = sim_disk_io(env.disk);
-    uint64_t second = 0;
-    uint64_t third = 0;
-    char path[64];
-
-    three_segments(&second, &third);
-    log_fixture_close(&env);
-    (void)snprintf(path, sizeof(path), "%s/%020" PRIu64 ".log", LOG_FIXTURE_FOLDER, second);
-    assert_int_equal(io->unlink(io->context, path), 0);
-    check_refused(&env);
-    assert_non_null(strstr((const char *)env.error.data, "gap"));
+    save_groups(4);
+    for (uint64_t from = offset_of(4); from < offset_of(4) + HEADERS_BYTES + LEN; from++) {
+        restore_and_zero(from, offset_of(5));
+        expect_recovered(3);
+    }
 }
 
-TEST_F(segment_under_the_name_of_another_is_refused)
+TEST_F(a_changed_bit_in_the_last_group_is_refused)
 {
-    const struct log_io *io = sim_disk_io(env.disk);
-
-    append_groups(2);
-    log_fixture_close(&env);
-    assert_int_equal(io->rename(io->context, LOG_FIXTURE_SEGMENT, "/log/00000000000000000007.log"),
-                     0);
-    check_refused(&env);
+    save_groups(4);
+    expect_each_flip_refused(offset_of(4), offset_of(5));
 }
 
-TEST_F(copy_of_a_group_within_a_torn_group_is_no_group)
-{
-    uint8_t data[4 * LOG_FIXTURE_SECTOR];
-    struct raft_entry *entry = NULL;
-    const uint8_t *bytes = NULL;
-    uint64_t len = 0;
+#define SPARSE_SECTORS 7u
+#define ZERO_SECTORS   (1u << 1 | 1u << 2 | 1u << 4 | 1u << 5)
 
-    append_groups(2);
-    /* This puts the copy at the start of a sector, after the headers of group and entry. */
-    memset(data, 1, sizeof(data));
-    bytes = sim_disk_bytes(env.disk, LOG_FIXTURE_SEGMENT, &len);
-    memcpy(data + LOG_FIXTURE_SECTOR - 48 - 32, bytes + offset_of(2), GROUP_BYTES);
-    entry = raft_entry_new(RAFT_ENTRY_COMMAND, data, sizeof(data));
-    assert_non_null(entry);
-    entry->index = 3;
-    entry->term = 1;
-    assert_int_equal(log_append(env.log, &entry, 1), ERR_OK);
-    raft_entry_unref(entry);
-    log_fixture_close(&env);
-    sim_disk_zero(env.disk, LOG_FIXTURE_SEGMENT, offset_of(3), LOG_FIXTURE_SECTOR);
-    check_recovered(&env, 2);
+/* Saves a log whose second and last group has sectors of zeros, which look like missing sectors. */
+static void save_sparse_group(void)
+{
+    uint8_t data[(SPARSE_SECTORS - 1) * SECTOR] = {0};
+
+    memset(data, 7, 100);
+    memset(data + 3 * SECTOR, 7, 100);
+    append_groups(1, 1, 1);
+    append_data(2, RAFT_ENTRY_COMMAND, data, sizeof(data));
+    save_disk();
 }
 
-TEST_F(torn_truncation_leaves_the_entries)
+TEST_F(a_changed_bit_in_a_last_group_with_zeros_is_refused)
 {
-    append_groups(4);
-    assert_int_equal(log_truncate(env.log, 3), ERR_OK);
-    log_fixture_close(&env);
-    sim_disk_zero(env.disk, LOG_FIXTURE_SEGMENT, offset_of(5), LOG_FIXTURE_SECTOR);
-    check_recovered(&env, 4);
+    save_sparse_group();
+    expect_each_flip_refused(offset_of(2), offset_of(2) + SPARSE_SECTORS * SECTOR);
+}
+
+TEST_F(a_last_group_that_lacks_any_set_of_its_sectors_is_dropped)
+{
+    save_sparse_group();
+    for (unsigned missing = 1; missing < 1u << SPARSE_SECTORS; missing++) {
+        restore_disk();
+        for (unsigned i = 0; i < SPARSE_SECTORS; i++) {
+            if ((missing >> i & 1u) != 0) {
+                sim_disk_zero(tested.disk, FIRST_SEGMENT, offset_of(2) + i * SECTOR, SECTOR);
+            }
+        }
+        if ((missing & ~ZERO_SECTORS) == 0) {
+            open_log();
+            assert_int_equal(tested.state.last_index, 2);
+        } else {
+            expect_recovered(1);
+        }
+    }
+}
+
+TEST_F(a_changed_truncation_is_refused_and_a_torn_one_leaves_the_entries)
+{
+    append_groups(1, 4, 1);
+    assert_ok(log_truncate(tested.log, 3));
+    save_disk();
+    expect_each_flip_refused(offset_of(5), offset_of(5) + SECTOR);
+    restore_and_zero(offset_of(5), offset_of(5) + SECTOR);
+    expect_recovered(4);
 }
 
 TEST_F(a_changed_truncation_with_a_group_after_it_is_refused)
 {
-    append_groups(4);
-    assert_int_equal(log_truncate(env.log, 3), ERR_OK);
-    log_fixture_append(&env, 3, 1, 1, LEN);
-    log_fixture_close(&env);
-    sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, offset_of(5) + 30, 0);
-    check_refused(&env);
+    append_groups(1, 4, 1);
+    assert_ok(log_truncate(tested.log, 3));
+    append_groups(3, 3, 1);
+    close_log();
+    expect_each_flip_refused(offset_of(5) + 30, offset_of(5) + 31);
 }
 
-/* The seed of the disk decides which sectors a failed sync loses. */
-#define SEEDS 32u
-
-TEST_F(entries_shown_after_a_failed_sync_survive_power_loss)
+TEST_F(a_changed_bit_after_the_last_group_loses_nothing)
 {
-    for (uint64_t seed = 0; seed < SEEDS; seed++) {
-        log_fixture_done(&env);
-        log_fixture_init(&env, seed, SEGMENT_BYTES);
-        log_fixture_open(&env);
-        append_groups(2);
-        /* The sync of the group fails: its pages stay readable and are never written. */
-        sim_disk_fail_at(env.disk, 2, /* EIO */ 5);
-        assert_int_equal(log_fixture_try_append(env.log, 3, 1, 1, LEN), ERR_IO);
-        log_fixture_close(&env);
-        log_fixture_open(&env);
-        /* The restarted process sees the group, and may vote and acknowledge because of it. */
-        assert_int_equal(env.state.last_index, 3);
-        log_fixture_close(&env);
-        sim_disk_lose_unsynced(env.disk);
-        check_recovered(&env, 3);
+    save_groups(4);
+    for (uint64_t at = offset_of(5); at < offset_of(6); at++) {
+        restore_and_flip(FIRST_SEGMENT, at);
+        expect_recovered(4);
     }
 }
 
-TEST_F(vote_shown_after_a_failed_sync_survives_power_loss)
+TEST_F(a_changed_bit_at_any_byte_before_the_last_group_is_refused)
 {
-    for (uint64_t seed = 0; seed < SEEDS; seed++) {
-        log_fixture_done(&env);
-        log_fixture_init(&env, seed, SEGMENT_BYTES);
-        log_fixture_open(&env);
-        assert_int_equal(log_save_term(env.log, 4, 1), ERR_OK);
-        sim_disk_fail_at(env.disk, 2, /* EIO */ 5);
-        assert_int_equal(log_save_term(env.log, 4, 2), ERR_IO);
-        log_fixture_close(&env);
-        log_fixture_open(&env);
-        assert_int_equal(env.state.vote, 2);
-        log_fixture_close(&env);
-        sim_disk_lose_unsynced(env.disk);
-        log_fixture_open(&env);
-        assert_int_equal(env.state.vote, 2);
+    save_groups(4);
+    for (uint64_t at = 0; at < offset_of(4); at++) {
+        restore_and_flip(FIRST_SEGMENT, at);
+        expect_refused();
+        expect_refused(); /* A refused start changes nothing. */
     }
 }
 
-TEST_F(vote_record_torn_at_any_byte_is_the_old_or_the_new_one)
+TEST_F(a_changed_bit_in_the_last_group_of_an_older_segment_is_refused)
 {
-    uint8_t before[2 * LOG_FIXTURE_SECTOR];
-    uint8_t after[2 * LOG_FIXTURE_SECTOR];
-    uint64_t len = 0;
+    save_groups(PER_SEGMENT + 3);
+    assert_true(has_segment(PER_SEGMENT + 1));
+    for (uint64_t at = offset_of(PER_SEGMENT); at < offset_of(PER_SEGMENT + 1); at += 11) {
+        restore_and_flip(FIRST_SEGMENT, at);
+        expect_refused();
+    }
+}
 
-    assert_int_equal(log_save_term(env.log, 7, 1), ERR_OK);
-    memcpy(before, sim_disk_bytes(env.disk, "/log/vote", &len), sizeof(before));
-    assert_int_equal(len, sizeof(before));
-    assert_int_equal(log_save_term(env.log, 8, 2), ERR_OK);
-    memcpy(after, sim_disk_bytes(env.disk, "/log/vote", &len), sizeof(after));
-    log_fixture_close(&env);
-    for (size_t cut = 0; cut <= sizeof(before); cut++) {
-        for (int reversed = 0; reversed < 2; reversed++) {
-            struct log_fixture copy;
-            log_fixture_copy(&copy, &env);
-            const struct log_io *io = sim_disk_io(copy.disk);
-            int fd = io->open(io->context, "/log/vote", /* O_RDWR */ 2, 0);
-            uint8_t *front = reversed != 0 ? before : after;
-            uint8_t *back = reversed != 0 ? after : before;
-            assert_int_equal(io->pwrite(io->context, fd, front, cut, 0), cut);
-            assert_int_equal(
-                io->pwrite(io->context, fd, back + cut, sizeof(before) - cut, (off_t)cut),
-                sizeof(before) - cut);
-            assert_int_equal(io->close(io->context, fd), 0);
-            log_fixture_open(&copy);
-            assert_in_range(copy.state.term, 7, 8);
-            assert_int_equal(copy.state.vote, copy.state.term - 6);
-            log_fixture_done(&copy);
+TEST_F(a_group_in_the_older_format_without_a_trailer_is_read_and_checked)
+{
+    uint8_t group[GROUP_BYTES];
+
+    save_groups(4);
+    memcpy(group, bytes_of(FIRST_SEGMENT) + offset_of(4), sizeof(group));
+    group[GROUP_HEADER_BYTES + 29] = 0;
+    memset(group + sizeof(group) - 16, 0, 16);
+    put_be64(group, XXH3_64bits(group + 8, sizeof(group) - 8));
+    overwrite(FIRST_SEGMENT, offset_of(4), group, sizeof(group));
+    save_disk();
+    expect_each_flip_refused(offset_of(4) + 300, offset_of(4) + 301);
+    expect_recovered(4);
+    for (uint64_t at = offset_of(4); at < offset_of(5); at += SECTOR) {
+        restore_and_zero(at, at + SECTOR);
+        expect_recovered(3);
+    }
+}
+
+TEST_F(damaged_entries_and_all_later_ones_are_dropped_on_request)
+{
+    save_groups(2 * PER_SEGMENT + 2);
+    restore_and_flip(FIRST_SEGMENT, offset_of(7) + 60);
+    expect_refused();
+    tested.options.give_up_damaged = true;
+    open_log();
+    assert_true(tested.state.gave_up);
+    close_log();
+    tested.options.give_up_damaged = false;
+    expect_recovered(6);
+}
+
+TEST_F(a_missing_segment_between_others_is_refused)
+{
+    save_groups(2 * PER_SEGMENT + 2);
+    assert_int_equal(tested.io.unlink(tested.io.context, segment_path(PER_SEGMENT + 1)), 0);
+    expect_refused();
+    assert_contains(tested.error.data, "gap");
+}
+
+TEST_F(a_segment_under_the_name_of_another_is_refused)
+{
+    save_groups(2);
+    assert_int_equal(tested.io.rename(tested.io.context, FIRST_SEGMENT, segment_path(7)), 0);
+    expect_refused();
+}
+
+TEST_F(a_copy_of_a_group_inside_a_torn_group_is_not_taken_for_a_group)
+{
+    uint8_t data[4 * SECTOR];
+
+    append_groups(1, 2, 1);
+    memset(data, 1, sizeof(data));
+    /* This offset puts the copy at the start of a sector. */
+    memcpy(data + SECTOR - HEADERS_BYTES, bytes_of(FIRST_SEGMENT) + offset_of(2), GROUP_BYTES);
+    append_data(3, RAFT_ENTRY_COMMAND, data, sizeof(data));
+    save_disk();
+    restore_and_zero(offset_of(3), offset_of(3) + SECTOR);
+    expect_recovered(2);
+}
+
+/* After a failed sync the pages stay readable but are never written; the seed decides which ones. The restarted process
+ * sees them, and may vote and acknowledge because of them. */
+TEST_F(an_entry_or_vote_that_a_start_shows_after_a_failed_sync_survives_power_loss)
+{
+    for (uint64_t seed = 0; seed < 32; seed++) {
+        new_log(seed, SEGMENT_BYTES);
+        append_groups(1, 2, 1);
+        sim_disk_fail_at(tested.disk, 2, EIO);
+        assert_int_equal(try_append(3, 3, 1, LEN), ERR_IO);
+        restart();
+        assert_int_equal(tested.state.last_index, 3);
+        close_log();
+        sim_disk_lose_unsynced(tested.disk);
+        expect_recovered(3);
+
+        new_log(seed, SEGMENT_BYTES);
+        assert_ok(log_save_term(tested.log, 4, 1));
+        sim_disk_fail_at(tested.disk, 2, EIO);
+        assert_int_equal(log_save_term(tested.log, 4, 2), ERR_IO);
+        restart();
+        assert_vote(4, 2);
+        lose_power();
+        assert_vote(4, 2);
+    }
+}
+
+TEST_F(a_vote_record_that_is_torn_at_any_byte_is_the_old_or_the_new_one)
+{
+    uint8_t files[2][2 * SECTOR];
+
+    for (size_t i = 0; i < 2; i++) {
+        assert_ok(log_save_term(tested.log, 7 + i, 1 + i));
+        assert_int_equal(file_bytes(VOTE), sizeof(files[i]));
+        memcpy(files[i], bytes_of(VOTE), sizeof(files[i]));
+    }
+    save_disk();
+    for (size_t cut = 0; cut <= 2 * SECTOR; cut++) {
+        for (size_t front = 0; front < 2; front++) {
+            restore_disk();
+            overwrite(VOTE, 0, files[1 - front], 2 * SECTOR);
+            overwrite(VOTE, 0, files[front], cut);
+            open_log();
+            assert_in_range(tested.state.term, 7, 8);
+            assert_int_equal(tested.state.vote, tested.state.term - 6);
         }
     }
 }
 
 /* ---- disks that lose durable data ---- */
 
-TEST_F(one_bad_sector_loses_no_vote)
+TEST_F(the_vote_survives_a_bad_sector_and_the_loss_of_its_second_slot)
 {
     for (uint64_t term = 7; term < 10; term++) {
-        assert_int_equal(log_save_term(env.log, term, term % 3), ERR_OK);
-        log_fixture_close(&env);
-        for (uint64_t at = 0; at < 2ul * LOG_FIXTURE_SECTOR; at += 5) {
-            struct log_fixture copy;
-            log_fixture_copy(&copy, &env);
-            sim_disk_flip(copy.disk, "/log/vote", at, (unsigned)at % 8);
-            log_fixture_open(&copy);
-            assert_int_equal(copy.state.term, term);
-            assert_int_equal(copy.state.vote, term % 3);
-            log_fixture_done(&copy);
+        assert_ok(log_save_term(tested.log, term, term % 3));
+        save_disk();
+        for (uint64_t at = 0; at < 2 * SECTOR; at += 5) {
+            restore_and_flip(VOTE, at);
+            open_log();
+            assert_vote(term, term % 3);
         }
-        log_fixture_open(&env);
+        restore_disk();
+        sim_disk_cut(tested.disk, VOTE, SECTOR + term);
+        open_log();
+        assert_vote(term, term % 3);
     }
 }
 
-TEST_F(a_vote_file_of_one_slot_has_the_vote)
+static void expect_lost_vote(void)
 {
-    for (uint64_t term = 7; term < 10; term++) {
-        assert_int_equal(log_save_term(env.log, term, term % 3), ERR_OK);
-        log_fixture_close(&env);
-        sim_disk_cut(env.disk, "/log/vote", LOG_FIXTURE_SECTOR + term);
-        log_fixture_open(&env);
-        assert_int_equal(env.state.term, term);
-        assert_int_equal(env.state.vote, term % 3);
-    }
-}
-
-static void check_vote_is_lost(struct log_fixture *at)
-{
-    log_fixture_open(at);
-    assert_true(at->state.vote_is_lost);
-    assert_int_equal(at->state.term, 0);
-    log_fixture_close(at);
+    open_log();
+    assert_true(tested.state.vote_is_lost);
+    assert_vote(0, 0);
+    close_log();
 }
 
 TEST_F(a_lost_vote_stays_lost_until_there_is_a_new_one)
 {
-    const struct log_io *io = sim_disk_io(env.disk);
-
-    assert_int_equal(log_save_term(env.log, 7, 1), ERR_OK);
-    log_fixture_close(&env);
-    for (uint64_t slot = 0; slot < 2; slot++) {
-        sim_disk_flip(env.disk, "/log/vote", slot * LOG_FIXTURE_SECTOR + 20, 1);
-    }
-    check_vote_is_lost(&env);
-    check_vote_is_lost(&env);
-    sim_disk_zero(env.disk, "/log/vote", 0, 2ul * LOG_FIXTURE_SECTOR);
-    check_vote_is_lost(&env);
-    sim_disk_cut(env.disk, "/log/vote", 0);
-    check_vote_is_lost(&env);
-    assert_int_equal(io->unlink(io->context, "/log/vote"), 0);
-    check_vote_is_lost(&env);
-    log_fixture_open(&env);
-    assert_int_equal(log_save_term(env.log, 8, 2), ERR_OK);
-    log_fixture_reopen(&env);
-    assert_false(env.state.vote_is_lost);
-    assert_int_equal(env.state.term, 8);
-    assert_int_equal(env.state.vote, 2);
+    assert_ok(log_save_term(tested.log, 7, 1));
+    close_log();
+    sim_disk_flip(tested.disk, VOTE, 20, 1);
+    sim_disk_flip(tested.disk, VOTE, SECTOR + 20, 1);
+    expect_lost_vote();
+    expect_lost_vote();
+    sim_disk_zero(tested.disk, VOTE, 0, 2 * SECTOR);
+    expect_lost_vote();
+    sim_disk_cut(tested.disk, VOTE, 0);
+    expect_lost_vote();
+    assert_int_equal(tested.io.unlink(tested.io.context, VOTE), 0);
+    expect_lost_vote();
+    open_log();
+    assert_ok(log_save_term(tested.log, 8, 2));
+    lose_power();
+    assert_false(tested.state.vote_is_lost);
+    assert_vote(8, 2);
 }
 
 /* The log must end after `last`, and remember its former end until it has reached it again. */
-static void check_lost(struct log_fixture *at, uint64_t last, uint64_t had)
+static void expect_lost_entries(uint64_t last, uint64_t former_last)
 {
-    for (uint64_t i = last; i < had; i++) {
-        log_fixture_open(at);
-        assert_int_equal(at->state.last_index, i);
-        assert_int_equal(at->state.lost_index, had);
-        assert_int_equal(at->state.lost_term, 1);
-        log_fixture_append(at, i + 1, 1, 1, LEN);
-        log_fixture_close(at);
+    open_log();
+    for (uint64_t i = last; i < former_last; i++) {
+        assert_int_equal(tested.state.last_index, i);
+        assert_int_equal(tested.state.lost_index, former_last);
+        assert_int_equal(tested.state.lost_term, 1);
+        append_groups(i + 1, i + 1, 1);
+        restart();
     }
-    log_fixture_open(at);
-    assert_int_equal(at->state.lost_index, 0);
+    assert_int_equal(tested.state.lost_index, 0);
 }
 
 TEST_F(a_log_without_its_last_groups_remembers_its_former_end)
 {
-    append_groups(5);
-    log_fixture_close(&env);
+    save_groups(5);
     for (uint64_t last = 0; last < 5; last++) {
-        struct log_fixture copy;
-        log_fixture_copy(&copy, &env);
-        sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT, offset_of(last + 1),
-                      offset_of(6) - offset_of(last + 1));
-        check_lost(&copy, last, 5);
-        log_fixture_done(&copy);
-        log_fixture_copy(&copy, &env);
-        sim_disk_cut(copy.disk, LOG_FIXTURE_SEGMENT, offset_of(last + 1));
-        check_lost(&copy, last, 5);
-        log_fixture_done(&copy);
+        restore_and_zero(offset_of(last + 1), offset_of(6));
+        expect_lost_entries(last, 5);
+        restore_disk();
+        sim_disk_cut(tested.disk, FIRST_SEGMENT, offset_of(last + 1));
+        expect_lost_entries(last, 5);
     }
-}
-
-/* True if a copy of the closed log, with zeros after entry `last`, reports lost members. */
-static bool loses_members(uint64_t last, uint64_t had)
-{
-    struct log_fixture copy;
-
-    log_fixture_copy(&copy, &env);
-    sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT, offset_of(last + 1),
-                  offset_of(had + 1) - offset_of(last + 1));
-    log_fixture_open(&copy);
-    log_fixture_reopen(&copy);
-    assert_int_equal(copy.state.last_index, last);
-    bool are_lost = copy.state.members_are_lost;
-    log_fixture_done(&copy);
-    return are_lost;
 }
 
 TEST_F(a_log_knows_whether_its_lost_entries_changed_the_members)
 {
-    static const uint8_t data[LEN];
-    struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_MEMBERS, data, LEN);
-
-    append_groups(2);
-    entry->index = 3;
-    entry->term = 1;
-    assert_int_equal(log_append(env.log, &entry, 1), ERR_OK);
-    raft_entry_unref(entry);
-    log_fixture_append(&env, 4, 1, 1, LEN);
-    log_fixture_append(&env, 5, 1, 1, LEN);
-    assert_int_equal(log_sync_end(env.log), ERR_OK);
-    log_fixture_close(&env);
+    append_groups(1, 2, 1);
+    append_data(3, RAFT_ENTRY_MEMBERS, (uint8_t[LEN]){0}, LEN);
+    append_groups(4, 5, 1);
+    assert_ok(log_sync_end(tested.log));
+    save_disk();
     for (uint64_t last = 1; last < 5; last++) {
-        assert_int_equal(loses_members(last, 5), last < 3);
+        restore_and_zero(offset_of(last + 1), offset_of(6));
+        open_log();
+        lose_power();
+        assert_int_equal(tested.state.last_index, last);
+        assert_int_equal(tested.state.members_are_lost, last < 3);
     }
 }
 
-TEST_F(a_log_opens_although_the_second_copy_of_its_end_is_damaged)
+TEST_F(a_log_opens_although_the_record_of_its_end_is_damaged)
 {
-    append_groups(3);
-    for (uint64_t at = 0; at < LOG_FIXTURE_SECTOR; at += 8) {
-        log_fixture_close(&env);
-        sim_disk_flip(env.disk, "/log/end", at, 3);
-        log_fixture_open(&env);
-        assert_int_equal(env.state.last_index, 3 + at / 8);
-        assert_int_equal(env.state.lost_index, 0);
-        log_fixture_append(&env, 4 + at / 8, 1, 1, LEN);
+    append_groups(1, 3, 1);
+    for (uint64_t at = 0, last = 3; at < SECTOR; at += 8, last++) {
+        sim_disk_flip(tested.disk, LOG_FOLDER "/end", at, 3);
+        restart();
+        assert_int_equal(tested.state.last_index, last);
+        assert_int_equal(tested.state.lost_index, 0);
+        append_groups(last + 1, last + 1, 1);
     }
 }
 
-TEST_F(the_end_of_lost_entries_that_the_leader_reports_is_durable)
+TEST_F(a_loss_that_the_leader_reports_is_remembered_until_an_entry_of_a_later_term)
 {
-    append_groups(3);
-    assert_int_equal(log_save_end(env.log, 7, 2), ERR_OK);
-    log_fixture_close(&env);
-    sim_disk_lose_unsynced(env.disk);
-    log_fixture_open(&env);
-    assert_int_equal(env.state.lost_index, 7);
-    assert_int_equal(env.state.lost_term, 2);
-    assert_true(env.state.members_are_lost);
-    /* A truncation does not end the loss. An entry of a later leader does, because that leader has all committed
-     * entries. */
-    assert_int_equal(log_truncate(env.log, 2), ERR_OK);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.lost_index, 7);
-    log_fixture_append(&env, 2, 1, 3, LEN);
-    log_fixture_close(&env);
-    log_fixture_open(&env);
-    assert_int_equal(env.state.lost_index, 0);
+    append_groups(1, 3, 1);
+    assert_ok(log_save_end(tested.log, 7, 2));
+    lose_power();
+    assert_int_equal(tested.state.lost_index, 7);
+    assert_int_equal(tested.state.lost_term, 2);
+    assert_true(tested.state.members_are_lost);
+    assert_ok(log_truncate(tested.log, 2));
+    lose_power();
+    assert_int_equal(tested.state.lost_index, 7);
+    append_groups(2, 2, 3); /* A later leader has all committed entries. */
+    restart();
+    assert_int_equal(tested.state.lost_index, 0);
 }
 
-TEST_F(the_reader_reports_damage_that_appears_while_running)
+TEST_F(a_read_reports_damage_that_appears_while_the_log_is_open)
 {
-    struct raft_entry *entry = NULL;
-    size_t count = 0;
-
-    append_groups(3);
-    sim_disk_flip(env.disk, LOG_FIXTURE_SEGMENT, offset_of(2) + 100, 0);
-    assert_int_equal(log_read(env.log, 2, 1000, 1, &entry, &count), ERR_CORRUPT);
-    assert_int_equal(count, 0);
+    append_groups(1, 3, 1);
+    sim_disk_flip(tested.disk, FIRST_SEGMENT, offset_of(2) + 100, 0);
+    assert_int_equal(failed_read(2), ERR_CORRUPT);
 }

@@ -1,432 +1,339 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/log on a disk that is full or nearly so: the reserve, work that is done again,
- * the start, and the reports to the replica (docs/consensus.md, "Disk space").
+ * Tests of server/log on a disk that is full or nearly full: the reserve, repeated calls, the start, and the reports
+ * to the replica (docs/consensus.md, "Disk space").
  */
-#include <errno.h>
-#include <inttypes.h>
-
-#include "common/limits.h"
 #include "tests/lib/log_fixture.h"
-#include "tests/lib/test.h"
 
-#define SEGMENT_BYTES (16u * KIB)
+#define SEGMENT_BYTES (16 * (uint64_t)KIB)
 #define RESERVE_BYTES (SEGMENT_BYTES / 4)
-#define RESERVE       LOG_FIXTURE_FOLDER "/reserve"
-#define VOTE_BYTES    1024u
-#define LEN           900u
-#define GROUP_BYTES   (2u * LOG_FIXTURE_SECTOR)
+#define RESERVE       LOG_FOLDER "/reserve"
+#define VOTE_BYTES    (2 * SECTOR)
+#define UNLIMITED     0
 
-static struct log_fixture env;
-
-static int setup(void **state)
+static int setup(UNUSED void **state)
 {
-    *state = &env;
-    log_fixture_init(&env, /* seed */ 4, SEGMENT_BYTES);
-    log_fixture_open(&env);
+    new_log(/* seed */ 4, SEGMENT_BYTES);
     return 0;
 }
 
-FIXTURE(void, setup, log_fixture_teardown);
+FIXTURE(void, setup, free_log);
 
-static uint64_t reserve_bytes(struct log_fixture *at)
-{
-    uint64_t len = 0;
-
-    (void)sim_disk_bytes(at->disk, RESERVE, &len);
-    return len;
-}
-
-static bool is_low(struct log_fixture *at)
+static bool is_low(void)
 {
     bool low = false;
 
-    assert_int_equal(log_check_space(at->log, &low), ERR_OK);
+    assert_ok(log_check_space(tested.log, &low));
     return low;
 }
 
-/* Appends entries of one group each until there is no space; returns the next index. */
-static uint64_t fill(struct log_fixture *at, uint64_t index)
+/* Limits the disk and appends groups until it is full. Returns the last index. */
+static uint64_t fill(uint64_t space)
 {
+    uint64_t last = log_last_index(tested.log);
     enum err err = ERR_OK;
 
-    while (err == ERR_OK) {
-        assert_true(index < 1000);
-        err = log_fixture_try_append(at->log, index, 1, 1, LEN);
-        index += err == ERR_OK;
+    sim_disk_set_space(tested.disk, space);
+    while (last < 1000 && (err = try_append(last + 1, last + 1, 1, LEN)) == ERR_OK) {
+        last++;
     }
     assert_int_equal(err, ERR_NO_SPACE);
-    return index;
+    return last;
 }
 
-static void check_entries(struct log_fixture *at, uint64_t last)
+TEST_F(a_new_log_has_a_reserve)
 {
-    assert_int_equal(log_last_index(at->log), last);
-    for (uint64_t i = 1; i <= last; i++) {
-        log_fixture_check(at, i, 1, LEN);
+    for (int start = 0; start < 2; start++) {
+        assert_int_equal(file_bytes(RESERVE), RESERVE_BYTES);
+        assert_false(is_low());
+        lose_power();
     }
 }
 
-TEST_F(new_log_has_a_reserve)
+TEST_F(a_full_disk_is_reported_only_after_its_space_is_used)
 {
-    assert_int_equal(reserve_bytes(&env), RESERVE_BYTES);
-    assert_false(is_low(&env));
-    log_fixture_reopen(&env);
-    assert_int_equal(reserve_bytes(&env), RESERVE_BYTES);
-    assert_false(is_low(&env));
+    new_log(/* seed */ 1, 4 * SEGMENT_BYTES);
+    uint64_t last = fill(16 * SEGMENT_BYTES);
+    assert_true(last > 2 * ((4 * SEGMENT_BYTES - SECTOR) / GROUP_BYTES)); /* two full segments */
+    sim_disk_set_space(tested.disk, UNLIMITED);
+    lose_power();
+    expect_groups(last);
 }
 
-TEST_F(reserve_takes_entries_when_the_disk_is_full)
+TEST_F(the_reserve_takes_entries_when_the_disk_is_full)
 {
-    uint64_t index = 1;
+    uint64_t before = 0;
 
-    sim_disk_set_space(env.disk, 4ul * SEGMENT_BYTES);
-    while (reserve_bytes(&env) > 0) {
-        assert_true(index < 1000);
-        log_fixture_append(&env, index, 1, 1, LEN);
-        index++;
+    sim_disk_set_space(tested.disk, 4 * SEGMENT_BYTES);
+    while (file_bytes(RESERVE) > 0) {
+        assert_true(++before < 1000);
+        append_groups(before, before, 1);
     }
-    assert_true(is_low(&env));
-    uint64_t end = fill(&env, index);
-    assert_true(end + 1 - index >= RESERVE_BYTES / GROUP_BYTES);
-    check_entries(&env, end - 1);
-    assert_true(is_low(&env));
-    log_fixture_reopen(&env);
-    check_entries(&env, end - 1);
+    assert_true(is_low());
+    uint64_t last = fill(4 * SEGMENT_BYTES);
+    assert_true(last + 1 - before >= RESERVE_BYTES / GROUP_BYTES);
+    expect_groups(last);
+    assert_true(is_low());
+    lose_power();
+    expect_groups(last);
 }
 
 TEST_F(entries_that_found_no_space_are_appended_when_there_is_some)
 {
-    uint64_t index = 0;
+    uint64_t last = fill(4 * SEGMENT_BYTES);
 
-    sim_disk_set_space(env.disk, 4ul * SEGMENT_BYTES);
-    index = fill(&env, 1);
     for (unsigned i = 0; i < 3; i++) {
-        assert_int_equal(log_fixture_try_append(env.log, index, 5, 1, LEN), ERR_NO_SPACE);
+        assert_int_equal(try_append(last + 1, last + 5, 1, LEN), ERR_NO_SPACE);
     }
-    check_entries(&env, index - 1);
-    sim_disk_set_space(env.disk, 0);
-    log_fixture_append(&env, index, 1, 1, LEN);
-    log_fixture_append(&env, index + 1, 7, 1, LEN);
-    assert_false(is_low(&env));
-    assert_int_equal(reserve_bytes(&env), RESERVE_BYTES);
-    log_fixture_reopen(&env);
-    check_entries(&env, index + 7);
+    expect_groups(last);
+    sim_disk_set_space(tested.disk, UNLIMITED);
+    append(last + 1, last + 1, 1, LEN);
+    append(last + 2, last + 8, 1, LEN);
+    assert_false(is_low());
+    assert_int_equal(file_bytes(RESERVE), RESERVE_BYTES);
+    lose_power();
+    expect_groups(last + 8);
 }
 
-TEST_F(compaction_brings_the_reserve_back)
+TEST_F(a_compaction_brings_the_reserve_back)
 {
-    uint64_t index = 0;
+    uint64_t last = fill(6 * SEGMENT_BYTES);
 
-    sim_disk_set_space(env.disk, 6ul * SEGMENT_BYTES);
-    index = fill(&env, 1);
-    assert_int_equal(log_compact(env.log, index / 2), ERR_OK);
-    assert_false(is_low(&env));
-    assert_true(reserve_bytes(&env) > 0);
-    log_fixture_append(&env, index, 2, 1, LEN);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.last_index, index + 1);
-    assert_int_equal(log_compact(env.log, index + 2), ERR_OK);
-    assert_int_equal(log_last_index(env.log), index + 1);
+    assert_ok(log_compact(tested.log, (last + 1) / 2));
+    assert_false(is_low());
+    assert_true(file_bytes(RESERVE) > 0);
+    append(last + 1, last + 2, 1, LEN);
+    lose_power();
+    assert_int_equal(tested.state.last_index, last + 2);
+    assert_ok(log_compact(tested.log, last + 3));
+    assert_int_equal(log_last_index(tested.log), last + 2);
 }
 
-TEST_F(truncation_on_a_full_disk_is_done_when_there_is_space)
+TEST_F(a_truncation_on_a_full_disk_succeeds_when_there_is_space)
 {
-    uint64_t index = 0;
-    uint64_t term = 0;
+    /* The segment ends where the disk does, so the truncation's group finds no space. */
+    uint64_t last = fill(2 * SEGMENT_BYTES + VOTE_BYTES);
 
-    /* The truncation's group will find no space, because the segment ends where the disk does. */
-    sim_disk_set_space(env.disk, 2ul * SEGMENT_BYTES + VOTE_BYTES);
-    index = fill(&env, 1);
-    uint64_t cut = index - 1;
-    uint64_t used = 0;
-    sim_disk_set_space(env.disk, 1);
-    assert_int_equal(log_truncate(env.log, cut), ERR_NO_SPACE);
-    assert_int_equal(log_term(env.log, cut, &term), ERR_NO_NODE);
-    assert_int_equal(log_truncate(env.log, cut), ERR_NO_SPACE);
-    (void)sim_disk_bytes(env.disk, LOG_FIXTURE_SEGMENT, &used);
-    assert_true(used > 0);
-    /* Until the truncation succeeds, a restart may bring the entry back. */
-    struct log_fixture copy;
-    log_fixture_copy(&copy, &env);
-    sim_disk_set_space(copy.disk, 0);
-    log_fixture_open(&copy);
-    check_entries(&copy, cut);
-    log_fixture_done(&copy);
-    sim_disk_set_space(env.disk, 0);
-    assert_int_equal(log_truncate(env.log, cut), ERR_OK);
-    log_fixture_append(&env, cut, 1, 9, LEN);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.last_index, cut);
-    log_fixture_check(&env, cut, 9, LEN);
+    sim_disk_set_space(tested.disk, 1);
+    assert_int_equal(log_truncate(tested.log, last), ERR_NO_SPACE);
+    assert_int_equal(term_at(last), NO_TERM);
+    assert_int_equal(log_truncate(tested.log, last), ERR_NO_SPACE);
+    /* Until the truncation succeeds, a restart brings the entry back. */
+    sim_disk_set_space(tested.disk, UNLIMITED);
+    struct log_fixture original = open_copy();
+    expect_groups(last);
+    close_copy(original);
+    assert_ok(log_truncate(tested.log, last));
+    append_groups(last, last, 9);
+    lose_power();
+    assert_log(1, last, 0, 9);
+    expect_entries(last, last, 9, LEN);
 }
 
-/* ---- each call ---- */
+/* ---- ENOSPC at each file call ---- */
 
-/* Does a step again as long as there is no space. */
-#define AGAIN(err, step) \
-    do {                 \
-        (err) = (step);  \
-    } while ((err) == ERR_NO_SPACE)
+/* Unless `err` is an error already, repeats the call until it finds space, and stores its result in `err`. */
+#define REPEAT(err, call)                                         \
+    while ((err) == ERR_OK && ((err) = (call)) == ERR_NO_SPACE) { \
+        (err) = ERR_OK;                                           \
+    }
 
-static enum err append_again(struct log_fixture *at, uint64_t first, uint64_t last, uint64_t term)
+static enum err write_with_each_function(void)
 {
     enum err err = ERR_OK;
 
-    for (uint64_t i = first; i <= last && err == ERR_OK; i++) {
-        AGAIN(err, log_fixture_try_append(at->log, i, 1, term, LEN));
+    for (uint64_t i = 1; i <= 40; i++) {
+        REPEAT(err, try_append(i, i, 1, LEN));
     }
+    REPEAT(err, log_save_term(tested.log, 5, 3));
+    REPEAT(err, log_truncate(tested.log, 20));
+    for (uint64_t i = 20; i <= 40; i++) {
+        REPEAT(err, try_append(i, i, 2, LEN));
+    }
+    REPEAT(err, log_compact(tested.log, 41));
+    REPEAT(err, try_append(41, 41, 2, LEN));
+    REPEAT(err, try_append(42, 42, 2, LEN));
+    REPEAT(err, log_reset(tested.log, 90, 3));
+    REPEAT(err, try_append(91, 91, 4, LEN));
+    REPEAT(err, try_append(92, 92, 4, LEN));
     return err;
 }
 
-static enum err some_work(struct log_fixture *at)
+static void fail_each_call_with_enospc(bool has_reserve)
 {
-    enum err err = append_again(at, 1, 40, 1);
+    unsigned survived = 0;
+    unsigned ended = 0;
+    bool has_failed = true;
 
-    if (err == ERR_OK) {
-        AGAIN(err, log_save_term(at->log, 5, 3));
-    }
-    if (err == ERR_OK) {
-        AGAIN(err, log_truncate(at->log, 20));
-    }
-    if (err == ERR_OK) {
-        err = append_again(at, 20, 40, 2);
-    }
-    if (err == ERR_OK) {
-        AGAIN(err, log_compact(at->log, 41));
-    }
-    if (err == ERR_OK) {
-        err = append_again(at, 41, 42, 2);
-    }
-    if (err == ERR_OK) {
-        AGAIN(err, log_reset(at->log, 90, 3));
-    }
-    return err == ERR_OK ? append_again(at, 91, 92, 4) : err;
-}
-
-/* Makes the nth call of some work fail with ENOSPC. Returns whether there was such a call, and how the work ended. */
-static bool find_no_space_at(uint64_t nth, bool has_reserve, enum err *out_err)
-{
-    struct log_fixture at;
-    bool low = false;
-
-    log_fixture_init(&at, nth, SEGMENT_BYTES);
-    log_fixture_open(&at);
-    if (has_reserve) {
-        assert_int_equal(log_check_space(at.log, &low), ERR_OK);
-    } else {
-        /* Use up the reserve, so that ENOSPC reaches the caller. */
-        sim_disk_set_space(at.disk, 1);
-        assert_int_equal(log_fixture_try_append(at.log, 1, 18, 1, LEN), ERR_NO_SPACE);
-        sim_disk_set_space(at.disk, 0);
-        assert_int_equal(reserve_bytes(&at), 0);
-    }
-    uint64_t calls = sim_disk_calls(at.disk);
-    sim_disk_fail_at(at.disk, nth, ENOSPC);
-    enum err err = some_work(&at);
-    bool is_met = sim_disk_calls(at.disk) - calls >= nth;
-    sim_disk_fail_at(at.disk, 0, 0);
-    log_fixture_reopen(&at);
-    if (err == ERR_OK) {
-        assert_int_equal(at.state.first_index, 91);
-        assert_int_equal(at.state.before_term, 3);
-        log_fixture_check(&at, 92, 4, LEN);
-        assert_int_equal(at.state.vote, 3);
-    }
-    log_fixture_done(&at);
-    *out_err = err;
-    return is_met;
-}
-
-TEST_F(each_call_that_finds_no_space_is_survived_or_ends_the_log)
-{
-    for (int has_reserve = 0; has_reserve <= 1; has_reserve++) {
-        unsigned survived = 0;
-        unsigned ended = 0;
-        enum err err = ERR_OK;
-        for (uint64_t nth = 1; find_no_space_at(nth, has_reserve != 0, &err); nth++) {
-            /* A failed sync loses its data, whatever the reason. */
-            assert_true(err == ERR_OK || err == ERR_IO);
-            survived += err == ERR_OK;
-            ended += err != ERR_OK;
+    for (uint64_t nth = 1; has_failed; nth++) {
+        new_log(nth, SEGMENT_BYTES);
+        if (has_reserve) {
+            assert_false(is_low());
+        } else {
+            sim_disk_set_space(tested.disk, 1);
+            assert_int_equal(try_append(1, 18, 1, LEN), ERR_NO_SPACE);
+            sim_disk_set_space(tested.disk, UNLIMITED);
+            assert_int_equal(file_bytes(RESERVE), 0);
         }
-        assert_true(survived > 60);
-        assert_true(ended > 60);
+        sim_disk_fail_at(tested.disk, nth, ENOSPC);
+        enum err err = write_with_each_function();
+        has_failed = !sim_disk_will_fail(tested.disk);
+        sim_disk_fail_at(tested.disk, 0, 0);
+        lose_power();
+        if (err == ERR_OK) {
+            assert_log(91, 92, 3, 4);
+            assert_vote(5, 3);
+            expect_entries(91, 92, 4, LEN);
+            survived++;
+        } else {
+            assert_int_equal(err, ERR_IO); /* A failed sync loses its data, whatever the reason. */
+            ended++;
+        }
     }
+    assert_true(survived > 61 && ended > 60);
+}
+
+TEST_F(each_call_that_finds_no_space_can_be_repeated_or_ends_the_log)
+{
+    fail_each_call_with_enospc(/* has_reserve */ false);
+    fail_each_call_with_enospc(/* has_reserve */ true);
 }
 
 /* ---- the start ---- */
 
-TEST_F(full_disk_does_not_keep_the_log_from_opening)
+TEST_F(the_log_opens_on_a_full_disk)
 {
-    uint64_t last = 0;
+    uint64_t last = fill(4 * SEGMENT_BYTES);
 
-    sim_disk_set_space(env.disk, 4ul * SEGMENT_BYTES);
-    last = fill(&env, 1) - 1;
-    assert_int_equal(reserve_bytes(&env), 0);
-    assert_int_equal(log_save_term(env.log, 8, 2), ERR_OK);
-    /* The vote record needs its space twice, the tail none: it is written in place. */
-    sim_disk_set_space(env.disk, 4ul * SEGMENT_BYTES + VOTE_BYTES);
+    assert_int_equal(file_bytes(RESERVE), 0);
+    assert_ok(log_save_term(tested.log, 8, 2));
+    /* The start copies the vote record, but writes the last segment in place. */
+    sim_disk_set_space(tested.disk, 4 * SEGMENT_BYTES + VOTE_BYTES);
     for (unsigned i = 0; i < 3; i++) {
-        log_fixture_reopen(&env);
-        assert_int_equal(env.state.term, 8);
-        check_entries(&env, last);
-        assert_true(is_low(&env));
+        lose_power();
+        assert_vote(8, 2);
+        expect_groups(last);
+        assert_true(is_low());
     }
-    sim_disk_set_space(env.disk, 0);
-    log_fixture_append(&env, last + 1, 1, 1, LEN);
-    log_fixture_reopen(&env);
-    check_entries(&env, last + 1);
+    sim_disk_set_space(tested.disk, UNLIMITED);
+    append_groups(last + 1, last + 1, 1);
+    lose_power();
+    expect_groups(last + 1);
 }
 
-TEST_F(start_on_a_full_disk_uses_the_reserve)
+TEST_F(a_start_on_a_full_disk_uses_the_reserve_and_makes_a_smaller_one)
 {
-    uint64_t used = 0;
-
-    log_fixture_append(&env, 1, 3, 1, LEN);
-    used = VOTE_BYTES + SEGMENT_BYTES + RESERVE_BYTES;
-    sim_disk_set_space(env.disk, used);
-    log_fixture_reopen(&env);
-    check_entries(&env, 3);
-    /* The reserve was released, and made again from the remaining space. */
-    assert_in_range(reserve_bytes(&env), 1, RESERVE_BYTES - 1);
+    append(1, 3, 1, LEN);
+    sim_disk_set_space(tested.disk, VOTE_BYTES + SEGMENT_BYTES + RESERVE_BYTES);
+    lose_power();
+    expect_groups(3);
+    assert_in_range(file_bytes(RESERVE), 1, RESERVE_BYTES - 1);
 }
 
-/* The last sync failed, so the group is visible but not durable. The start then has no space for a new tail. */
+/* The last sync failed, so its group is visible but not durable. The start then has no space to copy the segment. */
 TEST_F(a_start_in_place_makes_the_visible_entries_durable)
 {
     unsigned failures = 0;
 
     for (uint64_t seed = 0; seed < 16; seed++) {
-        bool had_failure = true;
-        for (uint64_t nth = 1; had_failure; nth++) {
-            struct log_fixture at;
-            log_fixture_init(&at, seed * 1000 + nth, SEGMENT_BYTES);
-            log_fixture_open(&at);
-            log_fixture_append(&at, 1, 1, 1, LEN);
-            log_fixture_append(&at, 2, 1, 1, LEN);
-            sim_disk_fail_at(at.disk, 2, EIO);
-            assert_int_equal(log_fixture_try_append(at.log, 3, 1, 1, LEN), ERR_IO);
-            log_fixture_close(&at);
-            sim_disk_set_space(at.disk, 1);
-            log_fixture_close(&at);
-            /* There is space only for the vote. */
-            sim_disk_set_space(at.disk, SEGMENT_BYTES + 2 * VOTE_BYTES);
-            sim_disk_fail_at(at.disk, nth, EIO);
-            enum err err = log_fixture_try_open(&at);
-            failures += err != ERR_OK;
-            had_failure = !sim_disk_will_fail(at.disk);
-            if (err == ERR_OK) {
-                assert_int_equal(at.state.last_index, 3);
-            }
-            log_fixture_close(&at);
-            sim_disk_crash(at.disk);
-            sim_disk_set_space(at.disk, 0);
-            log_fixture_open(&at);
-            assert_in_range(at.state.last_index, err == ERR_OK ? 3 : 2, 3);
-            check_entries(&at, at.state.last_index);
-            log_fixture_append(&at, at.state.last_index + 1, 1, 1, LEN);
-            log_fixture_done(&at);
+        bool has_failed = true;
+        for (uint64_t nth = 1; has_failed; nth++) {
+            new_log(seed * 1000 + nth, SEGMENT_BYTES);
+            append_groups(1, 2, 1);
+            sim_disk_fail_at(tested.disk, 2, EIO);
+            assert_int_equal(try_append(3, 3, 1, LEN), ERR_IO);
+            close_log();
+            sim_disk_set_space(tested.disk, SEGMENT_BYTES + 2 * VOTE_BYTES);
+            sim_disk_fail_at(tested.disk, nth, EIO);
+            bool has_opened = try_open() == ERR_OK;
+            failures += !has_opened;
+            has_failed = !sim_disk_will_fail(tested.disk);
+            assert_true(!has_opened || tested.state.last_index == 3);
+            close_log();
+            sim_disk_crash(tested.disk);
+            sim_disk_set_space(tested.disk, UNLIMITED);
+            open_log();
+            uint64_t last = tested.state.last_index;
+            assert_in_range(last, has_opened ? 3 : 2, 3);
+            expect_groups(last);
+            append_groups(last + 1, last + 1, 1);
         }
     }
     assert_true(failures > 100);
 }
 
-TEST_F(torn_group_is_dropped_in_place_too)
+TEST_F(a_start_in_place_drops_a_torn_group)
 {
-    log_fixture_append(&env, 1, 1, 1, LEN);
-    log_fixture_append(&env, 2, 1, 1, LEN);
-    log_fixture_close(&env);
-    sim_disk_zero(env.disk, LOG_FIXTURE_SEGMENT, LOG_FIXTURE_FIRST_OFFSET + GROUP_BYTES,
-                  LOG_FIXTURE_SECTOR);
-    sim_disk_set_space(env.disk, SEGMENT_BYTES + 2 * VOTE_BYTES);
-    log_fixture_open(&env);
-    assert_int_equal(env.state.torn_bytes, GROUP_BYTES);
-    check_entries(&env, 1);
-    log_fixture_reopen(&env);
-    assert_int_equal(env.state.torn_bytes, 0);
-    check_entries(&env, 1);
-    sim_disk_set_space(env.disk, 0);
-    log_fixture_append(&env, 2, 1, 1, LEN);
-    log_fixture_reopen(&env);
-    check_entries(&env, 2);
+    append_groups(1, 2, 1);
+    sim_disk_zero(tested.disk, FIRST_SEGMENT, offset_of(2), SECTOR);
+    sim_disk_set_space(tested.disk, SEGMENT_BYTES + 2 * VOTE_BYTES);
+    restart();
+    assert_int_equal(tested.state.torn_bytes, GROUP_BYTES);
+    expect_groups(1);
+    lose_power();
+    assert_int_equal(tested.state.torn_bytes, 0);
+    expect_groups(1);
+    sim_disk_set_space(tested.disk, UNLIMITED);
+    append_groups(2, 2, 1);
+    lose_power();
+    expect_groups(2);
 }
 
-/* ---- figures ---- */
+/* ---- reports of low space ---- */
 
-static uint64_t told_total;
-static uint64_t told_free;
-static int told_result;
+static uint64_t total_bytes; /* 0: the file system gives no answer */
+static uint64_t free_bytes;
 
-static int tell_space(void *context, const char *folder, uint64_t *out_total, uint64_t *out_free)
+static int report_space(void *context, const char *folder, uint64_t *out_total, uint64_t *out_free)
 {
     (void)context;
-    assert_string_equal(folder, LOG_FIXTURE_FOLDER);
-    *out_total = told_total;
-    *out_free = told_free;
+    assert_string_equal(folder, LOG_FOLDER);
+    *out_total = total_bytes;
+    *out_free = free_bytes;
     errno = EIO;
-    return told_result;
+    return total_bytes != 0 ? 0 : -1;
 }
 
-static int reserve_nothing(void *context, int fd, off_t offset, off_t len)
+static bool is_low_at(uint64_t bytes)
 {
-    (void)context;
-    (void)fd;
-    (void)offset;
-    (void)len;
+    free_bytes = bytes;
+    return is_low();
+}
+
+TEST_F(space_is_low_below_its_threshold_until_a_quarter_more_is_free)
+{
+    tested.io.space = report_space;
+    total_bytes = 100 * LOG_LOW_SPACE_BYTES;
+    free_bytes = LOG_LOW_SPACE_BYTES;
+    restart();
+    assert_false(is_low_at(LOG_LOW_SPACE_BYTES));
+    assert_true(is_low_at(LOG_LOW_SPACE_BYTES - 1));
+    assert_int_equal(file_bytes(RESERVE), RESERVE_BYTES);
+    assert_true(is_low_at(LOG_LOW_SPACE_BYTES));
+    assert_false(is_low_at(LOG_LOW_SPACE_BYTES / 4 * 5));
+    assert_false(is_low_at(LOG_LOW_SPACE_BYTES));
+    total_bytes = 1600 * KIB; /* A small file system has a lower threshold. */
+    assert_false(is_low_at(100 * KIB));
+    assert_true(is_low_at(100 * KIB - 1));
+    total_bytes = 0;
+    assert_int_equal(log_check_space(tested.log, &(bool){false}), ERR_IO);
+}
+
+static int refuse_fallocate(UNUSED void *context, UNUSED int fd, UNUSED off_t offset,
+                            UNUSED off_t len)
+{
     errno = EOPNOTSUPP;
     return -1;
 }
 
-TEST_F(space_is_low_below_its_bound_and_enough_a_quarter_above)
-{
-    static struct log_io io;
-
-    log_fixture_close(&env);
-    io = *sim_disk_io(env.disk);
-    io.space = tell_space;
-    env.io = &io;
-    told_result = 0;
-    told_total = 100 * LOG_LOW_SPACE_BYTES;
-    told_free = LOG_LOW_SPACE_BYTES;
-    log_fixture_open(&env);
-    assert_false(is_low(&env));
-    told_free = LOG_LOW_SPACE_BYTES - 1;
-    assert_true(is_low(&env));
-    assert_int_equal(reserve_bytes(&env), RESERVE_BYTES); /* for callers that find no space */
-    told_free = LOG_LOW_SPACE_BYTES;
-    assert_true(is_low(&env));
-    told_free = LOG_LOW_SPACE_BYTES / 4 * 5;
-    assert_false(is_low(&env));
-    told_free = LOG_LOW_SPACE_BYTES;
-    assert_false(is_low(&env));
-    /* A small file system has a lower threshold. */
-    told_total = 1600 * KIB;
-    told_free = 100 * KIB;
-    assert_false(is_low(&env));
-    told_free = 100 * KIB - 1;
-    assert_true(is_low(&env));
-    told_result = -1;
-    bool low = false;
-    assert_int_equal(log_check_space(env.log, &low), ERR_IO);
-    told_result = 0;
-}
-
 TEST_F(space_is_not_low_just_because_the_file_system_cannot_reserve)
 {
-    static struct log_io io;
-
-    log_fixture_done(&env);
-    log_fixture_init(&env, 1, SEGMENT_BYTES);
-    io = *sim_disk_io(env.disk);
-    io.fallocate = reserve_nothing;
-    env.io = &io;
-    log_fixture_open(&env);
-    assert_false(is_low(&env));
-    for (uint64_t i = 1; i <= 30; i++) {
-        log_fixture_append(&env, i, 1, 1, LEN);
-    }
-    log_fixture_reopen(&env);
-    check_entries(&env, 30);
-    assert_false(is_low(&env));
+    new_disk(/* seed */ 1, SEGMENT_BYTES);
+    tested.io.fallocate = refuse_fallocate;
+    open_log();
+    assert_false(is_low());
+    append_groups(1, 30, 1);
+    lose_power();
+    expect_groups(30);
+    assert_false(is_low());
 }

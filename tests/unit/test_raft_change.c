@@ -1,380 +1,307 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes of the members and snapshots, step by step: joint majorities, the end of a change, removed replicas,
- * followers that need a snapshot (dissertation 4; docs/consensus.md, "Members" and "Snapshots").
+ * Changes of the members, and snapshots: dissertation 4; docs/consensus.md, "Members" and "Snapshots".
+ *
+ * A set of nodes is written as a string of their ids: "145" is nodes 1, 4 and 5.
  */
-#include "tests/lib/raft_ensemble.h"
-#include "tests/lib/test.h"
+#include "tests/lib/raft_steps.h"
 
-/* Returns the members of node `id` with the bit set `voters` as voters: bit i is node i + 1. */
-static struct raft_members voters_are(const struct ensemble *e, uint64_t id, unsigned voters)
+static bool has(const char *set, uint64_t id)
 {
-    struct raft_members members = *raft_members(e->node[id].raft);
-
-    for (size_t i = 0; i < members.count; i++) {
-        members.member[i].voter = (voters >> (members.member[i].id - 1) & 1) != 0;
-    }
-    return members;
+    return strchr(set, '0' + (int)id) != NULL;
 }
 
-static struct raft_members without(const struct ensemble *e, uint64_t id, uint64_t leaver)
+/* Asks node 1 to make exactly these nodes voters. */
+static enum err change_voters(const char *voters)
 {
-    struct raft_members members = {.count = 0};
-    const struct raft_members *now = raft_members(e->node[id].raft);
+    struct raft_members wanted = ensemble_members(e->count);
 
-    for (size_t i = 0; i < now->count; i++) {
-        if (now->member[i].id != leaver) {
-            members.member[members.count++] = now->member[i];
-        }
+    for (size_t i = 0; i < wanted.count; i++) {
+        wanted.member[i].voter = has(voters, i + 1);
     }
-    return members;
+    return ensemble_change(e, 1, &wanted);
 }
 
-/* Node 1 leads, and has begun to change the voters; nobody has heard of it. */
-static struct ensemble *begin_change(size_t count, size_t learners, unsigned voters)
+static void remove_member(uint64_t id)
 {
-    struct ensemble *e = ensemble_new(count, learners, 1);
-    struct raft_members wanted;
+    struct raft_members wanted = *members_of(1);
 
-    ensemble_elect(e, 1);
-    wanted = voters_are(e, 1, voters);
-    assert_int_equal(ensemble_change(e, 1, &wanted), ERR_OK);
-    assert_true(raft_members_is_joint(raft_members(e->node[1].raft)));
-    return e;
+    ensemble_members_remove(&wanted, id - 1);
+    assert_ok(ensemble_change(e, 1, &wanted));
+}
+
+/* Nodes 1 to 3 are voters. Node 1 leads and has begun to change the voters, but no other node has heard of it. */
+static void begin_change(size_t count, const char *voters)
+{
+    start_elected(count, /* learners */ count - 3);
+    assert_ok(change_voters(voters));
+    assert_true(raft_members_is_joint(members_of(1)));
 }
 
 /* All nodes save the joint members, but node 1 dies before it learns that, so no node has committed them. */
-static void leader_dies_before_it_knows(struct ensemble *e)
+static void kill_leader_before_commit(void)
 {
-    ensemble_sync(e, 1);
-    while (ensemble_find(e, RAFT_MSG_APPEND, 0) != NULL) {
-        ensemble_deliver(e, ensemble_find(e, RAFT_MSG_APPEND, 0));
+    while (PACKET(APPEND, 0) != NULL) {
+        ensemble_deliver(e, PACKET(APPEND, 0));
     }
     for (uint64_t id = 2; id <= e->count; id++) {
         ensemble_sync(e, id);
+        assert_true(raft_members_is_joint(members_of(id)));
     }
     ensemble_crash(e, 1, SIZE_MAX);
-    ensemble_drop_all(e, 0, 0);
+    drop_packets();
+    lose_leader(2, e->count);
+    ensemble_wait(e, 700);
 }
 
 /* Delivers and syncs among the nodes of the set only. */
-static void settle_among(struct ensemble *e, unsigned set)
+static void settle_among(const char *set)
 {
-    for (uint64_t from = 1; from <= e->count; from++) {
-        for (uint64_t to = 1; to <= e->count; to++) {
-            if ((set >> (from - 1) & 1) == 0 || (set >> (to - 1) & 1) == 0) {
-                ensemble_drop_all(e, from, to);
-            }
-        }
-    }
     for (size_t i = 0; i < 200; i++) {
-        struct ensemble_packet *packet = ensemble_packet(e, 0);
         for (uint64_t id = 1; id <= e->count; id++) {
-            if ((set >> (id - 1) & 1) != 0) {
+            if (has(set, id)) {
                 ensemble_sync(e, id);
             }
         }
-        if (packet == NULL) {
-            continue;
-        }
-        if ((set >> (packet->message.from - 1) & 1) != 0 &&
-            (set >> (packet->message.to - 1) & 1) != 0) {
-            ensemble_deliver(e, packet);
-        } else {
-            ensemble_drop(e, packet);
+        struct ensemble_packet *p = e->packets;
+        if (p != NULL && has(set, p->message.from) && has(set, p->message.to)) {
+            ensemble_deliver(e, p);
+        } else if (p != NULL) {
+            ensemble_drop(e, p);
         }
     }
 }
 
-TEST(joint_members_commit_with_both_majorities_only)
+static void heartbeats(size_t count)
 {
-    /* From {1, 2, 3} to {1, 4, 5}. */
-    struct ensemble *e = begin_change(5, 2, 0x19);
-    uint64_t commit = ensemble_status(e, 1).commit_index;
-
-    settle_among(e, 0x07); /* a majority of the old voters, and one new voter */
-    assert_int_equal(ensemble_status(e, 1).commit_index, commit);
-    ensemble_free(e);
-    e = begin_change(5, 2, 0x19);
-    settle_among(e, 0x19); /* all new voters, and one old voter */
-    assert_int_equal(ensemble_status(e, 1).commit_index, commit);
-    for (size_t i = 0; i < 20; i++) {
-        ensemble_wait(e, 50);
-        ensemble_tick(e, 1);
+    for (size_t i = 0; i < count; i++) {
+        tick_after(1, 50);
         ensemble_settle(e);
     }
-    assert_true(ensemble_status(e, 1).commit_index > commit);
-    assert_false(raft_members_is_joint(raft_members(e->node[1].raft)));
-    ensemble_free(e);
 }
 
-TEST(a_former_voter_does_not_count_in_elections)
+static void campaign_until_elected(uint64_t id)
 {
-    struct ensemble *e = begin_change(5, 2, 0x19);
-
-    ensemble_settle(e); /* now {1, 4, 5} vote */
-    ensemble_crash(e, 1, SIZE_MAX);
-    for (uint64_t id = 4; id <= 5; id++) {
-        (void)ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 1});
+    for (size_t i = 0; status(id).role != RAFT_LEADER; i++) {
+        assert_true(i < 5);
+        timeouts(id, 1);
     }
-    ensemble_wait(e, 700);
-    ensemble_tick(e, 2); /* node 2 is no longer a voter */
-    assert_int_equal(ensemble_status(e, 2).role, RAFT_FOLLOWER);
+}
+
+/* Node 4 must not win with the votes of the set, but must win with those of all nodes. */
+static void expect_no_majority_for_node_4(const char *set)
+{
     ensemble_timeout(e, 4);
-    settle_among(e, 0x0E); /* 2 and 3 would vote, but do not count */
-    assert_int_not_equal(ensemble_status(e, 4).role, RAFT_LEADER);
-    for (size_t i = 0; i < 5 && ensemble_status(e, 4).role != RAFT_LEADER; i++) {
-        ensemble_timeout(e, 4);
-        ensemble_settle(e);
-    }
-    assert_int_equal(ensemble_status(e, 4).role, RAFT_LEADER);
-    ensemble_free(e);
+    settle_among(set);
+    assert_int_not_equal(status(4).role, RAFT_LEADER);
+    campaign_until_elected(4);
 }
 
-TEST(joint_members_elect_with_both_majorities_only)
+TEST_F(joint_members_commit_only_with_both_majorities)
 {
-    struct ensemble *e = begin_change(5, 2, 0x19);
-
-    leader_dies_before_it_knows(e);
-    for (uint64_t id = 2; id <= 5; id++) {
-        (void)ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 1});
-    }
-    ensemble_wait(e, 700);
-    ensemble_timeout(e, 4);
-    settle_among(e, 0x1A); /* 2, 4, 5: two of the three new voters, one of the three old ones */
-    assert_int_not_equal(ensemble_status(e, 4).role, RAFT_LEADER);
-    for (size_t i = 0; i < 5 && ensemble_status(e, 4).role != RAFT_LEADER; i++) {
-        ensemble_timeout(e, 4);
-        ensemble_settle(e);
-    }
-    assert_int_equal(ensemble_status(e, 4).role, RAFT_LEADER);
-    ensemble_free(e);
+    begin_change(5, "145");
+    settle_among("123");
+    assert_int_equal(status(1).commit_index, 2);
+    begin_change(5, "145");
+    settle_among("145");
+    assert_int_equal(status(1).commit_index, 2);
+    heartbeats(20);
+    assert_true(status(1).commit_index > 2);
+    assert_false(raft_members_is_joint(members_of(1)));
 }
 
-TEST(a_change_ends_though_its_leader_is_gone)
+TEST_F(a_former_voter_neither_campaigns_nor_counts_in_elections)
 {
-    struct ensemble *e = begin_change(4, 1, 0x0F);
-
-    leader_dies_before_it_knows(e);
-    for (uint64_t id = 2; id <= 4; id++) {
-        (void)ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 1});
-        assert_true(raft_members_is_joint(raft_members(e->node[id].raft)));
-    }
-    ensemble_wait(e, 700);
-    for (size_t i = 0; i < 5 && ensemble_status(e, 2).role != RAFT_LEADER; i++) {
-        ensemble_timeout(e, 2);
-        ensemble_settle(e);
-    }
-    for (uint64_t id = 2; id <= 4; id++) {
-        assert_false(raft_members_is_joint(raft_members(e->node[id].raft)));
-        assert_true(raft_members(e->node[id].raft)->member[3].voter);
-    }
-    ensemble_free(e);
-}
-
-TEST(a_removed_leader_announces_the_change_and_hands_over)
-{
-    struct ensemble *e = ensemble_new(3, 0, 1);
-    struct raft_members wanted;
-
-    ensemble_elect(e, 1);
-    wanted = without(e, 1, 1);
-    assert_int_equal(ensemble_change(e, 1, &wanted), ERR_OK);
+    begin_change(5, "145");
     ensemble_settle(e);
-    assert_int_equal(ensemble_status(e, 1).role, RAFT_FOLLOWER);
-    assert_int_equal(raft_members(e->node[2].raft)->count, 2);
-    /* Another node leads already, without a timeout. */
-    assert_true(ensemble_status(e, 2).role == RAFT_LEADER ||
-                ensemble_status(e, 3).role == RAFT_LEADER);
-    ensemble_free(e);
+    ensemble_crash(e, 1, SIZE_MAX);
+    lose_leader(4, 5);
+    tick_after(2, 700);
+    assert_int_equal(status(2).role, RAFT_FOLLOWER);
+    expect_no_majority_for_node_4("234");
 }
 
-TEST(a_removed_replica_does_not_disrupt)
+TEST_F(joint_members_elect_only_with_both_majorities)
 {
-    struct ensemble *e = ensemble_new(4, 0, 1);
-    struct raft_members wanted;
-    uint64_t term = 0;
+    begin_change(5, "145");
+    kill_leader_before_commit();
+    expect_no_majority_for_node_4("245");
+}
 
-    ensemble_elect(e, 1);
-    wanted = without(e, 1, 4);
-    assert_int_equal(ensemble_change(e, 1, &wanted), ERR_OK);
-    settle_among(e, 0x07); /* node 4 does not hear of its removal */
-    term = ensemble_status(e, 1).term;
-    assert_int_equal(ensemble_status(e, 1).role, RAFT_LEADER);
+TEST_F(the_next_leader_finishes_a_change)
+{
+    begin_change(4, "1234");
+    kill_leader_before_commit();
+    campaign_until_elected(2);
+    for (uint64_t id = 2; id <= 4; id++) {
+        assert_false(raft_members_is_joint(members_of(id)));
+        assert_true(members_of(id)->member[3].voter);
+    }
+}
+
+TEST_F(a_learner_is_a_voter_as_soon_as_the_change_is_in_the_log)
+{
+    begin_change(4, "1234");
+    assert_true(members_of(1)->member[3].voter);
+    assert_int_equal(change_voters("1234"), ERR_LIMIT); /* Only one change runs at a time. */
+    ensemble_settle(e);
+    for (uint64_t id = 1; id <= 4; id++) {
+        assert_true(members_of(id)->member[3].voter);
+    }
+    ensemble_crash(e, 2, 0);
+    propose_and_settle(1);
+    assert_int_equal(status(1).commit_index, 5);
+    ensemble_crash(e, 4, 0); /* Two of four are no majority. */
+    propose_and_settle(1);
+    assert_int_equal(status(1).commit_index, 5);
+}
+
+TEST_F(members_change_only_after_the_no_op_of_the_term)
+{
+    start_nodes(3, /* learners */ 1, /* seed */ 1);
+    ensemble_timeout(e, 1);
+    while (status(1).role != RAFT_LEADER) {
+        ensemble_sync(e, 1);
+        ensemble_sync(e, 2);
+        ensemble_deliver(e, e->packets);
+    }
+    assert_int_equal(change_voters("123"), ERR_LIMIT);
+    ensemble_settle(e);
+    assert_ok(change_voters("123"));
+}
+
+TEST_F(a_truncated_change_is_undone)
+{
+    begin_change(4, "1234");
+    drop_packets();
+    ensemble_sync(e, 1);
+    assert_true(members_of(1)->member[3].voter);
+    lose_leader(2, 3);
+    ensemble_wait(e, 400);
+    ensemble_elect(e, 2);
+    timeouts(2, 3);
+    assert_int_equal(ensemble_entry_term(e, 1, 3), 3);
+    assert_false(members_of(1)->member[3].voter);
+}
+
+TEST_F(a_removed_leader_announces_the_change_and_hands_over_without_a_timeout)
+{
+    start_elected(3, /* learners */ 0);
+    remove_member(1);
+    ensemble_settle(e);
+    assert_int_equal(status(1).role, RAFT_FOLLOWER);
+    assert_int_equal(members_of(2)->count, 2);
+    assert_true(status(2).role == RAFT_LEADER || status(3).role == RAFT_LEADER);
+}
+
+TEST_F(a_replica_that_has_not_heard_of_its_removal_does_not_disrupt)
+{
+    start_elected(4, /* learners */ 0);
+    remove_member(4);
+    settle_among("123");
     for (size_t i = 0; i < 20; i++) {
-        ensemble_wait(e, 50);
-        ensemble_tick(e, 1);
-        settle_among(e, 0x07);
-        ensemble_timeout(e, 4); /* node 4 keeps asking for votes */
-        ensemble_settle(e);
+        tick_after(1, 50);
+        settle_among("123");
+        timeouts(4, 1);
     }
-    assert_int_equal(ensemble_status(e, 1).role, RAFT_LEADER);
-    assert_int_equal(ensemble_status(e, 1).term, term);
-    assert_int_not_equal(ensemble_status(e, 4).role, RAFT_LEADER);
-    ensemble_free(e);
+    assert_int_equal(status(1).role, RAFT_LEADER);
+    assert_int_equal(status(1).term, 2);
+    assert_int_not_equal(status(4).role, RAFT_LEADER);
 }
 
-/* "Committed on 1 and 2, 2 wiped, 2 and 3 elect": the wiped one has another incarnation, so it has
- * no vote and its answers do not count. */
-TEST(a_wiped_replica_neither_campaigns_nor_counts)
+/* Otherwise an entry could be lost: it is committed on nodes 1 and 2, node 2 is wiped, and nodes 2 and 3 elect. */
+TEST_F(a_wiped_replica_does_not_campaign)
 {
-    struct raft_config config = {.id = 2,
-                                 .incarnation = 999, /* the members say 101 */
-                                 .seed = 1,
-                                 .heartbeat_ms = 50,
-                                 .election_min_ms = 300,
-                                 .election_max_ms = 600};
-    struct raft_start start = {
-        .term = 1,
-        .first_index = 1,
-        .last_index = 1,
-        .last_term = 1,
-        .members = {.count = 2,
-                    .member = {{.id = 1, .incarnation = 100, .voter = true},
-                               {.id = 2, .incarnation = 101, .voter = true}}},
-        .members_index = 1,
-        .now_ms = 1000};
-    struct raft *raft = raft_new(&config, &start);
-    struct raft_event tick = {.type = RAFT_EV_TICK, .now_ms = 9000};
-    struct raft_status status;
-
-    assert_non_null(raft);
+    start_nodes(2, /* learners */ 0, /* seed */ 1);
+    ensemble_crash(e, 2, 0);
+    e->node[2].incarnation = 999;
+    ensemble_start(e, 2, 1);
     for (size_t i = 0; i < 10; i++) {
-        tick.now_ms += 1000;
-        assert_int_equal(raft_step(raft, &tick), ERR_OK);
-        assert_int_equal(raft_effects(raft)->message_count, 0);
-        raft_effects_done(raft);
+        tick_after(2, 1000);
     }
-    raft_status(raft, &status);
-    assert_int_equal(status.role, RAFT_FOLLOWER);
-    assert_int_equal(status.term, 1);
-    raft_free(raft);
+    assert_null(e->packets);
+    assert_int_equal(status(2).role, RAFT_FOLLOWER);
+    assert_int_equal(status(2).term, 1);
 }
 
 /* ---- snapshots ---- */
 
-/* Node 3 is down; 1 and 2 have applied `count` entries more, and 1 has compacted them all. */
-static struct ensemble *leave_behind(size_t count)
+/* Node 3 has missed ten entries, and the leader has compacted them. The leader must then want to send a snapshot. */
+static void leave_node_3_behind(void)
 {
-    struct ensemble *e = ensemble_new(3, 0, 1);
-
-    ensemble_elect(e, 1);
+    start_elected(3, /* learners */ 0);
     ensemble_crash(e, 3, SIZE_MAX);
-    (void)ensemble_step(e, 1, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 3});
-    for (size_t i = 0; i < count; i++) {
-        assert_int_equal(ensemble_propose(e, 1, "x"), ERR_OK);
-        ensemble_settle(e);
-    }
-    /* The entries leave the memory of the core with its process. */
-    ensemble_crash(e, 1, SIZE_MAX);
+    ensemble_closed(e, 1, 3);
+    propose_and_settle(10);
+    ensemble_crash(e, 1, SIZE_MAX); /* The restart removes the entries from memory. */
     ensemble_start(e, 1, e->node[1].applied_index);
     ensemble_compact(e, 1, e->node[1].applied_index + 1);
-    for (size_t i = 0; i < 10 && ensemble_status(e, 1).role != RAFT_LEADER; i++) {
-        (void)ensemble_step(e, 2, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 1});
-        ensemble_wait(e, 700);
-        ensemble_timeout(e, 1);
-        ensemble_settle(e);
-    }
-    assert_int_equal(ensemble_status(e, 1).role, RAFT_LEADER);
-    return e;
-}
-
-static void heartbeats(struct ensemble *e, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        ensemble_wait(e, 50);
-        ensemble_tick(e, 1);
-        ensemble_settle(e);
-    }
-}
-
-TEST(a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_there)
-{
-    struct ensemble *e = leave_behind(10);
-    uint64_t end = e->node[1].applied_index;
-
+    ensemble_closed(e, 2, 1);
+    ensemble_wait(e, 700);
+    ensemble_elect(e, 1);
     ensemble_start(e, 3, 1);
-    heartbeats(e, 3);
+    heartbeats(3);
     assert_int_equal(ensemble_snapshot_wanted(e, 1), 3);
-    assert_true(ensemble_status(e, 1).peer[1].snapshot);
-    /* Meanwhile the others continue, and the follower gets only heartbeats. */
-    assert_int_equal(ensemble_propose(e, 1, "y"), ERR_OK);
-    assert_null(ensemble_find(e, RAFT_MSG_APPEND, 3));
-    ensemble_settle(e);
-    ensemble_snapshot(e, 1, 3, true /* taken */);
-    heartbeats(e, 3);
-    assert_true(e->node[3].applied_index > end);
-    assert_int_equal(e->node[3].applied_index, e->node[1].applied_index);
-    assert_false(ensemble_status(e, 1).peer[1].snapshot);
-    assert_int_equal(ensemble_snapshot_wanted(e, 1), 0); /* no endless loop */
-    ensemble_free(e);
+    assert_true(status(1).peer[1].snapshot);
 }
 
-TEST(a_snapshot_that_failed_is_asked_for_again_after_a_while)
+/* Node 3 must apply a new entry within `count` heartbeats, and the leader must want no further snapshot. */
+static void expect_caught_up(size_t count)
 {
-    struct ensemble *e = leave_behind(10);
-
-    ensemble_start(e, 3, 1);
-    heartbeats(e, 3);
-    ensemble_snapshot(e, 1, 3, false /* not taken */);
-    heartbeats(e, 2);
-    assert_int_equal(ensemble_snapshot_wanted(e, 1), 0); /* the leader does not retry at once */
-    heartbeats(e, 15);
-    assert_int_equal(ensemble_snapshot_wanted(e, 1), 3);
-    ensemble_free(e);
-}
-
-/* The leader does not learn of the snapshot: another node sent it, or the message was lost. */
-TEST(a_follower_that_came_back_with_a_snapshot_needs_no_second_one)
-{
-    struct ensemble *e = leave_behind(10);
-
-    ensemble_start(e, 3, 1);
-    heartbeats(e, 3);
-    assert_int_equal(ensemble_snapshot_wanted(e, 1), 3);
-    ensemble_snapshot(e, 2, 3, true /* taken */);
-    e->node[1].snapshots = 0;
-    (void)ensemble_step(e, 1, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 3});
-    assert_int_equal(ensemble_propose(e, 1, "y"), ERR_OK);
-    heartbeats(e, 5);
+    propose();
+    heartbeats(count);
     assert_int_equal(ensemble_snapshot_wanted(e, 1), 0);
-    assert_int_equal(e->node[3].applied_index, e->node[1].applied_index);
-    ensemble_free(e);
+    assert_false(status(1).peer[1].snapshot);
+    assert_int_equal(e->node[3].applied_index, status(1).last_index);
+    assert_int_equal(e->node[1].applied_index, status(1).last_index);
+}
+
+TEST_F(a_follower_behind_the_log_gets_a_snapshot_and_then_entries)
+{
+    leave_node_3_behind();
+    propose();
+    assert_null(PACKET(APPEND, 3));
+    ensemble_settle(e);
+    ensemble_snapshot(e, 1, 3, /* installed */ true);
+    expect_caught_up(3);
+}
+
+TEST_F(a_failed_snapshot_is_sent_again_after_a_pause)
+{
+    leave_node_3_behind();
+    ensemble_snapshot(e, 1, 3, /* installed */ false);
+    heartbeats(2);
+    assert_int_equal(ensemble_snapshot_wanted(e, 1), 0);
+    heartbeats(15);
+    assert_int_equal(ensemble_snapshot_wanted(e, 1), 3);
+}
+
+TEST_F(a_follower_that_returns_with_a_snapshot_of_another_node_needs_no_second_one)
+{
+    leave_node_3_behind();
+    ensemble_snapshot(e, 2, 3, /* installed */ true);
+    e->node[1].snapshots = 0;
+    ensemble_closed(e, 1, 3);
+    expect_caught_up(5);
 }
 
 /* The sender cannot tell this follower from one that accepts no snapshot. */
-TEST(a_follower_that_refuses_a_snapshot_it_has_is_sent_entries)
+TEST_F(a_follower_that_refuses_a_snapshot_because_it_has_one_is_sent_entries)
 {
-    struct ensemble *e = leave_behind(10);
-
-    ensemble_start(e, 3, 1);
-    heartbeats(e, 3);
-    ensemble_snapshot(e, 2, 3, true /* taken */);
-    ensemble_snapshot(e, 1, 3, false /* not taken */);
-    assert_int_equal(ensemble_propose(e, 1, "y"), ERR_OK);
-    heartbeats(e, 20);
-    assert_int_equal(ensemble_snapshot_wanted(e, 1), 0);
-    assert_int_equal(e->node[3].applied_index, e->node[1].applied_index);
-    ensemble_free(e);
+    leave_node_3_behind();
+    ensemble_snapshot(e, 2, 3, /* installed */ true);
+    ensemble_snapshot(e, 1, 3, /* installed */ false);
+    expect_caught_up(20);
 }
 
-TEST(a_follower_that_the_log_reaches_needs_no_snapshot)
+TEST_F(a_follower_that_has_all_compacted_entries_needs_no_snapshot)
 {
-    struct ensemble *e = ensemble_new(3, 0, 1);
-
-    ensemble_elect(e, 1);
-    for (size_t i = 0; i < 10; i++) {
-        assert_int_equal(ensemble_propose(e, 1, "x"), ERR_OK);
-        ensemble_settle(e);
-    }
-    heartbeats(e, 2);
+    start_elected(3, /* learners */ 0);
+    propose_and_settle(10);
+    heartbeats(2);
     ensemble_compact(e, 1, e->node[1].applied_index + 1);
     ensemble_crash(e, 3, SIZE_MAX);
     ensemble_start(e, 3, e->node[3].applied_index);
-    (void)ensemble_step(e, 1, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 3});
-    assert_int_equal(ensemble_propose(e, 1, "y"), ERR_OK);
-    heartbeats(e, 5);
-    assert_int_equal(ensemble_snapshot_wanted(e, 1), 0);
-    assert_int_equal(e->node[3].applied_index, e->node[1].applied_index);
-    ensemble_free(e);
+    ensemble_closed(e, 1, 3);
+    expect_caught_up(5);
 }

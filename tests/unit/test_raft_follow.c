@@ -1,387 +1,283 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rules of replication, seen from the follower: dissertation 3.5 (log matching), 3.6;
- * docs/consensus.md, "Replication". Node 1 is real, the test is its leader.
+ * The rules of replication, seen from the follower: dissertation 3.5 (log matching), 3.6; docs/consensus.md,
+ * "Replication". Node 1 is real, and the test plays its leader.
  */
-#include "tests/lib/raft_ensemble.h"
-#include "tests/lib/test.h"
+#include "tests/lib/raft_steps.h"
 
-#define ENTRIES_MAX 8u
+#define NO_ANSWER UINT64_MAX
 
-/* Node 1 of three; its disk holds entry 1 and then entries of these terms (0 ends them). */
-static struct ensemble *follower(const uint64_t *terms)
+struct append {
+    uint64_t term;
+    uint64_t after[2];       /* the index and term of the entry before the first */
+    const uint64_t *entries; /* their terms */
+    uint64_t commit;
+    enum err err; /* the expected result */
+};
+
+/* Drops all packets, and delivers an append from node 2. */
+#define APPEND(...) append((struct append){__VA_ARGS__})
+
+static void append(struct append a)
 {
-    struct ensemble *e = ensemble_new(3, 0, 1);
-
-    e->by_hand = true;
-    for (uint64_t id = 1; id <= 3; id++) {
-        ensemble_crash(e, id, 0);
-    }
-    for (; *terms != 0; terms++) {
-        ensemble_disk_add(e, 1, *terms, "d");
-    }
-    ensemble_start(e, 1, 1);
-    return e;
-}
-
-/* An append from leader 2, with entries of these terms (0 ends them) after (index, term). */
-static enum err append(struct ensemble *e, uint64_t term, uint64_t index, uint64_t index_term,
-                       const uint64_t *terms, uint64_t commit)
-{
-    struct raft_entry *entries[ENTRIES_MAX];
+    struct raft_entry *entries[8];
     size_t count = 0;
-    enum err err = ERR_OK;
 
-    for (; terms[count] != 0; count++) {
-        entries[count] = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
-        entries[count]->index = index + 1 + count;
-        entries[count]->term = terms[count];
+    for (; a.entries[count] != 0; count++) {
+        entries[count] = ensemble_entry(a.after[0] + 1 + count, a.entries[count], "x");
     }
-    err = ensemble_message(e, (struct raft_message){.type = RAFT_MSG_APPEND,
-                                                    .from = 2,
-                                                    .to = 1,
-                                                    .term = term,
-                                                    .log_index = index,
-                                                    .log_term = index_term,
-                                                    .commit = commit,
-                                                    .entries = entries,
-                                                    .entry_count = count});
+    drop_packets();
+    assert_int_equal(SEND(APPEND, .from = 2, .to = 1, .term = a.term, .log_index = a.after[0],
+                          .log_term = a.after[1], .commit = a.commit, .entries = entries,
+                          .entry_count = count),
+                     a.err);
     for (size_t i = 0; i < count; i++) {
         raft_entry_unref(entries[i]);
     }
-    return err;
 }
 
-/* A list of terms that ends with 0. */
-#define TERMS(...) ((const uint64_t[]){__VA_ARGS__})
-
-/* Returns the newest answer to an append. Its log_index is UINT64_MAX if there is none. */
-static struct raft_message answer(const struct ensemble *e)
+/* Returns the newest answer to an append. Its log_index is NO_ANSWER if there is none. */
+static struct raft_message answer(void)
 {
-    struct raft_message found = {.log_index = UINT64_MAX};
+    struct raft_message found = {.log_index = NO_ANSWER};
 
     for (const struct ensemble_packet *p = e->packets; p != NULL; p = p->next) {
-        if (p->message.type == RAFT_MSG_APPEND_ANSWER) {
-            found = p->message;
-        }
+        found = p->message.type == RAFT_MSG_APPEND_ANSWER ? p->message : found;
     }
     return found;
 }
 
-static void assert_acknowledged(struct ensemble *e, uint64_t index)
+/* Returns the index that the newest answer accepts. */
+static uint64_t acknowledged(void)
 {
-    struct raft_message found = answer(e);
-
-    assert_false(found.reject);
-    assert_int_equal(found.log_index, index);
-    ensemble_drop_all(e, 0, 0);
+    assert_false(answer().reject);
+    return answer().log_index;
 }
 
-static void assert_rejected(struct ensemble *e, uint64_t index, uint64_t hint, uint64_t hint_term)
+static void expect_rejection(uint64_t index, uint64_t hint_index, uint64_t hint_term)
 {
-    struct raft_message found = answer(e);
-
-    assert_true(found.reject);
-    assert_int_equal(found.log_index, index);
-    assert_int_equal(found.hint_index, hint);
-    assert_int_equal(found.hint_term, hint_term);
-    ensemble_drop_all(e, 0, 0);
+    assert_true(answer().reject);
+    assert_int_equal(answer().log_index, index);
+    assert_int_equal(answer().hint_index, hint_index);
+    assert_int_equal(answer().hint_term, hint_term);
 }
 
-TEST(follower_rejects_entries_of_an_older_term)
+/* Finishes all saves. The log must then hold entry 1 and entries of these terms, in memory and on disk. */
+static void expect_log(const uint64_t *terms)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
+    uint64_t last = 1;
 
-    assert_int_equal(append(e, 5, 2, 2, TERMS(5, 0), 1), ERR_OK);
     ensemble_sync(e, 1);
-    ensemble_drop_all(e, 0, 0);
-    assert_int_equal(append(e, 4, 2, 2, TERMS(4, 4, 0), 4), ERR_OK);
-    ensemble_sync(e, 1);
-    assert_int_equal(ensemble_status(e, 1).last_index, 3);
-    assert_int_equal(ensemble_entry_term(e, 1, 3), 5);
-    assert_int_equal(ensemble_status(e, 1).commit_index, 1);
-    assert_int_equal(answer(e).term, 5);
-    assert_true(answer(e).reject);
-    ensemble_free(e);
+    for (; *terms != 0; terms++) {
+        assert_int_equal(ensemble_entry_term(e, 1, ++last), *terms);
+        assert_int_equal(e->node[1].entries[last - 1]->term, *terms);
+    }
+    assert_int_equal(e->node[1].entry_count, last);
+    assert_int_equal(status(1).last_index, last);
+    assert_int_equal(status(1).durable_index, last);
 }
 
-TEST(a_follower_acknowledges_only_durable_entries)
+/* Starts node 1 with entry 2 of term 2 on its disk. The leader of `term` then appends entries. */
+static void start_and_append(uint64_t term, const uint64_t *entries)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
+    start_follower(TERMS(2));
+    APPEND(.term = term, .after = {2, 2}, .entries = entries);
+}
 
-    assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 1), ERR_OK);
-    assert_acknowledged(e, 2); /* the position before the entries matches, and is durable */
-    assert_int_equal(append(e, 2, 4, 2, TERMS(2, 0), 1), ERR_OK);
-    assert_int_equal(answer(e).log_index, UINT64_MAX);
+TEST_F(a_follower_rejects_entries_of_an_older_term)
+{
+    start_and_append(5, TERMS(5));
+    ensemble_sync(e, 1);
+    APPEND(.term = 4, .after = {2, 2}, .entries = TERMS(4, 4), .commit = 4);
+    expect_log(TERMS(2, 5));
+    assert_int_equal(status(1).commit_index, 1);
+    assert_int_equal(answer().term, 5);
+    assert_true(answer().reject);
+}
+
+TEST_F(a_follower_acknowledges_only_durable_entries)
+{
+    start_and_append(2, TERMS(2, 2));
+    assert_int_equal(acknowledged(), 2);
+    APPEND(.term = 2, .after = {4, 2}, .entries = TERMS(2));
+    assert_int_equal(acknowledged(), NO_ANSWER);
     assert_true(ensemble_sync_one(e, 1));
-    assert_acknowledged(e, 4);
+    assert_int_equal(acknowledged(), 4);
     assert_true(ensemble_sync_one(e, 1));
-    assert_acknowledged(e, 5);
-    ensemble_free(e);
+    assert_int_equal(acknowledged(), 5);
 }
 
-TEST(follower_rejects_a_gap_and_says_where_it_ends)
+TEST_F(a_follower_rejects_a_gap_and_reports_the_end_of_its_log)
 {
-    struct ensemble *e = follower(TERMS(2, 2, 0));
-
-    assert_int_equal(append(e, 3, 9, 3, TERMS(3, 0), 9), ERR_OK);
-    ensemble_sync(e, 1);
-    assert_rejected(e, 9, 3, 2);
-    assert_int_equal(ensemble_status(e, 1).last_index, 3);
-    assert_int_equal(ensemble_status(e, 1).commit_index, 1);
-    ensemble_free(e);
+    start_follower(TERMS(2, 2));
+    APPEND(.term = 3, .after = {9, 3}, .entries = TERMS(3), .commit = 9);
+    expect_log(TERMS(2, 2));
+    expect_rejection(9, 3, 2);
+    assert_int_equal(status(1).commit_index, 1);
 }
 
-TEST(a_follower_rejects_a_position_of_another_term_with_a_hint_that_skips_the_term)
+TEST_F(a_follower_rejects_a_position_of_another_term_with_a_hint_that_skips_the_term)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
-
-    /* Entries 3 to 6 have term 3, and arrive after the node's start. */
-    assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 3, 3, 0), 1), ERR_OK);
+    start_and_append(3, TERMS(3, 3, 3, 3));
     ensemble_sync(e, 1);
-    ensemble_drop_all(e, 0, 0);
-    /* The leader of term 5 has entries of term 2 up to index 6. */
-    assert_int_equal(append(e, 5, 6, 2, TERMS(5, 0), 1), ERR_OK);
-    ensemble_sync(e, 1);
-    assert_rejected(e, 6, 2, 2);
-    assert_int_equal(ensemble_status(e, 1).last_index, 6);
-    ensemble_free(e);
+    APPEND(.term = 5, .after = {6, 2}, .entries = TERMS(5));
+    expect_log(TERMS(2, 3, 3, 3, 3));
+    expect_rejection(6, 2, 2);
 }
 
-TEST(follower_replaces_a_suffix_that_conflicts_in_one_save)
+TEST_F(a_follower_replaces_a_conflicting_suffix_in_one_save)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
-
-    assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 3, 0), 1), ERR_OK);
+    start_and_append(3, TERMS(3, 3, 3));
     ensemble_sync(e, 1);
-    assert_int_equal(append(e, 5, 3, 3, TERMS(5, 0), 1), ERR_OK);
-    assert_int_equal(ensemble_status(e, 1).durable_index, 3);
-    ensemble_sync(e, 1);
-    assert_int_equal(ensemble_status(e, 1).last_index, 4);
-    assert_int_equal(e->node[1].entry_count, 4);
-    assert_int_equal(e->node[1].entries[2]->term, 3);
-    assert_int_equal(e->node[1].entries[3]->term, 5);
-    assert_acknowledged(e, 4);
-    ensemble_free(e);
+    APPEND(.term = 5, .after = {3, 3}, .entries = TERMS(5));
+    assert_int_equal(status(1).durable_index, 3);
+    expect_log(TERMS(2, 3, 5));
+    assert_int_equal(acknowledged(), 4);
 }
 
-TEST(an_older_and_shorter_append_removes_nothing)
+TEST_F(an_older_and_shorter_append_removes_nothing)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
-
-    assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 2, 0), 1), ERR_OK);
+    start_and_append(2, TERMS(2, 2, 2));
     ensemble_sync(e, 1);
-    ensemble_drop_all(e, 0, 0);
-    assert_int_equal(append(e, 2, 2, 2, TERMS(2, 0), 1), ERR_OK); /* reordered by the network */
-    assert_int_equal(ensemble_status(e, 1).last_index, 5);
-    assert_int_equal(ensemble_status(e, 1).durable_index, 5);
+    APPEND(.term = 2, .after = {2, 2}, .entries = TERMS(2));
     assert_null(e->node[1].saves);
-    assert_acknowledged(e, 5);
-    ensemble_free(e);
+    expect_log(TERMS(2, 2, 2, 2));
+    assert_int_equal(acknowledged(), 5);
 }
 
-TEST(entries_of_an_older_leader_are_not_acknowledged_to_the_new_one)
+TEST_F(entries_of_an_older_leader_are_not_acknowledged_to_the_new_one)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
-
-    assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 1), ERR_OK);
-    /* Entries 3 and 4 are on their way to the disk. The next leader's log ends with 2. */
-    assert_int_equal(append(e, 3, 2, 2, TERMS(0), 1), ERR_OK);
-    ensemble_sync(e, 1);
-    assert_int_equal(ensemble_status(e, 1).durable_index, 4);
-    assert_acknowledged(e, 2);
-    ensemble_free(e);
+    start_and_append(2, TERMS(2, 2));
+    APPEND(.term = 3, .after = {2, 2}, .entries = NO_ENTRIES);
+    expect_log(TERMS(2, 2, 2));
+    assert_int_equal(acknowledged(), 2);
 }
 
-TEST(an_overtaken_save_does_not_count_for_the_entries_that_replaced_it)
+TEST_F(an_overtaken_save_does_not_count_for_equal_entries_that_arrive_later)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
-
-    /* two saves: the term, then the entries */
-    assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 0), 1), ERR_OK);
-    assert_int_equal(append(e, 4, 2, 2, TERMS(4, 0), 1), ERR_OK);
-    /* the first entries again (ABA) */
-    assert_int_equal(append(e, 5, 2, 2, TERMS(3, 3, 0), 1), ERR_OK);
-    ensemble_drop_all(e, 0, 0);
+    start_and_append(3, TERMS(3, 3));
+    APPEND(.term = 4, .after = {2, 2}, .entries = TERMS(4));
+    APPEND(.term = 5, .after = {2, 2}, .entries = TERMS(3, 3));
     assert_true(ensemble_sync_one(e, 1));
     assert_int_equal(e->node[1].entry_count, 4);
-    assert_int_equal(ensemble_status(e, 1).durable_index, 2);
-    assert_int_equal(answer(e).log_index, UINT64_MAX);
-    ensemble_sync(e, 1);
-    assert_int_equal(ensemble_status(e, 1).durable_index, 4);
-    assert_acknowledged(e, 4);
-    ensemble_free(e);
+    assert_int_equal(status(1).durable_index, 2);
+    assert_int_equal(acknowledged(), NO_ANSWER);
+    expect_log(TERMS(2, 3, 3));
+    assert_int_equal(acknowledged(), 4);
 }
 
-TEST(a_truncation_waits_until_the_saves_before_it_are_done)
+TEST_F(a_truncation_waits_until_the_saves_before_it_are_done)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
-
-    assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 1), ERR_OK);
-    size_t saved = e->node[1].saved_entries;
-    assert_int_equal(append(e, 3, 2, 2, TERMS(3, 0), 1), ERR_OK);
-    assert_int_equal(e->node[1].saved_entries, saved);
+    start_and_append(2, TERMS(2, 2));
+    APPEND(.term = 3, .after = {2, 2}, .entries = TERMS(3));
+    assert_int_equal(e->node[1].saved_entries, 2);
     assert_true(ensemble_sync_one(e, 1));
-    assert_int_equal(e->node[1].saved_entries, saved + 1);
-    ensemble_sync(e, 1);
-    assert_int_equal(e->node[1].entry_count, 3);
-    assert_int_equal(e->node[1].entries[2]->term, 3);
-    ensemble_free(e);
+    assert_int_equal(e->node[1].saved_entries, 3);
+    expect_log(TERMS(2, 3));
 }
 
-TEST(matching_entries_on_disk_are_not_written_again)
+/* After a start, a node knows only the term of its last entry. If that one matches, all earlier entries match. */
+TEST_F(matching_entries_on_disk_are_not_written_again)
 {
-    struct ensemble *e = follower(TERMS(2, 2, 3, 3, 0));
-
-    /* The node does not know the terms of its old entries at first. A later entry that matches proves that they all
-     * match. */
-    assert_int_equal(append(e, 4, 1, 1, TERMS(2, 2, 3, 3, 4, 0), 1), ERR_OK);
+    start_follower(TERMS(2, 2, 3, 3));
+    APPEND(.term = 4, .after = {1, 1}, .entries = TERMS(2, 2, 3, 3, 4));
     assert_int_equal(e->node[1].fetches, 0);
     assert_int_equal(e->node[1].saved_entries, 1);
     ensemble_sync(e, 1);
-    assert_acknowledged(e, 6);
-    ensemble_free(e);
+    assert_int_equal(acknowledged(), 6);
 }
 
-TEST(terms_on_disk_are_read_before_anything_is_removed)
+TEST_F(terms_on_disk_are_read_before_anything_is_removed)
 {
-    struct ensemble *e = follower(TERMS(2, 2, 3, 3, 0));
-
-    assert_int_equal(append(e, 4, 1, 1, TERMS(2, 2, 0), 1), ERR_OK);
+    start_follower(TERMS(2, 2, 3, 3));
+    APPEND(.term = 4, .after = {1, 1}, .entries = TERMS(2, 2));
     assert_int_equal(e->node[1].fetches, 1);
-    ensemble_sync(e, 1);
-    assert_int_equal(ensemble_status(e, 1).last_index, 5);
-    assert_int_equal(append(e, 4, 1, 1, TERMS(2, 2, 0), 1), ERR_OK); /* sent again */
-    assert_acknowledged(e, 3);
-    assert_int_equal(ensemble_status(e, 1).last_index, 5);
-    assert_int_equal(append(e, 4, 3, 2, TERMS(4, 0), 1), ERR_OK);
-    ensemble_sync(e, 1);
-    assert_int_equal(e->node[1].entry_count, 4);
-    assert_int_equal(e->node[1].entries[3]->term, 4);
+    expect_log(TERMS(2, 2, 3, 3));
+    APPEND(.term = 4, .after = {1, 1}, .entries = TERMS(2, 2));
+    assert_int_equal(acknowledged(), 3);
+    expect_log(TERMS(2, 2, 3, 3));
+    APPEND(.term = 4, .after = {3, 2}, .entries = TERMS(4));
+    expect_log(TERMS(2, 2, 4));
     assert_int_equal(e->node[1].fetches, 1);
-    ensemble_free(e);
 }
 
-TEST(many_entries_on_disk_are_read_in_parts)
+TEST_F(many_entries_on_disk_are_read_in_parts)
 {
-    struct ensemble *e = follower(TERMS(2, 2, 3, 3, 3, 4, 4, 5, 5, 5, 5, 6, 0));
-
-    assert_int_equal(append(e, 7, 9, 4, TERMS(7, 0), 1), ERR_OK);
-    assert_int_equal(e->node[1].fetches, 3); /* each fetch reads four entries */
-    assert_int_equal(append(e, 7, 9, 4, TERMS(7, 0), 1), ERR_OK);
+    start_follower(TERMS(2, 2, 3, 3, 3, 4, 4, 5, 5, 5, 5, 6));
+    APPEND(.term = 7, .after = {9, 4}, .entries = TERMS(7));
+    assert_int_equal(e->node[1].fetches, 3); /* Each fetch reads four entries. */
+    APPEND(.term = 7, .after = {9, 4}, .entries = TERMS(7));
     ensemble_sync(e, 1);
-    assert_rejected(e, 9, 8, 4);
-    ensemble_free(e);
+    expect_rejection(9, 8, 4);
 }
 
-TEST(the_commit_index_goes_no_further_than_the_append)
+TEST_F(the_commit_index_goes_no_further_than_the_append)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
-
-    assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 3, 0), 1), ERR_OK);
+    start_and_append(3, TERMS(3, 3, 3));
     ensemble_sync(e, 1);
-    /* The next leader has committed up to index 5, but its entries differ. */
-    assert_int_equal(append(e, 5, 2, 2, TERMS(0), 5), ERR_OK);
-    assert_int_equal(ensemble_status(e, 1).commit_index, 2);
-    assert_int_equal(append(e, 5, 2, 2, TERMS(4, 0), 5), ERR_OK);
-    assert_int_equal(ensemble_status(e, 1).commit_index, 3);
-    ensemble_free(e);
+    APPEND(.term = 5, .after = {2, 2}, .entries = NO_ENTRIES, .commit = 5);
+    assert_int_equal(status(1).commit_index, 2);
+    APPEND(.term = 5, .after = {2, 2}, .entries = TERMS(4), .commit = 5);
+    assert_int_equal(status(1).commit_index, 3);
 }
 
-TEST(only_durable_entries_are_applied)
+TEST_F(committed_entries_are_applied_once_durable_and_never_replaced)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
-
-    assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 4), ERR_OK);
-    assert_int_equal(ensemble_status(e, 1).commit_index, 4);
+    start_follower(TERMS(2));
+    APPEND(.term = 2, .after = {2, 2}, .entries = TERMS(2, 2), .commit = 4);
+    assert_int_equal(status(1).commit_index, 4);
     assert_int_equal(e->node[1].applied_index, 2);
     ensemble_sync(e, 1);
     assert_int_equal(e->node[1].applied_index, 4);
-    ensemble_free(e);
+    APPEND(.term = 3, .after = {2, 2}, .entries = TERMS(3), .commit = 3, .err = ERR_MALFORMED);
+    expect_log(TERMS(2, 2, 2));
 }
 
-TEST(an_append_that_contradicts_a_committed_entry_is_refused)
+/* Sends one entry, as the successor of entry `after` of term 2. */
+#define SEND_ENTRY(type, after, ...)                                                              \
+    SEND(type, .to = 1, .log_index = (after), .log_term = 2, .entries = &entry, .entry_count = 1, \
+         __VA_ARGS__)
+
+TEST_F(malformed_messages_are_refused_and_change_nothing)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
+    struct raft_entry *entry = ensemble_entry(4, 3, "x"); /* Entry 3 is missing. */
 
-    assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 4), ERR_OK);
-    ensemble_sync(e, 1);
-    assert_int_equal(append(e, 3, 2, 2, TERMS(3, 0), 3), ERR_MALFORMED);
-    assert_int_equal(ensemble_entry_term(e, 1, 3), 2);
-    assert_int_equal(ensemble_status(e, 1).last_index, 4);
-    ensemble_free(e);
-}
-
-TEST(malformed_messages_are_refused_and_change_nothing)
-{
-    struct ensemble *e = follower(TERMS(2, 0));
-    struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
-    struct raft_message good = {.type = RAFT_MSG_APPEND,
-                                .from = 2,
-                                .to = 1,
-                                .term = 9,
-                                .log_index = 2,
-                                .log_term = 2,
-                                .entries = &entry,
-                                .entry_count = 1};
-    struct raft_message bad = good;
-
-    entry->index = 4; /* a hole */
-    entry->term = 3;
-    assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
+    start_follower(TERMS(2));
+    assert_int_equal(SEND_ENTRY(APPEND, 2, .from = 2, .term = 9), ERR_MALFORMED);
     entry->index = 3;
-    entry->term = 1; /* older than the previous entry's term */
-    assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
-    entry->term = 10; /* newer than the leader's term */
-    assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
-    entry->term = 3;
     entry->type = 7;
-    assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
-    entry->type = RAFT_ENTRY_MEMBERS; /* "x" is no list of members */
-    assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
+    assert_int_equal(SEND_ENTRY(APPEND, 2, .from = 2, .term = 9), ERR_MALFORMED);
+    entry->type = RAFT_ENTRY_MEMBERS; /* "x" is no list of members. */
+    assert_int_equal(SEND_ENTRY(APPEND, 2, .from = 2, .term = 9), ERR_MALFORMED);
     entry->type = RAFT_ENTRY_COMMAND;
-    bad.type = RAFT_MSG_HEARTBEAT; /* a heartbeat with entries */
-    assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
-    bad = good;
-    bad.from = 1;
-    assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
-    bad = good;
-    bad.term = 0;
-    assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
-    bad = good;
-    bad.log_index = UINT64_MAX;
-    assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
-    assert_int_equal(ensemble_status(e, 1).term, 2);
-    assert_int_equal(ensemble_status(e, 1).last_index, 2);
-    assert_int_equal(ensemble_message(e, good), ERR_OK);
+    APPEND(.term = 9, .after = {2, 2}, .entries = TERMS(1), .err = ERR_MALFORMED);
+    APPEND(.term = 9, .after = {2, 2}, .entries = TERMS(10), .err = ERR_MALFORMED);
+    assert_int_equal(SEND_ENTRY(HEARTBEAT, 2, .from = 2, .term = 9), ERR_MALFORMED);
+    assert_int_equal(SEND_ENTRY(APPEND, 2, .from = 1, .term = 9), ERR_MALFORMED);
+    assert_int_equal(SEND_ENTRY(APPEND, 2, .from = 2, .term = 0), ERR_MALFORMED);
+    assert_int_equal(SEND_ENTRY(APPEND, UINT64_MAX, .from = 2, .term = 9), ERR_MALFORMED);
+    assert_int_equal(status(1).term, 2);
+    expect_log(TERMS(2));
+    assert_ok(SEND_ENTRY(APPEND, 2, .from = 2, .term = 9));
     raft_entry_unref(entry);
-    ensemble_free(e);
 }
 
-TEST(an_entry_that_is_already_there_is_not_saved_twice)
+TEST_F(a_repeated_append_is_saved_only_once)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
-
-    for (size_t i = 0; i < 3; i++) {
-        assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 1), ERR_OK);
-    }
+    start_and_append(2, TERMS(2, 2));
+    APPEND(.term = 2, .after = {2, 2}, .entries = TERMS(2, 2));
+    APPEND(.term = 2, .after = {2, 2}, .entries = TERMS(2, 2));
     assert_int_equal(e->node[1].saved_entries, 2);
     ensemble_sync(e, 1);
-    assert_acknowledged(e, 4);
-    ensemble_free(e);
+    assert_int_equal(acknowledged(), 4);
 }
 
-TEST(a_heartbeat_with_a_round_is_answered_and_one_without_is_not)
+TEST_F(only_a_heartbeat_with_a_round_is_answered)
 {
-    struct ensemble *e = follower(TERMS(2, 0));
-    struct raft_message heartbeat = {
-        .type = RAFT_MSG_HEARTBEAT, .from = 2, .to = 1, .term = 2, .commit = 2};
-
-    assert_int_equal(ensemble_message(e, heartbeat), ERR_OK);
-    assert_int_equal(ensemble_packet_count(e), 0);
+    start_follower(TERMS(2));
+    TELL(HEARTBEAT, .from = 2, .term = 2, .commit = 2);
+    assert_null(e->packets);
     assert_int_equal(e->node[1].applied_index, 2);
-    heartbeat.context = 17;
-    assert_int_equal(ensemble_message(e, heartbeat), ERR_OK);
-    assert_int_equal(ensemble_find(e, RAFT_MSG_HEARTBEAT_ANSWER, 2)->message.context, 17);
-    ensemble_free(e);
+    TELL(HEARTBEAT, .from = 2, .term = 2, .commit = 2, .context = 17);
+    assert_int_equal(PACKET(HEARTBEAT_ANSWER, 2)->message.context, 17);
 }

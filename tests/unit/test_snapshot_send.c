@@ -1,259 +1,195 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/net/snapshot_send with real files and without connections: a receiver gets exactly the files that
- * were offered.
+ * Tests of server/net/snapshot_send with real files and no connections. A receiver gets exactly the files that were
+ * offered.
  */
 #include "server/net/snapshot_send.h"
-#include "tests/lib/test.h"
-
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/clock.h"
+#include "tests/lib/temp_folder.h"
 
-#define TAKER 3u
+#define RECEIVER 3u
+#define TABLE    "checkpoint/000021.sst"
 
-static struct {
-    char data[32];
-    char folder[64];
-    char file[80];
-    uint64_t snapshot; /* id of the offered snapshot */
-    uint64_t bytes;    /* size of the offered file */
-    char chunk[16];    /* the last chunk sent */
-    size_t chunk_len;
-    unsigned chunks;
-    unsigned checkpoints;
-    uint64_t pinned;
-} seen;
+static uv_loop_t loop;
+static struct snapshot_sender *sender;
+static uint64_t offered_id;
+static uint64_t offered_bytes;
+static const char *chunk; /* the last chunk that was sent */
+static bool has_checkpoint;
+static uint64_t pinned;
+static struct peer_conn *const bulk = (struct peer_conn *)(void *)&loop; /* never dereferenced */
 
-/* ---- in place of server/net/peer_conn.c ---- */
+/* ---- stand-ins for the connections and the replica ---- */
 
-void peer_conns_send(struct peer_conns *conns, uint64_t replica, const Wire__PeerMessage *message)
+void peer_conns_send(UNUSED struct peer_conns *conns, uint64_t replica,
+                     const Wire__PeerMessage *message)
 {
-    (void)conns;
-    assert_int_equal(replica, TAKER);
+    assert_int_equal(replica, RECEIVER);
     assert_int_equal(message->snapshot_offer->n_files, 1);
-    seen.snapshot = message->snapshot_offer->snapshot;
-    seen.bytes = message->snapshot_offer->files[0]->bytes;
+    offered_id = message->snapshot_offer->snapshot;
+    offered_bytes = message->snapshot_offer->files[0]->bytes;
 }
 
-void peer_conn_send_bulk(struct peer_conn *conn, const Wire__PeerMessage *message, const void *raw,
-                         size_t raw_len)
+void peer_conn_send_bulk(UNUSED struct peer_conn *conn, const Wire__PeerMessage *message,
+                         const void *raw, size_t raw_len)
 {
-    (void)conn;
-    assert_int_equal(message->snapshot_chunk->snapshot, seen.snapshot);
-    assert_true(raw_len <= sizeof seen.chunk);
-    memcpy(seen.chunk, raw, raw_len);
-    seen.chunk_len = raw_len;
-    seen.chunks++;
+    assert_int_equal(message->snapshot_chunk->snapshot, offered_id);
+    chunk = raw_len != 0 ? formatted("%.*s", (int)raw_len, (const char *)raw) : "";
+    assert_int_equal(strlen(chunk), raw_len);
 }
 
-uint64_t peer_conn_replica(const struct peer_conn *conn)
+uint64_t peer_conn_replica(UNUSED const struct peer_conn *conn)
 {
-    (void)conn;
-    return TAKER;
+    return RECEIVER;
 }
 
-void peer_conn_close_bulk(struct peer_conn *conn)
+void peer_conn_close_bulk(UNUSED struct peer_conn *conn)
 {
-    (void)conn;
 }
 
-/* ---- the environment ---- */
-
-static void append(const char *text)
-{
-    FILE *file = fopen(seen.file, "a");
-    assert_non_null(file);
-    assert_true(fputs(text, file) >= 0);
-    assert_int_equal(fclose(file), 0);
-}
-
-static enum err checkpoint(void *context, const char *folder, uint64_t *out_index,
+static enum err checkpoint(UNUSED void *context, const char *folder, uint64_t *out_index,
                            uint64_t *out_term)
 {
-    (void)context;
-    assert_string_equal(folder, seen.folder);
-    assert_int_equal(mkdir(folder, 0700), 0);
-    append("offered");
-    seen.checkpoints++;
+    assert_string_equal(folder, temp_path("checkpoint"));
+    temp_mkdir("checkpoint");
+    temp_write(TABLE, "offered");
+    has_checkpoint = true;
     *out_index = 7;
     *out_term = 1;
     return ERR_OK;
 }
 
-static void pin(void *context, uint64_t index)
+static void pin(UNUSED void *context, uint64_t index)
 {
-    (void)context;
-    seen.pinned = index;
+    pinned = index;
 }
 
-static void ended(void *context, uint64_t replica, uint64_t index)
+static void ended(UNUSED void *context, UNUSED uint64_t replica, UNUSED uint64_t index)
 {
-    (void)context;
-    (void)replica;
-    (void)index;
 }
 
-static uint64_t draw(void *context)
+static uint64_t draw(UNUSED void *context)
 {
-    (void)context;
     return 42;
 }
 
 /* ---- tests ---- */
 
-static void read_at(struct snapshot_sender *sender, uv_loop_t *loop, uint64_t offset)
+static void want_snapshot(void)
 {
-    struct peer_conn *conn = (struct peer_conn *)(void *)&seen; /* never dereferenced */
-    unsigned before = seen.chunks;
+    has_checkpoint = false;
+    offered_id = 0;
+    snapshot_sender_wanted(sender, RECEIVER);
+}
 
-    Wire__SnapshotRead *read =
-        WIRE(SnapshotRead, snapshot_read, .snapshot = seen.snapshot, .offset = offset);
-    assert_int_equal(snapshot_sender_read(sender, conn, read), ERR_OK);
-    while (seen.chunks == before) {
-        (void)uv_run(loop, UV_RUN_ONCE);
+static void wait_until_checkpoint_begins(void)
+{
+    while (!has_checkpoint) {
+        (void)uv_run(&loop, UV_RUN_ONCE);
     }
 }
 
-/* A receiver wants a snapshot, and the checkpoint begins. */
-static void begin_checkpoint(struct snapshot_sender *sender, uv_loop_t *loop)
+static void finish_checkpoint(void)
 {
-    unsigned before = seen.checkpoints;
-
-    snapshot_sender_wanted(sender, TAKER);
-    while (seen.checkpoints == before) {
-        (void)uv_run(loop, UV_RUN_ONCE);
-    }
-}
-
-/* A receiver wants a snapshot, and the checkpoint is made. */
-static void want(struct snapshot_sender *sender, uv_loop_t *loop)
-{
-    begin_checkpoint(sender, loop);
     snapshot_sender_checkpointed(sender, ERR_OK);
+    assert_int_equal(offered_id, 42);
+    assert_int_equal(offered_bytes, strlen("offered"));
 }
 
-static struct snapshot_sender *open_sender(uv_loop_t *loop)
+static void end_snapshot(bool installed)
+{
+    assert_ok(snapshot_sender_end(
+        sender, RECEIVER,
+        WIRE(SnapshotEnd, snapshot_end, .snapshot = offered_id, .installed = installed)));
+}
+
+/* Makes a sender whose first checkpoint has begun. */
+static int setup(UNUSED void **state)
 {
     static const struct snapshot_sender_env env = {
         .checkpoint = checkpoint, .pin = pin, .ended = ended, .random = draw};
 
-    (void)snprintf(seen.data, sizeof seen.data, "/tmp/quorumfs-send.XXXXXX");
-    assert_non_null(mkdtemp(seen.data));
-    (void)snprintf(seen.folder, sizeof seen.folder, "%s/checkpoint", seen.data);
-    (void)snprintf(seen.file, sizeof seen.file, "%s/000021.sst", seen.folder);
-    assert_int_equal(uv_loop_init(loop), 0);
-    return snapshot_sender_new(loop, NULL, seen.data, UINT32_MAX, &env);
+    assert_int_equal(setenv("UV_THREADPOOL_SIZE", "1", 1), 0);
+    assert_int_equal(uv_loop_init(&loop), 0);
+    sender = snapshot_sender_new(&loop, NULL, temp_folder_make(), UINT32_MAX, &env);
+    want_snapshot();
+    wait_until_checkpoint_begins();
+    return 0;
 }
 
-static void close_sender(struct snapshot_sender *sender, uv_loop_t *loop)
+static int teardown(UNUSED void **state)
 {
     snapshot_sender_stop(sender);
-    (void)uv_run(loop, UV_RUN_DEFAULT);
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
     assert_true(snapshot_sender_is_idle(sender));
     snapshot_sender_free(sender);
-    assert_int_equal(uv_loop_close(loop), 0);
-    (void)unlink(seen.file);
-    (void)rmdir(seen.folder);
-    assert_int_equal(rmdir(seen.data), 0);
+    temp_folder_remove_with("checkpoint");
+    return uv_loop_close(&loop);
 }
 
-TEST(a_file_that_grows_is_sent_as_it_was_offered)
+FIXTURE(void, setup, teardown);
+
+static const char *read_at(uint64_t offset)
 {
-    uv_loop_t loop;
-    struct snapshot_sender *sender = open_sender(&loop);
-
-    want(sender, &loop);
-    assert_int_equal(seen.bytes, 7);
-    append(" and more");
-
-    read_at(sender, &loop, 0);
-    assert_int_equal(seen.chunk_len, 7);
-    assert_memory_equal(seen.chunk, "offered", 7);
-    read_at(sender, &loop, 3);
-    assert_int_equal(seen.chunk_len, 4);
-    read_at(sender, &loop, 9);
-    assert_int_equal(seen.chunk_len, 0);
-    close_sender(sender, &loop);
+    chunk = NULL;
+    assert_ok(snapshot_sender_read(
+        sender, bulk, WIRE(SnapshotRead, snapshot_read, .snapshot = offered_id, .offset = offset)));
+    while (chunk == NULL) {
+        (void)uv_run(&loop, UV_RUN_ONCE);
+    }
+    return chunk;
 }
 
-static void hold_thread(uv_work_t *work)
+TEST_F(a_file_that_grows_is_sent_as_it_was_offered)
+{
+    finish_checkpoint();
+    temp_write(TABLE, "offered and more");
+    assert_string_equal(read_at(0), "offered");
+    assert_string_equal(read_at(3), "ered");
+    assert_string_equal(read_at(9), "");
+}
+
+static void block_thread(uv_work_t *work)
 {
     uv_sem_wait(work->data);
 }
 
-static void on_let_go(uv_work_t *work, int status)
+TEST_F(a_checkpoint_is_removed_in_the_thread_pool_and_the_next_one_waits_for_that)
 {
-    (void)work;
-    (void)status;
-}
+    static uv_sem_t may_end;
+    static uv_work_t work = {.data = &may_end};
 
-TEST(a_checkpoint_is_removed_by_the_pool_and_the_next_one_waits_for_that)
-{
-    uv_loop_t loop;
-    uv_sem_t let_go;
-    uv_work_t work = {.data = &let_go};
-    struct snapshot_sender *sender = open_sender(&loop);
-    unsigned before = 0;
-
-    want(sender, &loop);
-    assert_int_equal(uv_sem_init(&let_go, 0), 0);
-    assert_int_equal(uv_queue_work(&loop, &work, hold_thread, on_let_go), 0);
-    Wire__SnapshotEnd *end =
-        WIRE(SnapshotEnd, snapshot_end, .snapshot = seen.snapshot, .installed = true);
-    assert_int_equal(snapshot_sender_end(sender, TAKER, end), ERR_OK);
-    assert_int_equal(access(seen.file, F_OK), 0); /* the only thread of the pool has other work */
-    before = seen.checkpoints;
-    snapshot_sender_wanted(sender, TAKER);
+    finish_checkpoint();
+    assert_int_equal(uv_sem_init(&may_end, 0), 0);
+    assert_int_equal(uv_queue_work(&loop, &work, block_thread, NULL), 0);
+    end_snapshot(/* installed */ true);
+    assert_true(temp_exists(TABLE)); /* The only thread of the pool is blocked. */
+    want_snapshot();
     (void)uv_run(&loop, UV_RUN_NOWAIT);
-    assert_int_equal(seen.checkpoints, before);
-    uv_sem_post(&let_go);
-    while (seen.checkpoints == before) {
-        (void)uv_run(&loop, UV_RUN_ONCE);
-    }
-    snapshot_sender_checkpointed(sender, ERR_OK);
-    assert_int_equal(seen.bytes, 7);
-    close_sender(sender, &loop);
-    uv_sem_destroy(&let_go);
+    assert_false(has_checkpoint);
+    uv_sem_post(&may_end);
+    wait_until_checkpoint_begins();
+    finish_checkpoint();
 }
 
-TEST(a_checkpoint_that_fails_after_its_last_receiver_has_ended_unpins_the_log)
+TEST_F(a_checkpoint_that_fails_after_its_last_receiver_has_ended_unpins_the_log)
 {
-    uv_loop_t loop;
-    struct snapshot_sender *sender = open_sender(&loop);
-    Wire__SnapshotEnd *end = WIRE(SnapshotEnd, snapshot_end, .installed = true);
-
-    begin_checkpoint(sender, &loop);
-    assert_int_equal(snapshot_sender_end(sender, TAKER, end), ERR_OK);
-    assert_int_equal(seen.pinned, 7);
+    end_snapshot(/* installed */ true);
+    assert_int_equal(pinned, 7);
     snapshot_sender_checkpointed(sender, ERR_NO_SPACE);
-    assert_int_equal(seen.pinned, UINT64_MAX);
-    close_sender(sender, &loop);
+    assert_int_equal(pinned, UINT64_MAX);
 }
 
-TEST(a_connection_that_closes_during_the_next_checkpoint_causes_no_empty_offer)
+TEST_F(a_connection_that_closes_during_the_next_checkpoint_causes_no_empty_offer)
 {
-    uv_loop_t loop;
-    struct snapshot_sender *sender = open_sender(&loop);
-
-    want(sender, &loop);
-    read_at(sender, &loop, 0);
-    Wire__SnapshotEnd *end = WIRE(SnapshotEnd, snapshot_end, .snapshot = seen.snapshot);
-    assert_int_equal(snapshot_sender_end(sender, TAKER, end), ERR_OK);
-    begin_checkpoint(sender, &loop);
-    seen.snapshot = 0;
-
-    snapshot_sender_closed(sender, (struct peer_conn *)(void *)&seen);
+    finish_checkpoint();
+    read_at(0);
+    end_snapshot(/* installed */ false);
+    want_snapshot();
+    wait_until_checkpoint_begins();
+    snapshot_sender_closed(sender, bulk);
     snapshot_sender_turn(sender, clock_monotonic_ms() + 1000);
-    assert_int_equal(seen.snapshot, 0);
-    snapshot_sender_checkpointed(sender, ERR_OK);
-    assert_int_equal(seen.snapshot, 42);
-    close_sender(sender, &loop);
-}
-
-int main(void)
-{
-    assert_int_equal(setenv("UV_THREADPOOL_SIZE", "1", 1), 0);
-    return test_run_all(NULL, NULL);
+    assert_int_equal(offered_id, 0);
+    finish_checkpoint();
 }

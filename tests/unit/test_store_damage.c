@@ -1,22 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A table file that cannot be read ends the process: no scan goes on without its rows.
+ * A table file that cannot be read ends the process, so that no scan continues without its rows.
  */
 #include <fcntl.h>
 #include <glob.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/check.h"
 #include "server/store/database_internal.h"
-#include "tests/lib/store_fixture.h"
-#include "tests/lib/test.h"
+
+#include "tests/lib/temp_folder.h"
 
 #define FILES 3u
 
-static struct database *open_at(const char *folder)
+static struct database *open_database(void)
 {
-    const struct store_options options = {.folder = folder};
+    const struct store_options options = {.folder = temp_folder};
     struct database *database = NULL;
     struct buffer error = {0};
 
@@ -24,7 +23,7 @@ static struct database *open_at(const char *folder)
     return database;
 }
 
-/* Two rows in a table file of their own. */
+/* Writes two rows to a table file of their own. */
 static void write_table(struct database *database, uint8_t first, uint8_t last)
 {
     struct omap *map = omap_new();
@@ -37,9 +36,9 @@ static void write_table(struct database *database, uint8_t first, uint8_t last)
 }
 
 /* Writes FILES tables side by side in one level, and a newer table with rows before and after them. */
-static void write_tables(const char *folder)
+static void write_tables(void)
 {
-    struct database *database = open_at(folder);
+    struct database *database = open_database();
 
     for (uint8_t i = 1; i <= FILES; i++) {
         write_table(database, (uint8_t)(10 * i), (uint8_t)(10 * i + 1));
@@ -49,9 +48,9 @@ static void write_tables(const char *folder)
     database_close(database);
 }
 
-static void scan(const char *folder)
+static void scan(void)
 {
-    struct database_cursor *cursor = database_cursor_open(open_at(folder), NULL, 0, NULL, 0);
+    struct database_cursor *cursor = database_cursor_open(open_database(), NULL, 0, NULL, 0);
     struct omap_entry row;
 
     while (database_cursor_get(cursor, &row)) {
@@ -60,13 +59,13 @@ static void scan(const char *folder)
 }
 
 /* Runs `work` in a child process and returns its exit status. RocksDB's threads do not survive a fork. */
-static int status_of(void (*work)(const char *folder), const char *folder)
+static int status_of(void (*work)(void))
 {
     int status = 0;
     pid_t child = fork();
 
     if (child == 0) {
-        work(folder);
+        work();
         _exit(0);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
@@ -75,20 +74,17 @@ static int status_of(void (*work)(const char *folder), const char *folder)
 
 TEST(a_scan_does_not_skip_a_table_whose_first_block_is_bad)
 {
-    struct store_fixture fixture;
-    char pattern[sizeof(fixture.folder) + 8];
     glob_t tables;
 
-    store_fixture_init(&fixture);
-    assert_int_equal(status_of(write_tables, fixture.folder), 0);
-    assert_int_equal(status_of(scan, fixture.folder), 0);
-    (void)snprintf(pattern, sizeof(pattern), "%s/*.sst", fixture.folder);
-    assert_int_equal(glob(pattern, 0, NULL, &tables), 0);
+    temp_folder_make();
+    assert_int_equal(status_of(write_tables), 0);
+    assert_int_equal(status_of(scan), 0);
+    assert_int_equal(glob(temp_path("*.sst"), 0, NULL, &tables), 0);
     assert_int_equal(tables.gl_pathc, FILES + 1);
     int fd = open(tables.gl_pathv[1], O_WRONLY | O_CLOEXEC);
     assert_int_equal(pwrite(fd, "bad", 3, 12), 3);
     assert_int_equal(close(fd), 0);
-    assert_int_equal(status_of(scan, fixture.folder), 1);
+    assert_int_equal(status_of(scan), 1);
     globfree(&tables);
-    store_fixture_done(&fixture);
+    test_folder_remove(temp_folder);
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the store on a disk whose quota is used up for a moment: the files of RocksDB get EDQUOT.
- * And on one that takes no writes for a while.
+ * Tests of the store on a disk that refuses writes with EDQUOT for a moment, or that blocks them for a while.
  *
  * disk_quota.c finds the functions that it wraps by dlsym, which this test replaces.
  * link: -Wl,--wrap=dlsym
@@ -11,10 +10,9 @@
 #include <stdatomic.h>
 #include <unistd.h>
 
-#include "common/limits.h"
 #include "server/store/database.h"
+#include "tests/lib/asserts.h"
 #include "tests/lib/store_fixture.h"
-#include "tests/lib/test.h"
 
 void *__real_dlsym(void *library, const char *name);
 void *__wrap_dlsym(void *library, const char *name);
@@ -49,64 +47,59 @@ void *__wrap_dlsym(void *library, const char *name)
     return found;
 }
 
-TEST(used_up_quota_is_waited_for_and_loses_nothing)
+static const char *value_of(int row)
+{
+    static char value[2 * KIB + 1];
+
+    return memset(value, 'a' + row % 26, sizeof(value) - 1);
+}
+
+TEST(the_store_waits_while_the_quota_is_used_up_and_loses_nothing)
 {
     struct store_fixture fixture;
     uint64_t now_ms = 0;
-    char key[16];
 
     store_fixture_init(&fixture);
     store_fixture_open(&fixture);
     atomic_store(&refusals_left, 2);
-    /* Several memtables: the first of them finds no space, the others wait behind it. */
+    /* The rows fill several memtables. The first one finds no space, and the others wait behind it. */
     for (int i = 0; i < 200; i++) {
-        char value[2 * KIB + 1];
-        (void)snprintf(key, sizeof(key), "%d", i);
-        memset(value, 'a' + i % 26, sizeof(value) - 1);
-        value[sizeof(value) - 1] = '\0';
-        store_fixture_put(&fixture, key, value);
+        store_fixture_put(&fixture, formatted("%d", i), value_of(i));
         if (i % 10 == 9) {
             store_fixture_drain(&fixture, &now_ms);
         }
     }
     assert_int_equal(atomic_load(&refusals_left), 0);
     for (int i = 0; i < 200; i++) {
-        (void)snprintf(key, sizeof(key), "%d", i);
-        const char *value = store_fixture_get(&fixture, key);
-        assert_non_null(value);
-        assert_int_equal(strlen(value), 2 * KIB);
-        assert_int_equal(value[0], 'a' + i % 26);
+        assert_string_equal(store_fixture_get(&fixture, formatted("%d", i)), value_of(i));
     }
     store_fixture_done(&fixture);
 }
 
-TEST(a_write_behind_a_waiting_flush_is_busy_and_no_full_disk)
+TEST(a_write_behind_a_blocked_flush_reports_a_busy_disk_and_not_a_full_one)
 {
     static const uint8_t value[128 * KIB]; /* more than a memtable */
     struct store_fixture fixture;
     struct database *database = NULL;
-    struct buffer found = {0};
     struct omap *map = omap_new();
     enum err err = ERR_OK;
     uint8_t key = 0;
 
     store_fixture_init(&fixture);
     const struct store_options options = {.folder = fixture.folder, .write_buffer_bytes = 64 * KIB};
-    assert_int_equal(database_open(&options, &database, &found), ERR_OK);
+    assert_ok(database_open(&options, &database, &fixture.value));
     (void)pthread_mutex_lock(&gate);
-    while (err == ERR_OK && key < 20) {
-        key++;
-        assert_int_equal(omap_put(map, &key, 1, value, sizeof(value)), ERR_OK);
+    while (err == ERR_OK && ++key <= 20) {
+        assert_ok(omap_put(map, &key, 1, value, sizeof(value)));
         err = database_write(database, map);
     }
     (void)pthread_mutex_unlock(&gate);
     assert_int_equal(err, ERR_BUSY);
-    assert_false(database_get(database, &key, 1, &found));
-    assert_int_equal(database_flush(database, /* wait */ true), ERR_OK);
-    assert_int_equal(database_write(database, map), ERR_OK);
-    assert_true(database_get(database, &key, 1, &found));
+    assert_false(database_get(database, &key, 1, &fixture.value));
+    assert_ok(database_flush(database, /* wait */ true));
+    assert_ok(database_write(database, map));
+    assert_true(database_get(database, &key, 1, &fixture.value));
     database_close(database);
-    buffer_done(&found);
     omap_free(map);
     store_fixture_done(&fixture);
 }
