@@ -120,9 +120,8 @@ SOURCES_fsclient := $(call in_folders,fs/client)
 SOURCES_mount := $(filter-out fs/mount/main.c,$(call in_folders,fs/mount fs/mount/*))
 SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_folders,fs/ctl fs/migrate fs/zookeeper))
 # Stand-ins replace functions of the programs, so they are linked only into the tests that need them.
-SOURCES_standin := tests/lib/mount_fixture.c
-SOURCES_standin_locks := tests/lib/locks.c
-SOURCES_testlib := $(filter-out $(SOURCES_standin) $(SOURCES_standin_locks),$(call in_folders,tests/lib))
+SOURCES_standin := tests/lib/mount_fixture.c tests/lib/locks.c
+SOURCES_testlib := $(filter-out $(SOURCES_standin),$(call in_folders,tests/lib))
 SOURCES_sim := $(filter-out tests/sim/test_% tests/sim/sim_main.c tests/sim/sim_teeth.c,\
 	$(call in_folders,tests/sim tests/model))
 # Each of these files is a program.
@@ -412,7 +411,6 @@ $(BUILD)/tests/sim/sim_teeth: $(BUILD)/obj/tests/sim/sim_teeth.o $(LIB_sim) \
 
 $(SIMTESTS): $(LIB_sim)
 $(filter $(BUILD)/tests/unit/test_mount_%,$(TESTS)): $(call objects,$(SOURCES_standin))
-$(filter %/test_mount_lock %/test_mount_lease %/test_mount_ops %/test_mount_unlock_flush,$(TESTS)): $(call objects,$(SOURCES_standin_locks))
 $(TESTS) $(SIMTESTS) $(TOOLS): $(BUILD)/%: $(BUILD)/obj/%.o $(LIBS_all)
 	$(call link,$(LIBS_test),$(more_flags))
 

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A client with fake replicas, for the tests of fs/client. A test program includes this file once.
+ * A client with fake replicas: the fixture of the tests of fs/client. A test program includes this file once.
  */
 #pragma once
 
+#include <inttypes.h>
 #include <unistd.h>
 
 #include "common/logging.h"
 #include "fs/client/client_internal.h"
 #include "tests/lib/fake_replica.h"
+#include "tests/lib/files.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/test.h"
 
@@ -26,13 +28,14 @@ struct bench_call {
     size_t order; /* its place in the order of endings, from 1 */
 };
 
-struct bench {
+static struct bench {
     uv_loop_t loop;
     uv_timer_t limit;
-    bool too_late;
     char folder[64];
     struct fake_replica fake[BENCH_FAKES];
-    int fakes;
+    size_t compared[BENCH_FAKES];  /* the requests that expect_requests has seen */
+    struct client_options options; /* A test may change these and the timers before bench_start. */
+    struct client_timers timers;
     struct client *client;
     struct bench_call call[BENCH_CALLS_MAX];
     size_t call_count;
@@ -43,76 +46,89 @@ struct bench {
     enum err reclaim_err;
     size_t reclaims_ended;
     bool closed;
-};
+} bench;
+
+/* The replicas, in the order of the client's list. */
+static struct fake_replica *const first = &bench.fake[0];
+static struct fake_replica *const second = &bench.fake[1];
+static struct fake_replica *const third = &bench.fake[2];
 
 /* Runs the loop until the condition holds. */
-#define RUN_UNTIL(bench, condition)                                            \
-    do {                                                                       \
-        bench_limit(bench);                                                    \
-        while (!(condition)) {                                                 \
-            (void)uv_run(&(bench)->loop, UV_RUN_ONCE);                         \
-            if ((bench)->too_late) {                                           \
-                fail_msg("line %d: did not happen: %s", __LINE__, #condition); \
-            }                                                                  \
-        }                                                                      \
+#define RUN_UNTIL(condition)                                                               \
+    do {                                                                                   \
+        assert_int_equal(uv_timer_start(&bench.limit, bench_limit, BENCH_LIMIT_MS, 0), 0); \
+        while (!(condition)) {                                                             \
+            (void)uv_run(&bench.loop, UV_RUN_ONCE);                                        \
+            if (!uv_is_active((uv_handle_t *)&bench.limit)) {                              \
+                fail_msg("line %d: did not happen: %s", __LINE__, #condition);             \
+            }                                                                              \
+        }                                                                                  \
     } while (0)
 
-/* These timeouts are short enough for tests and long enough for a slow machine. */
-static const struct client_timers bench_timers = {
-    .connect_ms = 2000,
-    .open_ms = 2000,
-    .ping_ms = 20,
-    .ping_busy_ms = 10,
-    .pong_limit_ms = 2000,
-    .backoff_min_ms = 1,
-    .backoff_max_ms = 10,
-    .refused_min_ms = 1,
-    .refused_max_ms = 10,
-    .probe_after_ms = 10,
-    .probe_ms = 10,
-    .cancel_ms = 2000,
-    .close_ms = 1000,
-};
+/* Waits until the client has become ready `count` times in all. */
+#define wait_ready(count) RUN_UNTIL(bench.states[CLIENT_READY] == (count))
 
-static inline void bench_too_late(uv_timer_t *timer)
+/* Waits until the call ends, and checks its result. */
+#define expect_end(call, result)                  \
+    do {                                          \
+        const struct bench_call *ending = (call); \
+        RUN_UNTIL(ending->done);                  \
+        assert_int_equal(ending->err, result);    \
+    } while (0)
+
+/* Waits for further requests at a replica, and compares all since the last comparison. Those with a sequence number
+ * show it: "lookup; write 1; cancel 2 of 1". */
+#define expect_requests(replica, text)                      \
+    do {                                                    \
+        RUN_UNTIL(bench_has_requests(replica, text));       \
+        assert_string_equal(bench_requests(replica), text); \
+    } while (0)
+
+static inline bool bench_has_requests(const struct fake_replica *fake, const char *text)
 {
-    struct bench *bench = timer->data;
-    bench->too_late = true;
+    size_t count = text[0] != '\0' ? 1 : 0;
+    for (const char *at = text; *at != '\0'; at++) {
+        count += *at == ';' ? 1 : 0;
+    }
+    return fake->request_count >= bench.compared[fake - bench.fake] + count;
 }
 
-static inline void bench_limit(struct bench *bench)
+static inline const char *bench_requests(const struct fake_replica *fake)
 {
-    assert_int_equal(0, uv_timer_start(&bench->limit, bench_too_late, BENCH_LIMIT_MS, 0));
+    static char text[256];
+    text[0] = '\0';
+    for (size_t *i = &bench.compared[fake - bench.fake]; *i < fake->request_count; ++*i) {
+        size_t len = strlen(text);
+        (void)snprintf(text + len, sizeof text - len, "%s%s", len > 0 ? "; " : "",
+                       fake->request[*i].text);
+    }
+    return text;
+}
+
+/* Only wakes the loop: RUN_UNTIL then sees that the timer has stopped. */
+static inline void bench_limit(uv_timer_t *timer)
+{
+    (void)timer;
 }
 
 static inline void bench_event(void *arg, const Wire__Event *event)
 {
-    struct bench *bench = arg;
-    bench->events++;
-    bench->last_event_zxid = event->zxid;
+    (void)arg;
+    bench.events++;
+    bench.last_event_zxid = event->zxid;
 }
 
 static inline void bench_state(void *arg, enum client_state state)
 {
-    struct bench *bench = arg;
-    bench->states[state]++;
+    (void)arg;
+    bench.states[state]++;
 }
 
 static inline void bench_closed(void *arg)
 {
-    struct bench *bench = arg;
-    bench->closed = true;
+    (void)arg;
+    bench.closed = true;
 }
-
-static inline void bench_reclaimed(void *arg, enum err err)
-{
-    struct bench *bench = arg;
-    bench->reclaim_err = err;
-    bench->reclaims_ended++;
-}
-
-/* Only one bench exists at a time, so calls need no pointer to it. */
-static struct bench *the_bench;
 
 static inline void bench_done(void *arg, enum err err, const Wire__Answer *answer)
 {
@@ -121,110 +137,120 @@ static inline void bench_done(void *arg, enum err err, const Wire__Answer *answe
     call->err = err;
     call->has_answer = answer != NULL;
     call->grant = answer != NULL ? answer->grant : 0;
-    call->order = ++the_bench->ended;
+    call->order = ++bench.ended;
 }
 
-/* Makes `fakes` replicas. The test configures them and then calls bench_client. */
-static inline struct bench *bench_new(int fakes)
+/* Makes a client whose list has the first `count` replicas, unless the options have a list. */
+static inline void bench_start(size_t count)
 {
-    struct bench *bench = calloc(1, sizeof *bench);
-    assert_non_null(bench);
-    logging_set_level(LOG_LEVEL_ERROR);
-    assert_int_equal(0, uv_loop_init(&bench->loop));
-    assert_int_equal(0, uv_timer_init(&bench->loop, &bench->limit));
-    bench->limit.data = bench;
-    (void)snprintf(bench->folder, sizeof bench->folder, "/tmp/quorumfs-client-XXXXXX");
-    assert_non_null(mkdtemp(bench->folder));
-    for (bench->fakes = 0; bench->fakes < fakes; bench->fakes++) {
-        fake_start(&bench->fake[bench->fakes], &bench->loop, bench->folder, bench->fakes);
-    }
-    the_bench = bench;
-    return bench;
-}
-
-static inline void bench_client_resumes(struct bench *bench, bool session,
-                                        const struct client_timers *timers,
-                                        const struct client_key *resume)
-{
+    struct client_options options = bench.options;
     struct buffer servers = {0};
     struct buffer error = {0};
-    for (int i = 0; i < bench->fakes; i++) {
-        assert_int_equal(
-            ERR_OK, buffer_printf(&servers, "%sunix:%s", i > 0 ? "," : "", bench->fake[i].path));
+    for (size_t i = 0; i < count; i++) {
+        assert_int_equal(buffer_printf(&servers, "%sunix:%s", i > 0 ? "," : "", bench.fake[i].path),
+                         ERR_OK);
     }
-    struct client_options options = {.servers = (const char *)servers.data,
-                                     .program = "test",
-                                     .session = session,
-                                     .promises = session,
-                                     .resume = resume,
-                                     .event = bench_event,
-                                     .state = bench_state,
-                                     .arg = bench};
-    assert_int_equal(ERR_OK, client_new(&bench->loop, &options, &bench->client, &error));
-    client_set_timers(bench->client, timers != NULL ? timers : &bench_timers);
+    options.servers = options.servers != NULL ? options.servers : (const char *)servers.data;
+    options.promises = options.session;
+    bench.closed = false;
+    assert_int_equal(client_new(&bench.loop, &options, &bench.client, &error), ERR_OK);
+    client_set_timers(bench.client, &bench.timers);
     buffer_done(&servers);
     buffer_done(&error);
 }
 
-static inline void bench_client(struct bench *bench, bool session,
-                                const struct client_timers *timers)
+/* Like bench_start, and waits for the session. */
+static inline void bench_attach(size_t count)
 {
-    bench_client_resumes(bench, session, timers, /* resume */ NULL);
+    bench_start(count);
+    wait_ready(1);
 }
 
-static inline struct bench_call *bench_request(struct bench *bench, Wire__Request *request,
-                                               uint32_t timeout_ms)
+/* Like bench_attach, but the first replica then answers no request by itself. */
+static inline void bench_attach_without_answers(size_t count)
 {
-    assert_true(bench->call_count < BENCH_CALLS_MAX);
-    struct bench_call *call = &bench->call[bench->call_count++];
+    bench_attach(count);
+    first->answering = false;
+}
+
+static inline void bench_close(void)
+{
+    client_close(bench.client, bench_closed, NULL);
+    RUN_UNTIL(bench.closed);
+}
+
+static inline struct bench_call *bench_request(Wire__Request *request, uint32_t timeout_ms)
+{
+    assert_true(bench.call_count < BENCH_CALLS_MAX);
+    struct bench_call *call = &bench.call[bench.call_count++];
     struct call_options options = {.timeout_ms = timeout_ms, .done = bench_done, .arg = call};
     enum err err = ERR_OK;
-    call->call = client_call(bench->client, request, &options, &err);
+    call->call = client_call(bench.client, request, &options, &err);
     assert_int_equal(ERR_OK, err);
     assert_non_null(call->call);
     assert_int_equal(0, call->done); /* A call never ends inside client_call. */
     return call;
 }
 
-static inline struct bench_call *bench_write(struct bench *bench, uint32_t timeout_ms)
+static inline struct bench_call *bench_write(uint32_t timeout_ms)
 {
-    return bench_request(bench, REQUEST_WRITE(AT("/a"), .append = wire_bytes("data", 4)),
-                         timeout_ms);
+    return bench_request(REQUEST_WRITE(AT("/a"), .append = wire_text("data")), timeout_ms);
 }
 
-static inline struct bench_call *bench_read(struct bench *bench, uint32_t timeout_ms)
+static inline struct bench_call *bench_read(uint32_t timeout_ms)
 {
-    return bench_request(bench, REQUEST_LOOKUP(AT("/a")), timeout_ms);
+    return bench_request(REQUEST_LOOKUP(AT("/a")), timeout_ms);
 }
 
-/* A client with a session at the first replica. */
-static inline struct bench *bench_attached(int fakes)
+static inline int bench_setup(void **state)
 {
-    struct bench *bench = bench_new(fakes);
-    bench_client(bench, true, NULL);
-    RUN_UNTIL(bench, bench->states[CLIENT_READY] == 1);
-    return bench;
+    (void)state;
+    memset(&bench, 0, sizeof bench);
+    bench.options = (struct client_options){
+        .program = "test", .session = true, .event = bench_event, .state = bench_state};
+    /* These timeouts are short enough for tests and long enough for a slow machine. */
+    bench.timers = (struct client_timers){.connect_ms = 2000,
+                                          .open_ms = 2000,
+                                          .ping_ms = 20,
+                                          .ping_busy_ms = 10,
+                                          .pong_limit_ms = 2000,
+                                          .backoff_min_ms = 1,
+                                          .backoff_max_ms = 10,
+                                          .refused_min_ms = 1,
+                                          .refused_max_ms = 10,
+                                          .probe_after_ms = 10,
+                                          .probe_ms = 10,
+                                          .cancel_ms = 2000,
+                                          .close_ms = 1000};
+    logging_set_level(LOG_LEVEL_ERROR);
+    assert_int_equal(uv_loop_init(&bench.loop), 0);
+    assert_int_equal(uv_timer_init(&bench.loop, &bench.limit), 0);
+    (void)snprintf(bench.folder, sizeof bench.folder, "/tmp/quorumfs-client-XXXXXX");
+    assert_non_null(mkdtemp(bench.folder));
+    for (int i = 0; i < BENCH_FAKES; i++) {
+        fake_start(&bench.fake[i], &bench.loop, bench.folder, i);
+    }
+    return 0;
 }
 
-static inline void bench_free(struct bench *bench)
+static inline int bench_teardown(void **state)
 {
-    if (bench->client != NULL && !bench->closed) {
-        bench->client->timers.close_ms = 10; /* Not every fake answers. */
-        client_close(bench->client, bench_closed, bench);
-        RUN_UNTIL(bench, bench->closed);
+    (void)state;
+    if (bench.client != NULL && !bench.closed) {
+        bench.client->timers.close_ms = 10; /* Not every replica answers. */
+        bench_close();
     }
-    for (size_t i = 0; i < bench->call_count; i++) {
-        assert_int_equal(1, bench->call[i].done); /* Every call ends exactly once. */
+    for (size_t i = 0; i < bench.call_count; i++) {
+        assert_int_equal(bench.call[i].done, 1); /* Every call ends exactly once. */
     }
-    for (int i = 0; i < bench->fakes; i++) {
-        fake_stop(&bench->fake[i]);
+    for (int i = 0; i < BENCH_FAKES; i++) {
+        fake_stop(&bench.fake[i]);
     }
-    uv_close((uv_handle_t *)&bench->limit, NULL);
-    assert_int_equal(0, uv_run(&bench->loop, UV_RUN_DEFAULT));
-    assert_int_equal(0, uv_loop_close(&bench->loop));
-    for (int i = 0; i < bench->fakes; i++) {
-        (void)unlink(bench->fake[i].path);
-    }
-    assert_int_equal(0, rmdir(bench->folder));
-    free(bench);
+    uv_close((uv_handle_t *)&bench.limit, NULL);
+    assert_int_equal(uv_run(&bench.loop, UV_RUN_DEFAULT), 0);
+    assert_int_equal(uv_loop_close(&bench.loop), 0);
+    test_folder_remove(bench.folder);
+    return 0;
 }
+
+FIXTURE(void, bench_setup, bench_teardown);

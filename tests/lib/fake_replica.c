@@ -4,6 +4,7 @@
  */
 #include "tests/lib/fake_replica.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +20,6 @@ struct fake_conn {
     struct fake_replica *fake;
     uv_pipe_t pipe;
     struct buffer in;
-    size_t number;
     uint64_t last_ping;
 };
 
@@ -124,12 +124,18 @@ static void take_open(struct fake_replica *fake, const Wire__OpenSession *open)
     fake_send(fake, TO_CLIENT(OPENED, opened, &opened));
 }
 
-void fake_answer(struct fake_replica *fake, uint64_t call, int32_t err)
+static void send_answer(struct fake_replica *fake, uint64_t call, int32_t err)
 {
-    Wire__Answer *answer = WIRE(Answer, answer, .call = call, .err = err);
-    answer->zxid = ++fake->zxid;
-    answer->grant = 5;
-    fake_send(fake, TO_CLIENT(ANSWER, answer, answer));
+    fake_send(fake, TO_CLIENT(ANSWER, answer,
+                              WIRE(Answer, answer, .call = call, .err = err, .zxid = fake->zxid + 1,
+                                   .grant = 5)));
+    fake->zxid++;
+}
+
+void fake_answer(struct fake_replica *fake, size_t index, int32_t err)
+{
+    CHECK_OP(index, <, fake->request_count);
+    send_answer(fake, fake->request[index].call, err);
 }
 
 void fake_pong(struct fake_replica *fake)
@@ -155,28 +161,36 @@ void fake_reclaimed(struct fake_replica *fake, uint64_t batch)
     fake_send(fake, TO_CLIENT(RECLAIMED, reclaimed, WIRE(Reclaimed, reclaimed, .batch = batch)));
 }
 
-static void take_request(struct fake_replica *fake, const struct fake_conn *conn,
-                         const Wire__Request *request)
+static void describe(const Wire__Request *request, char *text, size_t size)
+{
+    const Wire__Op *op = request->body_case == WIRE__REQUEST__BODY_OP ? request->op : NULL;
+    if (op == NULL) {
+        (void)snprintf(
+            text, size, "%s",
+            protobuf_c_message_descriptor_get_field(&wire__request__descriptor, request->body_case)
+                ->name);
+    } else if (op->body_case == WIRE__OP__BODY_CANCEL) {
+        (void)snprintf(text, size, "cancel %u of %u", (unsigned)request->sequence,
+                       (unsigned)op->cancel->sequence);
+    } else {
+        (void)snprintf(
+            text, size, "%s %" PRIu64,
+            protobuf_c_message_descriptor_get_field(&wire__op__descriptor, op->body_case)->name,
+            request->sequence);
+    }
+}
+
+static void take_request(struct fake_replica *fake, const Wire__Request *request)
 {
     CHECK_OP(fake->request_count, <, FAKE_REQUESTS_MAX);
-    struct fake_request *kept = &fake->request[fake->request_count++];
-
-    *kept = (struct fake_request){
-        .call = request->call,
-        .sequence = request->sequence,
-        .answered_below = request->answered_below,
-        .zxid_seen = request->zxid_seen,
-        .body = request->body_case,
-        .connection = conn->number,
-    };
-    if (request->body_case == WIRE__REQUEST__BODY_OP) {
-        kept->op = request->op->body_case;
-        if (kept->op == WIRE__OP__BODY_CANCEL) {
-            kept->cancel_sequence = request->op->cancel->sequence;
-        }
-    }
+    struct fake_request *record = &fake->request[fake->request_count++];
+    *record = (struct fake_request){.call = request->call,
+                                    .sequence = request->sequence,
+                                    .answered_below = request->answered_below,
+                                    .zxid_seen = request->zxid_seen};
+    describe(request, record->text, sizeof record->text);
     if (fake->answering && !fake->mute) {
-        fake_answer(fake, request->call, fake->answer_err);
+        send_answer(fake, request->call, ERR_OK);
     }
 }
 
@@ -187,7 +201,7 @@ static void take_message(struct fake_replica *fake, struct fake_conn *conn,
     case WIRE__TO_REPLICA__BODY_HELLO:
         fake->hellos++;
         if (fake->hello_err != 0) {
-            fake_answer(fake, /* call */ 0, fake->hello_err);
+            send_answer(fake, /* call */ 0, fake->hello_err);
         } else if (!fake->mute) {
             send_welcome(fake);
         }
@@ -198,7 +212,7 @@ static void take_message(struct fake_replica *fake, struct fake_conn *conn,
         }
         break;
     case WIRE__TO_REPLICA__BODY_REQUEST:
-        take_request(fake, conn, message->request);
+        take_request(fake, message->request);
         break;
     case WIRE__TO_REPLICA__BODY_PING:
         fake->pings++;
@@ -277,7 +291,7 @@ static void on_connection(uv_stream_t *listener, int status)
 
     CHECK(status == 0 && conn != NULL);
     conn->fake = fake;
-    conn->number = ++fake->connections;
+    fake->connections++;
     CHECK(uv_pipe_init(fake->loop, &conn->pipe, 0) == 0);
     conn->pipe.data = conn;
     CHECK(uv_accept(listener, (uv_stream_t *)&conn->pipe) == 0);
@@ -312,5 +326,7 @@ void fake_break(struct fake_replica *fake)
 void fake_stop(struct fake_replica *fake)
 {
     fake_break(fake);
-    uv_close((uv_handle_t *)&fake->listener, NULL);
+    if (!uv_is_closing((uv_handle_t *)&fake->listener)) {
+        uv_close((uv_handle_t *)&fake->listener, NULL);
+    }
 }

@@ -5,16 +5,11 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include <uv.h>
 
 #include "common/wire.h"
 
 #define FAKE_REQUESTS_MAX 1024u
-#define FAKE_NODES_MAX    64u
 
 struct fake_conn;
 
@@ -24,10 +19,7 @@ struct fake_request {
     uint64_t sequence;
     uint64_t answered_below;
     uint64_t zxid_seen;
-    Wire__Request__BodyCase body;
-    Wire__Op__BodyCase op;
-    uint64_t cancel_sequence;
-    size_t connection; /* the connection it arrived on, counted from 1 */
+    char text[48]; /* "lookup", "write 1", "cancel 2 of 1"...: its kind and sequence number */
 };
 
 struct fake_replica {
@@ -45,7 +37,6 @@ struct fake_replica {
     uint8_t ensemble;  /* every byte of the ensemble's id */
     int32_t hello_err; /* not 0: sent as an answer instead of the Welcome */
     int32_t open_err;
-    int32_t answer_err;
     bool restored;    /* has come back with an older copy of its data */
     uint64_t session; /* given to OpenSession with session 0 */
     uint32_t timeout_ms;
@@ -80,12 +71,13 @@ struct fake_replica {
 
 /* Listens in `folder`. Defaults: answers all, leader 1, session 7, timeout 10 s. */
 void fake_start(struct fake_replica *fake, uv_loop_t *loop, const char *folder, int number);
-/* Closes the listener and the connection; run the loop afterwards. */
+/* Closes the listener, if it is open, and the connection; run the loop afterwards. */
 void fake_stop(struct fake_replica *fake);
 /* Breaks the newest connection. */
 void fake_break(struct fake_replica *fake);
 
-void fake_answer(struct fake_replica *fake, uint64_t call, int32_t err);
+/* Answers the request with this index. */
+void fake_answer(struct fake_replica *fake, size_t index, int32_t err);
 void fake_pong(struct fake_replica *fake);
 void fake_event(struct fake_replica *fake, uint64_t zxid, uint64_t ino);
 void fake_reclaimed(struct fake_replica *fake, uint64_t batch);

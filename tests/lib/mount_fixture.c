@@ -4,113 +4,285 @@
  */
 #include "tests/lib/mount_fixture.h"
 
+#include <errno.h>
+#include <inttypes.h>
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/modules.h"
-#include "tests/lib/test.h"
 
-static struct mount_fixture *current;
+#define SHOWN_BYTES_MAX 32u /* An event shows only the length of longer data. */
+#define PAGE_ENTRIES    5u
 
-void mount_fixture_open(struct mount_fixture *fixture)
+/* Appends to a text if the condition holds. */
+#define NOTE_IF(condition, text, ...) \
+    assert_true(!(condition) || buffer_printf(text, __VA_ARGS__) == ERR_OK)
+#define NOTE(text, ...) assert_int_equal(buffer_printf(text, __VA_ARGS__), ERR_OK)
+
+struct mount_fixture env;
+struct inode *root;
+struct inode *dir;
+struct inode *file;
+
+int mount_setup_empty(void **state)
 {
-    memset(fixture, 0, sizeof *fixture);
-    current = fixture;
-    struct mount *mount = &fixture->mount;
-    fixture->options.timeo_ms = 10000;
-    fixture->options.cache_bytes = CONTENT_CACHE_BYTES_MAX;
-    fixture->status = (struct client_status){.leader = 1, .replica = 1};
-    assert_int_equal(uv_loop_init(&fixture->loop), 0);
-    mount->options = &fixture->options;
-    mount->loop = &fixture->loop;
+    (void)state;
+    memset(&env, 0, sizeof env);
+    env.options.timeo_ms = 10000;
+    env.options.cache_bytes = CONTENT_CACHE_BYTES_MAX;
+    env.status = (struct client_status){.leader = 1, .replica = 1};
+    assert_int_equal(uv_loop_init(&env.loop), 0);
+    mount->options = &env.options;
+    mount->loop = &env.loop;
     mount->root_ino = 1;
     mount->names_promised = true;
-    /* These pointers are opaque to the mount. The stand-ins below use `current` instead. */
-    mount->client = (struct client *)(void *)fixture;
-    mount->device = (struct device *)(void *)fixture;
-    mount->inval = (struct inval *)(void *)fixture;
+    /* These pointers are opaque to the mount, and the stand-ins below ignore them. */
+    mount->client = (struct client *)(void *)&env;
+    mount->device = (struct device *)(void *)&env;
+    mount->inval = (struct inval *)(void *)&env;
     int memory = handover_create();
     mount->handover = handover_open(memory);
     assert_non_null(mount->handover);
     (void)close(memory);
     assert_int_equal(modules_new(mount), ERR_OK);
+    return 0;
 }
 
-void mount_fixture_close(struct mount_fixture *fixture)
+int mount_setup_file(void **state)
 {
-    struct mount *mount = &fixture->mount;
+    (void)mount_setup_empty(state);
+    file = fixture_file(FILE_INO, 3);
+    return 0;
+}
+
+int mount_setup_tree(void **state)
+{
+    (void)mount_setup_file(state);
+    root = fixture_dir(1, 1);
+    dir = fixture_dir(DIR_INO, 2);
+    return 0;
+}
+
+int mount_teardown(void **state)
+{
+    (void)state;
     modules_end(mount);
     assert_int_equal(mount->publishes->patch_bytes, 0);
     modules_free(mount);
     handover_close(mount->handover);
-    assert_int_equal(uv_run(&fixture->loop, UV_RUN_DEFAULT), 0);
-    assert_int_equal(uv_loop_close(&fixture->loop), 0);
-    for (size_t i = 0; i < fixture->call_count; i++) {
-        buffer_done(&fixture->call[i].range);
-        buffer_done(&fixture->call[i].append);
+    assert_int_equal(uv_run(&env.loop, UV_RUN_DEFAULT), 0);
+    assert_int_equal(uv_loop_close(&env.loop), 0);
+    for (size_t i = 0; i < env.call_count; i++) {
+        buffer_done(&env.call[i].text);
     }
-    current = NULL;
+    buffer_done(&env.events);
+    return 0;
 }
 
-Wire__Attr fixture_attr(uint64_t ino, Wire__Kind kind, uint64_t zxid)
+/* ---- Events ---- */
+
+void fixture_expect_events(const char *text, const char *source, int line)
 {
-    Wire__Attr attr = WIRE__ATTR__INIT;
-    attr.ino = ino;
-    attr.kind = kind;
-    attr.parent = ino == 1 ? 0 : 1;
-    attr.mode = 0644;
-    attr.azxid = zxid;
-    attr.mzxid = zxid;
-    attr.pzxid = zxid;
-    return attr;
+    const char *events = env.events.len > 0 ? (const char *)env.events.data + strlen("; ") : "";
+    if (strcmp(events, text) != 0) {
+        fail_msg("%s:%d: the events are \"%s\", not \"%s\"", source, line, events, text);
+    }
+    buffer_clear(&env.events);
 }
 
-struct inode *fixture_held(struct mount_fixture *fixture, uint64_t ino, Wire__Kind kind,
-                           uint64_t zxid)
+void fixture_reply(struct fixture_waiter *waiter, const char *result)
 {
-    const Wire__Attr attr = fixture_attr(ino, kind, zxid);
-    struct inode *inode = inode_take(&fixture->mount, &attr, 1 /* grant */, true /* make */);
+    assert_false(waiter->is_answered);
+    waiter->is_answered = true;
+    NOTE(&env.events, "; %s -> %s", waiter->name, result);
+}
+
+struct fixture_waiter *fixture_waiter(const char *name)
+{
+    assert_true(env.waiter_count < FIXTURE_CALLS_MAX);
+    env.waiters[env.waiter_count].name = name;
+    return &env.waiters[env.waiter_count++];
+}
+
+fuse_req_t fixture_request(const char *name)
+{
+    return (fuse_req_t)(void *)fixture_waiter(name);
+}
+
+/* ---- Nodes ---- */
+
+static struct inode *take(const Wire__Attr *attr)
+{
+    struct inode *inode = inode_take(mount, attr, 1 /* grant */, true /* make */);
     assert_non_null(inode);
-    inode_add_lookup(inode, inode_nodeid(&fixture->mount, ino, inode_face(&attr)));
+    inode_add_lookup(inode, inode_nodeid(mount, attr->ino, inode_face(attr)));
     return inode;
 }
 
-void fixture_answer(struct mount_fixture *fixture, size_t index, enum err err,
-                    const Wire__Answer *answer)
+struct inode *fixture_file(uint64_t ino, uint64_t zxid)
 {
-    assert_true(index < fixture->call_count);
-    const struct call_options *options = &fixture->call[index].options;
-    options->done(options->arg, err, answer);
+    return take(ATTR(FILE, ino, zxid, ));
 }
 
-size_t fixture_count(const struct mount_fixture *fixture, uint64_t nodeid, const char *name)
+struct inode *fixture_dir(uint64_t ino, uint64_t zxid)
+{
+    return take(ATTR(DIR, ino, zxid, ));
+}
+
+Wire__Answer *fixture_page(size_t count, uint64_t grant, bool end)
+{
+    static const char *const names[PAGE_ENTRIES] = {"n0", "n1", "n2", "n3", "n4"};
+    static Wire__Attr attrs[PAGE_ENTRIES];
+    static Wire__Entry entries[PAGE_ENTRIES];
+    static Wire__Entry *list[PAGE_ENTRIES];
+    static Wire__Answer page;
+    for (size_t i = 0; i < PAGE_ENTRIES; i++) {
+        attrs[i] = *ATTR(FILE, 10 + i, 5, );
+        entries[i] =
+            *WIRE(Entry, entry, .name = wire_text(names[i]), .cookie = 16 + i, .attr = &attrs[i]);
+        list[i] = &entries[i];
+    }
+    page = *WIRE(Answer, answer, .entries = list, .n_entries = count, .grant = grant, .end = end);
+    return &page;
+}
+
+size_t fixture_invalidations(uint64_t nodeid, const char *name)
 {
     size_t count = 0;
-    for (size_t i = 0; i < fixture->pushed_count; i++) {
-        const struct fixture_pushed *pushed = &fixture->pushed[i];
-        count += pushed->nodeid == nodeid && strcmp(pushed->name, name != NULL ? name : "") == 0;
+    for (const struct fixture_pushed *at = env.pushed; at < env.pushed + env.pushed_count; at++) {
+        count += at->nodeid == nodeid && strcmp(at->name, name != NULL ? name : "") == 0;
     }
     return count;
 }
 
-/* ---- instead of fs/client ---- */
+void file_cache(const char *text)
+{
+    file->attr.data_bytes = strlen(text);
+    content_set(mount, file, content_new(text, strlen(text), file->attr.mzxid));
+    assert_non_null(file->content);
+}
+
+struct handle *file_open(int flags, pid_t pid)
+{
+    struct handle *handle = handle_open(mount, file, flags, pid);
+    assert_non_null(handle);
+    return handle;
+}
+
+void file_write(uint64_t offset, const char *text)
+{
+    assert_int_equal(publish_write(mount, file, offset, text, strlen(text)), ERR_OK);
+}
+
+static void on_published(struct publish_waiter *waiter, enum err err)
+{
+    fixture_reply((struct fixture_waiter *)(void *)waiter, err_name(err));
+}
+
+struct publish_waiter *file_publish(const char *name)
+{
+    struct publish_waiter *waiter = &fixture_waiter(name)->publish;
+    waiter->done = on_published;
+    return publish_now(file, waiter) ? waiter : NULL;
+}
+
+void file_expect(const char *text)
+{
+    struct content *content = publish_content(file);
+    assert_non_null(content);
+    assert_int_equal(content->len, strlen(text));
+    assert_memory_equal(content->data, text, strlen(text));
+    assert_int_equal(publish_length(file, NULL), strlen(text));
+    content_unref(content);
+}
+
+/* ---- The replica ---- */
+
+struct fixture_call *fixture_call(const char *prefix)
+{
+    struct fixture_call *call = env.call;
+    while (call < env.call + env.call_count &&
+           (call->is_answered ||
+            strncmp((const char *)call->text.data, prefix, strlen(prefix)) != 0)) {
+        call++;
+    }
+    if (call == env.call + env.call_count) {
+        fail_msg("no call \"%s\" waits for an answer", prefix);
+    }
+    return call;
+}
+
+void fixture_answer(struct fixture_call *call, enum err err, const Wire__Answer *answer)
+{
+    assert_true(call < env.call + env.call_count && !call->is_answered);
+    call->is_answered = true;
+    call->options.done(call->options.arg, err, answer);
+}
+
+/* ---- Instead of libfuse ---- */
+
+int fuse_reply_err(fuse_req_t req, int err)
+{
+    static const char *const names[] = {
+        [0] = "OK",        [EAGAIN] = "EAGAIN", [EDQUOT] = "EDQUOT",
+        [EFBIG] = "EFBIG", [EINTR] = "EINTR",   [EINVAL] = "EINVAL",
+        [EIO] = "EIO",     [ENOMEM] = "ENOMEM", [ETIMEDOUT] = "ETIMEDOUT"};
+    bool has_name = (size_t)err < sizeof names / sizeof names[0] && names[err] != NULL;
+    fixture_reply((struct fixture_waiter *)(void *)req, has_name ? names[err] : strerror(err));
+    return 0;
+}
+
+void fuse_req_interrupt_func(fuse_req_t req, fuse_interrupt_func_t func, void *data)
+{
+    (void)req;
+    env.interrupt = func;
+    env.interrupt_arg = data;
+}
+
+const struct fuse_ctx *fuse_req_ctx(fuse_req_t req)
+{
+    static struct fuse_ctx context;
+    (void)req;
+    context.pid = getpid();
+    return &context;
+}
+
+void *fuse_req_userdata(fuse_req_t req)
+{
+    (void)req;
+    return mount;
+}
+
+/* ---- Instead of fs/client ---- */
+
+static void note_ino(struct buffer *text, uint64_t ino)
+{
+    NOTE_IF(ino != FILE_INO, text, " ino=%" PRIu64, ino);
+}
+
+static void note_ranges(struct buffer *text, Wire__Range *const *ranges, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        ProtobufCBinaryData data = ranges[i]->data;
+        NOTE(text, " %" PRIu64 ":", ranges[i]->offset);
+        NOTE_IF(data.len <= SHOWN_BYTES_MAX, text, "%.*s", (int)data.len, (const char *)data.data);
+        NOTE_IF(data.len > SHOWN_BYTES_MAX, text, "%zuK", data.len / 1024);
+    }
+}
 
 static void note_write(struct fixture_call *call, const Wire__WriteOp *write)
 {
-    call->ino = write->at->ino;
-    call->truncate = write->truncate;
+    struct buffer *text = &call->text;
     call->stage = write->stage;
-    call->parts = write->stage_parts;
-    call->if_version = write->if_version;
-    call->ranges = write->n_ranges;
-    if (write->n_ranges > 0) {
-        const ProtobufCBinaryData *data = &write->ranges[0]->data;
-        assert_int_equal(buffer_append(&call->range, data->data, data->len), ERR_OK);
-    }
-    assert_int_equal(buffer_append(&call->append, write->append.data, write->append.len), ERR_OK);
+    NOTE(text, "write%s", write->truncate ? " truncate" : "");
+    note_ranges(text, write->ranges, write->n_ranges);
+    NOTE_IF(write->append.len > 0, text, " +%.*s", (int)write->append.len,
+            (const char *)write->append.data);
+    NOTE_IF(write->if_version, text, " if_version");
+    NOTE_IF(write->stage_parts > 0, text, " parts=%" PRIu32, write->stage_parts);
+    note_ino(text, write->at->ino);
 }
 
 /* Records a SetattrOp followed by a WriteOp, the only transaction that a mount makes by itself. */
@@ -120,66 +292,85 @@ static void note_rights_and_write(struct fixture_call *call, const Wire__MultiOp
     assert_int_equal(multi->parts[0]->body_case, WIRE__PART__BODY_SETATTR);
     assert_int_equal(multi->parts[1]->body_case, WIRE__PART__BODY_WRITE);
     const Wire__SetattrOp *setattr = multi->parts[0]->setattr;
-    call->rights =
-        (struct rights){.are_set = setattr->set_mode && setattr->set_uid && setattr->set_gid,
-                        .mode = setattr->mode,
-                        .uid = setattr->uid,
-                        .gid = setattr->gid};
+    assert_true(setattr->set_mode && setattr->set_uid && setattr->set_gid);
     assert_non_null(setattr->yields);
     assert_int_equal(setattr->at->ino, multi->parts[1]->write->at->ino);
+    NOTE(&call->text, "rights %o %u:%u, ", setattr->mode, setattr->uid, setattr->gid);
     note_write(call, multi->parts[1]->write);
 }
 
-static void note_op(struct fixture_call *call, const Wire__Op *op)
+static void note_lock(struct buffer *text, const Wire__LockOp *lock)
 {
-    call->op = op->body_case;
+    static const char *const types[] = {[WIRE__LOCK_TYPE__LOCK_TYPE_NONE] = "unlock",
+                                        [WIRE__LOCK_TYPE__LOCK_TYPE_READ] = "share",
+                                        [WIRE__LOCK_TYPE__LOCK_TYPE_WRITE] = "lock"};
+    if (lock->cancel != 0) {
+        NOTE(text, "cancel %" PRIu64, lock->cancel);
+    } else {
+        NOTE(text, "%s", types[lock->type]);
+        NOTE_IF(lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK, text, " flock");
+        NOTE_IF(lock->owner != USUAL_OWNER, text, " owner=%" PRIu64, lock->owner);
+    }
+    note_ino(text, lock->ino);
+}
+
+static void note_op(struct fixture_call *call, const Wire__Op *op, bool tell_me)
+{
+    struct buffer *text = &call->text;
     if (op->body_case == WIRE__OP__BODY_STAGE) {
         call->stage = op->stage->stage;
-        call->parts = op->stage->part;
-        call->ranges = op->stage->n_ranges;
-    }
-    if (op->body_case == WIRE__OP__BODY_REMOVE) {
-        call->ino = op->remove->at->ino;
-        call->owned = op->remove->owned;
-    }
-    if (op->body_case == WIRE__OP__BODY_LOCK) {
-        call->ino = op->lock->ino;
-        call->lock_type = op->lock->type;
-        call->lock_owner = op->lock->owner;
-        call->lock_cancel = op->lock->cancel;
-    }
-    if (op->body_case == WIRE__OP__BODY_WRITE) {
+        NOTE(text, "part %" PRIu32, op->stage->part);
+        note_ranges(text, op->stage->ranges, op->stage->n_ranges);
+    } else if (op->body_case == WIRE__OP__BODY_REMOVE) {
+        NOTE(text, "remove%s%s", op->remove->owned ? " owned" : "", tell_me ? " tell_me" : "");
+        note_ino(text, op->remove->at->ino);
+    } else if (op->body_case == WIRE__OP__BODY_LOCK) {
+        note_lock(text, op->lock);
+    } else if (op->body_case == WIRE__OP__BODY_WRITE) {
         note_write(call, op->write);
-    }
-    if (op->body_case == WIRE__OP__BODY_MULTI) {
+    } else if (op->body_case == WIRE__OP__BODY_MULTI) {
         note_rights_and_write(call, op->multi);
+    } else {
+        NOTE(text, "%s",
+             protobuf_c_message_descriptor_get_field(&wire__op__descriptor, op->body_case)->name);
     }
+}
+
+static void note_request(struct fixture_call *call, const Wire__Request *request)
+{
+    struct buffer *text = &call->text;
+    if (request->body_case == WIRE__REQUEST__BODY_OP) {
+        note_op(call, request->op, request->tell_me);
+    } else if (request->body_case == WIRE__REQUEST__BODY_DATA) {
+        NOTE(text, "read");
+        NOTE_IF(request->data->offset > 0, text, " from=%" PRIu64, request->data->offset);
+        note_ino(text, request->data->at->ino);
+    } else if (request->body_case == WIRE__REQUEST__BODY_LOCK) {
+        NOTE(text, "query %" PRIu64, request->lock->ticket);
+        note_ino(text, request->lock->ino);
+    } else {
+        NOTE(text, "%s",
+             protobuf_c_message_descriptor_get_field(&wire__request__descriptor, request->body_case)
+                 ->name);
+    }
+    NOTE_IF(request->fence != 0, text, " fence=%" PRIu64, request->fence);
+    NOTE_IF(request->identity != NULL && request->identity->uid != 0, text, " uid=%" PRIu32,
+            request->identity->uid);
 }
 
 struct call *client_call(struct client *client, Wire__Request *request,
                          const struct call_options *options, enum err *out_err)
 {
     (void)client;
-    *out_err = current->call_err;
-    if (current->call_err != ERR_OK) {
+    *out_err = env.call_err;
+    if (env.call_err != ERR_OK) {
         return NULL;
     }
-    assert_true(current->call_count < FIXTURE_CALLS_MAX);
-    struct fixture_call *call = &current->call[current->call_count++];
+    assert_true(env.call_count < FIXTURE_CALLS_MAX);
+    struct fixture_call *call = &env.call[env.call_count++];
     call->options = *options;
-    call->body = request->body_case;
-    call->tell_me = request->tell_me;
-    call->fence = request->fence;
-    call->uid = request->identity != NULL ? request->identity->uid : 0;
-    if (request->body_case == WIRE__REQUEST__BODY_OP) {
-        note_op(call, request->op);
-    } else if (request->body_case == WIRE__REQUEST__BODY_DATA) {
-        call->ino = request->data->at->ino;
-        call->offset = request->data->offset;
-    } else if (request->body_case == WIRE__REQUEST__BODY_LOCK) {
-        call->ino = request->lock->ino;
-        call->lock_ticket = request->lock->ticket;
-    }
+    note_request(call, request);
+    NOTE(&env.events, "; %s", (const char *)call->text.data);
     return (struct call *)(void *)call;
 }
 
@@ -192,9 +383,8 @@ void client_cancel(struct client *client, struct call *call)
 void client_forget(struct client *client, uint64_t ino, uint64_t grant)
 {
     (void)client;
-    assert_true(current->forgotten_count < FIXTURE_PUSHED_MAX);
-    current->forgotten[current->forgotten_count++] =
-        (struct client_promise){.ino = ino, .zxid = grant};
+    assert_true(env.forgotten_count < FIXTURE_PUSHED_MAX);
+    env.forgotten[env.forgotten_count++] = (struct client_promise){.ino = ino, .zxid = grant};
 }
 
 enum err client_reclaim(struct client *client, const struct client_promise *promises, size_t count,
@@ -202,28 +392,28 @@ enum err client_reclaim(struct client *client, const struct client_promise *prom
 {
     (void)client;
     assert_true(count <= FIXTURE_CALLS_MAX);
-    current->reclaims++;
-    current->reclaimed_count = count;
-    memcpy(current->reclaimed, promises, count * sizeof *promises);
-    current->reclaim_done = done;
-    current->reclaim_arg = arg;
-    return current->reclaim_err;
+    env.reclaims++;
+    env.reclaimed_count = count;
+    memcpy(env.reclaimed, promises, count * sizeof *promises);
+    env.reclaim_done = done;
+    env.reclaim_arg = arg;
+    return env.reclaim_err;
 }
 
 void client_status(const struct client *client, struct client_status *out)
 {
     (void)client;
-    *out = current->status;
+    *out = env.status;
     out->lease_valid =
         out->lease_valid && (out->lease_until_ms == 0 || clock_boottime_ms() < out->lease_until_ms);
 }
 
-/* ---- instead of inval.c and device.c ---- */
+/* ---- Instead of inval.c and device.c ---- */
 
 static enum err push(uint64_t nodeid, bool attr_only, const void *name, size_t len)
 {
-    assert_true(current->pushed_count < FIXTURE_PUSHED_MAX);
-    struct fixture_pushed *pushed = &current->pushed[current->pushed_count++];
+    assert_true(env.pushed_count < FIXTURE_PUSHED_MAX);
+    struct fixture_pushed *pushed = &env.pushed[env.pushed_count++];
     *pushed = (struct fixture_pushed){.nodeid = nodeid, .attr_only = attr_only};
     memcpy(pushed->name, name, len);
     return ERR_OK;
@@ -232,36 +422,36 @@ static enum err push(uint64_t nodeid, bool attr_only, const void *name, size_t l
 static bool is_pushed(uint64_t nodeid, const void *name, size_t len)
 {
     size_t i = 0;
-    while (i < current->pushed_count &&
-           (current->pushed[i].nodeid != nodeid || strlen(current->pushed[i].name) != len ||
-            memcmp(current->pushed[i].name, name, len) != 0)) {
+    while (i < env.pushed_count &&
+           (env.pushed[i].nodeid != nodeid || strlen(env.pushed[i].name) != len ||
+            memcmp(env.pushed[i].name, name, len) != 0)) {
         i++;
     }
-    return i < current->pushed_count;
+    return i < env.pushed_count;
 }
 
 enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
 {
     (void)inval;
-    current->inodes_given++;
+    env.inodes_given++;
     return push(nodeid, attr_only, "", 0);
 }
 
 enum err inval_extend(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
 {
     (void)last_byte;
-    current->length_raised = bytes;
+    env.length_raised = bytes;
     return inval_inode(inval, nodeid, false /* attr_only */);
 }
 
 enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len)
 {
     (void)inval;
-    if (current->names_are_full) {
+    if (env.names_are_full) {
         return ERR_LIMIT;
     }
     /* An invalidation that already waits gets no second number. */
-    current->names_given += is_pushed(parent_nodeid, name, len) && inval_names_wait(inval) ? 0 : 1;
+    env.names_given += is_pushed(parent_nodeid, name, len) && inval_names_wait(inval) ? 0 : 1;
     return push(parent_nodeid, false, name, len);
 }
 
@@ -274,47 +464,47 @@ void inval_inode_forget(struct inval *inval, uint64_t nodeid)
 uint64_t inval_inodes_queued(const struct inval *inval)
 {
     (void)inval;
-    return current->inodes_given;
+    return env.inodes_given;
 }
 
 uint64_t inval_inodes_done(struct inval *inval)
 {
     (void)inval;
-    return current->inodes_done;
+    return env.inodes_done;
 }
 
 bool inval_inode_waits(struct inval *inval, uint64_t nodeid)
 {
     (void)inval;
-    return current->inodes_done < current->inodes_given && fixture_count(current, nodeid, NULL) > 0;
+    return env.inodes_done < env.inodes_given && fixture_invalidations(nodeid, NULL) > 0;
 }
 
 uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid)
 {
     (void)inval;
     *out_nodeid = 4;
-    return current->lasts_ms;
+    return env.lasts_ms;
 }
 
 bool inval_inodes_missed(struct inval *inval)
 {
     (void)inval;
-    bool missed = current->inodes_missed;
-    current->inodes_missed = false;
+    bool missed = env.inodes_missed;
+    env.inodes_missed = false;
     return missed;
 }
 
 bool inval_names_wait(struct inval *inval)
 {
     (void)inval;
-    return current->names_done < current->names_given;
+    return env.names_done < env.names_given;
 }
 
 void inval_names_drop(struct inval *inval)
 {
     (void)inval;
-    current->names_dropped++;
-    current->names_done = current->names_given;
+    env.names_dropped++;
+    env.names_done = env.names_given;
 }
 
 uint64_t inval_names_dir(struct inval *inval)
@@ -331,13 +521,13 @@ void inval_names_pause(struct inval *inval, uint64_t until_ms)
 void device_abort(const struct device *device)
 {
     (void)device;
-    current->cuts++;
+    env.cuts++;
 }
 
 void device_epoch(struct device *device)
 {
     (void)device;
-    current->epochs++;
+    env.epochs++;
 }
 
 void device_hide_epochs(struct device *device)
@@ -348,7 +538,7 @@ void device_hide_epochs(struct device *device)
 void device_forget_attr(struct device *device, uint64_t nodeid)
 {
     (void)device;
-    current->attr_forgotten = nodeid;
+    (void)nodeid;
 }
 
 bool device_kills_privilege(const struct device *device)

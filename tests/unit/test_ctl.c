@@ -25,32 +25,29 @@ static const struct command *const commands[] = {
 /* The standard output and standard error of one run. */
 static char output[OUTPUT_BYTES];
 
-static FILE *capture_file;
-static int kept_stdout;
-static int kept_stderr;
-
-static void capture_begin(void)
+/* Reads the whole file into `text`, which has OUTPUT_BYTES, and closes it. */
+static void read_and_close(FILE *file, char *text)
 {
-    (void)fflush(stdout);
-    capture_file = tmpfile();
-    assert_non_null(capture_file);
-    kept_stdout = dup(STDOUT_FILENO);
-    kept_stderr = dup(STDERR_FILENO);
-    assert_true(dup2(fileno(capture_file), STDOUT_FILENO) >= 0);
-    assert_true(dup2(fileno(capture_file), STDERR_FILENO) >= 0);
+    assert_non_null(file);
+    rewind(file);
+    text[fread(text, 1, OUTPUT_BYTES - 1, file)] = '\0';
+    (void)fclose(file);
 }
 
-static void capture_end(void)
+static int run_captured(int argc, char **argv)
 {
+    FILE *file = tmpfile();
+    int saved[] = {dup(STDOUT_FILENO), dup(STDERR_FILENO)};
+    assert_non_null(file);
     (void)fflush(stdout);
-    assert_true(dup2(kept_stdout, STDOUT_FILENO) >= 0);
-    assert_true(dup2(kept_stderr, STDERR_FILENO) >= 0);
-    (void)close(kept_stdout);
-    (void)close(kept_stderr);
-    rewind(capture_file);
-    size_t len = fread(output, 1, sizeof output - 1, capture_file);
-    output[len] = '\0';
-    (void)fclose(capture_file);
+    assert_true(dup2(fileno(file), STDOUT_FILENO) >= 0 && dup2(fileno(file), STDERR_FILENO) >= 0);
+    int status = ctl_main(argc, argv);
+    (void)fflush(stdout);
+    assert_true(dup2(saved[0], STDOUT_FILENO) >= 0 && dup2(saved[1], STDERR_FILENO) >= 0);
+    (void)close(saved[0]);
+    (void)close(saved[1]);
+    read_and_close(file, output);
+    return status;
 }
 
 /* Runs quorumctl with the words of a line. */
@@ -67,30 +64,22 @@ static int ctl(const char *line)
         argv[argc] = strsep(&rest, " ");
         argc += argv[argc][0] != '\0' ? 1 : 0;
     }
-    capture_begin();
-    int status = ctl_main(argc, argv);
-    capture_end();
-    return status;
+    return run_captured(argc, argv);
 }
 
-static char *read_file(const char *path)
+static void show_help(const char *command)
 {
-    FILE *file = fopen(path, "re");
-    char *text = calloc(1, OUTPUT_BYTES);
-
-    assert_non_null(file);
-    assert_non_null(text);
-    assert_true(fread(text, 1, OUTPUT_BYTES - 1, file) > 0);
-    (void)fclose(file);
-    return text;
+    char line[64];
+    (void)snprintf(line, sizeof line, "%s --help", command);
+    assert_int_equal(ctl(line), 0);
 }
 
 /* Returns the man page with each \- replaced by -. */
 static char *read_man_page(void)
 {
-    char *text = read_file(MAN_PAGE);
+    static char text[OUTPUT_BYTES];
     char *to = text;
-
+    read_and_close(fopen(MAN_PAGE, "re"), text);
     for (const char *from = text; *from != '\0'; from++) {
         if (from[0] != '\\' || from[1] != '-') {
             *to++ = *from;
@@ -100,118 +89,64 @@ static char *read_man_page(void)
     return text;
 }
 
-static const char *const wrong_lines[] = {
-    "",
-    "frobnicate",
-    "--frobnicate",
-    "ls -z",
-    "ls --long=1",
-    "members -w 5",
-    "get",
-    "get /a /b",
-    "set /a",
-    "set -v x /a b",
-    "create --dir /a data",
-    "create -m 9 /a",
-    "rm -r -v 1 /a",
-    "members frobnicate 1",
-    "members add 4",
-    "members add 4 nowhere",
-    "members add 4 127.0.0.1:0",
-    "members add 0 127.0.0.1:1",
-    "members remove",
-    "members remove 1 2",
-    "members promote x",
-    "members demote 65536",
-    "members transfer 1 2",
-    "members -w soon remove 1",
-    "watch",
-    "watch --since x /a",
-    "watch --check true /a",
-    "watch --debounce 5 /a",
-    "watch --exec true --debounce x /a",
-    "create --ephemeral --container /a",
-    "create --container --ttl 5 /a",
-    "create --container /a data",
-    "create --ttl 0 /a",
-    "create --ttl 1099511627776 /a",
-    "create --ttl soon /a",
-    "lock",
-    "lock /a",
-    "lock /a --",
-    "lock /a true",
-    "lock -n 0 /a -- true",
-    "lock -n many /a -- true",
-    "lock -w soon /a -- true",
-    "lock -w -1 /a -- true",
-    "lock -s -n 2 /a -- true",
-    "lock -w 1 --nowait /a -- true",
-    "lock --session-timeout 0 /a -- true",
-    "lock --session-timeout 601 /a -- true",
-    "run -- true",
-    "run --register /a true",
-    "run --register /a --",
-    "run --register",
-    "run --register /a --session-timeout x -- true",
-    "elect",
-    "elect /a true",
-    "elect --session-timeout 0 /a -- true",
-    "session",
-    "session frobnicate",
-    "session ls 1",
-    "session kill",
-    "session kill 0",
-    "session kill x",
-    "session kill 1 2",
-    "quota",
-    "quota /a /b",
-    "quota --nodes many /a",
-    "quota --bytes 1X /a",
-    "quota --none --nodes 1 /a",
-    "history",
-    "history --keep 30 /a",
-    "history --keep 0d /a",
-    "history --bytes 0 /a",
-    "history --none --keep 1d /a",
-    "history --forget --inherit /a",
-    "log",
-    "log -n 0 /a",
-    "diff /a",
-    "diff --at soon /a",
-    "diff --at 5m --to soon /a",
-    "restore /a",
-    "restore --at 5m file /a /b",
-    "restore --at 25:00 /a",
-    "restore --dry-run file /a",
-    "get --at 0 /a",
-    "ls --at 5x",
-    "stat --at 2026-02-30 /a",
-    "--timeout 0 status",
-    "--timeout",
-    "--server a,,b status",
-    "--server unix:relative create /a",
-};
+/* Checks that each command line is wrong usage. */
+#define expect_refused(...) expect_all_refused((const char *const[]){__VA_ARGS__, NULL})
+
+static void expect_all_refused(const char *const *texts)
+{
+    for (; *texts != NULL; texts++) {
+        if (ctl(*texts) != 2 || strncmp(output, "quorumctl: ", 11) != 0 ||
+            strstr(output, "--help'\n") == NULL) {
+            fail_msg("'%s' prints: %s", *texts, output);
+        }
+    }
+}
 
 TEST(wrong_usage_exits_with_2_and_a_hint)
 {
-    for (size_t i = 0; i < sizeof wrong_lines / sizeof wrong_lines[0]; i++) {
-        assert_int_equal(2, ctl(wrong_lines[i]));
-        assert_int_equal(0, strncmp(output, "quorumctl: ", 11));
-        assert_non_null(strstr(output, "--help'\n"));
-    }
+    expect_refused("", "frobnicate", "--frobnicate", "--timeout 0 status", "--timeout",
+                   "--server a,,b status", "--server unix:relative create /a");
+    expect_refused("ls -z", "ls --long=1", "get", "get /a /b", "get --at 0 /a", "ls --at 5x",
+                   "stat --at 2026-02-30 /a");
+    expect_refused("members -w 5", "members frobnicate 1", "members add 4", "members add 4 nowhere",
+                   "members add 4 127.0.0.1:0", "members add 0 127.0.0.1:1", "members remove",
+                   "members remove 1 2", "members promote x", "members demote 65536",
+                   "members transfer 1 2", "members -w soon remove 1");
+    expect_refused("set /a", "set -v x /a b", "rm -r -v 1 /a");
+    expect_refused("create --dir /a data", "create -m 9 /a", "create --ephemeral --container /a",
+                   "create --container --ttl 5 /a", "create --container /a data",
+                   "create --ttl 0 /a", "create --ttl 1099511627776 /a", "create --ttl soon /a");
+    expect_refused("watch", "watch --since x /a", "watch --check true /a", "watch --debounce 5 /a",
+                   "watch --exec true --debounce x /a");
+    expect_refused("lock", "lock /a", "lock /a --", "lock /a true", "lock -n 0 /a -- true",
+                   "lock -n many /a -- true", "lock -w soon /a -- true", "lock -w -1 /a -- true",
+                   "lock -s -n 2 /a -- true", "lock -w 1 --nowait /a -- true",
+                   "lock --session-timeout 0 /a -- true", "lock --session-timeout 601 /a -- true");
+    expect_refused("run -- true", "run --register /a true", "run --register /a --",
+                   "run --register", "run --register /a --session-timeout x -- true");
+    expect_refused("elect", "elect /a true", "elect --session-timeout 0 /a -- true");
+    expect_refused("session", "session frobnicate", "session ls 1", "session kill",
+                   "session kill 0", "session kill x", "session kill 1 2");
+    expect_refused("quota", "quota /a /b", "quota --nodes many /a", "quota --bytes 1X /a",
+                   "quota --none --nodes 1 /a");
+    expect_refused("history", "history --keep 30 /a", "history --keep 0d /a",
+                   "history --bytes 0 /a", "history --none --keep 1d /a",
+                   "history --forget --inherit /a");
+    expect_refused("log", "log -n 0 /a", "diff /a", "diff --at soon /a",
+                   "diff --at 5m --to soon /a");
+    expect_refused("restore /a", "restore --at 5m file /a /b", "restore --at 25:00 /a",
+                   "restore --dry-run file /a");
 }
 
 TEST(help_fits_80_columns_and_names_every_command)
 {
-    assert_int_equal(0, ctl("--help"));
+    assert_int_equal(ctl("--help"), 0);
     for (size_t i = 0; i < COMMANDS; i++) {
         assert_non_null(strstr(output, commands[i]->name));
     }
     for (size_t i = 0; i <= COMMANDS; i++) {
-        char line[64];
-        (void)snprintf(line, sizeof line, "%s --help", i < COMMANDS ? commands[i]->name : "");
-        assert_int_equal(0, ctl(line));
-        assert_int_equal(0, strncmp(output, "Usage: quorumctl ", 17));
+        show_help(i < COMMANDS ? commands[i]->name : "");
+        assert_int_equal(strncmp(output, "Usage: quorumctl ", 17), 0);
         for (const char *at = output; *at != '\0';) {
             size_t len = strcspn(at, "\n");
             assert_in_range(len, 0, HELP_COLUMNS);
@@ -242,9 +177,7 @@ TEST(options_appear_in_help_and_man_page)
     size_t seen = 0;
 
     for (size_t i = 0; i < COMMANDS; i++) {
-        char line[64];
-        (void)snprintf(line, sizeof line, "%s --help", commands[i]->name);
-        assert_int_equal(0, ctl(line));
+        show_help(commands[i]->name);
         assert_non_null(strstr(man, commands[i]->name));
         for (const struct ctl_option *option = commands[i]->options; option->letter != '\0';
              option++) {
@@ -259,18 +192,17 @@ TEST(options_appear_in_help_and_man_page)
         }
     }
     assert_true(seen > COMMANDS); /* The loop checked at least something. */
-    free(man);
 }
 
 TEST(an_unreachable_ensemble_is_reported_as_having_changed_nothing)
 {
-    assert_int_equal(1, ctl("--server unix:/nonexistent/sock --timeout 1 create /a b"));
+    assert_int_equal(ctl("--server unix:/nonexistent/sock --timeout 1 create /a b"), 1);
     assert_string_equal(output, "quorumctl: create /a: no replica answers and nothing was changed: "
                                 "unix:/nonexistent/sock: no such socket (NO_LEADER)\n");
-    assert_int_equal(1, ctl("--server unix:/nonexistent/sock,unix:/dev/null --timeout 1 status"));
+    assert_int_equal(ctl("--server unix:/nonexistent/sock,unix:/dev/null --timeout 1 status"), 1);
     assert_string_equal(output, "quorumctl: status: no replica answers: unix:/nonexistent/sock: no "
                                 "such socket; unix:/dev/null: connection refused (TIMEOUT)\n");
-    assert_int_equal(1, ctl("--mount /proc status"));
+    assert_int_equal(ctl("--mount /proc status"), 1);
     assert_non_null(strstr(output, "no quorumfs is mounted"));
 }
 
@@ -284,8 +216,8 @@ TEST(a_failure_before_the_program_runs_exits_with_125)
         "--server unix:/nonexistent/sock --timeout 1 elect /a",
     };
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
-        assert_int_equal(CTL_BROKEN, ctl(lines[i]));
-        assert_int_equal(0, strncmp(output, "quorumctl: ", 11));
+        assert_int_equal(ctl(lines[i]), CTL_BROKEN);
+        assert_int_equal(strncmp(output, "quorumctl: ", 11), 0);
     }
 }
 
@@ -301,14 +233,11 @@ TEST(exit_codes_appear_in_help_and_man_page)
         (void)snprintf(row, sizeof row, "\n.B %s\n", codes[i]);
         assert_non_null(strstr(man, row));
         for (size_t j = 0; j < sizeof commands_that_run / sizeof commands_that_run[0]; j++) {
-            char line[64];
             bool of_lock_only = codes[i][2] == '2' || codes[i][2] == '3';
-            (void)snprintf(line, sizeof line, "%s --help", commands_that_run[j]);
-            assert_int_equal(0, ctl(line));
+            show_help(commands_that_run[j]);
             assert_true(strstr(output, codes[i]) != NULL || (of_lock_only && j > 0));
         }
     }
-    free(man);
 }
 
 TEST(paths_are_cleaned_and_bad_ones_refused)
@@ -322,15 +251,15 @@ TEST(paths_are_cleaned_and_bad_ones_refused)
     struct buffer path = {0};
 
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
-        assert_int_equal(ERR_OK, ctl_path(&ctl, good[i].from, &path));
+        assert_int_equal(ctl_path(&ctl, good[i].from, &path), ERR_OK);
         assert_string_equal(good[i].to, (const char *)path.data);
         assert_int_equal(strlen(good[i].to), path.len);
     }
-    assert_int_equal(ERR_BAD_NAME, ctl_path(&ctl, "relative", &path));
-    assert_int_equal(ERR_BAD_NAME, ctl_path(&ctl, "", &path));
+    assert_int_equal(ctl_path(&ctl, "relative", &path), ERR_BAD_NAME);
+    assert_int_equal(ctl_path(&ctl, "", &path), ERR_BAD_NAME);
     char name[PATH_BYTES_MAX + 2] = "/";
     memset(name + 1, 'n', PATH_BYTES_MAX);
-    assert_int_equal(ERR_NAME_TOO_LONG, ctl_path(&ctl, name, &path));
+    assert_int_equal(ctl_path(&ctl, name, &path), ERR_NAME_TOO_LONG);
     buffer_done(&path);
 }
 
@@ -339,10 +268,10 @@ TEST(a_path_outside_any_mount_is_a_path_in_the_tree)
     struct ctl ctl = {.servers = "default"};
     struct buffer path = {0};
 
-    assert_int_equal(ERR_OK, ctl_path(&ctl, "/proc/self/../self", &path));
-    assert_string_equal("/proc/self", (const char *)path.data);
-    assert_string_equal("default", ctl.servers);
-    assert_int_equal(ERR_BAD_NAME, ctl_path(&ctl, "relative", &path));
+    assert_int_equal(ctl_path(&ctl, "/proc/self/../self", &path), ERR_OK);
+    assert_string_equal((const char *)path.data, "/proc/self");
+    assert_string_equal(ctl.servers, "default");
+    assert_int_equal(ctl_path(&ctl, "relative", &path), ERR_BAD_NAME);
     buffer_done(&path);
 }
 
@@ -374,21 +303,21 @@ TEST(json_keeps_bytes_that_are_no_text)
     json_t *object =
         OBJECT(FIELD("name", wire_bytes("text", 4)), FIELD("data", wire_bytes("\xff\x00\x10", 3)),
                FIELD("big", UINT64_MAX), FIELD("small", 12u));
-    assert_string_equal("text", json_string_value(json_object_get(object, "name")));
-    assert_string_equal("ff0010", json_string_value(json_object_get(object, "data_hex")));
+    assert_string_equal(json_string_value(json_object_get(object, "name")), "text");
+    assert_string_equal(json_string_value(json_object_get(object, "data_hex")), "ff0010");
     assert_null(json_object_get(object, "data"));
-    assert_string_equal("18446744073709551615", json_string_value(json_object_get(object, "big")));
-    assert_int_equal(12, json_integer_value(json_object_get(object, "small")));
+    assert_string_equal(json_string_value(json_object_get(object, "big")), "18446744073709551615");
+    assert_int_equal(json_integer_value(json_object_get(object, "small")), 12);
     json_decref(object);
 }
 
 TEST(modes_and_times_look_as_ls_shows_them)
 {
     Wire__Attr *attr = WIRE(Attr, attr, .kind = WIRE__KIND__KIND_DIR, .mode = 01755);
-    assert_string_equal("drwxr-xr-t", ctl_mode_text(attr).text);
+    assert_string_equal(ctl_mode_text(attr).text, "drwxr-xr-t");
     attr->kind = WIRE__KIND__KIND_FILE;
     attr->mode = 06640;
-    assert_string_equal("-rwSr-S---", ctl_mode_text(attr).text);
-    assert_string_equal("1970-01-01 00:00:00.000000000 UTC", ctl_time_text(0).text);
-    assert_string_equal("1969-12-31 23:59:59.999999999 UTC", ctl_time_text(-1).text);
+    assert_string_equal(ctl_mode_text(attr).text, "-rwSr-S---");
+    assert_string_equal(ctl_time_text(0).text, "1970-01-01 00:00:00.000000000 UTC");
+    assert_string_equal(ctl_time_text(-1).text, "1969-12-31 23:59:59.999999999 UTC");
 }

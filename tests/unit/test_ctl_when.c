@@ -95,54 +95,30 @@ TEST(distant_dates_stay_in_their_direction)
     assert_true(ns_of("9999-12-31 23:59:59.9", NOON) > INT64_MAX - 2 * NS_PER_S);
 }
 
+/* Checks that each text is refused and leaves the result alone. */
+#define expect_refused(...) expect_all_refused((const char *const[]){__VA_ARGS__, NULL})
+
+static void expect_all_refused(const char *const *texts)
+{
+    for (; *texts != NULL; texts++) {
+        struct when when = {.zxid = 77};
+        if (when_parse(*texts, NOON * NS_PER_S, &when) != ERR_INVALID) {
+            fail_msg("'%s' is accepted", *texts);
+        }
+        assert_true(when.zxid == 77 && when.time_ns == 0);
+    }
+}
+
 TEST(other_texts_are_refused)
 {
-    static const char *const bad[] = {"",
-                                      " ",
-                                      "0",
-                                      "-5",
-                                      "18446744073709551616",
-                                      "0m",
-                                      "5M",
-                                      "5 m",
-                                      "5min",
-                                      "1.5h",
-                                      "-5m",
-                                      "5m later",
-                                      "36501d",
-                                      "18446744073709551615w",
-                                      "now",
-                                      "yesterdays",
-                                      "24:00",
-                                      "18:60",
-                                      "18:0",
-                                      "18:00:60",
-                                      "18:",
-                                      "18:00:00.",
-                                      "118:00",
-                                      "18:00 CET",
-                                      "18:00 +1",
-                                      "18:00 +24",
-                                      "18:00 +01:",
-                                      "18:00Z1",
-                                      "2026-02-29",
-                                      "2026-13-01",
-                                      "2026-00-10",
-                                      "2026-12-00",
-                                      "2026-12",
-                                      "26-12-20",
-                                      "2026-12-2018:00",
-                                      "2026-12-20T",
-                                      "2026-12-20 18",
-                                      "\xd9\xa1"};
-    struct when when = {.zxid = 77};
-
-    for (size_t i = 0; i < ROWS(bad); i++) {
-        if (when_parse(bad[i], NOON * NS_PER_S, &when) != ERR_INVALID) {
-            fail_msg("'%s' is accepted", bad[i]);
-        }
-    }
-    assert_true(when.zxid == 77 && when.time_ns == 0);
+    expect_refused("", " ", "0", "-5", "18446744073709551616");
+    expect_refused("0m", "5M", "5 m", "5min", "1.5h", "-5m", "5m later", "36501d",
+                   "18446744073709551615w");
+    expect_refused("now", "yesterdays");
+    expect_refused("24:00", "18:60", "18:0", "18:00:60", "18:", "18:00:00.", "118:00");
+    expect_refused("18:00 CET", "18:00 +1", "18:00 +24", "18:00 +01:", "18:00Z1");
+    expect_refused("2026-02-29", "2026-13-01", "2026-00-10", "2026-12-00", "2026-12", "26-12-20");
+    expect_refused("2026-12-2018:00", "2026-12-20T", "2026-12-20 18", "\xd9\xa1");
 }
 
 TEST(durations_need_a_unit_and_are_shown_exactly)

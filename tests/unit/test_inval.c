@@ -17,7 +17,7 @@
 
 static uv_loop_t loop;
 static struct inval *inval;
-static unsigned looks; /* calls of on_progress */
+static unsigned reports; /* calls of on_progress */
 
 /* Guarded by mutex. */
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
@@ -45,8 +45,10 @@ int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino, of
 
 /* ---- helpers ---- */
 
-static void wait_for_attempt(uint64_t nodeid)
+/* Queues an invalidation, and waits until the kernel has seen it. */
+static void invalidate(uint64_t nodeid)
 {
+    assert_int_equal(inval_inode(inval, nodeid, false), ERR_OK);
     (void)pthread_mutex_lock(&mutex);
     while (attempts[nodeid] == 0) {
         (void)pthread_cond_wait(&changed, &mutex);
@@ -62,7 +64,7 @@ static unsigned attempts_of(uint64_t nodeid)
     return count;
 }
 
-static void let_slow_go(void)
+static void finish_slow(void)
 {
     (void)pthread_mutex_lock(&mutex);
     is_slow = false;
@@ -81,15 +83,13 @@ static void run_until_done(uint64_t number)
 static void on_progress(void *arg)
 {
     (void)arg;
-    looks++;
+    reports++;
 }
 
 static int setup(void **state)
 {
     (void)state;
-    for (size_t i = 0; i <= SLOW; i++) {
-        attempts[i] = 0;
-    }
+    memset(attempts, 0, sizeof attempts);
     is_slow = true;
     assert_int_equal(uv_loop_init(&loop), 0);
     assert_int_equal(inval_new(&loop, NULL, on_progress, NULL, &inval), ERR_OK);
@@ -99,7 +99,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
-    let_slow_go();
+    finish_slow();
     inval_close(inval, on_progress, NULL);
     assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&loop), 0);
@@ -119,39 +119,35 @@ TEST_F(an_inode_that_the_kernel_does_not_know_yet_is_retried)
 }
 
 /* The invalidation was tried once, and its retry waits for the slow invalidation. */
-TEST_F(a_forgotten_node_that_is_to_be_tried_again_holds_nothing_back)
+TEST_F(a_forgotten_node_that_waits_for_a_retry_delays_no_answer)
 {
-    assert_int_equal(inval_inode(inval, UNKNOWN, false), ERR_OK);
-    wait_for_attempt(UNKNOWN);
-    assert_int_equal(inval_inode(inval, SLOW, false), ERR_OK);
-    wait_for_attempt(SLOW);
+    invalidate(UNKNOWN);
+    invalidate(SLOW);
     assert_int_equal(inval_inodes_done(inval), 0);
     inval_inode_forget(inval, UNKNOWN);
     assert_int_equal(inval_inodes_done(inval), 1);
     unsigned before = attempts_of(UNKNOWN);
-    let_slow_go();
+    finish_slow();
     run_until_done(2);
     assert_int_equal(attempts_of(UNKNOWN), before);
 }
 
 TEST_F(a_forgotten_node_that_waits_for_its_turn_is_not_tried)
 {
-    assert_int_equal(inval_inode(inval, SLOW, false), ERR_OK);
-    wait_for_attempt(SLOW);
+    invalidate(SLOW);
     assert_int_equal(inval_inode(inval, UNKNOWN, false), ERR_OK);
     inval_inode_forget(inval, UNKNOWN);
-    let_slow_go();
+    finish_slow();
     run_until_done(inval_inodes_queued(inval));
     assert_int_equal(attempts_of(UNKNOWN), 0);
 }
 
 TEST_F(a_node_that_is_forgotten_while_it_is_tried_is_not_tried_again)
 {
-    assert_int_equal(inval_inode(inval, SLOW, false), ERR_OK);
-    wait_for_attempt(SLOW);
+    invalidate(SLOW);
     inval_inode_forget(inval, SLOW);
     assert_int_equal(inval_inodes_done(inval), 0);
-    let_slow_go();
+    finish_slow();
     run_until_done(1);
     assert_int_equal(attempts_of(SLOW), 1);
 }
@@ -161,16 +157,15 @@ TEST_F(a_slow_invalidation_is_noticed)
 {
     uint64_t nodeid = 0;
     assert_int_equal(inval_running_ms(inval, &nodeid), 0);
-    assert_int_equal(inval_inode(inval, SLOW, false), ERR_OK);
-    wait_for_attempt(SLOW);
-    unsigned before = looks;
-    while (looks < before + 2) {
+    invalidate(SLOW);
+    unsigned before = reports;
+    while (reports < before + 2) {
         (void)uv_run(&loop, UV_RUN_ONCE);
     }
     assert_true(inval_running_ms(inval, &nodeid) > 0);
     assert_int_equal(nodeid, SLOW);
     inval_inode_forget(inval, SLOW);
-    let_slow_go();
+    finish_slow();
     run_until_done(1);
     assert_int_equal(inval_running_ms(inval, &nodeid), 0);
 }

@@ -1,169 +1,124 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/content: whole versions, shared, fetched once, bounded.
+ * Tests of fs/mount/content: the mount fetches whole versions, once for all waiters, into a bounded cache.
  */
 #include "fs/mount/nodes/content.h"
 
-#include "fs/mount/files/handle.h"
 #include "tests/lib/mount_fixture.h"
-#include "tests/lib/test.h"
 
-#define FILE_INO 9u
+FIXTURE(void, mount_setup_file, mount_teardown);
 
-static struct mount_fixture env;
-static struct inode *file;
-
-/* A waiter that records its result. */
-struct waiting {
-    struct fetch_waiter waiter;
-    size_t count;
-    enum err err;
-};
-
-static void on_done(struct fetch_waiter *waiter, enum err err)
+static void on_fetched(struct fetch_waiter *waiter, enum err err)
 {
-    struct waiting *waiting = (struct waiting *)(void *)waiter;
-    waiting->count++;
-    waiting->err = err;
+    assert_true(err != ERR_OK || file->content != NULL);
+    fixture_reply((struct fixture_waiter *)(void *)waiter, err_name(err));
 }
 
-static enum err fetch(struct waiting *waiting)
+static struct fetch_waiter *fetch_as(const char *name, struct caller *caller)
 {
-    *waiting = (struct waiting){.waiter.done = on_done};
-    return content_fetch(&env.mount, file, &waiting->waiter);
+    struct fetch_waiter *waiter = &fixture_waiter(name)->fetch;
+    *waiter = (struct fetch_waiter){.done = on_fetched, .caller = caller};
+    assert_int_equal(content_fetch(mount, file, waiter), ERR_OK);
+    return waiter;
 }
 
-static void answer(size_t index, const char *text, uint64_t zxid)
+static struct fetch_waiter *fetch(const char *name)
 {
-    Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, zxid);
-    attr.data_bytes = strlen(text);
-    fixture_answer(
-        &env, index, ERR_OK,
-        WIRE(Answer, answer, .attr = &attr, .data = wire_bytes(text, strlen(text)), .grant = 2));
+    return fetch_as(name, NULL);
 }
 
-static int setup(void **state)
+/* Answers the read with a part of the file, which has `bytes` in all at `zxid`. */
+static void answer_read(const char *text, uint64_t bytes, uint64_t zxid)
 {
-    (void)state;
-    mount_fixture_open(&env);
-    file = fixture_held(&env, FILE_INO, WIRE__KIND__KIND_FILE, 3);
-    return 0;
+    answer_ok("read", .data = wire_text(text), .grant = 2,
+              .attr = ATTR(FILE, FILE_INO, zxid, .data_bytes = bytes));
 }
-
-static int teardown(void **state)
-{
-    (void)state;
-    mount_fixture_close(&env);
-    return 0;
-}
-
-FIXTURE(void, setup, teardown);
 
 TEST_F(a_fetch_brings_the_whole_file_and_its_attributes)
 {
-    struct waiting waiting;
-    assert_int_equal(fetch(&waiting), ERR_OK);
-    assert_int_equal(env.call[0].body, WIRE__REQUEST__BODY_DATA);
-    assert_int_equal(env.call[0].ino, FILE_INO);
-    assert_int_equal(env.call[0].options.timeout_ms, env.options.timeo_ms);
-    answer(0, "text", 5);
-    assert_int_equal(waiting.count, 1);
-    assert_int_equal(waiting.err, ERR_OK);
-    const struct content *content = content_current(file);
-    assert_non_null(content);
-    assert_int_equal(content->len, 4);
-    assert_memory_equal(content->data, "text", 4);
+    fetch("open");
+    assert_int_equal(fixture_call("read")->options.timeout_ms, env.options.timeo_ms);
+    answer_read("text", 4, 5);
+    expect_events("read; open -> OK");
+    assert_non_null(content_current(file));
+    file_expect("text");
     assert_int_equal(file->attr.mzxid, 5);
 }
 
 TEST_F(all_waiters_for_one_file_share_one_read)
 {
-    struct waiting first;
-    struct waiting second;
-    struct waiting third;
-    assert_int_equal(fetch(&first), ERR_OK);
-    assert_int_equal(fetch(&second), ERR_OK);
-    assert_int_equal(fetch(&third), ERR_OK);
-    content_fetch_cancel(&second.waiter);
-    content_fetch_cancel(&second.waiter);
-    assert_int_equal(env.call_count, 1);
-    answer(0, "text", 5);
-    assert_int_equal(first.count, 1);
-    assert_int_equal(second.count, 0);
-    assert_int_equal(third.count, 1);
-    assert_int_equal(fetch(&first), ERR_OK);
-    assert_int_equal(env.call_count, 2);
-    answer(1, "text", 5);
+    fetch("first");
+    struct fetch_waiter *second = fetch("second");
+    fetch("third");
+    content_fetch_cancel(second);
+    content_fetch_cancel(second);
+    answer_read("text", 4, 5);
+    expect_events("read; first -> OK; third -> OK");
+    fetch("later");
+    answer_read("text", 4, 5);
+    expect_events("read; later -> OK");
 }
 
 TEST_F(a_refused_call_is_reported_at_once)
 {
-    struct waiting waiting;
+    struct fetch_waiter *waiter = &fixture_waiter("open")->fetch;
+    waiter->done = on_fetched;
     env.call_err = ERR_LIMIT;
-    assert_int_equal(fetch(&waiting), ERR_LIMIT);
-    assert_int_equal(waiting.count, 0);
+    assert_int_equal(content_fetch(mount, file, waiter), ERR_LIMIT);
+    expect_events("");
     assert_null(file->fetch);
 }
 
 TEST_F(a_node_that_is_gone_is_stale)
 {
-    struct waiting waiting;
-    assert_int_equal(fetch(&waiting), ERR_OK);
-    fixture_answer(&env, 0, ERR_NO_NODE, NULL);
-    assert_int_equal(waiting.err, ERR_STALE);
+    fetch("open");
+    answer_error("read", ERR_NO_NODE);
+    expect_events("read; open -> STALE");
     assert_true(file->gone);
 }
 
 TEST_F(an_answer_that_does_not_fit_the_file_is_refused)
 {
-    struct waiting waiting;
-    Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, 5);
-    attr.data_bytes = 3;
-    Wire__Answer *message = WIRE(Answer, answer, .attr = &attr, .data = wire_bytes("text", 4));
-    assert_int_equal(fetch(&waiting), ERR_OK);
-    fixture_answer(&env, 0, ERR_OK, message);
-    assert_int_equal(waiting.err, ERR_MALFORMED);
-    attr = fixture_attr(FILE_INO + 1, WIRE__KIND__KIND_FILE, 5);
-    attr.data_bytes = 4;
-    assert_int_equal(fetch(&waiting), ERR_OK);
-    fixture_answer(&env, 1, ERR_OK, message);
-    assert_int_equal(waiting.err, ERR_MALFORMED);
-    assert_int_equal(fetch(&waiting), ERR_OK);
-    fixture_answer(&env, 2, ERR_OK, NULL);
-    assert_int_equal(waiting.err, ERR_MALFORMED);
+    fetch("too long");
+    answer_read("text", 3, 5);
+    expect_events("read; too long -> MALFORMED");
+    fetch("other node");
+    answer_ok("read", .data = wire_text("text"), .attr = ATTR(FILE, 10, 5, .data_bytes = 4));
+    expect_events("read; other node -> MALFORMED");
+    fetch("no answer");
+    fixture_answer(fixture_call("read"), ERR_OK, NULL);
+    expect_events("read; no answer -> MALFORMED");
+    fetch("empty part");
+    answer_read("", 6, 5);
+    expect_events("read; empty part -> MALFORMED");
     assert_null(file->content);
 }
 
 TEST_F(a_read_that_timed_out_is_an_outage)
 {
-    struct waiting waiting;
-    assert_int_equal(fetch(&waiting), ERR_OK);
-    fixture_answer(&env, 0, ERR_TIMEOUT, NULL);
-    assert_int_equal(waiting.err, ERR_TIMEOUT);
-    /* A replica is up, but slow. */
-    assert_false(mount_is_without_replica(&env.mount));
-    assert_int_equal(fetch(&waiting), ERR_OK);
+    fetch("open");
+    answer_error("read", ERR_TIMEOUT);
+    expect_events("read; open -> TIMEOUT");
+    assert_false(mount_is_without_replica(mount)); /* A replica is up, but slow. */
+    fetch("open");
     env.status = (struct client_status){.replica = 0};
-    fixture_answer(&env, 1, ERR_TIMEOUT, NULL);
-    assert_true(mount_is_without_replica(&env.mount));
-    assert_true(mount_is_without_leader(&env.mount));
+    answer_error("read", ERR_TIMEOUT);
+    assert_true(mount_is_without_replica(mount) && mount_is_without_leader(mount));
     env.status = (struct client_status){.replica = 2, .leader = 2};
-    assert_int_equal(fetch(&waiting), ERR_OK);
-    fixture_answer(&env, 2, ERR_STALE, NULL);
-    env.status = (struct client_status){.replica = 0}; /* the next outage */
-    assert_false(mount_is_without_replica(&env.mount));
-    assert_false(mount_is_without_leader(&env.mount));
+    fetch("open");
+    answer_error("read", ERR_STALE);
+    env.status = (struct client_status){.replica = 0}; /* The next outage begins. */
+    assert_false(mount_is_without_replica(mount) || mount_is_without_leader(mount));
 }
 
 TEST_F(content_is_current_only_while_changes_of_it_are_promised)
 {
-    content_set(&env.mount, file, content_new("data", 4, 3));
+    file_cache("data");
     assert_non_null(content_current(file));
     file->promised = false;
     assert_null(content_current(file));
     file->promised = true;
-    const Wire__Attr newer = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, 7);
-    (void)inode_take(&env.mount, &newer, 0, false);
+    (void)inode_take(mount, ATTR(FILE, FILE_INO, 7, ), 0, false);
     assert_null(content_current(file));
     file->gone = true; /* No newer content will ever come. */
     assert_non_null(content_current(file));
@@ -171,111 +126,64 @@ TEST_F(content_is_current_only_while_changes_of_it_are_promised)
 
 TEST_F(the_cache_is_bounded_and_keeps_open_files)
 {
-    const size_t bytes = CONTENT_CACHE_BYTES_MAX / 2;
-    char *data = calloc(1, bytes);
-    assert_non_null(data);
-    struct inode *second = fixture_held(&env, 20, WIRE__KIND__KIND_FILE, 3);
-    struct inode *third = fixture_held(&env, 21, WIRE__KIND__KIND_FILE, 3);
-    struct handle *handle = handle_open(&env.mount, file, 0, 0);
-    assert_non_null(handle);
-    content_set(&env.mount, file, content_new(data, bytes, 3));
-    content_set(&env.mount, second, content_new(data, bytes, 3));
-    assert_int_equal(env.mount.cached_bytes, 2 * bytes);
-    content_set(&env.mount, third, content_new(data, bytes, 3));
-    assert_non_null(file->content);
-    assert_null(second->content);
-    assert_non_null(third->content);
-    assert_true(env.mount.cached_bytes <= CONTENT_CACHE_BYTES_MAX);
-    handle_close(&env.mount, handle);
-    free(data);
-}
-
-static void on_done_with_content(struct fetch_waiter *waiter, enum err err)
-{
-    assert_non_null(file->content);
-    on_done(waiter, err);
+    static char data[CONTENT_CACHE_BYTES_MAX / 2];
+    struct inode *second = fixture_file(20, 3);
+    struct inode *third = fixture_file(21, 3);
+    (void)file_open(0, 0);
+    content_set(mount, file, content_new(data, sizeof data, 3));
+    content_set(mount, second, content_new(data, sizeof data, 3));
+    assert_int_equal(mount->cached_bytes, 2 * sizeof data);
+    content_set(mount, third, content_new(data, sizeof data, 3));
+    assert_true(file->content != NULL && second->content == NULL && third->content != NULL);
+    assert_true(mount->cached_bytes <= CONTENT_CACHE_BYTES_MAX);
 }
 
 TEST_F(a_full_cache_keeps_fetched_content_until_all_waiters_have_seen_it)
 {
-    struct waiting first = {.waiter.done = on_done_with_content};
-    struct waiting second = {.waiter.done = on_done_with_content};
     env.options.cache_bytes = 1;
-    assert_int_equal(content_fetch(&env.mount, file, &first.waiter), ERR_OK);
-    assert_int_equal(content_fetch(&env.mount, file, &second.waiter), ERR_OK);
-    answer(0, "text", 5);
-    assert_int_equal(first.count, 1);
-    assert_int_equal(second.count, 1);
+    fetch("first");
+    fetch("second");
+    answer_read("text", 4, 5);
+    expect_events("read; first -> OK; second -> OK");
     assert_null(file->content);
 }
 
 TEST_F(a_waiter_without_read_permission_does_not_fail_the_others)
 {
-    struct caller *callers[] = {caller_new(1001, 1001), caller_new(1000, 1000)};
-    struct waiting refused = {.waiter = {.done = on_done, .caller = callers[0]}};
-    struct waiting other = {.waiter = {.done = on_done, .caller = callers[1]}};
-    assert_int_equal(content_fetch(&env.mount, file, &refused.waiter), ERR_OK);
-    assert_int_equal(content_fetch(&env.mount, file, &other.waiter), ERR_OK);
-    assert_int_equal(env.call_count, 1);
-    assert_int_equal(env.call[0].uid, 1001);
-    fixture_answer(&env, 0, ERR_ACCESS, NULL);
-    assert_int_equal(refused.count, 1);
-    assert_int_equal(refused.err, ERR_ACCESS);
-    assert_int_equal(other.count, 0);
-    assert_int_equal(env.call[1].uid, 1000);
-    answer(1, "text", 5);
-    assert_int_equal(other.count, 1);
-    assert_int_equal(other.err, ERR_OK);
+    struct caller *stranger = caller_new(1001, 1001);
+    struct caller *owner = caller_new(1000, 1000);
+    fetch_as("stranger", stranger);
+    fetch_as("owner", owner);
+    answer_error("read", ERR_ACCESS);
+    expect_events("read uid=1001; stranger -> ACCESS; read uid=1000");
+    answer_read("text", 4, 5);
+    expect_events("owner -> OK");
     /* The fetch ends when no waiter is left. */
-    content_drop(&env.mount, file);
-    assert_int_equal(content_fetch(&env.mount, file, &refused.waiter), ERR_OK);
-    fixture_answer(&env, 2, ERR_ACCESS, NULL);
-    assert_int_equal(refused.count, 2);
+    content_drop(mount, file);
+    fetch_as("stranger", stranger);
+    answer_error("read", ERR_ACCESS);
+    expect_events("read uid=1001; stranger -> ACCESS");
     assert_null(file->fetch);
-    caller_unref(callers[0]);
-    caller_unref(callers[1]);
-}
-
-/* Answers call `index` with a part of the file, whose whole content at `zxid` is "abcdef". */
-static void answer_part(size_t index, const char *text, uint64_t zxid)
-{
-    Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, zxid);
-    attr.data_bytes = 6;
-    fixture_answer(
-        &env, index, ERR_OK,
-        WIRE(Answer, answer, .attr = &attr, .data = wire_bytes(text, strlen(text)), .grant = 2));
+    caller_unref(stranger);
+    caller_unref(owner);
 }
 
 TEST_F(a_large_file_comes_in_parts)
 {
-    struct waiting waiting;
-    assert_int_equal(fetch(&waiting), ERR_OK);
-    answer_part(0, "abcd", 5);
-    assert_int_equal(waiting.count, 0);
-    assert_int_equal(env.call[1].offset, 4);
-    answer_part(1, "ef", 5);
-    assert_int_equal(waiting.err, ERR_OK);
+    fetch("open");
+    answer_read("abcd", 6, 5);
+    answer_read("ef", 6, 5);
+    expect_events("read; read from=4; open -> OK");
     assert_memory_equal(content_current(file)->data, "abcdef", 6);
 }
 
-TEST_F(a_file_that_changes_between_two_parts_is_read_anew)
+TEST_F(a_file_that_changes_between_two_parts_is_read_again)
 {
-    struct waiting waiting;
-    assert_int_equal(fetch(&waiting), ERR_OK);
-    answer_part(0, "abcd", 5);
-    answer_part(1, "EF", 6);
-    assert_int_equal(waiting.count, 0);
-    assert_int_equal(env.call[2].offset, 0);
-    answer_part(2, "ABCDE", 6);
-    answer_part(3, "F", 6);
-    assert_int_equal(waiting.err, ERR_OK);
+    fetch("open");
+    answer_read("abcd", 6, 5);
+    answer_read("EF", 6, 6);
+    answer_read("ABCDE", 6, 6);
+    answer_read("F", 6, 6);
+    expect_events("read; read from=4; read; read from=5; open -> OK");
     assert_memory_equal(content_current(file)->data, "ABCDEF", 6);
-}
-
-TEST_F(a_part_without_bytes_is_refused)
-{
-    struct waiting waiting;
-    assert_int_equal(fetch(&waiting), ERR_OK);
-    answer_part(0, "", 5);
-    assert_int_equal(waiting.err, ERR_MALFORMED);
 }

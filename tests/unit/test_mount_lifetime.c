@@ -14,35 +14,21 @@
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/watched.h"
 #include "tests/lib/mount_fixture.h"
-#include "tests/lib/test.h"
 
 #define SESSION 77u
 
-static struct mount_fixture env;
-static struct mount *const mount = &env.mount;
-static struct inode *dir;
 static pid_t child;
-
-static pid_t child_start(void)
-{
-    pid_t pid = fork();
-    if (pid == 0) {
-        for (;;) {
-            (void)pause();
-        }
-    }
-    assert_true(pid > 0);
-    return pid;
-}
 
 static int setup(void **state)
 {
-    (void)state;
-    mount_fixture_open(&env);
+    (void)mount_setup_tree(state);
     env.status.lease_valid = true;
-    dir = fixture_held(&env, 2, WIRE__KIND__KIND_DIR, 1);
     dir->attr.lifetime = WIRE__LIFETIME__LIFETIME_PROCESS;
-    child = child_start();
+    child = fork();
+    while (child == 0) {
+        (void)pause();
+    }
+    assert_true(child > 0);
     return 0;
 }
 
@@ -57,28 +43,11 @@ static void child_end(void)
 
 static int teardown(void **state)
 {
-    (void)state;
     child_end();
-    mount_fixture_close(&env);
-    return 0;
+    return mount_teardown(state);
 }
 
 FIXTURE(void, setup, teardown);
-
-/* Runs the loop until the mount has made `count` calls. */
-static void run_until_calls(size_t count)
-{
-    while (env.call_count < count) {
-        (void)uv_run(&env.loop, UV_RUN_ONCE);
-    }
-}
-
-static void run_until_nobody_is_watched(void)
-{
-    while (watched_count(mount) > 0) {
-        (void)uv_run(&env.loop, UV_RUN_ONCE);
-    }
-}
 
 static struct lifetime_choice choose(bool opens)
 {
@@ -90,7 +59,7 @@ static struct lifetime_choice choose(bool opens)
 /* Plays the replica's answer that the node was created. The kernel then references the inode. */
 static struct inode *answer(const struct lifetime_choice *choice, uint64_t ino, uint64_t owner)
 {
-    struct inode *inode = fixture_held(&env, ino, WIRE__KIND__KIND_FILE, ino);
+    struct inode *inode = fixture_file(ino, ino);
     inode->attr.owner = owner;
     inode->attr.parent = dir->ino;
     lifetime_made(mount, inode, choice->owned);
@@ -103,17 +72,14 @@ static struct inode *make(uint64_t ino)
     return answer(&choice, ino, SESSION);
 }
 
-static void assert_removal(size_t index, uint64_t ino)
+/* Checks that the only call removes node 10 and is retried as long as the session lives. */
+static void expect_removal(void)
 {
-    const struct fixture_call *call = &env.call[index];
-    assert_int_equal(call->op, WIRE__OP__BODY_REMOVE);
-    assert_int_equal(call->ino, ino);
-    assert_true(call->owned);
-    assert_true(call->tell_me);
-    assert_int_equal(call->options.timeout_ms, 0);
+    expect_events("remove owned tell_me ino=10");
+    assert_int_equal(env.call[0].options.timeout_ms, 0);
 }
 
-static void assert_nothing_left(void)
+static void expect_nothing_left(void)
 {
     assert_int_equal(mount->lifetimes->owned_nodes, 0);
     assert_int_equal(watched_count(mount), 0);
@@ -131,12 +97,12 @@ TEST_F(a_node_is_removed_when_its_process_ends)
     assert_int_equal(mount->lifetimes->owned_nodes, 1);
     assert_int_equal(watched_count(mount), 1);
     (void)uv_run(&env.loop, UV_RUN_NOWAIT);
-    assert_int_equal(env.call_count, 0);
+    expect_events("");
     child_end();
-    run_until_calls(1);
-    assert_removal(0, 10);
-    assert_nothing_left();
-    fixture_answer(&env, 0, ERR_OK, NULL);
+    RUN_UNTIL(env.call_count >= 1);
+    expect_removal();
+    expect_nothing_left();
+    fixture_answer(&env.call[0], ERR_OK, NULL);
     assert_int_equal(mount->lifetimes->removals, 0);
 }
 
@@ -144,12 +110,11 @@ TEST_F(a_node_is_removed_at_once_if_its_process_ended_before_the_answer)
 {
     const struct lifetime_choice choice = choose(false);
     child_end();
-    run_until_nobody_is_watched();
-    assert_int_equal(env.call_count, 0);
+    RUN_UNTIL(watched_count(mount) == 0);
+    expect_events("");
     (void)answer(&choice, 10, SESSION);
-    assert_int_equal(env.call_count, 1);
-    assert_removal(0, 10);
-    assert_nothing_left();
+    expect_removal();
+    expect_nothing_left();
 }
 
 TEST_F(a_process_is_watched_once_for_all_its_nodes)
@@ -160,8 +125,8 @@ TEST_F(a_process_is_watched_once_for_all_its_nodes)
     assert_int_equal(mount->lifetimes->owned_nodes, 10);
     assert_int_equal(watched_count(mount), 1);
     child_end();
-    run_until_calls(10);
-    assert_nothing_left();
+    RUN_UNTIL(env.call_count >= 10);
+    expect_nothing_left();
 }
 
 TEST_F(all_removals_are_sent_a_few_at_a_time)
@@ -170,14 +135,14 @@ TEST_F(all_removals_are_sent_a_few_at_a_time)
         (void)make(ino);
     }
     child_end();
-    run_until_calls(64);
+    RUN_UNTIL(env.call_count >= 64);
     assert_int_equal(env.call_count, 64);
     for (size_t i = 0; i < 100; i++) {
-        fixture_answer(&env, i, i % 2 == 0 ? ERR_OK : ERR_NO_NODE, NULL);
+        fixture_answer(&env.call[i], i % 2 == 0 ? ERR_OK : ERR_NO_NODE, NULL);
     }
     assert_int_equal(env.call_count, 100);
     assert_int_equal(mount->lifetimes->removals, 0);
-    assert_nothing_left();
+    expect_nothing_left();
 }
 
 TEST_F(a_removal_that_finds_the_client_full_is_sent_later)
@@ -185,24 +150,23 @@ TEST_F(a_removal_that_finds_the_client_full_is_sent_later)
     (void)make(10);
     env.call_err = ERR_LIMIT;
     child_end();
-    run_until_nobody_is_watched();
+    RUN_UNTIL(watched_count(mount) == 0);
     assert_int_equal(mount->lifetimes->owned_nodes, 1);
     env.call_err = ERR_OK;
-    run_until_calls(1);
-    assert_removal(0, 10);
-    assert_nothing_left();
+    RUN_UNTIL(env.call_count >= 1);
+    expect_removal();
+    expect_nothing_left();
 }
 
 TEST_F(a_process_is_not_watched_after_others_have_removed_its_node)
 {
-    struct inode *inode = make(10);
-    Wire__Event *event = WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REMOVED, .zxid = 50,
-                              .parent = dir->ino, .ino = inode->ino, .name = wire_bytes("n", 1));
-    changes_event(mount, event);
-    assert_nothing_left();
+    (void)make(10);
+    changes_event(mount,
+                  EVENT(REMOVED, .zxid = 50, .parent = DIR_INO, .ino = 10, .name = wire_text("n")));
+    expect_nothing_left();
     child_end();
     (void)uv_run(&env.loop, UV_RUN_NOWAIT);
-    assert_int_equal(env.call_count, 0);
+    expect_events("");
 }
 
 TEST_F(a_pending_removal_is_dropped_if_the_node_is_gone)
@@ -210,9 +174,9 @@ TEST_F(a_pending_removal_is_dropped_if_the_node_is_gone)
     struct inode *inode = make(10);
     env.call_err = ERR_LIMIT;
     child_end();
-    run_until_nobody_is_watched();
+    RUN_UNTIL(watched_count(mount) == 0);
     lifetime_forget(mount, inode);
-    assert_nothing_left();
+    expect_nothing_left();
 }
 
 TEST_F(the_node_that_a_rename_replaces_is_forgotten)
@@ -233,14 +197,13 @@ TEST_F(a_node_without_an_owner_is_not_tied_to_a_process)
 {
     const struct lifetime_choice choice = choose(false);
     (void)answer(&choice, 10, 0 /* in an ephemeral directory */);
-    assert_nothing_left();
+    expect_nothing_left();
 }
 
 TEST_F(a_failed_create_leaves_nothing)
 {
-    const struct lifetime_choice choice = choose(false);
-    lifetime_drop(mount, choice.owned);
-    assert_nothing_left();
+    lifetime_drop(mount, choose(false).owned);
+    expect_nothing_left();
 }
 
 /* ---- without a process ---- */
@@ -250,8 +213,7 @@ TEST_F(the_node_of_an_invisible_caller_ends_with_the_session)
     struct lifetime_choice choice = {0};
     assert_int_equal(lifetime_choose(mount, dir->attr.lifetime, /* opens */ false, 0, &choice),
                      ERR_OK);
-    assert_true(choice.ephemeral);
-    assert_null(choice.owned);
+    assert_true(choice.ephemeral && choice.owned == NULL);
     assert_true(mount->lifetimes->foreign_logged);
 }
 
@@ -259,13 +221,11 @@ TEST_F(the_lifetimes_persistent_and_session_watch_no_process)
 {
     dir->attr.lifetime = WIRE__LIFETIME__LIFETIME_PERSISTENT;
     struct lifetime_choice choice = choose(true);
-    assert_false(choice.ephemeral);
-    assert_null(choice.owned);
+    assert_true(!choice.ephemeral && choice.owned == NULL);
     dir->attr.lifetime = WIRE__LIFETIME__LIFETIME_SESSION;
     choice = choose(true);
-    assert_true(choice.ephemeral);
-    assert_null(choice.owned);
-    assert_nothing_left();
+    assert_true(choice.ephemeral && choice.owned == NULL);
+    expect_nothing_left();
 }
 
 /* ---- with open files ---- */
@@ -284,25 +244,23 @@ TEST_F(an_fd_node_ends_with_the_open_file_that_made_it)
 {
     struct handle *maker = make_open(10);
     struct handle *reader = handle_open(mount, maker->inode, O_RDONLY, child);
-    lifetime_opened(mount, maker->inode, reader); /* changes nothing */
+    lifetime_opened(mount, maker->inode, reader); /* A second open changes nothing. */
     lifetime_closed(mount, reader);
     handle_close(mount, reader);
     child_end();
     (void)uv_run(&env.loop, UV_RUN_NOWAIT);
-    assert_int_equal(env.call_count, 0);
+    expect_events("");
     lifetime_closed(mount, maker);
     handle_close(mount, maker);
-    assert_int_equal(env.call_count, 1);
-    assert_removal(0, 10);
-    assert_nothing_left();
+    expect_removal();
+    expect_nothing_left();
 }
 
 TEST_F(only_files_end_with_an_open_file)
 {
     dir->attr.lifetime = WIRE__LIFETIME__LIFETIME_FD;
     const struct lifetime_choice choice = choose(false);
-    assert_false(choice.ephemeral);
-    assert_null(choice.owned);
+    assert_true(!choice.ephemeral && choice.owned == NULL);
 }
 
 TEST_F(an_fd_node_that_could_not_be_opened_is_removed_at_once)
@@ -310,8 +268,7 @@ TEST_F(an_fd_node_that_could_not_be_opened_is_removed_at_once)
     dir->attr.lifetime = WIRE__LIFETIME__LIFETIME_FD;
     struct inode *inode = make(10);
     lifetime_opened(mount, inode, NULL);
-    assert_int_equal(env.call_count, 1);
-    assert_removal(0, 10);
+    expect_removal();
 }
 
 /* ---- the session ---- */
@@ -325,7 +282,7 @@ TEST_F(a_lost_session_removes_all_nodes_and_kills_the_open_files)
     assert_false(lease_is_dead(mount, maker));
     env.call_err = ERR_LIMIT;
     lease_session_lost(mount);
-    assert_nothing_left();
+    expect_nothing_left();
     assert_int_equal(mount->lease->lost_sessions, 1);
     assert_int_equal(mount->lease->lost_nodes, 3);
     assert_int_equal(mount->lease->lost_locks, 0);
@@ -333,20 +290,16 @@ TEST_F(a_lost_session_removes_all_nodes_and_kills_the_open_files)
     assert_false(lease_is_dead(mount, other));
     child_end();
     (void)uv_run(&env.loop, UV_RUN_NOWAIT);
-    assert_int_equal(env.call_count, 0);
-    handle_close(mount, maker);
-    handle_close(mount, other);
+    expect_events("");
 }
 
-TEST_F(without_a_lease_an_fd_node_counts_for_nothing)
+TEST_F(an_fd_node_is_dead_without_a_lease)
 {
     struct handle *maker = make_open(10);
     env.status.lease_valid = false;
     assert_true(lease_is_dead(mount, maker));
     /* The mount removes the node in case the session is still alive. */
-    assert_int_equal(env.call_count, 1);
-    assert_removal(0, 10);
+    expect_removal();
     env.status.lease_valid = true;
     assert_true(lease_is_dead(mount, maker));
-    handle_close(mount, maker);
 }

@@ -6,9 +6,7 @@
  */
 #include "fs/mount/ops/ops.h"
 
-#include <fcntl.h>
 #include <sys/eventfd.h>
-#include <unistd.h>
 
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/nodes/moved.h"
@@ -16,18 +14,20 @@
 #include "fs/mount/replay/replay_internal.h"
 #include "fs/mount/tasks/retry.h"
 #include "tests/lib/locks.h"
-#include "tests/lib/test.h"
 
-static struct mount *const mount = &locks.fixture.mount;
 static struct stat replied_attr;
-static bool calloc_fails;
+static long callocs_left = -1; /* callocs until they fail; negative: none fails */
 
 void *__real_calloc(size_t count, size_t size);
 void *__wrap_calloc(size_t count, size_t size);
 
 void *__wrap_calloc(size_t count, size_t size)
 {
-    return calloc_fails ? NULL : __real_calloc(count, size);
+    if (callocs_left == 0) {
+        return NULL;
+    }
+    callocs_left -= callocs_left > 0 ? 1 : 0;
+    return __real_calloc(count, size);
 }
 
 int fuse_reply_attr(fuse_req_t req, const struct stat *attr, double attr_timeout)
@@ -37,67 +37,70 @@ int fuse_reply_attr(fuse_req_t req, const struct stat *attr, double attr_timeout
     return fuse_reply_err(req, 0);
 }
 
-FIXTURE(void, locks_setup, locks_teardown);
-
-TEST_F(a_committed_exchange_succeeds_even_if_no_further_call_can_start)
-{
-    (void)fixture_held(&locks.fixture, 1, WIRE__KIND__KIND_DIR, 2);
-    ops_rename(locks_request(), FUSE_ROOT_ID, "a", FUSE_ROOT_ID, "b", RENAME_EXCHANGE);
-    assert_int_equal(locks.fixture.call[0].op, WIRE__OP__BODY_RENAME);
-    locks.fixture.call_err = ERR_LIMIT;
-    fixture_answer(&locks.fixture, 0, ERR_OK, WIRE(Answer, answer, .zxid = 5));
-    locks_invalidate();
-    assert_int_equal(locks.replies[0], 0);
-}
-
-TEST_F(one_setattr_sets_mode_and_length_of_a_removed_file)
-{
-    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locks.handle};
-    struct stat wanted = {.st_mode = 0600, .st_size = 7};
-    locks.file->gone = true;
-    ops_setattr(locks_request(), locks.file->kinode.nodeid, &wanted,
-                FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_SIZE, &fi);
-    assert_int_equal(locks.replies[0], 0);
-    assert_int_equal(replied_attr.st_mode & 07777, 0600);
-    assert_int_equal(replied_attr.st_size, 7);
-}
-
-TEST_F(pages_are_tracked_until_the_last_close_after_a_failed_allocation)
-{
-    struct inode *file = fixture_held(&locks.fixture, LOCKS_INO + 1, WIRE__KIND__KIND_FILE, 3);
-    calloc_fails = true;
-    mapped_open(mount, file);
-    calloc_fails = false;
-    mapped_open(mount, file);
-    mapped_close(file);
-    mapped_note_read(file, 0, "page", 4, 4096);
-    assert_true(mapped_write_back_of(mount, file));
-    mapped_close(file);
-    assert_null(file->mapped);
-}
-
-/* ---- directories that another host has moved ---- */
-
-#define DIR_INO 20u
-
 int fuse_reply_entry(fuse_req_t req, const struct fuse_entry_param *e)
 {
     (void)e;
     return fuse_reply_err(req, 0);
 }
 
-/* Returns a directory that has moved from "old" to "new". The replay of the move is queued. */
-static struct inode *dir_with_queued_move(void)
+int fuse_reply_buf(fuse_req_t req, const char *buf, size_t size)
 {
-    struct inode *root = fixture_held(&locks.fixture, 1, WIRE__KIND__KIND_DIR, 2);
-    struct inode *dir = fixture_held(&locks.fixture, DIR_INO, WIRE__KIND__KIND_DIR, 3);
+    (void)buf;
+    fixture_reply((struct fixture_waiter *)(void *)req, size > 0 ? "entries" : "nothing");
+    return 0;
+}
+
+FIXTURE(void, locks_setup, locks_teardown);
+
+TEST_F(a_committed_exchange_succeeds_even_if_no_further_call_can_start)
+{
+    (void)fixture_dir(1, 2);
+    ops_rename(fixture_request("exchange"), ROOT_NODEID, "a", ROOT_NODEID, "b", RENAME_EXCHANGE);
+    env.call_err = ERR_LIMIT;
+    answer_ok("rename", .zxid = 5);
+    locks_invalidate();
+    expect_events("rename; exchange -> OK");
+}
+
+TEST_F(one_setattr_sets_mode_and_length_of_a_removed_file)
+{
+    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locker};
+    struct stat wanted = {.st_mode = 0600, .st_size = 7};
+    file->gone = true;
+    ops_setattr(fixture_request("setattr"), FILE_NODEID, &wanted,
+                FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_SIZE, &fi);
+    expect_events("setattr -> OK");
+    assert_int_equal(replied_attr.st_mode & 07777, 0600);
+    assert_int_equal(replied_attr.st_size, 7);
+}
+
+TEST_F(pages_are_tracked_until_the_last_close_after_a_failed_allocation)
+{
+    struct inode *other = fixture_file(10, 3);
+    callocs_left = 0;
+    mapped_open(mount, other);
+    callocs_left = -1;
+    mapped_open(mount, other);
+    mapped_close(other);
+    mapped_note_read(other, 0, "page", 4, 4096);
+    assert_true(mapped_write_back_of(mount, other));
+    mapped_close(other);
+    assert_null(other->mapped);
+}
+
+/* ---- Directories that another host has moved ---- */
+
+/* Makes `dir`, which has moved from "old" to "new". The replay of the move is queued. */
+static void queue_move(void)
+{
+    root = fixture_dir(1, 2);
+    dir = fixture_dir(DIR_INO, 3);
     inode_set_name(dir, root->ino, "new", 3);
     names_learn(mount, root, "new", 3, DIR_INO);
     assert_int_equal(replay_open(mount, eventfd(0, EFD_CLOEXEC)), ERR_OK);
     const struct replay_subject from = replay_subject(root->ino, "old", dir, FACE_DIR);
     const struct replay_subject to = replay_subject(root->ino, "new", dir, FACE_DIR);
     replay_queue_move(mount->replay, &from, &to);
-    return dir;
 }
 
 static void on_replay_closed(void *arg)
@@ -108,24 +111,78 @@ static void on_replay_closed(void *arg)
 /* Looks the directory up, and checks that the mount expects a retry. Returns true if the lookup paused the workers. */
 static bool lookup_expects_retry_and_pauses(void)
 {
-    ops_lookup(locks_request(), FUSE_ROOT_ID, "new");
+    ops_lookup(fixture_request("lookup"), FUSE_ROOT_ID, "new");
     bool is_paused = mount->replay->paused_until_ms != 0;
     replay_close(mount, on_replay_closed, NULL);
-    assert_int_equal(locks.replies[0], 0);
+    expect_events("lookup -> OK");
     assert_true(retry_is_possible(mount, getpid()));
     return is_paused;
 }
 
 TEST_F(a_retry_is_expected_for_a_moved_directory_that_the_kernel_has_forgotten)
 {
-    struct inode *dir = dir_with_queued_move();
+    queue_move();
     moved_note(mount, dir);
-    inode_forget(mount, inode_nodeid(mount, DIR_INO, FACE_DIR), dir->nlookup[FACE_DIR]);
+    inode_forget(mount, DIR_NODEID, dir->nlookup[FACE_DIR]);
     assert_true(lookup_expects_retry_and_pauses());
 }
 
 TEST_F(a_retry_is_expected_until_an_old_move_is_replayed_but_workers_go_on)
 {
-    (void)dir_with_queued_move();
+    queue_move();
     assert_false(lookup_expects_retry_and_pauses());
+}
+
+/* ---- READDIRPLUS: a listing that cannot go on reports an error and never its end ---- */
+
+#define CHILDREN    5u
+#define CALLOCS_MAX 40 /* more than a listing needs */
+
+/* Lists the root from `offset` on, with room for `size` bytes. Leaves only the reply as an event. */
+static void list(off_t offset, size_t size)
+{
+    size_t calls = env.call_count;
+    buffer_clear(&env.events);
+    ops_readdirplus(fixture_request("list"), ROOT_NODEID, size, offset, NULL);
+    if (env.call_count > calls) {
+        expect_events("children");
+        fixture_answer(&env.call[calls], ERR_OK, fixture_page(CHILDREN, 7, true));
+    }
+    /* The kernel forgets the children, as it does when memory is short. */
+    for (uint64_t ino = 10; ino < 10 + CHILDREN; ino++) {
+        const struct inode *inode = inode_find(mount, ino);
+        if (inode != NULL) {
+            inode_forget(mount, ino << 1, inode->nlookup[FACE_FILE]);
+        }
+    }
+}
+
+TEST_WITH(a_listing_without_memory_for_a_node_fails_and_goes_on_later, mount_setup_tree,
+          mount_teardown)
+{
+    bool has_failed = false;
+    for (long callocs = 0; callocs < CALLOCS_MAX; callocs++) {
+        callocs_left = callocs;
+        list(2, 4096);
+        callocs_left = -1;
+        /* An empty reply without an error would mean the end of the directory. */
+        bool fails = strstr((const char *)env.events.data, "ENOMEM") != NULL;
+        expect_events(fails ? "list -> ENOMEM" : "list -> entries");
+        has_failed = has_failed || fails;
+    }
+    assert_true(has_failed);
+    list(2, 4096);
+    expect_events("list -> entries");
+}
+
+TEST_WITH(a_reply_without_room_for_an_entry_is_no_end, mount_setup_tree, mount_teardown)
+{
+    list(2, 16);
+    expect_events("list -> EINVAL");
+}
+
+TEST_WITH(the_listing_ends_after_the_last_entry, mount_setup_tree, mount_teardown)
+{
+    list(16 + CHILDREN, 4096);
+    expect_events("list -> OK");
 }

@@ -68,6 +68,7 @@ static int begin_group(void)
 {
     return setpgid(0, 0);
 }
+
 static int begin_session(void)
 {
     return setsid() > 0 ? 0 : -1;
@@ -98,9 +99,9 @@ static void family_start(int (*begin)(void))
 }
 
 /* Returns the process that is picked, which is then watched. */
-static pid_t kin(pid_t tid, enum process_relative kin)
+static pid_t relative(pid_t tid, enum process_relative which)
 {
-    struct process process = process_open_relative(tid, kin);
+    struct process process = process_open_relative(tid, which);
     pid_t tgid = process.tgid;
     assert_true(process.pidfd >= 0);
     assert_false(process_is_gone(&process));
@@ -111,11 +112,11 @@ static pid_t kin(pid_t tid, enum process_relative kin)
 TEST_F(each_relative_is_found)
 {
     family_start(begin_group);
-    assert_int_equal(kin(family.grandchild, PROCESS_ITSELF), family.grandchild);
-    assert_int_equal(kin(family.grandchild, PROCESS_PARENT), family.child);
-    assert_int_equal(kin(family.grandchild, PROCESS_LEADER), family.child);
-    assert_int_equal(kin(family.child, PROCESS_PARENT), getpid());
-    assert_int_equal(kin(family.child, PROCESS_LEADER), family.child);
+    assert_int_equal(relative(family.grandchild, PROCESS_ITSELF), family.grandchild);
+    assert_int_equal(relative(family.grandchild, PROCESS_PARENT), family.child);
+    assert_int_equal(relative(family.grandchild, PROCESS_LEADER), family.child);
+    assert_int_equal(relative(family.child, PROCESS_PARENT), getpid());
+    assert_int_equal(relative(family.child, PROCESS_LEADER), family.child);
 }
 
 TEST_F(the_end_of_a_watched_process_is_noticed)
@@ -135,10 +136,10 @@ TEST_F(a_leader_that_has_ended_is_no_leader)
     family_start(begin_group);
     pid_t leader = family.child;
     child_kill();
-    assert_int_equal(kin(family.grandchild, PROCESS_LEADER), family.grandchild);
+    assert_int_equal(relative(family.grandchild, PROCESS_LEADER), family.grandchild);
     child_end();
-    assert_int_equal(kin(family.grandchild, PROCESS_LEADER), family.grandchild);
-    assert_int_not_equal(kin(family.grandchild, PROCESS_PARENT), leader);
+    assert_int_equal(relative(family.grandchild, PROCESS_LEADER), family.grandchild);
+    assert_int_not_equal(relative(family.grandchild, PROCESS_PARENT), leader);
 }
 
 TEST_F(an_adopting_process_is_no_parent)
@@ -146,9 +147,9 @@ TEST_F(an_adopting_process_is_no_parent)
     skip_if_emulated();
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
     family_start(begin_session);
-    assert_int_equal(kin(family.grandchild, PROCESS_PARENT), family.child);
+    assert_int_equal(relative(family.grandchild, PROCESS_PARENT), family.child);
     child_end();
-    assert_int_equal(kin(family.grandchild, PROCESS_PARENT), family.grandchild);
+    assert_int_equal(relative(family.grandchild, PROCESS_PARENT), family.grandchild);
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 0), 0);
 }
 
@@ -185,7 +186,7 @@ static void look_in_container(enum proc proc, pid_t (*look)(pid_t child), pid_t 
             if (child == 0) {
                 wait_for_death();
             }
-            _exit(look(child)); /* the child dies with process 1 */
+            _exit(look(child)); /* The child dies with process 1. */
         }
         (void)waitpid(first, &status, 0);
         _exit(WIFEXITED(status) ? WEXITSTATUS(status) : 1);
@@ -226,8 +227,8 @@ static void *thread_main(void *arg)
     pid_t tid = (pid_t)syscall(SYS_gettid);
     (void)arg;
     assert_int_not_equal(tid, getpid());
-    assert_int_equal(kin(tid, PROCESS_ITSELF), getpid());
-    assert_int_equal(kin(tid, PROCESS_PARENT), kin(getpid(), PROCESS_PARENT));
+    assert_int_equal(relative(tid, PROCESS_ITSELF), getpid());
+    assert_int_equal(relative(tid, PROCESS_PARENT), relative(getpid(), PROCESS_PARENT));
     return NULL;
 }
 
@@ -263,13 +264,13 @@ TEST_F(a_thread_is_not_looked_for_in_the_proc_of_another_namespace)
 
 TEST_F(an_invisible_process_is_unknown)
 {
-    const enum process_relative kins[] = {PROCESS_ITSELF, PROCESS_PARENT, PROCESS_LEADER};
+    const enum process_relative relatives[] = {PROCESS_ITSELF, PROCESS_PARENT, PROCESS_LEADER};
     family_start(NULL);
     pid_t gone = family.child;
     child_end();
-    for (size_t i = 0; i < sizeof kins / sizeof kins[0]; i++) {
-        assert_int_equal(process_open_relative(0, kins[i]).tgid, 0);
-        assert_int_equal(process_open_relative(gone, kins[i]).tgid, 0);
+    for (size_t i = 0; i < sizeof relatives / sizeof relatives[0]; i++) {
+        assert_int_equal(process_open_relative(0, relatives[i]).tgid, 0);
+        assert_int_equal(process_open_relative(gone, relatives[i]).tgid, 0);
     }
 }
 
@@ -287,7 +288,7 @@ TEST_F(descriptors_that_write_to_a_file_are_counted)
     int copy = dup(fileno(file));
     assert_int_equal(process_writers(getpid(), stat.st_ino), 2);
     assert_int_equal(process_writers(getpid(), stat.st_ino + 1), 0);
-    family_start(NULL); /* the children inherit all descriptors */
+    family_start(NULL); /* The children inherit all descriptors. */
     (void)close(copy);
     assert_int_equal(process_writers(getpid(), stat.st_ino), 2);
     child_end();

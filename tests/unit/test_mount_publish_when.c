@@ -8,79 +8,40 @@
 #define SHELL 10
 #define CAT   20
 
-TEST(the_opener_publishes_its_writes)
-{
-    const struct flush_facts facts = {
-        .written = true, .flusher = CAT, .opener = CAT, .flusher_wrote = true};
-    assert_true(publish_at_flush(&facts));
-}
+/* True if a FLUSH by `flusher_` publishes a file that `opener_` has opened. Further arguments set other facts. */
+#define publishes(opener_, flusher_, ...) \
+    publish_at_flush(&(struct flush_facts){.opener = (opener_), .flusher = (flusher_), __VA_ARGS__})
+#define OWN_WRITES .written = true, .flusher_wrote = true
 
-TEST(a_flush_before_the_first_write_publishes_nothing)
+TEST(the_opener_publishes_when_something_was_written_and_no_writer_runs)
 {
+    assert_true(publishes(CAT, CAT, OWN_WRITES));
+    assert_true(publishes(SHELL, SHELL, .written = true));
+    assert_false(publishes(SHELL, SHELL, .written = true, .writers_alive = 1));
     /* A shell opens the file, duplicates it to descriptor 1 and closes the original. Only O_TRUNC has happened. */
-    const struct flush_facts facts = {.written = false, .flusher = SHELL, .opener = SHELL};
-    assert_false(publish_at_flush(&facts));
+    assert_false(publishes(SHELL, SHELL, .written = false));
 }
 
-TEST(the_last_close_publishes_a_file_that_was_only_emptied)
+TEST(the_last_close_publishes_even_if_the_file_was_only_emptied_or_the_opener_lives)
 {
-    const struct flush_facts facts = {.closed = true, .flusher = SHELL, .opener = SHELL};
-    assert_true(publish_at_flush(&facts));
+    assert_true(publishes(SHELL, SHELL, .closed = true));
+    assert_true(publishes(SHELL, CAT, .written = true, .closed = true));
+    assert_false(publishes(SHELL, CAT, .written = true, .closed = true, .writers_alive = 1));
 }
 
-TEST(closing_the_last_copy_publishes_although_the_opener_lives)
+TEST(another_writer_publishes_only_if_the_opener_is_gone)
 {
-    struct flush_facts facts = {.written = true, .closed = true, .flusher = CAT, .opener = SHELL};
-    assert_true(publish_at_flush(&facts));
-    facts.writers_alive = 1;
-    assert_false(publish_at_flush(&facts));
+    assert_false(
+        publishes(SHELL, CAT, OWN_WRITES)); /* { cat a; cat b; } > f, after the first cat */
+    assert_true(publishes(SHELL, CAT, OWN_WRITES, .opener_gone = true));
+    assert_false(publishes(SHELL, CAT, OWN_WRITES, .opener_gone = true, .writers_alive = 1));
+    assert_false(publishes(SHELL, CAT, .written = true, .opener_gone = true));
 }
 
-TEST(a_writer_that_did_not_open_the_file_does_not_publish)
+/* All processes of a foreign pid namespace are 0, although they may differ. */
+TEST(an_unknown_flusher_or_opener_leaves_the_publish_to_the_release)
 {
-    /* { cat a; cat b; } > f, after the first cat. */
-    const struct flush_facts facts = {
-        .written = true, .flusher = CAT, .opener = SHELL, .flusher_wrote = true};
-    assert_false(publish_at_flush(&facts));
-}
-
-TEST(the_opener_waits_for_writers_that_still_run)
-{
-    struct flush_facts facts = {
-        .written = true, .flusher = SHELL, .opener = SHELL, .writers_alive = 1};
-    assert_false(publish_at_flush(&facts));
-    facts.writers_alive = 0;
-    assert_true(publish_at_flush(&facts));
-}
-
-TEST(any_writer_stands_in_for_an_opener_that_is_gone)
-{
-    struct flush_facts facts = {.written = true,
-                                .flusher = CAT,
-                                .opener = SHELL,
-                                .opener_gone = true,
-                                .flusher_wrote = true};
-    assert_true(publish_at_flush(&facts));
-    facts.writers_alive = 1;
-    assert_false(publish_at_flush(&facts));
-    facts.writers_alive = 0;
-    facts.flusher_wrote = false;
-    assert_false(publish_at_flush(&facts));
-}
-
-TEST(an_unknown_process_never_publishes_at_flush)
-{
-    /* In a foreign pid namespace flusher and opener are both 0, but may differ. */
-    struct flush_facts facts = {.written = true, .flusher = 0, .opener = 0};
-    assert_false(publish_at_flush(&facts));
-    facts.opener_gone = true;
-    facts.flusher_wrote = true;
-    assert_false(publish_at_flush(&facts));
-}
-
-TEST(an_unknown_opener_leaves_the_publish_to_the_release)
-{
-    const struct flush_facts facts = {
-        .written = true, .flusher = CAT, .opener = 0, .flusher_wrote = true};
-    assert_false(publish_at_flush(&facts));
+    assert_false(publishes(0, 0, .written = true));
+    assert_false(publishes(0, 0, OWN_WRITES, .opener_gone = true));
+    assert_false(publishes(0, CAT, OWN_WRITES));
 }

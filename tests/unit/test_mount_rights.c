@@ -5,78 +5,52 @@
  */
 #include "fs/mount/files/rights.h"
 
-#include <endian.h>
 #include <fcntl.h>
 #include <unistd.h>
 
 #include "common/version.h"
 #include "fs/mount/changes.h"
-#include "fs/mount/files/handle.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/files/shown.h"
-#include "fs/mount/nodes/content.h"
 #include "tests/lib/mount_fixture.h"
-#include "tests/lib/test.h"
 
-#define FILE_INO 9u
-
-static struct mount_fixture env;
-static struct inode *file;
 static struct handle *handle;
 
-/* Makes a file as if this program had just created it with this mode and owner. */
-static void make_file(uint32_t mode, uint32_t uid)
-{
-    file = fixture_held(&env, FILE_INO, WIRE__KIND__KIND_FILE, 3);
-    file->attr.mode = mode;
-    file->attr.uid = uid;
-    file->attr.gid = uid;
-    content_set(&env.mount, file, content_new(NULL, 0, 3));
-    handle = handle_open(&env.mount, file, O_CREAT | O_WRONLY, getpid());
-    assert_non_null(handle);
-}
-
+/* This program has just created the file, which belongs to root and has the mode 0600. */
 static int setup(void **state)
 {
-    (void)state;
-    mount_fixture_open(&env);
+    (void)mount_setup_file(state);
     env.status.trusted = true;
-    env.mount.feature_level = FEATURE_RIGHTS;
-    make_file(0600, 0);
+    mount->feature_level = FEATURE_RIGHTS;
+    file->attr.mode = 0600;
+    file_cache("");
+    handle = file_open(O_CREAT | O_WRONLY, getpid());
     return 0;
 }
 
-static int teardown(void **state)
-{
-    (void)state;
-    mount_fixture_close(&env);
-    return 0;
-}
-
-FIXTURE(void, setup, teardown);
+FIXTURE(void, setup, mount_teardown);
 
 static void write_text(const char *text)
 {
-    assert_int_equal(publish_write(&env.mount, file, 0, text, strlen(text)), ERR_OK);
+    file_write(0, text);
     handle_note_write(handle, getpid());
 }
 
-static bool wait_with(uint32_t mode, uint32_t uid, uint32_t gid)
+static bool defer(uint32_t mode, uint32_t uid, uint32_t gid)
 {
     const struct rights rights = {.mode = mode, .uid = uid, .gid = gid};
-    return rights_defer(&env.mount, file, getpid(), &rights);
+    return rights_defer(mount, file, getpid(), &rights);
 }
 
 static void expect_shown(uint32_t mode, uint32_t uid, uint32_t gid)
 {
     struct stat stat;
-    shown_stat(&env.mount, file, FACE_FILE, &stat);
+    shown_stat(mount, file, FACE_FILE, &stat);
     assert_int_equal(stat.st_mode, S_IFREG | mode);
     assert_int_equal(stat.st_uid, uid);
     assert_int_equal(stat.st_gid, gid);
 }
 
-/* Another host has set mode and owner. */
+/* Simulates that another host sets mode and owner. */
 static void change_elsewhere(uint32_t mode, uint32_t uid)
 {
     Wire__Attr attr = file->attr;
@@ -84,76 +58,46 @@ static void change_elsewhere(uint32_t mode, uint32_t uid)
     attr.uid = uid;
     attr.aversion++;
     attr.azxid++;
-    changes_event(&env.mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_ATTR,
-                                   .ino = FILE_INO, .parent = attr.parent, .attr = &attr));
+    changes_event(mount, EVENT(ATTR, .ino = FILE_INO, .parent = attr.parent, .attr = &attr));
 }
 
-struct waiting {
-    struct publish_waiter waiter;
-    size_t count;
-    enum err err;
-};
-
-static void on_done(struct publish_waiter *waiter, enum err err)
+/* Writes "text", and sets rights that must wait for its publish. */
+static void write_and_defer(uint32_t mode, uint32_t uid, uint32_t gid)
 {
-    struct waiting *waiting = (struct waiting *)(void *)waiter;
-    waiting->count++;
-    waiting->err = err;
+    write_text("text");
+    assert_true(defer(mode, uid, gid));
 }
 
-static void publish(struct waiting *waiting)
-{
-    *waiting = (struct waiting){.waiter.done = on_done};
-    assert_true(publish_now(file, &waiting->waiter));
-}
+#define expect_publish(text) (assert_true(publish_now(file, NULL)), expect_events(text))
 
 TEST_F(rights_and_content_are_one_entry)
 {
-    struct waiting waiting;
-    write_text("text");
-    assert_true(wait_with(0600, 1000, 100));
-    assert_true(wait_with(0644, 1000, 100));
+    write_and_defer(0600, 1000, 100);
+    assert_true(defer(0644, 1000, 100));
     expect_shown(0644, 1000, 100);
-    assert_int_equal(env.call_count, 0);
-    publish(&waiting);
+    expect_events("");
+    assert_non_null(file_publish("close"));
     expect_shown(0644, 1000, 100);
-    assert_int_equal(env.call_count, 1);
-    const struct fixture_call *call = &env.call[0];
-    assert_int_equal(call->op, WIRE__OP__BODY_MULTI);
-    assert_int_equal(call->ino, FILE_INO);
-    assert_memory_equal(call->range.data, "text", 4);
-    assert_true(call->rights.are_set);
-    assert_int_equal(call->rights.mode, 0644);
-    assert_int_equal(call->rights.uid, 1000);
-    assert_int_equal(call->rights.gid, 100);
-
-    Wire__PartResult setattr = WIRE__PART_RESULT__INIT;
-    Wire__PartResult write = WIRE__PART_RESULT__INIT;
-    Wire__PartResult *parts[] = {&setattr, &write};
-    Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, 5);
-    attr.uid = 1000;
-    attr.gid = 100;
-    attr.aversion = 1;
-    attr.version = 1;
-    attr.data_bytes = 4;
-    write.attr = &attr;
-    fixture_answer(&env, 0, ERR_OK, WIRE(Answer, answer, .zxid = 5, .parts = parts, .n_parts = 2));
-    assert_int_equal(waiting.err, ERR_OK);
+    expect_events("rights 644 1000:100, write 0:text");
+    Wire__Attr *attr = ATTR(FILE, FILE_INO, 5, .uid = 1000, .gid = 100, .aversion = 1, .version = 1,
+                            .data_bytes = 4);
+    Wire__PartResult *parts[] = {WIRE(PartResult, part_result, ),
+                                 WIRE(PartResult, part_result, .attr = attr)};
+    answer_ok("rights", .zxid = 5, .parts = parts, .n_parts = 2);
+    expect_events("close -> OK");
     assert_null(file->publish);
-    assert_int_equal(file->content->mzxid, 5); /* known without a read */
+    assert_int_equal(file->content->mzxid, 5); /* The mount needs no read. */
     expect_shown(0644, 1000, 100);
     write_text("more");
-    assert_false(wait_with(0666, 1000, 100)); /* Other hosts can already see content. */
+    assert_false(defer(0666, 1000, 100)); /* Other hosts can already see content. */
 }
 
 TEST_F(a_failure_leaves_the_old_rights_and_no_content)
 {
-    struct waiting waiting;
-    write_text("text");
-    assert_true(wait_with(0644, 1000, 1000));
-    publish(&waiting);
-    fixture_answer(&env, 0, ERR_QUOTA, NULL);
-    assert_int_equal(waiting.err, ERR_QUOTA);
+    write_and_defer(0644, 1000, 1000);
+    assert_non_null(file_publish("close"));
+    answer_error("rights", ERR_QUOTA);
+    expect_events("rights 644 1000:1000, write 0:text; close -> QUOTA");
     expect_shown(0600, 0, 0);
     assert_int_equal(publish_length(file, NULL), 0);
     assert_false(rights_are_deferred(file));
@@ -180,7 +124,9 @@ TEST_F(a_change_that_takes_a_right_away_does_not_wait)
         file->attr.uid = cases[i].made_uid;
         file->attr.gid = cases[i].made_uid;
         write_text("text");
-        assert_int_equal(wait_with(cases[i].mode, cases[i].uid, cases[i].gid), cases[i].waits);
+        if (defer(cases[i].mode, cases[i].uid, cases[i].gid) != cases[i].waits) {
+            fail_msg("case %zu", i);
+        }
         publish_abandon(handle);
     }
 }
@@ -188,101 +134,88 @@ TEST_F(a_change_that_takes_a_right_away_does_not_wait)
 /* The rights in between never take effect: no other host has seen them. */
 TEST_F(rights_that_wait_can_be_taken_away_again)
 {
-    write_text("text");
-    assert_true(wait_with(0666, 0, 0));
-    assert_true(wait_with(0600, 0, 0));
+    write_and_defer(0666, 0, 0);
+    assert_true(defer(0600, 0, 0));
     expect_shown(0600, 0, 0);
-    assert_true(publish_now(file, NULL));
-    assert_int_equal(env.call[0].op, WIRE__OP__BODY_WRITE);
+    expect_publish("write 0:text");
 }
 
 TEST_F(rights_that_another_host_has_set_since_are_kept)
 {
-    write_text("text");
-    assert_true(wait_with(0644, 0, 0));
+    write_and_defer(0644, 0, 0);
     change_elsewhere(0400, 0);
     expect_shown(0400, 0, 0);
     assert_false(rights_are_deferred(file));
-    assert_true(publish_now(file, NULL));
-    assert_int_equal(env.call[0].op, WIRE__OP__BODY_WRITE);
+    expect_publish("write 0:text");
 }
 
 TEST_F(a_mode_is_not_lost_to_a_new_owner)
 {
-    write_text("text");
-    assert_true(wait_with(0644, 0, 0));
+    write_and_defer(0644, 0, 0);
     change_elsewhere(0600, 1000);
     expect_shown(0644, 1000, 0);
-    assert_true(publish_now(file, NULL));
-    assert_int_equal(env.call[0].rights.mode, 0644);
+    /* The entry names the old owner, but yields to changes that were made meanwhile. */
+    expect_publish("rights 644 0:0, write 0:text");
     expect_shown(0644, 1000, 0);
 }
 
 /* The rights are sent first, and a later change sets the old mode again. The content must not undo that change. */
-TEST_F(rights_that_went_ahead_do_not_come_with_the_content)
+TEST_F(rights_that_were_sent_first_do_not_come_with_the_content)
 {
     struct rights_op op;
-    write_text("text");
-    assert_true(wait_with(0644, 0, 0));
+    write_and_defer(0644, 0, 0);
     rights_send_first(file, NULL, &op);
     assert_int_equal(op.setattr.mode, 0644);
     assert_int_equal(op.setattr.yields->mode, 0600);
     expect_shown(0644, 0, 0);
     change_elsewhere(0600, 0); /* Changes of this host arrive in the same way. */
     expect_shown(0600, 0, 0);
-    assert_true(publish_now(file, NULL));
-    assert_int_equal(env.call[0].op, WIRE__OP__BODY_WRITE);
+    expect_publish("write 0:text");
 }
 
-TEST_F(rights_that_could_not_go_ahead_wait_again)
+TEST_F(rights_that_could_not_be_sent_first_wait_again)
 {
     struct rights_op op;
-    write_text("text");
-    assert_true(wait_with(0644, 0, 0));
+    write_and_defer(0644, 0, 0);
     rights_send_first(file, NULL, &op);
     rights_undo_send_first(file);
-    assert_true(publish_now(file, NULL));
-    assert_int_equal(env.call[0].rights.mode, 0644);
+    expect_publish("rights 644 0:0, write 0:text");
 }
 
-TEST_F(only_the_maker_of_a_new_file_that_has_content_can_let_them_wait)
+TEST_F(only_the_maker_of_a_new_file_that_has_content_can_defer_its_rights)
 {
     const struct rights rights = {.mode = 0644};
-    struct mount *mount = &env.mount;
-    assert_false(wait_with(0644, 0, 0)); /* nothing written */
+    assert_false(defer(0644, 0, 0)); /* nothing written */
     write_text("text");
     assert_false(rights_defer(mount, file, getppid(), &rights));
     /* Below this level, waiting rights would undo the changes that other hosts make meanwhile. */
     mount->feature_level = FEATURE_RIGHTS - 1;
-    assert_false(wait_with(0644, 0, 0));
+    assert_false(defer(0644, 0, 0));
     mount->feature_level = FEATURE_RIGHTS;
-    struct handle *other = handle_open(mount, file, O_RDONLY, getpid());
-    assert_false(wait_with(0644, 0, 0));
+    struct handle *other = file_open(O_RDONLY, getpid());
+    assert_false(defer(0644, 0, 0));
     handle_close(mount, other);
     env.status.trusted = false; /* The replica decides. */
-    assert_false(wait_with(0644, 0, 0));
+    assert_false(defer(0644, 0, 0));
     env.status.trusted = true;
-    env.mount.feature_level = FEATURE_RIGHTS;
     mount->events_missing = true;
-    assert_false(wait_with(0644, 0, 0));
+    assert_false(defer(0644, 0, 0));
     mount->events_missing = false;
     file->attr.has_xattrs = true; /* perhaps an ACL */
-    assert_false(wait_with(0644, 0, 0));
+    assert_false(defer(0644, 0, 0));
     file->attr.has_xattrs = false;
-    assert_true(wait_with(0644, 0, 0));
+    assert_true(defer(0644, 0, 0));
     assert_true(publish_now(file, NULL));
-    assert_false(wait_with(0666, 0, 0)); /* The publish is in flight. */
+    assert_false(defer(0666, 0, 0)); /* The publish is in flight. */
     assert_true(rights_are_deferred(file));
 }
 
 TEST_F(a_file_that_is_removed_meanwhile_still_gets_its_rights)
 {
-    struct waiting waiting;
-    write_text("text");
-    assert_true(wait_with(0644, 1000, 1000));
-    publish(&waiting);
-    fixture_answer(&env, 0, ERR_NO_NODE, NULL);
-    assert_int_equal(waiting.err, ERR_OK);
+    write_and_defer(0644, 1000, 1000);
+    assert_non_null(file_publish("close"));
+    answer_error("rights", ERR_NO_NODE);
+    expect_events("rights 644 1000:1000, write 0:text; close -> OK");
     expect_shown(0644, 1000, 1000);
     assert_int_equal(publish_length(file, NULL), 4);
 }

@@ -8,22 +8,12 @@
 
 #include "common/clock.h"
 #include "fs/mount/changes.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/overlay.h"
 #include "tests/lib/mount_fixture.h"
-#include "tests/lib/test.h"
 
-#define FILE_INO    9u
-#define FILE_NODEID (FILE_INO << 1)
-#define ROOT_NODEID 1u
-
-static struct mount_fixture env;
-static struct mount *mount;
-static struct inode *root;
-static struct inode *file;
 static struct handle *reader;
 
 /* Looks up the file's name. */
@@ -39,44 +29,30 @@ static struct kinode *look_up(enum purpose purpose)
 
 static struct handle *open_at(struct kinode *kinode, int flags)
 {
-    struct handle *handle = handle_open(mount, file, flags, 0);
-    assert_non_null(handle);
+    struct handle *handle = file_open(flags, 0);
     assert_int_equal(version_open(mount, handle, kinode, clock_monotonic_ns()), ERR_OK);
     return handle;
 }
 
 static int setup(void **state)
 {
-    (void)state;
-    mount_fixture_open(&env);
-    mount = &env.mount;
-    root = fixture_held(&env, 1, WIRE__KIND__KIND_DIR, 1);
-    file = fixture_held(&env, FILE_INO, WIRE__KIND__KIND_FILE, 3);
+    (void)mount_setup_tree(state);
     inode_set_name(file, 1, "f", 1);
-    content_set(mount, file, content_new("old", 3, 3));
-    file->attr.data_bytes = 3;
+    file_cache("old");
     reader = open_at(look_up(FOR_ANYTHING), O_RDONLY);
     env.pushed_count = 0;
     return 0;
 }
 
-static int teardown(void **state)
-{
-    (void)state;
-    mount_fixture_close(&env);
-    return 0;
-}
-
-FIXTURE(void, setup, teardown);
+FIXTURE(void, setup, mount_teardown);
 
 /* Simulates that another host writes `text` and that this mount fetches it. */
 static void change(const char *text)
 {
-    Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, file->attr.azxid + 1);
-    attr.data_bytes = strlen(text);
-    changes_event(mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_DATA,
-                              .zxid = attr.azxid, .parent = 1, .ino = FILE_INO, .attr = &attr));
-    content_set(mount, file, content_new(text, strlen(text), attr.mzxid));
+    uint64_t zxid = file->attr.azxid + 1;
+    Wire__Attr *attr = ATTR(FILE, FILE_INO, zxid, .data_bytes = strlen(text));
+    changes_event(mount, EVENT(DATA, .zxid = zxid, .parent = 1, .ino = FILE_INO, .attr = attr));
+    content_set(mount, file, content_new(text, strlen(text), zxid));
 }
 
 static off_t size_at(uint64_t nodeid)
@@ -91,7 +67,7 @@ TEST_F(a_reader_keeps_its_version_and_the_name_leads_to_another_kinode)
 {
     enum face face = FACE_DIR;
     change("newer");
-    assert_int_equal(fixture_count(&env, ROOT_NODEID, "f"), 1);
+    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 1);
     assert_int_equal(env.epochs, 0);
     const struct kinode *newest = look_up(FOR_ANYTHING);
     assert_int_equal(newest->nodeid, NODEID_SLOT_ONE | FILE_NODEID);
@@ -110,7 +86,7 @@ TEST_F(a_version_is_invalidated_once_for_many_changes)
     change("one");
     assert_int_equal(size_at(FILE_NODEID), 3);
     change("two");
-    assert_int_equal(fixture_count(&env, FILE_NODEID, NULL), 1);
+    assert_int_equal(fixture_invalidations(FILE_NODEID, NULL), 1);
     assert_true(env.pushed[0].attr_only);
 }
 
@@ -142,7 +118,7 @@ TEST_F(a_file_that_nobody_reads_changes_in_place)
 {
     handle_close(mount, reader);
     change("newer");
-    assert_int_equal(fixture_count(&env, ROOT_NODEID, "f"), 0);
+    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 0);
     (void)open_at(look_up(FOR_ANYTHING), O_RDONLY);
     assert_null(file->kinode.next);
 }
@@ -155,9 +131,9 @@ TEST_F(a_new_length_is_cached_only_when_the_kernel_surely_has_it)
     reader = open_at(look_up(FOR_ANYTHING), O_RDONLY);
     version_note_getattr(file, &file->kinode, reader, 0);
     assert_false(shown_attr(mount, file, FILE_NODEID, &stat) > 0.0);
-    size_t pushed = fixture_count(&env, FILE_NODEID, NULL);
+    size_t pushed = fixture_invalidations(FILE_NODEID, NULL);
     kinodes_invalidate_attr(mount, file);
-    assert_int_equal(fixture_count(&env, FILE_NODEID, NULL), pushed);
+    assert_int_equal(fixture_invalidations(FILE_NODEID, NULL), pushed);
     version_note_getattr(file, &file->kinode, reader, 0);
     assert_true(shown_attr(mount, file, FILE_NODEID, &stat) > 0.0);
 }
@@ -215,14 +191,14 @@ TEST_F(the_inode_is_freed_with_the_last_lookup_of_its_kinodes)
     assert_null(inode_find(mount, FILE_INO));
 }
 
-/* As after a handover: only length and hash are left of the version. */
+/* Simulates a handover, after which only the length and the hash of the version are left. */
 static void lose_content(void)
 {
     struct handover_version *record = handover_version_of(mount->handover, file->record);
     const struct handover_version kept = *record;
     handle_close(mount, reader);
     *record = kept;
-    reader = handle_open(mount, file, O_RDONLY, 0);
+    reader = file_open(O_RDONLY, 0);
     version_adopt(mount, reader, &file->kinode);
 }
 

@@ -4,44 +4,25 @@
  */
 #include "fs/mount/view/view_node.h"
 
-#include "common/limits.h"
 #include "tests/lib/mount_fixture.h"
-#include "tests/lib/test.h"
 
 /* More nodes with the longest path than the table holds. */
 #define TOO_MANY (VIEW_NODES_BYTES_MAX / PATH_BYTES_MAX)
 
-static struct mount_fixture env;
-static struct mount *const mount = &env.mount;
-static char long_path[PATH_BYTES_MAX];
-
-static int setup(void **state)
-{
-    (void)state;
-    memset(long_path, 'p', sizeof long_path - 1);
-    mount_fixture_open(&env);
-    return 0;
-}
-
-static int teardown(void **state)
-{
-    (void)state;
-    mount_fixture_close(&env);
-    return 0;
-}
-
-FIXTURE(void, setup, teardown);
+FIXTURE(void, mount_setup_empty, mount_teardown);
 
 /* Returns the nodeid, or 0 if the lookup is refused. */
 static uint64_t look_up(uint64_t parent, uint64_t ino)
 {
+    static char long_path[PATH_BYTES_MAX];
+    memset(long_path, 'p', sizeof long_path - 1);
     const struct view_key key = {.parent = parent, .zxid = 7, .ino = ino, .kind = VIEW_PAST};
-    struct view_node *dir = view_node_get(mount, parent);
-    if (dir != NULL) {
-        view_node_ref(mount, dir);
+    struct view_node *folder = view_node_get(mount, parent);
+    if (folder != NULL) {
+        view_node_ref(mount, folder);
     }
     const struct view_node *node = view_node_look_up(mount, &key, "name", long_path);
-    view_node_unref(mount, dir);
+    view_node_unref(mount, folder);
     return node != NULL ? node->nodeid : 0;
 }
 
@@ -66,29 +47,29 @@ TEST_F(a_node_goes_with_its_last_lookup_and_its_nodeid_is_not_used_again)
 TEST_F(a_forgotten_directory_goes_with_its_last_child)
 {
     uint64_t top = look_up(1, 2);
-    uint64_t dir = look_up(top, 3);
-    uint64_t file = look_up(dir, 4);
-    view_node_forget(mount, dir, 1);
-    assert_true(is_known(dir));
-    view_node_forget(mount, file, 1);
-    assert_false(is_known(dir));
+    uint64_t folder = look_up(top, 3);
+    uint64_t child = look_up(folder, 4);
+    view_node_forget(mount, folder, 1);
+    assert_true(is_known(folder));
+    view_node_forget(mount, child, 1);
+    assert_false(is_known(folder));
     assert_true(is_known(top));
 }
 
 TEST_F(a_full_table_keeps_open_files_their_ancestors_and_recent_nodes)
 {
-    uint64_t dir = look_up(1, 2);
-    uint64_t open = look_up(dir, 3);
-    uint64_t idle = look_up(dir, 4);
-    uint64_t busy = look_up(dir, 5);
+    uint64_t folder = look_up(1, 2);
+    uint64_t open = look_up(folder, 3);
+    uint64_t idle = look_up(folder, 4);
+    uint64_t busy = look_up(folder, 5);
     view_node_ref(mount, view_node_get(mount, open));
     for (uint64_t i = 0; i < TOO_MANY; i++) {
         assert_int_not_equal(look_up(1, 100 + i), 0);
-        assert_int_equal(look_up(dir, 5), busy);
+        assert_int_equal(look_up(folder, 5), busy);
     }
     assert_false(is_known(idle));
     assert_true(is_known(open));
-    assert_true(is_known(dir));
+    assert_true(is_known(folder));
 }
 
 TEST_F(a_table_full_of_open_files_refuses_until_one_is_closed)

@@ -8,16 +8,10 @@
 #include "common/word.h"
 #include "tests/lib/test.h"
 
-static Wire__Attr attr_of(Wire__Kind kind, Wire__Lifetime lifetime, uint64_t owner)
-{
-    Wire__Attr attr = WIRE__ATTR__INIT;
-    attr.ino = 5;
-    attr.kind = kind;
-    attr.czxid = 77;
-    attr.lifetime = lifetime;
-    attr.owner = owner;
-    return attr;
-}
+#define NODE(kind_, lifetime_, ...)                                           \
+    WIRE(Attr, attr, .ino = 5, .czxid = 77, .kind = WIRE__KIND__KIND_##kind_, \
+         .lifetime = WIRE__LIFETIME__LIFETIME_##lifetime_, __VA_ARGS__)
+#define ANSWER(...) WIRE(Answer, answer, __VA_ARGS__)
 
 /* Checks the attribute's value; `wanted` NULL means that the attribute is absent. */
 static void assert_value(const char *name, const Wire__Attr *attr, const Wire__Answer *asked,
@@ -58,51 +52,36 @@ TEST(an_unknown_word_is_refused)
 
 TEST(a_lifetime_shows_the_policy_or_why_the_node_ends_by_itself)
 {
-    Wire__Attr dir = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_PARENT, 0);
-    assert_value(VIRTUAL_LIFETIME, &dir, NULL, "parent");
-    Wire__Attr lock = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_PERSISTENT, 9);
-    assert_value(VIRTUAL_LIFETIME, &lock, NULL, "persistent");
-    Wire__Attr file = attr_of(WIRE__KIND__KIND_FILE, WIRE__LIFETIME__LIFETIME_FD, 9);
-    assert_value(VIRTUAL_LIFETIME, &file, NULL, "fd");
-    Wire__Attr plain = attr_of(WIRE__KIND__KIND_PLAIN, WIRE__LIFETIME__LIFETIME_PERSISTENT, 9);
-    assert_value(VIRTUAL_LIFETIME, &plain, NULL, "session");
-    dir.container = true;
-    assert_value(VIRTUAL_LIFETIME, &dir, NULL, "container");
-    plain.ttl_ms = 1500;
-    assert_value(VIRTUAL_LIFETIME, &plain, NULL, "ttl 1500");
+    assert_value(VIRTUAL_LIFETIME, NODE(DIR, PARENT, ), NULL, "parent");
+    assert_value(VIRTUAL_LIFETIME, NODE(DIR, PERSISTENT, .owner = 9), NULL, "persistent");
+    assert_value(VIRTUAL_LIFETIME, NODE(FILE, FD, .owner = 9), NULL, "fd");
+    assert_value(VIRTUAL_LIFETIME, NODE(PLAIN, PERSISTENT, .owner = 9), NULL, "session");
+    assert_value(VIRTUAL_LIFETIME, NODE(DIR, PARENT, .container = true), NULL, "container");
+    assert_value(VIRTUAL_LIFETIME, NODE(PLAIN, PERSISTENT, .owner = 9, .ttl_ms = 1500), NULL,
+                 "ttl 1500");
 }
 
 TEST(a_fence_is_the_grant_of_the_lock_or_the_creation_of_the_node)
 {
-    Wire__Answer asked = WIRE__ANSWER__INIT;
-    Wire__Attr dir = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_PERSISTENT, 0);
-    Wire__Attr file = attr_of(WIRE__KIND__KIND_FILE, WIRE__LIFETIME__LIFETIME_PERSISTENT, 0);
-    assert_value("user.znode.fence", &dir, &asked, "77");
-    assert_value("user.znode.fence", &file, &asked, NULL);
-    file.owner = 9;
-    assert_value("user.znode.fence", &file, &asked, "77");
-    asked.fence = 99;
-    assert_value("user.znode.fence", &file, &asked, "99");
+    assert_value("user.znode.fence", NODE(DIR, PERSISTENT, ), ANSWER(), "77");
+    assert_value("user.znode.fence", NODE(FILE, PERSISTENT, ), ANSWER(), NULL);
+    assert_value("user.znode.fence", NODE(FILE, PERSISTENT, .owner = 9), ANSWER(), "77");
+    assert_value("user.znode.fence", NODE(FILE, PERSISTENT, .owner = 9), ANSWER(.fence = 99), "99");
 }
 
 TEST(only_the_directory_of_a_quota_shows_it_as_limits)
 {
-    Wire__Attr dir = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_PERSISTENT, 0);
-    Wire__Answer asked = WIRE__ANSWER__INIT;
-    Wire__Quota quota = WIRE__QUOTA__INIT;
-    assert_value("user.znode.quota", &dir, &asked, NULL);
-    assert_value(VIRTUAL_QUOTA_NODES, &dir, &asked, NULL);
-    asked.quota = &quota;
-    quota.ino = 5;
-    quota.nodes_max = 10;
-    quota.nodes = 3;
-    quota.bytes = 4096;
-    assert_value("user.znode.quota", &dir, &asked, "nodes 3 10\nbytes 4096 -\n");
-    assert_value(VIRTUAL_QUOTA_NODES, &dir, &asked, "10");
-    assert_value(VIRTUAL_QUOTA_BYTES, &dir, &asked, NULL);
-    quota.ino = 4; /* the quota belongs to an ancestor directory */
-    assert_value("user.znode.quota", &dir, &asked, "nodes 3 10\nbytes 4096 -\n");
-    assert_value(VIRTUAL_QUOTA_NODES, &dir, &asked, NULL);
+    const Wire__Attr *dir = NODE(DIR, PERSISTENT, );
+    Wire__Answer *asked = ANSWER();
+    assert_value("user.znode.quota", dir, asked, NULL);
+    assert_value(VIRTUAL_QUOTA_NODES, dir, asked, NULL);
+    asked->quota = WIRE(Quota, quota, .ino = 5, .nodes_max = 10, .nodes = 3, .bytes = 4096);
+    assert_value("user.znode.quota", dir, asked, "nodes 3 10\nbytes 4096 -\n");
+    assert_value(VIRTUAL_QUOTA_NODES, dir, asked, "10");
+    assert_value(VIRTUAL_QUOTA_BYTES, dir, asked, NULL);
+    asked->quota->ino = 4; /* The quota belongs to an ancestor directory. */
+    assert_value("user.znode.quota", dir, asked, "nodes 3 10\nbytes 4096 -\n");
+    assert_value(VIRTUAL_QUOTA_NODES, dir, asked, NULL);
 }
 
 TEST(names_are_known_or_unknown_and_the_summary_has_a_line_for_each)
@@ -117,9 +96,7 @@ TEST(names_are_known_or_unknown_and_the_summary_has_a_line_for_each)
     assert_false(virtual_needs_replica("user.znode.lifetime"));
     assert_true(virtual_needs_replica("user.znode"));
     assert_true(virtual_needs_replica("user.znode.quota"));
-    Wire__Attr dir = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_FD, 0);
-    Wire__Answer asked = WIRE__ANSWER__INIT;
-    assert_value(VIRTUAL, &dir, &asked,
+    assert_value(VIRTUAL, NODE(DIR, FD, ), ANSWER(),
                  "kind dir\nversion 0\ncversion 0\naversion 0\nczxid 77\nmzxid 0\npzxid 0\n"
                  "children 0\nowner 0\nlifetime fd\nfence 77\nacl world:anyone:cdrwa\n");
 }

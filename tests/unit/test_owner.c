@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files that root has made for the service are given to its user, and no others.
+ * Tests of server/host/owner: the user of the service gets the files that root has made for it, and no others.
  */
 #include "server/host/owner.h"
 
@@ -19,6 +19,7 @@
 
 static char folder[] = "/tmp/quorumfs-owner.XXXXXX";
 static struct config config;
+static struct buffer error;
 
 static const char *path_of(const char *name)
 {
@@ -27,12 +28,21 @@ static const char *path_of(const char *name)
     return path;
 }
 
-static void make_file(const char *name)
+/* Makes empty files. A name that ends with a slash makes a folder. */
+#define make(...) make_all((const char *const[]){__VA_ARGS__, NULL})
+
+static void make_all(const char *const *names)
 {
-    int fd = open(path_of(name), O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
-    assert_true(fd >= 0);
-    (void)close(fd);
+    for (; *names != NULL; names++) {
+        if ((*names)[strlen(*names) - 1] == '/') {
+            assert_int_equal(mkdir(path_of(*names), 0700), 0);
+        } else {
+            test_file_write(path_of(*names), "", 0);
+        }
+    }
 }
+
+#define set_path(field, name) (void)snprintf(field, sizeof(field), "%s", path_of(name))
 
 static bool is_given(const char *name)
 {
@@ -43,30 +53,27 @@ static bool is_given(const char *name)
 
 static void give(void)
 {
-    struct buffer error = {0};
     char config_path[128];
-    (void)snprintf(config_path, sizeof config_path, "%s/etc/quorumd.conf", folder);
+    set_path(config_path, "etc/quorumd.conf");
     assert_int_equal(owner_give(&config, config_path, USER, &error), ERR_OK);
     assert_int_equal(error.len, 0);
 }
 
 static int setup(void **state)
 {
-    static const char *const folders[] = {"etc", "ssl", "data", "data/log", "other"};
     (void)state;
     memcpy(strrchr(folder, '.') + 1, "XXXXXX", sizeof "XXXXXX");
     assert_non_null(mkdtemp(folder));
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
-        assert_int_equal(mkdir(path_of(folders[i]), 0700), 0);
-    }
+    make("etc/", "ssl/", "data/", "data/log/", "other/");
     memset(&config, 0, sizeof config);
-    (void)snprintf(config.data, sizeof config.data, "%s/data", folder);
+    set_path(config.data, "data");
     return 0;
 }
 
 static int teardown(void **state)
 {
     (void)state;
+    buffer_done(&error);
     test_folder_remove(folder);
     return 0;
 }
@@ -75,9 +82,7 @@ FIXTURE(void, setup, teardown);
 
 TEST_F(the_folder_of_a_replica_is_given_to_the_user_with_all_its_files)
 {
-    make_file("data/identity");
-    make_file("data/log/1");
-    make_file("other/file");
+    make("data/identity", "data/log/1", "other/file");
     assert_int_equal(symlink("../../other/file", path_of("data/log/link")), 0);
     give();
     assert_true(is_given("data") && is_given("data/identity") && is_given("data/log/1"));
@@ -86,7 +91,7 @@ TEST_F(the_folder_of_a_replica_is_given_to_the_user_with_all_its_files)
 
 TEST_F(a_folder_without_a_replica_keeps_its_owner)
 {
-    make_file("data/letter");
+    make("data/letter");
     give();
     assert_false(is_given("data") || is_given("data/letter"));
 }
@@ -94,19 +99,17 @@ TEST_F(a_folder_without_a_replica_keeps_its_owner)
 TEST_F(an_empty_folder_behind_a_link_is_given_to_the_user)
 {
     assert_int_equal(symlink("other", path_of("link")), 0);
-    (void)snprintf(config.data, sizeof config.data, "%s/link", folder);
+    set_path(config.data, "link");
     give();
     assert_true(is_given("other"));
 }
 
 TEST_F(keys_beside_the_configuration_are_given_to_the_user)
 {
-    make_file("etc/peer.key");
-    make_file("etc/ca.key");
-    make_file("ssl/host.key");
-    (void)snprintf(config.key_file, sizeof config.key_file, "%s/etc/peer.key", folder);
-    (void)snprintf(config.tls_key, sizeof config.tls_key, "%s/ssl/host.key", folder);
-    (void)snprintf(config.tls_cert, sizeof config.tls_cert, "%s/etc/missing.pem", folder);
+    make("etc/peer.key", "etc/ca.key", "ssl/host.key");
+    set_path(config.key_file, "etc/peer.key");
+    set_path(config.tls_key, "ssl/host.key");
+    set_path(config.tls_cert, "etc/missing.pem");
     give();
     assert_true(is_given("etc/peer.key"));
     assert_false(is_given("etc/ca.key") || is_given("ssl/host.key"));
@@ -114,39 +117,33 @@ TEST_F(keys_beside_the_configuration_are_given_to_the_user)
 
 TEST_F(a_new_disk_is_given_to_the_user)
 {
-    assert_int_equal(mkdir(path_of("data/lost+found"), 0700), 0);
+    make("data/lost+found/");
     give();
     assert_true(is_given("data"));
 }
 
 TEST_F(the_folder_of_a_missing_disk_is_not_made)
 {
-    struct buffer error = {0};
-    (void)snprintf(config.data, sizeof config.data, "%s/other/new", folder);
+    set_path(config.data, "other/new");
     assert_int_equal(owner_give(&config, "/x", USER, &error), ERR_NO_NODE);
     assert_non_null(strstr((const char *)error.data, "mount its disk"));
     assert_int_not_equal(access(config.data, F_OK), 0);
     assert_false(is_given("other"));
     assert_true(owner_makes_folder("/var/lib/quorumfs"));
-    buffer_done(&error);
 }
 
 /* As in a container, whose volume belongs to the user. */
 TEST_F(a_missing_folder_inside_a_folder_of_the_user_is_no_error)
 {
     assert_int_equal(chown(path_of("other"), USER_UID, USER_UID), 0);
-    (void)snprintf(config.data, sizeof config.data, "%s/other/new", folder);
+    set_path(config.data, "other/new");
     give();
 }
 
 TEST_F(files_of_other_programs_in_the_folder_keep_their_owner)
 {
-    make_file("data/identity");
-    assert_int_equal(mkdir(path_of("data/store"), 0700), 0);
-    make_file("data/store/CURRENT");
-    assert_int_equal(mkdir(path_of("data/postgres"), 0700), 0);
-    make_file("data/postgres/secret");
-    make_file("data/letter");
+    make("data/identity", "data/store/", "data/store/CURRENT", "data/postgres/",
+         "data/postgres/secret", "data/letter");
     give();
     assert_true(is_given("data") && is_given("data/store/CURRENT"));
     assert_false(is_given("data/postgres") || is_given("data/postgres/secret") ||
@@ -155,13 +152,12 @@ TEST_F(files_of_other_programs_in_the_folder_keep_their_owner)
 
 TEST_F(a_filesystem_mounted_below_the_log_keeps_its_owner)
 {
-    make_file("data/identity");
-    assert_int_equal(mkdir(path_of("data/log/disk"), 0700), 0);
+    make("data/identity", "data/log/disk/");
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0 ||
         mount("none", path_of("data/log/disk"), "tmpfs", 0, NULL) != 0) {
         skip();
     }
-    make_file("data/log/disk/letter");
+    make("data/log/disk/letter");
     give();
     bool is_changed = is_given("data/log/disk") || is_given("data/log/disk/letter");
     assert_int_equal(umount(path_of("data/log/disk")), 0);
@@ -171,37 +167,30 @@ TEST_F(a_filesystem_mounted_below_the_log_keeps_its_owner)
 TEST_F(only_regular_files_below_our_folders_are_given_to_the_user)
 {
     char ours[128];
-    assert_int_equal(mkdir(path_of("etc/quorumfs"), 0700), 0);
-    assert_int_equal(mkdir(path_of("etc/quorumfs/tls"), 0700), 0);
-    assert_int_equal(mkdir(path_of("etc/quorumfs2"), 0700), 0);
-    make_file("etc/quorumfs/tls/host.key");
-    make_file("etc/quorumfs2/host.key");
+    make("etc/quorumfs/", "etc/quorumfs/tls/", "etc/quorumfs2/", "etc/quorumfs/tls/host.key",
+         "etc/quorumfs2/host.key");
     assert_int_equal(symlink("../quorumfs2", path_of("etc/quorumfs/link")), 0);
-    (void)snprintf(ours, sizeof ours, "%s/etc/quorumfs/quorumd.conf", folder);
+    set_path(ours, "etc/quorumfs/quorumd.conf");
     assert_true(owner_gives_file(path_of("etc/quorumfs/tls/host.key"), ours));
     assert_false(owner_gives_file(path_of("etc/quorumfs/tls"), ours));
     assert_false(owner_gives_file(path_of("etc/quorumfs2/host.key"), ours));
     assert_false(owner_gives_file(path_of("etc/quorumfs/link/host.key"), ours));
-    (void)snprintf(ours, sizeof ours, "%s/etc/quorumd.conf", folder);
+    set_path(ours, "etc/quorumd.conf");
     assert_false(owner_gives_file(path_of("etc/quorumfs2/host.key"), ours));
 }
 
 TEST_F(a_replica_that_runs_as_another_user_keeps_its_files)
 {
-    struct buffer error = {0};
     int fd = open(path_of("data/lock"), O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
     assert_int_equal(flock(fd, LOCK_EX), 0);
     assert_true(dprintf(fd, "%d\n", (int)getpid()) > 0);
     assert_int_equal(owner_give(&config, "/x", USER, &error), ERR_BUSY);
     assert_false(is_given("data"));
-    buffer_done(&error);
     (void)close(fd);
 }
 
 TEST_F(an_unknown_user_is_an_error)
 {
-    struct buffer error = {0};
     assert_int_equal(owner_give(&config, "/x", "no-such-user", &error), ERR_CONFIG);
     assert_non_null(strstr((const char *)error.data, "no-such-user"));
-    buffer_done(&error);
 }

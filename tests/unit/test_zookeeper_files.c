@@ -17,186 +17,167 @@
 
 #define ZXID           0x100000000u
 #define HEAP_BYTES_MAX (1u << 20)
-#define HELD_SLACK     (32u << 20) /* memory touched between two counts, and the libraries */
+/* The slack is for the libraries and for memory that is touched between two counts. */
+#define RESIDENT_BYTES_MAX (SCRATCH_RESIDENT_BYTES_MAX + (32u << 20))
 
-struct fixture {
-    char folder[64];
-    struct buffer acl;
-    struct buffer bytes; /* the snapshot's bytes */
-};
+static char folder[64];
+static struct buffer acl;
+static struct buffer snapshot; /* the bytes of the snapshot that the setup has written */
+static struct buffer log_bytes;
+static struct buffer said; /* the warning or error of the last read */
+static struct image image;
+
+/* Returns the path of a file in ZooKeeper's folder, valid until the next call. */
+static const char *path_of(const char *name)
+{
+    static char path[160];
+    (void)snprintf(path, sizeof(path), "%s/version-2/%s", folder, name);
+    return path;
+}
 
 static void put(struct files_writer *writer, const char *path, const char *data,
-                const struct buffer *acl, const struct image_stat *stat)
+                struct image_stat stat)
 {
     const struct jute_bytes bytes = {.data = (const uint8_t *)data,
                                      .len = data != NULL ? strlen(data) : 0,
                                      .is_null = data == NULL};
-
-    assert_int_equal(files_write_node(writer, path, &bytes, acl, stat), ERR_OK);
+    assert_int_equal(files_write_node(writer, path, &bytes, &acl, &stat), ERR_OK);
 }
 
 static int setup(void **state)
 {
-    struct fixture *fixture = calloc(1, sizeof(*fixture));
     struct files_writer *writer = NULL;
-    struct buffer error = {0};
-    char path[128];
-    FILE *file = NULL;
-
-    assert_non_null(fixture);
-    (void)snprintf(fixture->folder, sizeof(fixture->folder), "/tmp/quorumfs-test.XXXXXX");
-    assert_non_null(mkdtemp(fixture->folder));
-    assert_int_equal(acl_parse("world:anyone:r", strlen("world:anyone:r"), &fixture->acl), ERR_OK);
-    assert_int_equal(files_write_begin(fixture->folder, &writer, &error), ERR_OK);
-    put(writer, "", NULL, &fixture->acl, &(struct image_stat){0});
-    put(writer, "/a", "first", &fixture->acl, &(struct image_stat){0});
-    put(writer, "/a/b", "second", &fixture->acl,
-        &(struct image_stat){.version = 7, .owner = image_owner_of_ttl(1000)});
-    assert_int_equal(files_write_end(writer, ZXID, &error), ERR_OK);
-    assert_int_equal(files_write_begin(fixture->folder, &writer, &error), ERR_NOT_EMPTY);
-    buffer_done(&error);
-    (void)snprintf(path, sizeof(path), "%s/version-2/snapshot.100000000", fixture->folder);
-    file = fopen(path, "re");
+    (void)state;
+    (void)snprintf(folder, sizeof(folder), "/tmp/quorumfs-test.XXXXXX");
+    assert_non_null(mkdtemp(folder));
+    assert_int_equal(acl_parse("world:anyone:r", strlen("world:anyone:r"), &acl), ERR_OK);
+    assert_int_equal(files_write_begin(folder, &writer, &said), ERR_OK);
+    put(writer, "", NULL, (struct image_stat){0});
+    put(writer, "/a", "first", (struct image_stat){0});
+    put(writer, "/a/b", "second",
+        (struct image_stat){.version = 7, .owner = image_owner_of_ttl(1000)});
+    assert_int_equal(files_write_end(writer, ZXID, &said), ERR_OK);
+    assert_int_equal(files_write_begin(folder, &writer, &said), ERR_NOT_EMPTY);
+    FILE *file = fopen(path_of("snapshot.100000000"), "re");
     assert_non_null(file);
-    fixture->bytes.len = fread(buffer_reserve(&fixture->bytes, 4096), 1, 4096, file);
+    snapshot.len = fread(buffer_reserve(&snapshot, 4096), 1, 4096, file);
     assert_int_equal(fclose(file), 0);
-    *state = fixture;
     return 0;
+}
+
+static void clear_image(void)
+{
+    image_done(&image);
+    image = (struct image){0};
+    buffer_done(&said);
+}
+
+/* Fails if the product has left any file besides the snapshot. */
+static void remove_snapshot(const char *from)
+{
+    char path[160];
+    (void)snprintf(path, sizeof(path), "%s/version-2/snapshot.100000000", from);
+    assert_int_equal(unlink(path), 0);
+    *strrchr(path, '/') = '\0';
+    assert_int_equal(rmdir(path), 0);
+    assert_int_equal(rmdir(from), 0);
 }
 
 static int teardown(void **state)
 {
-    struct fixture *fixture = *state;
-    char path[128];
-
-    (void)snprintf(path, sizeof(path), "%s/version-2/snapshot.100000000", fixture->folder);
-    assert_int_equal(unlink(path), 0);
-    *strrchr(path, '/') = '\0';
-    assert_int_equal(rmdir(path), 0);
-    assert_int_equal(rmdir(fixture->folder), 0);
-    buffer_done(&fixture->acl);
-    buffer_done(&fixture->bytes);
-    free(fixture);
+    (void)state;
+    remove_snapshot(folder);
+    clear_image();
+    buffer_done(&acl);
+    buffer_done(&snapshot);
+    buffer_done(&log_bytes);
     return 0;
 }
 
-FIXTURE(struct fixture, setup, teardown);
+FIXTURE(void, setup, teardown);
+
+static enum err read_files(const char *from, const char *logs)
+{
+    clear_image();
+    return files_read(from, logs, &image, &said);
+}
+
+static const struct image_node *find(const char *path)
+{
+    return image_find(&image, path, strlen(path));
+}
+
+static bool has_acl(const struct image_node *node)
+{
+    return !node->acl.is_null && node->acl.len == acl.len &&
+           memcmp(node->acl.data, acl.data, acl.len) == 0;
+}
 
 TEST_F(a_snapshot_is_read_back)
 {
-    struct buffer error = {0};
-    struct image image;
-    const struct image_node *node = NULL;
-
-    assert_int_equal(files_read(fixture->folder, NULL, &image, &error), ERR_OK);
-    assert_int_equal(error.len, 0);
-    assert_int_equal(image.zxid, ZXID);
-    assert_int_equal(image.count, 3);
-    node = image_find(&image, "/a/b", 4);
-    assert_non_null(node);
-    assert_int_equal(node->data.len, 6);
+    assert_int_equal(read_files(folder, NULL), ERR_OK);
+    assert_int_equal(said.len, 0);
+    assert_true(image.zxid == ZXID && image.count == 3);
+    assert_true(find("")->data.is_null);
+    const struct image_node *node = find("/a/b");
+    assert_true(node != NULL && !node->data.is_null && node->data.len == 6 && has_acl(node));
     assert_memory_equal(node->data.data, "second", 6);
-    assert_true(image_find(&image, "", 0)->data.is_null);
-    assert_false(node->data.is_null);
     assert_int_equal(node->stat.version, 7);
     assert_int_equal(image_ttl_ms(node->stat.owner), 1000);
-    assert_int_equal(node->acl.len, fixture->acl.len);
-    assert_memory_equal(node->acl.data, fixture->acl.data, node->acl.len);
-    image_done(&image);
-    buffer_done(&error);
 }
 
 /* The nodes take no heap, and only a bounded part of the scratch file stays in memory. */
 TEST_F(memory_does_not_grow_with_the_nodes)
 {
-    enum {
-        NODES = 50000,
-        DATA = 1500
-    };
+    const int nodes = 50000;
     struct files_writer *writer = NULL;
-    struct buffer error = {0};
-    struct image image;
-    char folder[128];
-    char path[160];
-    char data[DATA + 1];
+    char many[128];
+    char path[32];
+    char data[1501] = "";
     size_t heap = mallinfo2().uordblks;
-
-    memset(data, 'x', DATA);
-    data[DATA] = '\0';
-    (void)snprintf(folder, sizeof(folder), "%s/many", fixture->folder);
-    assert_int_equal(files_write_begin(folder, &writer, &error), ERR_OK);
-    put(writer, "", "", &fixture->acl, &(struct image_stat){0});
-    for (int i = 0; i < NODES; i++) {
+    memset(data, 'x', sizeof(data) - 1);
+    (void)snprintf(many, sizeof(many), "%s/many", folder);
+    assert_int_equal(files_write_begin(many, &writer, &said), ERR_OK);
+    put(writer, "", "", (struct image_stat){0});
+    for (int i = 0; i < nodes; i++) {
         (void)snprintf(path, sizeof(path), "/node-%d", i);
-        put(writer, path, data, &fixture->acl, &(struct image_stat){0});
+        put(writer, path, data, (struct image_stat){0});
     }
     assert_in_range(mallinfo2().uordblks - heap, 0, HEAP_BYTES_MAX);
-    assert_int_equal(files_write_end(writer, ZXID, &error), ERR_OK);
-    assert_int_equal(files_read(folder, NULL, &image, &error), ERR_OK);
-    assert_int_equal(image.count, NODES + 1);
-    assert_true(image.scratch.len > SCRATCH_RESIDENT_BYTES_MAX + HELD_SLACK);
-    for (int i = 0; i < NODES; i++) {
+    assert_int_equal(files_write_end(writer, ZXID, &said), ERR_OK);
+    assert_int_equal(read_files(many, NULL), ERR_OK);
+    assert_int_equal(image.count, nodes + 1);
+    assert_true(image.scratch.len > RESIDENT_BYTES_MAX);
+    for (int i = 0; i < nodes; i++) {
         (void)snprintf(path, sizeof(path), "/node-%d", i);
-        const struct image_node *node = image_find(&image, path, strlen(path));
-        assert_non_null(node);
-        assert_memory_equal(node->data.data, data, DATA);
-        assert_true(i % 1000 != 0 || scratch_resident_bytes(&image.scratch) <
-                                         SCRATCH_RESIDENT_BYTES_MAX + HELD_SLACK);
+        assert_non_null(find(path));
+        assert_memory_equal(find(path)->data.data, data, sizeof(data) - 1);
+        assert_true(i % 1000 != 0 || scratch_resident_bytes(&image.scratch) < RESIDENT_BYTES_MAX);
     }
     assert_in_range(mallinfo2().uordblks - heap, 0, HEAP_BYTES_MAX);
-    image_done(&image);
-    (void)snprintf(path, sizeof(path), "%s/version-2/snapshot.100000000", folder);
-    assert_int_equal(unlink(path), 0);
-    *strrchr(path, '/') = '\0';
-    assert_int_equal(rmdir(path), 0);
-    assert_int_equal(rmdir(folder), 0);
-}
-
-/* Returns the path of a fixture's file, valid until the next call. */
-static const char *path_of(const struct fixture *fixture, const char *name)
-{
-    static char path[160];
-
-    (void)snprintf(path, sizeof(path), "%s/version-2/%s", fixture->folder, name);
-    return path;
-}
-
-static void write_file(const struct fixture *fixture, const char *name, const void *bytes,
-                       size_t len)
-{
-    test_file_write(path_of(fixture, name), bytes, len);
-}
-
-static void remove_file(const struct fixture *fixture, const char *name)
-{
-    assert_int_equal(unlink(path_of(fixture, name)), 0);
+    clear_image();
+    remove_snapshot(many);
 }
 
 /* Reads the files again. Checks the zxid, and whether missing changes are reported. */
-static void expect_read(const char *folder, const char *logs, uint64_t zxid, bool is_alone)
+static void expect_read(const char *from, const char *logs, uint64_t zxid, bool is_alone)
 {
-    struct buffer said = {0};
-    struct image image;
-
-    assert_int_equal(files_read(folder, logs, &image, &said), ERR_OK);
+    assert_int_equal(read_files(from, logs), ERR_OK);
     assert_int_equal(image.count, 3);
     assert_int_equal(image.zxid, zxid);
     assert_int_equal(said.len != 0 && strstr((const char *)said.data, "--logs") != NULL, is_alone);
-    image_done(&image);
-    buffer_done(&said);
 }
 
-/* The bytes of a snapshot as Java's snappy library packs them, in blocks. */
-static void pack_snappy(const struct buffer *bytes, struct buffer *out)
+/* Packs the snapshot in blocks, as Java's snappy library does. */
+static void pack_snappy(struct buffer *out)
 {
     static const uint8_t header[16] = "\x82SNAPPY\0\0\0\0\1\0\0\0\1";
     char block[256];
-
     assert_int_equal(buffer_append(out, header, sizeof(header)), ERR_OK);
-    for (size_t at = 0; at < bytes->len; at += 100) {
-        size_t len = bytes->len - at < 100 ? bytes->len - at : 100;
+    for (size_t at = 0; at < snapshot.len; at += 100) {
+        size_t len = snapshot.len - at < 100 ? snapshot.len - at : 100;
         size_t packed = sizeof(block);
-        assert_int_equal(snappy_compress((const char *)bytes->data + at, len, block, &packed),
+        assert_int_equal(snappy_compress((const char *)snapshot.data + at, len, block, &packed),
                          SNAPPY_OK);
         assert_int_equal(buffer_append_be32(out, (uint32_t)packed), ERR_OK);
         assert_int_equal(buffer_append(out, block, packed), ERR_OK);
@@ -206,45 +187,41 @@ static void pack_snappy(const struct buffer *bytes, struct buffer *out)
 /* A backup may hold only snapshots; the newest complete snapshot is used. */
 TEST_F(a_snapshot_without_its_log_is_read_with_a_warning)
 {
-    const struct buffer *bytes = &fixture->bytes;
     struct buffer packed = {0};
-    gzFile file = NULL;
-
-    write_file(fixture, "snapshot.100000007", bytes->data, bytes->len);
-    expect_read(fixture->folder, NULL, 0x100000007, /* is_alone */ true);
-    expect_read(path_of(fixture, "snapshot.100000007"), NULL, 0, /* is_alone */ false);
-    write_file(fixture, "snapshot.100000009", bytes->data, bytes->len / 2);
-    expect_read(fixture->folder, fixture->folder, 0x100000007, /* is_alone */ true);
-    file = gzopen(path_of(fixture, "snapshot.10000000a.gz"), "we");
-    assert_int_equal(gzwrite(file, bytes->data, (unsigned)bytes->len), bytes->len);
+    test_file_write(path_of("snapshot.100000007"), snapshot.data, snapshot.len);
+    expect_read(folder, NULL, 0x100000007, /* is_alone */ true);
+    expect_read(path_of("snapshot.100000007"), NULL, 0, /* is_alone */ false);
+    test_file_write(path_of("snapshot.100000009"), snapshot.data, snapshot.len / 2);
+    expect_read(folder, folder, 0x100000007, /* is_alone */ true);
+    gzFile file = gzopen(path_of("snapshot.10000000a.gz"), "we");
+    assert_int_equal(gzwrite(file, snapshot.data, (unsigned)snapshot.len), snapshot.len);
     assert_int_equal(gzclose(file), Z_OK);
-    expect_read(fixture->folder, NULL, 0x10000000a, /* is_alone */ true);
-    pack_snappy(bytes, &packed);
-    write_file(fixture, "snapshot.10000000b.snappy", packed.data, packed.len);
-    expect_read(fixture->folder, NULL, 0x10000000b, /* is_alone */ true);
+    expect_read(folder, NULL, 0x10000000a, /* is_alone */ true);
+    pack_snappy(&packed);
+    test_file_write(path_of("snapshot.10000000b.snappy"), packed.data, packed.len);
+    expect_read(folder, NULL, 0x10000000b, /* is_alone */ true);
     for (size_t len = 0; len < packed.len - 20; len += 7) {
-        write_file(fixture, "snapshot.10000000b.snappy", packed.data, len);
-        expect_read(fixture->folder, NULL, 0x10000000a, /* is_alone */ true);
+        test_file_write(path_of("snapshot.10000000b.snappy"), packed.data, len);
+        expect_read(folder, NULL, 0x10000000a, /* is_alone */ true);
     }
-    remove_file(fixture, "snapshot.100000007");
-    remove_file(fixture, "snapshot.100000009");
-    remove_file(fixture, "snapshot.10000000a.gz");
-    remove_file(fixture, "snapshot.10000000b.snappy");
+    assert_int_equal(unlink(path_of("snapshot.100000007")), 0);
+    assert_int_equal(unlink(path_of("snapshot.100000009")), 0);
+    assert_int_equal(unlink(path_of("snapshot.10000000a.gz")), 0);
+    assert_int_equal(unlink(path_of("snapshot.10000000b.snappy")), 0);
     buffer_done(&packed);
 }
 
 TEST_F(no_damaged_snapshot_is_taken)
 {
-    size_t whole = fixture->bytes.len - 5; /* "/" after the checksum means nothing */
+    size_t whole = snapshot.len - 5; /* "/" after the checksum means nothing */
 
     for (size_t i = 0; i < whole; i++) {
-        struct image image = {0};
-        assert_int_equal(files_take_snapshot(fixture->bytes.data, i, &image), ERR_MALFORMED);
-        image_done(&image);
-        fixture->bytes.data[i] ^= 0x10u;
-        assert_int_equal(files_take_snapshot(fixture->bytes.data, whole, &image), ERR_MALFORMED);
-        fixture->bytes.data[i] ^= 0x10u;
-        image_done(&image);
+        assert_int_equal(files_take_snapshot(snapshot.data, i, &image), ERR_MALFORMED);
+        clear_image();
+        snapshot.data[i] ^= 0x10u;
+        assert_int_equal(files_take_snapshot(snapshot.data, whole, &image), ERR_MALFORMED);
+        snapshot.data[i] ^= 0x10u;
+        clear_image();
     }
 }
 
@@ -269,7 +246,7 @@ static void put_text(struct jute_out *to, const char *text)
     jute_put_bytes(to, text, strlen(text));
 }
 
-/* world:anyone with these permissions. */
+/* Appends the ACL world:anyone with these permissions. */
 static void put_acl(struct jute_out *to, int32_t perms)
 {
     jute_put_int(to, 1);
@@ -278,7 +255,7 @@ static void put_acl(struct jute_out *to, int32_t perms)
     put_text(to, "anyone");
 }
 
-/* A change of the node at `path`, or an error, without the header of its transaction. */
+/* Appends a change of the node at `path`, or an error, without the header of its transaction. */
 static void put_change(struct jute_out *to, int32_t type, const char *path)
 {
     if (type == ERROR) {
@@ -304,10 +281,10 @@ static void put_change(struct jute_out *to, int32_t type, const char *path)
     }
 }
 
-static void begin_log(struct buffer *out)
+static void begin_log(void)
 {
-    struct jute_out to = {.buffer = out};
-
+    struct jute_out to = {.buffer = &log_bytes};
+    buffer_clear(&log_bytes);
     jute_put_int(&to, (int32_t)get_be32((const uint8_t *)"ZKLG"));
     jute_put_int(&to, 2);
     jute_put_long(&to, 0);
@@ -316,7 +293,6 @@ static void begin_log(struct buffer *out)
 static struct jute_out begin_entry(struct buffer *entry, uint64_t zxid, int32_t type)
 {
     struct jute_out to = {.buffer = entry};
-
     jute_put_long(&to, 5 /* session */);
     jute_put_int(&to, 1);
     jute_put_long(&to, (int64_t)zxid);
@@ -325,124 +301,96 @@ static struct jute_out begin_entry(struct buffer *entry, uint64_t zxid, int32_t 
     return to;
 }
 
-static void end_entry(struct buffer *log, struct buffer *entry)
+static void end_entry(struct buffer *entry)
 {
-    struct jute_out to = {.buffer = log};
-
+    struct jute_out to = {.buffer = &log_bytes};
     jute_put_long(&to, (int64_t)adler32_z(adler32_z(0, NULL, 0), entry->data, entry->len));
     jute_put_bytes(&to, entry->data, entry->len);
     assert_int_equal(to.err, ERR_OK);
-    assert_int_equal(buffer_append_u8(log, 'B'), ERR_OK);
+    assert_int_equal(buffer_append_u8(&log_bytes, 'B'), ERR_OK);
     buffer_done(entry);
 }
 
-static void put_one(struct buffer *log, uint64_t zxid, int32_t type, const char *path)
+static void put_one(uint64_t zxid, int32_t type, const char *path)
 {
     struct buffer entry = {0};
     struct jute_out to = begin_entry(&entry, zxid, type);
-
     put_change(&to, type, path);
-    end_entry(log, &entry);
+    end_entry(&entry);
 }
 
-/* The bytes of a log with one transaction that creates /n. */
-static void write_log(struct buffer *out)
-{
-    begin_log(out);
-    put_one(out, 0x2000, CREATE, "/n");
-}
-
-static void make_root(struct image *image)
+/* Applies the first `len` bytes of the log to an image that has only the root and this zxid. */
+static enum err take_log(uint64_t zxid, size_t len)
 {
     struct image_node *root = NULL;
-
-    assert_int_equal(image_make(image, "", 0, &root), ERR_OK);
+    clear_image();
+    image.zxid = zxid;
+    assert_int_equal(image_make(&image, "", 0, &root), ERR_OK);
+    return files_take_log(log_bytes.data, len, &image);
 }
 
-TEST(a_log_ends_where_its_last_write_was_cut)
+TEST_F(a_log_ends_where_its_last_write_was_cut)
 {
-    struct buffer log = {0};
-
-    write_log(&log);
-    for (size_t len = 16; len <= log.len; len++) {
-        struct image image = {0};
-        image.zxid = 0x1234;
-        make_root(&image);
-        assert_int_equal(files_take_log(log.data, len, &image), ERR_OK);
-        assert_int_equal(image_find(&image, "/n", 2) != NULL, len == log.len);
-        assert_int_equal(image.zxid, len == log.len ? 0x2000 : 0x1234);
-        assert_int_equal(image_find(&image, "", 0)->stat.cversion, len == log.len ? 4 : 0);
-        image_done(&image);
+    begin_log();
+    put_one(0x2000, CREATE, "/n");
+    for (size_t len = 16; len <= log_bytes.len; len++) {
+        bool is_whole = len == log_bytes.len;
+        assert_int_equal(take_log(0x1234, len), ERR_OK);
+        assert_int_equal(find("/n") != NULL, is_whole);
+        assert_int_equal(image.zxid, is_whole ? 0x2000 : 0x1234);
+        assert_int_equal(find("")->stat.cversion, is_whole ? 4 : 0);
     }
-    buffer_done(&log);
 }
 
-TEST(a_damaged_entry_of_a_log_is_refused)
+TEST_F(a_damaged_entry_of_a_log_is_refused)
 {
-    struct buffer log = {0};
-    struct image image = {0};
-
-    write_log(&log);
-    make_root(&image);
-    log.data[40] ^= 1u;
-    assert_int_equal(files_take_log(log.data, log.len, &image), ERR_MALFORMED);
+    begin_log();
+    put_one(0x2000, CREATE, "/n");
+    log_bytes.data[40] ^= 1u;
+    assert_int_equal(take_log(0, log_bytes.len), ERR_MALFORMED);
     assert_int_equal(image.count, 1);
-    image_done(&image);
-    buffer_done(&log);
 }
 
-/* Writes a log with two transactions, without its last `cut` bytes. */
-static void write_two(const struct fixture *fixture, uint64_t zxid, size_t cut)
+/* Writes a log with two transactions, without its last `cut` bytes. Returns its path. */
+static const char *write_log(uint64_t zxid, size_t cut)
 {
-    struct buffer log = {0};
     char name[32];
-
-    begin_log(&log);
-    put_one(&log, zxid, SET_DATA, "/a");
-    put_one(&log, zxid + 1, SET_DATA, "/a");
+    begin_log();
+    put_one(zxid, SET_DATA, "/a");
+    put_one(zxid + 1, SET_DATA, "/a");
     (void)snprintf(name, sizeof(name), "log.%llx", (unsigned long long)zxid);
-    write_file(fixture, name, log.data, log.len - cut);
-    buffer_done(&log);
+    test_file_write(path_of(name), log_bytes.data, log_bytes.len - cut);
+    return path_of(name);
+}
+
+/* Reads a log with ZXID + 1 and ZXID + 2 that lacks `cut` bytes, and a second log. `message` NULL: there is none. */
+static void expect_two_logs(size_t cut, uint64_t second, enum err wanted, const char *message)
+{
+    (void)write_log(ZXID + 1, cut);
+    const char *path = write_log(second, 0);
+    enum err err = read_files(folder, NULL);
+    const char *text = said.len != 0 ? (const char *)said.data : "";
+    if (err != wanted || (err == ERR_OK && image.zxid != second + 1) ||
+        (message != NULL ? strstr(text, message) == NULL : said.len != 0)) {
+        fail_msg("%zu bytes cut before %s: %s %s", cut, path, err_name(err), text);
+    }
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(unlink(path_of("log.100000001")), 0);
 }
 
 TEST_F(transactions_that_are_missing_between_logs_are_reported)
 {
-    static const struct {
-        size_t cut; /* bytes cut off the first log, which has ZXID + 1 and ZXID + 2 */
-        uint64_t second;
-        enum err err;
-        const char *said; /* NULL: nothing */
-    } cases[] = {
-        {0, 0x100000003, ERR_OK, NULL},
-        {0, 0x100000005, ERR_NO_NODE, "from 0x100000003 to 0x100000004 are missing"},
-        {5, 0x100000003, ERR_NO_NODE, "from 0x100000002 to 0x100000002 are missing"},
-        {5, 0x100000002, ERR_OK, NULL}, /* a single server has crashed and gone on */
-        {0, 0x300000001, ERR_OK, NULL},
-        {0, 0x300000004, ERR_NO_NODE, "from 0x300000001 to 0x300000003 are missing"},
-        {5, 0x300000001, ERR_OK, "incomplete entry after zxid 0x100000001"},
-    };
-
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        struct buffer said = {0};
-        struct image image;
-        char name[32];
-        write_two(fixture, ZXID + 1, cases[i].cut);
-        write_two(fixture, cases[i].second, 0);
-        assert_int_equal(files_read(fixture->folder, NULL, &image, &said), cases[i].err);
-        assert_true(cases[i].err != ERR_OK || image.zxid == cases[i].second + 1);
-        assert_int_equal(said.len != 0, cases[i].said != NULL);
-        assert_true(cases[i].said == NULL ||
-                    strstr((const char *)said.data, cases[i].said) != NULL);
-        (void)snprintf(name, sizeof(name), "log.%llx", (unsigned long long)cases[i].second);
-        remove_file(fixture, name);
-        image_done(&image);
-        buffer_done(&said);
-    }
-    remove_file(fixture, "log.100000001");
+    expect_two_logs(0, 0x100000003, ERR_OK, NULL);
+    expect_two_logs(0, 0x100000005, ERR_NO_NODE, "from 0x100000003 to 0x100000004 are missing");
+    expect_two_logs(5, 0x100000003, ERR_NO_NODE, "from 0x100000002 to 0x100000002 are missing");
+    expect_two_logs(5, 0x100000002, ERR_OK, NULL); /* A single server has crashed and gone on. */
+    expect_two_logs(0, 0x300000001, ERR_OK, NULL);
+    expect_two_logs(0, 0x300000004, ERR_NO_NODE, "from 0x300000001 to 0x300000003 are missing");
+    expect_two_logs(5, 0x300000001, ERR_OK, "incomplete entry after zxid 0x100000001");
 }
 
 /* ZooKeeper logs failed transactions with the parts that would have succeeded. */
-TEST(a_transaction_that_failed_changes_nothing)
+TEST_F(a_transaction_that_failed_changes_nothing)
 {
     static const struct {
         int32_t type;
@@ -455,9 +403,7 @@ TEST(a_transaction_that_failed_changes_nothing)
     };
 
     for (size_t failed = 0; failed <= PARTS; failed++) {
-        struct buffer log = {0};
         struct buffer entry = {0};
-        struct image image = {0};
         struct jute_out to = begin_entry(&entry, 0x2001, MULTI);
         jute_put_int(&to, PARTS);
         for (size_t i = 0; i < PARTS; i++) {
@@ -469,18 +415,16 @@ TEST(a_transaction_that_failed_changes_nothing)
             jute_put_bytes(&to, part.data, part.len);
             buffer_done(&part);
         }
-        begin_log(&log);
-        put_one(&log, 0x2000, CREATE, "/old");
-        end_entry(&log, &entry);
-        put_one(&log, 0x2002, CREATE, "/later");
-        make_root(&image);
-        assert_int_equal(files_take_log(log.data, log.len, &image), ERR_OK);
-        assert_non_null(image_find(&image, "/later", 6));
+        begin_log();
+        put_one(0x2000, CREATE, "/old");
+        end_entry(&entry);
+        put_one(0x2002, CREATE, "/later");
+        assert_int_equal(take_log(0, log_bytes.len), ERR_OK);
+        assert_non_null(find("/later"));
         assert_int_equal(image.count, failed < PARTS ? 3 : 6);
-        assert_int_equal(image_find(&image, "/old", 4) != NULL, failed < PARTS);
-        assert_true(failed == PARTS || image_find(&image, "/old", 4)->stat.version == 0);
-        image_done(&image);
-        buffer_done(&log);
+        assert_int_equal(find("/old") != NULL, failed < PARTS);
+        assert_true(failed == PARTS || find("/old")->stat.version == 0);
+        clear_image();
     }
 }
 
@@ -492,27 +436,19 @@ TEST_F(an_acl_that_a_snapshot_lacks_is_taken_from_the_log)
         bool is_known;
     } changes[] = {{CREATE, true}, {CREATE_TTL, true}, {SET_ACL, true}, {SET_DATA, false}};
     static const uint8_t paths[] = "\0\0\0\2/a";
-    struct buffer *bytes = &fixture->bytes;
-    uint8_t *node = memmem(bytes->data, bytes->len, paths, sizeof(paths) - 1);
-    const size_t sum_at = bytes->len - 5 - 8;
+    uint8_t *node = memmem(snapshot.data, snapshot.len, paths, sizeof(paths) - 1);
+    const size_t sum_at = snapshot.len - 5 - 8;
 
     assert_non_null(node);
     node[sizeof(paths) - 1 + 4 + strlen("first") + 7] = 9; /* the number of its ACL */
-    put_be64(bytes->data + sum_at, adler32_z(adler32_z(0, NULL, 0), bytes->data, sum_at));
+    put_be64(snapshot.data + sum_at, adler32_z(adler32_z(0, NULL, 0), snapshot.data, sum_at));
     for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
-        struct buffer log = {0};
-        struct image image = {0};
-        begin_log(&log);
-        put_one(&log, ZXID, changes[i].type, "/a");
-        assert_int_equal(files_take_snapshot(bytes->data, bytes->len, &image), ERR_OK);
-        assert_true(image_find(&image, "/a", 2)->acl.is_null);
-        assert_int_equal(files_take_log(log.data, log.len, &image), ERR_OK);
-        const struct image_node *found = image_find(&image, "/a", 2);
-        assert_int_equal(found->acl.is_null, !changes[i].is_known);
-        assert_true(!changes[i].is_known ||
-                    (found->acl.len == fixture->acl.len &&
-                     memcmp(found->acl.data, fixture->acl.data, found->acl.len) == 0));
-        image_done(&image);
-        buffer_done(&log);
+        begin_log();
+        put_one(ZXID, changes[i].type, "/a");
+        assert_int_equal(files_take_snapshot(snapshot.data, snapshot.len, &image), ERR_OK);
+        assert_true(find("/a")->acl.is_null);
+        assert_int_equal(files_take_log(log_bytes.data, log_bytes.len, &image), ERR_OK);
+        assert_true(changes[i].is_known ? has_acl(find("/a")) : find("/a")->acl.is_null);
+        clear_image();
     }
 }
