@@ -91,6 +91,10 @@ TEST_F(an_answer_that_does_not_fit_the_file_is_refused)
     fetch("empty part");
     answer_read("", 6, 5);
     expect_events("read; empty part -> MALFORMED");
+    fetch("growing");
+    answer_read("te", 4, 5);
+    answer_read("xt and more", 13, 5);
+    expect_events("read; read; growing -> MALFORMED");
     assert_null(file->content);
 }
 
