@@ -27,12 +27,20 @@
         assert_memory_equal(bytes, text, len); \
     } while (0)
 
+/* Checks that a value with `data` and `len`, such as a struct buffer, holds exactly this text. */
+#define assert_text(bytes, text)                                                                 \
+    do {                                                                                         \
+        const __typeof__(bytes) found_ = (bytes);                                                \
+        assert_int_equal(found_.len, strlen(text));                                              \
+        assert_memory_equal(found_.len != 0 ? (const void *)found_.data : "", text, found_.len); \
+    } while (0)
+
 #define assert_contains(text, part) assert_non_null(strstr((const char *)(text), part))
 
 /* Formats a short text. The result stays valid during the next 15 calls. */
 __attribute__((format(printf, 1, 2))) static inline const char *formatted(const char *format, ...)
 {
-    static char texts[16][512];
+    static char texts[16][4096];
     static size_t calls;
     char *text = texts[calls++ % COUNT(texts)];
     va_list arguments;

@@ -4,11 +4,8 @@
  */
 #include "tests/lib/bound_client.h"
 
-#include "common/version.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
-#include "server/native/native.h"
-#include "tests/lib/test.h"
 
 struct bound bound;
 
@@ -20,55 +17,23 @@ const char *const bound_paths[NODES] = {
     [OUT_FILE] = "/" OUT_MARK "/" OUT_MARK "-file",
 };
 
-/* ---- requests ---- */
-
-static enum err ask(struct client_conn *conn, uint64_t *sequence, Wire__Request *request)
-{
-    Wire__ToReplica *message = WIRE(
-        ToReplica, to_replica, .body_case = WIRE__TO_REPLICA__BODY_REQUEST, .request = request);
-    size_t answers = conn->answer_count;
-
-    request->sequence = request->body_case == WIRE__REQUEST__BODY_OP ? ++*sequence : 0;
-    request->call = 1000 + answers;
-    replica_time(bound.fixture->replica, bound.fixture->now_ms);
-    enum err err = native_message(bound.fixture->replica, conn->client, message);
-    if (err != ERR_OK) {
-        *sequence -= request->sequence != 0;
-        return err;
-    }
-    replica_fixture_turn(bound.fixture);
-    assert_int_equal(conn->answer_count, answers + 1);
-    return err_from_number(conn->answer_err);
-}
-
-enum err bound_ask_root(Wire__Request *request)
-{
-    return ask(bound.root, &bound.root_sequence, request);
-}
-
-enum err bound_ask(Wire__Request *request)
-{
-    return ask(bound.conn, &bound.sequence, request);
-}
-
-#define AT(text) AT_PATH(text, strlen(text))
-
 void bound_make(enum bound_node node)
 {
     bool is_dir = node != IN_FILE && node != OUT_FILE;
-    enum err err = bound_ask_root(REQUEST_CREATE(
-        AT(bound_paths[node]), .kind = is_dir ? WIRE__KIND__KIND_DIR : WIRE__KIND__KIND_FILE,
-        .mode = 0777, .data = wire_bytes(OUT_MARK, node == OUT_FILE ? strlen(OUT_MARK) : 0)));
+    enum err err = conn_ask(
+        bound.root,
+        REQUEST_CREATE(AT(bound_paths[node]),
+                       .kind = is_dir ? WIRE__KIND__KIND_DIR : WIRE__KIND__KIND_FILE, .mode = 0777,
+                       .data = wire_bytes(OUT_MARK, node == OUT_FILE ? strlen(OUT_MARK) : 0)));
 
     assert_true(err == ERR_OK || err == ERR_EXISTS);
-    assert_int_equal(bound_ask_root(REQUEST_LOOKUP(AT(bound_paths[node]))), ERR_OK);
-    bound.ino[node] = bound.root->answer_ino;
+    ROOT_DOES(REQUEST_LOOKUP(AT(bound_paths[node])));
+    bound.ino[node] = bound.root->answer->attr->ino;
 }
 
-/* Restores the nodes inside to the state that every message expects. */
 void bound_restore(void)
 {
-    (void)bound_ask_root(REQUEST_REMOVE(AT("/in/new")));
+    (void)conn_ask(bound.root, REQUEST_REMOVE(AT("/in/new")));
     bound_make(IN_FILE);
     bound_make(IN_BELOW);
 }
@@ -81,7 +46,7 @@ static bool is_outside(uint64_t ino)
 }
 
 /* Fails if the message reveals attributes, inos or names of nodes outside /in. */
-static void check_told(const ProtobufCMessage *message)
+static void check_message(const ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
     struct buffer bytes = {0};
@@ -96,7 +61,7 @@ static void check_told(const ProtobufCMessage *message)
     }
     assert_int_equal(wire_pack(message, &bytes), ERR_OK);
     if (memmem(bytes.data, bytes.len, OUT_MARK, strlen(OUT_MARK)) != NULL) {
-        fail_msg("%s tells a name or data from outside", type->name);
+        fail_msg("%s reveals a name or data from outside", type->name);
     }
     buffer_done(&bytes);
 }
@@ -106,7 +71,7 @@ static void check_all(const ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
 
-    check_told(message);
+    check_message(message);
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         const char *at = (const char *)message + field->offset;
@@ -129,10 +94,8 @@ static void check_all(const ProtobufCMessage *message)
     }
 }
 
-static void told(struct replica_fixture *fixture, const struct client_conn *conn,
-                 const Wire__ToClient *message)
+static void on_message(const struct client_conn *conn, const Wire__ToClient *message)
 {
-    (void)fixture;
     if (conn != bound.conn) {
         return;
     }
@@ -158,52 +121,39 @@ static void told(struct replica_fixture *fixture, const struct client_conn *conn
 
 /* ---- setup ---- */
 
-struct client_conn *bound_connect(void)
+struct client_origin bound_add_key(const char *name, const char *path, bool read_only)
 {
+    const uint8_t secret[KEY_SECRET_BYTES] = {1};
     struct client_origin origin = {.address = "host"};
-    struct client_conn *conn = &bound.fixture->conn[1];
 
-    assert_true(client_origin_of_key(bound.fixture->replica, "web", &origin));
-    bound.key = origin.key;
-    replica_fixture_connect_as(bound.fixture, conn, &origin);
-    return conn;
+    ROOT_DOES(REQUEST_KEY(wire_text(name), .secret = wire_bytes(secret, sizeof secret),
+                          .path = wire_text(path), .read_only = read_only));
+    assert_true(client_origin_of_key(the_fixture->replica, name, &origin));
+    return origin;
 }
 
-void bound_open(struct client_conn *conn, const char nonce[static 16])
+struct node_attr bound_attr(const char *path)
 {
-    replica_fixture_hand_in(
-        bound.fixture, conn,
-        WIRE(ToReplica, to_replica, .body_case = WIRE__TO_REPLICA__BODY_OPEN,
-             .open = WIRE(OpenSession, open_session, .nonce = wire_bytes(nonce, 16),
-                          .timeout_ms = TIMEOUT_MS, .promises = true)));
-    replica_fixture_turn(bound.fixture);
-    assert_int_equal(conn->opened_err, ERR_OK);
+    const struct tree_address at = {.path = (const uint8_t *)path, .path_len = strlen(path)};
+    const struct tree_identity trusted = {.trusted = true};
+    struct node_attr attr;
+
+    assert_ok(tree_lookup(the_fixture->replica->tree, &at, &trusted, &attr, NULL));
+    return attr;
 }
 
-enum err bound_add_key(const char *name, const char *path, bool read_only)
-{
-    uint8_t secret[KEY_SECRET_BYTES] = {1};
-
-    return bound_ask_root(
-        REQUEST_KEY(wire_bytes(name, strlen(name)), .secret = wire_bytes(secret, sizeof secret),
-                    .path = wire_bytes(path, strlen(path)), .read_only = read_only));
-}
+REPLICA_SETUP(setup_replica, .feature_level = FEATURE_LEVEL_MAX, .file_bytes_max = FILE_BYTES_LIMIT)
 
 static int begin(void **state, bool read_only)
 {
-    bound = (struct bound){.is_read_only = read_only};
-    (void)replica_fixture_begin(state,
-                                (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX,
-                                                          .file_bytes_max = FILE_BYTES_LIMIT});
-    bound.fixture = *state;
-    bound.root = replica_fixture_attached(bound.fixture);
+    (void)setup_replica(state);
+    bound = (struct bound){.is_read_only = read_only, .root = conn_with_session(&admin_origin)};
     for (enum bound_node node = IN_DIR; node < NODES; node++) {
         bound_make(node);
     }
-    assert_int_equal(bound_add_key("web", "/in", read_only), ERR_OK);
-    bound.conn = bound_connect();
-    bound_open(bound.conn, "nonce of the web");
-    bound.fixture->told = told;
+    struct client_origin origin = bound_add_key("web", "/in", read_only);
+    bound.conn = conn_with_session(&origin);
+    the_fixture->on_message = on_message;
     return 0;
 }
 

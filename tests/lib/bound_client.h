@@ -5,7 +5,6 @@
  */
 #pragma once
 
-#include "fs/client/request.h"
 #include "tests/lib/replica_fixture.h"
 
 /* fs/client/request.h has no macro for this request. */
@@ -34,12 +33,8 @@ struct bound_event {
 };
 
 extern struct bound {
-    struct replica_fixture *fixture;
     struct client_conn *root;
     struct client_conn *conn; /* the bound client */
-    uint64_t root_sequence;
-    uint64_t sequence;
-    uint64_t key;
     bool is_read_only;
     uint64_t ino[NODES];
     size_t event_count; /* events sent to the bound client */
@@ -53,18 +48,18 @@ int bound_setup(void **state);
 int bound_setup_read_only(void **state);
 int bound_teardown(void **state);
 
-#define AT(text) AT_PATH(text, strlen(text))
-
-/* Send a request and wait for the answer. They also return an error that would end the connection. */
-enum err bound_ask(Wire__Request *request);
-enum err bound_ask_root(Wire__Request *request);
+/* Sends a request of the bound client, like conn_ask. */
+#define BOUND_ASK(request) conn_ask(bound.conn, request)
+/* Sends a request of root, which must succeed. */
+#define ROOT_DOES(request)      assert_ok(conn_ask(bound.root, request))
+#define ROOT_RENAMES(from, to_) ROOT_DOES(REQUEST_RENAME(AT(from), .to = AT(to_)))
 
 /* Root creates one of the nodes, unless it exists. */
 void bound_make(enum bound_node node);
 /* Restores the nodes inside /in, and removes /in/new. */
 void bound_restore(void);
 
-enum err bound_add_key(const char *name, const char *path, bool read_only);
-/* Reconnects the bound client with its key. */
-struct client_conn *bound_connect(void);
-void bound_open(struct client_conn *conn, const char nonce[static 16]);
+/* Root adds a key. Returns the origin of a client that has it. */
+struct client_origin bound_add_key(const char *name, const char *path, bool read_only);
+/* Returns the attributes of a node that exists. */
+struct node_attr bound_attr(const char *path);

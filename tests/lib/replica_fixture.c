@@ -5,13 +5,12 @@
 #include "tests/lib/replica_fixture.h"
 
 #include "common/logging.h"
-#include "common/version.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/test.h"
 
-static struct replica_fixture *the_fixture; /* for kv callbacks, whose context is the map */
+struct replica_fixture *the_fixture;
+
+const struct client_origin admin_origin = {.trusted = true, .admin = true, .address = "test"};
 
 /* ---- the environment ---- */
 
@@ -19,30 +18,27 @@ static void send_raft(void *context, const struct raft_message *message)
 {
     struct replica_fixture *fixture = context;
     if (!fixture->has_other) {
-        fail_msg("a message to nobody");
+        fail_msg("the replica sent a message although it has no peer");
     }
-    fixture->said = *message;
+    fixture->raft_sent = *message;
 }
 
-static void send_peer(void *context, uint64_t replica, const Wire__PeerMessage *message)
+static void send_peer(void *context, UNUSED uint64_t replica, const Wire__PeerMessage *message)
 {
     struct replica_fixture *fixture = context;
-    (void)replica;
     if (message->body_case == WIRE__PEER_MESSAGE__BODY_REPORT) {
         return;
     }
     if (message->body_case != WIRE__PEER_MESSAGE__BODY_FORWARD_REFUSED) {
-        fail_msg("a message to nobody");
+        fail_msg("the replica sent a message although it has no peer");
     }
     fixture->refused_count++;
     fixture->refused_round = message->forward_refused->round;
     fixture->refused_first = message->forward_refused->first;
 }
 
-static bool is_connected(void *context, uint64_t replica)
+static bool is_connected(UNUSED void *context, UNUSED uint64_t replica)
 {
-    (void)context;
-    (void)replica;
     return false;
 }
 
@@ -60,31 +56,22 @@ static void note_opened(struct client_conn *conn, const Wire__Opened *opened)
 
 static void note_answer(struct client_conn *conn, const Wire__Answer *answer)
 {
+    struct buffer bytes = {0};
+    ProtobufCMessage *copy = NULL;
+
+    assert_ok(wire_pack(&answer->base, &bytes));
+    assert_ok(wire_unpack(&wire__answer__descriptor, bytes.data, bytes.len, &copy));
+    buffer_done(&bytes);
+    wire_free((ProtobufCMessage *)conn->answer);
+    conn->answer = (Wire__Answer *)copy;
     conn->answer_count++;
-    conn->answer_call = answer->call;
-    conn->answer_err = answer->err;
-    conn->answer_ino = answer->attr != NULL ? answer->attr->ino : answer->removed_ino;
-    conn->session_count = answer->n_sessions;
-    conn->end = answer->end;
-    conn->has_quota = answer->quota != NULL;
-    conn->quota_nodes = conn->has_quota ? answer->quota->nodes : 0;
-    conn->quota_nodes_max = conn->has_quota ? answer->quota->nodes_max : 0;
-    if (answer->n_sessions != 0) {
-        const Wire__Session *first = answer->sessions[0];
-        conn->first_session = first->id;
-        conn->first_locks = first->locks;
-        conn->first_ephemerals = first->ephemerals;
-        conn->first_is_here = first->is_here;
-        (void)snprintf(conn->first_program, sizeof conn->first_program, "%.*s",
-                       (int)first->program.len, (const char *)first->program.data);
-    }
 }
 
 static void send_client(void *context, struct client_conn *conn, const Wire__ToClient *message)
 {
     struct replica_fixture *fixture = context;
-    if (fixture->told != NULL) {
-        fixture->told(fixture, conn, message);
+    if (fixture->on_message != NULL) {
+        fixture->on_message(conn, message);
     }
     if (message->body_case == WIRE__TO_CLIENT__BODY_WELCOME) {
         conn->welcomed = true;
@@ -94,6 +81,8 @@ static void send_client(void *context, struct client_conn *conn, const Wire__ToC
     } else if (message->body_case == WIRE__TO_CLIENT__BODY_ANSWER) {
         note_answer(conn, message->answer);
     } else if (message->body_case == WIRE__TO_CLIENT__BODY_PONG) {
+        conn->pong_count++;
+        conn->leader = message->pong->leader;
         conn->confirmed_ping = message->pong->confirmed_ping;
     }
 }
@@ -104,23 +93,19 @@ static bool has_room(void *context, struct client_conn *conn, bool for_large)
     return !conn->is_slow && !(for_large && conn->is_overloaded);
 }
 
-static void send_bytes(void *context, struct client_conn *conn, const void *bytes, size_t len)
+static void send_bytes(UNUSED void *context, struct client_conn *conn, const void *bytes,
+                       size_t len)
 {
-    (void)context;
     assert_int_equal(buffer_append(&conn->bytes, bytes, len), ERR_OK);
 }
 
-static void close_client(void *context, struct client_conn *conn, const char *reason)
+static void close_client(UNUSED void *context, struct client_conn *conn, UNUSED const char *reason)
 {
-    (void)context;
-    (void)reason;
     conn->closed = true;
 }
 
-static void resume_client(void *context, struct client_conn *conn)
+static void resume_client(UNUSED void *context, UNUSED struct client_conn *conn)
 {
-    (void)context;
-    (void)conn;
 }
 
 static enum err submit(void *context, const struct log_save *save)
@@ -145,11 +130,10 @@ static enum err submit(void *context, const struct log_save *save)
     return ERR_OK;
 }
 
-static enum err read_log(void *context, uint64_t index, size_t bytes_max, size_t count_max,
+static enum err read_log(void *context, uint64_t index, UNUSED size_t bytes_max, size_t count_max,
                          struct raft_entry **out, size_t *out_count)
 {
     struct replica_fixture *fixture = context;
-    (void)bytes_max;
     *out_count = 0;
     for (; index <= fixture->last && *out_count < count_max; index++) {
         out[(*out_count)++] = raft_entry_ref(fixture->entries[index]);
@@ -167,46 +151,35 @@ static enum err read_term(void *context, uint64_t index, uint64_t *out_term)
     return ERR_OK;
 }
 
-static bool is_cached(void *context, const void *key, size_t key_len, size_t prefix_len)
+static bool is_cached(UNUSED void *context, UNUSED const void *key, UNUSED size_t key_len,
+                      UNUSED size_t prefix_len)
 {
-    (void)context;
-    (void)key;
-    (void)key_len;
-    (void)prefix_len;
-    the_fixture->far_looks += the_fixture->is_far ? 1 : 0;
-    return !the_fixture->is_far;
+    the_fixture->cold_looks += the_fixture->is_cold ? 1 : 0;
+    return !the_fixture->is_cold;
 }
 
-static bool store_is_full(void *context)
+static bool store_is_full(UNUSED void *context)
 {
-    (void)context;
     return false;
 }
 
-static void store_poll(void *context, uint64_t now_ms, uint64_t log_bytes)
+static void store_poll(UNUSED void *context, UNUSED uint64_t now_ms, UNUSED uint64_t log_bytes)
 {
-    (void)context;
-    (void)now_ms;
-    (void)log_bytes;
 }
 
-static void disk_space(void *context, uint64_t *out_total, uint64_t *out_free)
+static void disk_space(UNUSED void *context, uint64_t *out_total, uint64_t *out_free)
 {
-    (void)context;
     *out_total = 0;
     *out_free = 0;
 }
 
-static void formed(void *context, const struct replica_identity *identity)
+static void formed(UNUSED void *context, UNUSED const struct replica_identity *identity)
 {
-    (void)context;
-    (void)identity;
-    fail_msg("it was formed before");
+    fail_msg("the ensemble was formed a second time");
 }
 
-static void describe_host(void *context, struct replica_host *out)
+static void describe_host(UNUSED void *context, struct replica_host *out)
 {
-    (void)context;
     out->client_port = 2181;
 }
 
@@ -217,28 +190,45 @@ static void random_bytes(void *context, void *to, size_t count)
     memset(to, ++fixture->random, count); /* No two sessions have the same nonce. */
 }
 
-static void failed(void *context, enum err err, const char *what)
+static void failed(UNUSED void *context, enum err err, const char *what)
 {
-    (void)context;
     fail_msg("%s: %s", what, err_name(err));
 }
 
 /* ---- the fixture ---- */
 
-void replica_fixture_turn(struct replica_fixture *fixture)
+void replica_fixture_step(struct replica_fixture *fixture, unsigned count)
 {
-    bool again = true;
-    while (again) {
+    for (unsigned i = 0; i < count; i++) {
         fixture->due_ms =
             replica_turn(fixture->replica, fixture->now_ms, (int64_t)fixture->now_ms * 1000000);
-        again = fixture->saved_any && !fixture->holding;
-        if (again) {
-            struct log_saved saved = fixture->saved;
-            fixture->saved = (struct log_saved){.index = 0};
-            fixture->saved_any = false;
-            replica_log_saved(fixture->replica, &saved);
-        }
     }
+}
+
+void replica_fixture_finish_saves(struct replica_fixture *fixture)
+{
+    struct log_saved saved = fixture->saved;
+
+    fixture->saved = (struct log_saved){.index = 0};
+    fixture->saved_any = false;
+    fixture->delays_saves = false;
+    replica_log_saved(fixture->replica, &saved);
+}
+
+void replica_fixture_turn(struct replica_fixture *fixture)
+{
+    replica_fixture_step(fixture, 1);
+    while (fixture->saved_any && !fixture->delays_saves) {
+        replica_fixture_finish_saves(fixture);
+        replica_fixture_step(fixture, 1);
+    }
+}
+
+void replica_fixture_run_until_idle(struct replica_fixture *fixture)
+{
+    do {
+        replica_fixture_turn(fixture);
+    } while (fixture->due_ms <= fixture->now_ms);
 }
 
 void replica_fixture_pass_time(struct replica_fixture *fixture, uint64_t ms)
@@ -247,75 +237,6 @@ void replica_fixture_pass_time(struct replica_fixture *fixture, uint64_t ms)
         fixture->now_ms += 10;
         replica_fixture_turn(fixture);
     }
-}
-
-void replica_fixture_hand_in(struct replica_fixture *fixture, struct client_conn *conn,
-                             const Wire__ToReplica *message)
-{
-    replica_time(fixture->replica, fixture->now_ms);
-    assert_int_equal(native_message(fixture->replica, conn->client, message), ERR_OK);
-}
-
-void replica_fixture_connect(struct replica_fixture *fixture, struct client_conn *conn)
-{
-    bool trusted = conn != &fixture->conn[2];
-    const struct client_origin origin = {.trusted = trusted, .admin = trusted, .address = "test"};
-    replica_fixture_connect_as(fixture, conn, &origin);
-}
-
-void replica_fixture_connect_as(struct replica_fixture *fixture, struct client_conn *conn,
-                                const struct client_origin *origin)
-{
-    *conn = (struct client_conn){.client = NULL};
-    conn->client = client_opened(fixture->replica, conn, origin);
-    assert_non_null(conn->client);
-    replica_fixture_hand_in(fixture, conn,
-                            TO_REPLICA(HELLO, hello,
-                                       WIRE(ClientHello, client_hello, .version = 1,
-                                            .program = wire_bytes("test", 4))));
-    assert_true(conn->welcomed);
-}
-
-void replica_fixture_ask_session(struct replica_fixture *fixture, struct client_conn *conn,
-                                 const struct client_conn *owner, const char nonce[static 16])
-{
-    Wire__OpenSession *open =
-        WIRE(OpenSession, open_session, .timeout_ms = TIMEOUT_MS, .nonce = wire_bytes(nonce, 16));
-    if (owner != NULL) {
-        open->session = owner->session;
-        open->password = wire_bytes(owner->password, PASSWORD_BYTES);
-    }
-    replica_fixture_hand_in(fixture, conn, TO_REPLICA(OPEN, open, open));
-}
-
-void replica_fixture_send(struct replica_fixture *fixture, struct client_conn *conn,
-                          Wire__Request *request)
-{
-    replica_fixture_hand_in(fixture, conn, TO_REPLICA(REQUEST, request, request));
-}
-
-void replica_fixture_send_close(struct replica_fixture *fixture, struct client_conn *conn,
-                                uint64_t call)
-{
-    Wire__Request *request =
-        WIRE(Request, request, .call = call, .body_case = WIRE__REQUEST__BODY_OP,
-             .op = OP(SESSION_CLOSE, session_close, WIRE(SessionCloseOp, session_close_op, )));
-    replica_fixture_send(fixture, conn, request);
-}
-
-void replica_fixture_send_sync(struct replica_fixture *fixture, struct client_conn *conn,
-                               uint64_t call)
-{
-    replica_fixture_send(fixture, conn,
-                         WIRE(Request, request, .call = call, .body_case = WIRE__REQUEST__BODY_SYNC,
-                              .sync = WIRE(SyncRead, sync_read, )));
-}
-
-void replica_fixture_send_ping(struct replica_fixture *fixture, struct client_conn *conn,
-                               uint64_t number)
-{
-    replica_fixture_hand_in(fixture, conn,
-                            TO_REPLICA(PING, ping, WIRE(Ping, ping, .ping = number)));
 }
 
 /* Writes into the log before the replica starts. */
@@ -361,10 +282,9 @@ static void found(struct replica_fixture *fixture, struct replica_options *optio
 }
 
 /* All entries that the tree has applied may be compacted. */
-static uint64_t index_of_bytes(void *context, uint64_t bytes)
+static uint64_t index_of_bytes(void *context, UNUSED uint64_t bytes)
 {
     const struct replica_fixture *fixture = context;
-    (void)bytes;
     return fixture->last + 1;
 }
 
@@ -374,16 +294,12 @@ static void compact(void *context, uint64_t index)
     fixture->first_wanted = index;
 }
 
-static void dial(void *context, const struct raft_members *members)
+static void dial(UNUSED void *context, UNUSED const struct raft_members *members)
 {
-    (void)context;
-    (void)members;
 }
 
-static void want_snapshot(void *context, uint64_t replica)
+static void want_snapshot(UNUSED void *context, UNUSED uint64_t replica)
 {
-    (void)context;
-    (void)replica;
 }
 
 int replica_fixture_begin(void **state, struct replica_settings settings)
@@ -429,7 +345,7 @@ int replica_fixture_begin(void **state, struct replica_settings settings)
     fixture->rows = omap_new();
     assert_non_null(fixture->rows);
     fixture->kv = kv_memory(fixture->rows);
-    fixture->kv.has_cold_rows = &fixture->is_far;
+    fixture->kv.has_cold_rows = &fixture->is_cold;
     fixture->kv.is_cached = is_cached;
     the_fixture = fixture;
     fixture->now_ms = 1000;
@@ -448,17 +364,11 @@ int replica_fixture_begin(void **state, struct replica_settings settings)
     assert_int_equal(replica_start(fixture->replica, &log_state, fixture->now_ms), ERR_OK);
     replica_fixture_pass_time(fixture, 100);
     assert_int_equal(replica_is_serving(fixture->replica), !settings.leaving);
+    if (!settings.leaving) {
+        replica_fixture_pass_time(fixture, 1500); /* The leader raises the level within a second. */
+    }
     *state = fixture;
     return 0;
-}
-
-int replica_fixture_setup_newest(void **state)
-{
-    int status =
-        replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
-
-    replica_fixture_pass_time(*state, 1500); /* The leader checks the level once a second. */
-    return status;
 }
 
 int replica_fixture_teardown(void **state)
@@ -469,30 +379,122 @@ int replica_fixture_teardown(void **state)
     for (uint64_t i = 1; i <= fixture->last; i++) {
         raft_entry_unref(fixture->entries[i]);
     }
-    for (size_t i = 0; i < sizeof fixture->conn / sizeof fixture->conn[0]; i++) {
+    for (size_t i = 0; i < CONNS_MAX; i++) {
+        wire_free((ProtobufCMessage *)fixture->conn[i].answer);
         buffer_done(&fixture->conn[i].bytes);
+        buffer_done(&fixture->conn[i].taken);
     }
+    buffer_done(&fixture->packet);
     free(fixture);
     return 0;
 }
 
-void replica_fixture_send_op(struct replica_fixture *fixture, struct client_conn *conn,
-                             uint64_t sequence, Wire__Op *op)
+/* ---- clients ---- */
+
+struct client_conn *conn_new(const struct client_origin *origin)
 {
-    replica_fixture_send(fixture, conn,
-                         WIRE(Request, request, .call = sequence, .sequence = sequence,
-                              .body_case = WIRE__REQUEST__BODY_OP, .op = op));
-    replica_fixture_turn(fixture);
-    assert_int_equal(conn->answer_call, sequence);
+    assert_true(the_fixture->conn_count < CONNS_MAX);
+    struct client_conn *conn = &the_fixture->conn[the_fixture->conn_count++];
+
+    conn->client = client_opened(the_fixture->replica, conn, origin);
+    assert_non_null(conn->client);
+    return conn;
 }
 
-struct client_conn *replica_fixture_attached(struct replica_fixture *fixture)
+static enum err hand_in(struct client_conn *conn, const Wire__ToReplica *message)
 {
-    struct client_conn *conn = &fixture->conn[0];
-    replica_fixture_pass_time(fixture, 1500); /* The leader checks the level once a second. */
-    replica_fixture_connect(fixture, conn);
-    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    replica_fixture_turn(fixture);
-    assert_int_equal(conn->opened_err, ERR_OK);
+    replica_time(the_fixture->replica, the_fixture->now_ms);
+    return native_message(the_fixture->replica, conn->client, message);
+}
+
+void conn_hand_in(struct client_conn *conn, const Wire__ToReplica *message)
+{
+    assert_ok(hand_in(conn, message));
+}
+
+struct client_conn *conn_greet(struct client_conn *conn)
+{
+    Wire__ClientHello *hello =
+        WIRE(ClientHello, client_hello, .version = 1, .program = wire_text("test"));
+
+    conn_hand_in(conn, TO_REPLICA(HELLO, hello, hello));
+    assert_true(conn->welcomed);
     return conn;
+}
+
+void conn_ask_session(struct client_conn *conn, const struct client_conn *owner,
+                      const char nonce[static 16])
+{
+    Wire__OpenSession *open =
+        WIRE(OpenSession, open_session, .timeout_ms = TIMEOUT_MS, .nonce = wire_bytes(nonce, 16),
+             .promises = conn->wants_promises);
+
+    if (owner != NULL) {
+        open->session = owner->session;
+        open->password = wire_bytes(owner->password, PASSWORD_BYTES);
+    }
+    conn_hand_in(conn, TO_REPLICA(OPEN, open, open));
+}
+
+struct client_conn *conn_with_session(const struct client_origin *origin)
+{
+    struct client_conn *conn = conn_greet(conn_new(origin));
+    char nonce[16] = "nonce of no. ";
+
+    nonce[15] = (char)the_fixture->conn_count;
+    conn->wants_promises = origin->key != 0;
+    conn_ask_session(conn, NULL, nonce);
+    replica_fixture_turn(the_fixture);
+    assert_int_equal(conn->opened_count, 1);
+    assert_ok(conn->opened_err);
+    return conn;
+}
+
+static enum err send_request(struct client_conn *conn, Wire__Request *request)
+{
+    bool is_op = request->body_case == WIRE__REQUEST__BODY_OP;
+
+    request->call = ++conn->call;
+    request->sequence = is_op ? conn->sequence + 1 : 0;
+    enum err err = hand_in(conn, TO_REPLICA(REQUEST, request, request));
+    conn->sequence += is_op && err == ERR_OK;
+    return err;
+}
+
+void conn_send(struct client_conn *conn, Wire__Request *request)
+{
+    assert_ok(send_request(conn, request));
+}
+
+void conn_send_close(struct client_conn *conn)
+{
+    Wire__Request *request = REQUEST_SESSION_CLOSE(0);
+
+    request->call = ++conn->call;
+    conn_hand_in(conn, TO_REPLICA(REQUEST, request, request));
+}
+
+void conn_send_ping(struct client_conn *conn, uint64_t number)
+{
+    conn_hand_in(conn, TO_REPLICA(PING, ping, WIRE(Ping, ping, .ping = number)));
+}
+
+enum err conn_result(const struct client_conn *conn)
+{
+    assert_non_null(conn->answer);
+    assert_int_equal(conn->answer->call, conn->call);
+    return err_from_number(conn->answer->err);
+}
+
+enum err conn_ask(struct client_conn *conn, Wire__Request *request)
+{
+    size_t answers = conn->answer_count;
+    enum err err = send_request(conn, request);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    replica_fixture_turn(the_fixture);
+    assert_int_equal(conn->answer_count, answers + 1);
+    return conn_result(conn);
 }

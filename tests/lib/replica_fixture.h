@@ -1,24 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The replica of an ensemble of one, with clients, a log that becomes durable when the test says
- * so, and a clock that the test moves. An error fails the cmocka test.
+ * so, and a clock that the test moves. Only one fixture exists at a time. An error fails the cmocka test.
  */
 #pragma once
 
+#include "common/jute.h"
 #include "common/limits.h"
+#include "common/version.h"
 #include "server/replica.h"
+#include "tests/lib/asserts.h"
 #include "tests/lib/kv_memory.h"
+#include "tests/lib/messages.h"
 
 #define ENTRIES_MAX 1024u
-#define CONNS_MAX   100u
+#define CONNS_MAX   400u
 #define TIMEOUT_MS  3000u
 
 #define OTHER_INCARNATION 6u /* incarnation of replica 2, if the test has one */
 
-/* The contents of the last messages to one client. */
+/* The test's end of a client's connection. */
 struct client_conn {
     struct client *client;
     bool closed;
+    bool is_slow;       /* the connection has no room for any answer */
+    bool is_overloaded; /* the connection has no room for a large answer */
+
+    /* A native client has these fields. */
+    uint64_t call;       /* number of the last request */
+    uint64_t sequence;   /* number of the last operation */
+    bool wants_promises; /* conn_with_session sets it for a client with a key */
     bool welcomed;
     uint64_t file_bytes_max;
     size_t opened_count;
@@ -27,23 +38,14 @@ struct client_conn {
     uint64_t epoch;
     uint8_t password[PASSWORD_BYTES];
     size_t answer_count;
-    uint64_t answer_call;
-    int32_t answer_err;
-    uint64_t answer_ino;  /* ino in the answer's attributes, or of the removed node; else 0 */
-    size_t session_count; /* sessions in the answer; first_* describe the first one */
-    uint64_t first_session;
-    uint64_t first_locks;
-    uint64_t first_ephemerals;
-    bool first_is_here;
-    char first_program[PROGRAM_BYTES_MAX + 1];
-    bool end;
-    bool has_quota;
-    uint64_t quota_nodes;
-    uint64_t quota_nodes_max;
+    Wire__Answer *answer; /* a copy of the last answer */
+    size_t pong_count;
+    uint64_t leader; /* as named by the last pong */
     uint64_t confirmed_ping;
-    struct buffer bytes; /* all bytes sent to a ZooKeeper client */
-    bool is_slow;        /* the connection has no room for any answer */
-    bool is_overloaded;  /* the connection has no room for a large answer */
+
+    /* A ZooKeeper client has these fields. */
+    struct buffer bytes; /* received and not yet taken */
+    struct buffer taken; /* the last packet that was taken */
 };
 
 struct replica_fixture {
@@ -55,22 +57,24 @@ struct replica_fixture {
     struct raft_entry *entries[ENTRIES_MAX]; /* indexed by log index */
     uint64_t last;
     uint64_t first_wanted; /* earlier entries may be compacted */
-    bool holding;          /* finished saves are not reported to the replica */
+    bool delays_saves;     /* finished saves are not reported to the replica */
     bool saved_any;
     struct log_saved saved;
-    uint8_t random;                     /* the last "random" byte given to the replica */
-    struct client_conn conn[CONNS_MAX]; /* [2] is not trusted */
+    uint8_t random; /* the last "random" byte given to the replica */
+    struct client_conn conn[CONNS_MAX];
+    size_t conn_count;
+    struct buffer packet; /* the ZooKeeper packet that the test is writing */
+    struct jute_out packet_out;
     size_t refused_count; /* ForwardRefused messages sent; the next fields are from the last one */
     uint64_t refused_round;
     uint64_t refused_first;
-    bool has_other;           /* the ensemble has a second replica, with id 2 */
-    struct raft_message said; /* the last Raft message that the replica sent */
-    bool is_far;              /* all rows are cold, on a disk that does not answer */
-    size_t far_looks;         /* how often the replica found a row cold */
-    size_t room_looks;        /* how often the replica asked whether a client has room */
+    bool has_other;                /* the ensemble has a second replica, with id 2 */
+    struct raft_message raft_sent; /* the last Raft message that the replica sent */
+    bool is_cold;                  /* all rows are cold, on a disk that does not answer */
+    size_t cold_looks;             /* how often the replica found a row cold */
+    size_t room_looks;             /* how often the replica asked whether a client has room */
     /* If set, it is called with each message to a client. */
-    void (*told)(struct replica_fixture *fixture, const struct client_conn *conn,
-                 const Wire__ToClient *message);
+    void (*on_message)(const struct client_conn *conn, const Wire__ToClient *message);
 };
 
 /* The configuration of the replica. */
@@ -83,38 +87,63 @@ struct replica_settings {
     struct zk_options zookeeper;
 };
 
-/* Founds and starts the replica, which then leads and serves. *state is the fixture, for the teardown. */
+/* The fixture of the running test. */
+extern struct replica_fixture *the_fixture;
+
+/* Founds and starts the replica, which then leads and serves at its feature level. *state is the fixture. */
 int replica_fixture_begin(void **state, struct replica_settings settings);
-/* cmocka's setup for a replica at the newest feature level. */
-int replica_fixture_setup_newest(void **state);
 int replica_fixture_teardown(void **state);
+
+/* Defines a cmocka setup. The other arguments are the fields of struct replica_settings. */
+#define REPLICA_SETUP(name, ...)                                                     \
+    static int name(void **state)                                                    \
+    {                                                                                \
+        return replica_fixture_begin(state, (struct replica_settings){__VA_ARGS__}); \
+    }
+
+/* Gives each TEST_F of the file a replica with these settings. */
+#define REPLICA_FIXTURE(...)                  \
+    REPLICA_SETUP(replica_setup, __VA_ARGS__) \
+    FIXTURE(struct replica_fixture, replica_setup, replica_fixture_teardown)
+
+/* Defines a test whose replica has other settings than the rest of the file. */
+#define TEST_REPLICA(name, ...)              \
+    REPLICA_SETUP(name##_setup, __VA_ARGS__) \
+    TEST_WITH(name, name##_setup, replica_fixture_teardown)
 
 /* Runs turns until nothing more becomes durable. */
 void replica_fixture_turn(struct replica_fixture *fixture);
 void replica_fixture_pass_time(struct replica_fixture *fixture, uint64_t ms);
+/* Runs exactly `count` turns. The clock stands still and nothing becomes durable. */
+void replica_fixture_step(struct replica_fixture *fixture, unsigned count);
+/* Runs all turns that need no time to pass. */
+void replica_fixture_run_until_idle(struct replica_fixture *fixture);
+/* Ends `delays_saves`, and reports all delayed saves to the replica at once. */
+void replica_fixture_finish_saves(struct replica_fixture *fixture);
 
-/* Connects one of fixture->conn, which must be welcomed. */
-void replica_fixture_connect(struct replica_fixture *fixture, struct client_conn *conn);
-/* Like replica_fixture_connect, with the given origin. */
-void replica_fixture_connect_as(struct replica_fixture *fixture, struct client_conn *conn,
-                                const struct client_origin *origin);
-/* Opens a session, or attaches to the session of `owner`. */
-void replica_fixture_ask_session(struct replica_fixture *fixture, struct client_conn *conn,
-                                 const struct client_conn *owner, const char nonce[static 16]);
-/* Returns the first client with a session, after the feature level was raised. */
-struct client_conn *replica_fixture_attached(struct replica_fixture *fixture);
+/* Connects a client that has sent nothing yet. */
+struct client_conn *conn_new(const struct client_origin *origin);
 
-/* These functions pass a message to the replica, which does not run a turn. */
-void replica_fixture_hand_in(struct replica_fixture *fixture, struct client_conn *conn,
-                             const Wire__ToReplica *message);
-void replica_fixture_send(struct replica_fixture *fixture, struct client_conn *conn,
-                          Wire__Request *request);
-void replica_fixture_send_close(struct replica_fixture *fixture, struct client_conn *conn,
-                                uint64_t call);
-void replica_fixture_send_sync(struct replica_fixture *fixture, struct client_conn *conn,
-                               uint64_t call);
-void replica_fixture_send_ping(struct replica_fixture *fixture, struct client_conn *conn,
-                               uint64_t number);
-/* Sends an operation of the client's session with this sequence number, and runs the replica's turns. */
-void replica_fixture_send_op(struct replica_fixture *fixture, struct client_conn *conn,
-                             uint64_t sequence, Wire__Op *op);
+/* ---- native clients ---- */
+
+extern const struct client_origin admin_origin;
+
+/* Sends the hello of a new connection, which must be welcomed. Returns `conn`. */
+struct client_conn *conn_greet(struct client_conn *conn);
+/* Asks for a new session, or for the session of `owner`. The replica does not run a turn. */
+void conn_ask_session(struct client_conn *conn, const struct client_conn *owner,
+                      const char nonce[static 16]);
+/* Connects a client and opens a session for it. */
+struct client_conn *conn_with_session(const struct client_origin *origin);
+
+/* These functions pass a message to the replica, which must accept it and does not run a turn. */
+void conn_hand_in(struct client_conn *conn, const Wire__ToReplica *message);
+void conn_send(struct client_conn *conn, Wire__Request *request);
+void conn_send_close(struct client_conn *conn);
+void conn_send_ping(struct client_conn *conn, uint64_t number);
+
+/* Returns the result of the client's last request, which must have been answered. */
+enum err conn_result(const struct client_conn *conn);
+/* Sends a request and runs the replica's turns. Returns the result of the one answer, or the error that would end the
+ * connection. */
+enum err conn_ask(struct client_conn *conn, Wire__Request *request);

@@ -6,7 +6,7 @@
 #include "server/ensemble/agreed_time.h"
 
 #include "common/logging.h"
-#include "tests/lib/test.h"
+#include "tests/lib/asserts.h"
 
 #define S     INT64_C(1000000000)
 #define MS    INT64_C(1000000)
@@ -14,150 +14,133 @@
 #define TODAY (20000 * DAY)
 
 /* Up to five voters; voter 1 is the replica under test. */
-struct world {
+static struct world {
     struct agreed_time time;
     struct raft_members members;
     uint64_t now_ms;
     int64_t ahead_ns[6]; /* offset from the true date, by replica */
     bool is_away[6];
     int64_t last_ns;
-};
+} world;
 
-static void world_init(struct world *world, size_t voters)
+static void world_init(size_t voters)
 {
-    *world = (struct world){.members = {.count = voters}, .now_ms = 5000};
+    logging_set_level(LOG_LEVEL_ERROR);
+    world = (struct world){.members = {.count = voters}, .now_ms = 5000};
     for (size_t i = 0; i < voters; i++) {
-        world->members.member[i] = (struct raft_member){.id = i + 1, .voter = true};
+        world.members.member[i] = (struct raft_member){.id = i + 1, .voter = true};
     }
 }
 
-static int64_t true_ns(const struct world *world)
+static int64_t true_ns(void)
 {
-    return TODAY + (int64_t)world->now_ms * MS;
+    return TODAY + (int64_t)world.now_ms * MS;
 }
 
 /* All running replicas report their clocks. Returns how far the agreed date is ahead of the true one. */
-static int64_t ahead(struct world *world)
+static int64_t ahead(void)
 {
-    for (size_t id = 1; id <= world->members.count; id++) {
-        if (!world->is_away[id]) {
-            agreed_time_heard(&world->time, id, true_ns(world) + world->ahead_ns[id],
-                              world->now_ms);
+    for (size_t id = 1; id <= world.members.count; id++) {
+        if (!world.is_away[id]) {
+            agreed_time_heard(&world.time, id, true_ns() + world.ahead_ns[id], world.now_ms);
         }
     }
-    world->last_ns =
-        agreed_time_now(&world->time, &world->members, 1, world->now_ms, world->last_ns, true);
-    return world->last_ns - true_ns(world);
+    world.last_ns =
+        agreed_time_now(&world.time, &world.members, 1, world.now_ms, world.last_ns, true);
+    return world.last_ns - true_ns();
 }
 
-static int64_t ahead_after(struct world *world, uint64_t ms)
+static int64_t ahead_after(uint64_t ms)
 {
-    world->now_ms += ms;
-    return ahead(world);
+    world.now_ms += ms;
+    return ahead();
 }
 
-TEST(wrong_clock_of_the_leader_changes_no_date)
+TEST(a_wrong_clock_of_the_leader_changes_no_date)
 {
     static const int64_t wrong[] = {2 * DAY, -2 * DAY, 60 * S, INT64_MAX / 2, -TODAY};
-    struct world world;
 
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
-        world_init(&world, 3);
-        assert_int_equal(ahead(&world), 0);
+    for (size_t i = 0; i < COUNT(wrong); i++) {
+        world_init(3);
+        assert_int_equal(ahead(), 0);
         world.ahead_ns[1] = wrong[i];
-        assert_int_equal(ahead_after(&world, 50), 0);
-        assert_int_equal(ahead_after(&world, 100000), 0);
+        assert_int_equal(ahead_after(50), 0);
+        assert_int_equal(ahead_after(100000), 0);
         world.ahead_ns[1] = 0;
-        assert_int_equal(ahead_after(&world, 50), 0);
+        assert_int_equal(ahead_after(50), 0);
         /* The wrong clock is also ignored when no date was agreed before. */
-        world_init(&world, 3);
+        world_init(3);
         world.ahead_ns[1] = wrong[i];
-        assert_int_equal(ahead(&world), 0);
+        assert_int_equal(ahead(), 0);
     }
 }
 
 TEST(a_replica_uses_its_own_clock_if_the_clocks_are_only_seconds_apart)
 {
-    struct world world;
-
-    world_init(&world, 3);
+    world_init(3);
     world.ahead_ns[1] = 3 * S;
     world.ahead_ns[2] = -4 * S;
     world.ahead_ns[3] = 9 * DAY;
-    assert_int_equal(ahead(&world), 3 * S);
+    assert_int_equal(ahead(), 3 * S);
     world.ahead_ns[1] = -1 * S - 1;
-    assert_int_equal(ahead_after(&world, 10), -1 * S - 1);
+    assert_int_equal(ahead_after(10), -1 * S - 1);
 }
 
 TEST(without_a_majority_time_goes_on_from_the_last_agreed_date)
 {
-    struct world world;
-
-    world_init(&world, 3);
-    assert_int_equal(ahead(&world), 0);
+    world_init(3);
+    assert_int_equal(ahead(), 0);
     world.is_away[3] = true;
     world.ahead_ns[1] = 2 * DAY;
-    assert_int_equal(ahead_after(&world, 10000), 0);
-    assert_int_equal(ahead_after(&world, 3600000), 0);
+    assert_int_equal(ahead_after(10000), 0);
+    assert_int_equal(ahead_after(3600000), 0);
     world.is_away[3] = false;
     world.ahead_ns[3] = -DAY; /* now all three clocks disagree */
-    assert_int_equal(ahead_after(&world, 10000), 0);
+    assert_int_equal(ahead_after(10000), 0);
     world.ahead_ns[3] = 2 * DAY; /* a majority wins, even if its date is wrong */
-    assert_int_equal(ahead_after(&world, 50), 2 * DAY);
+    assert_int_equal(ahead_after(50), 2 * DAY);
 }
 
 TEST(after_a_start_the_earliest_clock_later_than_the_log_is_the_guess)
 {
-    struct world world;
-
-    world_init(&world, 3);
+    world_init(3);
     world.is_away[3] = true;
-    world.last_ns = true_ns(&world) - 3600 * S;
+    world.last_ns = true_ns() - 3600 * S;
     world.ahead_ns[1] = 2 * DAY;
-    assert_int_equal(ahead(&world), 0);
-    assert_int_equal(ahead_after(&world, 50), 0);
+    assert_int_equal(ahead(), 0);
+    assert_int_equal(ahead_after(50), 0);
     /* Both clocks are earlier than the date that was reported before. */
-    world_init(&world, 3);
+    world_init(3);
     world.is_away[3] = true;
-    world.last_ns = true_ns(&world);
+    world.last_ns = true_ns();
     world.ahead_ns[1] = -2 * DAY;
     world.ahead_ns[2] = -TODAY;
-    assert_int_equal(ahead(&world), 0);
+    assert_int_equal(ahead(), 0);
 }
 
 TEST(a_single_replica_uses_its_own_clock)
 {
-    struct world world;
-
-    world_init(&world, 1);
+    world_init(1);
     world.ahead_ns[1] = 2 * DAY;
-    assert_int_equal(ahead(&world), 2 * DAY);
+    assert_int_equal(ahead(), 2 * DAY);
     world.ahead_ns[1] = 0;
-    assert_int_equal(ahead_after(&world, 1), 0);
+    assert_int_equal(ahead_after(1), 0);
 }
 
 /* Learners, strangers and replicas that were silent for long do not count. */
 TEST(only_voters_that_are_up_count)
 {
-    struct world world;
-
-    world_init(&world, 5);
+    world_init(5);
     world.members.member[3].voter = false;
     world.members.member[4].voter = false;
     world.ahead_ns[1] = world.ahead_ns[4] = world.ahead_ns[5] = DAY;
-    assert_int_equal(ahead(&world), 0);
+    assert_int_equal(ahead(), 0);
     for (uint64_t id = 100; id < 150; id++) {
-        agreed_time_heard(&world.time, id, true_ns(&world) + DAY, world.now_ms);
+        agreed_time_heard(&world.time, id, true_ns() + DAY, world.now_ms);
     }
-    assert_int_equal(ahead_after(&world, 10), 0);
+    assert_int_equal(ahead_after(10), 0);
     world.is_away[2] = world.is_away[3] = true;
     world.members.member[1].voter = false;
     world.members.member[2].voter = false;
-    assert_int_equal(ahead_after(&world, 10000), DAY);
-}
-
-int main(void)
-{
-    logging_set_level(LOG_LEVEL_ERROR);
-    return test_run_all(NULL, NULL);
+    assert_int_equal(ahead_after(10000), DAY);
 }

@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "common/limits.h"
+#include "tests/lib/asserts.h"
 #include "tests/lib/store_fixture.h"
-#include "tests/lib/test.h"
 
 int __wrap_sync_file_range(int fd, off_t offset, off_t len, unsigned flags);
 
@@ -48,45 +48,33 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Returns true if a file exists afterwards. */
-static bool save(const struct store_fixture *fixture, int errno_value, enum err *out_err)
+/* Saves a snapshot while sync_file_range fails once with this errno. A file must exist exactly if that succeeds. */
+static enum err save(const struct store_fixture *fixture, int errno_value)
 {
     atomic_bool stop = false;
-    char path[96];
-    const struct backup_work work = {.store = fixture->folder, .path = path, .stop = &stop};
+    const char *path = formatted("%s/saved", fixture->folder);
 
-    (void)snprintf(path, sizeof path, "%s/saved", fixture->folder);
     next_errno = errno_value;
     calls = 0;
-    *out_err = backup_write(&work);
+    enum err err =
+        backup_write(&(struct backup_work){.store = fixture->folder, .path = path, .stop = &stop});
     assert_true(calls > 0);
-    return unlink(path) == 0;
+    assert_int_equal(unlink(path) == 0, err == ERR_OK);
+    return err;
 }
 
-FIXTURE(struct store_fixture, NULL, NULL);
+FIXTURE(struct store_fixture, setup, teardown);
 
 TEST_F(lost_bytes_fail_the_snapshot)
 {
-    enum err err = ERR_OK;
-
-    assert_false(save(fixture, EIO, &err));
-    assert_int_equal(err, ERR_IO);
-    assert_false(save(fixture, ENOSPC, &err));
-    assert_int_equal(err, ERR_NO_SPACE);
+    assert_int_equal(save(fixture, EIO), ERR_IO);
+    assert_int_equal(save(fixture, ENOSPC), ERR_NO_SPACE);
 }
 
 TEST_F(a_file_system_that_cannot_write_ahead_is_fine)
 {
-    static const int harmless[] = {0, ESPIPE, EINVAL, ENOSYS};
-
-    for (size_t i = 0; i < sizeof harmless / sizeof *harmless; i++) {
-        enum err err = ERR_IO;
-        assert_true(save(fixture, harmless[i], &err));
-        assert_int_equal(err, ERR_OK);
-    }
-}
-
-int main(void)
-{
-    return test_run_all(setup, teardown);
+    assert_ok(save(fixture, 0));
+    assert_ok(save(fixture, ESPIPE));
+    assert_ok(save(fixture, EINVAL));
+    assert_ok(save(fixture, ENOSYS));
 }

@@ -5,25 +5,17 @@
  */
 #include <time.h>
 
-#include "common/version.h"
 #include "server/clients/client.h"
 #include "server/native/watch.h"
 #include "tests/lib/asker.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/test.h"
 
-#define FEW   1000u
-#define MANY  (16u * FEW)
-#define TURNS 200
-#define TRIES 5
+#define FEW     1000u
+#define MANY    (16u * FEW)
+#define TURNS   200
+#define TRIES   5
+#define CLIENTS 100u
 
-static int setup(void **state)
-{
-    return replica_fixture_begin(state,
-                                 (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
-}
-
-FIXTURE(struct replica_fixture, setup, replica_fixture_teardown);
+REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX);
 
 static uint64_t processor_ns(void)
 {
@@ -49,8 +41,8 @@ static double cost_of_one(void (*each)(struct replica_fixture *fixture, size_t c
     return (double)best_ns / (double)count;
 }
 
-static void expect_proportion(struct replica_fixture *fixture,
-                              void (*each)(struct replica_fixture *fixture, size_t count))
+static void expect_linear_time(struct replica_fixture *fixture,
+                               void (*each)(struct replica_fixture *fixture, size_t count))
 {
     double few = cost_of_one(each, fixture, FEW);
     double many = cost_of_one(each, fixture, MANY);
@@ -61,13 +53,12 @@ static void expect_proportion(struct replica_fixture *fixture,
 
 /* ---- reads that wait ---- */
 
-static void ask_for(struct replica_fixture *fixture, struct client_conn *conn, uint64_t call,
-                    uint64_t zxid)
+static void look_up(struct client_conn *conn, uint64_t zxid_seen)
 {
-    Wire__Request *request = WIRE(Request, request, .call = call, .zxid_seen = zxid,
-                                  .body_case = WIRE__REQUEST__BODY_LOOKUP,
-                                  .lookup = WIRE(LookupRead, lookup_read, .at = AT("/")));
-    replica_fixture_send(fixture, conn, request);
+    Wire__Request *request = REQUEST_LOOKUP(AT("/"));
+
+    request->zxid_seen = zxid_seen;
+    conn_send(conn, request);
 }
 
 static void sync_all(struct replica_fixture *fixture, size_t count)
@@ -76,7 +67,7 @@ static void sync_all(struct replica_fixture *fixture, size_t count)
     size_t before = conn->answer_count;
 
     for (size_t i = 0; i < count; i++) {
-        replica_fixture_send_sync(fixture, conn, i + 1);
+        conn_send(conn, REQUEST_SYNC());
     }
     replica_fixture_turn(fixture);
     assert_int_equal(conn->answer_count - before, count);
@@ -84,8 +75,8 @@ static void sync_all(struct replica_fixture *fixture, size_t count)
 
 TEST_F(syncs_take_linear_time)
 {
-    (void)replica_fixture_attached(fixture);
-    expect_proportion(fixture, sync_all);
+    (void)conn_with_session(&admin_origin);
+    expect_linear_time(fixture, sync_all);
 }
 
 /* Queues reads that wait for an entry which never comes. */
@@ -94,7 +85,7 @@ static void turn_beside_many(struct replica_fixture *fixture, size_t count)
     struct client_conn *conn = &fixture->conn[0];
 
     while (conn->client->waiting < count) {
-        ask_for(fixture, conn, 1, UINT64_MAX - conn->client->waiting);
+        look_up(conn, UINT64_MAX - conn->client->waiting);
     }
     for (size_t i = 0; i < TURNS; i++) {
         replica_fixture_turn(fixture);
@@ -103,12 +94,9 @@ static void turn_beside_many(struct replica_fixture *fixture, size_t count)
 
 TEST_F(reads_that_wait_for_an_entry_do_not_slow_turns_down)
 {
-    double few = 0;
-    double many = 0;
-
-    (void)replica_fixture_attached(fixture);
-    few = cost_of_one(turn_beside_many, fixture, FEW) * FEW;
-    many = cost_of_one(turn_beside_many, fixture, MANY) * MANY;
+    (void)conn_with_session(&admin_origin);
+    double few = cost_of_one(turn_beside_many, fixture, FEW) * FEW;
+    double many = cost_of_one(turn_beside_many, fixture, MANY) * MANY;
     print_message("%.0f ns for %u turns beside %u, %.0f ns beside %u\n", few, TURNS, FEW, many,
                   MANY);
     assert_true(many < 4 * few);
@@ -116,51 +104,48 @@ TEST_F(reads_that_wait_for_an_entry_do_not_slow_turns_down)
 
 TEST_F(reads_that_wait_for_the_disk_are_visited_in_batches)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    size_t before = conn->answer_count;
+    struct client_conn *conn = conn_with_session(&admin_origin);
 
-    fixture->is_far = true;
+    fixture->is_cold = true;
     for (size_t i = 0; i < FEW; i++) {
-        ask_for(fixture, conn, i + 1, 0);
+        look_up(conn, 0);
     }
     replica_fixture_turn(fixture);
-    fixture->far_looks = 0;
+    fixture->cold_looks = 0;
     replica_fixture_turn(fixture);
-    assert_in_range(fixture->far_looks, 1, ROWS_FETCHED_MAX);
-    assert_int_equal(conn->answer_count, before);
-    fixture->is_far = false;
+    assert_in_range(fixture->cold_looks, 1, ROWS_FETCHED_MAX);
+    assert_int_equal(conn->answer_count, 0);
+    fixture->is_cold = false;
     replica_fixture_turn(fixture);
-    assert_int_equal(conn->answer_count - before, FEW);
+    assert_int_equal(conn->answer_count, FEW);
 }
 
 TEST_F(only_one_read_of_a_slow_client_is_visited)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    size_t before = conn->answer_count;
+    struct client_conn *conn = conn_with_session(&admin_origin);
 
     conn->is_slow = true;
     for (size_t i = 0; i < FEW; i++) {
-        replica_fixture_send_sync(fixture, conn, i + 1);
+        conn_send(conn, REQUEST_SYNC());
     }
     replica_fixture_turn(fixture);
     fixture->room_looks = 0;
     replica_fixture_turn(fixture);
     assert_int_equal(fixture->room_looks, 1);
-    assert_int_equal(conn->answer_count, before);
+    assert_int_equal(conn->answer_count, 0);
     conn->is_slow = false;
     replica_fixture_turn(fixture);
-    assert_int_equal(conn->answer_count - before, FEW);
+    assert_int_equal(conn->answer_count, FEW);
 }
 
 /* ---- many clients ---- */
 
-static void promise_all(struct replica_fixture *fixture, size_t count)
+static void promise_all(UNUSED struct replica_fixture *fixture, size_t count)
 {
     struct watches *watches = watches_new();
     struct watcher *watchers = calloc(count, sizeof(*watchers));
     uint64_t revoked = 0;
 
-    (void)fixture;
     assert_non_null(watches);
     assert_non_null(watchers);
     for (size_t i = 0; i < 2 * count; i++) {
@@ -176,14 +161,7 @@ static void promise_all(struct replica_fixture *fixture, size_t count)
 
 TEST_F(mounts_that_cache_one_node_take_linear_time)
 {
-    expect_proportion(fixture, promise_all);
-}
-
-static void watch(struct replica_fixture *fixture, struct client_conn *conn)
-{
-    replica_fixture_hand_in(
-        fixture, conn,
-        TO_REPLICA(WATCH, watch, WIRE(Watch, watch, .watch = 1, .path = wire_bytes("/", 1))));
+    expect_linear_time(fixture, promise_all);
 }
 
 static void watch_all(struct replica_fixture *fixture, size_t count)
@@ -191,14 +169,14 @@ static void watch_all(struct replica_fixture *fixture, size_t count)
     struct client_conn *conns = calloc(count, sizeof(*conns));
 
     assert_non_null(conns);
-    Wire__ToReplica *message =
-        TO_REPLICA(WATCH_MORE, watch_more, WIRE(WatchMore, watch_more, .watch = 1));
+    Wire__Watch *watch = WIRE(Watch, watch, .watch = 1, .path = wire_text("/"));
+    Wire__WatchMore *more = WIRE(WatchMore, watch_more, .watch = 1);
     for (size_t i = 0; i < count; i++) {
-        replica_fixture_connect(fixture, &conns[i]);
-        watch(fixture, &conns[i]);
+        conns[i].client = client_opened(fixture->replica, &conns[i], &admin_origin);
+        conn_hand_in(conn_greet(&conns[i]), TO_REPLICA(WATCH, watch, watch));
     }
     for (size_t i = 0; i < count; i++) {
-        replica_fixture_hand_in(fixture, &conns[i], message);
+        conn_hand_in(&conns[i], TO_REPLICA(WATCH_MORE, watch_more, more));
     }
     for (size_t i = 0; i < count; i++) {
         client_closed(fixture->replica, conns[i].client);
@@ -208,26 +186,25 @@ static void watch_all(struct replica_fixture *fixture, size_t count)
 
 TEST_F(clients_that_watch_files_take_linear_time)
 {
-    expect_proportion(fixture, watch_all);
+    expect_linear_time(fixture, watch_all);
 }
 
 TEST_F(clients_whose_rows_are_on_the_disk_are_visited_in_batches)
 {
-    replica_fixture_pass_time(fixture, 1500); /* The leader checks the level once a second. */
-    for (size_t i = 0; i < CONNS_MAX; i++) {
-        (void)asker_attached_at(fixture, i);
+    for (size_t i = 0; i < CLIENTS; i++) {
+        (void)asker_new();
     }
-    fixture->is_far = true;
-    for (size_t i = 0; i < CONNS_MAX; i++) {
-        asker_ask(fixture, &fixture->conn[i], ZK_EXISTS, "/");
+    fixture->is_cold = true;
+    for (size_t i = 0; i < CLIENTS; i++) {
+        ASK(&fixture->conn[i], ZK_EXISTS, "/");
     }
     replica_fixture_turn(fixture);
-    fixture->far_looks = 0;
+    fixture->cold_looks = 0;
     replica_fixture_turn(fixture);
-    assert_in_range(fixture->far_looks, 1, ROWS_FETCHED_MAX);
-    fixture->is_far = false;
+    assert_in_range(fixture->cold_looks, 1, ROWS_FETCHED_MAX);
+    fixture->is_cold = false;
     replica_fixture_turn(fixture);
-    for (size_t i = 0; i < CONNS_MAX; i++) {
+    for (size_t i = 0; i < CLIENTS; i++) {
         assert_int_not_equal(fixture->conn[i].bytes.len, 0);
     }
 }

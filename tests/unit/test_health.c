@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The verdict of health.c over reports that real replicas of this release do not send, and over long times.
+ * Tests of the health summary with reports that replicas of this release do not send, and over long times.
  * The replica under test is number 1 of five; its core does not run, and the test says that member 2 leads.
  */
 #include "common/logging.h"
@@ -8,10 +8,10 @@
 #include "server/ensemble/health.h"
 #include "server/ensemble/reports.h"
 #include "server/replica.h"
+#include "tests/lib/asserts.h"
 #include "tests/lib/kv_memory.h"
-#include "tests/lib/test.h"
 
-#define COUNT    5u
+#define VOTERS   5u
 #define BEGIN_MS 1000u
 #define BEGIN_S  INT64_C(1798011960) /* 2026-12-23 07:46:00 UTC */
 #define GIB      (UINT64_C(1024) * MIB)
@@ -19,48 +19,41 @@
 static struct world {
     struct omap *rows;
     struct replica *replica;
-    bool is_cut[COUNT + 1];
+    bool is_unreachable[VOTERS + 1];
     struct health health;
 } world;
 
-static void send_peer(void *context, uint64_t replica, const Wire__PeerMessage *message)
+static void send_peer(UNUSED void *context, uint64_t replica, const Wire__PeerMessage *message)
 {
-    (void)context;
-    assert_in_range(replica, 2, COUNT);
+    assert_in_range(replica, 2, VOTERS);
     assert_int_equal(message->body_case, WIRE__PEER_MESSAGE__BODY_REPORT);
 }
 
-static void dial(void *context, const struct raft_members *members)
+static void dial(UNUSED void *context, UNUSED const struct raft_members *members)
 {
-    (void)context;
-    (void)members;
 }
 
-static bool is_connected(void *context, uint64_t replica)
+static bool is_connected(UNUSED void *context, uint64_t replica)
 {
-    (void)context;
-    return !world.is_cut[replica];
+    return !world.is_unreachable[replica];
 }
 
-static void disk_space(void *context, uint64_t *out_total, uint64_t *out_free)
+static void disk_space(UNUSED void *context, uint64_t *out_total, uint64_t *out_free)
 {
-    (void)context;
     *out_total = 100 * GIB;
     *out_free = 50 * GIB;
 }
 
 static enum err report(uint64_t from, Wire__Report *body)
 {
-    return replica_peer_message(world.replica, from,
-                                WIRE(PeerMessage, peer_message,
-                                     .body_case = WIRE__PEER_MESSAGE__BODY_REPORT, .report = body));
+    return replica_peer_message(world.replica, from, WIRE_TO_PEER(REPORT, .report = body));
 }
 
 static void report_disk(uint64_t from, uint64_t total_bytes, uint64_t free_bytes)
 {
     Wire__Report *body = WIRE(Report, report, .version = wire_bytes("1.0", 3),
                               .disk_bytes = total_bytes, .disk_free_bytes = free_bytes);
-    assert_int_equal(report(from, body), ERR_OK);
+    assert_ok(report(from, body));
 }
 
 /* Runs a turn this many seconds after the start, with a report from the leader. */
@@ -86,11 +79,11 @@ static void begin(bool is_formed)
     struct replica_options options = {.identity = {.id = 1, .formed = is_formed}};
 
     logging_set_level(LOG_LEVEL_ERROR);
-    for (uint64_t id = 1; id <= COUNT; id++) {
+    for (uint64_t id = 1; id <= VOTERS; id++) {
         struct raft_member *member = &options.configured.member[options.configured.count++];
         *member = (struct raft_member){.id = id, .voter = true};
         (void)snprintf(member->address, sizeof member->address, "host%u:%u", (unsigned)id,
-                       id == COUNT ? 3888u : 2888u);
+                       id == VOTERS ? 3888u : 2888u);
     }
     options.identity.founders = options.configured;
     world = (struct world){.rows = omap_new()};
@@ -102,33 +95,36 @@ static void begin(bool is_formed)
     turn_at(0);
 }
 
-static int teardown(void **state)
+static int teardown(UNUSED void **state)
 {
-    (void)state;
     replica_free(world.replica);
     omap_free(world.rows);
     return 0;
 }
 
-FIXTURE(void, NULL, teardown);
+static int setup(UNUSED void **state)
+{
+    begin(/* is_formed */ true);
+    return 0;
+}
+
+FIXTURE(void, setup, teardown);
 
 TEST_F(a_member_of_an_older_release_has_no_figures_and_may_be_silent)
 {
-    begin(/* is_formed */ true);
     turn_at(60);
     assert_string_equal(summary(), "works");
     assert_null(world.health.member[2].version);
     assert_false(world.health.member[2].has_clock);
-    assert_int_equal(report(3, WIRE(Report, report, .low = true)), ERR_OK);
+    assert_ok(report(3, WIRE(Report, report, .low = true)));
     assert_string_equal(summary(), "at risk: the disk of member 3 is nearly full");
 }
 
 TEST_F(a_member_that_goes_back_to_an_older_release_may_be_silent_again)
 {
-    begin(/* is_formed */ true);
     report_disk(3, GIB, GIB);
     turn_at(60);
-    assert_non_null(strstr(summary(), "member 3 has been unreachable"));
+    assert_contains(summary(), "member 3 has been unreachable");
     replica_peer_closed(world.replica, 3);
     turn_at(61);
     assert_string_equal(summary(), "works");
@@ -136,13 +132,12 @@ TEST_F(a_member_that_goes_back_to_an_older_release_may_be_silent_again)
 
 TEST_F(the_summary_counts_spare_voters_and_names_the_day_of_an_old_failure)
 {
-    begin(/* is_formed */ true);
-    world.is_cut[3] = true;
+    world.is_unreachable[3] = true;
     turn_at(120);
     assert_string_equal(
         summary(), "at risk: member 3 has been unreachable since 07:46 UTC: 1 more voter may fail");
     turn_at(86400);
-    world.is_cut[4] = true;
+    world.is_unreachable[4] = true;
     assert_string_equal(
         summary(),
         "at risk: member 3 has been unreachable since 2026-12-23 07:46 UTC; member 4 has been "
@@ -151,22 +146,19 @@ TEST_F(the_summary_counts_spare_voters_and_names_the_day_of_an_old_failure)
 
 TEST_F(a_member_that_only_the_leader_misses_is_unreachable)
 {
-    Wire__Progress row = WIRE__PROGRESS__INIT;
+    Wire__Progress row =
+        *WIRE(Progress, progress, .id = 4, .unreachable = true, .silent_ms = 300000);
     Wire__Progress *rows[MEMBERS_MAX + 1] = {&row};
 
-    begin(/* is_formed */ true);
     turn_at(600);
-    row.id = 4;
-    row.unreachable = true;
-    row.silent_ms = 300000;
     Wire__Report *body = WIRE(Report, report, .progress = rows, .n_progress = 1);
-    assert_int_equal(report(3, body), ERR_OK);
+    assert_ok(report(3, body));
     assert_string_equal(summary(), "works");
-    assert_int_equal(report(2, body), ERR_OK);
-    assert_non_null(strstr(summary(), "member 4 has been unreachable since 07:51 UTC"));
+    assert_ok(report(2, body));
+    assert_contains(summary(), "member 4 has been unreachable since 07:51 UTC");
     row.silent_ms = 3600000; /* longer than this machine has been running */
-    assert_int_equal(report(2, body), ERR_OK);
-    assert_non_null(strstr(summary(), "member 4 has been unreachable since 06:56 UTC"));
+    assert_ok(report(2, body));
+    assert_contains(summary(), "member 4 has been unreachable since 06:56 UTC");
     body->n_progress = MEMBERS_MAX + 1;
     assert_int_equal(report(2, body), ERR_MALFORMED);
 }
@@ -178,12 +170,11 @@ TEST_F(a_disk_is_a_risk_below_a_tenth_within_bounds)
         uint64_t enough_bytes;
     } disks[] = {{100 * MIB, 32 * MIB}, {1000 * MIB, 100 * MIB}, {4000 * GIB, GIB}};
 
-    begin(/* is_formed */ true);
-    for (size_t i = 0; i < sizeof disks / sizeof disks[0]; i++) {
+    for (size_t i = 0; i < COUNT(disks); i++) {
         report_disk(3, disks[i].total_bytes, disks[i].enough_bytes);
         assert_string_equal(summary(), "works");
         report_disk(3, disks[i].total_bytes, disks[i].enough_bytes - 1);
-        assert_non_null(strstr(summary(), "the disk of member 3 is nearly full"));
+        assert_contains(summary(), "the disk of member 3 is nearly full");
     }
 }
 
@@ -191,21 +182,20 @@ TEST_F(a_version_cannot_break_out_of_a_label)
 {
     char text[200];
 
-    begin(/* is_formed */ true);
     memset(text, 'x', sizeof text);
     memcpy(text, "1\"\n\\\xff", sizeof "1\"\n\\\xff");
     Wire__Report *body = WIRE(Report, report, .version = wire_bytes(text, sizeof text));
-    assert_int_equal(report(3, body), ERR_OK);
+    assert_ok(report(3, body));
     (void)summary();
     assert_memory_equal(world.health.member[2].version, "1?????x", 7);
     assert_int_equal(strlen(world.health.member[2].version), VERSION_BYTES - 1);
 }
 
-TEST_F(the_first_start_names_hosts_and_unusual_ports)
+TEST_WITH(the_first_start_names_hosts_and_unusual_ports, NULL, teardown)
 {
     begin(/* is_formed */ false);
-    world.is_cut[3] = true;
-    world.is_cut[5] = true;
+    world.is_unreachable[3] = true;
+    world.is_unreachable[5] = true;
     assert_non_null(strstr(summary(), "waits for host3, host5:3888;"));
 }
 

@@ -3,7 +3,7 @@
  * Tests of the names by which browsers may ask for the pages of a replica.
  */
 #include "server/http/http.h"
-#include "tests/lib/test.h"
+#include "tests/lib/asserts.h"
 
 static const struct http_names names = {.name = {"0.0.0.0", "", "db1"}};
 
@@ -13,7 +13,7 @@ TEST(addresses_and_own_names_are_known)
                                         "10.1.2.3",  "localhost:8080", "LocalHost",
                                         "db1",       "DB1:8080"};
 
-    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+    for (size_t i = 0; i < COUNT(known); i++) {
         assert_true(http_host_is_known(&names, known[i]));
     }
 }
@@ -21,16 +21,12 @@ TEST(addresses_and_own_names_are_known)
 /* Otherwise a stranger's page could read ours by DNS rebinding. */
 TEST(names_of_strangers_are_refused)
 {
-    static const char *const unknown[] = {"evil.example",
-                                          "db1.evil.example",
-                                          "localhost.evil.example",
-                                          "127.0.0.1.evil.example",
-                                          "",
-                                          ":8080",
-                                          "db1:x",
-                                          "[::1"};
-
-    for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++) {
-        assert_false(http_host_is_known(&names, unknown[i]));
-    }
+    assert_false(http_host_is_known(&names, "evil.example"));
+    assert_false(http_host_is_known(&names, "db1.evil.example"));
+    assert_false(http_host_is_known(&names, "localhost.evil.example"));
+    assert_false(http_host_is_known(&names, "127.0.0.1.evil.example"));
+    assert_false(http_host_is_known(&names, ""));
+    assert_false(http_host_is_known(&names, ":8080"));
+    assert_false(http_host_is_known(&names, "db1:x"));
+    assert_false(http_host_is_known(&names, "[::1"));
 }

@@ -7,117 +7,72 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
-#include "tests/lib/files.h"
-#include "tests/lib/test.h"
+#include "tests/lib/temp_folder.h"
 
 #define ID          7u
 #define INCARNATION 0xFEDCBA9876543210u
-#define PATH_BYTES  256u
 #define FILE_BYTES  16384u
 
-struct fixture {
-    char parent[64];
-    char data[96];
-    int lock_fd;
-    struct buffer error;
-};
+static int lock_fd;
+static struct buffer error;
+static struct replica_identity opened; /* the result of open_it */
 
-/* Returns the path of a name in the data folder, valid until the next call. */
-static const char *path_of(const struct fixture *fixture, const char *name)
+static int setup(UNUSED void **state)
 {
-    static char path[PATH_BYTES];
-
-    (void)snprintf(path, sizeof(path), "%s/%s", fixture->data, name);
-    return path;
-}
-
-static int setup(void **state)
-{
-    struct fixture *fixture = calloc(1, sizeof(*fixture));
-
-    assert_non_null(fixture);
-    fixture->lock_fd = -1;
-    (void)snprintf(fixture->parent, sizeof(fixture->parent), "/tmp/quorumfs-identity.XXXXXX");
-    assert_non_null(mkdtemp(fixture->parent));
-    (void)snprintf(fixture->data, sizeof(fixture->data), "%s/data", fixture->parent);
-    assert_int_equal(identity_lock(fixture->data, &fixture->lock_fd, &fixture->error), ERR_OK);
-    assert_int_equal(fixture->error.len, 0);
-    *state = fixture;
+    assert_int_equal(rmdir(temp_folder_make()), 0); /* identity_lock creates the folder. */
+    assert_ok(identity_lock(temp_folder, &lock_fd, &error));
+    assert_int_equal(error.len, 0);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(UNUSED void **state)
 {
-    struct fixture *fixture = *state;
-    static const char *const names[] = {"log/x", "store/x", "lock", "identity", "identity.new"};
-
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        (void)unlink(path_of(fixture, names[i]));
-    }
-    (void)rmdir(path_of(fixture, "identity.new"));
-    (void)rmdir(path_of(fixture, "store"));
-    (void)rmdir(path_of(fixture, "log"));
-    (void)close(fixture->lock_fd);
-    assert_int_equal(rmdir(fixture->data), 0);
-    assert_int_equal(rmdir(fixture->parent), 0);
-    buffer_done(&fixture->error);
-    free(fixture);
+    (void)close(lock_fd);
+    temp_folder_remove_with("log store lock identity identity.new");
+    buffer_done(&error);
     return 0;
 }
 
-FIXTURE(struct fixture, setup, teardown);
+FIXTURE(void, setup, teardown);
 
-static size_t read_file(const char *path, char *to)
+static size_t read_identity(char to[static FILE_BYTES])
 {
-    FILE *file = fopen(path, "re");
-    size_t len = 0;
+    FILE *file = fopen(temp_path("identity"), "re");
 
     assert_non_null(file);
-    len = fread(to, 1, FILE_BYTES, file);
+    size_t len = fread(to, 1, FILE_BYTES, file);
     (void)fclose(file);
     return len;
 }
 
-static void expect_sentence(struct fixture *fixture, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-static void expect_sentence(struct fixture *fixture, const char *format, ...)
+static void expect_error(enum err err, enum err expected, const char *sentence)
 {
-    char wanted[512];
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)vsnprintf(wanted, sizeof(wanted), format, arguments);
-    va_end(arguments);
-    assert_non_null(fixture->error.data);
-    assert_string_equal((const char *)fixture->error.data, wanted);
-    buffer_clear(&fixture->error);
+    assert_int_equal(err, expected);
+    assert_text(error, sentence);
+    buffer_clear(&error);
 }
 
-static enum err open_it(struct fixture *fixture, struct replica_identity *out)
+static enum err open_it(void)
 {
-    return identity_open(fixture->data, ID, INCARNATION, out, &fixture->error);
+    return identity_open(temp_folder, ID, INCARNATION, &opened, &error);
 }
 
-/* A formed identity, as large as one can be. */
+/* Makes a formed identity that is as large as possible. */
 static void fill(struct replica_identity *identity)
 {
-    memset(identity, 0, sizeof(*identity));
-    identity->id = ID;
-    identity->incarnation = INCARNATION;
-    identity->formed = true;
-    identity->founded_ns = -1;
-    identity->founders.count = MEMBERS_MAX;
+    *identity = (struct replica_identity){.id = ID,
+                                          .incarnation = INCARNATION,
+                                          .formed = true,
+                                          .founded_ns = -1,
+                                          .founders.count = MEMBERS_MAX};
     for (size_t i = 0; i < ENSEMBLE_ID_BYTES; i++) {
         identity->ensemble[i] = (uint8_t)(0xF0 + i);
     }
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
         struct raft_member *member = &identity->founders.member[i];
-        member->id = i + 1;
-        member->incarnation = UINT64_MAX - i;
-        member->voter = i % 2 == 0;
+        *member =
+            (struct raft_member){.id = i + 1, .incarnation = UINT64_MAX - i, .voter = i % 2 == 0};
         memset(member->address, 'a' + (int)i, ADDRESS_BYTES_MAX);
     }
 }
@@ -146,96 +101,81 @@ TEST_F(the_folder_is_made_for_its_owner_only)
 {
     struct stat attr;
 
-    assert_int_equal(stat(fixture->data, &attr), 0);
+    assert_int_equal(stat(temp_folder, &attr), 0);
     assert_int_equal(attr.st_mode & 07777, 0700);
-    assert_int_equal(stat(path_of(fixture, "log"), &attr), 0);
+    assert_int_equal(stat(temp_path("log"), &attr), 0);
     assert_true(S_ISDIR(attr.st_mode));
-    assert_int_equal(stat(path_of(fixture, "lock"), &attr), 0);
+    assert_int_equal(stat(temp_path("lock"), &attr), 0);
     assert_int_equal(attr.st_mode & 07777, 0600);
 }
 
 TEST_F(a_folder_is_locked_only_once)
 {
-    int second = -1;
-
-    assert_int_equal(identity_lock(fixture->data, &second, &fixture->error), ERR_BUSY);
-    expect_sentence(fixture, "the data folder is in use by another replica (%s)",
-                    path_of(fixture, "lock"));
-    assert_int_equal(close(fixture->lock_fd), 0);
-    assert_int_equal(identity_lock(fixture->data, &fixture->lock_fd, &fixture->error), ERR_OK);
+    expect_error(identity_lock(temp_folder, &(int){0}, &error), ERR_BUSY,
+                 formatted("the data folder is in use by another replica (%s)", temp_path("lock")));
+    assert_int_equal(close(lock_fd), 0);
+    assert_ok(identity_lock(temp_folder, &lock_fd, &error));
 }
 
 TEST_F(the_lock_is_not_inherited_by_programs)
 {
-    assert_int_equal(fcntl(fixture->lock_fd, F_GETFD) & FD_CLOEXEC, FD_CLOEXEC);
+    assert_int_equal(fcntl(lock_fd, F_GETFD) & FD_CLOEXEC, FD_CLOEXEC);
 }
 
 TEST_F(parents_are_not_made)
 {
-    int fd = -1;
-    char deep[PATH_BYTES];
+    const char *deep = formatted("%s/no/data", temp_folder);
 
-    (void)snprintf(deep, sizeof(deep), "%s/no/data", fixture->parent);
-    assert_int_equal(identity_lock(deep, &fd, &fixture->error), err_from_errno(ENOENT));
-    expect_sentence(fixture, "cannot make %s: No such file or directory", deep);
+    expect_error(identity_lock(deep, &(int){0}, &error), err_from_errno(ENOENT),
+                 formatted("cannot make %s: No such file or directory", deep));
 }
 
 TEST_F(a_file_in_place_of_the_folder_is_refused)
 {
-    int fd = -1;
-    char inside[PATH_BYTES];
+    const char *inside = temp_path("identity.new");
 
-    test_file_write(path_of(fixture, "identity.new"), "", 0);
-    (void)snprintf(inside, sizeof(inside), "%s", path_of(fixture, "identity.new"));
-    assert_int_equal(identity_lock(inside, &fd, &fixture->error), err_from_errno(ENOTDIR));
-    expect_sentence(fixture, "cannot write %s/lock: Not a directory", inside);
+    test_file_write(inside, "", 0);
+    expect_error(identity_lock(inside, &(int){0}, &error), err_from_errno(ENOTDIR),
+                 formatted("cannot write %s/lock: Not a directory", inside));
 }
 
 /* ---- a new folder ---- */
 
 TEST_F(an_empty_folder_gets_an_identity_that_stays)
 {
-    struct replica_identity identity;
-
-    assert_int_equal(open_it(fixture, &identity), ERR_OK);
-    assert_int_equal(identity.id, ID);
-    assert_int_equal(identity.incarnation, INCARNATION);
-    assert_false(identity.formed);
-    assert_int_equal(identity_open(fixture->data, ID, 5, &identity, &fixture->error), ERR_OK);
-    assert_int_equal(identity.incarnation, INCARNATION);
-    assert_int_equal(fixture->error.len, 0);
+    assert_ok(open_it());
+    assert_int_equal(opened.id, ID);
+    assert_int_equal(opened.incarnation, INCARNATION);
+    assert_false(opened.formed);
+    assert_ok(identity_open(temp_folder, ID, 5, &opened, &error));
+    assert_int_equal(opened.incarnation, INCARNATION);
+    assert_int_equal(error.len, 0);
 }
 
 TEST_F(files_without_an_identity_are_refused)
 {
     static const char *const folders[] = {"log", "store"};
-    struct replica_identity identity;
-    char name[32];
 
-    assert_int_equal(mkdir(path_of(fixture, "store"), 0700), 0);
-    for (size_t i = 0; i < sizeof(folders) / sizeof(folders[0]); i++) {
-        (void)snprintf(name, sizeof(name), "%s/x", folders[i]);
-        test_file_write(path_of(fixture, name), "", 0);
-        assert_int_equal(open_it(fixture, &identity), ERR_CORRUPT);
-        expect_sentence(fixture,
-                        "%s/%s holds files, but %s has no identity: this replica may have "
-                        "forgotten a vote, so it must not start",
-                        fixture->data, folders[i], fixture->data);
-        assert_int_not_equal(access(path_of(fixture, "identity"), F_OK), 0);
-        assert_int_equal(unlink(path_of(fixture, name)), 0);
+    temp_mkdir("store");
+    for (size_t i = 0; i < COUNT(folders); i++) {
+        const char *file = formatted("%s/%s/x", temp_folder, folders[i]);
+        test_file_write(file, "", 0);
+        expect_error(open_it(), ERR_CORRUPT,
+                     formatted("%s/%s holds files, but %s has no identity: this replica may have "
+                               "forgotten a vote, so it must not start",
+                               temp_folder, folders[i], temp_folder));
+        assert_false(temp_exists("identity"));
+        assert_int_equal(unlink(file), 0);
     }
-    assert_int_equal(open_it(fixture, &identity), ERR_OK); /* empty folders are fine */
+    assert_ok(open_it()); /* empty folders are fine */
 }
 
 TEST_F(an_unreadable_log_is_not_taken_for_empty)
 {
-    struct replica_identity identity;
-
-    assert_int_equal(rmdir(path_of(fixture, "log")), 0);
-    test_file_write(path_of(fixture, "log"), "", 0);
-    assert_int_equal(open_it(fixture, &identity), err_from_errno(ENOTDIR));
-    expect_sentence(fixture, "cannot read %s: Not a directory", path_of(fixture, "log"));
-    assert_int_equal(unlink(path_of(fixture, "log")), 0);
+    assert_int_equal(rmdir(temp_path("log")), 0);
+    temp_write("log", "");
+    expect_error(open_it(), err_from_errno(ENOTDIR),
+                 formatted("cannot read %s: Not a directory", temp_path("log")));
 }
 
 /* ---- saving ---- */
@@ -243,108 +183,94 @@ TEST_F(an_unreadable_log_is_not_taken_for_empty)
 TEST_F(a_formed_identity_comes_back_whole)
 {
     struct replica_identity identity;
-    struct replica_identity back;
 
     fill(&identity);
-    assert_int_equal(identity_save(fixture->data, &identity, &fixture->error), ERR_OK);
-    assert_int_equal(open_it(fixture, &back), ERR_OK);
-    expect_same(&identity, &back);
-    assert_int_not_equal(access(path_of(fixture, "identity.new"), F_OK), 0);
+    assert_ok(identity_save(temp_folder, &identity, &error));
+    assert_ok(open_it());
+    expect_same(&identity, &opened);
+    assert_false(temp_exists("identity.new"));
 }
 
 TEST_F(a_kill_before_the_first_rename_leaves_an_empty_folder)
 {
-    struct replica_identity identity;
-
-    test_file_write(path_of(fixture, "identity.new"), "quorumfs-iden", 13);
-    assert_int_equal(open_it(fixture, &identity), ERR_OK);
-    assert_false(identity.formed);
-    assert_int_equal(identity.incarnation, INCARNATION);
+    temp_write("identity.new", "quorumfs-iden");
+    assert_ok(open_it());
+    assert_false(opened.formed);
+    assert_int_equal(opened.incarnation, INCARNATION);
 }
 
 TEST_F(a_kill_before_a_later_rename_leaves_the_old_identity)
 {
     struct replica_identity formed;
-    struct replica_identity back;
     char bytes[FILE_BYTES];
-    size_t len = 0;
 
     fill(&formed);
-    assert_int_equal(identity_save(fixture->data, &formed, &fixture->error), ERR_OK);
-    len = read_file(path_of(fixture, "identity"), bytes);
-    assert_int_equal(unlink(path_of(fixture, "identity")), 0);
-    assert_int_equal(open_it(fixture, &back), ERR_OK);
+    assert_ok(identity_save(temp_folder, &formed, &error));
+    size_t len = read_identity(bytes);
+    assert_int_equal(unlink(temp_path("identity")), 0);
+    assert_ok(open_it());
     for (size_t cut = 0; cut <= len; cut += len / 16) {
-        test_file_write(path_of(fixture, "identity.new"), bytes, cut);
-        assert_int_equal(open_it(fixture, &back), ERR_OK);
-        assert_false(back.formed);
+        test_file_write(temp_path("identity.new"), bytes, cut);
+        assert_ok(open_it());
+        assert_false(opened.formed);
     }
-    assert_int_equal(identity_save(fixture->data, &formed, &fixture->error), ERR_OK);
-    assert_int_equal(open_it(fixture, &back), ERR_OK);
-    expect_same(&formed, &back);
+    assert_ok(identity_save(temp_folder, &formed, &error));
+    assert_ok(open_it());
+    expect_same(&formed, &opened);
 }
 
 TEST_F(a_failed_save_leaves_the_old_identity)
 {
     struct replica_identity formed;
-    struct replica_identity back;
 
-    assert_int_equal(open_it(fixture, &back), ERR_OK);
-    assert_int_equal(mkdir(path_of(fixture, "identity.new"), 0700), 0);
+    assert_ok(open_it());
+    temp_mkdir("identity.new");
     fill(&formed);
-    assert_int_equal(identity_save(fixture->data, &formed, &fixture->error),
-                     err_from_errno(EISDIR));
-    expect_sentence(fixture, "cannot write %s: Is a directory", path_of(fixture, "identity.new"));
-    assert_int_equal(open_it(fixture, &back), ERR_OK);
-    assert_false(back.formed);
+    expect_error(identity_save(temp_folder, &formed, &error), err_from_errno(EISDIR),
+                 formatted("cannot write %s: Is a directory", temp_path("identity.new")));
+    assert_ok(open_it());
+    assert_false(opened.formed);
 }
 
 /* ---- damage ---- */
 
-static void expect_damaged(struct fixture *fixture)
+static void expect_damaged(const char *bytes, size_t len)
 {
-    struct replica_identity identity;
-
-    assert_int_equal(open_it(fixture, &identity), ERR_CORRUPT);
-    expect_sentence(fixture,
-                    "%s is damaged: this replica may have forgotten a vote, so it must not start; "
-                    "replace it by a new one",
-                    path_of(fixture, "identity"));
+    test_file_write(temp_path("identity"), bytes, len);
+    expect_error(
+        open_it(), ERR_CORRUPT,
+        formatted("%s is damaged: this replica may have forgotten a vote, so it must not start; "
+                  "replace it by a new one",
+                  temp_path("identity")));
 }
 
 /* Tries every truncation of the file, and flips of one bit or a whole byte at every offset. */
-static void expect_all_damage_found(struct fixture *fixture)
+static void expect_all_damage_found(void)
 {
     static const char flips[] = {0x01, 0x20, (char)0xFF};
     char bytes[FILE_BYTES + 1];
-    size_t len = read_file(path_of(fixture, "identity"), bytes);
+    size_t len = read_identity(bytes);
 
     for (size_t cut = 0; cut < len; cut++) {
-        test_file_write(path_of(fixture, "identity"), bytes, cut);
-        expect_damaged(fixture);
+        expect_damaged(bytes, cut);
     }
     for (size_t at = 0; at < len; at++) {
         for (size_t i = 0; i < sizeof(flips); i++) {
             bytes[at] = (char)(bytes[at] ^ flips[i]);
-            test_file_write(path_of(fixture, "identity"), bytes, len);
-            expect_damaged(fixture);
+            expect_damaged(bytes, len);
             bytes[at] = (char)(bytes[at] ^ flips[i]);
         }
     }
     bytes[len] = '\n';
-    test_file_write(path_of(fixture, "identity"), bytes, len + 1);
-    expect_damaged(fixture);
+    expect_damaged(bytes, len + 1);
     bytes[len] = '\0';
-    test_file_write(path_of(fixture, "identity"), bytes, len + 1);
-    expect_damaged(fixture);
+    expect_damaged(bytes, len + 1);
 }
 
 TEST_F(every_damage_of_a_new_identity_is_found)
 {
-    struct replica_identity identity;
-
-    assert_int_equal(open_it(fixture, &identity), ERR_OK);
-    expect_all_damage_found(fixture);
+    assert_ok(open_it());
+    expect_all_damage_found();
 }
 
 TEST_F(every_damage_of_a_formed_identity_is_found)
@@ -354,15 +280,13 @@ TEST_F(every_damage_of_a_formed_identity_is_found)
     fill(&identity);
     identity.founders.count = 1; /* keeps the file short: each byte costs several file writes */
     identity.founders.member[0].address[10] = '\0';
-    assert_int_equal(identity_save(fixture->data, &identity, &fixture->error), ERR_OK);
-    expect_all_damage_found(fixture);
+    assert_ok(identity_save(temp_folder, &identity, &error));
+    expect_all_damage_found();
 }
 
 TEST_F(the_identity_of_another_replica_is_refused)
 {
-    struct replica_identity identity;
-
-    assert_int_equal(open_it(fixture, &identity), ERR_OK);
-    assert_int_equal(identity_open(fixture->data, 8, 1, &identity, &fixture->error), ERR_CONFIG);
-    expect_sentence(fixture, "%s belongs to replica 7, not to 8", path_of(fixture, "identity"));
+    assert_ok(open_it());
+    expect_error(identity_open(temp_folder, 8, 1, &opened, &error), ERR_CONFIG,
+                 formatted("%s belongs to replica 7, not to 8", temp_path("identity")));
 }

@@ -8,32 +8,30 @@
  */
 #include "server/base/state.h"
 #include "tests/lib/bound_client.h"
-#include "tests/lib/test.h"
 
 /* ---- addresses ---- */
 
 /* The ways to name a node. */
-enum way {
+enum naming {
     BY_PATH,
     BY_INO,
     BY_NAME,
-    WAYS,
+    NAMINGS,
 };
 
-/* Returns an address outside the key's directory: of an existing file if `is_there`, else of a missing file. */
-static Wire__Address outside(enum way way, bool is_there)
+/* Returns an address outside the key's directory: of an existing file if `exists`, else of a missing file. */
+static Wire__Address outside(enum naming naming, bool exists)
 {
-    static const char there[] = OUT_MARK "-file";
+    static const char name[] = OUT_MARK "-file";
     Wire__Address at = WIRE__ADDRESS__INIT;
 
-    if (way == BY_PATH) {
-        at.path = is_there ? wire_bytes(bound_paths[OUT_FILE], strlen(bound_paths[OUT_FILE]))
-                           : wire_bytes("/nowhere", 8);
-    } else if (way == BY_INO) {
-        at.ino = is_there ? bound.ino[OUT_FILE] : 1u << 30;
+    if (naming == BY_PATH) {
+        at.path = exists ? wire_text(bound_paths[OUT_FILE]) : wire_bytes("/nowhere", 8);
+    } else if (naming == BY_INO) {
+        at.ino = exists ? bound.ino[OUT_FILE] : 1u << 30;
     } else {
         at.ino = bound.ino[OUT_DIR];
-        at.name = is_there ? wire_bytes(there, strlen(there)) : wire_bytes("nothing", 7);
+        at.name = exists ? wire_text(name) : wire_bytes("nothing", 7);
     }
     return at;
 }
@@ -62,13 +60,13 @@ static size_t try_outside(Wire__Request *request, ProtobufCMessage *message, enu
 
     while ((at = address_of(message, n)) != NULL) {
         Wire__Address *inside = *at;
-        for (unsigned try = 0; try < 2 * WAYS; try++) {
+        for (unsigned try = 0; try < 2 * NAMINGS; try++) {
             enum err expected = try / 2 == BY_PATH ? ERR_ACCESS : ERR_STALE;
             Wire__Address address = outside(try / 2, try % 2 == 0);
             *at = &address;
-            enum err err = bound_ask(request);
+            enum err err = BOUND_ASK(request);
             if (err != (before != ERR_OK ? before : expected)) {
-                fail_msg("%s outside, address %zu, way %u: %s", message->descriptor->name, n,
+                fail_msg("%s outside, address %zu, naming %u: %s", message->descriptor->name, n,
                          try / 2, err_name(err));
             }
         }
@@ -115,7 +113,7 @@ static void try_row(struct row *row, Wire__Request *request)
 
     bound_restore();
     assert_int_equal(try_outside(request, row->message, before) != 0, row->has_address);
-    enum err err = bound_ask(request);
+    enum err err = BOUND_ASK(request);
     if (err != expected) {
         fail_msg("%s inside: %s", row->name, err_name(err));
     }
@@ -150,37 +148,23 @@ static void try_operations(struct row *rows, size_t count, bool is_last)
     }
 }
 
-static uint64_t changed(enum bound_node node)
-{
-    const struct tree_address at = {.path = (const uint8_t *)bound_paths[node],
-                                    .path_len = strlen(bound_paths[node])};
-    const struct tree_identity trusted = {.trusted = true};
-    struct node_attr attr;
-
-    assert_int_equal(tree_lookup(bound.fixture->replica->tree, &at, &trusted, &attr, NULL), ERR_OK);
-    return attr.azxid;
-}
-
 static void expect_operations_to_stay_inside(void)
 {
     Wire__Address *file = AT("/in/file");
     Wire__Address *new = AT("/in/new");
     const uint8_t secret[KEY_SECRET_BYTES] = {0};
-    Wire__Part *check = WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK,
-                             .check = WIRE(CheckOp, check_op, .at = file));
+    Wire__Part *check = PART(CHECK, check, WIRE(CheckOp, check_op, .at = file));
     struct row rows[] = {
-        ROW(create, WIRE(CreateOp, create_op, .at = new, .kind = WIRE__KIND__KIND_FILE), CHANGES),
-        ROW(write, WIRE(WriteOp, write_op, .at = file, .append = wire_bytes("x", 1)), CHANGES),
-        ROW(setattr, WIRE(SetattrOp, setattr_op, .at = file, .set_mode = true, .mode = 0700),
-            CHANGES),
-        ROW(remove, WIRE(RemoveOp, remove_op, .at = file), CHANGES),
+        ROW(create, CREATE_OP(.at = new, .kind = WIRE__KIND__KIND_FILE), CHANGES),
+        ROW(write, WRITE_OP(.at = file, .append = wire_bytes("x", 1)), CHANGES),
+        ROW(setattr, SETATTR_OP(.at = file, .set_mode = true, .mode = 0700), CHANGES),
+        ROW(remove, REMOVE_OP(.at = file), CHANGES),
         ROW(rename, WIRE(RenameOp, rename_op, .from = file, .to = new), CHANGES),
         ROW(link, WIRE(LinkOp, link_op, .at = AT("/in/file"), .to = AT("/in/new")), CHANGES),
         ROW(xattr,
-            WIRE(XattrOp, xattr_op, .at = file, .name = wire_bytes("user.x", 6),
-                 .value = wire_bytes("x", 1)),
+            XATTR_OP(.at = file, .name = wire_bytes("user.x", 6), .value = wire_bytes("x", 1)),
             CHANGES),
-        ROW(quota, WIRE(QuotaOp, quota_op, .at = AT("/in/dir"), .set_nodes = true), CHANGES),
+        ROW(quota, QUOTA_OP(.at = AT("/in/dir"), .set_nodes = true), CHANGES),
         ROW(history, WIRE(HistoryOp, history_op, .at = AT("/in/dir")), CHANGES),
         ROW(expire, WIRE(ExpireOp, expire_op, ), .inside = ERR_MALFORMED),
         ROW(report, WIRE(ReportOp, report_op, .at = file, .host = wire_bytes("a", 1)),
@@ -189,10 +173,10 @@ static void expect_operations_to_stay_inside(void)
         ROW(stamp, WIRE(StampOp, stamp_op, .at = file), CHANGES),
         ROW(check, WIRE(CheckOp, check_op, .at = file), .has_address = true),
         ROW(multi, WIRE(MultiOp, multi_op, .n_parts = 1, .parts = &check)),
-        ROW(lock, WIRE(LockOp, lock_op, .ino = bound.ino[IN_DIR], .end = UINT64_MAX,
-                       .type = WIRE__LOCK_TYPE__LOCK_TYPE_READ,
-                       .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK)),
-        ROW(stage, WIRE(StageOp, stage_op, .stage = 1, .append = wire_bytes("x", 1)),
+        ROW(lock, LOCK_OP(.ino = bound.ino[IN_DIR], .end = UINT64_MAX,
+                          .type = WIRE__LOCK_TYPE__LOCK_TYPE_READ,
+                          .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK)),
+        ROW(stage, STAGE_OP(.stage = 1, .append = wire_bytes("x", 1)),
             .read_only = ERR_KEY_READ_ONLY),
         ROW(cancel, WIRE(CancelOp, cancel_op, .sequence = 0), .inside = ERR_INVALID),
         ROW(refused, WIRE(RefusedOp, refused_op, )),
@@ -210,26 +194,26 @@ static void expect_operations_to_stay_inside(void)
         ROW(session_close, WIRE(SessionCloseOp, session_close_op, .session = bound.root->session,
                                 .epoch = bound.root->epoch)),
     };
-    size_t count = sizeof rows / sizeof rows[0];
-    uint64_t dir = changed(OUT_DIR);
-    uint64_t file_out = changed(OUT_FILE);
+    size_t count = COUNT(rows);
+    uint64_t dir = bound_attr(bound_paths[OUT_DIR]).azxid;
+    uint64_t file_out = bound_attr(bound_paths[OUT_FILE]).azxid;
 
     try_parts(rows, count);
     try_operations(rows, count, /* is_last */ false);
     try_operations(rows, count, /* is_last */ true);
-    assert_int_equal(changed(OUT_DIR), dir);
-    assert_int_equal(changed(OUT_FILE), file_out);
-    assert_int_equal(bound_ask_root(REQUEST_SYNC()), ERR_OK); /* Root's session was not closed. */
+    assert_int_equal(bound_attr(bound_paths[OUT_DIR]).azxid, dir);
+    assert_int_equal(bound_attr(bound_paths[OUT_FILE]).azxid, file_out);
+    ROOT_DOES(REQUEST_SYNC()); /* Root's session was not closed. */
 }
 
 FIXTURE(void, bound_setup, bound_teardown);
 
-TEST_F(no_operation_reaches_out_of_the_directory_of_its_key)
+TEST_F(no_operation_leaves_the_directory_of_its_key)
 {
     expect_operations_to_stay_inside();
 }
 
-TEST_WITH(no_operation_reaches_out_of_the_directory_of_a_read_only_key, bound_setup_read_only,
+TEST_WITH(no_operation_leaves_the_directory_of_a_read_only_key, bound_setup_read_only,
           bound_teardown)
 {
     expect_operations_to_stay_inside();
@@ -263,7 +247,7 @@ static void expect_reads_to_stay_inside(void)
         ROW(keys, WIRE(KeysRead, keys_read, ), .inside = ERR_NOT_ADMIN),
         ROW(save, WIRE(Save, save, ), .inside = ERR_NOT_ADMIN),
     };
-    size_t count = sizeof rows / sizeof rows[0];
+    size_t count = COUNT(rows);
     const ProtobufCMessageDescriptor *type = &wire__request__descriptor;
 
     for (unsigned i = 0; i < type->n_fields; i++) {
@@ -277,13 +261,12 @@ static void expect_reads_to_stay_inside(void)
     }
 }
 
-TEST_F(no_read_reaches_out_of_the_directory_of_its_key)
+TEST_F(no_read_leaves_the_directory_of_its_key)
 {
     expect_reads_to_stay_inside();
 }
 
-TEST_WITH(no_read_reaches_out_of_the_directory_of_a_read_only_key, bound_setup_read_only,
-          bound_teardown)
+TEST_WITH(no_read_leaves_the_directory_of_a_read_only_key, bound_setup_read_only, bound_teardown)
 {
     expect_reads_to_stay_inside();
 }
@@ -292,19 +275,18 @@ TEST_WITH(no_read_reaches_out_of_the_directory_of_a_read_only_key, bound_setup_r
 
 static enum err lock(uint64_t ino, Wire__LockType type)
 {
-    return bound_ask(REQUEST_LOCK(ino, .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK, .owner = 1,
+    return BOUND_ASK(REQUEST_LOCK(ino, .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK, .owner = 1,
                                   .type = type, .end = UINT64_MAX));
 }
 
 TEST_F(no_lock_is_taken_or_seen_outside)
 {
-    assert_int_equal(bound_ask_root(REQUEST_LOCK(bound.ino[OUT_FILE], .owner = 1, .end = UINT64_MAX,
-                                                 .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
-                                                 .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE)),
-                     ERR_OK);
+    ROOT_DOES(REQUEST_LOCK(bound.ino[OUT_FILE], .owner = 1, .end = UINT64_MAX,
+                           .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
+                           .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE));
     for (enum bound_node node = OUT_DIR; node < NODES; node++) {
         assert_int_equal(lock(bound.ino[node], WIRE__LOCK_TYPE__LOCK_TYPE_READ), ERR_STALE);
-        assert_int_equal(bound_ask(REQUEST_LOCK_READ(
+        assert_int_equal(BOUND_ASK(REQUEST_LOCK_READ(
                              bound.ino[node], .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
                              .type = WIRE__LOCK_TYPE__LOCK_TYPE_READ, .end = UINT64_MAX)),
                          ERR_STALE);
@@ -314,14 +296,13 @@ TEST_F(no_lock_is_taken_or_seen_outside)
 TEST_F(a_lock_can_be_released_wherever_its_node_is_now)
 {
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ), ERR_OK);
-    assert_int_equal(
-        bound_ask_root(REQUEST_RENAME(AT("/in/file"), .to = AT("/" OUT_MARK "/moved"))), ERR_OK);
+    ROOT_RENAMES("/in/file", "/" OUT_MARK "/moved");
     /* The client may query its locks, but take no more. */
-    assert_int_equal(bound_ask(REQUEST_LOCK_READ(bound.ino[IN_FILE])), ERR_OK);
+    assert_int_equal(BOUND_ASK(REQUEST_LOCK_READ(bound.ino[IN_FILE])), ERR_OK);
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_WRITE), ERR_STALE);
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE), ERR_OK);
-    assert_int_equal(tree_session_locks(bound.fixture->replica->tree, bound.conn->session), 0);
-    assert_int_equal(bound_ask(REQUEST_LOCK_READ(bound.ino[IN_FILE])), ERR_STALE);
+    assert_int_equal(tree_session_locks(the_fixture->replica->tree, bound.conn->session), 0);
+    assert_int_equal(BOUND_ASK(REQUEST_LOCK_READ(bound.ino[IN_FILE])), ERR_STALE);
 }
 
 TEST_WITH(a_key_that_may_only_read_takes_only_read_locks, bound_setup_read_only, bound_teardown)
@@ -337,66 +318,58 @@ TEST_F(a_key_cannot_move_its_own_directory)
 {
     Wire__Address *const names[] = {AT("/in"), AT_INO(bound.ino[IN_DIR])};
 
-    assert_int_equal(bound_ask(REQUEST_REMOVE(AT("/in/file"))), ERR_OK);
+    assert_int_equal(BOUND_ASK(REQUEST_REMOVE(AT("/in/file"))), ERR_OK);
     for (size_t i = 0; i < 2; i++) {
-        assert_int_equal(bound_ask(REQUEST_REMOVE(names[i])), ERR_ACCESS);
-        assert_int_equal(bound_ask(REQUEST_RENAME(names[i], .to = AT("/in/new"))), ERR_ACCESS);
+        assert_int_equal(BOUND_ASK(REQUEST_REMOVE(names[i])), ERR_ACCESS);
+        assert_int_equal(BOUND_ASK(REQUEST_RENAME(names[i], .to = AT("/in/new"))), ERR_ACCESS);
         assert_int_equal(
-            bound_ask(REQUEST_RENAME(AT("/in/file"), .to = names[i], .exchange = true)),
+            BOUND_ASK(REQUEST_RENAME(AT("/in/file"), .to = names[i], .exchange = true)),
             ERR_ACCESS);
-        assert_int_equal(bound_ask(REQUEST_QUOTA(names[i], .set_nodes = true)), ERR_ACCESS);
+        assert_int_equal(BOUND_ASK(REQUEST_QUOTA(names[i], .set_nodes = true)), ERR_ACCESS);
     }
-    assert_int_equal(bound_ask(REQUEST_REMOVE(AT_NAME(ROOT_INO, "in", 2))), ERR_STALE);
+    assert_int_equal(BOUND_ASK(REQUEST_REMOVE(AT_NAME(ROOT_INO, "in", 2))), ERR_STALE);
     /* A sequential name with this prefix lies beside the directory, not in it. */
     assert_int_equal(
-        bound_ask(REQUEST_CREATE(AT("/in"), .kind = WIRE__KIND__KIND_FILE, .sequential = true)),
+        BOUND_ASK(REQUEST_CREATE(AT("/in"), .kind = WIRE__KIND__KIND_FILE, .sequential = true)),
         ERR_ACCESS);
-    assert_int_equal(bound_ask(REQUEST_SETATTR(AT("/in"), .set_mode = true, .mode = 0755)), ERR_OK);
+    assert_int_equal(BOUND_ASK(REQUEST_SETATTR(AT("/in"), .set_mode = true, .mode = 0755)), ERR_OK);
 }
 
 TEST_F(without_its_directory_a_key_sees_nothing)
 {
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ), ERR_OK);
-    assert_int_equal(bound_ask_root(REQUEST_RENAME(AT("/in"), .to = AT("/" OUT_MARK "/in"))),
-                     ERR_OK);
-    assert_int_equal(bound_ask(REQUEST_LOOKUP(AT("/in"))), ERR_NO_NODE);
-    assert_int_equal(bound_ask(REQUEST_LOOKUP(AT_INO(bound.ino[IN_DIR]))), ERR_STALE);
-    assert_int_equal(bound_ask(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_STALE);
-    assert_int_equal(bound_ask(REQUEST_CREATE(AT("/in"), .kind = WIRE__KIND__KIND_DIR)),
+    ROOT_RENAMES("/in", "/" OUT_MARK "/in");
+    assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT("/in"))), ERR_NO_NODE);
+    assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT_INO(bound.ino[IN_DIR]))), ERR_STALE);
+    assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_STALE);
+    assert_int_equal(BOUND_ASK(REQUEST_CREATE(AT("/in"), .kind = WIRE__KIND__KIND_DIR)),
                      ERR_ACCESS);
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE), ERR_OK);
     /* A new directory at the same path belongs to the key. */
     bound_make(IN_DIR);
     bound_make(IN_FILE);
-    assert_int_equal(bound_ask(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_OK);
+    assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_OK);
 }
 
 TEST_F(a_create_is_not_undone_after_its_node_has_moved_outside)
 {
-    assert_int_equal(bound_ask(REQUEST_CREATE(AT("/in/new"), .kind = WIRE__KIND__KIND_FILE)),
+    assert_int_equal(BOUND_ASK(REQUEST_CREATE(AT("/in/new"), .kind = WIRE__KIND__KIND_FILE)),
                      ERR_OK);
-    assert_int_equal(bound_ask_root(REQUEST_RENAME(AT("/in/new"), .to = AT("/" OUT_MARK "/new"))),
-                     ERR_OK);
-    assert_int_equal(bound_ask(REQUEST_CANCEL(bound.sequence)), ERR_OK);
-    assert_int_equal(bound_ask_root(REQUEST_LOOKUP(AT("/" OUT_MARK "/new"))), ERR_OK);
+    ROOT_RENAMES("/in/new", "/" OUT_MARK "/new");
+    assert_int_equal(BOUND_ASK(REQUEST_CANCEL(bound.conn->sequence)), ERR_OK);
+    ROOT_DOES(REQUEST_LOOKUP(AT("/" OUT_MARK "/new")));
 }
 
-TEST_F(the_past_of_a_node_does_not_show_its_present_outside)
+TEST_F(a_read_of_the_past_reveals_nothing_of_a_node_that_is_outside_now)
 {
     Wire__Address *then = AT("/in/dir");
 
-    assert_int_equal(
-        bound_ask_root(REQUEST_OP(HISTORY, history, WIRE(HistoryOp, history_op, .at = AT("/")))),
-        ERR_OK);
-    then->zxid = bound.fixture->replica->applied_index;
-    assert_int_equal(bound_ask_root(REQUEST_RENAME(AT("/in/dir"), .to = AT("/" OUT_MARK "/moved"))),
-                     ERR_OK);
-    assert_int_equal(
-        bound_ask_root(REQUEST_QUOTA(AT("/" OUT_MARK "/moved"), .set_nodes = true, .nodes_max = 7)),
-        ERR_OK);
-    assert_int_equal(bound_ask(REQUEST(LOCKS, locks, WIRE(LocksRead, locks_read, .at = then))),
-                     ERR_INVALID);
-    assert_int_equal(bound_ask(REQUEST_STATFS(then)), ERR_INVALID);
-    assert_int_equal(bound_ask(REQUEST_XATTRS(then)), ERR_OK);
-    assert_false(bound.conn->has_quota);
+    ROOT_DOES(REQUEST_HISTORY(AT("/")));
+    then->zxid = the_fixture->replica->applied_index;
+    ROOT_RENAMES("/in/dir", "/" OUT_MARK "/moved");
+    ROOT_DOES(REQUEST_QUOTA(AT("/" OUT_MARK "/moved"), .set_nodes = true, .nodes_max = 7));
+    assert_int_equal(BOUND_ASK(REQUEST_LOCKS(then)), ERR_INVALID);
+    assert_int_equal(BOUND_ASK(REQUEST_STATFS(then)), ERR_INVALID);
+    assert_int_equal(BOUND_ASK(REQUEST_XATTRS(then)), ERR_OK);
+    assert_null(bound.conn->answer->quota);
 }

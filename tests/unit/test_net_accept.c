@@ -1,22 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Accepting connections: a failure costs the connection at hand, not those that come later.
+ * Tests of accepting connections: a failure costs only the current connection.
  *
  * link: -Wl,--wrap=calloc,--wrap=accept4
  */
 #include "server/net/client_conn.h"
 
 #include <errno.h>
-#include <netinet/in.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
-#include "server/net/listener.h"
 #include "server/net/peer_conn.h"
-#include "tests/lib/test.h"
+#include "tests/lib/stream_fixture.h"
 
 #define CONNECTIONS 3u
-#define ROUNDS_MAX  100000
 
 void *__wrap_calloc(size_t count, size_t bytes);
 void *__real_calloc(size_t count, size_t bytes);
@@ -46,100 +41,55 @@ int __wrap_accept4(int fd, struct sockaddr *address, socklen_t *len, int flags)
     return __real_accept4(fd, address, len, flags);
 }
 
-struct fixture {
-    uv_loop_t loop;
-    struct stream_hub hub;
-    struct listener *listener;
-    struct sockaddr_in address;
-    int taken; /* the last descriptor that take() got; -1: none */
-};
+static struct listener *listener;
+static uint16_t port;
+static int accepted; /* the last descriptor that on_accept got; -1: none */
 
-static int setup(void **state)
+static int setup(UNUSED void **state)
 {
-    struct fixture *fixture = calloc(1, sizeof(*fixture));
-    struct buffer error = {0};
-    socklen_t len = sizeof(fixture->address);
-    int holder = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    int on = 1;
-
-    assert_non_null(fixture);
-    fixture->taken = -1;
-    fixture->address.sin_family = AF_INET;
-    fixture->address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    assert_int_equal(bind(holder, (const struct sockaddr *)&fixture->address, len), 0);
-    assert_int_equal(getsockname(holder, (struct sockaddr *)&fixture->address, &len), 0);
-    assert_int_equal(setsockopt(holder, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)), 0);
-    assert_int_equal(uv_loop_init(&fixture->loop), 0);
-    assert_int_equal(stream_hub_init(&fixture->hub, &fixture->loop), ERR_OK);
-    assert_int_equal(listener_open_tcp(&fixture->loop, "127.0.0.1",
-                                       ntohs(fixture->address.sin_port), &fixture->listener,
-                                       &error),
-                     ERR_OK);
-    (void)close(holder);
-    *state = fixture;
+    accepted = -1;
+    streams_init();
+    listener = listen_on_free_port(&port);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(UNUSED void **state)
 {
-    struct fixture *fixture = *state;
-
-    listener_close(fixture->listener);
-    (void)uv_run(&fixture->loop, UV_RUN_DEFAULT);
-    stream_hub_done(&fixture->hub);
-    assert_int_equal(uv_loop_close(&fixture->loop), 0);
-    free(fixture);
+    streams_done(listener);
     return 0;
 }
 
-FIXTURE(struct fixture, setup, teardown);
+FIXTURE(void, setup, teardown);
 
-static int connect_to(const struct fixture *fixture)
+static bool is_closed(int fd)
 {
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    ssize_t len = recv(fd, &(char){0}, 1, MSG_DONTWAIT);
 
-    assert_int_equal(
-        connect(fd, (const struct sockaddr *)&fixture->address, sizeof(fixture->address)), 0);
-    return fd;
+    assert_true(len == 0 || (len < 0 && (errno == EAGAIN || errno == ECONNRESET)));
+    return len == 0 || errno == ECONNRESET;
 }
 
-/* Runs the loop until the other side has closed the connection. */
-static void expect_closed(struct fixture *fixture, int fd)
+/* Makes several connections, for which the first or second allocation fails. Each must be accepted and closed. */
+static void expect_all_served(void (*accept_it)(void *arg, int fd), void *arg)
 {
-    ssize_t len = -1;
-    char byte = 0;
-
-    for (int round = 0; round < ROUNDS_MAX && len < 0; round++) {
-        (void)uv_run(&fixture->loop, UV_RUN_NOWAIT);
-        len = recv(fd, &byte, 1, MSG_DONTWAIT);
-        assert_true(len >= 0 || errno == EAGAIN || errno == ECONNRESET);
-        len = len < 0 && errno == ECONNRESET ? 0 : len;
-    }
-    assert_int_equal(len, 0);
-    (void)close(fd);
-}
-
-/* Each allocation on the way fails once, for several connections one after the other. */
-static void expect_all_served(struct fixture *fixture, void (*accept_it)(void *arg, int fd),
-                              void *arg)
-{
-    assert_int_equal(listener_start(fixture->listener, accept_it, arg), ERR_OK);
+    assert_ok(listener_start(listener, accept_it, arg));
     for (size_t i = 0; i < CONNECTIONS; i++) {
-        int fd = connect_to(fixture);
+        int fd = connect_to(port);
         good_callocs = i % 2;
-        expect_closed(fixture, fd);
+        TURN_UNTIL(is_closed(fd));
         good_callocs = SIZE_MAX;
+        (void)close(fd);
     }
 }
 
 TEST_F(clients_are_accepted_after_one_without_memory)
 {
     struct client_conns *conns =
-        client_conns_new(&fixture->hub, /* replica */ NULL, /* plain_everywhere */ false,
+        client_conns_new(&hub, /* replica */ NULL, /* plain_everywhere */ false,
                          /* certificates */ NULL);
 
     assert_non_null(conns);
-    expect_all_served(fixture, client_conns_accept, conns);
+    expect_all_served(client_conns_accept, conns);
     assert_int_equal(client_conns_count(conns), 0);
     client_conns_free(conns);
 }
@@ -148,52 +98,50 @@ TEST_F(replicas_are_accepted_after_one_without_memory)
 {
     const struct handshake_self self = {.key_count = 1};
     const struct bulk_events bulk = {.arg = NULL};
-    struct peer_conns *conns = peer_conns_new(&fixture->hub, /* replica */ NULL, &self, &bulk);
+    struct peer_conns *conns = peer_conns_new(&hub, /* replica */ NULL, &self, &bulk);
 
     assert_non_null(conns);
-    expect_all_served(fixture, peer_conns_accept, conns);
+    expect_all_served(peer_conns_accept, conns);
     assert_int_equal(peer_conns_count(conns), 0);
     peer_conns_free(conns);
 }
 
-static void take(void *arg, int fd)
+static void on_accept(UNUSED void *arg, int fd)
 {
-    struct fixture *fixture = arg;
-
-    fixture->taken = fd;
+    accepted = fd;
 }
 
 TEST_F(a_connection_waits_while_there_is_no_descriptor_for_it)
 {
     static const int errors[] = {EMFILE, ENFILE, ENOBUFS, ENOMEM};
 
-    assert_int_equal(listener_start(fixture->listener, take, fixture), ERR_OK);
-    for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
-        int fd = connect_to(fixture);
+    assert_ok(listener_start(listener, on_accept, NULL));
+    for (size_t i = 0; i < COUNT(errors); i++) {
+        int fd = connect_to(port);
         accept_errno = errors[i];
         bad_accepts = 1;
-        (void)uv_run(&fixture->loop, UV_RUN_ONCE);
+        (void)uv_run(&loop, UV_RUN_ONCE);
         assert_int_equal(bad_accepts, 0);
-        assert_int_equal(fixture->taken, -1);
-        (void)uv_run(&fixture->loop, UV_RUN_ONCE); /* the listener pauses instead of spinning */
-        while (fixture->taken < 0) {
-            (void)uv_run(&fixture->loop, UV_RUN_ONCE);
+        assert_int_equal(accepted, -1);
+        (void)uv_run(&loop, UV_RUN_ONCE); /* the listener pauses instead of spinning */
+        while (accepted < 0) {
+            (void)uv_run(&loop, UV_RUN_ONCE);
         }
-        (void)close(fixture->taken);
-        fixture->taken = -1;
+        (void)close(accepted);
+        accepted = -1;
         (void)close(fd);
     }
 }
 
 TEST_F(a_connection_that_failed_does_not_hold_up_the_next)
 {
-    int fd = connect_to(fixture);
+    int fd = connect_to(port);
 
-    assert_int_equal(listener_start(fixture->listener, take, fixture), ERR_OK);
+    assert_ok(listener_start(listener, on_accept, NULL));
     accept_errno = ECONNABORTED;
     bad_accepts = 2;
-    (void)uv_run(&fixture->loop, UV_RUN_ONCE);
-    assert_true(fixture->taken >= 0);
-    (void)close(fixture->taken);
+    (void)uv_run(&loop, UV_RUN_ONCE);
+    assert_true(accepted >= 0);
+    (void)close(accepted);
     (void)close(fd);
 }

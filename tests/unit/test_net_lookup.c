@@ -1,20 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Streams that dial host names while the name server is slow. This file replaces getaddrinfo:
+ * Tests of streams that dial host names while the name server is slow. This file replaces getaddrinfo:
  * names that begin with "slow" wait until the test lets them go, names that end with "gone" are
  * unknown, and all others have the address 127.0.0.1.
  */
-#include <arpa/inet.h>
 #include <netdb.h>
 #include <semaphore.h>
 #include <stdatomic.h>
-#include <unistd.h>
 
-#include "common/clock.h"
 #include "common/limits.h"
-#include "net/stream.h"
-#include "tests/lib/stream_turn.h"
-#include "tests/lib/test.h"
+
+#include "tests/lib/stream_fixture.h"
 
 struct attempt {
     struct stream *stream; /* NULL: closed */
@@ -27,10 +23,6 @@ struct answer {
     struct sockaddr_in address;
 };
 
-#define WAIT_MS 10000u
-
-static uv_loop_t loop;
-static struct stream_hub hub;
 static int listener;
 static uint16_t port;
 static sem_t may_answer;
@@ -38,19 +30,12 @@ static atomic_uint calls;   /* calls of getaddrinfo */
 static atomic_uint waiting; /* calls that wait for `may_answer` */
 static atomic_uint answers; /* results that are not freed yet */
 
-#define WAIT_UNTIL(condition)                                               \
-    for (uint64_t end_ms = clock_monotonic_ms() + WAIT_MS; !(condition);) { \
-        assert_true(clock_monotonic_ms() < end_ms);                         \
-        turn_streams(&loop, &hub);                                          \
-    }
-
 /* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
-int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints,
+int getaddrinfo(const char *host, const char *service, UNUSED const struct addrinfo *hints,
                 struct addrinfo **out)
 {
     struct answer *answer = strstr(host, "gone") == NULL ? calloc(1, sizeof(*answer)) : NULL;
 
-    (void)hints;
     answers += answer != NULL ? 1 : 0;
     calls++;
     if (strncmp(host, "slow", 4) == 0) {
@@ -61,9 +46,7 @@ int getaddrinfo(const char *host, const char *service, const struct addrinfo *hi
     if (answer == NULL) {
         return EAI_NONAME;
     }
-    answer->address.sin_family = AF_INET;
-    answer->address.sin_port = htons((uint16_t)strtoul(service, NULL, 10));
-    answer->address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    answer->address = loopback((uint16_t)strtoul(service, NULL, 10));
     answer->info.ai_addr = (struct sockaddr *)&answer->address;
     *out = &answer->info;
     return 0;
@@ -115,7 +98,7 @@ static struct attempt dial_to_the_end(const char *host)
     struct attempt attempt;
 
     dial(&attempt, host);
-    WAIT_UNTIL(attempt.stream == NULL);
+    TURN_UNTIL(attempt.stream == NULL);
     return attempt;
 }
 
@@ -125,9 +108,9 @@ static void dial_and_give_up(const char *host, unsigned count)
     struct attempt attempt;
 
     dial(&attempt, host);
-    WAIT_UNTIL(waiting == count);
+    TURN_UNTIL(waiting == count);
     stream_close(attempt.stream);
-    WAIT_UNTIL(attempt.stream == NULL);
+    TURN_UNTIL(attempt.stream == NULL);
 }
 
 static void answer_all(void)
@@ -135,34 +118,26 @@ static void answer_all(void)
     for (unsigned count = waiting; count > 0; count--) {
         assert_int_equal(sem_post(&may_answer), 0);
     }
-    WAIT_UNTIL(waiting == 0);
+    TURN_UNTIL(waiting == 0);
 }
 
-static int setup(void **state)
+static int setup(UNUSED void **state)
 {
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof(address);
-
-    (void)state;
     calls = 0;
-    listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(bind(listener, (const struct sockaddr *)&address, len), 0);
-    assert_int_equal(getsockname(listener, (struct sockaddr *)&address, &len), 0);
+    listener = reserve_port(&port);
     assert_int_equal(listen(listener, 8), 0);
-    port = ntohs(address.sin_port);
-    assert_int_equal(uv_loop_init(&loop), 0);
-    assert_int_equal(stream_hub_init(&hub, &loop), ERR_OK);
+    assert_int_equal(sem_init(&may_answer, 0, 0), 0);
+    streams_init();
     return 0;
 }
 
 /* The hub ends without waiting for the name server, and late answers are freed. */
-static int teardown(void **state)
+static int teardown(UNUSED void **state)
 {
-    (void)state;
     stream_hub_done(&hub);
     assert_false(uv_loop_alive(&loop));
     answer_all();
-    WAIT_UNTIL(answers == 0);
+    TURN_UNTIL(answers == 0);
     assert_int_equal(uv_loop_close(&loop), 0);
     (void)close(listener);
     return 0;
@@ -186,7 +161,7 @@ TEST_F(later_attempts_wait_for_the_running_lookup)
     dial(&attempts[0], "slow");
     dial(&attempts[1], "slow");
     answer_all();
-    WAIT_UNTIL(attempts[0].stream == NULL && attempts[1].stream == NULL);
+    TURN_UNTIL(attempts[0].stream == NULL && attempts[1].stream == NULL);
     assert_true(attempts[0].is_connected && attempts[1].is_connected);
     assert_int_equal(calls, 1);
 }
@@ -212,17 +187,8 @@ TEST_F(an_unknown_name_is_resolved_again_by_each_attempt)
 
 TEST_F(a_lookup_above_the_maximum_is_refused)
 {
-    char host[32];
-
     for (unsigned i = 1; i <= LOOKUPS_MAX; i++) {
-        (void)snprintf(host, sizeof(host), "slow%u", i);
-        dial_and_give_up(host, i);
+        dial_and_give_up(formatted("slow%u", i), i);
     }
     assert_string_equal(dial_to_the_end("quick").reason, uv_strerror(UV_EAI_AGAIN));
-}
-
-int main(void)
-{
-    (void)sem_init(&may_answer, 0, 0);
-    return test_run_all(NULL, NULL);
 }

@@ -1,12 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Raft messages to frames and back; every cut and damage of the raw bytes is refused.
+ * Tests of packing Raft messages into frames: they come back whole, and damaged raw bytes are refused.
  */
 #include "server/net/peer_wire.h"
 
 #include "common/frame.h"
 #include "common/limits.h"
-#include "tests/lib/test.h"
+#include "tests/lib/asserts.h"
+
+static struct raft_entry *entries[2];
+static const struct raft_message sent = {.type = RAFT_MSG_APPEND,
+                                         .from = 1,
+                                         .to = 2,
+                                         .term = 7,
+                                         .log_index = 10,
+                                         .log_term = 6,
+                                         .commit = 9,
+                                         .context = 3,
+                                         .hint_index = 4,
+                                         .hint_term = 5,
+                                         .reject = true,
+                                         .force = true,
+                                         .clock_ns = 8,
+                                         .entry_count = 2,
+                                         .entries = entries};
+
+/* The frame of `sent`. */
+static struct buffer bytes;
+static struct frame frame;
+static ProtobufCMessage *message;
 
 static struct raft_entry *entry_of(uint64_t index, const char *text)
 {
@@ -19,61 +41,40 @@ static struct raft_entry *entry_of(uint64_t index, const char *text)
     return entry;
 }
 
-/* A message of two entries as a frame. */
-struct packed {
-    struct buffer bytes;
-    struct frame frame;
-    ProtobufCMessage *message;
-    const Wire__Raft *raft;
-};
-
-static void pack(struct packed *packed)
+static int setup(void **state)
 {
-    struct raft_entry *entries[] = {entry_of(11, "first"), entry_of(12, "")};
-    struct raft_message message = {
-        .type = RAFT_MSG_APPEND,
-        .from = 1,
-        .to = 2,
-        .term = 7,
-        .log_index = 10,
-        .log_term = 6,
-        .commit = 9,
-        .context = 3,
-        .hint_index = 4,
-        .hint_term = 5,
-        .reject = true,
-        .force = true,
-        .clock_ns = 8,
-        .entry_count = 2,
-        .entries = entries,
-    };
+    entries[0] = entry_of(11, "first");
+    entries[1] = entry_of(12, "");
+    assert_ok(peer_wire_pack(&sent, &bytes));
+    assert_non_null(buffer_reserve(&bytes, 1)); /* One test reads a byte more. */
+    assert_int_equal(frame_parse(bytes.data, bytes.len, &frame), FRAME_WHOLE);
+    assert_ok(
+        wire_unpack(&wire__peer_message__descriptor, frame.message, frame.message_len, &message));
+    *state = ((Wire__PeerMessage *)message)->raft;
+    return 0;
+}
 
-    memset(packed, 0, sizeof(*packed));
-    assert_int_equal(peer_wire_pack(&message, &packed->bytes), ERR_OK);
+static int teardown(UNUSED void **state)
+{
     raft_entry_unref(entries[0]);
     raft_entry_unref(entries[1]);
-    assert_int_equal(frame_parse(packed->bytes.data, packed->bytes.len, &packed->frame),
-                     FRAME_WHOLE);
-    assert_int_equal(wire_unpack(&wire__peer_message__descriptor, packed->frame.message,
-                                 packed->frame.message_len, &packed->message),
-                     ERR_OK);
-    packed->raft = ((const Wire__PeerMessage *)packed->message)->raft;
+    wire_free(message);
+    buffer_done(&bytes);
+    return 0;
 }
 
-static void packed_done(struct packed *packed)
+FIXTURE(Wire__Raft, setup, teardown);
+
+static void expect_malformed(const Wire__Raft *raft, const uint8_t *raw, size_t len)
 {
-    wire_free(packed->message);
-    buffer_done(&packed->bytes);
+    assert_int_equal(peer_wire_unpack(raft, raw, len, &(struct raft_message){0}), ERR_MALFORMED);
 }
 
-TEST(a_message_comes_back_with_all_fields_and_entries)
+TEST_F(a_message_comes_back_with_all_fields_and_entries)
 {
-    struct packed packed;
     struct raft_message back;
 
-    pack(&packed);
-    assert_int_equal(peer_wire_unpack(packed.raft, packed.frame.raw, packed.frame.raw_len, &back),
-                     ERR_OK);
+    assert_ok(peer_wire_unpack(fixture, frame.raw, frame.raw_len, &back));
     assert_int_equal(back.type, RAFT_MSG_APPEND);
     assert_int_equal(back.from, 1);
     assert_int_equal(back.to, 2);
@@ -95,55 +96,28 @@ TEST(a_message_comes_back_with_all_fields_and_entries)
     assert_memory_equal(back.entries[0]->data, "first", 5);
     assert_int_equal(back.entries[1]->len, 0);
     peer_wire_free(&back);
-    packed_done(&packed);
 }
 
-TEST(raw_bytes_cut_anywhere_are_refused)
+TEST_F(raw_bytes_that_are_cut_or_too_long_are_refused)
 {
-    struct packed packed;
-    struct raft_message back;
-
-    pack(&packed);
-    for (size_t len = 0; len < packed.frame.raw_len; len++) {
-        assert_int_equal(peer_wire_unpack(packed.raft, packed.frame.raw, len, &back),
-                         ERR_MALFORMED);
+    for (size_t len = 0; len < frame.raw_len; len++) {
+        expect_malformed(fixture, frame.raw, len);
     }
-    packed_done(&packed);
-}
-
-TEST(bytes_after_the_last_entry_are_refused)
-{
-    struct packed packed;
-    struct buffer longer = {0};
-    struct raft_message back;
-
-    pack(&packed);
-    assert_int_equal(buffer_append(&longer, packed.frame.raw, packed.frame.raw_len), ERR_OK);
-    assert_int_equal(buffer_append_u8(&longer, 0), ERR_OK);
-    assert_int_equal(peer_wire_unpack(packed.raft, longer.data, longer.len, &back), ERR_MALFORMED);
-    buffer_done(&longer);
-    packed_done(&packed);
+    expect_malformed(fixture, frame.raw, frame.raw_len + 1);
 }
 
 TEST(an_entry_longer_than_any_command_is_refused)
 {
-    struct raft_message back;
-    uint8_t header[29] = {0};
+    const uint8_t header[29] = {[25] = 0xFF, 0xFF, 0xFF, 0xFF};
 
-    Wire__Raft *raft = WIRE(Raft, raft, .type = RAFT_MSG_APPEND, .entry_count = 1);
-    put_be32(header + 25, UINT32_MAX);
-    assert_int_equal(peer_wire_unpack(raft, header, sizeof(header), &back), ERR_MALFORMED);
+    expect_malformed(WIRE(Raft, raft, .type = RAFT_MSG_APPEND, .entry_count = 1), header,
+                     sizeof header);
 }
 
 TEST(unknown_types_and_counts_above_the_limit_are_refused)
 {
-    Wire__Raft raft = WIRE__RAFT__INIT;
-    struct raft_message back;
-
-    assert_int_equal(peer_wire_unpack(&raft, NULL, 0, &back), ERR_MALFORMED);
-    raft.type = RAFT_MSG_TRANSFER + 1;
-    assert_int_equal(peer_wire_unpack(&raft, NULL, 0, &back), ERR_MALFORMED);
-    raft.type = RAFT_MSG_APPEND;
-    raft.entry_count = APPEND_ENTRIES_MAX + 1;
-    assert_int_equal(peer_wire_unpack(&raft, NULL, 0, &back), ERR_MALFORMED);
+    expect_malformed(WIRE(Raft, raft, .type = 0), NULL, 0);
+    expect_malformed(WIRE(Raft, raft, .type = RAFT_MSG_TRANSFER + 1), NULL, 0);
+    expect_malformed(
+        WIRE(Raft, raft, .type = RAFT_MSG_APPEND, .entry_count = APPEND_ENTRIES_MAX + 1), NULL, 0);
 }

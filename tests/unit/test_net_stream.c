@@ -1,271 +1,294 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A stream against a plain TCP socket of the test, on the loopback: frames in any pieces, bad
- * bytes, full queues, both ways of ending.
+ * Tests of streams: against a plain TCP socket of the test, and with TLS at both ends of a unix socket.
  */
-#include "net/stream.h"
-
-#include <arpa/inet.h>
 #include <errno.h>
-#include <netinet/in.h>
-#include <unistd.h>
-
 #include <signal.h>
 
 #include "common/limits.h"
 #include "common/wire.h"
-#include "server/net/listener.h"
-#include "tests/lib/stream_turn.h"
-#include "tests/lib/test.h"
+#include "tests/lib/stream_fixture.h"
 
-struct fixture {
-    uv_loop_t loop;
-    struct stream_hub hub;
-    struct listener *listener;
-    struct stream *stream; /* the accepted side; NULL: not yet, or closed */
-    int fd;                /* the test's side */
+#define TURNS_MAX 200000
+
+static const struct tls_psk web1 = {.name = "web1", .secret = "0123456789abcdef0123456789abcde"};
+
+static bool find(UNUSED void *arg, const char *name, struct tls_psk *out)
+{
+    *out = web1;
+    return strcmp(name, web1.name) == 0;
+}
+
+static const struct tls_server keys = {.find = find};
+
+/* One end of the connection. */
+struct end {
+    struct stream *stream; /* NULL: not yet, or closed */
+    bool connected;
+    char key_name[KEY_NAME_BYTES_MAX + 1];
     int frames;
-    uint64_t last_sequence;
-    bool pause_after_frame;
+    size_t bytes; /* total bytes in these frames */
+    uint64_t last;
+    bool pauses;       /* pauses reading after each frame */
+    int begins_tls_at; /* TLS begins at the frame with this number; 0: never */
     bool broken;
     enum stream_break what;
+    char reason[128];
     bool closed;
 };
 
+static struct end client;
+static struct end server;
+static struct listener *listener;
+static bool offers_tls;
+static int peer_fd; /* the test's end of a TCP connection; -1: closed */
+
+static void on_connected(void *arg)
+{
+    ((struct end *)arg)->connected = true;
+}
+
+static void on_secured(void *arg, const char *key_name)
+{
+    struct end *end = arg;
+
+    assert_string_equal(end->key_name, "");
+    (void)snprintf(end->key_name, sizeof(end->key_name), "%s", key_name);
+}
+
 static void on_frame(void *arg, const struct frame *frame)
 {
-    struct fixture *fixture = arg;
+    struct end *end = arg;
 
-    fixture->frames++;
-    fixture->last_sequence = frame->raw_len == 8 ? get_be64(frame->raw) : 0;
-    if (fixture->pause_after_frame) {
-        stream_pause(fixture->stream);
+    end->frames++;
+    end->bytes += frame->raw_len;
+    assert_true(frame->raw_len >= 8);
+    assert_int_equal(get_be64(frame->raw), end->last + 1);
+    end->last++;
+    if (end->pauses) {
+        stream_pause(end->stream);
+    }
+    if (end->frames == end->begins_tls_at) {
+        stream_begin_tls(end->stream, end->connected ? &web1 : NULL, &keys);
     }
 }
 
 static void on_broken(void *arg, enum stream_break what, const char *reason)
 {
-    struct fixture *fixture = arg;
+    struct end *end = arg;
 
     assert_non_null(reason);
-    assert_false(fixture->broken);
-    fixture->broken = true;
-    fixture->what = what;
-    stream_close(fixture->stream);
+    assert_false(end->broken);
+    end->broken = true;
+    end->what = what;
+    (void)snprintf(end->reason, sizeof(end->reason), "%s", reason);
+    stream_close(end->stream);
 }
 
 static void on_closed(void *arg)
 {
-    struct fixture *fixture = arg;
+    struct end *end = arg;
 
-    assert_false(fixture->closed);
-    fixture->closed = true;
-    fixture->stream = NULL;
+    assert_false(end->closed);
+    end->closed = true;
+    end->stream = NULL;
 }
 
-static const struct stream_events events = {
-    .frame = on_frame, .broken = on_broken, .closed = on_closed};
+static const struct stream_events events = {.connected = on_connected,
+                                            .secured = on_secured,
+                                            .frame = on_frame,
+                                            .broken = on_broken,
+                                            .closed = on_closed};
 
-static void accept_it(void *arg, int fd)
+static void accept_it(UNUSED void *arg, int fd)
 {
-    struct fixture *fixture = arg;
-
-    fixture->stream = stream_accept(&fixture->hub, fd, &events, fixture);
-    assert_non_null(fixture->stream);
+    server.stream = stream_accept(&hub, fd, &events, &server);
+    assert_non_null(server.stream);
+    if (offers_tls) {
+        stream_offer_tls(server.stream, &keys);
+    }
 }
 
-/* A socket that keeps a free port for a listener, as both may reuse addresses. */
-static int hold_port(uint16_t *port)
+static int setup_tcp(UNUSED void **state)
 {
-    struct sockaddr_in address = {.sin_family = AF_INET};
-    socklen_t len = sizeof(address);
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    int on = 1;
-
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    assert_int_equal(bind(fd, (const struct sockaddr *)&address, len), 0);
-    assert_int_equal(getsockname(fd, (struct sockaddr *)&address, &len), 0);
-    assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)), 0);
-    *port = ntohs(address.sin_port);
-    return fd;
-}
-
-static int setup(void **state)
-{
-    struct fixture *fixture = calloc(1, sizeof(*fixture));
-    struct sockaddr_in address = {.sin_family = AF_INET};
-    struct buffer error = {0};
     uint16_t port = 0;
-    int holder = hold_port(&port);
 
-    assert_non_null(fixture);
-    assert_int_equal(uv_loop_init(&fixture->loop), 0);
-    assert_int_equal(stream_hub_init(&fixture->hub, &fixture->loop), ERR_OK);
-    assert_int_equal(
-        listener_open_tcp(&fixture->loop, "127.0.0.1", port, &fixture->listener, &error), ERR_OK);
-    assert_int_equal(listener_start(fixture->listener, accept_it, fixture), ERR_OK);
-    (void)close(holder);
-    fixture->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    address.sin_port = htons(port);
-    assert_int_equal(connect(fixture->fd, (const struct sockaddr *)&address, sizeof(address)), 0);
-    TURN_UNTIL(fixture, fixture->stream != NULL);
-    *state = fixture;
+    offers_tls = false;
+    streams_init();
+    listener = listen_on_free_port(&port);
+    assert_ok(listener_start(listener, accept_it, NULL));
+    peer_fd = connect_to(port);
+    TURN_UNTIL(server.stream != NULL);
     return 0;
 }
 
-static int teardown(void **state)
+static void close_peer(void)
 {
-    struct fixture *fixture = *state;
+    (void)close(peer_fd);
+    peer_fd = -1;
+}
 
-    if (fixture->stream != NULL) {
-        stream_close(fixture->stream);
+static int teardown(UNUSED void **state)
+{
+    if (client.stream != NULL) {
+        stream_close(client.stream);
     }
-    listener_close(fixture->listener);
-    (void)uv_run(&fixture->loop, UV_RUN_DEFAULT);
-    stream_hub_done(&fixture->hub);
-    assert_int_equal(uv_loop_close(&fixture->loop), 0);
-    if (fixture->fd >= 0) {
-        (void)close(fixture->fd);
+    if (server.stream != NULL) {
+        stream_close(server.stream);
     }
-    free(fixture);
+    streams_done(listener);
+    close_peer();
+    client = server = (struct end){.stream = NULL};
     return 0;
 }
 
-FIXTURE(struct fixture, setup, teardown);
+FIXTURE(void, setup_tcp, teardown);
 
-/* A frame with a number as its raw bytes. */
-static void append_frame(struct buffer *out, uint64_t sequence)
+static void run_many_turns(void)
 {
-    uint8_t raw[8];
-
-    put_be64(raw, sequence);
-    Wire__PeerMessage *message =
-        WIRE(PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_TOUCHED,
-             .touched = WIRE(Touched, touched, ));
-    assert_int_equal(wire_frame(&message->base, raw, sizeof(raw), out), ERR_OK);
+    for (int i = 0; i < 100; i++) {
+        streams_turn();
+    }
 }
 
-static void write_all(int fd, const uint8_t *bytes, size_t len)
+/* Appends a frame whose `bytes` raw bytes begin with `number`. */
+static void append_frame(struct buffer *out, uint64_t number, size_t bytes)
 {
-    assert_int_equal(send(fd, bytes, len, MSG_NOSIGNAL), (ssize_t)len);
+    size_t start = 0;
+
+    assert_non_null(out);
+    assert_ok(frame_begin(out, &start));
+    assert_ok(buffer_append_be64(out, number));
+    assert_non_null(buffer_reserve(out, bytes));
+    memset(out->data + out->len, (int)number, bytes - 8);
+    out->len += bytes - 8;
+    assert_ok(frame_end(out, start, bytes));
+}
+
+/* ---- receiving ---- */
+
+static void peer_writes(const void *bytes, size_t len)
+{
+    assert_int_equal(send(peer_fd, bytes, len, MSG_NOSIGNAL), len);
+}
+
+/* The peer writes `count` frames at once, without the last `missing` bytes. */
+static void peer_writes_frames(uint64_t count, size_t missing)
+{
+    struct buffer bytes = {0};
+
+    for (uint64_t number = 1; number <= count; number++) {
+        append_frame(&bytes, number, 8);
+    }
+    peer_writes(bytes.data, bytes.len - missing);
+    buffer_done(&bytes);
+}
+
+/* Runs turns until the stream has closed for this reason, after this many frames. */
+static void expect_break(enum stream_break what, int frames)
+{
+    TURN_UNTIL(server.closed);
+    assert_true(server.broken);
+    assert_int_equal(server.what, what);
+    assert_int_equal(server.frames, frames);
 }
 
 TEST_F(frames_in_pieces_of_one_byte_arrive_whole)
 {
+    const Wire__PeerMessage *message = WIRE_TO_PEER(TOUCHED, .touched = WIRE(Touched, touched, ));
     struct buffer bytes = {0};
 
-    append_frame(&bytes, 1);
-    append_frame(&bytes, 2);
+    assert_ok(wire_frame(&message->base, (uint8_t[8]){[7] = 1}, 8, &bytes));
+    assert_ok(wire_frame(&message->base, (uint8_t[8]){[7] = 2}, 8, &bytes));
     for (size_t i = 0; i < bytes.len; i++) {
-        write_all(fixture->fd, bytes.data + i, 1);
-        TURN(fixture);
+        peer_writes(bytes.data + i, 1);
+        streams_turn();
     }
-    TURN_UNTIL(fixture, fixture->frames == 2);
-    assert_int_equal(fixture->last_sequence, 2);
-    assert_false(fixture->broken);
+    TURN_UNTIL(server.frames == 2);
+    assert_int_equal(server.bytes, 16);
+    assert_false(server.broken);
     buffer_done(&bytes);
 }
 
 TEST_F(a_paused_stream_keeps_its_frames_until_it_is_resumed)
 {
-    struct buffer bytes = {0};
-
-    fixture->pause_after_frame = true;
-    for (uint64_t i = 1; i <= 3; i++) {
-        append_frame(&bytes, i);
+    server.pauses = true;
+    peer_writes_frames(3, 0);
+    for (int frames = 1; frames <= 3; frames++) {
+        TURN_UNTIL(server.frames == frames);
+        run_many_turns();
+        assert_int_equal(server.frames, frames);
+        stream_resume(server.stream);
     }
-    write_all(fixture->fd, bytes.data, bytes.len);
-    TURN_UNTIL(fixture, fixture->frames == 1);
-    for (int i = 0; i < 100; i++) {
-        TURN(fixture);
-    }
-    assert_int_equal(fixture->frames, 1);
-    stream_resume(fixture->stream);
-    TURN_UNTIL(fixture, fixture->frames == 2);
-    stream_resume(fixture->stream);
-    TURN_UNTIL(fixture, fixture->frames == 3);
-    assert_int_equal(fixture->last_sequence, 3);
-    buffer_done(&bytes);
 }
 
 TEST_F(bytes_that_are_no_frame_break_the_stream)
 {
-    write_all(fixture->fd, (const uint8_t *)"GET / HTTP/1.1\r\n", 16);
-    TURN_UNTIL(fixture, fixture->closed);
-    assert_int_equal(fixture->what, STREAM_MALFORMED);
-    assert_int_equal(fixture->frames, 0);
+    peer_writes("GET / HTTP/1.1\r\n", 16);
+    expect_break(STREAM_MALFORMED, 0);
 }
 
 TEST_F(a_frame_of_two_gib_breaks_the_stream_at_its_header)
 {
-    uint8_t header[8] = {0xD1, 'Q', 'F', 1, 0x80, 0, 0, 0};
-
-    write_all(fixture->fd, header, sizeof(header));
-    TURN_UNTIL(fixture, fixture->closed);
-    assert_int_equal(fixture->what, STREAM_MALFORMED);
+    peer_writes((uint8_t[]){0xD1, 'Q', 'F', 1, 0x80, 0, 0, 0}, 8);
+    expect_break(STREAM_MALFORMED, 0);
 }
 
-TEST_F(the_end_within_a_frame_is_told_apart_from_the_end_between_two)
+TEST_F(a_close_within_a_frame_is_malformed)
 {
-    struct buffer bytes = {0};
-
-    append_frame(&bytes, 1);
-    append_frame(&bytes, 2);
-    write_all(fixture->fd, bytes.data, bytes.len - 3);
-    (void)close(fixture->fd);
-    fixture->fd = -1;
-    TURN_UNTIL(fixture, fixture->closed);
-    assert_int_equal(fixture->frames, 1);
-    assert_int_equal(fixture->what, STREAM_MALFORMED);
-    buffer_done(&bytes);
+    peer_writes_frames(2, /* missing */ 3);
+    close_peer();
+    expect_break(STREAM_MALFORMED, 1);
 }
 
-TEST_F(the_end_between_two_frames_is_a_polite_one)
+TEST_F(a_close_between_two_frames_is_orderly)
 {
-    struct buffer bytes = {0};
-
-    append_frame(&bytes, 1);
-    write_all(fixture->fd, bytes.data, bytes.len);
-    (void)close(fixture->fd);
-    fixture->fd = -1;
-    TURN_UNTIL(fixture, fixture->closed);
-    assert_int_equal(fixture->frames, 1);
-    assert_int_equal(fixture->what, STREAM_CLOSED);
-    buffer_done(&bytes);
+    peer_writes_frames(1, 0);
+    close_peer();
+    expect_break(STREAM_CLOSED, 1);
 }
 
-TEST_F(a_peer_that_never_reads_is_closed_at_the_limit)
+TEST_F(a_close_is_reported_after_the_frames_before_it)
 {
-    size_t packed = 0;
+    hub.turn_ns = 0;
+    peer_writes_frames(5, 0);
+    close_peer();
+    expect_break(STREAM_CLOSED, 5);
+}
 
-    while (packed < 4u * SEND_QUEUE_BYTES_MAX) {
-        struct buffer *out = stream_send_begin(fixture->stream);
-        size_t before = out != NULL ? out->len : 0;
-
-        if (out == NULL) {
-            break;
-        }
-        assert_non_null(buffer_reserve(out, MIB));
-        memset(out->data + out->len, 0, MIB);
-        out->len += MIB;
-        packed += out->len - before;
-        stream_send_end(fixture->stream, ERR_OK);
-        assert_true(stream_unsent_bytes(fixture->stream) <= SEND_QUEUE_BYTES_MAX + MIB);
+TEST_F(a_turn_without_time_delivers_only_one_waiting_and_one_new_frame)
+{
+    hub.turn_ns = 0;
+    peer_writes_frames(10, 0);
+    TURN_UNTIL(server.frames > 0);
+    for (int before = server.frames; before < 10; before = server.frames) {
+        assert_true(stream_hub_flush(&hub)); /* another turn is due at once */
+        streams_turn();
+        assert_in_range(server.frames, before + 1, before + 2);
     }
-    TURN_UNTIL(fixture, fixture->closed);
-    assert_int_equal(fixture->what, STREAM_FULL);
 }
 
-static void send_bytes(struct fixture *fixture, size_t len)
+/* ---- sending ---- */
+
+static void send_bytes(size_t len)
 {
-    struct buffer *out = stream_send_begin(fixture->stream);
+    struct buffer *out = stream_send_begin(server.stream);
 
     assert_non_null(out);
     assert_non_null(buffer_reserve(out, len));
     memset(out->data + out->len, 0, len);
     out->len += len;
-    stream_send_end(fixture->stream, ERR_OK);
+    stream_send_end(server.stream, ERR_OK);
+}
+
+TEST_F(a_peer_that_never_reads_is_closed_at_the_limit)
+{
+    for (size_t sent = 0; stream_send_begin(server.stream) != NULL; sent += MIB) {
+        assert_true(sent < 4u * SEND_QUEUE_BYTES_MAX);
+        send_bytes(MIB);
+        assert_true(stream_unsent_bytes(server.stream) <= SEND_QUEUE_BYTES_MAX + MIB);
+    }
+    expect_break(STREAM_FULL, 0);
 }
 
 TEST_F(answers_of_equal_length_that_are_read_are_progress)
@@ -274,11 +297,11 @@ TEST_F(answers_of_equal_length_that_are_read_are_progress)
     bool is_slow = false;
 
     for (int i = 0; i < 5; i++) {
-        send_bytes(fixture, sizeof(answer));
-        assert_true(stream_moves(fixture->stream, &is_slow) || i == 0);
+        send_bytes(sizeof(answer));
+        assert_true(stream_moves(server.stream, &is_slow) || i == 0);
         assert_false(is_slow);
-        (void)stream_hub_flush(&fixture->hub);
-        assert_int_equal(recv(fixture->fd, answer, sizeof(answer), MSG_WAITALL), sizeof(answer));
+        (void)stream_hub_flush(&hub);
+        assert_int_equal(recv(peer_fd, answer, sizeof(answer), MSG_WAITALL), sizeof(answer));
     }
 }
 
@@ -288,20 +311,20 @@ TEST_F(bytes_that_are_read_are_progress_however_many_are_left)
     size_t unsent = 0;
     bool is_slow = false;
 
-    send_bytes(fixture, 8u * MIB);
-    for (int i = 0; i < TURNS_MAX && stream_moves(fixture->stream, &is_slow); i++) {
-        TURN(fixture);
+    send_bytes(8u * MIB);
+    for (int i = 0; i < TURNS_MAX && stream_moves(server.stream, &is_slow); i++) {
+        streams_turn();
     }
-    assert_false(stream_moves(fixture->stream, &is_slow)); /* The other side reads nothing. */
+    assert_false(stream_moves(server.stream, &is_slow)); /* The other side reads nothing. */
     assert_false(is_slow);
-    unsent = stream_unsent_bytes(fixture->stream);
-    send_bytes(fixture, 4u * MIB); /* More than the other side reads now. */
-    for (int i = 0; i < TURNS_MAX && !stream_moves(fixture->stream, &is_slow); i++) {
-        assert_true(recv(fixture->fd, some, sizeof(some), MSG_DONTWAIT) > 0 || errno == EAGAIN);
-        TURN(fixture);
+    unsent = stream_unsent_bytes(server.stream);
+    send_bytes(4u * MIB); /* More than the other side reads now. */
+    for (int i = 0; i < TURNS_MAX && !stream_moves(server.stream, &is_slow); i++) {
+        assert_true(recv(peer_fd, some, sizeof(some), MSG_DONTWAIT) > 0 || errno == EAGAIN);
+        streams_turn();
     }
     assert_true(is_slow);
-    assert_true(stream_unsent_bytes(fixture->stream) > unsent);
+    assert_true(stream_unsent_bytes(server.stream) > unsent);
 }
 
 TEST_F(output_sent_early_arrives_once_and_in_order)
@@ -311,21 +334,21 @@ TEST_F(output_sent_early_arrives_once_and_in_order)
     struct buffer got = {0};
 
     for (uint64_t i = 0; sent.len < large; i++) {
-        assert_int_equal(buffer_append_be64(&sent, i), ERR_OK);
+        assert_ok(buffer_append_be64(&sent, i));
     }
     assert_non_null(buffer_reserve(&got, large));
-    assert_int_equal(buffer_append(stream_send_begin(fixture->stream), sent.data, large), ERR_OK);
-    stream_send_end(fixture->stream, ERR_OK);
-    stream_send_now(fixture->stream);
-    assert_int_equal(recv(fixture->fd, got.data, 8, MSG_WAITALL), 8); /* without a turn */
-    for (got.len = 8; got.len < large && !fixture->broken;) {
-        stream_send_now(fixture->stream);
-        TURN(fixture);
-        ssize_t count = recv(fixture->fd, got.data + got.len, large - got.len, MSG_DONTWAIT);
+    assert_ok(buffer_append(stream_send_begin(server.stream), sent.data, large));
+    stream_send_end(server.stream, ERR_OK);
+    stream_send_now(server.stream);
+    assert_int_equal(recv(peer_fd, got.data, 8, MSG_WAITALL), 8); /* without a turn */
+    for (got.len = 8; got.len < large && !server.broken;) {
+        stream_send_now(server.stream);
+        streams_turn();
+        ssize_t count = recv(peer_fd, got.data + got.len, large - got.len, MSG_DONTWAIT);
         got.len += count > 0 ? (size_t)count : 0;
     }
     assert_memory_equal(got.data, sent.data, large);
-    assert_int_equal(stream_unsent_bytes(fixture->stream), 0);
+    assert_int_equal(stream_unsent_bytes(server.stream), 0);
     buffer_done(&sent);
     buffer_done(&got);
 }
@@ -335,102 +358,220 @@ TEST_F(an_error_of_an_early_send_is_reported_by_the_next_flush)
 {
     const struct linger reset = {.l_onoff = 1};
 
-    assert_int_equal(setsockopt(fixture->fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
-    assert_int_equal(close(fixture->fd), 0);
-    fixture->fd = -1;
+    assert_int_equal(setsockopt(peer_fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
+    close_peer();
     assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
-    send_bytes(fixture, 64);
-    stream_send_now(fixture->stream);
-    assert_false(fixture->broken);
-    TURN_UNTIL(fixture, fixture->broken);
+    send_bytes(64);
+    stream_send_now(server.stream);
+    assert_false(server.broken);
+    TURN_UNTIL(server.broken);
 }
 
 TEST_F(an_ended_stream_still_sends_its_queued_frames)
 {
-    struct buffer *out = stream_send_begin(fixture->stream);
+    struct buffer *out = stream_send_begin(server.stream);
     char text[8] = "";
 
-    assert_int_equal(buffer_append(out, "goodbye", 7), ERR_OK);
-    stream_send_end(fixture->stream, ERR_OK);
-    stream_end(fixture->stream);
-    TURN_UNTIL(fixture, fixture->closed);
-    assert_false(fixture->broken);
-    assert_int_equal(recv(fixture->fd, text, sizeof(text), 0), 7);
+    assert_ok(buffer_append(out, "goodbye", 7));
+    stream_send_end(server.stream, ERR_OK);
+    stream_end(server.stream);
+    TURN_UNTIL(server.closed);
+    assert_false(server.broken);
+    assert_int_equal(recv(peer_fd, text, sizeof(text), 0), 7);
     assert_string_equal(text, "goodbye");
-    assert_int_equal(recv(fixture->fd, text, sizeof(text), 0), 0);
+    assert_int_equal(recv(peer_fd, text, sizeof(text), 0), 0);
 }
 
-TEST_F(dialing_where_nobody_listens_breaks_with_that_reason)
-{
-    struct fixture other = {.fd = -1};
-    struct stream_target target = {.host = "127.0.0.1"};
-    uint16_t port = 0;
-    int holder = hold_port(&port);
+/* ---- addresses ---- */
 
-    target.port = port;
-    other.stream = stream_dial(&fixture->hub, &target, &events, &other);
-    assert_non_null(other.stream);
-    assert_false(stream_is_reached(other.stream)); /* The dial is still in progress. */
-    TURN_UNTIL(fixture, other.closed);
-    (void)close(holder);
-    assert_int_equal(other.what, STREAM_CONNECT_FAILED);
+static void dial_target(const struct stream_target *target)
+{
+    client.stream = stream_dial(&hub, target, &events, &client);
+    assert_non_null(client.stream);
+}
+
+TEST_F(a_dial_to_a_port_without_a_listener_fails)
+{
+    uint16_t port = 0;
+    int reserved = reserve_port(&port);
+
+    dial_target(&(struct stream_target){.host = "127.0.0.1", .port = port});
+    assert_false(stream_is_reached(client.stream)); /* The dial is still in progress. */
+    TURN_UNTIL(client.closed);
+    assert_int_equal(client.what, STREAM_CONNECT_FAILED);
+    (void)close(reserved);
 }
 
 TEST_F(a_port_in_use_is_reported_with_its_address)
 {
+    uint16_t port = 0;
+    struct listener *first = listen_on_free_port(&port);
     struct listener *second = NULL;
     struct buffer error = {0};
     char address[64];
-    uint16_t port = 0;
-    int holder = hold_port(&port);
 
-    assert_int_equal(listener_open_tcp(&fixture->loop, "127.0.0.1", port, &second, &error), ERR_OK);
-    (void)close(holder);
-    stream_address(fixture->stream, address, sizeof(address));
+    stream_address(server.stream, address, sizeof(address));
     assert_ptr_equal(strstr(address, "127.0.0.1:"), address);
-    struct listener *third = NULL;
-    assert_int_equal(listener_open_tcp(&fixture->loop, "127.0.0.1", port, &third, &error),
-                     ERR_BUSY);
-    assert_non_null(strstr((const char *)error.data, "127.0.0.1:"));
-    assert_non_null(strstr((const char *)error.data, "in use"));
+    assert_int_equal(listener_open_tcp(&loop, "127.0.0.1", port, &second, &error), ERR_BUSY);
+    assert_contains(error.data, "127.0.0.1:");
+    assert_contains(error.data, "in use");
     buffer_done(&error);
-    listener_close(second);
+    listener_close(first);
 }
 
-/* A turn delivers at least one waiting frame and one new frame. */
-TEST_F(a_turn_hands_over_no_more_when_its_time_is_over)
-{
-    struct buffer bytes = {0};
-    int before = 0;
+/* ---- TLS ---- */
 
-    for (uint64_t i = 1; i <= 10; i++) {
-        append_frame(&bytes, i);
-    }
-    fixture->hub.turn_ns = 0;
-    write_all(fixture->fd, bytes.data, bytes.len);
-    buffer_done(&bytes);
-    TURN_UNTIL(fixture, fixture->frames > 0);
-    for (before = fixture->frames; before < 10; before = fixture->frames) {
-        assert_true(stream_hub_flush(&fixture->hub)); /* another turn is due at once */
-        TURN(fixture);
-        assert_in_range(fixture->frames, before + 1, before + 2);
-        assert_int_equal(fixture->last_sequence, fixture->frames);
+static char socket_path[64];
+
+static int setup_unix(UNUSED void **state)
+{
+    offers_tls = true;
+    peer_fd = -1;
+    streams_init();
+    (void)snprintf(socket_path, sizeof(socket_path), "/tmp/test_net_stream.%ld", (long)getpid());
+    assert_ok(listener_open_unix(&loop, socket_path, &listener, &(struct buffer){0}));
+    assert_ok(listener_start(listener, accept_it, NULL));
+    return 0;
+}
+
+#define TEST_TLS(name) TEST_WITH(name, setup_unix, teardown)
+
+static void dial(const struct tls_psk *key)
+{
+    dial_target(&(struct stream_target){.host = socket_path, .key = key});
+}
+
+static void connect_with(const struct tls_psk *key)
+{
+    dial(key);
+    TURN_UNTIL(client.connected);
+}
+
+/* Sends the frames numbered `from` to `to`, each with `bytes` bytes. */
+static void send_frames(struct end *end, uint64_t from, uint64_t to, size_t bytes)
+{
+    for (uint64_t number = from; number <= to; number++) {
+        append_frame(stream_send_begin(end->stream), number, bytes);
+        stream_send_end(end->stream, ERR_OK);
     }
 }
 
-TEST_F(the_end_waits_for_the_frames_before_it)
+TEST_TLS(frames_pass_in_both_directions)
 {
-    struct buffer bytes = {0};
+    connect_with(&web1);
+    send_frames(&client, 1, 100, 50000);
+    TURN_UNTIL(server.frames == 100);
+    assert_string_equal(server.key_name, "web1");
+    assert_int_equal(server.bytes, 100 * 50000);
+    send_frames(&server, 1, 3, 3u * MIB);
+    TURN_UNTIL(client.frames == 3);
+    assert_int_equal(stream_unsent_bytes(server.stream), 0);
+}
 
-    for (uint64_t i = 1; i <= 5; i++) {
-        append_frame(&bytes, i);
+TEST_TLS(a_turn_without_time_still_makes_progress)
+{
+    hub.turn_ns = 0;
+    connect_with(&web1);
+    send_frames(&client, 1, 10, 300000);
+    TURN_UNTIL(server.frames == 10);
+}
+
+TEST_TLS(a_client_without_tls_is_served_too)
+{
+    connect_with(NULL);
+    send_frames(&client, 1, 2, 8);
+    TURN_UNTIL(server.frames == 2);
+    assert_string_equal(server.key_name, "");
+}
+
+TEST_TLS(both_ends_report_why_a_key_is_wrong)
+{
+    struct tls_psk wrong = web1;
+
+    wrong.secret[0] ^= 1;
+    dial(&wrong);
+    TURN_UNTIL(client.closed && server.closed);
+    assert_int_equal(client.what, STREAM_INSECURE);
+    assert_int_equal(server.what, STREAM_INSECURE);
+    assert_string_equal(client.reason, "it has a different secret for the key 'web1'");
+    assert_string_equal(server.reason, "it has a different secret for the key 'web1'");
+    assert_false(client.connected);
+}
+
+TEST_TLS(a_close_during_the_handshake_is_reported_as_such)
+{
+    offers_tls = false; /* the server takes the TLS hello for a bad frame, and closes */
+    dial(&web1);
+    TURN_UNTIL(client.closed && server.closed);
+    assert_int_equal(server.what, STREAM_MALFORMED);
+    assert_int_equal(client.what, STREAM_CLOSED);
+    assert_string_equal(client.reason, "closed during the TLS handshake");
+}
+
+TEST_TLS(an_ended_tls_stream_still_sends_its_queued_frames)
+{
+    connect_with(&web1);
+    send_frames(&client, 1, 5, 2u * MIB);
+    stream_end(client.stream);
+    TURN_UNTIL(client.closed && server.closed);
+    assert_false(client.broken);
+    assert_int_equal(server.frames, 5);
+    assert_int_equal(server.what, STREAM_CLOSED);
+    assert_string_equal(server.reason, "closed by the other side");
+}
+
+TEST_TLS(the_end_waits_until_paused_frames_are_taken)
+{
+    server.pauses = true;
+    connect_with(&web1);
+    send_frames(&client, 1, 3, 8);
+    stream_end(client.stream);
+    TURN_UNTIL(client.closed);
+    for (int frames = 1; frames <= 3; frames++) {
+        run_many_turns();
+        assert_int_equal(server.frames, frames);
+        assert_false(server.broken);
+        stream_resume(server.stream);
     }
-    fixture->hub.turn_ns = 0;
-    write_all(fixture->fd, bytes.data, bytes.len);
-    buffer_done(&bytes);
-    (void)close(fixture->fd);
-    fixture->fd = -1;
-    TURN_UNTIL(fixture, fixture->closed);
-    assert_int_equal(fixture->frames, 5);
-    assert_int_equal(fixture->what, STREAM_CLOSED);
+    expect_break(STREAM_CLOSED, 3);
+}
+
+TEST_TLS(a_tls_peer_that_never_reads_is_closed_at_the_limit)
+{
+    client.pauses = true;
+    dial(&web1);
+    TURN_UNTIL(client.connected && server.key_name[0] != '\0');
+    for (uint64_t number = 1;
+         number <= 100 && server.stream != NULL && stream_send_begin(server.stream) != NULL;
+         number++) {
+        send_frames(&server, number, number, MIB);
+        streams_turn();
+    }
+    expect_break(STREAM_FULL, 0);
+}
+
+/* As between replicas: the dialer's first three frames are not encrypted. */
+TEST_TLS(tls_begins_after_a_frame)
+{
+    offers_tls = false;
+    server.begins_tls_at = 3;
+    client.begins_tls_at = 1;
+    dial(NULL);
+    TURN_UNTIL(client.connected && server.stream != NULL);
+    send_frames(&client, 1, 3, 100);
+    send_frames(&server, 1, 1, 100);
+    TURN_UNTIL(client.key_name[0] != '\0' && server.key_name[0] != '\0');
+    send_frames(&client, 4, 40, 100000);
+    send_frames(&server, 2, 4, 100);
+    TURN_UNTIL(server.frames == 40 && client.frames == 4);
+}
+
+TEST_TLS(a_plain_frame_after_the_start_of_tls_is_refused)
+{
+    offers_tls = false;
+    server.begins_tls_at = 1;
+    connect_with(NULL);
+    send_frames(&client, 1, 2, 100);
+    expect_break(STREAM_INSECURE, 1);
+    assert_string_equal(server.reason, "it does not speak TLS");
 }

@@ -7,147 +7,127 @@
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
 #include "server/raft/raft.h"
-#include "tests/lib/test.h"
+#include "tests/lib/asserts.h"
 
 static struct client first;
 static struct client second;
+static struct proposals *proposals;
 
-struct taken {
-    size_t count;
-    size_t max;
-    uint64_t sequence[8];
-};
-
-static bool take(void *arg, const struct proposal *proposal)
+static int setup(UNUSED void **state)
 {
-    struct taken *taken = arg;
-    if (taken->count == taken->max) {
-        return false;
-    }
-    taken->sequence[taken->count++] = proposal->key.b;
-    return true;
+    proposals = proposals_new(/* seed */ 1);
+    return 0;
 }
 
-static void add(struct proposals *proposals, uint64_t sequence, struct client *client)
-{
-    struct proposal proposal = {
-        .key = {.kind = PROPOSAL_COMMAND, .a = 1, .b = sequence},
-        .client = client,
-        .call = sequence,
-        .entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1),
-    };
-    assert_non_null(proposal.entry);
-    assert_int_equal(proposals_add(proposals, &proposal), ERR_OK);
-    raft_entry_unref(proposal.entry);
-}
-
-static void end(struct proposals *proposals)
+static int teardown(UNUSED void **state)
 {
     proposals_drop_client(proposals, &first);
     proposals_drop_client(proposals, &second);
     proposals_free(proposals);
+    return 0;
 }
 
-TEST(each_proposal_is_offered_once_in_order_of_admission)
+FIXTURE(void, setup, teardown);
+
+#define KEY(sequence) ((struct proposal_key){.kind = PROPOSAL_COMMAND, .a = 1, .b = (sequence)})
+
+static void add(uint64_t sequence, struct client *client)
 {
-    struct proposals *proposals = proposals_new(/* seed */ 1);
-    add(proposals, 3, &first);
-    add(proposals, 1, &first);
-    add(proposals, 2, &first);
-    struct taken taken = {.max = 8};
-    proposals_offer(proposals, 100, 1000, take, &taken);
-    assert_int_equal(taken.count, 3);
-    assert_int_equal(taken.sequence[0], 3);
-    assert_int_equal(taken.sequence[2], 2);
-    proposals_offer(proposals, 101, 1000, take, &taken);
-    assert_int_equal(taken.count, 3);
-    end(proposals);
+    struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
+    struct proposal proposal = {
+        .key = KEY(sequence), .client = client, .call = sequence, .entry = entry};
+
+    assert_ok(proposals_add(proposals, &proposal));
+    raft_entry_unref(entry);
 }
 
-TEST(a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_turn)
+static char taken[9]; /* one digit for each proposal */
+
+static bool take(void *room, const struct proposal *proposal)
 {
-    struct proposals *proposals = proposals_new(/* seed */ 1);
-    add(proposals, 1, &first);
-    add(proposals, 2, &first);
-    struct taken taken = {.max = 1};
-    proposals_offer(proposals, 100, 1000, take, &taken);
-    assert_int_equal(taken.count, 1);
-    taken.max = 8;
-    proposals_offer(proposals, 100, 1000, take, &taken);
-    assert_int_equal(taken.count, 2);
-    assert_int_equal(taken.sequence[1], 2);
-    end(proposals);
+    size_t count = strlen(taken);
+
+    if (count == *(size_t *)room) {
+        return false;
+    }
+    taken[count] = (char)('0' + proposal->key.b);
+    return true;
 }
 
-TEST(after_a_change_of_leader_and_after_a_while_all_are_offered_again)
+/* Offers the proposals to a leader with room for `room` of them. Returns the sequence numbers that it took. */
+static const char *offer(uint64_t now_ms, size_t room)
 {
-    struct proposals *proposals = proposals_new(/* seed */ 1);
-    add(proposals, 1, &first);
-    struct taken taken = {.max = 8};
-    proposals_offer(proposals, 100, 1000, take, &taken);
+    memset(taken, 0, sizeof taken);
+    proposals_offer(proposals, now_ms, 1000, take, &room);
+    return taken;
+}
+
+TEST_F(each_proposal_is_offered_once_in_order_of_admission)
+{
+    add(3, &first);
+    add(1, &first);
+    add(2, &first);
+    assert_string_equal(offer(100, 8), "312");
+    assert_string_equal(offer(101, 8), "");
+}
+
+TEST_F(a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_turn)
+{
+    add(1, &first);
+    add(2, &first);
+    assert_string_equal(offer(100, 1), "1");
+    assert_string_equal(offer(100, 8), "2");
+}
+
+TEST_F(proposals_are_offered_again_after_a_change_of_leader_and_after_a_while)
+{
+    add(1, &first);
+    assert_string_equal(offer(100, 8), "1");
     proposals_unsend(proposals, 0);
-    proposals_offer(proposals, 101, 1000, take, &taken);
-    assert_int_equal(taken.count, 2);
-    proposals_offer(proposals, 1101, 1000, take, &taken);
-    assert_int_equal(taken.count, 3);
-    end(proposals);
+    assert_string_equal(offer(101, 8), "1");
+    assert_string_equal(offer(1101, 8), "1");
 }
 
-TEST(proposals_end_with_their_client_and_a_resend_replaces_the_original)
+TEST_F(proposals_end_with_their_client_and_a_resend_replaces_the_original)
 {
-    struct proposals *proposals = proposals_new(/* seed */ 1);
-    add(proposals, 1, &second);
-    add(proposals, 1, &second);
-    add(proposals, 2, &first);
+    add(1, &second);
+    add(1, &second);
+    add(2, &first);
     assert_int_equal(proposals_count(proposals), 2);
     proposals_drop_client(proposals, &second);
     assert_int_equal(proposals_count(proposals), 1);
-    struct proposal_key key = {.kind = PROPOSAL_COMMAND, .a = 1, .b = 2};
-    proposals_remove(proposals, proposals_find(proposals, &key));
-    assert_null(proposals_find(proposals, &key));
-    end(proposals);
+    proposals_remove(proposals, proposals_find(proposals, &KEY(2)));
+    assert_null(proposals_find(proposals, &KEY(2)));
 }
 
 /* This would take minutes if the end of each client visited all proposals. */
-TEST(the_end_of_a_client_does_not_look_at_the_writes_of_others)
+TEST_F(the_end_of_a_client_does_not_look_at_the_writes_of_others)
 {
-    struct proposals *proposals = proposals_new(/* seed */ 1);
     for (uint64_t i = 1; i <= PROPOSALS_MAX; i++) {
-        add(proposals, i, &first);
+        add(i, &first);
     }
     for (size_t i = 0; i < 300000; i++) {
         proposals_drop_client(proposals, &second);
     }
     assert_int_equal(proposals_count(proposals), PROPOSALS_MAX);
-    add(proposals, 7, &second); /* another connection repeats the command */
+    add(7, &second); /* another connection repeats the command */
     proposals_drop_client(proposals, &first);
     assert_int_equal(proposals_count(proposals), 1);
     proposals_drop_client(proposals, &second);
     assert_int_equal(proposals_count(proposals), 0);
-    end(proposals);
 }
 
-TEST(bytes_are_counted_and_a_removed_proposal_is_not_offered)
+TEST_F(bytes_are_counted_and_a_removed_proposal_is_not_offered)
 {
-    struct proposals *proposals = proposals_new(/* seed */ 1);
-    struct proposal_key key = {.kind = PROPOSAL_COMMAND, .a = 1, .b = 2};
-    struct taken taken = {.max = 1};
     for (uint64_t i = 1; i <= 4; i++) {
-        add(proposals, i, &first);
+        add(i, &first);
     }
-    add(proposals, 4, &first); /* a repeated command counts once */
+    add(4, &first); /* A repeated command counts once. */
     assert_int_equal(proposals_bytes(proposals), 4);
-    proposals_offer(proposals, 100, 1000, take, &taken);
-    proposals_remove(proposals, proposals_find(proposals, &key)); /* the next to be offered */
+    assert_string_equal(offer(100, 1), "1");
+    proposals_remove(proposals, proposals_find(proposals, &KEY(2)));
     assert_int_equal(proposals_bytes(proposals), 3);
-    taken.max = 8;
-    proposals_offer(proposals, 100, 1000, take, &taken);
-    assert_int_equal(taken.count, 3);
-    assert_int_equal(taken.sequence[1], 3);
-    assert_int_equal(taken.sequence[2], 4);
-    add(proposals, 3, &first); /* already offered: only this one is offered again */
-    proposals_offer(proposals, 101, 1000, take, &taken);
-    assert_int_equal(taken.count, 4);
-    assert_int_equal(taken.sequence[3], 3);
-    end(proposals);
+    assert_string_equal(offer(100, 8), "34");
+    add(3, &first);
+    assert_string_equal(offer(101, 8), "3");
 }

@@ -1,289 +1,244 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the replica of an ensemble of one: sessions, leases, barriers and admission to the log.
+ * Tests of the replica of an ensemble of one: the requests that it admits to the log, and how much of the log it
+ * applies in one turn. The tests count entries, changes and events, because time depends on the machine.
  */
-#include "common/version.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/replica_fixture.h"
-#include "tests/lib/test.h"
+#include "server/base/state.h"
+#include "server/ensemble/upkeep.h"
+#include "server/native/native.h"
+#include "tests/lib/asker.h"
 
-static int setup(void **state)
+REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX);
+
+TEST_REPLICA(a_single_replica_answers_a_sync_in_the_next_turn, .feature_level = FEATURE_BASE)
 {
-    return replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_BASE});
-}
+    struct client_conn *conn = conn_greet(conn_new(&admin_origin));
 
-FIXTURE(struct replica_fixture, setup, replica_fixture_teardown);
-
-static int setup_recovered(void **state)
-{
-    return replica_fixture_begin(
-        state, (struct replica_settings){.feature_level = FEATURE_BASE, .recovered = true});
-}
-
-static int setup_with_large_files(void **state)
-{
-    return replica_fixture_begin(state,
-                                 (struct replica_settings){.feature_level = FEATURE_ZOOKEEPER,
-                                                           .file_bytes_max = FILE_BYTES_LIMIT});
-}
-
-static int setup_without_level(void **state)
-{
-    return replica_fixture_begin(state,
-                                 (struct replica_settings){.feature_level = FEATURE_BASE,
-                                                           .file_bytes_max = FILE_BYTES_LIMIT});
-}
-
-static int setup_with_guards(void **state)
-{
-    return replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_GUARDS});
-}
-
-static int setup_with_small_files(void **state)
-{
-    return replica_fixture_begin(state,
-                                 (struct replica_settings){.feature_level = FEATURE_ZOOKEEPER});
-}
-
-/* ---- tests ---- */
-
-TEST_F(a_close_that_is_refused_is_answered)
-{
-    struct client_conn *first = &fixture->conn[0];
-    struct client_conn *second = &fixture->conn[1];
-    replica_fixture_connect(fixture, first);
-    replica_fixture_ask_session(fixture, first, NULL, "nonce of the 1st");
-    replica_fixture_turn(fixture);
-    replica_fixture_connect(fixture, second);
-    replica_fixture_ask_session(fixture, second, first,
-                                "nonce of the 2nd"); /* This command precedes the close. */
-    replica_fixture_send_close(fixture, first, 77);
-    replica_fixture_turn(fixture);
-    assert_int_equal(second->opened_err, ERR_OK);
-    assert_int_equal(second->epoch, 2);
-    assert_int_equal(first->answer_count, 1);
-    assert_int_equal(first->answer_call, 77);
-    assert_int_equal(first->answer_err, ERR_SESSION_MOVED);
-    assert_true(first->closed);
-    assert_false(second->closed);
-}
-
-TEST_F(an_open_sent_again_on_another_connection_closes_the_first)
-{
-    struct client_conn *first = &fixture->conn[0];
-    struct client_conn *second = &fixture->conn[1];
-    replica_fixture_connect(fixture, first);
-    replica_fixture_ask_session(fixture, first, NULL, "one nonce of two");
-    replica_fixture_turn(fixture);
-    replica_fixture_connect(fixture, second);
-    replica_fixture_ask_session(fixture, second, NULL, "one nonce of two");
-    replica_fixture_turn(fixture);
-    assert_int_equal(second->opened_err, ERR_OK);
-    assert_int_equal(second->session, first->session);
-    assert_int_equal(second->epoch, first->epoch);
-    assert_true(first->closed);
-    replica_fixture_send_close(fixture, first, 1);
-    replica_fixture_turn(fixture);
-    assert_int_equal(first->answer_err, ERR_SESSION_MOVED);
-    replica_fixture_send_close(fixture, second, 2);
-    replica_fixture_turn(fixture);
-    assert_int_equal(second->answer_err, ERR_OK);
-}
-
-TEST_F(a_read_barrier_of_a_leader_alone_is_answered_in_the_same_turn)
-{
-    struct client_conn *conn = &fixture->conn[0];
-    replica_fixture_connect(fixture, conn);
-    replica_fixture_send_sync(fixture, conn, 9);
+    conn_send(conn, REQUEST_SYNC());
     assert_int_equal(conn->answer_count, 0);
-    (void)replica_turn(fixture->replica, fixture->now_ms, 0);
+    replica_fixture_step(fixture, 1);
     assert_int_equal(conn->answer_count, 1);
-    assert_int_equal(conn->answer_call, 9);
+    assert_ok(conn_result(conn));
 }
 
-TEST_F(a_ping_is_confirmed_while_the_session_lives)
+TEST_REPLICA(a_replica_that_was_leaving_serves_as_an_ensemble_of_one, .feature_level = FEATURE_BASE,
+             .recovered = true)
 {
-    struct client_conn *conn = &fixture->conn[0];
-    replica_fixture_connect(fixture, conn);
-    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    replica_fixture_turn(fixture);
-    replica_fixture_send_ping(fixture, conn, 1);
-    replica_fixture_pass_time(fixture, 200);
-    assert_int_equal(conn->confirmed_ping, 1);
-}
-
-TEST_F(a_ping_is_not_confirmed_when_the_close_of_its_session_may_be_in_the_log)
-{
-    struct client_conn *conn = &fixture->conn[0];
-    replica_fixture_connect(fixture, conn);
-    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    replica_fixture_turn(fixture);
-    fixture->holding = true; /* The close is proposed and not yet durable. */
-    uint64_t last = fixture->last;
-    replica_fixture_pass_time(fixture, TIMEOUT_MS + 200);
-    assert_true(fixture->last > last);
-    replica_fixture_send_ping(fixture, conn, 1);
-    replica_fixture_pass_time(fixture, 500);
-    assert_int_equal(conn->confirmed_ping, 0);
-    fixture->holding = false;
-    replica_fixture_turn(fixture);
-    assert_true(conn->closed);
-}
-
-TEST_F(the_end_of_a_session_costs_no_other_session_its_lease)
-{
-    struct client_conn *ending = &fixture->conn[0];
-    struct client_conn *living = &fixture->conn[1];
-    replica_fixture_connect(fixture, ending);
-    replica_fixture_ask_session(fixture, ending, NULL, "nonce of the 1st");
-    replica_fixture_turn(fixture);
-    replica_fixture_pass_time(fixture, TIMEOUT_MS - 200);
-    replica_fixture_connect(fixture, living);
-    replica_fixture_ask_session(fixture, living, NULL, "nonce of the 2nd");
-    replica_fixture_turn(fixture);
-    fixture->holding = true; /* The close is proposed and not yet durable. */
-    replica_fixture_pass_time(fixture, 400);
-    assert_false(ending->closed);
-    replica_fixture_send_ping(fixture, ending, 1);
-    replica_fixture_send_ping(fixture, living, 1);
-    replica_fixture_pass_time(fixture, 200);
-    assert_int_equal(ending->confirmed_ping, 0);
-    assert_int_equal(living->confirmed_ping, 1);
-}
-
-TEST_F(a_stall_of_the_process_ends_no_session)
-{
-    struct client_conn *conn = &fixture->conn[0];
-    replica_fixture_connect(fixture, conn);
-    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    /* The leader processes the touch from opening the session. */
-    replica_fixture_pass_time(fixture, 300);
-    fixture->now_ms += 5 * TIMEOUT_MS;
-    replica_fixture_turn(fixture);
-    replica_fixture_pass_time(fixture, TIMEOUT_MS / 2);
-    assert_false(conn->closed);
-    replica_fixture_pass_time(fixture, TIMEOUT_MS);
-    assert_true(conn->closed);
-}
-
-TEST_F(events_count_with_the_time_at_which_they_are_passed_in)
-{
-    struct client_conn *conn = &fixture->conn[0];
-    replica_fixture_connect(fixture, conn);
-    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    replica_fixture_pass_time(fixture, 300);
-    fixture->now_ms += 5 * TIMEOUT_MS; /* A stall ends with a message, before the first turn. */
-    replica_fixture_send_ping(fixture, conn, 1);
-    replica_fixture_turn(fixture);
-    replica_fixture_pass_time(fixture, TIMEOUT_MS - 200);
-    assert_false(conn->closed);
-    assert_int_equal(conn->confirmed_ping, 1);
-}
-
-TEST_WITH(a_replica_that_was_leaving_serves_as_an_ensemble_of_one, setup_recovered,
-          replica_fixture_teardown)
-{
-    struct client_conn *conn = &fixture->conn[0];
     assert_true(replica_is_serving(fixture->replica));
-    replica_fixture_connect(fixture, conn);
-    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    replica_fixture_turn(fixture);
-    assert_int_equal(conn->opened_count, 1);
-    assert_int_equal(conn->opened_err, ERR_OK);
-    assert_false(conn->closed);
+    assert_false(conn_with_session(&admin_origin)->closed);
 }
 
 /* ---- large files ---- */
 
-static enum err send_stage(struct replica_fixture *fixture, struct client_conn *conn,
-                           uint64_t sequence)
+static enum err stage(struct client_conn *conn)
 {
-    replica_fixture_send_op(fixture, conn, sequence,
-                            REQUEST_STAGE(1, .append = wire_bytes("x", 1))->op);
-    return err_from_number(conn->answer_err);
+    return conn_ask(conn, REQUEST_STAGE(1, .append = wire_text("x")));
 }
 
-static enum err send_truncate(struct replica_fixture *fixture, struct client_conn *conn,
-                              uint64_t sequence, uint64_t bytes, uint64_t claimed_max)
+static enum err resize(struct client_conn *conn, uint64_t bytes, uint64_t claimed_max)
 {
-    Wire__Op *op = REQUEST_WRITE(WIRE(Address, address, ), .truncate = true,
-                                 .truncate_bytes = bytes, .bytes_max = claimed_max)
-                       ->op;
-    replica_fixture_send_op(fixture, conn, sequence, op);
-    return err_from_number(conn->answer_err);
+    return conn_ask(conn, REQUEST_WRITE(AT_INO(0), .truncate = true, .truncate_bytes = bytes,
+                                        .bytes_max = claimed_max));
 }
 
-TEST_WITH(an_operation_that_some_replicas_do_not_know_is_refused_at_admission, setup_without_level,
-          replica_fixture_teardown)
+TEST_REPLICA(an_operation_that_some_replicas_do_not_know_stays_out_of_the_log,
+             .feature_level = FEATURE_BASE, .file_bytes_max = FILE_BYTES_LIMIT)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    uint64_t last = 0;
+    struct client_conn *conn = conn_with_session(&admin_origin);
+    uint64_t last = fixture->last;
+
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
-    last = fixture->last;
-    assert_int_equal(send_stage(fixture, conn, 1), ERR_UNSUPPORTED);
-    assert_int_equal(fixture->last, last); /* The command did not enter the log. */
-    assert_int_equal(send_truncate(fixture, conn, 2, FILE_BYTES_MAX + 1ull, FILE_BYTES_LIMIT),
-                     ERR_FILE_TOO_BIG);
+    assert_int_equal(stage(conn), ERR_UNSUPPORTED);
+    assert_int_equal(fixture->last, last);
+    assert_int_equal(resize(conn, FILE_BYTES_MAX + 1ull, FILE_BYTES_LIMIT), ERR_FILE_TOO_BIG);
 }
 
-TEST_WITH(a_replica_for_small_files_takes_no_parts_of_large_ones, setup_with_small_files,
-          replica_fixture_teardown)
+TEST_REPLICA(a_replica_for_small_files_refuses_large_ones, .feature_level = FEATURE_ZOOKEEPER)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
-    assert_int_equal(send_stage(fixture, conn, 1), ERR_FILE_TOO_BIG);
+    assert_int_equal(stage(conn), ERR_FILE_TOO_BIG);
     /* The replica's limit applies whatever limit the client names. */
-    assert_int_equal(send_truncate(fixture, conn, 2, FILE_BYTES_MAX + 1ull, FILE_BYTES_LIMIT),
-                     ERR_FILE_TOO_BIG);
-    assert_int_equal(send_truncate(fixture, conn, 3, FILE_BYTES_MAX, 0), ERR_OK);
+    assert_int_equal(resize(conn, FILE_BYTES_MAX + 1ull, FILE_BYTES_LIMIT), ERR_FILE_TOO_BIG);
+    assert_ok(resize(conn, FILE_BYTES_MAX, 0));
 }
 
-TEST_WITH(a_replica_for_large_files_lets_them_grow, setup_with_large_files,
-          replica_fixture_teardown)
+TEST_REPLICA(a_replica_for_large_files_lets_them_grow, .feature_level = FEATURE_ZOOKEEPER,
+             .file_bytes_max = FILE_BYTES_LIMIT)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_LIMIT);
-    assert_int_equal(send_stage(fixture, conn, 1), ERR_OK);
-    assert_int_equal(send_truncate(fixture, conn, 2, FILE_BYTES_LIMIT, 0), ERR_OK);
-    assert_int_equal(send_truncate(fixture, conn, 3, FILE_BYTES_LIMIT + 1ull, 0), ERR_FILE_TOO_BIG);
+    assert_ok(stage(conn));
+    assert_ok(resize(conn, FILE_BYTES_LIMIT, 0));
+    assert_int_equal(resize(conn, FILE_BYTES_LIMIT + 1ull, 0), ERR_FILE_TOO_BIG);
 }
 
 /* ---- writes that name a lock ---- */
 
-static enum err write_under(struct replica_fixture *fixture, struct client_conn *conn,
-                            uint64_t sequence, uint64_t fence)
+static enum err write_under(struct client_conn *conn, uint64_t fence)
 {
-    Wire__Request request = WIRE__REQUEST__INIT;
-    request.call = request.sequence = sequence;
-    request.fence = fence;
-    request.body_case = WIRE__REQUEST__BODY_OP;
-    request.op = REQUEST_WRITE(WIRE(Address, address, ), .append = wire_bytes("x", 1))->op;
-    replica_fixture_send(fixture, conn, &request);
+    Wire__Request *request = REQUEST_WRITE(AT_INO(0), .append = wire_text("x"));
+
+    request->fence = fence;
+    return conn_ask(conn, request);
+}
+
+TEST_REPLICA(a_write_that_names_a_lock_is_refused_without_one, .feature_level = FEATURE_GUARDS)
+{
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
+    assert_ok(write_under(conn, 0));
+    assert_int_equal(write_under(conn, conn->session + 1), ERR_LOCK_LOST);
+    assert_ok(
+        conn_ask(conn, REQUEST_LOCK(0, .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
+                                    .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .end = UINT64_MAX)));
+    assert_ok(write_under(conn, conn->session + 1));
+    assert_int_equal(write_under(conn, conn->session - 1), ERR_LOCK_LOST);
+}
+
+/* A replica of an older release does not know that writes can name a lock. */
+TEST_REPLICA(an_old_ensemble_ignores_the_lock_that_a_write_names,
+             .feature_level = FEATURE_ZOOKEEPER)
+{
+    assert_ok(write_under(conn_with_session(&admin_origin), 1));
+}
+
+/* ---- quotas ---- */
+
+/* Returns the quota in the answer to a request that must succeed, or NULL. */
+static const Wire__Quota *quota_of(struct client_conn *conn, Wire__Request *request)
+{
+    assert_ok(conn_ask(conn, request));
+    return conn->answer->quota;
+}
+
+TEST_REPLICA(statfs_reports_the_quota_above_a_node, .feature_level = FEATURE_ZOOKEEPER)
+{
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
+    assert_ok(conn_ask(conn, REQUEST_CREATE(AT("/q"), .kind = WIRE__KIND__KIND_DIR)));
+    assert_ok(conn_ask(conn, REQUEST_CREATE(AT("/q/a"), .kind = WIRE__KIND__KIND_DIR)));
+    assert_ok(conn_ask(conn, REQUEST_QUOTA(AT("/q"), .set_nodes = true, .nodes_max = 7)));
+    assert_int_equal(quota_of(conn, REQUEST_STATFS(AT("/q/a")))->nodes, 1);
+    assert_int_equal(conn->answer->quota->nodes_max, 7);
+    assert_int_equal(quota_of(conn, REQUEST_XATTRS(AT("/q")))->nodes_max, 7);
+    assert_null(quota_of(conn, REQUEST_STATFS(AT("/"))));
+    assert_null(quota_of(conn, REQUEST_STATFS(NULL)));
+    assert_null(quota_of(conn, REQUEST_XATTRS(AT("/"))));
+    assert_int_equal(conn_ask(conn, REQUEST_STATFS(AT("/none"))), ERR_NO_NODE);
+}
+
+/* ---- the work of one turn ---- */
+
+#define TRANSACTIONS 5
+#define NAMES        900u /* names of one file: each change has an event for each name */
+
+TEST_F(a_turn_applies_one_large_transaction_at_most)
+{
+    struct client_conn *conn = asker_new();
+
+    for (int i = 0; i < TRANSACTIONS; i++) {
+        asker_create(conn, formatted("/%d", i));
+    }
+    uint64_t first = replica_applied(fixture->replica, &(uint64_t){0});
+    for (int i = 0; i < TRANSACTIONS; i++) {
+        asker_send_creates(conn, formatted("/%d", i), 0, ASKER_MANY);
+        replica_fixture_step(fixture, 1);
+    }
+    assert_int_equal(fixture->last, first + TRANSACTIONS);
+    replica_fixture_finish_saves(fixture);
+    for (uint64_t before = first; before < first + TRANSACTIONS;) {
+        replica_fixture_step(fixture, 1);
+        assert_in_range(fixture->replica->applied_index, before, before + 1);
+        before = fixture->replica->applied_index;
+    }
+}
+
+/* Applies an entry that has more events than one turn may send. */
+static void begin_to_notify(struct replica_fixture *fixture)
+{
+    asker_send_creates(asker_new(), "", 0, 6000);
+    replica_fixture_step(fixture, 1);
+    replica_fixture_finish_saves(fixture);
+    while (!replica_is_notifying(fixture->replica)) {
+        assert_true(fixture->replica->applied_index < fixture->last);
+        replica_fixture_step(fixture, 1);
+    }
+}
+
+TEST_F(the_log_keeps_an_entry_until_all_its_events_are_sent)
+{
+    struct replica *replica = fixture->replica;
+
+    begin_to_notify(fixture);
+    replica->now_ms += 1000;
+    (void)upkeep_turn(replica);
+    assert_in_range(fixture->first_wanted, 1, replica->applied_index + 1);
     replica_fixture_turn(fixture);
-    assert_int_equal(conn->answer_call, sequence);
-    return err_from_number(conn->answer_err);
 }
 
-TEST_WITH(a_write_that_names_a_lock_is_refused_without_one, setup_with_guards,
-          replica_fixture_teardown)
+/* A client that remembers a wrong mark takes the ensemble for an older copy of itself. */
+TEST_F(clients_get_no_mark_until_all_events_of_an_entry_are_sent)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    uint64_t fence = conn->session + 1;
-    assert_int_equal(write_under(fixture, conn, 1, 0), ERR_OK);
-    assert_int_equal(write_under(fixture, conn, 2, fence), ERR_LOCK_LOST);
-    Wire__Op *op = OP(LOCK, lock,
-                      LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
-                              .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .end = UINT64_MAX));
-    replica_fixture_send_op(fixture, conn, 3, op);
-    assert_int_equal(conn->answer_err, ERR_OK);
-    assert_int_equal(write_under(fixture, conn, 4, fence), ERR_OK);
-    assert_int_equal(write_under(fixture, conn, 5, conn->session - 1), ERR_LOCK_LOST);
+    assert_int_not_equal(restored_mark(fixture->replica), 0);
+    begin_to_notify(fixture);
+    assert_int_equal(restored_mark(fixture->replica), 0);
+    replica_fixture_turn(fixture);
+    assert_false(replica_is_notifying(fixture->replica));
+    assert_int_not_equal(restored_mark(fixture->replica), 0);
 }
 
-/* A replica of another version may not know that writes can name a lock. */
-TEST_WITH(before_all_replicas_know_of_locks_in_writes_none_is_refused, setup_with_small_files,
-          replica_fixture_teardown)
+/* Sends a transaction that repeats one part, and runs one turn. */
+static void send_repeated(struct client_conn *conn, Wire__Part *part, size_t count)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    assert_int_equal(write_under(fixture, conn, 1, 1), ERR_OK);
+    Wire__Part *parts[NAMES];
+
+    for (size_t i = 0; i < count; i++) {
+        parts[i] = part;
+    }
+    conn_send(conn, REQUEST_MULTI(parts, count));
+    replica_fixture_step(the_fixture, 1);
+}
+
+/* Otherwise the replica would miss the pings of its clients. */
+TEST_F(the_replica_reads_from_clients_between_two_entries_with_many_events)
+{
+    struct replica *replica = fixture->replica;
+    struct client_conn *conn = conn_with_session(&admin_origin);
+    Wire__Part *chmod = PART(SETATTR, setattr, SETATTR_OP(.at = AT("/f"), .set_mode = true));
+    bool has_paused = false;
+
+    assert_ok(conn_ask(conn, REQUEST_CREATE(AT("/f"), .kind = WIRE__KIND__KIND_FILE)));
+    for (unsigned i = 0; i < NAMES; i++) {
+        const char *name = formatted("/f%u", i);
+        assert_ok(conn_ask(conn, REQUEST_LINK(AT("/f"), .to = AT(name))));
+    }
+    send_repeated(conn, chmod, 6);
+    send_repeated(conn, chmod, 6);
+    replica_fixture_finish_saves(fixture);
+    while (replica->applied_index < fixture->last) {
+        replica_fixture_step(fixture, 1);
+        has_paused |= replica->applied_index == fixture->last - 1 && !replica_is_notifying(replica);
+    }
+    assert_true(has_paused);
+}
+
+/* Each part is small but causes much work: it truncates a file to 1 MiB. */
+TEST_REPLICA(a_transaction_of_an_old_ensemble_takes_bounded_memory, .feature_level = FEATURE_LINKS)
+{
+    struct client_conn *conn = conn_with_session(&admin_origin);
+    Wire__WriteOp *grow =
+        WRITE_OP(.at = AT_INO(ROOT_INO), .truncate = true, .truncate_bytes = FILE_BYTES_MAX);
+    uint64_t before = fixture->last;
+
+    send_repeated(conn, PART(WRITE, write, grow), 300);
+    assert_int_equal(conn_result(conn), ERR_LIMIT);
+    assert_int_equal(fixture->last, before);
+    conn->sequence--;
+    send_repeated(conn, PART(WRITE, write, grow), 2);
+    replica_fixture_turn(fixture);
+    assert_ok(conn_result(conn));
+    assert_true(fixture->last > before);
 }

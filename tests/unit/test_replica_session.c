@@ -1,123 +1,173 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the replica of an ensemble of one: listing sessions, killing them, and nodes that expire.
+ * Tests of sessions at the replica of an ensemble of one: leases, listing and killing sessions, and nodes that expire.
  */
-#include "common/version.h"
 #include "server/clients/client.h"
-#include "server/native/native.h"
-#include "tests/lib/messages.h"
 #include "tests/lib/replica_fixture.h"
-#include "tests/lib/test.h"
 
-static int setup(void **state)
+REPLICA_FIXTURE(.feature_level = FEATURE_ZOOKEEPER, .reap_ms = 1000);
+
+#define MKDIR(conn, path, ...) \
+    assert_ok(conn_ask(conn, REQUEST_CREATE(AT(path), .kind = WIRE__KIND__KIND_DIR, __VA_ARGS__)))
+
+static enum err look_up(struct client_conn *conn, const char *path)
 {
-    return replica_fixture_begin(
-        state, (struct replica_settings){.feature_level = FEATURE_ZOOKEEPER, .reap_ms = 1000});
+    return conn_ask(conn, REQUEST_LOOKUP(AT(path)));
 }
 
-FIXTURE(struct replica_fixture, setup, replica_fixture_teardown);
+/* ---- opening and closing ---- */
 
-/* ---- requests ---- */
-
-static void create(struct replica_fixture *fixture, struct client_conn *conn, uint64_t sequence,
-                   const char *path, Wire__CreateOp *create_op)
+TEST_REPLICA(a_refused_close_is_answered, .feature_level = FEATURE_BASE)
 {
-    Wire__CreateOp dir = *create_op;
-    dir.at = AT(path);
-    dir.kind = WIRE__KIND__KIND_DIR;
-    replica_fixture_send_op(fixture, conn, sequence, OP(CREATE, create, &dir));
-    assert_int_equal(conn->answer_err, ERR_OK);
-}
+    struct client_conn *first = conn_with_session(&admin_origin);
+    struct client_conn *second = conn_greet(conn_new(&admin_origin));
 
-static void remove_path(struct replica_fixture *fixture, struct client_conn *conn,
-                        uint64_t sequence, const char *path)
-{
-    replica_fixture_send_op(fixture, conn, sequence, REQUEST_REMOVE(AT(path))->op);
-}
-
-static enum err look_up(struct replica_fixture *fixture, struct client_conn *conn, const char *path)
-{
-    replica_fixture_send(fixture, conn, REQUEST_LOOKUP(AT(path)));
-    return err_from_number(conn->answer_err);
-}
-
-static void list(struct replica_fixture *fixture, struct client_conn *conn, uint64_t after)
-{
-    replica_fixture_send(fixture, conn, REQUEST_SESSIONS(after));
-    assert_int_equal(conn->answer_err, ERR_OK);
-}
-
-/* Sends the request without running a turn. */
-static void ask_kill(struct replica_fixture *fixture, struct client_conn *conn, uint64_t session)
-{
-    Wire__Request *request =
-        WIRE(Request, request, .call = 77, .body_case = WIRE__REQUEST__BODY_SESSION_KILL,
-             .session_kill = WIRE(SessionKill, session_kill, .session = session));
-    replica_fixture_send(fixture, conn, request);
-}
-
-static enum err kill(struct replica_fixture *fixture, struct client_conn *conn, uint64_t session)
-{
-    size_t count = conn->answer_count;
-    ask_kill(fixture, conn, session);
+    conn_ask_session(second, first, "nonce of the 2nd");
+    conn_send_close(first);
     replica_fixture_turn(fixture);
-    assert_int_equal(conn->answer_count, count + 1);
-    assert_int_equal(conn->answer_call, 77);
-    return err_from_number(conn->answer_err);
+    assert_ok(second->opened_err);
+    assert_int_equal(second->epoch, 2);
+    assert_int_equal(first->answer_count, 1);
+    assert_int_equal(conn_result(first), ERR_SESSION_MOVED);
+    assert_true(first->closed);
+    assert_false(second->closed);
 }
 
-static struct client_conn *another(struct replica_fixture *fixture, size_t i, const char *nonce)
+TEST_REPLICA(an_open_repeated_on_another_connection_closes_the_first, .feature_level = FEATURE_BASE)
 {
-    struct client_conn *conn = &fixture->conn[i];
-    replica_fixture_connect(fixture, conn);
-    replica_fixture_ask_session(fixture, conn, NULL, nonce);
+    struct client_conn *first = conn_greet(conn_new(&admin_origin));
+    struct client_conn *second = conn_greet(conn_new(&admin_origin));
+
+    conn_ask_session(first, NULL, "one nonce of two");
     replica_fixture_turn(fixture);
-    assert_int_equal(conn->opened_err, ERR_OK);
-    return conn;
+    conn_ask_session(second, NULL, "one nonce of two");
+    replica_fixture_turn(fixture);
+    assert_ok(second->opened_err);
+    assert_int_equal(second->session, first->session);
+    assert_int_equal(second->epoch, first->epoch);
+    assert_true(first->closed);
+    conn_send_close(first);
+    replica_fixture_turn(fixture);
+    assert_int_equal(conn_result(first), ERR_SESSION_MOVED);
+    conn_send_close(second);
+    replica_fixture_turn(fixture);
+    assert_ok(conn_result(second));
+}
+
+/* ---- leases ---- */
+
+TEST_REPLICA(a_ping_is_confirmed_while_the_session_lives, .feature_level = FEATURE_BASE)
+{
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
+    conn_send_ping(conn, 1);
+    replica_fixture_pass_time(fixture, 200);
+    assert_int_equal(conn->confirmed_ping, 1);
+}
+
+TEST_REPLICA(a_ping_is_not_confirmed_when_its_session_may_be_closed, .feature_level = FEATURE_BASE)
+{
+    struct client_conn *conn = conn_with_session(&admin_origin);
+    uint64_t last = fixture->last;
+
+    fixture->delays_saves = true; /* The close is proposed and not yet durable. */
+    replica_fixture_pass_time(fixture, TIMEOUT_MS + 200);
+    assert_true(fixture->last > last);
+    conn_send_ping(conn, 1);
+    replica_fixture_pass_time(fixture, 500);
+    assert_int_equal(conn->confirmed_ping, 0);
+    fixture->delays_saves = false;
+    replica_fixture_turn(fixture);
+    assert_true(conn->closed);
+}
+
+TEST_REPLICA(the_end_of_a_session_costs_no_other_session_its_lease, .feature_level = FEATURE_BASE)
+{
+    struct client_conn *ending = conn_with_session(&admin_origin);
+    replica_fixture_pass_time(fixture, TIMEOUT_MS - 200);
+    struct client_conn *living = conn_with_session(&admin_origin);
+
+    fixture->delays_saves = true; /* The close is proposed and not yet durable. */
+    replica_fixture_pass_time(fixture, 400);
+    assert_false(ending->closed);
+    conn_send_ping(ending, 1);
+    conn_send_ping(living, 1);
+    replica_fixture_pass_time(fixture, 200);
+    assert_int_equal(ending->confirmed_ping, 0);
+    assert_int_equal(living->confirmed_ping, 1);
+}
+
+TEST_REPLICA(a_stall_of_the_process_ends_no_session, .feature_level = FEATURE_BASE)
+{
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
+    replica_fixture_pass_time(fixture, 300); /* The leader processes the touch of the open. */
+    fixture->now_ms += 5 * TIMEOUT_MS;
+    replica_fixture_turn(fixture);
+    replica_fixture_pass_time(fixture, TIMEOUT_MS / 2);
+    assert_false(conn->closed);
+    replica_fixture_pass_time(fixture, TIMEOUT_MS);
+    assert_true(conn->closed);
+}
+
+TEST_REPLICA(a_ping_that_ends_a_stall_counts_from_its_arrival, .feature_level = FEATURE_BASE)
+{
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
+    replica_fixture_pass_time(fixture, 300);
+    fixture->now_ms += 5 * TIMEOUT_MS;
+    conn_send_ping(conn, 1);
+    replica_fixture_turn(fixture);
+    replica_fixture_pass_time(fixture, TIMEOUT_MS - 200);
+    assert_false(conn->closed);
+    assert_int_equal(conn->confirmed_ping, 1);
 }
 
 /* ---- listing sessions ---- */
 
+/* Checks the size of a page of sessions and whether it is the last one. Returns its first session, or NULL. */
+static const Wire__Session *list(struct client_conn *conn, uint64_t after, size_t count, bool end)
+{
+    assert_ok(conn_ask(conn, REQUEST_SESSIONS(after)));
+    assert_int_equal(conn->answer->n_sessions, count);
+    assert_int_equal(conn->answer->end, end);
+    return count != 0 ? conn->answer->sessions[0] : NULL;
+}
+
 TEST_F(sessions_are_listed_with_their_nodes_and_locks)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    Wire__CreateOp *ephemeral = CREATE_OP(.ephemeral = true);
-    create(fixture, conn, 1, "/e", ephemeral);
-    create(fixture, conn, 2, "/e/below", ephemeral);
-    Wire__Op *op = OP(LOCK, lock,
-                      LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS,
-                              .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .end = 1));
-    replica_fixture_send_op(fixture, conn, 3, op);
-    list(fixture, conn, 0);
-    assert_int_equal(conn->session_count, 1);
-    assert_true(conn->end);
-    assert_int_equal(conn->first_session, conn->session);
-    assert_int_equal(conn->first_ephemerals, 2);
-    assert_int_equal(conn->first_locks, 1);
-    assert_true(conn->first_is_here);
-    assert_string_equal(conn->first_program, "test");
-    list(fixture, conn, conn->session);
-    assert_int_equal(conn->session_count, 0);
-    assert_true(conn->end);
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
+    MKDIR(conn, "/e", .ephemeral = true);
+    MKDIR(conn, "/e/below", .ephemeral = true);
+    assert_ok(conn_ask(conn, REQUEST_LOCK(0, .space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS,
+                                          .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .end = 1)));
+    const Wire__Session *session = list(conn, 0, 1, /* end */ true);
+    assert_int_equal(session->id, conn->session);
+    assert_int_equal(session->ephemerals, 2);
+    assert_int_equal(session->locks, 1);
+    assert_true(session->is_here);
+    assert_text(session->program, "test");
+    (void)list(conn, conn->session, 0, /* end */ true);
 }
 
 TEST_F(a_session_whose_client_has_gone_is_listed_without_it)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    struct client_conn *other = another(fixture, 1, "fedcba9876543210");
+    struct client_conn *conn = conn_with_session(&admin_origin);
+    struct client_conn *other = conn_with_session(&admin_origin);
+
     client_closed(fixture->replica, conn->client);
-    list(fixture, other, 0);
-    assert_int_equal(other->session_count, 2);
-    assert_int_equal(other->first_session, conn->session);
-    assert_false(other->first_is_here);
-    assert_string_equal(other->first_program, "");
+    const Wire__Session *session = list(other, 0, 2, /* end */ true);
+    assert_int_equal(session->id, conn->session);
+    assert_false(session->is_here);
+    assert_text(session->program, "");
 }
 
-TEST_F(more_sessions_than_a_page_are_listed_in_parts)
+TEST_F(many_sessions_are_listed_in_pages)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    size_t listed = 0;
-    uint64_t after = 0;
+    struct client_conn *conn = conn_with_session(&admin_origin);
+    const uint64_t last_listed = 1000 + SESSIONS_PAGE_MAX - 2;
+
     /* Write the session rows directly: the fixture's log is too short to open this many sessions. */
     for (unsigned i = 0; i < SESSIONS_PAGE_MAX; i++) {
         uint8_t key[9] = {'S'};
@@ -125,190 +175,127 @@ TEST_F(more_sessions_than_a_page_are_listed_in_parts)
         put_be64(key + 1, 1000 + i);
         fixture->kv.put(fixture->kv.context, key, sizeof key, row, sizeof row);
     }
-    list(fixture, conn, after);
-    assert_int_equal(conn->session_count, SESSIONS_PAGE_MAX);
-    assert_false(conn->end);
-    listed = conn->session_count;
-    after = 1000 + SESSIONS_PAGE_MAX - 2; /* the last session listed */
-    list(fixture, conn, after);
-    assert_int_equal(conn->first_session, after + 1);
-    assert_true(conn->end);
-    assert_int_equal(listed + conn->session_count, SESSIONS_PAGE_MAX + 1);
+    (void)list(conn, 0, SESSIONS_PAGE_MAX, /* end */ false);
+    assert_int_equal(list(conn, last_listed, 1, /* end */ true)->id, last_listed + 1);
 }
 
 /* ---- killing sessions ---- */
 
-TEST_F(a_trusted_client_ends_the_session_of_another)
+TEST_F(a_trusted_client_kills_the_session_of_another)
 {
-    struct client_conn *victim = replica_fixture_attached(fixture);
-    struct client_conn *killer = another(fixture, 1, "fedcba9876543210");
-    create(fixture, victim, 1, "/e", CREATE_OP(.ephemeral = true));
-    assert_int_equal(kill(fixture, killer, victim->session), ERR_OK);
+    struct client_conn *victim = conn_with_session(&admin_origin);
+    struct client_conn *killer = conn_with_session(&admin_origin);
+
+    MKDIR(victim, "/e", .ephemeral = true);
+    assert_ok(conn_ask(killer, REQUEST_SESSION_KILL(victim->session)));
     assert_true(victim->closed);
     assert_false(killer->closed);
-    assert_int_equal(look_up(fixture, killer, "/e"), ERR_NO_NODE);
-    list(fixture, killer, 0);
-    assert_int_equal(killer->session_count, 1);
-    assert_int_equal(kill(fixture, killer, victim->session), ERR_SESSION_EXPIRED);
+    assert_int_equal(look_up(killer, "/e"), ERR_NO_NODE);
+    (void)list(killer, 0, 1, /* end */ true);
+    assert_int_equal(conn_ask(killer, REQUEST_SESSION_KILL(victim->session)), ERR_SESSION_EXPIRED);
 }
 
-TEST_F(an_untrusted_client_ends_no_session_but_its_own)
+TEST_F(an_untrusted_client_kills_no_other_session)
 {
-    struct client_conn *victim = replica_fixture_attached(fixture);
-    struct client_conn *stranger = another(fixture, 2, "fedcba9876543210");
-    assert_int_equal(kill(fixture, stranger, victim->session), ERR_PERM);
-    assert_int_equal(kill(fixture, stranger, 4711), ERR_PERM);
+    struct client_conn *victim = conn_with_session(&admin_origin);
+    struct client_conn *stranger = conn_with_session(&(struct client_origin){.address = "test"});
+
+    assert_int_equal(conn_ask(stranger, REQUEST_SESSION_KILL(victim->session)), ERR_PERM);
+    assert_int_equal(conn_ask(stranger, REQUEST_SESSION_KILL(4711)), ERR_PERM);
     assert_false(victim->closed);
 }
 
-TEST_F(a_client_that_is_attached_anew_in_time_stays)
+TEST_F(a_client_that_reattaches_just_before_a_kill_survives_it)
 {
-    struct client_conn victim = *replica_fixture_attached(fixture);
-    struct client_conn *killer = another(fixture, 1, "fedcba9876543210");
-    struct client_conn *again = &fixture->conn[0];
-    size_t count = 0;
-    client_closed(fixture->replica, victim.client);
-    replica_fixture_connect(fixture, again);
-    count = killer->answer_count;
-    /* Both requests arrive in one turn, the attach first. */
-    replica_fixture_ask_session(fixture, again, &victim, "attached anew!!!");
-    ask_kill(fixture, killer, victim.session);
-    replica_fixture_turn(fixture);
-    assert_int_equal(again->opened_err, ERR_OK);
-    assert_int_equal(killer->answer_count, count + 1);
-    assert_int_equal(killer->answer_err, ERR_SESSION_MOVED);
+    struct client_conn *victim = conn_with_session(&admin_origin);
+    struct client_conn *killer = conn_with_session(&admin_origin);
+    struct client_conn *again = conn_greet(conn_new(&admin_origin));
+
+    client_closed(fixture->replica, victim->client);
+    conn_ask_session(again, victim, "attached anew!!!");
+    assert_int_equal(conn_ask(killer, REQUEST_SESSION_KILL(victim->session)), ERR_SESSION_MOVED);
+    assert_ok(again->opened_err);
     assert_false(again->closed);
-    assert_int_equal(kill(fixture, killer, victim.session), ERR_OK);
+    assert_ok(conn_ask(killer, REQUEST_SESSION_KILL(victim->session)));
     assert_true(again->closed);
 }
 
-TEST_F(two_requests_to_end_the_same_session_are_both_answered)
+TEST_F(two_kills_of_the_same_session_are_both_answered)
 {
-    struct client_conn *killer = replica_fixture_attached(fixture);
-    struct client_conn *victim = another(fixture, 1, "fedcba9876543210");
-    size_t count = killer->answer_count;
-    ask_kill(fixture, killer, victim->session);
-    ask_kill(fixture, killer, victim->session);
-    assert_int_equal(killer->answer_count, count + 1);
-    assert_int_equal(killer->answer_err, ERR_BUSY);
+    struct client_conn *killer = conn_with_session(&admin_origin);
+    struct client_conn *victim = conn_with_session(&admin_origin);
+
+    conn_send(killer, REQUEST_SESSION_KILL(victim->session));
+    conn_send(killer, REQUEST_SESSION_KILL(victim->session));
+    assert_int_equal(killer->answer_count, 1);
+    assert_int_equal(killer->answer->err, ERR_BUSY);
     replica_fixture_turn(fixture);
-    assert_int_equal(killer->answer_count, count + 2);
-    assert_int_equal(killer->answer_err, ERR_OK);
+    assert_int_equal(killer->answer_count, 2);
+    assert_ok(killer->answer->err);
 }
 
-/* A polite close and a kill of the same session have an answer each. */
-TEST_F(a_client_that_closes_while_being_killed_is_answered_too)
+TEST_F(a_close_and_a_kill_of_the_same_session_are_both_answered)
 {
-    struct client_conn *killer = replica_fixture_attached(fixture);
-    struct client_conn *victim = another(fixture, 1, "fedcba9876543210");
-    size_t count = killer->answer_count;
-    replica_fixture_send_close(fixture, victim, 5);
-    ask_kill(fixture, killer, victim->session);
-    replica_fixture_turn(fixture);
-    assert_int_equal(victim->answer_call, 5);
-    assert_int_equal(victim->answer_err, ERR_OK);
-    assert_int_equal(killer->answer_count, count + 1);
-    assert_int_equal(killer->answer_err, ERR_OK);
+    struct client_conn *killer = conn_with_session(&admin_origin);
+    struct client_conn *victim = conn_with_session(&admin_origin);
+
+    conn_send_close(victim);
+    assert_ok(conn_ask(killer, REQUEST_SESSION_KILL(victim->session)));
+    assert_ok(conn_result(victim));
 }
 
 /* ---- nodes that expire ---- */
 
+/* Lets `count` times `ms` pass, and keeps the client's session alive. */
+static void wait_alive(struct client_conn *conn, unsigned count, uint64_t ms)
+{
+    for (unsigned i = 1; i <= count; i++) {
+        replica_fixture_pass_time(the_fixture, ms);
+        conn_send_ping(conn, i);
+    }
+}
+
 TEST_F(the_leader_removes_an_empty_container)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    create(fixture, conn, 1, "/c", CREATE_OP(.container = true));
-    create(fixture, conn, 2, "/c/a", CREATE_OP());
-    for (unsigned i = 0; i < 3; i++) {
-        replica_fixture_pass_time(fixture, 500);
-        replica_fixture_send_ping(fixture, conn, i + 1);
-    }
-    assert_int_equal(look_up(fixture, conn, "/c"), ERR_OK);
-    remove_path(fixture, conn, 3, "/c/a");
-    assert_int_not_equal(conn->answer_ino, 0);
-    assert_int_equal(look_up(fixture, conn, "/c"), ERR_OK);
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
+    MKDIR(conn, "/c", .container = true);
+    MKDIR(conn, "/c/a", .container = false);
+    wait_alive(conn, 3, 500);
+    assert_ok(look_up(conn, "/c"));
+    assert_ok(conn_ask(conn, REQUEST_REMOVE(AT("/c/a"))));
+    assert_int_not_equal(conn->answer->removed_ino, 0);
+    assert_ok(look_up(conn, "/c"));
     replica_fixture_pass_time(fixture, 1100);
-    assert_int_equal(look_up(fixture, conn, "/c"), ERR_NO_NODE);
+    assert_int_equal(look_up(conn, "/c"), ERR_NO_NODE);
 }
 
 TEST_F(the_leader_removes_a_node_whose_time_to_live_has_passed)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    Wire__CreateOp *ttl = CREATE_OP(.ttl_ms = 500);
-    create(fixture, conn, 1, "/t", ttl);
-    ttl->ttl_ms = 500000;
-    create(fixture, conn, 2, "/u", ttl);
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
+    MKDIR(conn, "/t", .ttl_ms = 500);
+    MKDIR(conn, "/u", .ttl_ms = 500000);
     replica_fixture_pass_time(fixture, 1600);
-    assert_int_equal(look_up(fixture, conn, "/t"), ERR_NO_NODE);
-    assert_int_equal(look_up(fixture, conn, "/u"), ERR_OK);
+    assert_int_equal(look_up(conn, "/t"), ERR_NO_NODE);
+    assert_ok(look_up(conn, "/u"));
 }
 
-TEST_F(nothing_goes_into_the_log_while_nothing_is_due)
+TEST_F(the_log_does_not_grow_while_no_node_expires)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    uint64_t last = 0;
-    create(fixture, conn, 1, "/t", CREATE_OP(.ttl_ms = 500000));
-    last = fixture->last;
-    for (unsigned i = 0; i < 5; i++) {
-        replica_fixture_pass_time(fixture, 1000);
-        replica_fixture_send_ping(fixture, conn, i + 1);
-    }
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
+    MKDIR(conn, "/t", .ttl_ms = 500000);
+    uint64_t last = fixture->last;
+    wait_alive(conn, 5, 1000);
     assert_int_equal(fixture->last, last);
 }
 
-/* Only the leader may request such a removal. */
-TEST_F(a_client_cannot_have_nodes_removed_as_due)
+TEST_F(only_the_leader_may_remove_nodes_as_expired)
 {
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    uint64_t ino = 1;
-    Wire__ToReplica *message =
-        TO_REPLICA(REQUEST, request,
-                   WIRE(Request, request, .sequence = 1, .body_case = WIRE__REQUEST__BODY_OP,
-                        .op = OP(REAP, reap, WIRE(ReapOp, reap_op, .inos = &ino, .n_inos = 1))));
-    assert_int_equal(native_message(fixture->replica, conn->client, message), ERR_MALFORMED);
-}
+    struct client_conn *conn = conn_with_session(&admin_origin);
+    Wire__ReapOp *reap = WIRE(ReapOp, reap_op, .inos = &(uint64_t){1}, .n_inos = 1);
 
-/* ---- quotas ---- */
-
-static enum err ask_space(struct replica_fixture *fixture, struct client_conn *conn,
-                          const char *path)
-{
-    Wire__StatfsRead statfs = WIRE__STATFS_READ__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    if (path != NULL) {
-        at.path = wire_bytes(path, strlen(path));
-        statfs.at = &at;
-    }
-    replica_fixture_send(fixture, conn, REQUEST(STATFS, statfs, &statfs));
-    return err_from_number(conn->answer_err);
-}
-
-static void ask_attributes(struct replica_fixture *fixture, struct client_conn *conn,
-                           const char *path)
-{
-    replica_fixture_send(fixture, conn, REQUEST_XATTRS(AT(path)));
-    assert_int_equal(conn->answer_err, ERR_OK);
-}
-
-TEST_F(statfs_reports_the_quota_above_a_node)
-{
-    struct client_conn *conn = replica_fixture_attached(fixture);
-    Wire__CreateOp dir = WIRE__CREATE_OP__INIT;
-    create(fixture, conn, 1, "/q", &dir);
-    create(fixture, conn, 2, "/q/a", &dir);
-    replica_fixture_send_op(fixture, conn, 3,
-                            REQUEST_QUOTA(AT("/q"), .set_nodes = true, .nodes_max = 7)->op);
-    assert_int_equal(conn->answer_err, ERR_OK);
-    assert_int_equal(ask_space(fixture, conn, "/q/a"), ERR_OK);
-    assert_true(conn->has_quota);
-    assert_int_equal(conn->quota_nodes, 1);
-    assert_int_equal(conn->quota_nodes_max, 7);
-    ask_attributes(fixture, conn, "/q");
-    assert_int_equal(conn->quota_nodes_max, 7);
-    assert_int_equal(ask_space(fixture, conn, "/"), ERR_OK);
-    assert_false(conn->has_quota);
-    assert_int_equal(ask_space(fixture, conn, NULL), ERR_OK);
-    assert_false(conn->has_quota);
-    ask_attributes(fixture, conn, "/");
-    assert_false(conn->has_quota);
-    assert_int_equal(ask_space(fixture, conn, "/none"), ERR_NO_NODE);
+    assert_int_equal(conn_ask(conn, REQUEST_OP(REAP, reap, reap)), ERR_MALFORMED);
+    assert_int_equal(conn->answer_count, 0); /* The connection ends instead. */
 }

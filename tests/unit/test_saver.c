@@ -7,146 +7,107 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "tests/lib/asserts.h"
 #include "tests/lib/store_fixture.h"
-#include "tests/lib/test.h"
 
 #define LONG_MS   3600000u
 #define SILENT_MS 2000u
 
-struct fixture {
-    struct store_fixture local;
-    uv_loop_t loop;
-    struct saver *saver;
-    uv_sem_t hold; /* blocks the only thread of libuv's pool */
-};
+static struct store_fixture local;
+static uv_loop_t loop;
+static struct saver *saver;
+static struct save_state answer;
+static uv_sem_t unblock;
 
-static int setup(void **state)
+/* Passes a request to the saver. The arguments after the id are further fields of the message. */
+#define ASK(...) saver_ask(saver, WIRE(Save, save, .id = __VA_ARGS__), &answer)
+
+/* Advances the current save to the point where it writes. */
+static void finish_checkpoint(void)
 {
-    struct fixture *fixture = calloc(1, sizeof(*fixture));
-    struct kv kv;
-
-    assert_non_null(fixture);
-    assert_int_equal(setenv("UV_THREADPOOL_SIZE", "1", 1), 0);
-    assert_int_equal(uv_loop_init(&fixture->loop), 0);
-    assert_int_equal(uv_sem_init(&fixture->hold, 0), 0);
-    store_fixture_init(&fixture->local);
-    store_fixture_open(&fixture->local);
-    kv = store_kv(fixture->local.store);
-    kv.put(kv.context, "key", 3, "value", 5);
-    fixture->saver = saver_new(&fixture->loop, fixture->local.store, fixture->local.folder);
-    assert_non_null(fixture->saver);
-    *state = fixture;
-    return 0;
-}
-
-static int teardown(void **state)
-{
-    struct fixture *fixture = *state;
-
-    saver_free(fixture->saver);
-    store_fixture_done(&fixture->local);
-    assert_int_equal(uv_loop_close(&fixture->loop), 0);
-    uv_sem_destroy(&fixture->hold);
-    free(fixture);
-    return 0;
-}
-
-FIXTURE(struct fixture, setup, teardown);
-
-static enum err ask(struct fixture *fixture, uint64_t id, bool begin, bool taken,
-                    bool *out_is_ready)
-{
-    struct save_state now = {.is_ready = false};
     enum err err = ERR_OK;
 
-    err =
-        saver_ask(fixture->saver, WIRE(Save, save, .id = id, .begin = begin, .taken = taken), &now);
-    *out_is_ready = now.is_ready;
-    return err;
-}
-
-/* Begins a save and advances it to the point where it writes. */
-static void begin(struct fixture *fixture, uint64_t id)
-{
-    bool is_ready = false;
-    enum err err = ERR_OK;
-
-    assert_int_equal(ask(fixture, id, /* begin */ true, /* taken */ false, &is_ready), ERR_OK);
-    while (!store_checkpoint_poll(fixture->local.store, &err)) {
-        store_fixture_wait(&fixture->local);
+    while (!store_checkpoint_poll(local.store, &err)) {
+        store_fixture_wait(&local);
     }
-    assert_true(saver_checkpointed(fixture->saver, err));
+    assert_true(saver_checkpointed(saver, err));
 }
 
-static void hold(uv_work_t *work)
+static void block_pool(UNUSED uv_work_t *work)
 {
-    struct fixture *fixture = work->data;
-
-    uv_sem_wait(&fixture->hold);
+    uv_sem_wait(&unblock);
 }
 
-static void held(uv_work_t *work, int status)
+static void unblock_and_run(void)
 {
-    (void)work;
-    assert_int_equal(status, 0);
+    uv_sem_post(&unblock);
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+}
+
+/* Client 1 has begun a save. Its writing waits, because the only thread of libuv's pool is blocked. */
+static int setup(UNUSED void **state)
+{
+    static uv_work_t work;
+
+    assert_int_equal(setenv("UV_THREADPOOL_SIZE", "1", 1), 0);
+    assert_int_equal(uv_loop_init(&loop), 0);
+    assert_int_equal(uv_sem_init(&unblock, 0), 0);
+    store_fixture_init(&local);
+    store_fixture_open(&local);
+    store_fixture_put(&local, "key", "value");
+    saver = saver_new(&loop, local.store, local.folder);
+    assert_int_equal(uv_queue_work(&loop, &work, block_pool, NULL), 0);
+    assert_ok(ASK(1, .begin = true));
+    finish_checkpoint();
+    return 0;
+}
+
+static int teardown(UNUSED void **state)
+{
+    saver_free(saver);
+    store_fixture_done(&local);
+    assert_int_equal(uv_loop_close(&loop), 0);
+    uv_sem_destroy(&unblock);
+    return 0;
+}
+
+FIXTURE(void, setup, teardown);
+
+static void expect_snapshot_for(uint64_t id)
+{
+    finish_checkpoint();
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    answer.is_ready = false;
+    assert_ok(ASK(id));
+    assert_true(answer.is_ready);
 }
 
 TEST_F(a_client_that_comes_back_too_late_leaves_the_next_one_its_snapshot)
 {
-    uv_work_t work = {.data = fixture};
-    bool is_ready = false;
-
-    assert_int_equal(uv_queue_work(&fixture->loop, &work, hold, held), 0);
-    begin(fixture, 1);
-    saver_turn(fixture->saver, clock_monotonic_ms() + LONG_MS);
-    uv_sem_post(&fixture->hold);
-    (void)uv_run(&fixture->loop, UV_RUN_DEFAULT);
-    assert_int_equal(ask(fixture, 1, /* begin */ false, /* taken */ false, &is_ready),
-                     ERR_CANCELED);
-
-    begin(fixture, 2);
-    (void)uv_run(&fixture->loop, UV_RUN_DEFAULT);
-    assert_int_equal(ask(fixture, 2, /* begin */ false, /* taken */ false, &is_ready), ERR_OK);
-    assert_true(is_ready);
-    assert_int_equal(ask(fixture, 2, /* begin */ false, /* taken */ true, &is_ready), ERR_OK);
+    saver_turn(saver, clock_monotonic_ms() + LONG_MS);
+    unblock_and_run();
+    assert_int_equal(ASK(1), ERR_CANCELED);
+    assert_ok(ASK(2, .begin = true));
+    expect_snapshot_for(2);
+    assert_ok(ASK(2, .taken = true));
 }
 
 TEST_F(a_client_need_not_wait_for_one_that_was_killed)
 {
-    uv_work_t work = {.data = fixture};
-    bool is_ready = false;
-    enum err err = ERR_OK;
-
-    assert_int_equal(uv_queue_work(&fixture->loop, &work, hold, held), 0);
-    begin(fixture, 1);
-    assert_int_equal(ask(fixture, 2, /* begin */ true, /* taken */ false, &is_ready), ERR_BUSY);
-    saver_turn(fixture->saver, clock_monotonic_ms() + SILENT_MS);
-    assert_int_equal(ask(fixture, 2, /* begin */ true, /* taken */ false, &is_ready), ERR_OK);
-    uv_sem_post(&fixture->hold);
-    (void)uv_run(&fixture->loop, UV_RUN_DEFAULT); /* the first client's work ends */
-    while (!store_checkpoint_poll(fixture->local.store, &err)) {
-        store_fixture_wait(&fixture->local);
-    }
-    assert_true(saver_checkpointed(fixture->saver, err));
-    (void)uv_run(&fixture->loop, UV_RUN_DEFAULT);
-    assert_int_equal(ask(fixture, 2, /* begin */ false, /* taken */ false, &is_ready), ERR_OK);
-    assert_true(is_ready);
-    assert_int_equal(ask(fixture, 1, /* begin */ false, /* taken */ true, &is_ready), ERR_OK);
-    assert_int_equal(ask(fixture, 2, /* begin */ false, /* taken */ true, &is_ready), ERR_OK);
+    assert_int_equal(ASK(2, .begin = true), ERR_BUSY);
+    saver_turn(saver, clock_monotonic_ms() + SILENT_MS);
+    assert_ok(ASK(2, .begin = true));
+    unblock_and_run();
+    expect_snapshot_for(2);
+    assert_ok(ASK(1, .taken = true));
+    assert_ok(ASK(2, .taken = true));
 }
 
-TEST_F(a_replica_that_ends_begins_no_other_snapshot)
+TEST_F(a_replica_that_stops_begins_no_other_snapshot)
 {
-    uv_work_t work = {.data = fixture};
-    bool is_ready = false;
-
-    assert_int_equal(uv_queue_work(&fixture->loop, &work, hold, held), 0);
-    begin(fixture, 1);
-    saver_turn(fixture->saver, clock_monotonic_ms() + SILENT_MS);
-    assert_int_equal(ask(fixture, 2, /* begin */ true, /* taken */ false, &is_ready), ERR_OK);
-    saver_stop(fixture->saver);
-    uv_sem_post(&fixture->hold);
-    (void)uv_run(&fixture->loop, UV_RUN_DEFAULT);
-    assert_int_equal(ask(fixture, 2, /* begin */ false, /* taken */ false, &is_ready),
-                     ERR_CANCELED);
+    saver_turn(saver, clock_monotonic_ms() + SILENT_MS);
+    assert_ok(ASK(2, .begin = true));
+    saver_stop(saver);
+    unblock_and_run();
+    assert_int_equal(ASK(2), ERR_CANCELED);
 }

@@ -1,34 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Promises: grants, FORGETs that cross a newer grant, revocation of the oldest at the limit.
+ * Tests of promises: grants, FORGETs that cross a newer grant, and the revocation of the oldest at the limit.
  */
 #include "common/limits.h"
 #include "server/native/watch.h"
-#include "tests/lib/test.h"
+#include "tests/lib/asserts.h"
 
-struct seen {
-    size_t count;
-    struct watcher *last;
-};
-
-static void note(void *arg, struct watcher *watcher)
+static void count_watcher(void *count, UNUSED struct watcher *watcher)
 {
-    struct seen *seen = arg;
-    seen->count++;
-    seen->last = watcher;
+    ++*(size_t *)count;
 }
 
+/* Returns the number of watchers that a change of these nodes notifies. */
 static size_t interested(struct watches *watches, const uint64_t *inos, size_t count)
 {
-    struct seen seen = {.count = 0};
-    watch_each(watches, inos, count, note, &seen);
-    return seen.count;
+    size_t watchers = 0;
+    watch_each(watches, inos, count, count_watcher, &watchers);
+    return watchers;
 }
 
 static void grant_ok(struct watches *watches, struct watcher *watcher, uint64_t ino)
 {
     uint64_t revoked = 0;
-    assert_int_equal(watch_grant(watches, watcher, ino, ++watcher->last_grant, &revoked), ERR_OK);
+    assert_ok(watch_grant(watches, watcher, ino, ++watcher->last_grant, &revoked));
     assert_true(revoked == UINT64_MAX);
 }
 
@@ -76,8 +70,7 @@ TEST(at_the_limit_the_oldest_promise_is_revoked)
     }
     grant_ok(watches, &a, 0); /* Renewed: now 1 is the oldest. */
     uint64_t revoked = 0;
-    assert_int_equal(watch_grant(watches, &a, PROMISES_PER_SESSION_MAX, ++a.last_grant, &revoked),
-                     ERR_OK);
+    assert_ok(watch_grant(watches, &a, PROMISES_PER_SESSION_MAX, ++a.last_grant, &revoked));
     assert_int_equal(revoked, 1);
     assert_int_equal(watches_count(watches), PROMISES_PER_SESSION_MAX);
     watch_drop(watches, &a);

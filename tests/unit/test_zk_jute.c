@@ -3,7 +3,7 @@
  * Tests of Jute: written values are read back, and the reader never passes the end of a truncated or changed packet.
  */
 #include "common/jute.h"
-#include "tests/lib/test.h"
+#include "tests/lib/asserts.h"
 
 #define RANDOM_PACKETS 20000u
 #define PACKET_MAX     64u
@@ -20,20 +20,18 @@ static void write_all(struct buffer *buffer)
     jute_put_int(&out, 2);
     jute_put_int(&out, 1);
     jute_put_int(&out, 2);
-    assert_int_equal(out.err, ERR_OK);
+    assert_ok(out.err);
 }
 
 /* Reads the fields that were written. Returns the number of elements in the vector. */
 static size_t read_all(struct jute_in *in)
 {
-    size_t count = 0;
-
     (void)jute_int(in);
     (void)jute_bool(in);
     (void)jute_long(in);
     (void)jute_bytes(in);
     (void)jute_bytes(in);
-    count = jute_count(in, 4);
+    size_t count = jute_count(in, 4);
     for (size_t i = 0; i < count; i++) {
         (void)jute_int(in);
     }
@@ -43,18 +41,14 @@ static size_t read_all(struct jute_in *in)
 TEST(written_values_are_read_back)
 {
     struct buffer buffer = {0};
-    struct jute_in in;
-    struct jute_bytes bytes;
 
     write_all(&buffer);
-    in = jute_in(buffer.data, buffer.len);
+    struct jute_in in = jute_in(buffer.data, buffer.len);
     assert_int_equal(jute_int(&in), -7);
     assert_true(jute_bool(&in));
     assert_true(jute_long(&in) == INT64_MIN);
-    bytes = jute_bytes(&in);
-    assert_int_equal(bytes.len, 3);
-    assert_memory_equal(bytes.data, "abc", 3);
-    bytes = jute_bytes(&in);
+    assert_text(jute_bytes(&in), "abc");
+    struct jute_bytes bytes = jute_bytes(&in);
     assert_false(bytes.is_null);
     assert_int_equal(bytes.len, 0);
     assert_int_equal(jute_count(&in, 4), 2);
@@ -65,20 +59,15 @@ TEST(written_values_are_read_back)
     buffer_done(&buffer);
 }
 
-TEST(every_cut_is_bad)
+TEST(every_truncated_packet_is_bad)
 {
     struct buffer buffer = {0};
 
     write_all(&buffer);
     for (size_t len = 0; len < buffer.len; len++) {
-        /* A separate copy, so that a sanitizer sees a read beyond it. */
-        uint8_t *cut = malloc(len + 1);
-        struct jute_in in = jute_in(cut, len);
-        assert_non_null(cut);
-        memcpy(cut, buffer.data, len);
+        struct jute_in in = jute_in(exact_copy(buffer.data, len), len);
         (void)read_all(&in);
         assert_true(in.bad);
-        free(cut);
     }
     buffer_done(&buffer);
 }
@@ -99,7 +88,7 @@ TEST(impossible_lengths_are_bad)
 {
     static const int32_t lengths[] = {-2, INT32_MIN, 5, INT32_MAX};
 
-    for (size_t i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++) {
+    for (size_t i = 0; i < COUNT(lengths); i++) {
         uint8_t packet[8] = {0};
         struct jute_in text = jute_in(packet, sizeof(packet));
         struct jute_in vector = jute_in(packet, sizeof(packet));
@@ -131,18 +120,16 @@ TEST(random_bytes_are_read_to_their_end)
 
     for (size_t i = 0; i < RANDOM_PACKETS; i++) {
         size_t len = i % PACKET_MAX;
-        uint8_t *packet = malloc(len + 1);
-        struct jute_in in = jute_in(packet, len);
-        assert_non_null(packet);
+        uint8_t packet[PACKET_MAX];
         for (size_t at = 0; at < len; at++) {
             random ^= random << 13;
             random ^= random >> 7;
             random ^= random << 17;
             packet[at] = random % 3 == 0 ? (uint8_t)(random >> 32) : 0;
         }
+        struct jute_in in = jute_in(exact_copy(packet, len), len);
         assert_true(read_all(&in) <= PACKET_MAX / 4);
         assert_true(in.left <= len);
-        free(packet);
     }
 }
 

@@ -5,34 +5,31 @@
 #include "server/zk/zk_name.h"
 
 #include "server/tree/tree.h"
-#include "tests/lib/test.h"
+#include "tests/lib/asserts.h"
 
-static struct buffer shown_as(const uint8_t *path, size_t len)
+/* Returns the path as clients see it, valid until the next call. That form must lead back to the path. */
+static const char *shown(const char *path)
 {
-    struct buffer buffer = {0};
-    struct jute_out out = {.buffer = &buffer};
+    static char text[256];
+    struct buffer packet = {0};
+    struct buffer memory = {0};
 
-    zk_path_put(&out, path, len);
-    assert_int_equal(out.err, ERR_OK);
-    assert_int_equal(get_be32(buffer.data), buffer.len - 4);
-    buffer_consume(&buffer, 4);
-    return buffer;
+    zk_path_put(&(struct jute_out){.buffer = &packet}, (const uint8_t *)path, strlen(path));
+    struct jute_in in = jute_in(packet.data, packet.len);
+    struct jute_bytes bytes = jute_bytes(&in);
+    assert_true(!in.bad && in.left == 0);
+    (void)snprintf(text, sizeof text, "%.*s", (int)bytes.len, (const char *)bytes.data);
+    assert_text(zk_path_unescaped(bytes, &memory), path);
+    buffer_done(&memory);
+    buffer_done(&packet);
+    return text;
 }
 
+/* Checks a path of one name. */
 static void expect_shown(const char *path, const char *wanted)
 {
-    struct buffer shown = shown_as((const uint8_t *)path, strlen(path));
-    struct buffer memory = {0};
-    struct jute_bytes meant = {.data = shown.data, .len = shown.len};
-
-    assert_int_equal(shown.len, strlen(wanted));
-    assert_memory_equal(shown.data, wanted, shown.len);
+    assert_string_equal(shown(path), wanted);
     assert_int_equal(zk_name_len((const uint8_t *)path + 1, strlen(path) - 1), strlen(wanted) - 1);
-    meant = zk_path_unescaped(meant, &memory);
-    assert_int_equal(meant.len, strlen(path));
-    assert_memory_equal(meant.data, path, meant.len);
-    buffer_done(&memory);
-    buffer_done(&shown);
 }
 
 TEST(an_allowed_name_is_shown_as_it_is)
@@ -43,7 +40,7 @@ TEST(an_allowed_name_is_shown_as_it_is)
         "/%2e%2e", "/a%2fb",  "/dubbo%3A%2F%2F10.0.0.1%3A20880%3Fq%3D%E4%BD%A0",
         "/%E9",    "/%c3%a9"};
 
-    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+    for (size_t i = 0; i < COUNT(paths); i++) {
         expect_shown(paths[i], paths[i]);
     }
 }
@@ -67,44 +64,21 @@ TEST(a_name_that_looks_like_an_escaped_one_is_escaped_too)
 
 TEST(each_name_of_a_path_counts_by_itself)
 {
-    static const char path[] = "/a%\xE9/100%/\xC3/\xA9";
-    struct buffer shown = shown_as((const uint8_t *)path, strlen(path));
-    struct buffer memory = {0};
-    struct jute_bytes meant = {.data = shown.data, .len = shown.len};
-
-    assert_int_equal(buffer_append_u8(&shown, 0), ERR_OK);
-    assert_string_equal((const char *)shown.data, "/a%25%e9/100%/%c3/%a9");
-    meant = zk_path_unescaped(meant, &memory);
-    assert_int_equal(meant.len, strlen(path));
-    assert_memory_equal(meant.data, path, meant.len);
-    buffer_done(&memory);
-    buffer_done(&shown);
+    assert_string_equal(shown("/a%\xE9/100%/\xC3/\xA9"), "/a%25%e9/100%/%c3/%a9");
 }
 
-/* No two names of up to three of these characters are shown alike, and each is found again. */
+/* Tries all names of five of these characters. Each shown name is valid and leads back to its own name. */
 TEST(no_two_names_look_the_same)
 {
-    static const uint8_t signs[] = {'%', '2', '5', 'e', '9', 0xE9, 0xC3, 0xA9, '\n'};
-    uint64_t count = 9 * 9 * 9 * 9 * 9;
+    static const char signs[] = "%25e9\xE9\xC3\xA9\n";
 
-    for (uint64_t number = 0; number < count; number++) {
-        uint8_t path[6] = "/";
-        struct buffer memory = {0};
-        struct buffer shown;
-        struct jute_bytes meant;
-        uint64_t rest = number;
-        for (size_t i = 1; i < sizeof(path); i++) {
+    for (unsigned number = 0; number < 9 * 9 * 9 * 9 * 9; number++) {
+        char path[7] = "/";
+        for (unsigned i = 1, rest = number; i <= 5; i++, rest /= 9) {
             path[i] = signs[rest % 9];
-            rest /= 9;
         }
-        shown = shown_as(path, sizeof(path));
-        assert_true(tree_zookeeper_name_is_valid(shown.data + 1, shown.len - 1));
-        assert_int_equal(zk_name_len(path + 1, sizeof(path) - 1), shown.len - 1);
-        meant =
-            zk_path_unescaped((struct jute_bytes){.data = shown.data, .len = shown.len}, &memory);
-        assert_int_equal(meant.len, sizeof(path));
-        assert_memory_equal(meant.data, path, sizeof(path));
-        buffer_done(&memory);
-        buffer_done(&shown);
+        const char *name = shown(path) + 1;
+        assert_true(tree_zookeeper_name_is_valid((const uint8_t *)name, strlen(name)));
+        assert_int_equal(zk_name_len((const uint8_t *)path + 1, 5), strlen(name));
     }
 }

@@ -1,27 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of forwarding commands to a leader that has no room for all of them: they stay in order. Clients learn which
- * replica leads.
+ * Tests of a replica with a peer. Commands that are forwarded to a full leader stay in order, clients learn which
+ * replica leads, and a removed replica stays as long as the other one needs it.
  */
-#include "common/version.h"
 #include "server/base/state.h"
 #include "server/clients/proposal.h"
 #include "server/ensemble/members.h"
 #include "server/native/native.h"
-#include "server/replica.h"
 #include "tests/lib/replica_fixture.h"
-#include "tests/lib/test.h"
 
 #define OTHER 2u /* the other replica's id */
 
 /* ---- the leader ---- */
 
-static int begin(void **state)
-{
-    return replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_BASE});
-}
-
-FIXTURE(struct replica_fixture, begin, replica_fixture_teardown);
+REPLICA_FIXTURE(.feature_level = FEATURE_BASE);
 
 /* The other replica is no member, but this module does not check that. */
 static void forward(struct replica_fixture *fixture, uint64_t round, uint64_t first, size_t count,
@@ -35,9 +27,8 @@ static void forward(struct replica_fixture *fixture, uint64_t round, uint64_t fi
         commands[i] = wire_bytes(command, bytes);
     }
     Wire__PeerMessage *message =
-        WIRE(PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_FORWARD,
-             .forward = WIRE(Forward, forward, .round = round, .first = first, .commands = commands,
-                             .n_commands = count));
+        WIRE_TO_PEER(FORWARD, .forward = WIRE(Forward, forward, .round = round, .first = first,
+                                              .commands = commands, .n_commands = count));
     replica->peers->peer[0].id = OTHER;
     replica->peers->count = 1;
     assert_int_equal(replica_peer_message(replica, OTHER, message), ERR_OK);
@@ -50,7 +41,7 @@ TEST_F(a_full_leader_takes_no_command_after_one_that_it_refused)
 {
     size_t count = UNCOMMITTED_BYTES_MAX / MIB + 1;
     uint64_t before = fixture->last;
-    fixture->holding = true; /* Nothing becomes durable. */
+    fixture->delays_saves = true; /* Nothing becomes durable. */
     forward(fixture, 3, 100, count, MIB - KIB);
     size_t taken = fixture->last - before;
     assert_in_range(taken, 1, count - 1);
@@ -65,21 +56,6 @@ TEST_F(a_full_leader_takes_no_command_after_one_that_it_refused)
     forward(fixture, 4, 101 + count, 1, 1);
     assert_int_equal(fixture->last, before + taken + 1);
     assert_int_equal(fixture->refused_count, 2);
-    fixture->holding = false;
-}
-
-static uint64_t told_leader;
-static size_t report_count;
-
-static void note_pong(struct replica_fixture *fixture, const struct client_conn *conn,
-                      const Wire__ToClient *message)
-{
-    (void)fixture;
-    (void)conn;
-    if (message->body_case == WIRE__TO_CLIENT__BODY_PONG) {
-        told_leader = message->pong->leader;
-        report_count++;
-    }
 }
 
 static void set_leader(struct replica_fixture *fixture, uint64_t leader)
@@ -88,20 +64,19 @@ static void set_leader(struct replica_fixture *fixture, uint64_t leader)
     native_leader_changed(fixture->replica);
 }
 
-TEST_F(clients_are_told_once_that_there_is_no_leader_or_one_again)
+TEST_F(clients_are_notified_once_when_the_leader_is_lost_or_back)
 {
-    replica_fixture_connect(fixture, &fixture->conn[0]);
-    report_count = 0;
-    fixture->told = note_pong;
+    struct client_conn *conn = conn_greet(conn_new(&admin_origin));
+
     set_leader(fixture, OTHER);
-    assert_int_equal(report_count, 0);
+    assert_int_equal(conn->pong_count, 0);
     set_leader(fixture, 0);
     set_leader(fixture, 0);
-    assert_int_equal(report_count, 1);
-    assert_int_equal(told_leader, 0);
+    assert_int_equal(conn->pong_count, 1);
+    assert_int_equal(conn->leader, 0);
     set_leader(fixture, OTHER);
-    assert_int_equal(report_count, 2);
-    assert_int_equal(told_leader, OTHER);
+    assert_int_equal(conn->pong_count, 2);
+    assert_int_equal(conn->leader, OTHER);
 }
 
 /* ---- the follower ---- */
@@ -130,9 +105,8 @@ static void note_forward(void *context, uint64_t to, const Wire__PeerMessage *me
     follower->first = forward->first;
 }
 
-static bool is_there(void *context, uint64_t replica)
+static bool is_leader(UNUSED void *context, uint64_t replica)
 {
-    (void)context;
     return replica == OTHER;
 }
 
@@ -157,9 +131,9 @@ static void expect_sent(struct follower *follower, const char *letters)
 
 static void refuse(struct follower *follower, uint64_t round, uint64_t first)
 {
-    Wire__PeerMessage *message = WIRE(
-        PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_FORWARD_REFUSED,
-        .forward_refused = WIRE(ForwardRefused, forward_refused, .round = round, .first = first));
+    Wire__PeerMessage *message =
+        WIRE_TO_PEER(FORWARD_REFUSED, .forward_refused = WIRE(ForwardRefused, forward_refused,
+                                                              .round = round, .first = first));
     assert_int_equal(replica_peer_message(&follower->replica, OTHER, message), ERR_OK);
 }
 
@@ -170,8 +144,8 @@ TEST(a_follower_offers_the_refused_command_and_all_later_ones_again)
     struct replica *replica = &follower->replica;
     replica->env = (struct replica_env){.context = follower,
                                         .peer_send = note_forward,
-                                        .peer_is_connected = is_there,
-                                        .peer_has_room = is_there};
+                                        .peer_is_connected = is_leader,
+                                        .peer_has_room = is_leader};
     replica->raft = (struct raft *)(void *)follower; /* never dereferenced */
     replica->identity = (struct replica_identity){.id = 1, .formed = true};
     replica->peers = &follower->peers;
@@ -206,4 +180,89 @@ TEST(a_follower_offers_the_refused_command_and_all_later_ones_again)
     proposals_drop_client(replica->proposals, &follower->client);
     proposals_free(replica->proposals);
     free(follower);
+}
+
+/* ---- a replica that is being removed ----
+ * It is one of two voters, so the other voter needs its vote until the new membership is committed. */
+
+#define JOINT 2u /* index of the entry that begins the removal */
+
+static void meet(struct replica_fixture *fixture, uint64_t members_index, bool names_us)
+{
+    struct replica_hello hello = {.id = OTHER,
+                                  .incarnation = OTHER_INCARNATION,
+                                  .ensemble_len = ENSEMBLE_ID_BYTES,
+                                  .feature_level = FEATURE_BASE,
+                                  .members_index = members_index,
+                                  .member_count = names_us ? 2 : 1,
+                                  .member = {OTHER, 1}};
+    assert_int_equal(replica_peer_hello(fixture->replica, &hello, /* why */ NULL), ERR_OK);
+    replica_fixture_turn(fixture);
+}
+
+static int setup_leaving(void **state)
+{
+    (void)replica_fixture_begin(
+        state, (struct replica_settings){.feature_level = FEATURE_BASE, .leaving = true});
+    meet(*state, JOINT, true /* names us */);
+    return 0;
+}
+
+#define TEST_LEAVING(name) TEST_WITH(name, setup_leaving, replica_fixture_teardown)
+
+static void receive(struct replica_fixture *fixture, struct raft_message message)
+{
+    message.from = OTHER;
+    message.to = 1;
+    assert_int_equal(replica_peer_raft(fixture->replica, &message), ERR_OK);
+    replica_fixture_turn(fixture);
+}
+
+#define RECEIVE(...) receive(fixture, (struct raft_message){__VA_ARGS__})
+
+/* Makes this replica the leader: the other voter grants its vote and accepts the first entry of the term. */
+static void lead(struct replica_fixture *fixture)
+{
+    fixture->raft_sent.type = RAFT_MSG_HEARTBEAT;
+    for (size_t i = 0; i < 100 && fixture->raft_sent.type != RAFT_MSG_PREVOTE; i++) {
+        replica_fixture_pass_time(fixture, 10);
+    }
+    assert_int_equal(fixture->raft_sent.type, RAFT_MSG_PREVOTE);
+    uint64_t term = fixture->raft_sent.term;
+    RECEIVE(.type = RAFT_MSG_PREVOTE_ANSWER, .term = term);
+    assert_int_equal(fixture->raft_sent.type, RAFT_MSG_VOTE);
+    RECEIVE(.type = RAFT_MSG_VOTE_ANSWER, .term = term);
+    assert_int_equal(fixture->replica->role, RAFT_LEADER);
+    RECEIVE(.type = RAFT_MSG_APPEND_ANSWER, .term = term, .log_index = fixture->last);
+}
+
+TEST_LEAVING(a_removed_replica_votes_until_the_members_without_it_are_committed)
+{
+    struct raft_message append = {
+        .type = RAFT_MSG_APPEND, .term = 2, .log_index = JOINT, .log_term = 1, .commit = JOINT};
+    receive(fixture, append);
+    receive(fixture, append); /* The first append only made the replica read its log. */
+    assert_int_equal(fixture->replica->applied_index, JOINT);
+    RECEIVE(.type = RAFT_MSG_VOTE, .term = 3, .log_index = JOINT, .log_term = 1, .force = true);
+    assert_int_equal(fixture->raft_sent.type, RAFT_MSG_VOTE_ANSWER);
+    assert_int_equal(fixture->raft_sent.term, 3);
+    assert_false(fixture->raft_sent.reject);
+    meet(fixture, JOINT + 2, false /* names us */);
+    assert_true(members_has_left(fixture->replica));
+}
+
+TEST_LEAVING(a_removed_leader_leaves_when_the_removal_is_committed)
+{
+    lead(fixture);
+    assert_int_equal(fixture->replica->applied_index, JOINT + 1);
+    /* The last entry has the members without this replica. */
+    assert_int_equal(fixture->last, JOINT + 2);
+    /* The replica is deposed before the other voter has that entry. */
+    RECEIVE(.type = RAFT_MSG_APPEND_ANSWER, .term = fixture->raft_sent.term + 1, .reject = true);
+    assert_int_equal(fixture->replica->role, RAFT_FOLLOWER);
+    assert_false(members_has_left(fixture->replica));
+    lead(fixture);
+    assert_int_equal(fixture->raft_sent.type, RAFT_MSG_TRANSFER);
+    replica_fixture_turn(fixture);
+    assert_true(members_has_left(fixture->replica));
 }
