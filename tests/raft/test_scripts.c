@@ -161,6 +161,7 @@ static void run_script(FILE *script, struct buffer *out)
         while (fgets(line, sizeof(line), script) != NULL && line[0] != '\n') {
         }
     }
+    CHECK(out->data != NULL);
     assert_contains(out->data, "\n----\n");
 }
 
