@@ -94,7 +94,7 @@ TEST_F(an_answer_that_does_not_fit_the_file_is_refused)
     fetch("growing");
     answer_read("te", 4, 5);
     answer_read("xt and more", 13, 5);
-    expect_events("read; read; growing -> MALFORMED");
+    expect_events("read; read from=2; growing -> MALFORMED");
     assert_null(file->content);
 }
 
