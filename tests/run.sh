@@ -62,7 +62,7 @@ limit_of()
 replicas_of()
 {
     case $1 in
-    */inotify.bats@* | */removed.bats@*) echo 3 ;;
+    */removed.bats@*) echo 3 ;;
     *) echo 1 ;;
     esac
 }

@@ -16,11 +16,11 @@ start_history()
         --seconds "$seconds" "$@" >"$T/history" 2>&1
     HISTORY_PID=$!
     wait_for 20 grep -q began "$T/history"
-    HISTORY_END=$(($(date +%s%3N) + seconds * 1000))
+    HISTORY_END=$((${EPOCHREALTIME/./} / 1000 + seconds * 1000))
 }
 
 # history_lasts [MS]: the clients will run for at least MS more milliseconds.
-history_lasts() { [ $(($(date +%s%3N) + ${1:-0})) -lt "$HISTORY_END" ]; }
+history_lasts() { [ $((${EPOCHREALTIME/./} / 1000 + ${1:-0})) -lt "$HISTORY_END" ]; }
 
 # Stops the clients early and checks their history.
 stop_history()
@@ -42,7 +42,7 @@ end_history()
 }
 
 # Prints one figure of the finished history.
-value() { tr ' ' '\n' <"$T/history" | sed -n "s/^$1=//p"; }
+value() { [[ $(<"$T/history") =~ (^|[[:space:]])$1=([^[:space:]]*) ]] && echo "${BASH_REMATCH[2]}"; }
 
 # no_gap MS: at most MS passed between two acknowledged writes. Not checked under sanitizers, which are slow.
 no_gap()

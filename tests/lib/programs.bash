@@ -46,7 +46,7 @@ hold()
 }
 
 # now: nanoseconds since 1970.
-now() { date +%s%N; }
+now() { echo "${EPOCHREALTIME/./}000"; }
 
 # A program that writes this time into a file a hundred times a second, and starts no process for it: under lock /l
 # "${BEATS[@]}" FILE.

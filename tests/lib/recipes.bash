@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Reads the commands and settings of docs/recipes.md: `load ../lib/recipes` after ../lib/ensemble.
+# Reads the commands and settings of docs/recipes.md: `load ../lib/recipes` after ../lib/mounts.
 
 # recipe SECTION N [MOUNT]: prints the N-th block of that section, or fails. The block uses this mount, and has /etc,
 # /run and /var below $ROOT or $T.
@@ -25,7 +25,7 @@ follow()
 # resolves NAME ADDRESS: dnsmasq at $PORT resolves NAME to ADDRESS, or to nothing if ADDRESS is empty.
 resolves()
 {
-    python3 - "$PORT" "$@" <<'PYTHON'
+    python3 -S - "$PORT" "$@" <<'PYTHON'
 import socket, sys
 port, name, address = sys.argv[1:]
 question = b'\0\1\1\0\0\1' + bytes(6) + b''.join(bytes([len(part)]) + part.encode() for part in name.split('.')) + b'\0\0\1\0\1'
@@ -36,3 +36,14 @@ with socket.socket(type=socket.SOCK_DGRAM) as server:
 assert (answer[7], answer[7] and socket.inet_ntoa(answer[-4:])) == ((1, address) if address else (0, 0))
 PYTHON
 }
+
+# script NAME: saves standard input as a command in $T/bin.
+script()
+{
+    mkdir -p "$T/bin"
+    cat >"$T/bin/$1"
+    chmod +x "$T/bin/$1"
+}
+
+# answers TEXT: the web server at $PORT answers with this text.
+answers() { prints "$1" curl -s "http://127.0.0.1:$PORT/"; }

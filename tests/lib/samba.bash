@@ -9,7 +9,7 @@ smb()
     timeout 20 smbclient -N -p "$SAMBA_PORT" //127.0.0.1/q -c "$1"
 }
 
-# start_samba DIRECTORY [SETTINGS]: shares the directory, with more lines for its section.
+# start_samba DIRECTORY [SETTINGS]: shares the directory, with more lines for its section [q], or with all of it.
 start_samba()
 {
     read -r SAMBA_PORT <<<"$(free_ports 1)"
@@ -19,7 +19,9 @@ start_samba()
         printf 'disable netbios = yes\nmap to guest = Bad User\nload printers = no\ndisable spoolss = yes\n'
         printf '%s directory = %s\n' lock "$T/samba" state "$T/samba" cache "$T/samba" pid "$T/samba"
         printf 'private dir = %s\nncalrpc dir = %s/rpc\nlog file = %s/log\n' "$T/samba" "$T/samba" "$T/samba"
-        printf '[q]\npath = %s\nguest ok = yes\nread only = no\nforce user = root\n%s\n' "$1" "${2:-}"
+        printf 'guest ok = yes\nforce user = root\n'
+        [[ ${2:-} == '[q]'* ]] || printf '[q]\npath = %s\nread only = no\n' "$1"
+        echo "${2:-}"
     } >"$T/samba/conf"
     in_background smbd -F -s "$T/samba/conf"
     wait_for 20 smb ls

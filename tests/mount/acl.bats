@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # POSIX ACLs and root's attributes, and the features that need them: copies, file capabilities and overlays. posix.bats
@@ -6,29 +5,31 @@
 
 load ../lib/mounts
 
-# as USER COMMAND...: runs the command as a user without groups.
-as() { setpriv --reuid "$1" --regid "$1" --clear-groups "${@:2}"; }
+: "${REPLICAS:=2}"
 
 # acl FILE: prints its ACL entries on one line.
 acl() { getfacl -cpE "$1" | tr '\n' ' '; }
 
+# overlay NAME LOWER DIRECTORY: mounts an overlay at $T/NAME, whose upper layer is DIRECTORY/upper.
+overlay()
+{
+    mkdir -p "$2" "$3"/{upper,work}
+    mount_other "$1" -t overlay overlay -o "lowerdir=$2,upperdir=$3/upper,workdir=$3/work"
+}
+
 # bats test_tags=kernel
 @test "an ACL applies to the users of all hosts as soon as it is set, and chmod changes its mask" {
-    chmod 711 "$T"
     mkdir -m 750 "$A/d"
     echo text >"$A/d/f"
-    run as 65533 cat "$B/d/f"
-    [ "$status" -ne 0 ]
+    run ! as 65533 cat "$B/d/f"
     setfacl -m u:65533:rx "$A/d"
     sync "$B"
     [ "$(as 65533 cat "$B/d/f")" = text ]
     [ "$(acl "$B/d")" = "user::rwx user:65533:r-x group::r-x mask::r-x other::---  " ]
-    run as 65532 cat "$B/d/f"
-    [ "$status" -ne 0 ]
+    run ! as 65532 cat "$B/d/f"
     chmod g= "$B/d"
     sync "$A"
-    run as 65533 ls "$A/d"
-    [ "$status" -ne 0 ]
+    run ! as 65533 ls "$A/d"
     [ "$(acl "$A/d")" = "user::rwx user:65533:r-x group::r-x mask::--- other::---  " ]
     setfacl -b "$A/d"
     sync "$B"
@@ -78,10 +79,9 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
 }
 
 @test "an overlay with its upper directory in the tree keeps files removed and directories replaced" {
-    mkdir -p "$T/lower/dir/old" "$A/upper" "$A/work" "$T/over"
-    MOUNTS=(over "${MOUNTS[@]}") # unmounted before the mount below it
+    mkdir -p "$T/lower/dir/old"
     echo low | tee "$T/lower/gone" "$T/lower/changed" >"$T/lower/moved"
-    over() { mount -t overlay overlay -o "lowerdir=$T/lower,upperdir=$A/upper,workdir=$A/work" "$T/over"; }
+    over() { overlay over "$T/lower" "$A"; }
     over
     rm "$T/over/gone"
     echo high >>"$T/over/changed"
@@ -90,7 +90,7 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
     mkdir "$T/over/dir"
     for turn in first second; do
         [ "$(ls -A "$T/over" "$T/over/dir" | tr '\n' ' ')" = "$T/over: changed dir there  $T/over/dir: " ]
-        [ "$(tr '\n' ' ' <"$T/over/changed")" = "low high " ]
+        has "$T/over/changed" low high
         umount "$T/over"
         [ "$turn" = second ] || over
     done
@@ -100,11 +100,10 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
 
 # The kernel can drop all names of a mount at once, which an overlay would not survive.
 @test "overlays with layers in the tree keep working when a node changes its type or the mount is killed" {
-    mkdir -p "$A/lower/dir" "$A/upper" "$A/work" "$T/empty" "$T/upper" "$T/work" "$T/over" "$T/under"
-    MOUNTS=(over under "${MOUNTS[@]}") # unmounted before the mount below them
+    mkdir -p "$A/lower/dir"
     echo text | tee "$A/lower/file" >"$A/lower/dir/file"
-    mount -t overlay overlay -o "lowerdir=$T/empty,upperdir=$A/upper,workdir=$A/work" "$T/over"
-    mount -t overlay overlay -o "lowerdir=$A/lower,upperdir=$T/upper,workdir=$T/work" "$T/under"
+    overlay over "$T/empty" "$A"
+    overlay under "$A/lower" "$T"
     cp -r "$T/under/." "$T/over"
     look() { cat "$T"/{over,under}/{file,dir/file} | uniq -c; }
     ctl 1 create --plain /node
@@ -122,45 +121,37 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
 
 # bats test_tags=uml
 @test "an overlay copies a file up, and reads and writes it at the same time" {
-    mkdir -p "$T/lower" "$A/upper" "$A/work" "$T/over"
-    MOUNTS=(over "${MOUNTS[@]}") # unmounted before the mount below it
+    mkdir -p "$T/lower"
     echo low >"$T/lower/f"
-    mount -t overlay overlay -o "lowerdir=$T/lower,upperdir=$A/upper,workdir=$A/work" "$T/over"
+    overlay over "$T/lower" "$A"
     echo high >>"$T/over/f"
     exec 7<"$T/over/f"
     echo anew >"$T/over/f"
-    [ "$(cat "$T/over/f")" = anew ]
+    has "$T/over/f" anew
     exec 7<&-
     umount "$T/over"
 }
 
 @test "an unnamed file accepts an ACL, and keeps it and its file handle on all hosts when it is linked" {
-    python3 - "$A" "$B" <<'PYTHON'
-import ctypes, os, subprocess, sys
-a, b = sys.argv[1:]
-libc = ctypes.CDLL(None, use_errno=True)
-fd = os.open(a, os.O_TMPFILE | os.O_WRONLY, 0o600)
-os.write(fd, b'text')
-os.setxattr(fd, 'user.kept', b'too')
-subprocess.check_call(['setfacl', '-m', 'u:1000:rw', f'/proc/{os.getpid()}/fd/{fd}'])
-assert os.fstat(fd).st_mode & 0o777 == 0o660
-os.link(f'/proc/self/fd/{fd}', f'{a}/f', src_dir_fd=fd)  # follows the link
-os.system(f'sync {b}')
-assert b'user:1000:rw-' in subprocess.check_output(['getfacl', '-pn', f'{b}/f'])
-assert os.getxattr(f'{b}/f', 'user.kept') == b'too'
-
+    python <<'PYTHON'
 def by_handle():
-    handle = ctypes.create_string_buffer((128).to_bytes(4, sys.byteorder), 136)
-    assert libc.name_to_handle_at(-100, f'{a}/f'.encode(), handle, ctypes.byref(ctypes.c_int()), 0) == 0
-    with open(libc.open_by_handle_at(os.open(b, os.O_RDONLY), handle, os.O_RDONLY), 'rb') as file:
+    sync(B)
+    with open(open_handle(B, handle_of(f'{A}/f')), 'rb') as file:
         return file.read()
 
+fd = os.open(A, O_TMPFILE | O_WRONLY, 0o600)
+os.write(fd, b'text')
+os.setxattr(fd, 'user.kept', b'too')
+assert os.system(f'setfacl -m u:1000:rw /proc/{os.getpid()}/fd/{fd}') == 0
+assert os.fstat(fd).st_mode & 0o777 == 0o660
+give_name(fd, f'{A}/f')
+sync(B)
+assert 'user:1000:rw-' in os.popen('getfacl -pn $B/f').read()
+assert os.getxattr(f'{B}/f', 'user.kept') == b'too'
 assert by_handle() == b'text'
 os.close(fd)
-with open(f'{a}/f'):  # The name leads to another kernel inode then.
-    with open(f'{a}/f', 'w') as writer:
-        writer.write('other')
-    os.system(f'sync {b}')
+with open(f'{A}/f'):  # The name leads to another kernel inode then.
+    write(f'{A}/f', 'other')
     assert by_handle() == b'other'
 PYTHON
 }

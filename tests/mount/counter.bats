@@ -1,13 +1,9 @@
-#!/usr/bin/env bats
-# shellcheck disable=SC2030,SC2031,SC2153
 # SPDX-License-Identifier: Apache-2.0
 #
 # A counter that is incremented under each kind of lock stays exact while holders and leaders are killed, and no waiter
 # waits long for a dead holder. See counter.c. The long form:
 #
-#   ROUNDS=10000 PROGRAM_ROUNDS=10000 EVERY=300 bats tests/mount/counter.bats
-#
-# with the environment of tests/run.sh.
+#   ROUNDS=10000 PROGRAM_ROUNDS=10000 EVERY=300 ONLY=mount/counter make mount-tests
 
 load ../lib/mounts
 
@@ -26,8 +22,8 @@ setup()
 
 uptime_now() { cut -d ' ' -f 1 /proc/uptime; }
 
-# Kills the leader, waits for a new one, and restarts the old one.
-change_leader()
+# Kills the leader, waits for a new one, and restarts the old one. Records the time without a leader.
+record_outage()
 {
     local old from
     old=$(leader)
@@ -42,7 +38,7 @@ change_leader()
 # count KIND ROUNDS
 count()
 {
-    local line status=0 changes=0 pid every=$(($2 < 3 * EVERY ? $2 / 3 : EVERY))
+    local line changes=0 pid every=$(($2 < 3 * EVERY ? $2 / 3 : EVERY))
     mkfifo "$T/told"
     # Run in a new session. Otherwise an outside process would adopt a mkdir whose worker was killed, and would count as
     # the parent that owns the lock.
@@ -52,14 +48,13 @@ count()
     OTHERS+=("$pid")
     while read -r line; do
         if [[ $line == progress* ]]; then
-            change_leader
+            record_outage
             changes=$((changes + 1))
         else
             echo "# $line, $changes leaders killed" >&3
         fi
     done <"$T/told"
-    wait "$pid" || status=$?
-    [ "$status" -eq 0 ]
+    wait "$pid"
     [ "$changes" -ge $(($2 / every - 1)) ]
     sync "$B/counter"
     [ "$(cut -d ' ' -f 1 "$B/counter")" = "$(printf %020d "$2")" ]
@@ -75,7 +70,7 @@ count()
 
 @test "mkdir with lifetime parent: a counter of eight processes stays exact while they are killed" {
     mkdir "$A/locks"
-    setfattr -n user.znode.lifetime -v parent "$A/locks"
+    set_znode "$A/locks" lifetime parent
     wait_for 5 test -d "$B/locks"
     count mkdir "$PROGRAM_ROUNDS"
 }

@@ -1,14 +1,12 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Writes random lines to `.quorumfs/ctl` of a mounted part of a tree, and checks that nothing outside changes, whatever
 the lines say.
 
     ctl_lines.py PART WHOLE NAME SEED COUNT     PART shows WHOLE/NAME
 """
-import os
 import random
-import stat
-import sys
+
+from mounts import *
 
 part, whole, name, seed, count = *sys.argv[1:4], int(sys.argv[4]), int(sys.argv[5])
 chance = random.Random(seed)
@@ -41,35 +39,27 @@ def seen():
         for entry in folders + files:
             at = os.path.join(folder, entry)
             s = os.lstat(at)
-            data = open(at, 'rb').read() if stat.S_ISREG(s.st_mode) else b''
+            data = read(at) if stat.S_ISREG(s.st_mode) else b''
             found[at] = (s.st_ino, s.st_mode, s.st_uid, s.st_mtime_ns, data)
     return found
 
 
-def barrier():
-    fd = os.open(whole, os.O_RDONLY)
-    os.fsync(fd)
-    os.close(fd)
-
-
-barrier()
+sync(whole)
 before = seen()
 done = 0
 ctl = os.open(part + '/.quorumfs/ctl', os.O_RDWR)
 for i in range(count):
     text = '\n'.join(line() for _ in range(chance.choice([1, 1, 1, 4])))
-    try:
-        os.write(ctl, text.encode() + b'\n')
-        done += 1
-    except OSError as error:
-        assert error.errno not in (107, 103, 5), (seed, i, text, error)  # ENOTCONN, ECONNABORTED, EIO
+    error = error_of(os.write, ctl, text.encode() + b'\n')
+    assert error not in (ENOTCONN, ECONNABORTED, EIO), (seed, i, text, error)
+    done += error == 0
     answer = os.read(ctl, 65536)
     assert answer, (seed, i, text)
     if chance.random() < 0.05:
         os.close(ctl)
         ctl = os.open(part + '/.quorumfs/ctl', os.O_RDWR)
 os.close(ctl)
-barrier()
+sync(whole)
 assert seen() == before, 'seed %d: something outside has changed' % seed
 assert done > count // 20, 'seed %d: only %d lines of %d did something' % (seed, done, count)
 print(done, 'of', count)

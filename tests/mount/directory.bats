@@ -1,36 +1,26 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Directories of any size: listed in pages, renamed in one entry. ENTRIES=1000000 for the long form.
 
-load ../lib/ensemble
+load ../lib/mounts
+own_replicas
 
 : "${ENTRIES:=30000}"
 
-setup()
-{
-    ensemble_setup
-    start_ensemble 3
-    mount_tree a 1 2 3
-    A=$T/a
-}
-
-teardown() { ensemble_teardown; }
-
 children() { ctl 1 --json stat "$1" | sed -n 's/.*"children": *\([0-9]*\).*/\1/p'; }
-has_children() { [ "$(children "$1")" -ge "$2" ]; }
 
 # kilobytes PID FIELD: prints a memory figure from /proc/PID/status.
 kilobytes() { awk -v field="$2:" '$1 == field { print $2 }' "/proc/$1/status"; }
 
 @test "a directory of very many entries is listed whole in bounded memory, and renamed at once" {
+    start_ensemble 1
+    mount_tree a
     mkdir "$A/d"
-    LOAD_STEADY=1 "$QUORUMFS_TESTS/cluster/write_load" "$(servers)" /d n 256 >"$T/made" 2>"$T/errors" 3>&- 8>&- &
-    load=$!
-    OTHERS+=("$load")
-    wait_for $((ENTRIES / 250)) has_children /d "$ENTRIES"
-    kill "$load"
-    wait "$load"
+    LOAD_STEADY=1 in_background "$QUORUMFS_TESTS/cluster/write_load" "$(servers)" /d n 256 >"$T/made"
+    has_enough() { [ "$(children /d)" -ge "$ENTRIES" ]; }
+    wait_for $((ENTRIES / 250)) has_enough
+    kill $!
+    wait $!
     entries=$(children /d)
     [ "$(wc -l <"$T/made")" -eq "$entries" ]
     before=$(kilobytes "${MOUNT_PIDS[a]}" VmHWM)

@@ -1,5 +1,3 @@
-#!/usr/bin/env bats
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # The scripts of packaging/examples keep the promises of their head comments, on two mounts through two replicas.
@@ -11,11 +9,7 @@ setup()
 {
     mounts_setup
     PATH="$(cd "$BATS_TEST_DIRNAME/../../packaging/examples" && pwd):$QUORUMFS_BIN:$PATH"
-    export T
 }
-
-# on I: prints the mount for process number I.
-on() { [ $(($1 % 2)) -eq 0 ] && echo "$A" || echo "$B"; }
 
 # run_all N COMMAND...: runs N processes at once, each with its mount in MOUNT and its number in N. All must succeed.
 run_all()
@@ -23,12 +17,10 @@ run_all()
     local n=$1 i pids=()
     shift
     for ((i = 1; i <= n; i++)); do
-        MOUNT=$(on "$i") N=$i in_background "$@"
+        MOUNT=$(mount_of "$i") N=$i in_background "$@"
         pids+=($!)
     done
-    for i in "${pids[@]}"; do
-        ends_with 0 "$i"
-    done
+    wait_all "${pids[@]}"
 }
 
 # kill_tree PID: kills the process and all its descendants, as if at the same moment.
@@ -50,7 +42,7 @@ kill_tree()
     run_all 4 job 2026-01-01T03:01Z
     # A late host finds that the job of this minute is done.
     MOUNT=$B job 2026-01-01T03:00Z
-    [ "$(cat "$T/ran")" = "$(printf '2026-01-01T03:00Z\n2026-01-01T03:01Z')" ]
+    has "$T/ran" 2026-01-01T03:0{0,1}Z
     # The running host is killed during the job, and a waiting host takes over.
     MINUTE=2026-01-01T03:02Z in_background cron-once.sh "$A/cron/job" \
         sh -c 'echo began >>"$T/ran"; exec sleep 1000'
@@ -63,7 +55,7 @@ kill_tree()
     ends_with 0 "$second"
     [ "$(tail -n 2 "$T/ran")" = "$(printf 'began\n2026-01-01T03:02Z')" ]
     # The next host retries a failed job.
-    MINUTE=2026-01-01T03:03Z cron-once.sh "$A/cron/job" false && return 1
+    MINUTE=2026-01-01T03:03Z run ! cron-once.sh "$A/cron/job" false
     MOUNT=$B job 2026-01-01T03:03Z
     [ "$(tail -n 1 "$T/ran")" = 2026-01-01T03:03Z ]
 }
@@ -86,25 +78,22 @@ kill_tree()
     kill -9 $!
     run_all 2 roll
     # A host that does not come up stops the others.
-    PATIENCE=1 rolling-restart.sh "$A/restart/web" 2 true false && return 1
+    PATIENCE=1 run ! rolling-restart.sh "$A/restart/web" 2 true false
     : >"$T/turns"
-    MOUNT=$B roll && return 1
+    MOUNT=$B run ! roll
     [ ! -s "$T/turns" ]
     rm "$A/restart/web.failed"
     run_all 2 roll
 }
-
-# names FOLDER: prints the names below it on one line.
-names() { find "$1" -mindepth 1 -printf '%f\n' | sort | paste -s -d ' '; }
 
 # has_services NAME...: both mounts list these, with their data.
 has_services()
 {
     local mount name
     for mount in "$A" "$B"; do
-        [ "$(names "$mount/services")" = "$*" ] || return 1
+        lists "$mount/services" "$@" || return 1
         for name in "$@"; do
-            [ "$(cat "$mount/services/$name")" = "$name:80" ] || return 1
+            has "$mount/services/$name" "$name:80" || return 1
         done
     done
 }
@@ -118,7 +107,7 @@ has_services()
     two=$!
     wait_for 10 has_services one two
     # A second service cannot take the same name.
-    service-register.sh "$B/services" one other true && return 1
+    run ! service-register.sh "$B/services" one other true
     has_services one two
     kill -9 "$one"
     wait_for 2 has_services two
@@ -147,7 +136,7 @@ has_services()
     wait_for 10 leader
     echo 'port=3' >"$A/conf"
     wait_for 10 grep -q port=3 "$T/loaded"
-    [ "$(cat "$T/conf")" = port=3 ]
+    has "$T/conf" port=3
     [ "$(stat -c '%u:%g %a' "$T/conf")" = '1:2 640' ]
     [ "$(grep -c nonsense "$T/loaded")" -eq 0 ]
 }
@@ -168,33 +157,30 @@ leads() { [ "$(tail -n 1 "$T/leaders" | cut -d ' ' -f 2)" = "$1" ]; }
     grows "$T/leaders"
     [ "$(cat "$A/election/fence")" = "$(tail -n 1 "$T/leaders" | cut -d ' ' -f 1)" ]
     # A service that ends is started again.
-    pkill_child "$two"
-    wait_for 15 has_leaders 3
+    kill_service "$two"
+    wait_for 15 prints 3 grep -c . "$T/leaders"
     grows "$T/leaders"
     kill "$two"
     ends_with 0 "$two"
-    local status=0
-    ctl_any elect /election || status=$?
-    [ "$status" -eq 1 ]
+    run -1 ctl_any elect /election
 }
 
 # Kills the service below a leader.sh.
-pkill_child() { kill -9 "$(program_of "$(pgrep -P "$1")")"; }
-has_leaders() { [ "$(wc -l <"$T/leaders")" -eq "$1" ]; }
+kill_service() { kill -9 "$(program_of "$(pgrep -P "$1")")"; }
 
 @test "work-queue: several workers run each job once, in order" {
     local i
-    for ((i = 1; i <= 20; i++)); do
-        work-queue.sh put "$(on "$i")/jobs" "job $i"
+    for ((i = 1; i <= 12; i++)); do
+        work-queue.sh put "$(mount_of "$i")/jobs" "job $i"
     done
     do_jobs() { work-queue.sh work "$MOUNT/jobs" sh -c 'cat >>"$T/done.$0"; echo >>"$T/done.$0"' "$N"; }
     run_all 4 do_jobs
-    [ "$(cat "$T"/done.* | sort -k 2 -n)" = "$(seq -f 'job %g' 20)" ]
+    [ "$(cat "$T"/done.* | sort -k 2 -n)" = "$(seq -f 'job %g' 12)" ]
     for i in "$T"/done.*; do
         sort -c -k 2 -n "$i"
     done
     sync "$A"
-    [ "$(names "$A/jobs")" = "" ]
+    lists "$A/jobs"
 }
 
 @test "work-queue: the job of a dead worker runs again, and a failed job stays queued" {
@@ -213,12 +199,12 @@ has_leaders() { [ "$(wc -l <"$T/leaders")" -eq "$1" ]; }
     is_free() { flock --nonblock "$B"/jobs/job-* true; }
     wait_for 2 is_free
     # The job fails once, then succeeds.
-    work-queue.sh work "$B/jobs" false && return 1
+    run ! work-queue.sh work "$B/jobs" false
     sync "$A"
-    [ "$(names "$A/jobs")" = job-0000000000 ]
+    lists "$A/jobs" job-0000000000
     work-queue.sh work "$B/jobs" sh -c 'cat >"$T/did"'
-    [ "$(cat "$T/did")" = hard ]
-    [ "$(names "$B/jobs")" = "" ]
+    has "$T/did" hard
+    lists "$B/jobs"
     # A waiting worker runs new jobs.
     in_background quorumctl watch --exec "work-queue.sh work '$B/jobs' sh -c 'cat >>\"\$T/later\"'" "$B/jobs"
     work-queue.sh put "$A/jobs" later

@@ -1,4 +1,3 @@
-#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # Hosts without quorumfs use the tree through servers for NFS and Samba, as docs/operations.md says.
@@ -6,17 +5,19 @@
 load ../lib/mounts
 load ../lib/samba
 
+: "${REPLICAS:=1}"
+
 @test "a Samba client writes, renames, removes, and reads another host's writes" {
     start_samba "$A"
     echo text >"$T/text"
     smb "lcd $T; put text new; mkdir d; rename new d/f"
     sync "$B"
-    [ "$(cat "$B/d/f")" = text ]
+    has "$B/d/f" text
     echo other >"$B/d/f"
     sync "$A"
     smb "lcd $T; get d/f got; del d/f; rmdir d"
-    [ "$(cat "$T/got")" = other ]
-    [ "$(ls "$A")" = "" ]
+    has "$T/got" other
+    lists "$A"
 }
 
 @test "an NFS client writes, renames, locks and reads another host's writes, also after the mount is killed" {

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """export.py PORT THERE SERVER
 
@@ -6,12 +5,8 @@ A client of the NFS server at this port, which exports the tree as /q. THERE is 
 process of the exported mount; it is killed meanwhile.
 """
 import ctypes
-import fcntl
-import os
-import signal
-import subprocess
-import sys
 
+from mounts import *
 from nfs_client import call, connect, lib, nfs
 
 port, there, server = sys.argv[1], sys.argv[2], int(sys.argv[3])
@@ -37,21 +32,17 @@ call('nfs_open2', b'/new', os.O_RDWR | os.O_CREAT, 0o666, ctypes.byref(file))
 call('nfs_pwrite', file, ctypes.c_uint64(0), ctypes.c_uint64(4), b'text')
 call('nfs_close', file)
 call('nfs_rename', b'/new', b'/f')
-subprocess.run(['sync', there], check=True)  # the other host hears of it a moment later
+sync(there)
 with open(f'{there}/f', 'r+', encoding='utf-8') as other:
     assert other.read() == 'text'
     file = opened(b'/f', os.O_RDWR)
     call('nfs_lockf', file, LOCK, LEN)
-    try:
-        fcntl.lockf(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        assert False, 'both have the lock'
-    except BlockingIOError:
-        pass
+    fails(EAGAIN, fcntl.lockf, other, LOCK_EX | LOCK_NB)
     call('nfs_lockf', file, UNLOCK, LEN)
     fcntl.lockf(other, fcntl.LOCK_EX)
     other.write(' of another host')
     other.flush()
     os.fsync(other.fileno())
-    os.kill(server, signal.SIGKILL)
+    os.kill(server, 9)
     assert text(file) == b'text of another host', text(file)
     assert lib.nfs_lockf(nfs, file, LOCK, LEN) < 0, 'both have the lock'

@@ -1,64 +1,51 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Mounts while replicas die: nothing acknowledged is lost, nothing is done twice, nothing hangs.
 
-load ../lib/shared
+load ../lib/mounts
 
-: "${RACES:=2}" # in full 200
-: "${COUNTS:=10}" # in full 300
+: "${RACES:=2}" "${COUNTS:=10}" "${LOST:=30}" # The long form has 200, 300 and 1000.
 
 setup()
 {
     join_replicas
-    A=$T/a
-    B=$T/b
+    export_folders
 }
 
-# One round: 50 processes on both mounts try to create $A/lock. Prints how many succeeded.
+# race [PID]: 50 processes on both mounts try to create `lock`, while the replica PID is killed. Exactly one succeeds.
 race()
 {
-    local i m pids=""
-    : >"$T/won"
-    for i in $(seq 1 50); do
-        m=$A
-        [ $((i % 2)) -eq 0 ] && m=$B
-        (mkdir "$m/lock" 2>/dev/null && echo "$i" >>"$T/won") 3>&- 8>&- &
-        pids="$pids $!"
-    done
-    # shellcheck disable=SC2086
-    wait $pids || true
-    wc -l <"$T/won"
+    python "$@" <<'PYTHON'
+gate, opener = os.pipe()
+def make(mount):
+    os.read(gate, 1)
+    os._exit(error_of(os.mkdir, f'{mount}/lock'))
+pids = [fork(make, mount) for mount in [A, B] * 25]
+os.write(opener, bytes(50))
+for replica in ARGS:
+    time.sleep(os.urandom(1)[0] / 50000)
+    os.kill(int(replica), 9)
+errors = [os.waitpid(pid, 0)[1] >> 8 for pid in pids]
+assert errors.count(0) == 1, errors
+PYTHON
+    sync "$A"
+    [ -d "$A/lock" ]
+    rmdir "$B/lock"
 }
 
 @test "mkdir by 50 processes on both mounts: exactly one succeeds, in every round" {
-    mount_tree a 1 2 3
-    mount_tree b 2 3 1
-    for round in $(seq 1 "$RACES"); do
-        winners=$(race)
-        echo "round $round: $winners"
-        [ "$winners" -eq 1 ]
-        rmdir "$B/lock"
+    mount_both
+    for ((round = 0; round < RACES; round++)); do
+        race
     done
 }
 
 @test "mkdir by 50 processes while the leader is killed: exactly one succeeds" {
-    mount_tree a 1 2 3
-    mount_tree b 2 3 1
-    for round in $(seq 1 $(((RACES + 1) / 2))); do
+    mount_both
+    for ((round = 0; round < RACES; round += 2)); do
         old=$(leader)
-        (
-            sleep "0.0$((round % 9))"
-            kill -9 "${PIDS[$old]}"
-        ) 3>&- 8>&- &
-        killer=$!
-        winners=$(race)
-        wait "$killer"
-        echo "round $round, leader $old killed: $winners"
-        [ "$winners" -eq 1 ]
-        [ -d "$A/lock" ]
-        rmdir "$B/lock"
-        wait_for 10 has_ended "${PIDS[$old]}"
+        race "${PIDS[old]}"
+        wait_for 10 has_ended "${PIDS[old]}"
         start_replica "$old"
         wait_for 20 serves "$old"
     done
@@ -70,8 +57,8 @@ kill_in_turn()
     local victim
     case $1 in
     0) victim=$(leader) ;;
-    1) victim=$(awk '$1 == "replica" { print $2 }' "$A/.quorumfs/status") ;;
-    2) victim=$(awk '$1 == "replica" { print $2 }' "$B/.quorumfs/status") ;;
+    1) victim=$(figure "$A" replica) ;;
+    2) victim=$(figure "$B" replica) ;;
     esac
     kill_replica "$victim"
     echo killed
@@ -80,12 +67,10 @@ kill_in_turn()
     echo well
 }
 
-# In full: LOST=1000, about three minutes.
 @test "a mkdir whose answer is lost still succeeds for its caller, whichever replica is killed" {
-    mount_tree a 1 2 3
-    mount_tree b 2 3 1
+    mount_both
     local turn=0 line made
-    coproc MAKERS { exec python3 "$BATS_TEST_DIRNAME/makers.py" "${LOST:-30}" "$A" "$B" 3>&- 8>&-; }
+    coproc MAKERS { exec python3 -S "$BATS_TEST_DIRNAME/makers.py" "$LOST" 3>&- 8>&-; }
     made=$MAKERS_PID
     OTHERS+=("$made")
     exec 6<&"${MAKERS[0]}" 7>&"${MAKERS[1]}"
@@ -101,200 +86,138 @@ kill_in_turn()
     [ "$turn" -gt 2 ]
 }
 
-# count_up MOUNT N: adds N to the number in the file `state`, each time holding the lock.
-count_up()
-{
-    local m=$1 i number
-    for ((i = 0; i < $2; i++)); do
-        until mkdir "$m/lock" 2>/dev/null; do
-            read -r -t 0.01 -u "$IDLE" || true
-        done
-        read -r number <"$m/state"
-        echo "$((number + 1))" >"$T/next-$BASHPID"
-        cp "$T/next-$BASHPID" "$m/state"
-        rmdir "$m/lock"
-    done
-}
-
 @test "a counter under a mkdir lock on both mounts loses no increment, also when leaders die" {
-    mount_tree a 1 2 3
-    mount_tree b 2 3 1
+    mount_both
     echo 0 >"$A/state"
-    local pids="" m old
-    for m in "$A" "$B" "$A" "$B"; do
-        count_up "$m" "$COUNTS" 3>&- 8>&- &
-        pids="$pids $!"
-    done
+    start_python "$COUNTS" <<'PYTHON'
+def count_up(mount):
+    for _ in range(int(ARGS[0])):
+        while error_of(os.mkdir, f'{mount}/lock'):
+            time.sleep(0.01)
+        write(f'{mount}/state', str(int(read(f'{mount}/state')) + 1))
+        time.sleep(0.03)  # The count lasts longer than the first change of the leader.
+        os.rmdir(f'{mount}/lock')
+join(*[fork(count_up, mount) for mount in (A, B, A, B)])
+PYTHON
+    local counters=$!
     for round in 1 2; do
-        sleep 0.7
-        old=$(leader)
-        kill_replica "$old"
-        wait_for 10 has_leader_but "$old"
-        sleep 0.3
-        start_replica "$old"
-        wait_for 20 serves "$old"
+        pause 0.3
+        change_leader
     done
-    # shellcheck disable=SC2086
-    wait $pids
-    sync "$A"
-    sync "$B"
-    [ "$(cat "$A/state")" -eq $((4 * COUNTS)) ]
-    [ "$(cat "$B/state")" -eq $((4 * COUNTS)) ]
+    wait "$counters"
+    sync "$A" "$B"
+    has "$A/state" $((4 * COUNTS))
+    has "$B/state" $((4 * COUNTS))
 }
 
-milliseconds() { echo $((${EPOCHREALTIME//[!0-9]/} / 1000)); }
-
-# write_loop NAME MOUNT: writes files and appends log lines; records each acknowledged write and its time in ms.
-write_loop()
+# start_writer NAME MOUNT: writes files and appends lines to NAME.log until $T/stop exists. $T/NAME.acked gets the number
+# and the milliseconds of each acknowledged write, $T/NAME.err each error.
+start_writer()
 {
-    local name=$1 m=$2 i=0 begin
-    while [ ! -e "$T/stop" ]; do
-        i=$((i + 1))
-        begin=$(milliseconds)
-        # cp reports errors of close, which a redirection does not.
-        echo "$name-$i" >"$T/$name.line"
-        if cp "$T/$name.line" "$m/$name-$i" 2>>"$T/$name.err" &&
-            dd if="$T/$name.line" of="$m/$name.log" oflag=append conv=notrunc,fsync \
-                status=none 2>>"$T/$name.err"; then
-            echo "$i $(($(milliseconds) - begin))" >>"$T/$name.acked"
-        fi
-        read -r -t 0.01 -u "$IDLE" || true
-    done
+    start_python "$@" >"$T/$1.acked" 2>"$T/$1.err" <<'PYTHON'
+name, mount = ARGS
+number = 0
+while not os.path.exists(f'{T}/stop'):
+    number, begin = number + 1, time.monotonic()
+    try:
+        write(f'{mount}/{name}-{number}', f'{name}-{number}\n')
+        with open(f'{mount}/{name}.log', 'ab', buffering=0) as log:
+            log.write(f'{name}-{number}\n'.encode())
+            os.fsync(log)
+        print(number, int((time.monotonic() - begin) * 1000), flush=True)
+    except OSError as error:
+        print(error, file=sys.stderr)
+    time.sleep(0.04)
+PYTHON
 }
 
+# check_acked NAME MOUNT: the mount has each acknowledged write of this writer, and no line twice.
 check_acked()
 {
-    local name=$1 m=$2 i line
-    [ "$(sort "$m/$name.log" | uniq -d | wc -l)" -eq 0 ]
-    [ -z "$(sed "s/\(.*\) .*/$name-\1/" "$T/$name.acked" | sort | comm -23 - <(sort "$m/$name.log"))" ]
-    while read -r i _; do
-        read -r line <"$m/$name-$i"
-        [ "$line" = "$name-$i" ]
-    done <"$T/$name.acked"
+    sync "$2"
+    prints '' uniq -d < <(sort "$2/$1.log")
+    has_lines "$T/$1.acked" 1
+    while read -r number _; do
+        has "$2/$1-$number" "$1-$number"
+        contains "$2/$1.log" "$1-$number"$'\n'
+    done <"$T/$1.acked"
 }
 
 @test "when the leader is killed, writes on both mounts resume within 1 s and none is lost or repeated" {
-    mount_tree a 1 2 3
-    mount_tree b 2 3 1
-    touch "$A/x.log" "$A/y.log"
-    write_loop x "$A" 3>&- 8>&- &
-    local x=$! y old
-    write_loop y "$B" 3>&- 8>&- &
-    y=$!
+    mount_both
+    start_writer x "$A"
+    start_writer y "$B"
     for round in 1 2 3; do
-        sleep 0.5
+        pause 0.5
         old=$(leader)
-        kill_replica "$old"
-        wait_for 10 has_leader_but "$old"
-        sleep 0.5
-        start_replica "$old"
-        wait_for 20 serves "$old"
+        change_leader
     done
-    touch "$T/stop"
-    wait "$x" "$y"
-    echo "slowest: $(sort -n -k 2 "$T/x.acked" | tail -n 1), $(sort -n -k 2 "$T/y.acked" | tail -n 1)"
-    [ "$(awk -v most=$((1000 + BUSY_MS)) '$2 > most' "$T/x.acked" "$T/y.acked" | wc -l)" -eq 0 ]
-    [ ! -s "$T/x.err" ]
-    [ ! -s "$T/y.err" ]
-    sync "$A"
-    sync "$B"
+    : >"$T/stop"
+    wait_all "${OTHERS[@]}"
+    prints '' awk -v most=$((1000 + BUSY_MS)) '$2 > most' "$T"/[xy].acked
+    prints '' cat "$T"/[xy].err
     check_acked x "$B"
     check_acked y "$A"
     ctl "$old" sync
     ctl "$old" get /x-1
 }
 
-# has_acked NAME COUNT: more than COUNT writes of this writer were acknowledged.
-has_acked()
-{
-    [ "$(wc -l <"$T/$1.acked")" -gt "$2" ]
-}
-
 @test "all three replicas are killed at once and restarted: the mount continues and loses no acknowledged write" {
-    mount_tree a 1 2 3
-    touch "$A/x.log"
-    write_loop x "$A" 3>&- 8>&- &
-    local x=$! count
-    wait_for 30 has_acked x 20
+    mount_tree a
+    start_writer x "$A"
+    wait_for 30 has_lines "$T/x.acked" 20
     end_replicas
-    for i in 1 2 3; do
-        start_replica "$i"
-    done
-    for i in 1 2 3; do
-        wait_for 20 serves "$i"
-    done
-    count=$(wc -l <"$T/x.acked")
-    wait_for 30 has_acked x "$((count + 5))"
-    touch "$T/stop"
-    wait "$x"
+    start_replicas
+    wait_for 30 has_lines "$T/x.acked" $(($(wc -l <"$T/x.acked") + 6))
+    : >"$T/stop"
+    wait_all "${OTHERS[@]}"
     check_acked x "$A"
-    mount_tree b 3 1 2
-    sync "$B"
+    mount_tree b 3
     check_acked x "$B"
 }
 
-# ms COMMAND...: runs the command, sets $took to its duration in ms, and returns its status.
-ms()
+# within MS COMMAND...: the command succeeds within this time.
+within()
 {
-    local begin status=0
-    begin=$(date +%s%N)
-    "$@" >"$T/out" 2>&1 || status=$?
-    took=$((($(date +%s%N) - begin) / 1000000))
-    echo "$* : status $status, $took ms"
-    return $status
+    local begin=${EPOCHREALTIME/./}
+    "${@:2}"
+    [ $(((${EPOCHREALTIME/./} - begin) / 1000)) -lt "$1" ]
 }
 
-# The last command did not wait for `timeo`, which is 3 s.
-at_once() { [ "$took" -lt 2900 ]; }
+# at_once COMMAND...: the command does not wait for `timeo`, which is 3 s.
+at_once() { within 2900 "$@"; }
 
-# Replaces `!`, whose status bats ignores.
-fails()
-{
-    if "$@"; then
-        return 1
-    fi
-}
-
-write_x() { sh -c "echo '$1' > '$A/f'"; }
+# put TEXT FILE: unlike a redirection of this shell, a failure does not end the test.
+put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
 
 # bats test_tags=timed
 @test "without a majority reads work at once and writes fail with EROFS, first after timeo and then at once" {
     OPTIONS="-o timeo=3" mount_tree a 3 1 2
     echo before >"$A/f"
     mkdir "$A/d"
-    ls "$A" >/dev/null
+    ls "$A"
     kill_replica 1
     kill_replica 2
-    ms cat "$A/f"
-    at_once
-    [ "$(cat "$T/out")" = before ]
-    fails write_x lost
-    fails ms mkdir "$A/new"
-    grep -q "Read-only file system" "$T/out"
-    at_once
-    fails ms write_x lost
-    at_once
-    ms ls -l "$A"
-    at_once
-    ms df "$A"
-    at_once
-    [ "$(cat "$A/f")" = before ]
+    at_once prints before cat "$A/f"
+    run ! put lost "$A/f"
+    at_once fails_with "Read-only file system" mkdir "$A/new"
+    at_once run ! put lost "$A/f"
+    at_once ls -l "$A"
+    at_once df "$A"
+    has "$A/f" before
     start_replica 1
-    wait_for 20 write_x after
-    [ "$(cat "$A/f")" = after ]
+    wait_for 20 put after "$A/f"
+    has "$A/f" after
     [ ! -e "$A/new" ]
     kill_replica 1
     kill_replica 3
-    ms df "$A"
-    at_once
+    at_once df "$A"
     # Without any replica the mount answers from its cache or fails in time; it never hangs.
-    ms ls -l "$A" || true
-    [ "$took" -lt 5000 ]
+    within 5000 run ls -l "$A"
 }
 
 # bats test_tags=timed
 @test "without replicas cached reads work at once on any kernel, writes get EROFS, lookups wait in parallel" {
-    local kernel i waiting=()
     ctl 1 create --dir /d # A mount that has made a directory knows all its names, and would not ask.
     ctl 3 sync
     for kernel in "" 6.1; do
@@ -302,33 +225,22 @@ write_x() { sh -c "echo '$1' > '$A/f'"; }
         A=$T/a$kernel
         echo before >"$A/d/f"
         ln -sf f "$A/d/link"
-        fails ls -l "$A/d/none"
-        ls -l "$A/d" >/dev/null
-        cat "$A/d/link" >/dev/null
+        run ! ls -l "$A/d/none"
+        ls -l "$A/d"
+        cat "$A/d/link"
         kill -STOP "${PIDS[@]}"
         # Lookups of uncached names wait, but not for each other.
-        SECONDS=0
         for i in 1 2 3 4; do
-            stat "$A/d/other$i" 2>>"$T/errors" 3>&- 8>&- &
-            waiting[i]=$!
+            in_background run ! stat "$A/d/other$i"
         done
-        for i in "${waiting[@]}"; do
-            fails wait "$i"
-        done
-        [ "$SECONDS" -lt 9 ]
-        for i in "stat $A/d/f" "cat $A/d/f" "cat $A/d/link" "ls -l $A/d"; do
-            echo "$i"
-            ms $i
-            at_once
-        done
-        fails ms stat "$A/d/none"
-        at_once
-        grep -q "No such file" "$T/out"
-        fails ms sh -c "echo lost >$A/d/f"
-        at_once
-        grep -q "Read-only file system" "$T/out"
+        within 9000 wait_all "${OTHERS[@]: -4}"
+        at_once stat "$A/d/f"
+        at_once cat "$A/d/f" "$A/d/link"
+        at_once ls -l "$A/d"
+        at_once fails_with "No such file" stat "$A/d/none"
+        at_once fails_with "Read-only file system" put lost "$A/d/f"
         kill -CONT "${PIDS[@]}"
-        wait_for 20 sh -c "echo after >$A/d/f"
+        wait_for 20 put after "$A/d/f"
     done
 }
 
@@ -338,40 +250,32 @@ write_x() { sh -c "echo '$1' > '$A/f'"; }
     exec 4<>"$A/f"
     kill_replica 1
     kill_replica 2
-    python3 - "$A" <<'PYTHON'
-import os, signal, subprocess, sys, time
-def expect_failure(what, seconds):
+    python <<'PYTHON'
+import subprocess
+def fails_in_time(call):
     begin = time.monotonic()
-    try:
-        what()
-    except OSError as error:
-        print(error, time.monotonic() - begin)
-        assert error.errno in (30, 110), error
-    else:
-        raise SystemExit('done without a leader')
-    assert time.monotonic() - begin < seconds
+    fails((EROFS, ETIMEDOUT), call)
+    assert time.monotonic() - begin < 15
 fd = 4
 os.write(fd, b'lost')
 # A signal ends the waiting process, and the mount keeps working.
-child = subprocess.Popen(['sync', f'{sys.argv[1]}/f'])
+child = subprocess.Popen(['sync', f'{A}/f'])
 time.sleep(0.3)
-child.send_signal(signal.SIGKILL)
 begin = time.monotonic()
-child.wait()
+kill(child.pid)
 assert time.monotonic() - begin < 4, 'not ended by a signal'
-expect_failure(lambda: os.fsync(fd), 15)
-expect_failure(lambda: (os.write(fd, b'x'), os.close(fd)), 15)
-expect_failure(lambda: os.open(f'{sys.argv[1]}/f', os.O_WRONLY), 15)
-with open(f'{sys.argv[1]}/f') as f:
-    assert f.read() == 'before\n'
+fails_in_time(lambda: os.fsync(fd))
+fails_in_time(lambda: (os.write(fd, b'x'), os.close(fd)))
+fails_in_time(lambda: os.open(f'{A}/f', O_WRONLY))
+assert read(f'{A}/f') == b'before\n'
 PYTHON
     exec 4>&-
     kill -0 "${MOUNT_PIDS[a]}"
     start_replica 1
-    write_g() { echo after >"$A/g" && [ "$(cat "$A/g")" = after ]; }
+    write_g() { echo after >"$A/g" && has "$A/g" after; }
     wait_for 20 write_g
     # A write that timed out may have been applied, but never in part.
-    [ "$(cat "$A/f")" = before ] || [ "$(cat "$A/f")" = lostre ]
+    has "$A/f" before || has "$A/f" lostre
 }
 
 @test "a mkdir that fails with ETIMEDOUT has left no directory when there is a leader again" {
@@ -382,11 +286,10 @@ PYTHON
     OPTIONS="-o timeo=1" mount_tree a "$follower"
     ls "$A"
     kill -STOP "${PIDS[old]}" "${PIDS[other]}"
-    fails ms mkdir "$A/late"
+    run ! mkdir "$A/late"
     kill -CONT "${PIDS[old]}" "${PIDS[other]}"
-    cat "$T/out" >&2
     # EROFS if the mount's replica had already noticed the loss of the leader.
-    grep -qE "Connection timed out|Read-only file system" "$T/out"
+    grep -qE "Connection timed out|Read-only file system" <<<"$output"
     # The mount keeps working, and orders new requests after the abandoned one.
     wait_for 20 mkdir "$A/now"
     [ ! -e "$A/late" ]
@@ -398,13 +301,79 @@ PYTHON
     echo before >"$A/f"
     kill_replica 1
     kill_replica 2
-    mkdir "$A/waits" 3>&- 8>&- &
+    in_background mkdir "$A/waits"
     local waits=$!
-    fails timeout -s INT -k 5 0.5 mkdir "$A/given-up"
-    sleep 2
+    ! timeout -s INT -k 5 0.5 mkdir "$A/given-up" || false # `run` would wait for the output of a blocked mkdir.
+    pause 2
     kill -0 "$waits"
     start_replica 1
     wait "$waits"
     [ -d "$A/waits" ]
     [ ! -e "$A/given-up" ]
+}
+
+@test "the status stays readable and reports the loss of the leader and of all replicas" {
+    mount_tree a
+    is_figure "$A" state ok
+    kill_replica 2
+    kill_replica 3
+    wait_for 10 is_figure "$A" state "no leader"
+    kill_replica 1
+    wait_for 10 is_figure "$A" state "no replica"
+    [ "$(figure "$A" stale_ms)" -gt 0 ]
+    start_replicas
+    wait_for 20 is_figure "$A" state ok
+}
+
+@test "without a majority a write to ctl ends in time, and a signal ends it at once" {
+    OPTIONS="-o timeo=20" mount_tree a 3
+    mount_tree b
+    kill_replica 1
+    kill_replica 2
+    exec 7<>"$A/.quorumfs/ctl"
+    within 10000 run ! timeout -s INT 1 sh -c 'echo "create /y" >&7'
+    exec 7>&-
+    start_replica 1
+    start_replica 2
+    wait_for 20 sync "$B"
+    # If the create was applied, the cancel that follows it undoes it.
+    wait_for 10 test ! -e "$B/y"
+}
+
+@test "changes made while no replica was reachable cause events afterwards, at all names of a file" {
+    mount_tree a
+    mkdir -p "$A"/w/{d,e,emptied,one,two,three} "$A/outside"
+    cd "$A/w"
+    for name in written chmodded removed renamed moved d/inner one/f ../outside/comes; do
+        echo one >"$name"
+    done
+    ln one/f two/g
+    chmod 600 one/f
+    mount_with b "unix:$T/2/sock"
+    sync "$B"
+    ls -lR "$B" >/dev/null
+    watch "$B/w" "$T/events" -r .
+    kill_replica 2
+    wait_for 10 is_figure "$B" state "no replica"
+    echo two | tee written one/f new
+    ln one/f three/h
+    chmod 600 chmodded
+    rm removed
+    mv renamed renamed2
+    mv moved d/moved2
+    mv ../outside/comes came
+    mv d/inner ../outside/inner
+    rmdir emptied
+    mkdir e/newdir
+    ln -s x newlink
+    cd /
+    start_replica 2
+    wait_for 20 is_figure "$B" state ok
+    for event in "MODIFY ./"{written,new,one/f,two/g} "CLOSE_WRITE,CLOSE ./written" "ATTRIB ./chmodded" \
+        "DELETE ./removed" "MOVED_FROM ./"{renamed,moved} "MOVED_TO ./"{renamed2,d/moved2,came} \
+        "DELETE,ISDIR ./emptied" "CREATE ./"{new,newlink,three/h} "CREATE,ISDIR ./e/newdir"; do
+        wait_for 5 grep -qxF "$event" "$T/events"
+    done
+    diff -r --no-dereference "$A/w" "$B/w"
+    [ "$(grep -c '^MODIFY ./written' "$T/events")" -le 2 ]
 }

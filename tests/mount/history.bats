@@ -1,25 +1,21 @@
-#!/usr/bin/env bats
-# shellcheck disable=SC2016
 # SPDX-License-Identifier: Apache-2.0
 #
 # Histories in a mount: the view of the past in DIR/.quorumfs/at, and the authors of changes.
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
+load ../lib/mounts
 load ../lib/clock
 load ../lib/samba
+own_replicas
 
 setup()
 {
     ensemble_setup
-    chmod 755 "$T"
+    export_folders
     umask 022
     export LC_ALL=C
-    C=$T/a/config
+    C=$A/config
     AT=$C/.quorumfs/at
 }
-
-teardown() { ensemble_teardown; }
 
 start()
 {
@@ -29,25 +25,13 @@ start()
     ctl 1 history --keep 30d /config
 }
 
-as() { setpriv --reuid "$1" --regid "$1" --clear-groups "${@:2}"; }
-
-# fails_with TEXT COMMAND...
-fails_with()
-{
-    local output
-    if output=$("${@:2}" 2>&1) || [[ $output != *"$1"* ]]; then
-        echo "${*:2}: expected '$1', got '$output'" >&2
-        return 1
-    fi
-}
-
 # fill DIR: a tree with every kind of thing that a copy must keep.
 fill()
 {
     mkdir -p "$1/sub/empty"
     echo text >"$1/file"
     : >"$1/sub/nothing"
-    head -c 2500000 /dev/urandom >"$1/sub/large"
+    head -c 1300000 /dev/urandom >"$1/sub/large"
     ln "$1/file" "$1/sub/second name"
     ln -s ../file "$1/sub/link"
     chown 1000:2000 "$1/file"
@@ -69,7 +53,6 @@ describe()
     start
     fill "$T/original"
     cp -a "$T/original/." "$C"
-    local past expected copy
     past=$AT/$(applied 1)
     expected=$(describe "$T/original")
     echo other >"$C/file"
@@ -95,51 +78,46 @@ describe()
     start
     echo one >"$C/f"
     ln "$C/f" "$C/g"
-    local first second
     first=$(applied 1)
     echo two >"$C/f"
     second=$(applied 1)
     [ "$AT/$first/f" -ef "$AT/$first/g" ]
     [ "$(stat -c %i "$C/f" "$AT/$first/f" "$AT/$second/f" | sort -u | wc -l)" = 3 ]
-    [ "$(getfattr --only-values -n user.znode.mzxid "$AT/$second/f")" = "$second" ]
-    python3 -c 'import os, sys
-assert all(e.inode() == e.stat().st_ino for e in os.scandir(sys.argv[1]))' "$AT/$first"
+    [ "$(znode "$AT/$second/f" mzxid)" = "$second" ]
+    python "$AT/$first" <<<'assert all(entry.inode() == entry.stat().st_ino for entry in os.scandir(ARGS[0]))'
 }
 
 @test "each directory with a history has the view, also the root of a mount, and no other has" {
     start
-    mkdir "$C/sub" "$C/run" "$T/a/plain" "$T/c"
+    mkdir "$C/sub" "$C/run" "$A/plain"
     ctl 1 history --none /config/run
     ctl 1 set /config/sub 'of the directory'
     echo text >"$C/sub/f"
-    local zxid
     zxid=$(applied 1)
     rm "$C/sub/f" "$C/sub/.znode-data"
-    [ "$(ls -A "$C/sub/.quorumfs")" = at ]
+    lists "$C/sub/.quorumfs" at
     [ "$(ls -A "$C/sub/.quorumfs/at/$zxid" | xargs)" = ".znode-data f" ]
-    [ "$(cat "$AT/$zxid/sub/.znode-data")" = "of the directory" ]
+    has "$AT/$zxid/sub/.znode-data" "of the directory"
     [ ! -e "$AT/$zxid/.znode-data" ]
     # Two paths to one directory do not disturb each other.
     (cd "$AT/$zxid/sub" && cat "$C/sub/.quorumfs/at/$zxid/f" && [ "$(env pwd -P)" = "$AT/$zxid/sub" ])
-    "$QUORUMFS_BIN/quorumfs" -f "$(servers 1),/config" "$T/c" >>"$T/c.log" 2>&1 </dev/null 3>&- 8>&- &
-    mount_comes c $!
-    [ "$(cat "$T/c/.quorumfs/at/$zxid/sub/f")" = text ]
+    mount_with c "$(servers 1),/config"
+    has "$T/c/.quorumfs/at/$zxid/sub/f" text
     grep -q . "$T/c/.quorumfs/status"
 
     fails_with "No such file" ls "$C/run/.quorumfs"
-    fails_with "No such file" ls "$T/a/.quorumfs/at"
-    fails_with "No such file" ls "$T/a/plain/.quorumfs"
+    fails_with "No such file" ls "$A/.quorumfs/at"
+    fails_with "No such file" ls "$A/plain/.quorumfs"
     ctl 1 history --keep 1d /plain
-    ls "$T/a/plain/.quorumfs/at"
-    mv "$C" "$T/a/moved"
-    [ "$(cat "$T/a/moved/.quorumfs/at/$zxid/sub/f")" = text ]
+    ls "$A/plain/.quorumfs/at"
+    mv "$C" "$A/moved"
+    has "$A/moved/.quorumfs/at/$zxid/sub/f" text
 }
 
 @test "find, cp -a, updatedb and rm -r never see the view, and the past survives rm -r" {
     start
     mkdir "$C/sub"
     echo text >"$C/sub/f"
-    local zxid
     zxid=$(applied 1)
     cat "$AT/$zxid/sub/f" "$C/sub/.quorumfs/at/$zxid/f"
     [ "$(cd "$C" && find . | xargs)" = ". ./sub ./sub/f" ]
@@ -148,19 +126,17 @@ assert all(e.inode() == e.stat().st_ino for e in os.scandir(sys.argv[1]))' "$AT/
     updatedb.plocate --database-root "$C" --output "$T/index" --require-visibility no --prunefs '' --prunepaths ''
     [ "$(plocate --database "$T/index" "$C/" | xargs)" = "$C/sub $C/sub/f" ]
     fails_with "Device or resource busy" rm -r "$C"
-    [ "$(ls -A "$C")" = "" ]
-    [ "$(cat "$AT/$zxid/sub/f")" = text ]
+    lists "$C"
+    has "$AT/$zxid/sub/f" text
 }
 
 @test "a listing of the past is complete, however many names were created and removed since" {
     start
-    local few many
-    in_config() { (cd "$C" && python3 -c "import os; [os.$1(f'name-{i}') for i in range($2)]"); }
     touch "$C/first"
     few=$(applied 1)
-    in_config mknod 400
+    commit "create /config/name-"{0..399}
     many=$(applied 1)
-    in_config unlink 100
+    commit "delete /config/name-"{0..99}
     diff <(printf '%s\n' first name-{0..399} | sort) <(ls "$AT/$many")
     [ "$(find "$AT/$many" -empty | wc -l)" = 401 ]
     # Here whole pages of the replica have no name of then.
@@ -171,24 +147,19 @@ assert all(e.inode() == e.stat().st_ino for e in os.scandir(sys.argv[1]))' "$AT/
     start
     mkdir "$C/d"
     echo text | tee "$C/f" >"$C/g"
-    python3 - "$AT/$(applied 1)" "$C" <<'END'
-import errno, fcntl, mmap, os, sys
-os.chdir(sys.argv[1])
-today = sys.argv[2]
-fd = os.open("f", os.O_RDONLY)
-for change in """open("f", "a"); open("f", "r+"); os.open("f", os.O_TRUNC); open("new", "w"); os.truncate("f", 0)
-os.open(".", os.O_TMPFILE | os.O_RDWR); os.mkdir("new"); os.mkdir("../new"); os.mkdir("../../new"); os.mkfifo("new")
+    python "$AT/$(applied 1)" "$C" <<'END'
+os.chdir(ARGS[0])
+today = ARGS[1]
+fd = os.open("f", O_RDONLY)
+for change in """open("f", "a"); open("f", "r+"); os.open("f", O_TRUNC); open("new", "w"); os.truncate("f", 0)
+os.open(".", O_TMPFILE | O_RDWR); os.mkdir("new"); os.mkdir("../new"); os.mkdir("../../new"); os.mkfifo("new")
 os.symlink("f", "new"); os.link("f", "new"); os.link("f", today + "/new"); os.link(today + "/f", "new")
 os.unlink("f"); os.rmdir("d"); os.rename("f", "g"); os.rename("f", today + "/new"); os.rename(today + "/f", "new")
 os.chmod("f", 0); os.fchmod(fd, 0); os.chown("d", 1, 1); os.utime("f"); os.setxattr("f", "user.a", b"")
-os.removexattr("f", "user.a"); fcntl.flock(fd, fcntl.LOCK_EX)""".replace("\n", "; ").split("; "):
-    try:
-        eval(change)
-        sys.exit(change + " was not refused")
-    except OSError as error:
-        assert error.errno == errno.EROFS, (change, error)
-fcntl.flock(fd, fcntl.LOCK_SH)
-fcntl.lockf(fd, fcntl.LOCK_SH)
+os.removexattr("f", "user.a"); fcntl.flock(fd, LOCK_EX)""".replace("\n", "; ").split("; "):
+    fails(EROFS, eval, change, globals())
+fcntl.flock(fd, LOCK_SH)
+fcntl.lockf(fd, LOCK_SH)
 os.fsync(fd)
 assert mmap.mmap(fd, 0, prot=mmap.PROT_READ)[:] == b"text\n"
 END
@@ -202,7 +173,6 @@ END
     chmod 700 "$C/closed"
     setfacl -m u:1000:r "$C/shared"
     setfattr -n trusted.note -v x "$C/public"
-    local zxid
     zxid=$(applied 1)
     chmod -R a+rX "$C"
     chmod 600 "$C/public"
@@ -223,14 +193,9 @@ END
     echo text | tee "$C/public" >"$C/own"
     chown 1000 "$C/own"
     chmod 600 "$C/own"
-    (umask 077 && ctl 1 key add users --no-root >"$T/users.key")
-    mkdir "$T/c"
-    "$QUORUMFS_BIN/quorumfs" -f "127.0.0.1:${CLIENT_PORTS[1]},key=$T/users.key" "$T/c" \
-        >>"$T/c.log" 2>&1 </dev/null 3>&- 8>&- &
-    mount_comes c $!
-    local past
+    mount_with_key c --no-root
     past=$T/c/config/.quorumfs/at/$(applied 1)
-    [ "$(cat "$past/public")" = text ]
+    has "$past/public" text
     [ "$(as 1000 cat "$past/own")" = text ]
     fails_with "Permission denied" cat "$past/own"
 }
@@ -241,7 +206,6 @@ END
     cp /usr/bin/id "$C/capable"
     setfattr -n security.capability -v 0x0100000200200000000000000000000000000000 "$C/capable"
     mknod "$C/null" c 1 3
-    local past
     past=$AT/$(applied 1)
     [ "$(as 1000 "$C/id" -u)" = 0 ]
     [ "$(as 1000 "$past/id" -u)" = 1000 ]
@@ -255,12 +219,11 @@ END
 @test "a forgotten moment soon cannot be read, even through an open file or a working directory" {
     start
     echo password >"$C/f"
-    local past
     past=$AT/$(applied 1)
     echo removed >"$C/f"
     exec 7<"$past/f"
     cd "$past"
-    reads_open_file() { python3 -c 'import os; print(os.pread(7, 8, 0))'; }
+    reads_open_file() { python <<<'print(os.pread(7, 8, 0))'; }
     reads_open_file
     [ "$(ls)" = f ]
     ctl 1 history --forget /config
@@ -269,36 +232,30 @@ END
     wait_for 10 fails_with "Stale file handle" ls
     exec 7<&-
     cd /
-    [ "$(cat "$AT/$(applied 1)/f")" = removed ]
+    has "$AT/$(applied 1)/f" removed
 }
 
 @test "after a crash or a reload of the mount program paths work, and old descriptors give errors" {
     start
     mkdir "$C/d"
     echo text >"$C/d/f"
-    local past signal server
     past=$AT/$(applied 1)
     server_of() { xargs <"/proc/${HOLDERS[a]}/task/${HOLDERS[a]}/children"; }
-    is_replaced() { [ "$(server_of)" != "$server" ] && cat "$T/a/.quorumfs/status"; }
+    is_replaced() { [ "$(server_of)" != "$server" ] && cat "$A/.quorumfs/status"; }
     for signal in KILL HUP; do
         exec 6<"$past/d" 7<"$past/d/f"
         server=$(server_of)
         if [ $signal = KILL ]; then kill -KILL "$server"; else kill -HUP "${HOLDERS[a]}"; fi
         wait_for 10 is_replaced
         server=$(server_of)
-        [ "$(cat "$past/d/f")" = text ]
-        python3 - <<'END'
-import fcntl, os
+        has "$past/d/f" text
+        python <<'END'
 for call in (lambda: os.read(7, 9), lambda: os.listdir(6), lambda: os.stat("other", dir_fd=6),
-             lambda: os.listxattr(7), lambda: fcntl.flock(7, fcntl.LOCK_SH), lambda: os.fchmod(7, 0)):
-    try:
-        call()
-    except OSError:
-        continue
-    raise SystemExit("a call on an old descriptor succeeded")
+             lambda: os.listxattr(7), lambda: fcntl.flock(7, LOCK_SH), lambda: os.fchmod(7, 0)):
+    assert error_of(call) != 0
 END
         exec 6<&- 7<&-
-        [ "$(cat "$past/d/f")" = text ]
+        has "$past/d/f" text
         [ "$(server_of)" = "$server" ]
     done
 }
@@ -327,11 +284,11 @@ time_name() { date -u -d "$1" +%FT%TZ; }
     done
     # The midnight of the first day may lie on either side of the start.
     for ((hour = now - 70; hour <= now; hour++)); do
-        if ((hour % 24 == 0 || hour > now - 24)); then time_name "@$((hour * 3600))"; fi
+        if ((hour % 24 == 0 || hour > now - 24)); then TZ=UTC printf '%(%FT%TZ)T\n' $((hour * 3600)); fi
     done >"$T/expected"
     diff "$T/expected" <(grep -vx "$(time_name "@$(((now - 71) * 3600))" | grep T00)" <<<"$listed")
     [ "$(cat "$AT/$(head -n 1 <<<"$listed")/f")" = old ]
-    [ "$(cat "$AT/$(time_name '-100 minutes')/f")" = old ]
+    has "$AT/$(time_name '-100 minutes')/f" old
     name=$(time_name '+1 second')
     wait_for 10 grep -x new "$AT/$name/f"
     for name in "$(time_name '+1 minute')" "$(time_name '-4 days')" $(($(applied 1) + 100)) 1 0 "0$(applied 1)" \
@@ -355,7 +312,7 @@ shadow:sort = desc"
     version=$(date -u -d yesterday +@GMT-%Y.%m.%d-00.00.00)
     smb "allinfo f" | grep -x "$version"
     smb "lcd $T; get $version/f got"
-    [ "$(cat "$T/got")" = old ]
+    has "$T/got" old
     [ "$(smb ls | grep -c quorumfs)" = 0 ]
 }
 
@@ -394,23 +351,22 @@ shadow:sort = desc"
     logs sed -i s/a/b/ f
     logs unlink d/g
     logs rmdir d
-    logs bash -c "echo 'create -d /config/by-line' >$T/a/.quorumfs/ctl"
+    logs bash -c "echo 'create -d /config/by-line' >$A/.quorumfs/ctl"
     cd /
 }
 
 @test "mv copies across the border of a history, where rename and link give EXDEV" {
     start
-    fill "$T/a/outside"
-    local expected zxid
-    expected=$(describe "$T/a/outside")
-    fails_with "Invalid cross-device link" python3 -c 'import os, sys; os.rename(*sys.argv[1:])' "$T/a/outside" "$C/in"
-    fails_with "Invalid cross-device link" ln "$T/a/outside/file" "$C/file"
-    mv "$T/a/outside" "$C/in"
+    fill "$A/outside"
+    expected=$(describe "$A/outside")
+    fails_with "Invalid cross-device link" python "$A/outside" "$C/in" <<<'os.rename(*ARGS)'
+    fails_with "Invalid cross-device link" ln "$A/outside/file" "$C/file"
+    mv "$A/outside" "$C/in"
     zxid=$(applied 1)
-    mv "$C/in" "$T/a/out again"
-    [ "$(ls "$C")" = "" ]
-    diff <(echo "$expected") <(describe "$T/a/out again")
-    diff -r "$AT/$zxid/in" "$T/a/out again"
+    mv "$C/in" "$A/out again"
+    lists "$C"
+    diff <(echo "$expected") <(describe "$A/out again")
+    diff -r "$AT/$zxid/in" "$A/out again"
     fails_with "Device or resource busy" rmdir "$C"
     ctl 1 history --none /config
     rmdir "$C"

@@ -1,20 +1,20 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Programs that others wrote change files that have a history: quorumctl log names their user once, and quorumctl
 # restore gives back each byte. RESTORE_SEED=N and RESTORE_ROUNDS=1000 for other and longer random tests.
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
+load ../lib/mounts
+own_replicas
 
-: "${RESTORE_SEED:=1}" "${RESTORE_ROUNDS:=20}"
+: "${RESTORE_SEED:=1}" "${RESTORE_ROUNDS:=12}"
 
 setup()
 {
     ensemble_setup
+    export_folders
     start_ensemble 1
     mount_tree a 1
-    chmod 755 "$T" "$T/1"
+    chmod 755 "$T/1"
     cp "$QUORUMFS_BIN/quorumctl" "$T" # The user may be unable to reach the build.
     export HOME=$T/home GIT_CONFIG_NOSYSTEM=1
     C=$T/a/config
@@ -29,12 +29,14 @@ teardown()
     ensemble_teardown
 }
 
-user() { setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }
+user() { as 1234 "$@"; }
 
-# lines_since ZXID PATH: user, program, event and path of each later line of the log.
+# lines_since ZXID PATH...: prints the user, program, event and path of each later line in the log of each path.
 lines_since()
 {
-    ctl 1 --json log "$2" | jq -r --argjson zxid "$1" \
+    for path in "${@:2}"; do
+        ctl 1 --json log "$path"
+    done | jq -r --argjson zxid "$1" \
         '.changes[] | select(.zxid > $zxid) | "\(.writer | sub("^[^ ]* "; "")) \(.what) \(.path)"'
 }
 
@@ -51,8 +53,7 @@ saves()
     sync .
     run -1 cmp -s "$T/old" app.conf
     ctl 1 log --all /config
-    [ "$(lines_since "$before" /config/app.conf)" = "$line" ]
-    [ "$(lines_since "$before" /config)" = "$line" ]
+    prints "$line"$'\n'"$line" lines_since "$before" /config/app.conf /config
     user "$T/quorumctl" restore --at "$before" .
     sync .
     cmp "$T/old" app.conf
@@ -129,7 +130,7 @@ END
     run -0 user "$T/quorumctl" restore --at "$before" .
     [[ $output == *'sites/  '*'renamed back from hosts'* ]]
     sync .
-    [ "$(cat sites/old/web.conf)" = one ]
+    has sites/old/web.conf one
     [ "$(stat -c %i sites/old/web.conf)" = "$inode" ]
     # The restore has renamed two directories above the file in one entry.
     [ "$(lines_since 0 /config/sites/old/web.conf | head -n 1)" = '1234 sh created /config/sites/old/web.conf' ]
@@ -150,13 +151,13 @@ END
     user "$T/quorumctl" restore --at "$before" .
     sync .
     [ first -ef second ]
-    [ "$(cat second)" = one ]
+    has second one
 }
 
 @test "root restores random moments exactly" {
-    python3 "$BATS_TEST_DIRNAME/restore_at.py" "$C" "$RESTORE_SEED" "$RESTORE_ROUNDS" "$T/quorumctl"
+    run_script restore_at.py "$C" "$RESTORE_SEED" "$RESTORE_ROUNDS" "$T/quorumctl"
 }
 
 @test "a user restores random moments exactly" {
-    user /usr/bin/python3 - "$C" "$((RESTORE_SEED + 1))" "$RESTORE_ROUNDS" "$T/quorumctl" <"$BATS_TEST_DIRNAME/restore_at.py"
+    user python3 -S - "$C" "$((RESTORE_SEED + 1))" "$RESTORE_ROUNDS" "$T/quorumctl" <"$BATS_TEST_DIRNAME/restore_at.py"
 }

@@ -4,24 +4,18 @@ import signal
 import socket
 import sys
 import time
-from types import FrameType
 
-stopped = False
-
-
-def stop(_number: int, _frame: FrameType | None) -> None:
-    global stopped
-    stopped = True
+stopped = []
 
 
-def ask() -> str:
+def ask():
     with socket.create_connection(('127.0.0.1', 80), timeout=10) as connection:
         connection.sendall(b'GET / HTTP/1.0\r\n\r\n')
         head, _, body = connection.makefile('rb').read().partition(b'\r\n\r\n')
     return body.decode() if head.startswith(b'HTTP/1.1 200 ') else f'FAILED {head[:30]!r}'
 
 
-signal.signal(signal.SIGTERM, stop)
+signal.signal(signal.SIGTERM, lambda *_: stopped.append(True))
 due = time.monotonic()
 while not stopped:
     try:

@@ -1,14 +1,15 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Mapped files that another host changes, on new kernels and on those that cannot map a file opened with direct I/O.
 
-load ../lib/ensemble
+load ../lib/mounts
+
+: "${REPLICAS:=1}"
 
 setup()
 {
-    ensemble_setup
-    start_ensemble 1
+    join_replicas
+    export_folders
 }
 
 teardown()
@@ -17,14 +18,12 @@ teardown()
     ensemble_teardown
 }
 
-# mount_both KERNEL: mounts $A and $B as on this kernel version.
-mount_both()
+# mount_as KERNEL: mounts $A and $B as on this kernel version.
+mount_as()
 {
-    export QUORUMFS_KERNEL=$1
-    mount_tree "a$1" 1
-    mount_tree "b$1" 1
-    A=$T/a$1
-    B=$T/b$1
+    export QUORUMFS_KERNEL=$1 A=$T/a$1 B=$T/b$1
+    mount_tree "a$1"
+    mount_tree "b$1"
 }
 
 # Prints a C program that sums its static data each time it reads a byte.
@@ -60,7 +59,7 @@ PROGRAM
         gcc -o "$T/program$i" "$T/program$i.c" "$T/library$i" "-Wl,-rpath,\$ORIGIN"
     done
     for kernel in "" 6.1; do
-        mount_both "$kernel"
+        mount_as "$kernel"
         cp "$T/program1" "$B/program"
         cp "$T/library1" "$B/library.so"
         sync "$A"
@@ -86,84 +85,71 @@ PROGRAM
 }
 
 @test "since Linux 6.6: the mapping of a writer shows the changes of another host, without a call" {
-    mount_both ""
+    mount_as ""
     echo old >"$A/f"
-    python3 - "$A/f" "$B/f" <<'PYTHON'
-import mmap, sys, time
-with open(sys.argv[1], 'r+b') as file:
-    pages = mmap.mmap(file.fileno(), 0, mmap.MAP_SHARED, mmap.PROT_READ)
-    assert pages[:] == b'old\n'
-    with open(sys.argv[2], 'wb') as other:
-        other.write(b'new\n')
-    end = time.monotonic() + 5
-    while pages[:] != b'new\n':
-        assert time.monotonic() < end, pages[:]
-        time.sleep(0.01)
+    python <<'PYTHON'
+pages = mmap.mmap(os.open(f'{A}/f', O_RDWR), 0, mmap.MAP_SHARED, mmap.PROT_READ)
+assert pages[:] == b'old\n'
+write(f'{B}/f', 'new\n')
+wait_until(lambda: pages[:] == b'new\n', seconds=5)
 PYTHON
 }
 
 # bats test_tags=uml
 @test "before Linux 6.6: files can be mapped as shared, readers see one version, a locker sees the newest" {
-    mount_both 6.1
+    mount_as 6.1
     touch "$T/bound"
-    python3 - "$A" "$B" "$T/bound" "${READS:-25}" 3>&- 8>&- <<'PYTHON'
-import fcntl, mmap, os, subprocess, sys, threading
-a, b, bound, reads = sys.argv[1:]
+    python "${READS:-25}" <<'PYTHON'
+import select
 
-def write(name, data):
-    with open(f'{b}/{name}', 'wb') as file:
-        file.write(data)
-    os.system(f'sync {a}')
+def change(name, data):
+    write(f'{B}/{name}', data)
+    sync(A)
 
-write('mapped', b'a' * 10000)
-with open(a + '/mapped', 'r+b') as file, mmap.mmap(file.fileno(), 0) as view:
-    view[5000:5003] = b'xyz'
-    view.flush()
-os.system(f'sync {b}')
-with open(b + '/mapped', 'rb') as file:
-    with mmap.mmap(file.fileno(), 0, mmap.MAP_SHARED, mmap.PROT_READ) as view:
-        assert view[4999:5004] == b'axyza'
+change('mapped', b'a' * 10000)
+with open(f'{A}/mapped', 'r+b') as file, mmap.mmap(file.fileno(), 0) as pages:
+    pages[5000:5003] = b'xyz'
+    pages.flush()
+sync(B)
+with open(f'{B}/mapped', 'rb') as file, mmap.mmap(file.fileno(), 0, mmap.MAP_SHARED, mmap.PROT_READ) as pages:
+    assert pages[4999:5004] == b'axyza'
 
 # A reader sees one version from start to end.
-size, stop = 300000, False
+SIZE, stop = 300000, mmap.mmap(-1, 1)
 def rewrite():
-    i = 0
-    while not stop:
-        i += 1
-        with open(b + '/whole', 'wb') as file:
-            file.write(b'%d' % (i % 10) * size)
-write('whole', b'0' * size)
-thread = threading.Thread(target=rewrite)
-thread.start()
+    while not stop[0]:
+        write(f'{B}/whole', os.urandom(1) * SIZE)
+change('whole', bytes(SIZE))
+writer = fork(rewrite)
 try:
-    for i in range(int(reads)):
-        with open(a + '/whole', 'rb', buffering=0) as file:
+    for i in range(int(ARGS[0])):
+        with open(f'{A}/whole', 'rb', buffering=0) as file:
             data = b''.join(iter(lambda: file.read(50000), b''))
-        assert len(data) == size and len(set(data)) == 1, len(data)
+        assert data == data[:1] * SIZE and data, len(data)
 finally:
-    stop = True
-    thread.join()
+    stop[0] = 1
+join(writer)
 
 # A locker sees the new content, and so do a watch and a bind mount.
-write('read', b'1')
-os.system(f'mount --bind {a}/read {bound}')
-watch = subprocess.Popen(['inotifywait', '-e', 'modify', a + '/read'], stderr=subprocess.PIPE)
-while b'established' not in watch.stderr.readline():
-    pass
-reader, locker = (os.open(a + '/read', os.O_RDONLY) for i in range(2))
+MS_BIND, MODIFY = 4096, 2
+change('read', b'1')
+libc('mount', f'{A}/read', f'{T}/bound', None, MS_BIND, None)
+watch = libc('inotify_init1', 0)
+libc('inotify_add_watch', watch, f'{A}/read', MODIFY)
+reader, locker = os.open(f'{A}/read', O_RDONLY), os.open(f'{A}/read', O_RDONLY)
 assert os.pread(reader, 9, 0) == os.pread(locker, 9, 0) == b'1'
-write('read', b'22')
-assert watch.wait(30) == 0
+change('read', b'22')
+assert select.select([watch], [], [], 30)[0]
+os.close(watch)
 assert os.pread(reader, 9, 0) == b'1'
-write('read', b'333')
-fcntl.flock(locker, fcntl.LOCK_SH)
+change('read', b'333')
+fcntl.flock(locker, LOCK_SH)
 assert os.pread(locker, 9, 0) == b'333'
 os.close(reader)
 os.close(locker)
-write('read', b'4444')
-assert open(bound).read() == '4444'
+change('read', b'4444')
+assert read(f'{T}/bound') == b'4444'
 PYTHON
-    echo "create table t(a); insert into t values(1);" >"$T/sql"
-    sqlite3 "$A/db" "PRAGMA journal_mode=wal" ".read $T/sql"
-    [ "$(sqlite3 "$A/db" "select a from t")" = 1 ]
+    sqlite3 "$A/db" 'PRAGMA journal_mode=wal' 'CREATE TABLE t(a); INSERT INTO t VALUES(1)'
+    prints 1 sqlite3 "$A/db" 'SELECT a FROM t'
 }

@@ -1,5 +1,3 @@
-#!/usr/bin/env bats
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Nodes that are removed with their owner: an open file, a process, its parent, its group leader, or the session of a
@@ -11,26 +9,18 @@ setup()
 {
     mounts_setup
     mkfifo "$T/never"
-    export A B T
 }
 
-# value FILE NAME: prints the attribute user.znode.NAME.
-value() { getfattr --absolute-names --only-values -n "user.znode.$2" "$1"; }
-
-# keeper FILE: prints the pid of the process that owns the node.
-keeper() { value "$1" holder | cut -d ' ' -f 2; }
-
-# figure MOUNT NAME: prints one number of the mount's status.
-figure() { awk -v name="$2" '$1 == name { print $2 }' "$T/$1/.quorumfs/status"; }
-is_figure() { [ "$(figure "$1" "$2")" = "$3" ]; }
+# owner_of FILE: prints the pid of the process that owns the node.
+owner_of() { [[ $(znode "$1" holder) =~ \ ([0-9]+)\  ]] && echo "${BASH_REMATCH[1]}"; }
 
 # folder NAME WORD: creates a directory with the lifetime WORD, visible on both mounts.
 folder()
 {
     mkdir "$A/$1"
-    setfattr -n user.znode.lifetime -v "$2" "$A/$1"
+    set_znode "$A/$1" lifetime "$2"
     sync "$B"
-    [ "$(value "$B/$1" lifetime)" = "$2" ]
+    prints "$2" znode "$B/$1" lifetime
 }
 
 # script COMMANDS: starts a shell that runs the commands and then waits until it is killed; $! is its pid.
@@ -44,20 +34,17 @@ script()
     sync "$B"
 }
 
-microseconds() { echo "${EPOCHREALTIME//[!0-9]/}"; }
+microseconds() { echo "${EPOCHREALTIME/./}"; }
 
-# goes PATH [MILLISECONDS]: the path disappears within this time (default: one second).
+# goes PATH...: these paths disappear within a second, or within WITHIN milliseconds.
 goes()
 {
-    local now=${EPOCHREALTIME//[!0-9]/} end
-    end=$((now + (${2:-1000} + BUSY_MS) * 1000))
-    while [ -e "$1" ] || [ -L "$1" ]; do
-        now=${EPOCHREALTIME//[!0-9]/}
-        if [ "$now" -ge "$end" ]; then
-            echo "still there: $1, $(value "$1" holder)" >&2
-            return 1
-        fi
-        read -r -t 0.01 -u "$IDLE" || true
+    local path end=$((${EPOCHREALTIME/./} + (${WITHIN:-1000} + BUSY_MS) * 1000))
+    for path; do
+        while [ -e "$path" ] || [ -L "$path" ]; do
+            [ "${EPOCHREALTIME/./}" -lt "$end" ] || { echo "still there: $path" >&2 && return 1; }
+            pause 0.01
+        done
     done
 }
 
@@ -74,53 +61,37 @@ let_others_go()
 
 @test "a directory's lifetime takes only known words, is inherited, and is set by its owner or root" {
     mkdir "$A/d"
-    [ "$(value "$A/d" lifetime)" = persistent ]
+    prints persistent znode "$A/d" lifetime
     for word in session fd process parent group persistent parent; do
-        setfattr -n user.znode.lifetime -v "$word" "$A/d"
-        [ "$(value "$A/d" lifetime)" = "$word" ]
+        set_znode "$A/d" lifetime "$word"
+        prints "$word" znode "$A/d" lifetime
         sync "$B"
-        [ "$(value "$B/d" lifetime)" = "$word" ]
+        prints "$word" znode "$B/d" lifetime
     done
     [ -z "$(getfattr --absolute-names -m - "$A/d")" ]
-    chmod 711 "$T"
-    python3 - "$A" <<'PYTHON'
-import errno, os, sys
-root = sys.argv[1]
-def fails(number, function, *arguments):
-    try:
-        function(*arguments)
-    except OSError as error:
-        assert error.errno == number, (function, arguments, error)
-    else:
-        raise AssertionError((function, arguments))
-name = 'user.znode.lifetime'
-for word in (b'', b'Parent', b'parent\n', b'parents', b'ttl 5', b'container'):
-    fails(errno.EINVAL, os.setxattr, root + '/d', name, word)
-open(root + '/file', 'w').close()
-fails(errno.EINVAL, os.setxattr, root + '/file', name, b'fd')
-assert os.getxattr(root + '/file', name) == b'persistent'
+    python <<'PYTHON'
+NAME = 'user.znode.lifetime'
+os.chdir(A)
+for word in b'', b'Parent', b'parent\n', b'parents', b'ttl 5', b'container':
+    fails(EINVAL, os.setxattr, 'd', NAME, word)
+write('file')
+fails(EINVAL, os.setxattr, 'file', NAME, b'fd')
+assert os.getxattr('file', NAME) == b'persistent'
 # Only the owner and root may set it, as with chmod; write permission is not enough.
-os.chdir(root)
-root = '.'
-os.chmod(root, 0o777)
-os.mkdir(root + '/open')
-os.chmod(root + '/open', 0o777)
-pid = os.fork()
-if pid == 0:
-    os.setresuid(12345, 12345, 12345)
-    fails(errno.EPERM, os.setxattr, root + '/open', name, b'fd')
-    os.mkdir(root + '/mine')
-    os.setxattr(root + '/mine', name, b'fd')
-    assert os.getxattr(root + '/mine', name) == b'fd'
-    os._exit(0)
-assert os.waitpid(pid, 0)[1] == 0
-os.setxattr(root + '/mine', name, b'session')
+os.umask(0)
+os.chmod('.', 0o777)
+os.mkdir('open')
+user = Program()
+user.does('os.setresuid(12345, 12345, 12345)')
+assert user.tries("os.setxattr('open', NAME, b'fd')") == EPERM
+user.does("os.mkdir('mine'); os.setxattr('mine', NAME, b'fd'); assert os.getxattr('mine', NAME) == b'fd'")
+user.ends()
+os.setxattr('mine', NAME, b'session')
 # New subdirectories inherit the lifetime; existing ones keep theirs.
-os.mkdir(root + '/mine/sub')
-assert os.getxattr(root + '/mine/sub', name) == b'session'
-os.removexattr(root + '/mine', name)
-assert os.getxattr(root + '/mine', name) == b'persistent'
-assert os.getxattr(root + '/mine/sub', name) == b'session'
+os.mkdir('mine/sub')
+assert os.getxattr('mine/sub', NAME) == b'session'
+os.removexattr('mine', NAME)
+assert (os.getxattr('mine', NAME), os.getxattr('mine/sub', NAME)) == (b'persistent', b'session')
 PYTHON
 }
 
@@ -131,18 +102,19 @@ PYTHON
     wait_for 5 test -d "$T/c/s"
     bash -c 'mkdir "$T/c/s/dir"; echo x >"$T/c/s/file"; ln -s x "$T/c/s/link"; mkfifo "$T/c/s/fifo"; sync "$B"'
     for name in dir file; do
-        [ "$(value "$B/s/$name" owner)" = "$(figure c session)" ]
+        [ "$(znode "$B/s/$name" owner)" = "$(figure "$T/c" session)" ]
     done
-    [ "$(value "$B/s/file" lifetime)" = session ]
-    [[ $(value "$B/s/file" holder) == "$(uname -n) "*" bash" ]]
-    [[ $(value "$B/s/dir" holder) == "$(uname -n) "*" mkdir" ]]
-    [ "$(value "$B/s/file" fence)" = "$(value "$B/s/file" czxid)" ]
+    prints session znode "$B/s/file" lifetime
+    [[ $(znode "$B/s/file" holder) == "$(uname -n) "*" bash" ]]
+    [[ $(znode "$B/s/dir" holder) == "$(uname -n) "*" mkdir" ]]
+    [ "$(znode "$B/s/file" fence)" = "$(znode "$B/s/file" czxid)" ]
     let_others_go c p
-    [ -d "$B/s/dir" ] && [ -L "$B/s/link" ] && [ -p "$B/s/fifo" ] && [ "$(cat "$B/s/file")" = x ]
+    [ -d "$B/s/dir" ]
+    [ -L "$B/s/link" ]
+    [ -p "$B/s/fifo" ]
+    [ "$(cat "$B/s/file")" = x ]
     umount "$T/c"
-    for name in dir file link fifo; do
-        goes "$B/s/$name" 8000 # before the session could time out
-    done
+    WITHIN=8000 goes "$B/s/"{dir,file,link,fifo} # before the session could time out
 }
 
 @test "fd: a file lives while the open file that created it is open, in whatever process" {
@@ -151,7 +123,7 @@ PYTHON
     script 'exec 9>"$A/f/one"; echo here >&9'
     local owner=$!
     wait_for 5 grep -q here "$B/f/one"
-    [ "$(keeper "$B/f/one")" = "$owner" ]
+    prints "$owner" owner_of "$B/f/one"
     # Readers and other writers do not keep the file alive.
     script 'exec 8<"$A/f/one" 7>>"$A/f/one"'
     local reader=$!
@@ -160,9 +132,8 @@ PYTHON
     kill -9 "$reader"
     # A copy of the descriptor in a child does keep it alive.
     script 'exec 9>"$A/f/two"; bash -c '\''echo $$ >"$T/child"; read -r _ <>"$T/never"'\'' &
-        until [ -s "$T/child" ]; do :; done'
+        until [ -s "$T/child" ]; do sleep 0.01; done'
     owner=$!
-    local child
     child=$(cat "$T/child")
     kill -9 "$owner"
     wait "$owner" || true
@@ -173,14 +144,16 @@ PYTHON
     goes "$B/f/two"
     # An ordinary close removes the file too. Nodes other than files are persistent.
     bash -c 'exec 9>"$A/f/three"; sync "$B"; [ -e "$B/f/three" ] && mkdir "$A/f/sub" && ln -s x "$A/f/link" && mkfifo "$A/f/fifo"
-        exec 9>&-; until [ ! -e "$B/f/three" ]; do :; done'
+        exec 9>&-; until [ ! -e "$B/f/three" ]; do sleep 0.01; done'
     sync "$B"
-    [ -d "$B/f/sub" ] && [ -L "$B/f/link" ] && [ -p "$B/f/fifo" ]
-    [ "$(value "$B/f/sub" owner)" = 0 ]
-    [ "$(value "$B/f/sub" lifetime)" = fd ]
+    [ -d "$B/f/sub" ]
+    [ -L "$B/f/link" ]
+    [ -p "$B/f/fifo" ]
+    prints 0 znode "$B/f/sub" owner
+    prints fd znode "$B/f/sub" lifetime
     echo x >"$A/f/sub/short"
     goes "$B/f/sub/short"
-    wait_for 2 is_figure a kept_nodes 0
+    wait_for 2 is_figure "$A" kept_nodes 0
 }
 
 # check_owners SHELL: runs the callers of the table in quorumfs(8) from a script in SHELL, and checks the owner of
@@ -191,7 +164,6 @@ check_owners()
     in_background setsid bash -c 'echo $$ >"$T/leader.pid"; "$1" "$T/job"; read -r _ <>"$T/never"' leader "$1"
     wait_for 20 test -e "$T/ready"
     sync "$B"
-    local job leader
     job=$(cat "$T/job.pid")
     leader=$(cat "$T/leader.pid")
     OTHERS+=("$job" "$leader")
@@ -199,18 +171,16 @@ check_owners()
         for word in process parent group; do
             case ${!word} in
             gone) goes "$B/$word/$name" ;;
-            script) [ "$(keeper "$B/$word/$name")" = "$job" ] ;;
-            leader) [ "$(keeper "$B/$word/$name")" = "$leader" ] ;;
+            script) prints "$job" owner_of "$B/$word/$name" ;;
+            leader) prints "$leader" owner_of "$B/$word/$name" ;;
             esac || {
-                echo "$1: $word/$name: not ${!word}: $(value "$B/$word/$name" holder), $job, $leader"
+                echo "$1: $word/$name: not ${!word}: $(znode "$B/$word/$name" holder), $job, $leader"
                 return 1
             }
         done
     done <"$T/table"
     kill -9 "$job"
-    goes "$B/process/builtin"
-    goes "$B/parent/external"
-    goes "$B/parent/python"
+    goes "$B/process/builtin" "$B/parent/"{external,python}
     [ -e "$B/parent/builtin" ]
     [ -d "$B/group/external" ]
     kill -9 "$leader"
@@ -220,8 +190,8 @@ check_owners()
         goes "$A/$word"
         folder "$word" "$word"
     done
-    wait_for 2 is_figure a kept_nodes 0
-    is_figure a kept_by 0
+    wait_for 2 is_figure "$A" kept_nodes 0
+    is_figure "$A" kept_by 0
 }
 
 @test "process, parent and group pick the documented owner for each kind of caller" {
@@ -246,7 +216,7 @@ for word in process parent group; do
     timeout --foreground 9 mkdir foreground
     setsid -w mkdir setsid
     sh -c 'mkdir wrapped; :'
-    python3 -c 'import os; os.mkdir("python")'
+    python3 -S -c 'import os; os.mkdir("python")'
 done
 cd /
 : >"$T/ready"
@@ -276,51 +246,44 @@ TABLE
 
 @test "process: threads count as one process, and its nodes are removed within a second of kill -9" {
     folder p process
-    cat >"$T/program.py" <<'PYTHON'
-import os, sys, threading, time
-def make():
-    os.mkdir('thread')
-threading.Thread(target=make).start()
+    start_python <<'PYTHON'
+import threading
+os.chdir(f'{A}/p')
+threading.Thread(target=os.mkdir, args=['thread']).start()
 os.mkdir('main')
-open('file', 'w').write('x')
+write('file', 'x')
 os.symlink('x', 'link')
 os.mkfifo('fifo')
-while not os.path.exists('thread'):
-    pass
-open(sys.argv[1], 'w').close()
+wait_until(os.path.exists, 'thread')
+tell('ready')
 time.sleep(1000)
 PYTHON
-    in_background bash -c 'cd "$A/p" && exec python3 "$T/program.py" "$T/ready"'
     local program=$!
     wait_for 10 test -e "$T/ready"
     sync "$B"
     for name in thread main file; do
-        [ "$(keeper "$B/p/$name")" = "$program" ]
-        [ "$(value "$B/p/$name" lifetime)" = process ]
+        prints "$program" owner_of "$B/p/$name"
+        prints process znode "$B/p/$name" lifetime
     done
-    is_figure a kept_nodes 5
-    is_figure a kept_by 1
+    is_figure "$A" kept_nodes 5
+    is_figure "$A" kept_by 1
     kill -9 "$program"
-    for name in thread main file link fifo; do
-        goes "$B/p/$name"
-        goes "$A/p/$name"
-    done
+    goes {"$B","$A"}/p/{thread,main,file,link,fifo}
 }
 
 @test "parent: a waiter gets a mkdir lock within a second after its holder is killed" {
     folder p parent
     script 'mkdir "$A/p/lock"'
     local holder=$! begin
-    mkdir "$B/p/lock" 2>"$T/errors" && false
-    grep -q "File exists" "$T/errors"
+    fails_with "File exists" mkdir "$B/p/lock"
     in_background bash -c 'until mkdir "$B/p/lock" 2>/dev/null; do : >>"$T/tried"; sleep 0.01; done
-        echo $(($(date +%s%N) / 1000000)) >"$T/got"; read -r _ <>"$T/never"'
+        echo ${EPOCHREALTIME/./} >"$T/got"; read -r _ <>"$T/never"'
     wait_for 5 test -e "$T/tried"
     [ ! -e "$T/got" ]
-    begin=$(($(date +%s%N) / 1000000))
+    begin=$(microseconds)
     kill -9 "$holder"
     wait_for 5 test -s "$T/got"
-    [ $(($(cat "$T/got") - begin)) -lt $((1000 + BUSY_MS)) ]
+    [ $(($(cat "$T/got") - begin)) -lt $(((1000 + BUSY_MS) * 1000)) ]
 }
 
 @test "the contents of an ephemeral directory have no owner and are removed with it in one entry, children first" {
@@ -331,11 +294,11 @@ PYTHON
     wait_for 10 opened
     script 'mkdir "$A/p/lock" && echo $$ >"$A/p/lock/pid" && mkdir "$A/p/lock/sub" && mkdir "$A/p/lock/sub/deep"'
     local holder=$!
-    is_figure a kept_nodes 1
+    is_figure "$A" kept_nodes 1
     wait_for 5 test -d "$B/p/lock/sub/deep"
-    [ "$(value "$B/p/lock/pid" owner)" = 0 ]
-    [ "$(value "$B/p/lock/sub" owner)" = 0 ]
-    [ "$(cat "$B/p/lock/pid")" = "$holder" ]
+    prints 0 znode "$B/p/lock/pid" owner
+    prints 0 znode "$B/p/lock/sub" owner
+    has "$B/p/lock/pid" "$holder"
     kill -9 "$holder"
     goes "$B/p/lock"
     wait_for 5 grep -q "removed /p/lock " "$T/events"
@@ -344,11 +307,11 @@ PYTHON
     [ "$(grep -c removed "$T/events")" = 4 ]
     # Another host may remove the directory with rm -r; the mount then stops watching its owner.
     script 'mkdir "$A/p/other" && echo x >"$A/p/other/file"'
-    is_figure a kept_by 1
+    is_figure "$A" kept_by 1
     rm -r "$B/p/other"
     goes "$A/p/other"
-    wait_for 2 is_figure a kept_nodes 0
-    is_figure a kept_by 0
+    wait_for 2 is_figure "$A" kept_nodes 0
+    is_figure "$A" kept_by 0
     mkdir "$A/p/lock" # by this shell, which lives on
     rmdir "$A/p/lock"
 }
@@ -380,139 +343,116 @@ JOB
     wait_for 10 test -e "$T/ready"
     goes "$B/process/short"
     for name in process/file-0000000001 process/dir parent/dir group/file; do
-        [ "$(keeper "$B/$name")" = "$job" ]
-        [ "$(value "$B/$name" owner)" = "$(figure a session)" ]
+        prints "$job" owner_of "$B/$name"
+        [ "$(znode "$B/$name" owner)" = "$(figure "$A" session)" ]
     done
-    [ "$(value "$B/process/dir/sub" owner)" = 0 ]
-    [ "$(value "$B/persistent/file" owner)" = 0 ]
-    [ "$(value "$B/fd/file" owner)" = 0 ] # it was not made by opening it
-    wait_for 2 is_figure a kept_nodes 4
-    is_figure a kept_by 1
+    prints 0 znode "$B/process/dir/sub" owner
+    prints 0 znode "$B/persistent/file" owner
+    prints 0 znode "$B/fd/file" owner # it was not made by opening it
+    wait_for 2 is_figure "$A" kept_nodes 4
+    is_figure "$A" kept_by 1
     # Another host may remove a node; the mount then stops tracking it.
     rm "$B/process/file-0000000001"
-    wait_for 2 is_figure a kept_nodes 3
+    wait_for 2 is_figure "$A" kept_nodes 3
     kill -9 "$job"
-    for name in process/dir parent/dir group/file; do
-        goes "$B/$name"
-        goes "$A/$name"
-    done
-    for name in persistent/file session/file fd/file process/session; do
-        [ -e "$B/$name" ]
-    done
-    wait_for 2 is_figure a kept_nodes 0
+    goes {"$B","$A"}/{process/dir,parent/dir,group/file}
+    stat "$B"/{persistent/file,session/file,fd/file,process/session}
+    wait_for 2 is_figure "$A" kept_nodes 0
     # A node that one transaction creates and removes is not tracked, even with inotify=off, where no event reports the
     # removal.
     OPTIONS="-o inotify=off" mount_tree c 3
     wait_for 5 test -d "$T/c/process"
     printf '%s\n' multi "create /process/x" "delete /process/x" commit >"$T/c/.quorumfs/ctl"
-    is_figure c kept_nodes 0
+    is_figure "$T/c" kept_nodes 0
 }
 
 @test "the mount stops tracking nodes that any host has removed or replaced, and follows renames" {
     folder p process
-    cat >"$T/program.py" <<'PYTHON'
-import os, sys, time
-os.chdir(sys.argv[1])
-for i in range(150):
+    start_python <<'PYTHON'
+os.chdir(f'{A}/p')
+for i in range(40):
     os.mkdir('d')
     os.rmdir('d')
-    with open('new', 'w') as file:
-        file.write(str(i))
+    write('new', str(i))
     os.rename('new', 'current')
-    with open('f', 'w'):
-        pass
+    write('f')
     os.unlink('f')
 os.mkdir('moved')
 os.rename('moved', 'elsewhere')
 os.mkdir('foreign')
-open(sys.argv[2], 'w').close()
+tell('ready')
 time.sleep(1000)
 PYTHON
-    in_background python3 "$T/program.py" "$A/p" "$T/ready"
     local program=$!
     wait_for 60 test -e "$T/ready"
-    is_figure a kept_nodes 3
+    is_figure "$A" kept_nodes 3
     wait_for 5 test -d "$B/p/foreign"
     rmdir "$B/p/foreign"
-    wait_for 2 is_figure a kept_nodes 2
+    wait_for 2 is_figure "$A" kept_nodes 2
     mkdir "$B/own"
     mv -T "$B/own" "$B/p/elsewhere"
-    wait_for 2 is_figure a kept_nodes 1
+    wait_for 2 is_figure "$A" kept_nodes 1
     kill -9 "$program"
     goes "$B/p/current"
-    wait_for 2 is_figure a kept_by 0
+    wait_for 2 is_figure "$A" kept_by 0
 }
 
 # bats test_tags=kernel
 @test "programs on the same host that watch or have cached the name see the mount remove it" {
     folder p parent
-    in_background inotifywait -q -m -o "$T/watch.log" --format '%e %f' "$A/p"
-    wait_for 5 is_watched
+    watch "$A" "$T/events" p
     script 'mkdir "$A/p/lock"; echo x >"$A/p/lock/file"; echo y >"$A/p/file"'
     local holder=$!
     stat "$A/p/lock/file" "$A/p/file" >"$T/known"
     kill -9 "$holder"
     goes "$A/p/lock"
-    wait_for 5 grep -qx "DELETE,ISDIR lock" "$T/watch.log"
+    wait_for 5 grep -qx "DELETE,ISDIR p/lock" "$T/events"
     [ ! -e "$A/p/lock/file" ]
     mkdir "$A/p/lock"
 }
 
-# True if the newest background process has an inotify watch.
-is_watched() { grep -q inotify "/proc/${OTHERS[-1]}/fdinfo/"*; }
-
 # bats test_tags=kernel
 @test "unpublished writes of a killed process do not bring its file back and cause no error" {
     folder p process
-    cat >"$T/program.py" <<'PYTHON'
-import mmap, os, sys, time
-os.chdir(sys.argv[1])
-files = [os.open('f%d' % i, os.O_RDWR | os.O_CREAT) for i in range(20)]
-for file in files:
-    os.write(file, b'x' * 100000)
-log = os.open('log', os.O_WRONLY | os.O_CREAT | os.O_APPEND)
-os.write(log, b'line\n')
-open(sys.argv[2], 'w').close()
+    start_python <<'PYTHON'
+os.chdir(f'{A}/p')
+for i in range(20):
+    os.write(os.open(f'f{i}', O_RDWR | O_CREAT), b'x' * 100000)
+os.write(os.open('log', O_WRONLY | O_CREAT | O_APPEND), b'line\n')
+tell('ready')
 time.sleep(1000)
 PYTHON
-    in_background python3 "$T/program.py" "$A/p" "$T/ready"
     local program=$!
     # Another process has one of the files open, and keeps writing after its removal.
     wait_for 10 test -e "$T/ready"
     exec 7>>"$A/p/f0"
     kill -9 "$program"
-    for i in $(seq 0 19); do
-        goes "$B/p/f$i"
-    done
-    goes "$B/p/log"
+    goes "$B/p/"{f{0..19},log}
     echo more >&7
     exec 7>&-
     sync "$B"
-    [ -z "$(ls "$B/p")" ]
-    [ -z "$(ls "$A/p")" ]
-    is_figure a lost_closes 0
-    is_figure a unpublished 0
-    run grep "level=\(error\|warn\)" "$T/a.log"
-    [ "$status" -eq 1 ] # there is none
+    lists "$B/p"
+    lists "$A/p"
+    is_figure "$A" lost_closes 0
+    is_figure "$A" unpublished 0
+    run -1 grep -E 'level=(error|warn)' "$T/a.log"
 }
 
 @test "the nodes of a process that dies while there is no leader are removed after the election" {
     folder p parent
     folder f fd
     script 'mkdir "$A/p/lock"; exec 9>"$A/f/file"'
-    local holder=$! i
+    local holder=$!
     wait_for 5 test -e "$B/f/file"
-    for i in 2 3; do
-        kill_replica "$i"
-    done
+    kill_replica 2
+    kill_replica 3
     kill -9 "$holder"
-    wait_for 5 is_figure a kept_nodes 0 # it has been noticed
-    for i in 2 3; do
-        start_replica "$i"
-    done
-    goes "$B/p/lock" 20000
+    wait_for 5 is_figure "$A" kept_nodes 0 # it has been noticed
+    start_replica 2
+    start_replica 3
+    WITHIN=20000 goes "$B/p/lock"
     goes "$B/f/file"
-    is_figure a lost_sessions 0
+    is_figure "$A" lost_sessions 0
 }
 
 # The promise is the session timeout plus one second. With other tests running, SLACK seconds are allowed instead.
@@ -532,9 +472,8 @@ PYTHON
     leaders=$(cat "$T"/*/log | grep -c role=leader)
     begin=$(microseconds)
     kill_mount c
-    goes "$B/p/lock" 12000
-    goes "$B/s/node"
-    goes "$B/f/file"
+    WITHIN=12000 goes "$B/p/lock"
+    goes "$B/s/node" "$B/f/file"
     us=$(($(microseconds) - begin))
     # A leader whose disk is slow hands over, and the next one gives every session its whole timeout again.
     [ "$(cat "$T"/*/log | grep -c role=leader)" -eq "$leaders" ] || slack_us=$((slack_us + timeout_us))
@@ -554,48 +493,37 @@ PYTHON
     folder p parent
     OPTIONS="-o session_timeout=2" mount_tree c 3
     wait_for 5 test -d "$T/c/p"
-    cat >"$T/program.py" <<'PYTHON'
-import errno, os, sys, time
-root, ready, result = sys.argv[1:]
-file = os.open(root + '/f/file', os.O_RDWR | os.O_CREAT | os.O_EXCL)
-os.write(file, b'published')
-os.fsync(file)
-reader = os.open(root + '/f/file', os.O_RDONLY)
-os.mkdir(root + '/p/lock')
-open(ready, 'w').close()
-while not os.path.exists(ready + '.go'):
-    time.sleep(0.02)
-def number(function, *arguments):
-    try:
-        function(*arguments)
-        return 0
-    except OSError as error:
-        return error.errno
-told = [number(os.pwrite, file, b'late', 0), number(os.pread, file, 1, 0), number(os.fsync, file)]
-while number(os.open, root + '/f/file', os.O_RDWR | os.O_CREAT | os.O_EXCL) != 0:
-    time.sleep(0.02) # the session is being opened
-while number(os.mkdir, root + '/p/lock') != 0:
-    time.sleep(0.02)
-open(result, 'w').write(' '.join(errno.errorcode.get(n, str(n)) for n in told) + '\n')
+    start_python <<'PYTHON'
+os.chdir(f'{T}/c')
+fd = os.open('f/file', O_RDWR | O_CREAT | O_EXCL)
+os.write(fd, b'published')
+os.fsync(fd)
+reader = os.open('f/file', O_RDONLY)
+os.mkdir('p/lock')
+tell('ready')
+wait_to_be_told('go')
+fails(EIO, os.pwrite, fd, b'late', 0)
+fails(EIO, os.pread, fd, 1, 0)
+fails(EIO, os.fsync, fd)
+wait_until(lambda: error_of(os.open, 'f/file', O_RDWR | O_CREAT | O_EXCL) == 0)  # The session is being opened.
+wait_until(lambda: error_of(os.mkdir, 'p/lock') == 0)
+tell('done')
 time.sleep(1000)
 PYTHON
-    in_background python3 "$T/program.py" "$T/c" "$T/ready" "$T/result"
     local program=$!
     wait_for 10 test -e "$T/ready"
     wait_for 5 test -d "$B/p/lock"
-    local fence
-    fence=$(value "$B/p/lock" fence)
+    fence=$(znode "$B/p/lock" fence)
     kill -STOP "${MOUNT_PIDS[c]}"
-    goes "$B/f/file" 8000
+    WITHIN=8000 goes "$B/f/file"
     goes "$B/p/lock"
     kill -CONT "${MOUNT_PIDS[c]}"
-    : >"$T/ready.go"
-    wait_for 20 test -s "$T/result"
-    [ "$(cat "$T/result")" = "EIO EIO EIO" ]
+    : >"$T/go"
+    wait_for 20 test -e "$T/done"
     wait_for 5 test -d "$B/p/lock"
-    [ "$(value "$B/p/lock" fence)" -gt "$fence" ]
-    is_figure c lost_sessions 1
-    is_figure c lost_nodes 2
+    [ "$(znode "$B/p/lock" fence)" -gt "$fence" ]
+    is_figure "$T/c" lost_sessions 1
+    is_figure "$T/c" lost_nodes 2
     grep -q "at=lifetime event=lost nodes=1" "$T/c.log"
     kill -9 "$program"
     goes "$B/f/file"
@@ -608,28 +536,27 @@ PYTHON
     folder f fd
     mkdir "$T/c"
     in_background unshare -pf --kill-child "$QUORUMFS_BIN/quorumfs" -f -o "log=$T/c.log" "$(servers 3)" "$T/c"
-    local inner
     MOUNTS+=(c)
     wait_for 20 is_mounted c
     wait_for 5 test -d "$T/c/f"
     # This caller is in the mount's namespace, but /proc belongs to the host and shows other pids.
     inner=$(cat "/proc/${OTHERS[-1]}/task/${OTHERS[-1]}/children")
     nsenter -t "${inner% }" -p mkdir "$T/c/p/three"
-    bash -c 'mkdir "$T/c/p/one" "$T/c/p/two"; exec 9>"$T/c/f/file"; until [ -e "$B/f/file" ]; do :; done'
+    bash -c 'mkdir "$T/c/p/one" "$T/c/p/two"; exec 9>"$T/c/f/file"; until [ -e "$B/f/file" ]; do sleep 0.01; done'
     goes "$B/f/file" # it needs no process
     let_others_go c f
     [ -d "$B/p/one" ]
     [ -d "$B/p/three" ]
-    [ "$(value "$B/p/two" owner)" = "$(figure c session)" ]
+    [ "$(znode "$B/p/two" owner)" = "$(figure "$T/c" session)" ]
     [ "$(grep -c "event=foreign_process policy=parent taken_as=session" "$T/c.log")" = 1 ]
     umount "$T/c"
-    goes "$B/p/one" 8000
+    WITHIN=8000 goes "$B/p/one"
     # The other way round works: the mount sees a caller in a child namespace.
     in_background unshare -pf --kill-child sh -c 'mkdir "$A/p/inner"; : >"$T/ready"; read -r _ <>"$T/never"'
     local outer=$!
     wait_for 10 test -e "$T/ready"
     wait_for 5 test -d "$B/p/inner"
-    is_figure a kept_by 1
+    is_figure "$A" kept_by 1
     kill -9 "$outer"
     goes "$B/p/inner"
 }

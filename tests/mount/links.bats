@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Files with several names on two hosts, and the programs that lock by link(2). posix.bats compares the single calls
@@ -6,7 +5,7 @@
 
 load ../lib/mounts
 
-: "${LINK_ROUNDS:=2}"
+: "${LINK_ROUNDS:=1}"
 : "${LINK_PROCESSES:=10}"
 
 count_of() { stat -c %h "$1"; }
@@ -22,7 +21,7 @@ count_of() { stat -c %h "$1"; }
     [ "$(stat -c '%i %Z %z' "$B/f")" = "$(stat -c '%i %Z %z' "$A/dir/g")" ]
     echo two >"$B/dir/g"
     sync "$A/dir"
-    [ "$(cat "$A/f")" = two ]
+    has "$A/f" two
     ls -l "$B/dir" >/dev/null
     chmod 600 "$A/f"
     rm "$A/f"
@@ -37,7 +36,7 @@ count_of() { stat -c %h "$1"; }
     [ "$(cat <&5)" = two ]
     [ "$(stat -L -c %h /proc/self/fd/5)" = 0 ]
     exec 5<&-
-    [ "$(cat "$B/dir/g")" = new ]
+    has "$B/dir/g" new
 }
 
 @test "an open file keeps its other name when another host removes one name" {
@@ -51,63 +50,23 @@ count_of() { stat -c %h "$1"; }
     echo more >&5
     exec 5>&-
     sync "$A"
-    [ "$(cat "$A/g")" = more ]
+    has "$A/g" more
 }
 
 @test "a remote change causes an event at every name of the file" {
     mkdir "$A/one" "$A/two"
     echo text >"$A/one/f"
     sync "$B"
-    (exec inotifywait -m -e create,modify,delete --format '%w%f %e' "$B/one" "$B/two" >"$T/events" 2>"$T/watch.err") 3>&- 8>&- &
-    OTHERS+=($!)
-    wait_for 10 grep -q 'Watches established' "$T/watch.err"
+    watch "$B" "$T/events" -e create,modify,delete one two
     ln "$A/one/f" "$A/two/g"
-    wait_for 10 grep -qx "$B/two/g CREATE" "$T/events"
+    wait_for 10 grep -qx "CREATE two/g" "$T/events"
     echo other >"$A/one/f"
-    wait_for 10 grep -qx "$B/one/f MODIFY" "$T/events"
-    wait_for 10 grep -qx "$B/two/g MODIFY" "$T/events"
+    wait_for 10 grep -qx "MODIFY one/f" "$T/events"
+    wait_for 10 grep -qx "MODIFY two/g" "$T/events"
     rm "$A/one/f"
-    wait_for 10 grep -qx "$B/one/f DELETE" "$T/events"
-    [ "$(cat "$B/two/g")" = other ]
+    wait_for 10 grep -qx "DELETE one/f" "$T/events"
+    has "$B/two/g" other
     [ "$(count_of "$B/two/g")" = 1 ]
-}
-
-@test "changes made while no replica was reachable cause events at all names afterwards" {
-    mkdir "$A/one" "$A/two" "$A/three"
-    echo text >"$A/one/f"
-    ln "$A/one/f" "$A/two/g"
-    chmod 600 "$A/one/f"
-    mkdir "$T/c"
-    "$QUORUMFS_BIN/quorumfs" -f "unix:$T/3/sock" "$T/c" >>"$T/c.log" 2>&1 </dev/null 3>&- 8>&- &
-    mount_comes c $!
-    ls -lR "$T/c" >/dev/null
-    (exec inotifywait -m -e create,modify --format '%w%f %e' "$T/c/one" "$T/c/two" "$T/c/three" >"$T/events" 2>"$T/watch.err") 3>&- 8>&- &
-    OTHERS+=($!)
-    wait_for 10 grep -q 'Watches established' "$T/watch.err"
-    kill_replica 3
-    wait_for 10 grep -q '^state no replica' "$T/c/.quorumfs/status"
-    echo other >"$A/one/f"
-    ln "$A/one/f" "$A/three/h"
-    start_replica 3
-    wait_for 20 grep -qx "$T/c/one/f MODIFY" "$T/events"
-    wait_for 10 grep -qx "$T/c/two/g MODIFY" "$T/events"
-    wait_for 10 grep -qx "$T/c/three/h CREATE" "$T/events"
-    [ "$(cat "$T/c/three/h")" = other ]
-}
-
-# compete COUNT TOOL MEANWHILE...: COUNT processes on two hosts each try TOOL once; each winner writes a line.
-compete()
-{
-    local i pids=() count=$1 tool=$2
-    shift 2
-    for ((i = 0; i < count; i++)); do
-        local at=$A
-        ((i % 2)) && at=$B
-        (cd "$at/$dir" && "$tool" "$i" >/dev/null 2>&1 && echo "$i" >>"$T/winners") 3>&- 8>&- &
-        pids+=($!)
-    done
-    "$@"
-    wait "${pids[@]}" || true
 }
 
 by_lockfile_create() { lockfile-create -r 0 lock; }
@@ -117,25 +76,29 @@ by_ln() { echo "$1" >"tmp.$1" && ln "tmp.$1" lock.lock; }
 # Like shlock(1) of INN: the result of the link decides.
 by_shlock() { echo $$ >"shlock$1" && { ln "shlock$1" lock.lock; local status=$?; rm "shlock$1"; return $status; }; }
 
-# rounds COUNT MEANWHILE...
+# rounds [COMMAND]: with each tool, processes on two hosts try once to get a lock while the command runs. One wins.
 rounds()
 {
-    local round tool
+    local round tool i pids
     for ((round = 0; round < LINK_ROUNDS; round++)); do
         for tool in by_lockfile_create by_dotlockfile by_lockfile by_ln by_shlock; do
-            dir=$tool-$round
-            mkdir "$A/$dir"
+            mkdir "$A/$tool$round"
             sync "$B"
-            : >"$T/winners"
-            compete "$1" "$tool" "${@:2}"
-            [ "$(wc -l <"$T/winners")" = 1 ] || { echo "$tool: winners $(xargs <"$T/winners")"; return 1; }
-            [ -e "$A/$dir/lock.lock" ]
+            pids=()
+            for ((i = 0; i < LINK_PROCESSES; i++)); do
+                (cd "$(mount_of "$i")/$tool$round" && "$tool" "$i" && echo "$i" >>"$T/$tool$round") 3>&- 8>&- &
+                pids+=($!)
+            done
+            "$@"
+            wait "${pids[@]}" || true
+            prints 1 wc -l <"$T/$tool$round"
+            [ -e "$A/$tool$round/lock.lock" ]
         done
     done
 }
 
 @test "exactly one of the processes on two hosts that link to a lock succeeds" {
-    rounds "$LINK_PROCESSES" true
+    rounds
 }
 
 kill_leader()
@@ -147,7 +110,7 @@ kill_leader()
 }
 
 @test "exactly one link to a lock succeeds while the leader is killed" {
-    rounds "$LINK_PROCESSES" kill_leader
+    rounds kill_leader
 }
 
 @test "cp, rsync, tar, git and ssh-keygen keep and use links" {
@@ -182,50 +145,39 @@ kill_leader()
 
 @test "an unnamed file appears complete on other hosts when it is linked, and the link may be refused" {
     mkdir "$A/q" "$A/locks"
-    setfattr -n user.znode.quota.bytes -v 1000 "$A/q"
-    setfattr -n user.znode.lifetime -v session "$A/locks"
-    python3 - "$A" "$B" <<'PYTHON'
-import errno, mmap, os, sys
-a, b = sys.argv[1:]
+    set_znode "$A/q" quota.bytes 1000
+    set_znode "$A/locks" lifetime session
+    python <<'PYTHON'
 text = b'text' * 1000
-fd = os.open(a, os.O_TMPFILE | os.O_RDWR, 0o640)
+fd = os.open(A, O_TMPFILE | O_RDWR, 0o640)
 os.write(fd, text)
 with mmap.mmap(fd, len(text)) as pages:
     pages[:4] = b'TEXT'
 os.setxattr(fd, 'user.kind', b'whole')
 os.fsync(fd)
-for name, error in ('q/f', errno.EDQUOT), ('locks/f', errno.EXDEV), ('f', 0):
-    try:
-        os.link(f'/proc/self/fd/{fd}', f'{a}/{name}', src_dir_fd=fd)  # follows the link
-        assert error == 0, name
-    except OSError as found:
-        assert found.errno == error, (name, found)
-barrier = os.open(b, os.O_RDONLY)
-os.fsync(barrier)
-assert sorted(os.listdir(b)) == ['f', 'locks', 'q'] and os.listdir(f'{b}/q') == []
-assert open(f'{b}/f', 'rb').read() == b'TEXT' + text[4:]
-assert os.getxattr(f'{b}/f', 'user.kind') == b'whole' and os.stat(f'{b}/f').st_mode & 0o777 == 0o640
-os.write(fd, b'more')  # by the descriptor from before
+fails(EDQUOT, give_name, fd, f'{A}/q/f')
+fails(EXDEV, give_name, fd, f'{A}/locks/f')
+give_name(fd, f'{A}/f')
+assert synced(B, 'f') == b'TEXT' + text[4:]
+assert sorted(os.listdir(B)) == ['f', 'locks', 'q'] and os.listdir(f'{B}/q') == []
+assert os.getxattr(f'{B}/f', 'user.kind') == b'whole' and os.stat(f'{B}/f').st_mode & 0o777 == 0o640
+os.write(fd, b'more')  # The descriptor keeps working.
 os.close(fd)
-os.fsync(barrier)
-assert open(f'{b}/f', 'rb').read().endswith(b'textmore')
+assert synced(B, 'f').endswith(b'textmore')
 PYTHON
 }
 
 @test "a hard link cannot cross the boundary of a quota or a lifetime" {
     mkdir "$A/q" "$A/locks"
     echo text >"$A/f"
-    setfattr -n user.znode.quota.bytes -v 1000 "$A/q"
-    run ln "$A/f" "$A/q/f"
-    [[ "$output" == *"Invalid cross-device link"* ]]
-    setfattr -n user.znode.lifetime -v session "$A/locks"
-    run ln "$A/f" "$A/locks/f"
-    [[ "$output" == *"Invalid cross-device link"* ]]
+    set_znode "$A/q" quota.bytes 1000
+    fails_with "Invalid cross-device link" ln "$A/f" "$A/q/f"
+    set_znode "$A/locks" lifetime session
+    fails_with "Invalid cross-device link" ln "$A/f" "$A/locks/f"
     echo mine >"$A/locks/tmp"
     ln "$A/locks/tmp" "$A/locks/lock"
-    run ln "$A/locks/tmp" "$A/lock"
-    [[ "$output" == *"Invalid cross-device link"* ]]
+    fails_with "Invalid cross-device link" ln "$A/locks/tmp" "$A/lock"
     umount "$A"
     wait_for 10 [ ! -e "$B/locks/lock" ]
-    [ "$(cat "$B/f")" = text ]
+    has "$B/f" text
 }

@@ -1,5 +1,3 @@
-#!/usr/bin/env bats
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # quorumctl lock and flock(1) on mounts share one lock and one queue.
@@ -17,7 +15,6 @@ setup()
 # locks PATH COMMAND...: quorumctl lock by the path of a mounted file.
 locks() { "$QUORUMFS_BIN/quorumctl" lock "$@"; }
 
-is_locked() { ! flock -n "$@" true; }
 is_refused() { ! locks --nowait "$@" -- true; }
 
 @test "quorumctl lock and flock exclude each other, as writers and as readers" {
@@ -56,7 +53,7 @@ kill_all() { kill -9 "$1" $(pgrep -P "$1"); }
     done
     kill "$holder"
     wait "${pids[@]}"
-    [ "$(tr '\n' ' ' <"$T/order")" = "1 2 3 4 5 6 " ]
+    has "$T/order" {1..6}
 }
 
 @test "the program gets the same fence as the mounts show" {
@@ -76,7 +73,7 @@ $(tail -n 1 "$T/out")" ]
     for round in 1 2 3 4; do
         pids=()
         for i in 1 2 3 4; do
-            mount=$([ $((i % 2)) -eq 0 ] && echo "$A" || echo "$B")
+            mount=$(mount_of "$i")
             if [ "$i" -le 2 ]; then
                 in_background flock "$mount/lock/l" sh -c "$turn" "$mount/counter" "$i" "$T/done"
             else
@@ -97,10 +94,10 @@ $(tail -n 1 "$T/out")" ]
     [ "$(wc -l <"$T/done")" -ge 15 ]
 }
 
-# who FILTER: applies a jq filter to the output of `quorumctl locks` for the file.
-who() { "$QUORUMFS_BIN/quorumctl" --json locks "$A/file" | jq -r "$1"; }
+# query FILTER: applies a jq filter to the output of `quorumctl locks` for the file.
+query() { "$QUORUMFS_BIN/quorumctl" --json locks "$A/file" | jq -r "$1"; }
 
-has_locks() { [ "$(who '.locks | length')" -eq "$1" ]; }
+has_locks() { "$QUORUMFS_BIN/quorumctl" locks "$A/file" | prints "$1" grep -cE '^(holds|waits) '; }
 
 @test "quorumctl locks lists holders and waiters of every kind of lock, with host and time" {
     local host begin
@@ -113,15 +110,14 @@ has_locks() { [ "$(who '.locks | length')" -eq "$1" ]; }
     wait_for 10 has_locks 2
     in_background flock "$B/file" true
     wait_for 10 has_locks 3
-    [ "$(who '.locks | map("\(.state) \(.kind) \(.host) \(.program)") | join(",")')" = \
+    [ "$(query '.locks | map("\(.state) \(.kind) \(.host) \(.program)") | join(",")')" = \
         "holds flock $host quorumfs,waits flock $host quorumctl,waits flock $host quorumfs" ]
-    [ "$(who '.locks[0].pid')" -eq "$holder" ]
-    who '.locks[].since_ns' | while read -r since; do
-        [ "$since" -ge $((begin - 1000000000)) ] && [ "$since" -le "$(now)" ]
+    [ "$(query '.locks[0].pid')" -eq "$holder" ]
+    query '.locks[].since_ns' | while read -r since; do
+        ((since >= begin - 1000000000 && since <= $(now)))
     done
     # An fcntl lock, and a directory as a lock.
-    in_background python3 -c 'import fcntl, sys, time
-f = open(sys.argv[1], "r+"); fcntl.lockf(f, fcntl.LOCK_EX, 10, 5); time.sleep(1000)' "$B/file"
+    start_python <<<"fcntl.lockf(os.open(f'{B}/file', O_RDWR), LOCK_EX, 10, 5); time.sleep(1000)"
     local other=$!
     wait_for 10 has_locks 4
     "$QUORUMFS_BIN/quorumctl" locks "$A/file" | grep -E "^holds +fcntl +write +20..-.* $host $other quorumfs .bytes 5 to 14.$"
@@ -129,7 +125,6 @@ f = open(sys.argv[1], "r+"); fcntl.lockf(f, fcntl.LOCK_EX, 10, 5); time.sleep(10
     "$QUORUMFS_BIN/quorumctl" locks "$B/lock" | grep -E "^made +node .* $host [0-9]+ mkdir$"
     # A client without read permission is refused.
     chmod 600 "$A/file"
-    run "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" locks /file
-    [ "$status" -eq 1 ]
+    run -1 "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" locks /file
     [[ $output == *"(ACCESS)" ]]
 }

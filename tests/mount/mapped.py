@@ -1,26 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """
-mapped.py SECONDS DIR OTHER_DIR: each request of the table in fs/mount/kernel/order.h, while the kernel of this
+mapped.py SECONDS: each request of the table in fs/mount/kernel/order.h, while the kernel of this
 host has to invalidate the very file that the request is about, and the file is mapped and written.
 
-One process keeps the pages of DIR/f dirty, one changes the same file through the other mount all the
+One process keeps the pages of A/f dirty, one changes the same file through the other mount all the
 time, and for each row a process makes its calls again and again. Every row must finish. If one hangs,
 the connections are aborted, so that no process stays in state D, and the row is reported.
 """
-import errno
-import fcntl
-import mmap
-import os
 import select
-import signal
-import sys
-import time
 
-SECONDS = float(sys.argv[1])
-DIR, OTHER = sys.argv[2:4]
-FILE = f'{DIR}/f'
+from mounts import *
+
+SECONDS = float(ARGS[0])
+FILE = f'{A}/f'
 PAGES = 3
-PATIENCE = 30.0
 ROWS = {}
 
 
@@ -29,19 +22,8 @@ def row(function):
     return function
 
 
-def opened(flags=os.O_RDWR):
+def opened(flags=O_RDWR):
     return os.open(FILE, flags)
-
-
-def may_fail(*expected):
-    """Other errors than these end the row."""
-    class Guard:
-        def __enter__(self):
-            pass
-
-        def __exit__(self, kind, error, _trace):
-            return isinstance(error, OSError) and error.errno in expected
-    return Guard()
 
 
 @row
@@ -68,13 +50,13 @@ def setattr_without_size():
 
 @row
 def open_and_flush():
-    for flags in os.O_RDONLY, os.O_RDWR, os.O_WRONLY | os.O_APPEND:
+    for flags in O_RDONLY, O_RDWR, O_WRONLY | O_APPEND:
         os.close(opened(flags))
 
 
 @row
 def open_truncates():
-    fd = opened(os.O_RDWR | os.O_TRUNC)
+    fd = opened(O_RDWR | O_TRUNC)
     os.write(fd, bytes(PAGES * 4096))
     os.close(fd)
 
@@ -91,15 +73,13 @@ def read_and_write():
 def read_into_its_own_pages():
     fd = opened()
     with mmap.mmap(fd, PAGES * 4096) as pages:
-        with may_fail(errno.EFAULT):
-            os.preadv(fd, [memoryview(pages)[4096:8192]], 0)
-        with may_fail(errno.EFAULT):
-            os.pwritev(fd, [memoryview(pages)[0:4096]], 4096)
+        may_fail((EFAULT,), os.preadv, fd, [memoryview(pages)[4096:8192]], 0)
+        may_fail((EFAULT,), os.pwritev, fd, [memoryview(pages)[0:4096]], 4096)
     os.close(fd)
 
 
 @row
-def fsync():
+def fsync_of_file():
     fd = opened()
     os.pwrite(fd, b's', 1)
     os.fsync(fd)
@@ -108,9 +88,7 @@ def fsync():
 
 @row
 def fsync_of_directory():
-    fd = os.open(DIR, os.O_RDONLY)
-    os.fsync(fd)
-    os.close(fd)
+    sync(A)
 
 
 @row
@@ -125,8 +103,7 @@ def msync():
 @row
 def fallocate():
     fd = opened()
-    with may_fail(errno.EOPNOTSUPP):
-        os.posix_fallocate(fd, 0, PAGES * 4096)
+    may_fail((EOPNOTSUPP,), os.posix_fallocate, fd, 0, PAGES * 4096)
     os.close(fd)
 
 
@@ -149,10 +126,10 @@ def seek_to_the_end():
 @row
 def locks():
     fd = opened()
-    fcntl.lockf(fd, fcntl.LOCK_EX)
-    fcntl.lockf(fd, fcntl.LOCK_UN)
-    fcntl.flock(fd, fcntl.LOCK_EX)
-    fcntl.flock(fd, fcntl.LOCK_UN)
+    fcntl.lockf(fd, LOCK_EX)
+    fcntl.lockf(fd, LOCK_UN)
+    fcntl.flock(fd, LOCK_EX)
+    fcntl.flock(fd, LOCK_UN)
     os.close(fd)
 
 
@@ -161,20 +138,19 @@ def xattrs():
     os.setxattr(FILE, 'user.x', b'1')
     os.getxattr(FILE, 'user.x')
     os.listxattr(FILE)
-    with may_fail(errno.ENODATA):
-        os.removexattr(FILE, 'user.x')
+    may_fail((ENODATA,), os.removexattr, FILE, 'user.x')
 
 
 @row
 def names():
-    name = f'{DIR}/names'
+    name = f'{A}/names'
     os.mkdir(name)
     os.symlink('f', f'{name}/link')
     os.readlink(f'{name}/link')
     os.link(FILE, f'{name}/hard')
     os.listdir(name)
     os.unlink(f'{name}/hard')
-    os.close(os.open(f'{name}/new', os.O_CREAT | os.O_RDWR))
+    os.close(os.open(f'{name}/new', O_CREAT | O_RDWR))
     os.rename(f'{name}/new', f'{name}/newer')
     os.unlink(f'{name}/newer')
     os.unlink(f'{name}/link')
@@ -183,8 +159,8 @@ def names():
 
 @row
 def rename_of_the_file():
-    os.rename(FILE, f'{DIR}/g')
-    os.rename(f'{DIR}/g', FILE)
+    os.rename(FILE, f'{A}/g')
+    os.rename(f'{A}/g', FILE)
 
 
 def keep_dirty():
@@ -198,88 +174,45 @@ def keep_dirty():
         pages.close()
 
 
+def change_once():
+    fd = os.open(f'{B}/f', O_RDWR)
+    os.pwrite(fd, os.urandom(8), 4090)
+    os.close(fd)
+
+
 def change_elsewhere():
     while True:
-        with may_fail(errno.ENOENT, errno.ESTALE):
-            fd = os.open(f'{OTHER}/f', os.O_RDWR)
-            os.pwrite(fd, os.urandom(8), 4090)
-            os.close(fd)
+        may_fail((ENOENT, ESTALE), change_once)
 
 
-def forever(function):
-    """Starts a process, in its own group, that does this work and is restarted when a signal ends it."""
-    pid = os.fork()
-    if pid == 0:
-        try:
-            os.setpgid(0, 0)
-            while True:
-                child = os.fork()
-                if child == 0:
-                    try:
-                        function()
-                    except OSError as error:
-                        if error.errno not in (errno.ENOENT, errno.ESTALE):
-                            print(function.__name__, error, file=sys.stderr, flush=True)
-                    finally:
-                        os._exit(0)
-                os.waitpid(child, 0)
-        finally:
-            os._exit(0)
-    return pid
+def forever(work):
+    """Does this work in a child, and again whenever the child ends. All of them are one process group."""
+    os.setpgid(0, 0)
+    while True:
+        os.waitpid(fork(may_fail, (ENOENT, ESTALE), work), 0)
 
 
-def abort_connections():
-    for path in DIRS_DEVICES:
-        with open(f'/sys/fs/fuse/connections/{path}/abort', 'w', encoding='ascii') as file:
-            file.write('1')
+def repeat(calls):
+    end = time.monotonic() + SECONDS
+    calls()
+    while time.monotonic() < end:
+        calls()
 
 
-def run(name):
-    """Makes the calls of a row for a while. Returns their count, or None if they hang."""
-    ours, theirs = os.pipe()
-    pid = os.fork()
-    if pid == 0:
-        code = 1
-        try:
-            end, count = time.monotonic() + SECONDS, 0
-            while time.monotonic() < end:
-                ROWS[name]()
-                count += 1
-            os.write(theirs, b'%d' % count)
-            code = 0
-        except OSError as error:
-            os.write(theirs, f'{error!r}'.encode())
-        finally:
-            os._exit(code)
-    os.close(theirs)
-    ready, _, _ = select.select([ours], [], [], SECONDS + PATIENCE)
-    told = os.read(ours, 1000).decode() if ready else None
-    os.close(ours)
-    if told is None:
-        abort_connections()
-    os.waitpid(pid, 0)
-    return told
-
-
-def main():
-    with open(FILE, 'wb') as file:
-        file.write(bytes(PAGES * 4096))
-    os.fsync(os.open(OTHER, os.O_RDONLY))
-    helpers = [forever(keep_dirty), forever(change_elsewhere)]
-    failed = False
-    for name in ROWS:
-        told = run(name)
-        print(name, told or 'hangs', flush=True)
-        if not (told or '').isdigit() or told == '0':
-            failed = True
-        if told is None:
-            break
+connections = [os.minor(os.stat(mount).st_dev) for mount in (A, B)]  # before anything can hang
+write(FILE, bytes(PAGES * 4096))
+sync(B)
+helpers = [fork(forever, keep_dirty), fork(forever, change_elsewhere)]
+try:
+    for name, calls in ROWS.items():
+        print(name, flush=True)
+        pid = fork(repeat, calls)
+        if not select.select([os.pidfd_open(pid)], [], [], SECONDS + 30)[0]:
+            for connection in connections:
+                write(f'/sys/fs/fuse/connections/{connection}/abort', '1')
+            sys.exit(f'{name} hangs')
+        join(pid)
+finally:
     for pid in helpers:
-        os.killpg(pid, signal.SIGKILL)
+        os.killpg(pid, 9)
         os.waitpid(pid, 0)
-    sys.exit(failed)
-
-
-# Asked before anything can hang.
-DIRS_DEVICES = [os.minor(os.stat(path).st_dev) for path in (DIR, OTHER)]
-main()

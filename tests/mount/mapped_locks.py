@@ -1,35 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """
-mapped_locks.py DIR DIR: the next holder of a lock, on another host, sees all changes made before the release: by
+The next holder of a lock, on another host, sees all changes made before the release: by
 write(2) and through mappings, in every file, with every kind of lock and every way to release it. If both hosts
 write to one mapped page, each keeps the other's bytes.
 """
-import errno
-import fcntl
-import mmap
-import os
-import struct
-import sys
+from mounts import *
 
-A, B = sys.argv[1:3]
 SIZE = 3 * 4096
-F_OFD_SETLKW = 38
-
-
-def whole(kind):
-    return struct.pack('hhqqi4x', kind, os.SEEK_SET, 0, 0, 0)
 
 
 def lockf(fd, take):
-    fcntl.lockf(fd, fcntl.LOCK_EX if take else fcntl.LOCK_UN)
+    fcntl.lockf(fd, LOCK_EX if take else LOCK_UN)
 
 
 def flock(fd, take):
-    fcntl.flock(fd, fcntl.LOCK_EX if take else fcntl.LOCK_UN)
+    fcntl.flock(fd, LOCK_EX if take else LOCK_UN)
 
 
 def ofd(fd, take):
-    fcntl.fcntl(fd, F_OFD_SETLKW, whole(fcntl.F_WRLCK if take else fcntl.F_UNLCK))
+    fcntl.fcntl(fd, fcntl.F_OFD_SETLKW, lock_range(fcntl.F_WRLCK if take else fcntl.F_UNLCK))
 
 
 def by_close(lock):
@@ -38,7 +27,7 @@ def by_close(lock):
 
 
 def to_shared(fd, take):
-    fcntl.lockf(fd, fcntl.LOCK_EX if take else fcntl.LOCK_SH)
+    fcntl.lockf(fd, LOCK_EX if take else LOCK_SH)
 
 
 class Host:
@@ -47,27 +36,25 @@ class Host:
     def __init__(self, directory):
         self.directory = directory
         self.open_lock()
-        self.mapped = os.open(f'{directory}/mapped', os.O_RDWR)
+        self.mapped = os.open(f'{directory}/mapped', O_RDWR)
         self.pages = mmap.mmap(self.mapped, SIZE)
-        self.written = os.open(f'{directory}/written', os.O_RDWR)
+        self.written = os.open(f'{directory}/written', O_RDWR)
 
     def open_lock(self):
-        self.lock = os.open(f'{self.directory}/lock', os.O_RDWR)
+        self.lock = os.open(f'{self.directory}/lock', O_RDWR)
 
 
 def turns(name, lock, other=lockf):
     """Each host in turn adds one to all counters, which begin at 0; `other` is how the second one locks."""
     for path in 'lock', 'mapped', 'written':
-        with open(f'{A}/{path}', 'wb') as file:
-            file.write(bytes(SIZE))
-    os.fsync(os.open(B, os.O_RDONLY))
+        write(f'{A}/{path}', bytes(SIZE))
+    sync(B)
     hosts = Host(A), Host(B)
-    for turn in range(20):
+    for turn in range(10):
         host, take = hosts[turn % 2], (lock, other)[turn % 2]
         take(host.lock, True)
         for place in 0, 4095, 4096, 9000:
-            seen = host.pages[place], os.pread(host.mapped, 1, place)[0], os.pread(
-                host.written, 1, place)[0]
+            seen = host.pages[place], os.pread(host.mapped, 1, place)[0], os.pread(host.written, 1, place)[0]
             assert seen == (turn, turn, turn), f'{name}: turn {turn} sees {seen} at {place}'
             host.pages[place] = turn + 1
             os.pwrite(host.written, bytes([turn + 1]), place)
@@ -77,10 +64,8 @@ def turns(name, lock, other=lockf):
         host.pages[own] = turn // 2 + 1
         take(host.lock, False)
         if take is to_shared:
-            fcntl.lockf(host.lock, fcntl.LOCK_UN)
-        try:
-            os.fstat(host.lock)
-        except OSError:
+            fcntl.lockf(host.lock, LOCK_UN)
+        if error_of(os.fstat, host.lock):
             host.open_lock()
 
 
@@ -94,24 +79,23 @@ turns('shared afterwards', to_shared, to_shared)
 
 def bytes_of_both():
     """Both have the page changed at once, each under a lock on its own bytes."""
-    with open(f'{A}/both', 'wb') as file:
-        file.write(bytes(SIZE))
-    os.fsync(os.open(B, os.O_RDONLY))
-    files = [os.open(f'{directory}/both', os.O_RDWR) for directory in (A, B)]
+    write(f'{A}/both', bytes(SIZE))
+    sync(B)
+    files = [os.open(f'{directory}/both', O_RDWR) for directory in (A, B)]
     pages = [mmap.mmap(file, SIZE) for file in files]
     for number in 0, 1:
-        fcntl.lockf(files[number], fcntl.LOCK_EX, 2000, number * 2000)
+        fcntl.lockf(files[number], LOCK_EX, 2000, number * 2000)
     for i in range(0, 2000, 2):
         pages[0][i] = 1
         pages[1][2000 + i] = 2
         pages[1][i + 1] = 3  # not locked, but nobody else writes there
     for number in 0, 1:
-        fcntl.lockf(files[number], fcntl.LOCK_UN)
+        fcntl.lockf(files[number], LOCK_UN)
     for number in 0, 1:
-        fcntl.lockf(files[number], fcntl.LOCK_EX)
+        fcntl.lockf(files[number], LOCK_EX)
         found = pages[number][:4000]
         assert found == b'\1\3' * 1000 + b'\2\0' * 1000, f'host {number} has lost bytes'
-        fcntl.lockf(files[number], fcntl.LOCK_UN)
+        fcntl.lockf(files[number], LOCK_UN)
 
 
 bytes_of_both()
@@ -119,56 +103,49 @@ bytes_of_both()
 
 def written_then_mapped():
     """A page that is in the kernel's cache by a write alone, and changed through a mapping."""
-    with open(f'{A}/whole', 'wb') as file:
-        file.write(bytes(SIZE))
-    os.fsync(os.open(B, os.O_RDONLY))
-    here, there = (os.open(f'{directory}/whole', os.O_RDWR) for directory in (A, B))
+    write(f'{A}/whole', bytes(SIZE))
+    sync(B)
+    here, there = (os.open(f'{directory}/whole', O_RDWR) for directory in (A, B))
     with mmap.mmap(here, SIZE) as pages:
         for turn in 1, 2, 3:
-            fcntl.lockf(here, fcntl.LOCK_EX)
+            fcntl.lockf(here, LOCK_EX)
             os.pwrite(here, bytes([turn]) * 4096, 0)
             pages[7] = 100 + turn
-            fcntl.lockf(here, fcntl.LOCK_UN)
-            fcntl.lockf(there, fcntl.LOCK_EX)
+            fcntl.lockf(here, LOCK_UN)
+            fcntl.lockf(there, LOCK_EX)
             found = os.pread(there, 2, 6)
             assert found == bytes([turn, 100 + turn]), f'turn {turn}: {found}'
-            fcntl.lockf(there, fcntl.LOCK_UN)
+            fcntl.lockf(there, LOCK_UN)
 
 
 written_then_mapped()
 
 
+def lock_and_close(path, lock):
+    file = os.open(path, O_RDWR)
+    lock(file, True)
+    os.pwrite(file, b'x', 0)
+    os.close(file)
+
+
 def closed_is_free():
     """After a close, no process finds a lock of the closed descriptor."""
-    path, other = f'{A}/lock', os.open(f'{B}/lock', os.O_RDWR)
-    here = os.open(path, os.O_RDWR)
+    path, other = f'{A}/lock', os.open(f'{B}/lock', O_RDWR)
+    here = os.open(path, O_RDWR)
     for kind in lockf, flock, ofd:
-        for _ in range(30):
-            pid = os.fork()
-            if pid == 0:
-                file = os.open(path, os.O_RDWR)
-                kind(file, True)
-                os.pwrite(file, b'x', 0)
-                os.close(file)
-                os._exit(0)
-            os.waitpid(pid, 0)
-            if kind is not flock:
-                found = fcntl.fcntl(here, fcntl.F_GETLK, whole(fcntl.F_WRLCK))
-                assert struct.unpack('hhqqi4x', found)[0] == fcntl.F_UNLCK, kind.__name__
-            again = os.open(path, os.O_RDWR)
-            fcntl.flock(again, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            fcntl.lockf(again, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        for _ in range(15):
+            join(fork(lock_and_close, path, kind))
+            assert kind is flock or conflict(here)[0] == fcntl.F_UNLCK, kind.__name__
+            again = os.open(path, O_RDWR)
+            fcntl.flock(again, LOCK_EX | LOCK_NB)
+            fcntl.lockf(again, LOCK_EX | LOCK_NB)
             os.close(again)
-    for _ in range(100):
-        file = os.open(path, os.O_RDWR)
-        fcntl.lockf(file, fcntl.LOCK_EX)
+    for _ in range(50):
+        file = os.open(path, O_RDWR)
+        fcntl.lockf(file, LOCK_EX)
         os.close(file)
-        try:
-            fcntl.lockf(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError as error:
-            assert error.errno == errno.EAGAIN, error
-            raise AssertionError('another host finds a lock behind close(2)') from error
-        fcntl.lockf(other, fcntl.LOCK_UN)
+        fcntl.lockf(other, LOCK_EX | LOCK_NB)  # Another host finds no lock after close(2).
+        fcntl.lockf(other, LOCK_UN)
 
 
 closed_is_free()

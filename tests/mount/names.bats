@@ -1,10 +1,11 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Names that are longer than other filesystems allow. A mount shows names of up to 1,024 bytes as they are, and shortens
 # longer ones.
 
 load ../lib/mounts
+
+: "${REPLICAS:=1}"
 
 # name_of LENGTH LETTER
 name_of() { printf '%*s%s' $(($1 - 1)) '' "$2" | tr ' ' x; }
@@ -19,22 +20,20 @@ name_of() { printf '%*s%s' $(($1 - 1)) '' "$2" | tr ' ' x; }
     echo one >"$A/d/$long"
     mkdir "$A/d/$longest"
     echo two >"$A/d/$longest/f"
-    run touch "$A/d/${longest}x"
-    [[ $output == *"File name too long"* ]]
+    fails_with "File name too long" touch "$A/d/${longest}x"
     sync "$B/d"
-    [ "$(ls "$B/d")" = "$long
-$longest" ]
-    [ "$(cat "$B/d/$long" "$B/d/$longest/f")" = "one
-two" ]
+    lists "$B/d" "$long" "$longest"
+    has "$B/d/$long" one
+    has "$B/d/$longest/f" two
     [ "$(find "$B/d" -type f | wc -l)" = 2 ]
-    python3 -c 'import os, sys; assert sorted(map(len, os.listdir(sys.argv[1]))) == [400, 1024]' "$B/d"
+    python <<<"assert sorted(map(len, os.listdir(f'{B}/d'))) == [400, 1024]"
     tar -C "$A/d" -cf - . | tar -C "$B" -xf -
-    [ "$(cat "$B/$longest/f")" = two ]
+    has "$B/$longest/f" two
     mv "$B/d/$long" "$B/d/$longest/$longest"
     ln "$B/d/$longest/$longest" "$B/link"
     sync "$A/d"
-    [ "$(cat "$A/d/$longest/$longest" "$A/link")" = "one
-one" ]
+    has "$A/d/$longest/$longest" one
+    has "$A/link" one
     [ "$(ctl 1 ls "/d/$longest" | sort)" = "$(printf 'f\n%s' "$longest")" ]
     rm -r "$A/d"
     sync "$B"
@@ -52,22 +51,20 @@ one" ]
     shown=$(grep -l text "$A/d"/*)
     shown=${shown##*/}
     [ "${#shown}" = 255 ]
-    [ "$(getfattr --absolute-names --only-values -n user.znode.name "$A/d/$shown")" = "$whole" ]
+    [ "$(znode "$A/d/$shown" name)" = "$whole" ]
     [ "$(ctl 1 get "/d/$shown")" = text ]
     sync "$B"
-    in_background sh -c 'exec inotifywait -q -m -e close_write --format %f "$1" >"$2"' - "$B/d" "$T/heard"
-    wait_for 5 has_watch $!
+    watch "$B/d" "$T/heard" -e close_write --format %f .
     flock "$A/d/$shown" true
     echo "set /d/$shown new" >"$A/.quorumfs/ctl"
     [ "$(ctl 1 get "/d/$whole")" = new ]
     wait_for 5 grep -qxF "$shown" "$T/heard"
     mv "$A/d/$shown" "$A/short"
     sync "$B"
-    [ "$(cat "$B/short")" = new ]
+    has "$B/short" new
     [ "$(ls "$B/d" | wc -l)" = 1 ]
     rm -r "$B/d"
-    run ctl 1 ls /d
-    [ "$status" = 1 ]
+    run -1 ctl 1 ls /d
 }
 
 @test "the event stream uses the shortened names that the mount shows" {

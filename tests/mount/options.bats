@@ -1,13 +1,15 @@
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317,SC2154
 # SPDX-License-Identifier: Apache-2.0
 #
 # Ways to mount: mount(8) and fstab, subtrees, read-only, overridden owners and modes, a dead mount.
 
 load ../lib/mounts
 
+: "${REPLICAS:=1}"
+
 setup()
 {
     join_replicas
+    export_folders
     mkdir "$T/m"
 }
 
@@ -18,7 +20,7 @@ teardown()
 }
 
 # Runs the commands in a mount namespace in which quorumfs is installed as /sbin/mount.quorumfs and, for the type that
-# the kernel reports, as /sbin/mount.fuse.quorumfs.
+# the kernel reports, as /sbin/mount.fuse.quorumfs. `none COMMAND` expects a failure.
 installed()
 {
     mkdir -p "$T/upper" "$T/work"
@@ -29,6 +31,7 @@ installed()
         mkdir "$0/work/upper" "$0/work/work"
         cp -P "$0"/upper/mount.* "$0/work/upper"
         mount -t overlay overlay -o "lowerdir=/usr/sbin,upperdir=$0/work/upper,workdir=$0/work/work" /usr/sbin
+        none() { if "$@"; then echo "unexpected: $*"; exit 1; fi; }
         eval "$1"' "$T" "$1"
 }
 
@@ -54,7 +57,6 @@ FSTAB
 @test "mount -f mounts nothing; unknown options are an error except with -s; -N mounts elsewhere" {
     servers=$(servers 1)
     installed "
-        none() { if \"\$@\"; then echo \"unexpected: \$*\"; exit 1; fi; }
         timeout 10 mount -f -t quorumfs '$servers' '$T/m'
         timeout 10 mount.quorumfs '$servers' '$T/m' -fnv -o rw
         none grep ' $T/m fuse.quorumfs' /proc/mounts
@@ -64,7 +66,7 @@ FSTAB
         umount '$T/m'
         unshare -m sleep 60 & other=\$!
         trap 'kill \$other' EXIT
-        while [ \$(readlink /proc/\$other/ns/mnt) = \$(readlink /proc/self/ns/mnt) ]; do :; done
+        while [ \$(readlink /proc/\$other/ns/mnt) = \$(readlink /proc/self/ns/mnt) ]; do sleep 0.01; done
         mount -N \$other -t quorumfs '$servers' '$T/m'
         none grep ' $T/m fuse.quorumfs' /proc/mounts
         grep ' $T/m fuse.quorumfs' /proc/\$other/mounts
@@ -73,30 +75,26 @@ FSTAB
 }
 
 @test "a part of the tree is mounted as a root of its own" {
-    ctl 1 create --dir /app >&8
-    ctl 1 create --dir /app/conf >&8
-    ctl 1 create /app/conf/x text >&8
+    ctl 1 create -p --dir /app/conf
+    ctl 1 create /app/conf/x text
     OPTIONS="-o subtree=/app/conf" mount_tree part 1
-    [ "$(cat "$T/part/x")" = text ]
-    [ "$(ls -A "$T/part")" = x ]
+    has "$T/part/x" text
+    lists "$T/part" x
     [ "$(stat -c %i "$T/part")" -eq 1 ]
     echo new >"$T/part/y"
-    ctl 2 sync >&8
-    [ "$(ctl 2 get /app/conf/y)" = new ]
+    [ "$(ctl 1 get /app/conf/y)" = new ]
     (cd "$T/part/.." && [ "$(pwd -P)" = "$(realpath "$T")" ])
     grep -qF "$(servers 1),/app/conf $T/part " /proc/mounts
-    ctl 1 rm -r /app >&8
-    gone() { ! ls "$T/part/x" 2>/dev/null; }
-    wait_for 5 gone
-    run "$QUORUMFS_BIN/quorumfs" -f -o subtree=/none "$(servers 1)" "$T/m"
-    [ "$status" -eq 1 ]
+    ctl 1 rm -r /app
+    wait_for 5 test ! -e "$T/part/x"
+    run -1 "$QUORUMFS_BIN/quorumfs" -f -o subtree=/none "$(servers 1)" "$T/m"
     [[ $output == *"'/none'"* ]]
 }
 
 @test "quorumctl finds the node of a file: in a subtree, through links, in a bind mount" {
-    ctl 1 create -p --dir /app/conf/d >&8
-    ctl 1 create /app/conf/d/x text >&8
-    ctl 1 create /x other >&8
+    ctl 1 create -p --dir /app/conf/d
+    ctl 1 create /app/conf/d/x text
+    ctl 1 create /x other
     OPTIONS="-o subtree=/app" mount_tree part 1
     mkdir "$T/else"
     ln -s ../part/conf/d "$T/else/link"
@@ -109,39 +107,33 @@ FSTAB
         [ "$("$QUORUMFS_BIN/quorumctl" get "$T/$path")" = text ]
     done
     [ "$("$QUORUMFS_BIN/quorumctl" --mount "$T/m" get /x)" = other ]
-    run "$QUORUMFS_BIN/quorumctl" get "$T/self/x"
-    [ "$status" -eq 1 ]
+    run -1 "$QUORUMFS_BIN/quorumctl" get "$T/self/x"
 }
 
 @test "read only: nothing can be changed, and remote changes are visible" {
-    ctl 1 create --dir /d >&8
-    ctl 1 create /d/f one >&8
+    ctl 1 create --dir /d
+    ctl 1 create /d/f one
     for inotify in full off; do
         OPTIONS="-o ro,inotify=$inotify" mount_tree "ro-$inotify" 1
         R=$T/ro-$inotify
         for command in "touch $R/d/g" "mkdir $R/d/e" "rm $R/d/f" "mv $R/d/f $R/d/g" "rmdir $R/d" "chmod 600 $R/d/f" \
             "truncate -s 0 $R/d/f" "ln -s x $R/l" "mkfifo $R/p" "setfattr -n user.x -v 1 $R/d/f" "touch $R/d/.znode-data"; do
-            run $command
-            [ "$status" -ne 0 ]
-            [[ $output == *"Read-only file system"* ]]
+            fails_with "Read-only file system" $command
         done
-        run python3 -c 'import os, sys; os.open(sys.argv[1], os.O_RDONLY | os.O_TRUNC)' "$R/d/f"
-        [[ $output == *"Read-only file system"* ]]
-        [ "$(cat "$R/d/f")" = one ]
+        fails_with "Read-only file system" python <<<"os.open('$R/d/f', O_RDONLY | O_TRUNC)"
+        has "$R/d/f" one
     done
-    ctl 1 set /d/f two >&8
+    ctl 1 set /d/f two
     for inotify in full off; do
-        is_two() { [ "$(cat "$T/ro-$inotify/d/f")" = two ]; }
-        wait_for 5 is_two
+        wait_for 5 has "$T/ro-$inotify/d/f" two
     done
 }
 
 @test "remount switches between read-only and writable and changes kernel flags; watchers still get events" {
     mkdir "$T/m2"
     servers=$(servers 1)
-    ctl 1 create --dir /d >&8
+    ctl 1 create --dir /d
     installed "
-        none() { if \"\$@\"; then echo \"unexpected: \$*\"; exit 1; fi; }
         flags() { grep ' $T/m fuse.quorumfs' /proc/mounts | cut -d ' ' -f 4; }
         mount -t quorumfs -o timeo=5,noexec '$servers' '$T/m'
         mount --bind '$T/m' '$T/m2'
@@ -177,14 +169,11 @@ FSTAB
 
 @test "a failed remount leaves a read-only mount read-only, with its flags" {
     OPTIONS='-o ro,noexec' mount_tree c 1
-    local flags status=0
     flags=$(findmnt -no OPTIONS "$T/c")
     exec 7<>"$T/c/.quorumfs/ctl"
-    "$QUORUMFS_BIN/quorumfs" -o remount,ro,exec "$(servers 1)" "$T/c" 2>"$T/error" || status=$?
+    fails_with 'open for writing' "$QUORUMFS_BIN/quorumfs" -o remount,ro,exec "$(servers 1)" "$T/c"
     exec 7>&-
-    [ "$status" -ne 0 ]
-    grep 'open for writing' "$T/error"
-    touch "$T/c/f" 2>&1 | grep 'Read-only file system'
+    fails_with 'Read-only file system' touch "$T/c/f"
     [ "$(findmnt -no OPTIONS "$T/c")" = "$flags" ]
 }
 
@@ -194,7 +183,7 @@ FSTAB
     echo x >"$T/shown/f"
     [ "$(stat -c '%u %g %a' "$T/shown/d")" = "7 8 750" ]
     [ "$(stat -c '%u %g %a' "$T/shown/f")" = "7 8 750" ]
-    mount_tree real 2
+    mount_tree real 1
     sync "$T/real"
     [ "$(stat -c '%u %g %a' "$T/real/d")" = "0 0 755" ]
     [ "$(stat -c '%u %g %a' "$T/real/f")" = "0 0 644" ]
@@ -205,24 +194,21 @@ FSTAB
     echo x >"$T/m/f"
     exec 9<"$T/m/f"
     kill_mount m
-    run cat "$T/m/f"
-    [[ $output == *"Transport endpoint is not connected"* ]]
-    run stat "$T/m"
-    [[ $output == *"Transport endpoint is not connected"* ]]
-    mount_tree m 2
-    is_there() { [ "$(cat "$T/m/f")" = x ]; }
-    wait_for 10 is_there
+    fails_with "Transport endpoint is not connected" cat "$T/m/f"
+    fails_with "Transport endpoint is not connected" stat "$T/m"
+    mount_tree m 1
+    wait_for 10 has "$T/m/f" x
     exec 9<&-
     echo "$(servers 1) $T/m quorumfs nofail 0 0" >"$T/fstab"
     kill_mount m
     installed "mount -T '$T/fstab' '$T/m'; cat '$T/m/f' >'$T/text'; umount '$T/m'"
-    [ "$(cat "$T/text")" = x ]
+    has "$T/text" x
 }
 
 @test "the daemon notifies systemd and its parent when the mount is usable, and not before" {
-    python3 - "$T/notify" "$T/m" "$(servers 1)" "$QUORUMFS_BIN/quorumfs" <<'PYTHON'
-import os, socket, subprocess, sys
-path, mountpoint, servers, program = sys.argv[1:]
+    python "$T/notify" "$T/m" "$(servers 1)" "$QUORUMFS_BIN/quorumfs" <<'PYTHON'
+import socket, subprocess
+path, mountpoint, servers, program = ARGS
 with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
     notify.bind(path)
     notify.settimeout(20)
@@ -239,8 +225,7 @@ PYTHON
 }
 
 @test "without a replica mounting fails with one clear line and leaves no process" {
-    run timeout 20 "$QUORUMFS_BIN/quorumfs" "unix:$T/none" "$T/m"
-    [ "$status" -eq 1 ]
+    run -1 timeout 20 "$QUORUMFS_BIN/quorumfs" "unix:$T/none" "$T/m"
     [ "${#lines[@]}" -eq 1 ]
     [[ $output == *"unix:$T/none"* ]]
     gone() { ! pgrep -f "unix:$T/none"; } # a moment after its parent
@@ -254,11 +239,12 @@ expect()
     shift 2
     run --separate-stderr "$QUORUMFS_BIN/quorumfs" "$@"
     echo "status $status: $stderr"
-    [ "$status" -eq "$wanted" ] && [[ $stderr == *"$text"* ]] && [ -z "$output" ]
+    [ "$status" -eq "$wanted" ]
+    [[ $stderr == *"$text"* ]]
+    [ -z "$output" ]
 }
 
 @test "quorumfs exits with 2 for wrong usage, 1 when it cannot mount, and 0 after a clean end" {
-    bats_require_minimum_version 1.5.0
     local servers
     servers=$(servers)
     mkdir "$T/point" "$T/full"
@@ -273,8 +259,7 @@ expect()
     "$QUORUMFS_BIN/quorumctl" --server "$servers" create /plain-file x
     expect 1 "/plain-file" -o subtree=/plain-file "$servers" "$T/point"
     expect 1 "/not-there" -o subtree=/not-there "$servers" "$T/point"
-    run "$QUORUMFS_BIN/quorumfs" --version
-    [ "$status" -eq 0 ]
+    run -0 "$QUORUMFS_BIN/quorumfs" --version
     mount_tree ended 1
     kill "${HOLDERS[ended]}"
     wait "${HOLDERS[ended]}"

@@ -14,33 +14,26 @@ A process on the cut host that waits for a lock, through a descriptor that holds
 reconnects before its session ends, the process gets the lock in its turn. Otherwise it gets EIO, and its request is
 never granted later.
 """
-import ctypes
-import errno
-import fcntl
-import os
 import signal
-import subprocess
-import sys
-import time
-import traceback
 
-ROUNDS, TIMEOUT = int(sys.argv[1]), float(sys.argv[2])
-HOLDER_DIR, WAITER_DIR = sys.argv[3:5]
+from mounts import *
+
+ROUNDS, TIMEOUT = int(ARGS[0]), float(ARGS[1])
+HOLDER_DIR, WAITER_DIR = ARGS[2:]
 SLACK = float(os.environ['SLACK'])  # from the end of the timeout to the grant
-PATIENCE = 20.0
 PR_SET_PDEATHSIG = 1 # linux/prctl.h
 
 
 def write_and_publish(file, number):
-    os.pwrite(file, b'%08d' % number, 0)
+    write_number(file, number)
     os.fsync(file)
 
 
-def write(file, number):
+def write_number(file, number):
     os.pwrite(file, b'%08d' % number, 0)
 
 
-def read(file, _):
+def read_number(file, _):
     os.pread(file, 8, 0)
 
 
@@ -49,20 +42,20 @@ def close_copy(file, _):
 
 
 def write_and_close_copy(file, number):
-    os.pwrite(file, b'%08d' % number, 0)
+    write_number(file, number)
     os.close(os.dup(file))
 
 
 def lock_again(file, _):
-    fcntl.flock(file, fcntl.LOCK_EX)
+    fcntl.flock(file, LOCK_EX)
 
 
 # The holders, each of which keeps using its file until it fails: name, lock, use.
 HOLDERS = [
-    ('flock-write', fcntl.flock, write),
-    ('flock-read', fcntl.flock, read),
+    ('flock-write', fcntl.flock, write_number),
+    ('flock-read', fcntl.flock, read_number),
     ('flock-again', fcntl.flock, lock_again),
-    ('fcntl-write', fcntl.lockf, write),
+    ('fcntl-write', fcntl.lockf, write_number),
     ('flock-close', fcntl.flock, close_copy),
     ('flock-flush', fcntl.flock, write_and_close_copy),
     ('fcntl-fsync', fcntl.lockf, write_and_publish),
@@ -71,57 +64,42 @@ SLOW = 0.2 # A use that takes longer waits for the ensemble.
 
 
 def child(work, *arguments):
-    """Starts a process that does the work; its result can be read from the descriptor."""
+    """Starts a process that does the work and ends with this one; its result can be read from the descriptor."""
+    def run():
+        libc('prctl', PR_SET_PDEATHSIG, signal.SIGKILL)
+        work(told, *arguments)
     result, told = os.pipe()
-    pid = os.fork()
-    if pid == 0:
-        os.close(result)
-        ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
-        status = 1
-        try:
-            work(told, *arguments)
-            status = 0
-        except BaseException:
-            traceback.print_exc()
-        os._exit(status)
+    pid = fork(run)
     os.close(told)
     return pid, os.fdopen(result)
 
 
 def hold(told, name, lock, use):
-    file = os.open(f'{HOLDER_DIR}/{name}', os.O_RDWR)
-    lock(file, fcntl.LOCK_EX)
+    file = os.open(f'{HOLDER_DIR}/{name}', O_RDWR)
+    lock(file, LOCK_EX)
     write_and_publish(file, 0)
     os.write(told, b'held\n')
     number = 0
     while True:
         number += 1
         begun = time.monotonic()
-        number_of_error = 0
-        try:
-            use(file, number)
-        except OSError as error:
-            number_of_error = error.errno
+        number_of_error = error_of(use, file, number)
         answered = time.monotonic()
         if number_of_error != 0 or answered - begun > SLOW:
             os.write(told, b'%d %.6f %.6f %d\n' % (number_of_error, answered, begun, number))
-        if number_of_error == errno.EIO:
+        if number_of_error == EIO:
             break
         time.sleep(0.002)
     # The error is permanent, and the close gets it too.
     for last in (lambda: os.pread(file, 1, 0), lambda: os.pwrite(file, b'late', 0),
                  lambda: os.fsync(file), lambda: os.close(file)):
-        try:
-            last()
-            os.write(told, b'0\n')
-        except OSError as error:
-            os.write(told, b'%d\n' % error.errno)
+        os.write(told, b'%d\n' % error_of(last))
 
 
 def take(told, name, lock):
-    file = os.open(f'{WAITER_DIR}/{name}', os.O_RDWR)
+    file = os.open(f'{WAITER_DIR}/{name}', O_RDWR)
     os.write(told, b'asks\n')
-    lock(file, fcntl.LOCK_EX)
+    lock(file, LOCK_EX)
     now = time.monotonic()
     fence = os.getxattr(f'{WAITER_DIR}/{name}', 'user.znode.fence')
     content = os.pread(file, 8, 0)
@@ -132,31 +110,20 @@ def take(told, name, lock):
 
 def wait_for_lock(told, taken):
     os.close(taken)  # It is the parent's alone.
-    held = os.open(f'{HOLDER_DIR}/back', os.O_RDWR)
-    fcntl.flock(held, fcntl.LOCK_EX)
-    file = os.open(f'{HOLDER_DIR}/taken', os.O_RDWR)
+    held = os.open(f'{HOLDER_DIR}/back', O_RDWR)
+    fcntl.flock(held, LOCK_EX)
+    file = os.open(f'{HOLDER_DIR}/taken', O_RDWR)
     os.write(told, b'asks\n')
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX)
-        os.write(told, b'0\n')
-    except OSError as error:
-        os.write(told, b'%d\n' % error.errno)
+    os.write(told, b'%d\n' % error_of(fcntl.flock, file, LOCK_EX))
     signal.pause()  # with both files open
 
 
 def shell(name):
-    subprocess.run(['bash', '-c', os.environ[name]], check=True)
+    assert os.spawnlp(os.P_WAIT, 'bash', 'bash', '-c', os.environ[name]) == 0
 
 
 def fence_of(name):
     return int(os.getxattr(f'{WAITER_DIR}/{name}', 'user.znode.fence'))
-
-
-def wait_until(what):
-    until = time.monotonic() + PATIENCE
-    while not what():
-        assert time.monotonic() < until, what
-        time.sleep(0.005)
 
 
 def is_asleep(pid):
@@ -166,30 +133,20 @@ def is_asleep(pid):
 
 def begin_to_wait():
     """Takes a lock on the waiters' host, and starts a process on the holders' host that queues for it."""
-    taken = os.open(f'{WAITER_DIR}/taken', os.O_RDWR)
-    fcntl.flock(taken, fcntl.LOCK_EX)
+    taken = os.open(f'{WAITER_DIR}/taken', O_RDWR)
+    fcntl.flock(taken, LOCK_EX)
     pid, told = child(wait_for_lock, taken)
     assert told.readline() == 'asks\n'
     wait_until(lambda: is_asleep(pid))
-    folder = os.open(HOLDER_DIR, os.O_RDONLY)
-    os.fsync(folder)  # a barrier after the request
-    os.close(folder)
+    sync(HOLDER_DIR)  # The ensemble has the request now.
     return taken, pid, told
-
-
-def status_of(key, root=HOLDER_DIR):
-    """Returns a number from a mount's status; by default from the host that is cut off."""
-    with open(f'{root}/.quorumfs/status') as status:
-        return int(dict(line.split(maxsplit=1) for line in status)[key])
 
 
 def can_be_locked(name):
     with open(f'{WAITER_DIR}/{name}', 'r+b') as file:
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            return True
-        except BlockingIOError:
-            return False
+        error = error_of(fcntl.flock, file, LOCK_EX | LOCK_NB)
+    assert error in (0, EAGAIN), error
+    return error == 0
 
 
 def end_waiting(taken, pid, told, lost_sessions):
@@ -197,8 +154,8 @@ def end_waiting(taken, pid, told, lost_sessions):
     that lock is free afterwards."""
     os.close(taken)
     number = int(told.readline())
-    lost = status_of('lost_sessions') != lost_sessions
-    assert number == (errno.EIO if lost else 0), (number, lost)
+    lost = figure(HOLDER_DIR, 'lost_sessions') != lost_sessions
+    assert number == (EIO if lost else 0), (number, lost)
     wait_until(lambda: can_be_locked('back'))
     if number == 0:
         assert not can_be_locked('taken')
@@ -211,10 +168,10 @@ def end_waiting(taken, pid, told, lost_sessions):
 
 def revive():
     """Heals the partition as soon as the lease has ended, so the session may survive."""
-    lost_locks, lost_sessions = status_of('lost_locks'), status_of('lost_sessions')
+    lost_locks, lost_sessions = figure(HOLDER_DIR, 'lost_locks'), figure(HOLDER_DIR, 'lost_sessions')
     waiting = begin_to_wait()
     shell('CUT')
-    wait_until(lambda: status_of('lost_locks') != lost_locks)
+    wait_until(lambda: figure(HOLDER_DIR, 'lost_locks') != lost_locks)
     shell('HEAL')
     end_waiting(*waiting, lost_sessions)
     wait_until(is_back)
@@ -224,19 +181,19 @@ def is_back():
     """True if the host has a session again and can take a lock."""
     try:
         with open(f'{HOLDER_DIR}/back', 'r+b') as file:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(file, LOCK_EX | LOCK_NB)
             return True
     except OSError:
         return False
 
 
-def judge(name, told, cut, grant, fence, timeout):
+def check(name, told, cut, grant, fence, timeout):
     """The times from EIO to the grant, and from the cut to it."""
     now, new_fence, content = grant.split()
     told = [line.split() for line in told]
     uses, rest = told[:-4], told[-4:]
-    assert int(uses[-1][0]) == errno.EIO, (name, told)
-    assert [int(line[0]) for line in rest] == [errno.EIO] * 4, (name, rest)
+    assert int(uses[-1][0]) == EIO, (name, told)
+    assert [int(line[0]) for line in rest] == [EIO] * 4, (name, rest)
     # A use that was waiting at the cut must also get EIO before the grant, and may succeed only before that.
     answered = float(uses[-1][1])
     assert answered < float(now), f'{name}: EIO {answered - float(now)} s after the grant'
@@ -258,31 +215,29 @@ def play():
     for _, told in waiters:
         assert told.readline() == 'asks\n'
     waiting = begin_to_wait()
-    lost_sessions = status_of('lost_sessions')
-    leader = status_of('leader', WAITER_DIR)
+    lost_sessions = figure(HOLDER_DIR, 'lost_sessions')
+    leader = figure(WAITER_DIR, 'leader')
     cut = time.monotonic()
     shell('CUT')
     grants = [told.readline() for _, told in waiters]
     assert all(grants), grants
     # A leader whose disk is slow hands over, and the next one gives every session its whole timeout again.
-    timeout = TIMEOUT if status_of('leader', WAITER_DIR) == leader else 2 * TIMEOUT
+    timeout = TIMEOUT if figure(WAITER_DIR, 'leader') == leader else 2 * TIMEOUT
     shell('HEAL')
     end_waiting(*waiting, lost_sessions)
     for (pid, told), grant, fence, (name, _, _) in zip(holders, grants, fences, HOLDERS):
-        distances.append(judge(name, told.read().splitlines(), cut, grant, fence, timeout))
+        distances.append(check(name, told.read().splitlines(), cut, grant, fence, timeout))
     for pid, told in holders + waiters:
         assert os.waitpid(pid, 0)[1] == 0
         told.close()
     wait_until(is_back)
     for name, _, _ in HOLDERS:
-        with open(f'{WAITER_DIR}/{name}', 'rb') as file:
-            assert file.read() == b'theirs..', name
+        assert read(f'{WAITER_DIR}/{name}') == b'theirs..', name
     return distances
 
 
 for name, _, _ in HOLDERS + [('back', None, None), ('taken', None, None)]:
-    with open(f'{WAITER_DIR}/{name}', 'wb') as made:
-        made.write(b'........')
+    write(f'{WAITER_DIR}/{name}', b'........')
 wait_until(is_back)
 for _ in range(ROUNDS):
     revive()

@@ -1,37 +1,30 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Some 2,500 calls, as root and as two users, have the outcome that they have on ext4, except for a short list of
 # differences (posix_differences.txt).
 
-load ../lib/ensemble
+load ../lib/mounts
+
+: "${REPLICAS:=1}"
 
 setup()
 {
-    ensemble_setup
-    chmod 711 "$T"
-    start_ensemble 1 # one replica is enough for a comparison with ext4
-}
-
-teardown()
-{
-    umount "$T/ext4" 2>/dev/null || true
-    ensemble_teardown
+    join_replicas
+    export_folders
 }
 
 @test "each call has the same result as on ext4, except for the known differences, all of which occur" {
     truncate -s 64M "$T/image"
     mkfs.ext4 -q -F "$T/image"
-    mkdir "$T/ext4"
-    mount -o loop "$T/image" "$T/ext4"
-    python3 "$BATS_TEST_DIRNAME/posix.py" "$T/ext4" >"$T/expected"
-    [ "$(wc -l <"$T/expected")" -gt 1500 ]
+    mount_other ext4 -o loop "$T/image"
+    run_script posix.py "$T/ext4" >"$T/expected"
+    has_lines "$T/expected" 1500
     grep -v '^#' "$BATS_TEST_DIRNAME/posix_differences.txt" >"$T/known"
     local kernel line
     for kernel in "" 6.1; do
         QUORUMFS_KERNEL=$kernel mount_tree "a$kernel" 1
         mkdir "$T/a$kernel/d$kernel"
-        python3 "$BATS_TEST_DIRNAME/posix.py" "$T/a$kernel/d$kernel" >"$T/found"
+        run_script posix.py "$T/a$kernel/d$kernel" >"$T/found"
         diff "$T/expected" "$T/found" | sed -n 's/^> //p' >"$T/different" || true
         [ -z "$(grep -vEf "$T/known" "$T/different" | tee /dev/stderr)" ]
         while read -r line; do
@@ -39,5 +32,6 @@ teardown()
         done <"$T/known"
         # Both outputs list the same calls.
         diff <(sed 's/: .*//' "$T/expected") <(sed 's/: .*//' "$T/found")
+        umount "$T/a$kernel" # An idle mount would replay the calls on the next one.
     done
 }

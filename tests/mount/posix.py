@@ -4,18 +4,13 @@
 # line for each: `who/case: result`. The result is `ok` with the comparable values, or the name of the errno. Nothing in
 # it depends on time or on the numbers of inodes, so that the lines of two file systems can be compared with diff(1).
 import ctypes
-import errno
-import os
 import socket
-import stat
-import struct
-import sys
-import time
+
+from mounts import *
 
 ROOT, ALICE, BOB = 0, 65533, 65532
 NAMES = {ROOT: 'root', ALICE: 'alice', BOB: 'bob'}
 base = sys.argv[1]
-libc = ctypes.CDLL(None, use_errno=True)
 who = 'root'
 
 
@@ -35,10 +30,10 @@ def case(name, function, *arguments, **keywords):
     show(name, attempt(function, *arguments, **keywords))
 
 
-def look(path, *more, follow=False):
+def look(path):
     """Kind, mode, owner, size and links of a path."""
     try:
-        found = os.stat(path) if follow else os.lstat(path)
+        found = os.lstat(path)
     except OSError as error:
         return errno.errorcode[error.errno]
     kind = stat.filemode(found.st_mode)
@@ -68,7 +63,7 @@ def moved(paths, function, *arguments):
 
 
 def make(path, data=b'', mode=0o644):
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
+    fd = os.open(path, O_WRONLY | O_CREAT | O_EXCL, mode)
     os.write(fd, data)
     os.close(fd)
 
@@ -87,25 +82,21 @@ def with_fd(path, flags, function, *arguments):
 
 
 def renameat2(old, new, flags):
-    if libc.renameat2(-100, os.fsencode(old), -100, os.fsencode(new), flags) != 0:
-        raise OSError(ctypes.get_errno(), 'renameat2')
+    libc('renameat2', AT_FDCWD, old, AT_FDCWD, new, flags)
 
 
 def linkat(fd, old, new, flags):
-    if libc.linkat(fd, os.fsencode(old), -100, os.fsencode(new), flags) != 0:
-        raise OSError(ctypes.get_errno(), 'linkat')
+    libc('linkat', fd, old, AT_FDCWD, new, flags)
 
 
 def fallocate(fd, mode, offset, length):
-    if libc.fallocate(fd, mode, ctypes.c_long(offset), ctypes.c_long(length)) != 0:
-        raise OSError(ctypes.get_errno(), 'fallocate')
+    libc('fallocate', fd, mode, ctypes.c_long(offset), ctypes.c_long(length))
 
 
 def birth(path):
-    """The time when the file was made, of statx(2)."""
+    """Returns the time of birth that statx(2) reports."""
     found = (ctypes.c_uint64 * 32)()
-    if libc.statx(-100, os.fsencode(path), 0, 0xfff, found) != 0:
-        raise OSError(ctypes.get_errno(), 'statx')
+    libc('statx', AT_FDCWD, path, 0, 0xfff, found)
     return found[10], found[11] & 0xffffffff
 
 
@@ -120,7 +111,7 @@ TOO_LONG = 'n' * 1025
 
 def names():
     calls = {
-        'open': lambda p: opened(p, os.O_RDONLY), 'create': lambda p: opened(p, os.O_CREAT | os.O_WRONLY),
+        'open': lambda p: opened(p, O_RDONLY), 'create': lambda p: opened(p, O_CREAT | O_WRONLY),
         'mkdir': os.mkdir, 'rmdir': os.rmdir, 'unlink': os.unlink, 'mkfifo': os.mkfifo,
         'chmod': lambda p: os.chmod(p, 0o600), 'chown': lambda p: os.chown(p, -1, -1),
         'truncate': lambda p: os.truncate(p, 1), 'utime': os.utime, 'readlink': os.readlink,
@@ -128,7 +119,7 @@ def names():
         'rename to': lambda p: os.rename('file', p), 'stat': lambda p: look(p) and os.stat(p) and None,
         'link': lambda p: os.link('file', p), 'access': lambda p: os.access(p, os.F_OK),
         'mknod': lambda p: os.mknod(p, stat.S_IFREG | 0o600), 'statvfs': lambda p: os.statvfs(p) and None,
-        'listxattr': lambda p: os.listxattr(p), 'chdir': lambda p: with_fd('.', os.O_RDONLY, lambda fd: (os.chdir(p), os.fchdir(fd)) and None),
+        'listxattr': lambda p: os.listxattr(p), 'chdir': lambda p: with_fd('.', O_RDONLY, lambda fd: (os.chdir(p), os.fchdir(fd)) and None),
     }
     os.mkdir('dir')
     os.symlink('loop2', 'loop1')
@@ -136,85 +127,88 @@ def names():
     os.symlink('missing', 'dangling')
     os.symlink('dir', 'todir')
     places = {
-        'missing': 'missing', 'missing/x': 'missing', 'file/x': 'file', 'too long': TOO_LONG,
+        'missing': 'missing', 'missing/x': 'missing/x', 'file/x': 'file/x', 'too long': TOO_LONG,
         'dir/too long': 'dir/' + TOO_LONG, 'path too long': 'dir/' + '/./' * 1400 + 'x',
         'loop': 'loop1/x', 'empty': '', 'file with slash': 'file/', 'dir with slash': 'dir/',
         'missing with slash': 'missing/', 'link to dir with slash': 'todir/', 'dot': 'dir/.', 'dots': 'dir/..',
         'dangling with slash': 'dangling/', 'root of it': '.',
     }
     for place, path in places.items():
-        if place == 'missing/x':
-            path = 'missing/x'
-        elif place == 'file/x':
-            path = 'file/x'
         for call, function in calls.items():
-            if place in ('dots', 'root of it') and call not in ('rmdir', 'unlink', 'rename from', 'rename to', 'mkdir', 'create'):
+            if path in ('dir/..', '.') and call not in ('rmdir', 'unlink', 'rename from', 'rename to', 'mkdir', 'create'):
                 continue
-            for leftover in ('missing', 'missing/', LONG):
-                if os.path.lexists(leftover):
-                    (os.rmdir if os.path.isdir(leftover) else os.unlink)(leftover.rstrip('/'))
-            for dir in 'dir', 'other':
-                if dir == 'other' and os.path.lexists('other'):
-                    os.rename('other', 'dir') if os.path.isdir('other') else os.rename('other', 'file')
+            # Undo the previous call.
+            if os.path.lexists('missing'):
+                remove('missing')
+            if os.path.lexists('other'):
+                os.rename('other', 'dir' if os.path.isdir('other') else 'file')
             if not os.path.isdir('dir'):
                 os.mkdir('dir')
             if not os.path.lexists('file'):
                 make('file', b'1')
             if not os.path.lexists('dangling'):
                 os.symlink('missing', 'dangling')
-            result = attempt(function, path)
-            show(f'names/{call} {place}', result)
+            case(f'names/{call} {place}', function, path)
     make(LONG)
     show('names/255 bytes', look(LONG))
     case('names/255 bytes rename', os.rename, LONG, 'm' * 255)
     case('names/255 bytes unlink', os.unlink, 'm' * 255)
-    for flags, text in ((os.O_RDONLY | os.O_NOFOLLOW, 'nofollow'), (os.O_RDONLY, 'read'), (os.O_RDONLY | os.O_DIRECTORY, 'directory'),
-                        (os.O_WRONLY, 'write'), (os.O_RDWR | os.O_CREAT, 'create'), (os.O_CREAT | os.O_EXCL | os.O_WRONLY, 'excl')):
+    for flags, text in ((O_RDONLY | os.O_NOFOLLOW, 'nofollow'), (O_RDONLY, 'read'), (O_RDONLY | os.O_DIRECTORY, 'directory'),
+                        (O_WRONLY, 'write'), (O_RDWR | O_CREAT, 'create'), (O_CREAT | O_EXCL | O_WRONLY, 'excl')):
         for target in 'loop1', 'dangling', 'todir', 'file', 'dir':
             case(f'names/open {target} {text}', opened, target, flags)
             if os.path.lexists('missing'):
                 os.unlink('missing')
-    odd = [bytes([i]) for i in range(1, 256) if i not in (ord('/'), ord('.'))]
-    odd += [b'\xff\xfe', b'a\nb', b'...', b'..a', 'ä'.encode(), b'*?[']
-    os.mkdir('odd')
+
+
+def crowds():
+    """As root: many names at once."""
+    odd = [bytes([i]) for i in range(1, 256) if i not in b'/.'] + [b'\xff\xfe', b'a\nb', b'...', b'..a', 'ä'.encode(), b'*?[']
     for name in odd:
-        make(os.fsencode('odd/') + name, name)
-    found = sorted(os.listdir(b'odd'))
-    show('names/any byte', found == sorted(odd) and all(open(b'odd/' + n, 'rb').read() == n for n in odd))
+        make(name, name)
+    show('crowds/any byte', sorted(os.listdir(b'.')) == sorted(odd) and all(read(name) == name for name in odd))
+    seen = [os.unlink(entry.name) or entry.name for entry in os.scandir(b'.')]
+    show('crowds/listed while emptied', (sorted(seen) == sorted(odd), len(os.listdir('.'))))
+    make('f')
+    os.mkdir('many')
+    case('crowds/links', lambda: [os.link('f', f'many/{i}') for i in range(200)] and None)
+    show('crowds/counted', (look('f'), len({entry.inode() for entry in os.scandir('many')})))
+    case('crowds/clear', clear, 'many')
+    show('crowds/alone', look('f'))
 
 
 def files():
     make('f', b'12345')
-    case('files/excl on existing', opened, 'f', os.O_CREAT | os.O_EXCL | os.O_WRONLY)
-    case('files/create existing', opened, 'f', os.O_CREAT | os.O_WRONLY)
+    case('files/excl on existing', opened, 'f', O_CREAT | O_EXCL | O_WRONLY)
+    case('files/create existing', opened, 'f', O_CREAT | O_WRONLY)
     show('files/unchanged', look('f'))
-    case('files/truncating', opened, 'f', os.O_WRONLY | os.O_TRUNC)
+    case('files/truncating', opened, 'f', O_WRONLY | O_TRUNC)
     show('files/truncated', look('f'))
-    case('files/write on read only', with_fd, 'f', os.O_RDONLY, os.write, b'x')
-    case('files/read on write only', with_fd, 'f', os.O_WRONLY, os.read, 1)
-    case('files/ftruncate on read only', with_fd, 'f', os.O_RDONLY, os.ftruncate, 1)
-    case('files/ftruncate negative', with_fd, 'f', os.O_RDWR, os.ftruncate, -1)
+    case('files/write on read only', with_fd, 'f', O_RDONLY, os.write, b'x')
+    case('files/read on write only', with_fd, 'f', O_WRONLY, os.read, 1)
+    case('files/ftruncate on read only', with_fd, 'f', O_RDONLY, os.ftruncate, 1)
+    case('files/ftruncate negative', with_fd, 'f', O_RDWR, os.ftruncate, -1)
     case('files/truncate negative', os.truncate, 'f', -1)
     case('files/truncate longer', os.truncate, 'f', 10)
-    show('files/zeros', open('f', 'rb').read())
+    show('files/zeros', read('f'))
     case('files/truncate directory', os.truncate, '.', 0)
     os.mkdir('d')
-    for flags, text in ((os.O_RDONLY, 'read'), (os.O_WRONLY, 'write'), (os.O_RDWR, 'both'), (os.O_RDONLY | os.O_CREAT, 'create'),
-                        (os.O_RDONLY | os.O_TRUNC, 'trunc'), (os.O_RDONLY | os.O_DIRECTORY, 'directory')):
+    for flags, text in ((O_RDONLY, 'read'), (O_WRONLY, 'write'), (O_RDWR, 'both'), (O_RDONLY | O_CREAT, 'create'),
+                        (O_RDONLY | O_TRUNC, 'trunc'), (O_RDONLY | os.O_DIRECTORY, 'directory')):
         case(f'files/open directory {text}', opened, 'd', flags)
-    case('files/read directory', with_fd, 'd', os.O_RDONLY, os.read, 10)
-    case('files/directory flag on file', opened, 'f', os.O_RDONLY | os.O_DIRECTORY)
-    case('files/append', with_fd, 'f', os.O_WRONLY | os.O_APPEND, lambda fd: (os.lseek(fd, 0, 0), os.write(fd, b'end'))[1])
-    show('files/appended', open('f', 'rb').read())
-    case('files/sparse', with_fd, 'f', os.O_WRONLY, lambda fd: os.pwrite(fd, b'x', 5000))
-    data = open('f', 'rb').read()
+    case('files/read directory', with_fd, 'd', O_RDONLY, os.read, 10)
+    case('files/directory flag on file', opened, 'f', O_RDONLY | os.O_DIRECTORY)
+    case('files/append', with_fd, 'f', O_WRONLY | O_APPEND, lambda fd: (os.lseek(fd, 0, 0), os.write(fd, b'end'))[1])
+    show('files/appended', read('f'))
+    case('files/sparse', with_fd, 'f', O_WRONLY, lambda fd: os.pwrite(fd, b'x', 5000))
+    data = read('f')
     show('files/hole', (len(data), data.count(0)))
-    case('files/seek end', with_fd, 'f', os.O_RDONLY, lambda fd: os.lseek(fd, 0, 2))
-    case('files/seek negative', with_fd, 'f', os.O_RDONLY, lambda fd: os.lseek(fd, -1, 0))
-    case('files/read at end', with_fd, 'f', os.O_RDONLY, lambda fd: os.pread(fd, 10, 100000))
+    case('files/seek end', with_fd, 'f', O_RDONLY, lambda fd: os.lseek(fd, 0, 2))
+    case('files/seek negative', with_fd, 'f', O_RDONLY, lambda fd: os.lseek(fd, -1, 0))
+    case('files/read at end', with_fd, 'f', O_RDONLY, lambda fd: os.pread(fd, 10, 100000))
 
     def unlinked():
-        fd = os.open('gone', os.O_RDWR | os.O_CREAT)
+        fd = os.open('gone', O_RDWR | O_CREAT)
         os.write(fd, b'before')
         os.unlink('gone')
         os.pwrite(fd, b'after', 6)
@@ -230,26 +224,26 @@ def files():
     def replaced():
         make('old', b'old')
         make('new', b'new')
-        fd = os.open('old', os.O_RDONLY)
+        fd = os.open('old', O_RDONLY)
         os.rename('new', 'old')
-        text = os.read(fd, 10), os.fstat(fd).st_nlink, open('old', 'rb').read()
+        text = os.read(fd, 10), os.fstat(fd).st_nlink, read('old')
         os.close(fd)
         return text
     case('files/replaced and open', replaced)
-    case('files/dup and close', with_fd, 'f', os.O_WRONLY | os.O_TRUNC, lambda fd: (os.close(os.dup(fd)), os.write(fd, b'dup'))[1])
-    show('files/dup', open('f', 'rb').read())
+    case('files/dup and close', with_fd, 'f', O_WRONLY | O_TRUNC, lambda fd: (os.close(os.dup(fd)), os.write(fd, b'dup'))[1])
+    show('files/dup', read('f'))
 
 
 def kinds():
     case('kinds/mkfifo', os.mkfifo, 'fifo', 0o640)
     show('kinds/fifo', look('fifo'))
     case('kinds/mkfifo existing', os.mkfifo, 'fifo')
-    case('kinds/fifo write nonblock', opened, 'fifo', os.O_WRONLY | os.O_NONBLOCK)
-    case('kinds/fifo read nonblock', opened, 'fifo', os.O_RDONLY | os.O_NONBLOCK)
+    case('kinds/fifo write nonblock', opened, 'fifo', O_WRONLY | os.O_NONBLOCK)
+    case('kinds/fifo read nonblock', opened, 'fifo', O_RDONLY | os.O_NONBLOCK)
 
     def through():
-        reader = os.open('fifo', os.O_RDONLY | os.O_NONBLOCK)
-        writer = os.open('fifo', os.O_WRONLY)
+        reader = os.open('fifo', O_RDONLY | os.O_NONBLOCK)
+        writer = os.open('fifo', O_WRONLY)
         os.write(writer, b'through')
         text = os.read(reader, 10)
         os.close(reader)
@@ -272,7 +266,7 @@ def kinds():
                 c.connect('sock')
         return look('sock')
     case('kinds/socket', bound)
-    case('kinds/open socket', opened, 'sock', os.O_RDONLY)
+    case('kinds/open socket', opened, 'sock', O_RDONLY)
     case('kinds/symlink', os.symlink, 'a/b', 'link')
     show('kinds/link', (look('link'), os.readlink('link')))
     case('kinds/symlink existing', os.symlink, 'x', 'link')
@@ -301,13 +295,13 @@ def links():
     show('links/one inode', len({os.stat(name).st_ino for name in ('f', 'd/g', 'h', LONG)}))
     case('links/of symlink', os.link, 'to-f', 'to-f2', follow_symlinks=False)
     show('links/symlinks', (look('to-f'), look('to-f2'), os.readlink('to-f2')))
-    case('links/through symlink', linkat, -100, 'to-f', 'followed', SYMLINK_FOLLOW)
-    case('links/through dangling', linkat, -100, 'dangling', 'x', SYMLINK_FOLLOW)
+    case('links/through symlink', linkat, AT_FDCWD, 'to-f', 'followed', SYMLINK_FOLLOW)
+    case('links/through dangling', linkat, AT_FDCWD, 'dangling', 'x', SYMLINK_FOLLOW)
     show('links/followed', look('followed'))
     os.unlink('followed')
-    case('links/flags', linkat, -100, 'f', 'x', 0x8000)
-    for how, flags in (('path', os.O_PATH), ('read', os.O_RDONLY), ('write', os.O_WRONLY)):
-        case(f'links/proc fd {how}', with_fd, 'f', flags, lambda fd: linkat(-100, f'/proc/self/fd/{fd}', f'proc-{how}', SYMLINK_FOLLOW))
+    case('links/flags', linkat, AT_FDCWD, 'f', 'x', 0x8000)
+    for how, flags in (('path', os.O_PATH), ('read', O_RDONLY), ('write', O_WRONLY)):
+        case(f'links/proc fd {how}', with_fd, 'f', flags, lambda fd: linkat(AT_FDCWD, f'/proc/self/fd/{fd}', f'proc-{how}', SYMLINK_FOLLOW))
         show(f'links/proc fd {how} made', look(f'proc-{how}'))
         if who == 'root':
             case(f'links/empty path {how}', with_fd, 'f', flags, lambda fd: linkat(fd, '', f'empty-{how}', EMPTY_PATH))
@@ -318,10 +312,10 @@ def links():
 
     def removed(flags):
         make('gone')
-        fd = os.open('gone', os.O_RDWR)
+        fd = os.open('gone', O_RDWR)
         os.unlink('gone')
         try:
-            linkat(*((fd, '', 'back', EMPTY_PATH) if flags == EMPTY_PATH else (-100, f'/proc/self/fd/{fd}', 'back', flags)))
+            linkat(*((fd, '', 'back', EMPTY_PATH) if flags == EMPTY_PATH else (AT_FDCWD, f'/proc/self/fd/{fd}', 'back', flags)))
         finally:
             os.close(fd)
     case('links/removed file', removed, SYMLINK_FOLLOW)
@@ -329,9 +323,9 @@ def links():
         case('links/removed file by descriptor', removed, EMPTY_PATH)
 
     # A change through one name shows at all names.
-    case('links/write', with_fd, 'd/g', os.O_WRONLY | os.O_TRUNC, os.write, b'through')
-    show('links/written', [open(name, 'rb').read() for name in ('f', 'd/g', 'h')])
-    case('links/append', with_fd, 'h', os.O_WRONLY | os.O_APPEND, os.write, b'+')
+    case('links/write', with_fd, 'd/g', O_WRONLY | O_TRUNC, os.write, b'through')
+    show('links/written', [read(name) for name in ('f', 'd/g', 'h')])
+    case('links/append', with_fd, 'h', O_WRONLY | O_APPEND, os.write, b'+')
     case('links/chmod', os.chmod, 'h', 0o640)
     case('links/utime', os.utime, 'f', ns=(1, 2))
     case('links/setxattr', os.setxattr, 'f', 'user.x', b'1')
@@ -349,7 +343,7 @@ def links():
     show('links/unchanged', (look('d/new'), look('f')))
     make('other', b'other')
     show('links/times of rename over', moved(['other', 'd/new', 'f', '.', 'd'], os.rename, 'other', 'd/new'))
-    show('links/renamed over', (look('d/new'), look('f'), open('f', 'rb').read()))
+    show('links/renamed over', (look('d/new'), look('f'), read('f')))
     case('links/exchange', renameat2, 'd/new', 'h', EXCHANGE)
     show('links/exchanged', (look('d/new'), look('h'), look('f')))
     case('links/rename over other', os.rename, 'd/new', 'h')
@@ -362,22 +356,16 @@ def links():
             found.append(os.fstat(fd).st_nlink)
         os.write(fd, b'still here')
         return found, os.pread(fd, 20, 0)
-    case('links/open while all names go', with_fd, 'f', os.O_RDWR, counts)
-    make('f')
-    os.mkdir('many')
-    case('links/many', lambda: [os.link('f', f'many/{i}') for i in range(200)] and None)
-    show('links/counted', (look('f'), len({entry.inode() for entry in os.scandir('many')})))
-    case('links/clear', clear, 'many')
-    show('links/alone', look('f'))
+    case('links/open while all names go', with_fd, 'f', O_RDWR, counts)
 
 
 def unnamed():
     """Files that are opened without a name, and may get one."""
-    def tmpfile(flags=os.O_RDWR, mode=0o666, dir='.'):
-        return os.open(dir, os.O_TMPFILE | flags, mode)
+    def tmpfile(flags=O_RDWR, mode=0o666, dir='.'):
+        return os.open(dir, O_TMPFILE | flags, mode)
 
     def give(fd, name):
-        linkat(-100, f'/proc/self/fd/{fd}', name, SYMLINK_FOLLOW)
+        linkat(AT_FDCWD, f'/proc/self/fd/{fd}', name, SYMLINK_FOLLOW)
 
     def seen(fd):
         found = os.fstat(fd)
@@ -385,7 +373,7 @@ def unnamed():
 
     os.mkdir('d')
     make('taken', b'old')
-    for text, flags in ('both', os.O_RDWR), ('write', os.O_WRONLY), ('read', os.O_RDONLY), ('create', os.O_RDWR | os.O_CREAT), ('truncate', os.O_RDWR | os.O_TRUNC):
+    for text, flags in ('both', O_RDWR), ('write', O_WRONLY), ('read', O_RDONLY), ('create', O_RDWR | O_CREAT), ('truncate', O_RDWR | O_TRUNC):
         case(f'unnamed/open to {text}', lambda: os.close(tmpfile(flags)))
     for dir in 'missing', 'taken', 'd':
         case(f'unnamed/open in {dir}', lambda: os.close(tmpfile(dir=dir)))
@@ -409,7 +397,7 @@ def unnamed():
     os.removexattr(fd, 'user.one')
     case('unnamed/removexattr missing', os.removexattr, fd, 'user.one')
     show('unnamed/changed', (seen(fd), os.listxattr(fd)))
-    again = os.open(f'/proc/self/fd/{fd}', os.O_RDWR)
+    again = os.open(f'/proc/self/fd/{fd}', O_RDWR)
     os.pwrite(again, b'*', 5)
     show('unnamed/opened again', (seen(again), seen(fd)))
     os.utime(fd, ns=(10**18, 2 * 10**18))
@@ -419,18 +407,18 @@ def unnamed():
     show('unnamed/one file', len({os.stat(name).st_ino for name in ('d/made', 'too')} | {os.fstat(fd).st_ino}))
     os.pwrite(again, b'behind it', 20)
     os.close(again)
-    show('unnamed/written behind it', (open('too', 'rb').read(), seen(fd)))
+    show('unnamed/written behind it', (read('too'), seen(fd)))
     os.unlink('too')
     os.unlink('d/made')
     show('unnamed/without a name again', seen(fd))
     case('unnamed/link again', give, fd, 'again')
     os.close(fd)
-    case('unnamed/exclusive', lambda: with_tmpfile(tmpfile(os.O_RDWR | os.O_EXCL), lambda fd: give(fd, 'x')))
+    case('unnamed/exclusive', lambda: with_tmpfile(tmpfile(O_RDWR | O_EXCL), lambda fd: give(fd, 'x')))
     case('unnamed/empty', lambda: with_tmpfile(tmpfile(), lambda fd: give(fd, 'nothing')))
     show('unnamed/made empty', look('nothing'))
     case('unnamed/large', lambda: with_tmpfile(tmpfile(), lambda fd: (os.write(fd, b'0123456789' * 90000), give(fd, 'large')) and None))
-    show('unnamed/made large', (look('large'), open('large', 'rb').read() == b'0123456789' * 90000))
-    case('unnamed/in a removed directory', lambda: (os.mkdir('r'), with_fd('r', os.O_RDONLY, lambda fd: (os.rmdir('r'), os.open('.', os.O_TMPFILE | os.O_RDWR, dir_fd=fd)))) and None)
+    show('unnamed/made large', (look('large'), read('large') == b'0123456789' * 90000))
+    case('unnamed/in a removed directory', lambda: (os.mkdir('r'), with_fd('r', O_RDONLY, lambda fd: (os.rmdir('r'), os.open('.', O_TMPFILE | O_RDWR, dir_fd=fd)))) and None)
     show('unnamed/times of link', moved(['d', '.', 'd/timed'], lambda: with_tmpfile(tmpfile(), lambda fd: give(fd, 'd/timed'))))
     if who == 'root':
         case('unnamed/by descriptor', lambda: with_tmpfile(tmpfile(), lambda fd: linkat(fd, '', 'by', EMPTY_PATH)))
@@ -453,43 +441,43 @@ def with_tmpfile(fd, function):
 def allocations():
     """fallocate(2), copy_file_range(2) and the time of birth."""
     def allocate(*arguments):
-        with_fd('f', os.O_RDWR, fallocate, *arguments)
+        with_fd('f', O_RDWR, fallocate, *arguments)
 
     os.mkfifo('fifo')
     for text, mode in ('plain', 0), ('keep', KEEP_SIZE), ('punch', PUNCH_HOLE | KEEP_SIZE), ('zero', ZERO_RANGE), ('zero keep', ZERO_RANGE | KEEP_SIZE), ('bad', PUNCH_HOLE):
         for offset, length in (0, 3), (2, 3), (7, 10), (10, 5), (20, 4), (4096, 4096), (0, 0), (-1, 1), (3, -1), (2**62, 2**62), (2**63 - 1, 2):
             make('f', b'0123456789')
             case(f'allocations/{text} {offset} {length}', allocate, mode, offset, length)
-            data = open('f', 'rb').read()
+            data = read('f')
             show(f'allocations/{text} {offset} {length} then', (look('f'), data[:30], data.count(0)))
             os.unlink('f')
         make('f', b'0123456789')
         show(f'allocations/times {text}', moved(['f', '.'], allocate, mode, 2, 3))
         show(f'allocations/times longer {text}', moved(['f', '.'], allocate, mode, 20, 3))
-        case(f'allocations/{text} read only', with_fd, 'f', os.O_RDONLY, fallocate, mode, 0, 1)
-        case(f'allocations/{text} fifo', with_fd, 'fifo', os.O_RDWR, fallocate, mode, 0, 1)
-        case(f'allocations/{text} directory', with_fd, '.', os.O_RDONLY, fallocate, mode, 0, 1)
+        case(f'allocations/{text} read only', with_fd, 'f', O_RDONLY, fallocate, mode, 0, 1)
+        case(f'allocations/{text} fifo', with_fd, 'fifo', O_RDWR, fallocate, mode, 0, 1)
+        case(f'allocations/{text} directory', with_fd, '.', O_RDONLY, fallocate, mode, 0, 1)
         os.chmod('f', 0o6777)
         show(f'allocations/{text} privileges', (attempt(allocate, mode, 0, 3), look('f')))
         os.unlink('f')
     make('f', b'0123456789')
     case('allocations/insert unaligned', allocate, INSERT_RANGE, 3, 3)
-    case('allocations/posix', with_fd, 'f', os.O_WRONLY, os.posix_fallocate, 5, 10)
-    show('allocations/posix then', open('f', 'rb').read())
+    case('allocations/posix', with_fd, 'f', O_WRONLY, os.posix_fallocate, 5, 10)
+    show('allocations/posix then', read('f'))
 
-    def copy(source, target, count, source_at=None, target_at=None, flags=os.O_WRONLY, source_flags=os.O_RDONLY):
+    def copy(source, target, count, source_at=None, target_at=None, flags=O_WRONLY, source_flags=O_RDONLY):
         return with_fd(source, source_flags, lambda a: with_fd(target, flags, lambda b: os.copy_file_range(a, b, count, source_at, target_at)))
 
     make('large', b'0123456789' * 90000)
     for text, *arguments in (('whole', 'f', 'to', 100), ('part', 'f', 'to', 3, 2, 20), ('behind the end', 'f', 'to', 3, 100, 0), ('nothing', 'f', 'to', 0),
                              ('itself', 'f', 'f', 3, 0, 5), ('overlapping', 'f', 'f', 5, 0, 2), ('large', 'large', 'to', 10**7), ('into large', 'f', 'large', 10, 0, 50),
-                             ('to appended', 'f', 'to', 3, None, None, os.O_WRONLY | os.O_APPEND), ('to read only', 'f', 'to', 3, None, None, os.O_RDONLY),
-                             ('from write only', 'f', 'to', 3, None, None, os.O_WRONLY, os.O_WRONLY), ('from directory', '.', 'to', 3)):
+                             ('to appended', 'f', 'to', 3, None, None, O_WRONLY | O_APPEND), ('to read only', 'f', 'to', 3, None, None, O_RDONLY),
+                             ('from write only', 'f', 'to', 3, None, None, O_WRONLY, O_WRONLY), ('from directory', '.', 'to', 3)):
         make('to', b'abc')
         case(f'allocations/copy {text}', copy, *arguments)
-        show(f'allocations/copied {text}', (look('to'), open('to', 'rb').read()[:50]))
+        show(f'allocations/copied {text}', (look('to'), read('to')[:50]))
         os.unlink('to')
-    show('allocations/copied into large', open('large', 'rb').read()[:70])
+    show('allocations/copied into large', read('large')[:70])
 
     before = time.time() - 1
     make('new')
@@ -525,23 +513,15 @@ def directories():
     case('directories/exchange missing', renameat2, 'f2', 'missing', EXCHANGE)
     case('directories/both flags', renameat2, 'f2', 'f3', NOREPLACE | EXCHANGE)
     case('directories/exchange into own', renameat2, 'f2', 'f2/b', EXCHANGE)
-    case('directories/removed and listed', lambda: (os.mkdir('r'), with_fd('r', os.O_RDONLY, lambda fd: (os.rmdir('r'), os.listdir(fd))[1]))[1])
-    case('directories/create in removed', lambda: (os.mkdir('r'), with_fd('r', os.O_RDONLY, lambda fd: (os.rmdir('r'), os.mkdir('x', dir_fd=fd))))[1])
+    case('directories/removed and listed', lambda: (os.mkdir('r'), with_fd('r', O_RDONLY, lambda fd: (os.rmdir('r'), os.listdir(fd))[1]))[1])
+    case('directories/create in removed', lambda: (os.mkdir('r'), with_fd('r', O_RDONLY, lambda fd: (os.rmdir('r'), os.mkdir('x', dir_fd=fd))))[1])
     for mask in 0o000, 0o022, 0o077, 0o777:
         old = os.umask(mask)
-        opened(f'u{mask:o}', os.O_CREAT | os.O_WRONLY, 0o777)
+        opened(f'u{mask:o}', O_CREAT | O_WRONLY, 0o777)
         os.mkdir(f'd{mask:o}', 0o777)
         os.mkfifo(f'p{mask:o}', 0o777)
         os.umask(old)
         show(f'directories/umask {mask:o}', (look(f'u{mask:o}'), look(f'd{mask:o}'), look(f'p{mask:o}')))
-    os.mkdir('many')
-    for i in range(300):
-        make(f'many/{i}')
-    seen = []
-    for entry in os.scandir('many'):
-        seen.append(entry.name)
-        os.unlink(entry.path)
-    show('directories/listed while emptied', (len(seen) == len(set(seen)), len(os.listdir('many')) + len(seen) >= 300, len(os.listdir('many'))))
 
 
 def times():
@@ -563,12 +543,12 @@ def times():
     show('times/utime now of directory', moved(['d'], os.utime, 'd'))
     show('times/chmod', moved(['f', '.'], os.chmod, 'f', 0o600))
     show('times/chown', moved(['f', '.'], os.chown, 'f', os.getuid(), os.getgid()))
-    show('times/write', moved(['f', '.'], with_fd, 'f', os.O_WRONLY, os.write, b'x'))
-    show('times/write nothing', moved(['f'], with_fd, 'f', os.O_WRONLY, os.write, b''))
+    show('times/write', moved(['f', '.'], with_fd, 'f', O_WRONLY, os.write, b'x'))
+    show('times/write nothing', moved(['f'], with_fd, 'f', O_WRONLY, os.write, b''))
     show('times/truncate', moved(['f', '.'], os.truncate, 'f', 2))
     show('times/truncate same', moved(['f', '.'], os.truncate, 'f', 2))
-    show('times/ftruncate same', moved(['f', '.'], with_fd, 'f', os.O_WRONLY, os.ftruncate, 2))
-    show('times/open truncating empty', moved(['f'], lambda: (opened('f', os.O_WRONLY | os.O_TRUNC), opened('f', os.O_WRONLY | os.O_TRUNC)) and None))
+    show('times/ftruncate same', moved(['f', '.'], with_fd, 'f', O_WRONLY, os.ftruncate, 2))
+    show('times/open truncating empty', moved(['f'], lambda: (opened('f', O_WRONLY | O_TRUNC), opened('f', O_WRONLY | O_TRUNC)) and None))
     show('times/create', moved(['new', '.'], make, 'new'))
     show('times/unlink', moved(['new', '.'], os.unlink, 'new'))
     show('times/mkdir', moved(['e', '.', 'd'], os.mkdir, 'e'))
@@ -579,7 +559,7 @@ def times():
     show('times/symlink', moved(['s', '.'], os.symlink, 'x', 's'))
     show('times/read', moved(['d/g'], lambda: open('d/g').read() and None))
     show('times/setxattr', moved(['d/g'], os.setxattr, 'd/g', 'user.x', b'1'))
-    show('times/failed create', moved(['d', '.'], opened, 'd', os.O_CREAT | os.O_EXCL | os.O_WRONLY))
+    show('times/failed create', moved(['d', '.'], opened, 'd', O_CREAT | O_EXCL | O_WRONLY))
 
 
 def privileges():
@@ -589,7 +569,7 @@ def privileges():
         os.chown('f', ALICE, BOB)
         os.chmod('f', mode)
         text = [look('f')]
-        with_fd('f', os.O_WRONLY, os.write, b'x')
+        with_fd('f', O_WRONLY, os.write, b'x')
         text.append(look('f'))
         os.chmod('f', mode)
         os.chown('f', BOB, -1)
@@ -601,9 +581,9 @@ def privileges():
         os.truncate('f', 2)
         text.append(look('f'))
         show(f'privileges/root {mode:o}', text)
-        for kind, function in (('write', lambda: with_fd('f', os.O_WRONLY, os.write, b'y')), ('append', lambda: with_fd('f', os.O_WRONLY | os.O_APPEND, os.write, b'y')),
-                               ('truncate', lambda: os.truncate('f', 1)), ('open truncating', lambda: opened('f', os.O_WRONLY | os.O_TRUNC)),
-                               ('write nothing', lambda: with_fd('f', os.O_WRONLY, os.write, b'')), ('chown to own group', lambda: os.chown('f', -1, ALICE)),
+        for kind, function in (('write', lambda: with_fd('f', O_WRONLY, os.write, b'y')), ('append', lambda: with_fd('f', O_WRONLY | O_APPEND, os.write, b'y')),
+                               ('truncate', lambda: os.truncate('f', 1)), ('open truncating', lambda: opened('f', O_WRONLY | O_TRUNC)),
+                               ('write nothing', lambda: with_fd('f', O_WRONLY, os.write, b'')), ('chown to own group', lambda: os.chown('f', -1, ALICE)),
                                ('utime', lambda: os.utime('f'))):
             os.chown('f', ALICE, BOB)
             os.chmod('f', mode | 0o222)
@@ -674,8 +654,8 @@ def acls():
         case(f'acls/default {text}', os.setxattr, 'd', DEFAULT, acl(text))
         for mask in 0o000, 0o027, 0o777:
             old = os.umask(mask)
-            opened('d/f', os.O_CREAT | os.O_WRONLY, 0o666)
-            opened('d/private', os.O_CREAT | os.O_WRONLY, 0o600)
+            opened('d/f', O_CREAT | O_WRONLY, 0o666)
+            opened('d/private', O_CREAT | O_WRONLY, 0o600)
             os.mkdir('d/d', 0o777)
             os.mkfifo('d/p', 0o666)
             os.symlink('x', 'd/l')
@@ -684,7 +664,7 @@ def acls():
                 show(f'acls/inherited {name} {mask:o} {text}', (look(f'd/{name}'), shown_acl(f'd/{name}'), shown_acl(f'd/{name}', DEFAULT)))
             clear('d')
     case('acls/remove default', os.removexattr, 'd', DEFAULT)
-    opened('d/f', os.O_CREAT | os.O_WRONLY, 0o666)
+    opened('d/f', O_CREAT | O_WRONLY, 0o666)
     show('acls/no default', (look('d/f'), shown_acl('d/f')))
 
 
@@ -700,7 +680,7 @@ def granted():
             os.setxattr(path, ACCESS, acl(text))
         for user in ALICE, BOB:
             for call, function in {
-                'read': lambda: opened('f', os.O_RDONLY), 'write': lambda: opened('f', os.O_WRONLY), 'access': lambda: os.access('f', os.X_OK),
+                'read': lambda: opened('f', O_RDONLY), 'write': lambda: opened('f', O_WRONLY), 'access': lambda: os.access('f', os.X_OK),
                 'list': lambda: os.listdir('d'), 'enter': lambda: look('d/f'), 'create': lambda: make('d/new'), 'get': lambda: shown_acl('f'),
                 'set': lambda: os.setxattr('f', ACCESS, acl(text)), 'chmod': lambda: os.chmod('f', 0o777),
             }.items():
@@ -740,9 +720,9 @@ def capabilities():
     make('f', b'12345')
     case('capabilities/invalid', os.setxattr, 'f', 'security.capability', b'x')
     for call, function in {
-        'write': lambda: with_fd('f', os.O_WRONLY, os.write, b'x'), 'append': lambda: with_fd('f', os.O_WRONLY | os.O_APPEND, os.write, b'x'),
-        'truncate': lambda: os.truncate('f', 3), 'open truncating': lambda: opened('f', os.O_WRONLY | os.O_TRUNC), 'chown': lambda: os.chown('f', 1, -1),
-        'chgrp': lambda: os.chown('f', -1, 1), 'chmod': lambda: os.chmod('f', 0o700), 'utime': lambda: os.utime('f'), 'read': lambda: opened('f', os.O_RDONLY),
+        'write': lambda: with_fd('f', O_WRONLY, os.write, b'x'), 'append': lambda: with_fd('f', O_WRONLY | O_APPEND, os.write, b'x'),
+        'truncate': lambda: os.truncate('f', 3), 'open truncating': lambda: opened('f', O_WRONLY | O_TRUNC), 'chown': lambda: os.chown('f', 1, -1),
+        'chgrp': lambda: os.chown('f', -1, 1), 'chmod': lambda: os.chmod('f', 0o700), 'utime': lambda: os.utime('f'), 'read': lambda: opened('f', O_RDONLY),
         'rename': lambda: (os.rename('f', 'g'), os.rename('g', 'f')) and None,
     }.items():
         os.setxattr('f', 'user.x', b'kept')
@@ -753,7 +733,7 @@ def capabilities():
     def between(fd):
         os.write(fd, b'x')
         os.setxattr(fd, 'security.capability', CAPABILITY)
-    case('capabilities/set before close', with_fd, 'f', os.O_WRONLY, between)
+    case('capabilities/set before close', with_fd, 'f', O_WRONLY, between)
     show('capabilities/kept', sorted(os.listxattr('f')))
 
 
@@ -788,6 +768,27 @@ def as_user(uid, function):
         os.setgroups(groups)
 
 
+def restore(dir, owner, mode, inner):
+    """Leaves the file f and the directory d with these inner files. Changes only what differs, which is much cheaper."""
+    for name in os.listdir(dir):
+        found = os.lstat(f'{dir}/{name}')
+        if not {'f': stat.S_ISREG(found.st_mode) and found.st_size == 1, 'd': stat.S_ISDIR(found.st_mode)}.get(name):
+            remove(f'{dir}/{name}')
+    if not os.path.exists(f'{dir}/f'):
+        make(f'{dir}/f', b'1')
+    os.makedirs(f'{dir}/d', exist_ok=True)
+    if os.listdir(f'{dir}/d') != inner:
+        clear(f'{dir}/d')
+        for name in inner:
+            make(f'{dir}/d/{name}')
+    for path in f'{dir}/f', f'{dir}/d':
+        found = os.stat(path)
+        if (found.st_uid, found.st_gid) != (owner, owner):
+            os.chown(path, owner, owner)
+        if stat.S_IMODE(found.st_mode) != mode:
+            os.chmod(path, mode)
+
+
 def access():
     """As root: the rights of two users on their own files, on each other's, and in a sticky directory."""
     os.chmod('.', 0o755)
@@ -796,30 +797,25 @@ def access():
     os.mkdir('open')
     os.chmod('open', 0o777)
     for dir in 'sticky', 'open':
-        for call, function in {
+        calls = {
             'unlink': lambda: os.unlink(f'{dir}/f'), 'rename': lambda: os.rename(f'{dir}/f', f'{dir}/g'),
             'rename over': lambda: (make(f'{dir}/mine'), os.rename(f'{dir}/mine', f'{dir}/f')) and None,
             'rmdir': lambda: os.rmdir(f'{dir}/d'), 'exchange': lambda: renameat2(f'{dir}/f', f'{dir}/d', EXCHANGE),
             'chmod': lambda: os.chmod(f'{dir}/f', 0o777), 'chown': lambda: os.chown(f'{dir}/f', BOB, -1),
             'chgrp': lambda: os.chown(f'{dir}/f', -1, BOB), 'utime': lambda: os.utime(f'{dir}/f', ns=(1, 1)),
             'touch': lambda: os.utime(f'{dir}/f'), 'truncate': lambda: os.truncate(f'{dir}/f', 0),
-            'read': lambda: opened(f'{dir}/f', os.O_RDONLY), 'write': lambda: opened(f'{dir}/f', os.O_WRONLY),
-            'append': lambda: opened(f'{dir}/f', os.O_WRONLY | os.O_APPEND), 'excl': lambda: opened(f'{dir}/f', os.O_CREAT | os.O_EXCL | os.O_WRONLY),
+            'read': lambda: opened(f'{dir}/f', O_RDONLY), 'write': lambda: opened(f'{dir}/f', O_WRONLY),
+            'append': lambda: opened(f'{dir}/f', O_WRONLY | O_APPEND), 'excl': lambda: opened(f'{dir}/f', O_CREAT | O_EXCL | O_WRONLY),
             'setxattr': lambda: os.setxattr(f'{dir}/f', 'user.x', b'1'), 'getxattr': lambda: os.listxattr(f'{dir}/f') and None,
             'link': lambda: os.symlink('x', f'{dir}/l'), 'hard link': lambda: os.link(f'{dir}/f', f'{dir}/h'), 'mkdir in': lambda: os.mkdir(f'{dir}/d/x'), 'list': lambda: len(os.listdir(f'{dir}/d')),
             'enter': lambda: look(f'{dir}/d/inner'), 'create in': lambda: make(f'{dir}/d/y'),
-        }.items():
-            for owner in ALICE, BOB, ROOT:
-                for mode in 0o600, 0o644, 0o666, 0o000, 0o711:
-                    make(f'{dir}/f', b'1')
-                    os.mkdir(f'{dir}/d')
-                    if call in ('enter', 'list'):
-                        make(f'{dir}/d/inner')
-                    for name in f'{dir}/f', f'{dir}/d':
-                        os.chown(name, owner, owner)
-                        os.chmod(name, mode)
+        }
+        for owner in ALICE, BOB, ROOT:
+            for mode in 0o600, 0o644, 0o666, 0o000, 0o711:
+                for call, function in calls.items():
+                    restore(dir, owner, mode, ['inner'] if call in ('enter', 'list') else [])
                     show(f'access/{dir} {call} of {NAMES[owner]} {mode:o}', as_user(ALICE, function))
-                    clear(dir)
+        clear(dir)
     os.mkdir('closed')
     os.chmod('closed', 0o700)
     make('closed/f')
@@ -838,11 +834,17 @@ def access():
     show('access/chroot owner', as_user(ALICE, lambda: (make('open/mine'), os.chown('open/mine', BOB, -1)) and None))
 
 
+def remove(path):
+    if stat.S_ISDIR(os.lstat(path).st_mode):
+        clear(path)
+        os.rmdir(path)
+    else:
+        os.unlink(path)
+
+
 def clear(dir):
-    for root, dirs, files in os.walk(dir, topdown=False):
-        for name in files + dirs:
-            path = os.path.join(root, name)
-            (os.rmdir if os.path.isdir(path) and not os.path.islink(path) else os.unlink)(path)
+    for name in os.listdir(dir):
+        remove(f'{dir}/{name}')
 
 
 def run(group, uid):
@@ -871,7 +873,5 @@ def run(group, uid):
 for each in names, files, kinds, links, unnamed, allocations, directories, times, acls, attributes, whiteouts:
     for user in ROOT, ALICE:
         run(each, user)
-run(privileges, ROOT)
-run(granted, ROOT)
-run(capabilities, ROOT)
-run(access, ROOT)
+for each in crowds, privileges, granted, capabilities, access:
+    run(each, ROOT)

@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Third-party programs run on the mount as on a local disk, and each mount sees the other's changes. STRESS_ROUNDS=100
@@ -6,22 +5,13 @@
 
 load ../lib/mounts
 
-: "${STRESS_ROUNDS:=1}"
+: "${REPLICAS:=1}" "${STRESS_ROUNDS:=1}"
 
-setup()
-{
-    mounts_setup
-    export HOME=$T GIT_CONFIG_NOSYSTEM=1
-    git config --global user.name test
-    git config --global user.email test@example.org
-    git config --global safe.directory '*'
-    git config --global init.defaultBranch main
-}
+export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 GIT_{AUTHOR,COMMITTER}_{NAME=test,EMAIL=test@example.org}
 
-# Prints the attributes that tar, rsync -a and cp -a preserve, for each file below the working directory.
-attributes() { find . ! -type d -printf '%P|%y|%m|%U:%G|%T@|%l\n' -o -printf '%P|%y|%m|%U:%G\n' | sort; }
-
-same_attributes() { diff <(cd "$1" && attributes) <(cd "$2" && attributes); }
+# same_attributes DIRECTORY DIRECTORY: the times of directories are not compared.
+same_attributes() { diff <(attributes "$1" | without_times) <(attributes "$2" | without_times); }
+without_times() { sed -E 's/(\|d\|[^|]*\|[^|]*)\|.*/\1/'; }
 
 # Creates a tree with varied modes, owners, links, fifos, times and odd names.
 make_tree()
@@ -45,12 +35,11 @@ make_tree()
 }
 
 @test "git init, add, commit, gc and fsck work, and the other mount sees a clean tree" {
-    mkdir "$A/repo"
+    mkdir -p "$A/repo/d"{0..9}
     cd "$A/repo"
     git init -q
-    for i in $(seq 1 40); do
-        mkdir -p "d$((i % 10))"
-        seq "$i" $((i + 200)) >"d$((i % 10))/f$i"
+    for i in {1..40}; do
+        printf "%s of $i\n" {1..200} >"d$((i % 10))/f$i"
     done
     git add .
     git commit -qm one
@@ -58,52 +47,46 @@ make_tree()
     git rm -qr d2
     git commit -qam two
     git gc -q --aggressive --prune=now
-    git fsck --strict
-    [ -z "$(git status --porcelain)" ]
     sync "$B"
-    cd "$B/repo"
-    [ -z "$(git status --porcelain)" ]
-    git fsck --strict
+    for host in "$A" "$B"; do
+        cd "$host/repo"
+        git fsck --strict
+        prints '' git status --porcelain
+    done
     git checkout -q HEAD~1
     [ "$(git ls-files | wc -l)" -eq 40 ]
     cd "$T"
 }
 
 @test "git clone and a build of a part of this project work on a mount" {
+    local objects=(build/release/obj/common/{clock,word}.o)
+    symbols() { (cd "$1" && nm --defined-only -j "${objects[@]}"); }
     mkdir "$T/source"
     cp -r "$BATS_TEST_DIRNAME"/../../{Makefile,common} "$T/source"
     (cd "$T/source" && git init -q && git add . && git commit -qm all)
     git clone -q "file://$T/source" "$A/clone"
-    cd "$A/clone"
-    [ -z "$(git status --porcelain)" ]
-    local objects
-    objects=$(printf 'build/release/obj/common/%s.o ' buffer clock err frame omap)
-    # shellcheck disable=SC2086 # words are wanted
-    make -j2 $objects >"$T/make.out" 2>&1
+    prints '' git -C "$A/clone" status --porcelain
+    make -C "$A/clone" -j2 "${objects[@]}"
     sync "$B"
-    # shellcheck disable=SC2086
-    symbols() { (cd "$1" && nm --defined-only $objects | awk '{ print $NF }'); }
     diff <(symbols "$B/clone") <(symbols "$QUORUMFS_BIN/../../..")
-    # shellcheck disable=SC2086
-    make $objects >"$T/make.out" 2>&1
     # A second make rebuilds nothing, so all files exist and their times are in order.
-    [ "$(grep -cE '^ +CC ' "$T/make.out")" -eq 0 ]
-    cd "$T"
+    run -0 make -C "$A/clone" "${objects[@]}"
+    [[ $output != *' CC '* ]]
 }
 
 @test "rsync -aHX --delete: the second time there is nothing to do" {
     make_tree "$T/tree"
     setfattr -n user.note -v text "$T/tree/etc/passwd"
     rsync -aHX --delete "$T/tree/" "$A/copy"
-    [ -z "$(rsync -aHXi --delete "$T/tree/" "$A/copy")" ]
+    prints '' rsync -aHXi --delete "$T/tree/" "$A/copy"
     sync "$B"
-    [ -z "$(rsync -aHXi --delete "$T/tree/" "$B/copy")" ]
+    prints '' rsync -aHXi --delete "$T/tree/" "$B/copy"
     same_attributes "$T/tree" "$B/copy"
     rm -r "$T/tree/etc/deep"
     echo more >>"$T/tree/etc/group"
     rsync -aHX --delete "$T/tree/" "$B/copy"
     sync "$A"
-    [ -z "$(rsync -aHXi --delete "$T/tree/" "$A/copy")" ]
+    prints '' rsync -aHXi --delete "$T/tree/" "$A/copy"
     rsync -aHX "$A/copy/" "$T/back"
     same_attributes "$T/tree" "$T/back"
 }
@@ -125,51 +108,16 @@ make_tree()
     [ "$(find "$A" -xdev | wc -l)" -eq "$(find "$B" -xdev | wc -l)" ]
 }
 
-# saves COMMAND: while `COMMAND OLD NEW` saves the file repeatedly, a reader on B always sees it whole.
-saves()
-{
-    head -c 30000 /dev/zero | tr '\0' a >"$A/f"
-    sync "$B"
-    python3 - "$B/f" "$T/done" 3>&- 8>&- <<'PYTHON' &
-import os, sys, time
-path, done = sys.argv[1:]
-seen = set()
-open(done + '.ready', 'w').close()
-while not os.path.exists(done):
-    data = open(path, 'rb').read()
-    assert len(data) == 30000 and len(set(data)) == 1, (len(data), set(data))
-    seen.add(data[0])
-    if len(seen) == 4:
-        open(done + '.seen', 'w').close()
-    time.sleep(0.0005)
-assert len(seen) > 3, seen
-PYTHON
-    local reader=$! letter previous=a round
-    wait_for 10 test -e "$T/done.ready"
-    for ((round = 1; round <= 20; round++)); do
-        for letter in b c d e f g h i j k l m; do
-            "$1" "$previous" "$letter"
-            previous=$letter
-            sleep 0.02
-        done
-        [ ! -e "$T/done.seen" ] || break
-    done
-    touch "$T/done"
-    wait "$reader"
-    rm "$T/done" "$T/done.ready" "$T/done.seen"
-}
-
-save_by_sed() { sed -i "s/$1/$2/g" "$A/f"; }
+save_by_sed() { sed -i y/ab/ba/ "$A/f"; }
 save_by_rename()
 {
-    tr "$1" "$2" <"$A/f" >"$A/.f.swp"
+    cat "$1" >"$A/.f.swp"
     cp -p "$A/f" "$A/f~"
     mv "$A/.f.swp" "$A/f"
 }
 
 @test "sed -i and saves by rename are never seen half written" {
-    saves save_by_sed
-    saves save_by_rename
+    REWRITES=12 rewrite 30000 30000 save_by_sed save_by_rename
 }
 
 @test "vim saves with a backup" {
@@ -182,45 +130,33 @@ save_by_rename()
 
 @test "sqlite3: a killed writer leaves an intact database, with its journal on the mount" {
     sqlite3 "$A/db" 'PRAGMA locking_mode=EXCLUSIVE; CREATE TABLE t(i INTEGER PRIMARY KEY, x TEXT);'
-    for i in $(seq 1 20); do
-        sqlite3 "$A/db" "INSERT INTO t(x) VALUES(hex(randomblob(2000)));"
+    for i in 1 2; do
+        printf 'INSERT INTO t(x) VALUES(hex(randomblob(2000))); -- %d\n' {1..10} | sqlite3 "$A/db"
     done
     sync "$B"
-    [ "$(sqlite3 "$B/db" 'SELECT count(*) FROM t')" -eq 20 ]
-    for i in $(seq 1 2000); do
-        echo "INSERT INTO t(x) VALUES(hex(randomblob(20000)));"
-    done >"$T/inserts"
-    sqlite3 "$A/db" <"$T/inserts" 3>&- 8>&- &
-    local writer=$! before
+    prints 20 sqlite3 "$B/db" 'SELECT count(*) FROM t'
+    printf 'INSERT INTO t(x) VALUES(hex(randomblob(20000))); -- %d\n' {1..2000} >"$T/inserts"
     before=$(stat -c %s "$A/db")
-    grown() { [ "$(stat -c %s "$A/db")" -gt $((before + 200000)) ]; }
-    wait_for 20 grown
-    kill -9 "$writer"
-    wait "$writer" || true
-    [ "$(sqlite3 "$A/db" 'PRAGMA integrity_check')" = ok ]
+    in_background sqlite3 "$A/db" ".read $T/inserts"
+    has_grown() { [ "$(stat -c %s "$A/db")" -gt $((before + 200000)) ]; }
+    wait_for 20 has_grown
+    kill -9 $!
+    wait $! || true
+    prints ok sqlite3 "$A/db" 'PRAGMA integrity_check'
     sync "$B"
-    [ "$(sqlite3 "$B/db" 'PRAGMA integrity_check')" = ok ]
-    [ "$(sqlite3 "$B/db" 'SELECT count(*) FROM t')" -gt 20 ]
+    prints $'ok\n1' sqlite3 "$B/db" 'PRAGMA integrity_check; SELECT count(*) > 20 FROM t'
 }
 
 @test "sqlite3: concurrent writers on two hosts lose no row" {
     sqlite3 "$A/db" 'CREATE TABLE t(writer INTEGER, i INTEGER);'
     sync "$B"
-    local writers=() folder i
     for i in 1 2 3 4; do
-        folder=$([ $((i % 2)) = 0 ] && echo "$A" || echo "$B")
-        for row in $(seq 10); do
-            echo "INSERT INTO t VALUES($i, $row);"
-        done >"$T/rows$i"
-        sqlite3 -bail -cmd ".timeout 100000" "$folder/db" <"$T/rows$i" >"$T/out$i" 2>&1 3>&- 8>&- &
-        writers+=($!)
+        in_background sqlite3 -bail -cmd ".timeout 100000" "$(mount_of "$i")/db" "INSERT INTO t VALUES($i, "{1..10}");"
     done
-    for i in "${writers[@]}"; do
-        wait "$i" || { cat "$T"/out*; return 1; }
-    done
-    for folder in "$A" "$B"; do
-        [ "$(sqlite3 "$folder/db" 'PRAGMA integrity_check')" = ok ]
-        [ "$(sqlite3 "$folder/db" 'SELECT count(*), count(DISTINCT writer * 100 + i) FROM t')" = "40|40" ]
+    wait_all "${OTHERS[@]}"
+    for host in "$A" "$B"; do
+        prints ok sqlite3 "$host/db" 'PRAGMA integrity_check'
+        prints '40|40' sqlite3 "$host/db" 'SELECT count(*), count(DISTINCT writer * 100 + i) FROM t'
     done
 }
 
@@ -228,8 +164,8 @@ save_by_rename()
     mkdir -p "$T/package/DEBIAN" "$T/package/usr/share"
     printf 'Package: x\nVersion: 1\nArchitecture: all\nMaintainer: x\nDescription: x\n' \
         >"$T/package/DEBIAN/control"
-    find /usr/include -type f | head -n 40 | tar -cf - -T - 2>/dev/null | tar -C "$T/package/usr/share" -xf -
-    dpkg-deb -b "$T/package" "$T/x.deb" >/dev/null
+    cp -r /usr/include/{arpa,net,netinet} "$T/package/usr/share"
+    dpkg-deb -Zgzip -b "$T/package" "$T/x.deb"
     cp "$T/x.deb" "$A/x.deb"
     dpkg-deb -x "$A/x.deb" "$A/out"
     dpkg-deb -x "$T/x.deb" "$T/out"
@@ -244,15 +180,13 @@ save_by_rename()
 
 # bats test_tags=kernel
 @test "fio reads back correctly what it wrote at random, in order and through a mapping" {
-    for job in "--rw=randwrite" "--rw=write" "--rw=randwrite --ioengine=mmap" "--rw=randrw"; do
-        # shellcheck disable=SC2086 # words are wanted
-        (cd "$A" && fio --output="$T/fio.out" --name=j --size=400k --bs=4k --numjobs=2 --verify=crc32c \
-            --verify_fatal=1 --do_verify=1 --fallocate=none --ioengine=psync $job) ||
-            { cat "$T/fio.out"; return 1; }
-        rm -f "$A"/j.*
-    done
-    (cd "$A" && fio --output="$T/fio.out" --name=j --size=4m --bs=64k --numjobs=1 --rw=randwrite \
-        --verify=crc32c --verify_fatal=1 --do_verify=1 --fallocate=none --ioengine=psync)
+    local small=(--size=400k --bs=4k --numjobs=2 --stonewall)
+    env -C "$A" fio --verify=crc32c --verify_fatal=1 --do_verify=1 --fallocate=none --ioengine=psync \
+        --name=random "${small[@]}" --rw=randwrite \
+        --name=ordered "${small[@]}" --rw=write \
+        --name=mapped "${small[@]}" --rw=randwrite --ioengine=mmap \
+        --name=mixed "${small[@]}" --rw=randrw \
+        --name=large --size=4m --bs=64k --stonewall --rw=randwrite
 }
 
 # The stressors stop after a number of operations, because a timeout's signal would interrupt a call (EINTR).
@@ -261,11 +195,7 @@ save_by_rename()
     for stressor in hdd:20 dir:20 rename:40 touch:40 utime:2 chown:2 seek:20 readahead:1 open:20; do
         stressors+=("--${stressor%:*}" 1 "--${stressor%:*}-ops" $((${stressor#*:} * STRESS_ROUNDS)))
     done
-    mkdir "$A/stress"
-    stress-ng --temp-path "$A/stress" --timeout 600 --verify --metrics-brief "${stressors[@]}" \
-        --hdd-bytes 3m --dir-dirs 64 --touch-opts all --seek-size 4m --readahead-bytes 4m \
-        >"$T/stress.out" 2>&1 || { cat "$T/stress.out"; return 1; }
-    if grep -iE 'fail|error' "$T/stress.out" | grep -v 'failed: 0'; then
-        return 1
-    fi
+    run -0 stress-ng --temp-path "$A" --timeout 600 --verify --metrics-brief "${stressors[@]}" \
+        --hdd-bytes 3m --dir-dirs 64 --touch-opts all --seek-size 4m --readahead-bytes 4m
+    run -1 grep -iE 'fail|error' < <(grep -v 'failed: 0' <<<"$output")
 }

@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # New content is published whole or not at all, whichever part of it fails. Of all writers that set if-version to the
@@ -6,16 +5,17 @@
 
 load ../lib/mounts
 
+: "${REPLICAS:=2}"
 SETTINGS='file_bytes_max = 1M'
 
 # keeps COMMAND...: the command fails with "File too large", and both hosts still see the old content.
 keeps()
 {
     echo good >"$A/f"
-    run env LC_ALL=C "$@"
-    [ "$status" -ne 0 ] && [[ $output == *"File too large"* ]]
+    fails_with "File too large" "$@"
     sync "$B"
-    [ "$(cat "$B/f")" = good ] && [ "$(cat "$A/f")" = good ]
+    has "$B/f" good
+    has "$A/f" good
 }
 
 @test "a file that would be too long keeps its old content on all hosts, whichever program writes it" {
@@ -31,106 +31,83 @@ keeps()
         keeps bash -c "$script" - "$A/f" "$T/big"
     done
     # A new file stays empty.
-    run cp "$T/big" "$A/new"
-    [ "$status" -ne 0 ]
+    run ! cp "$T/big" "$A/new"
     sync "$B"
-    [ -e "$B/new" ] && [ ! -s "$B/new" ]
+    [ -e "$B/new" ]
+    [ ! -s "$B/new" ]
 }
 
 @test "a program that continues after a refused write gets the error again until the new content is whole" {
-    python3 - "$A/f" "$B" <<'PYTHON'
-import errno, os, signal, sys
-path, other = sys.argv[1:]
-LIMIT = 1 << 20
-
-def fails(function, *arguments):
-    try:
-        function(*arguments)
-    except OSError as error:
-        assert error.errno == errno.EFBIG, (function, arguments, error)
-    else:
-        raise AssertionError((function, arguments))
+    python <<'PYTHON'
+path, LIMIT = f'{A}/f', 1 << 20
 
 def expect(content):
-    barrier = os.open(other, os.O_RDONLY)
-    os.fsync(barrier)
-    os.close(barrier)
-    for name in path, other + '/f':
-        with open(name, 'rb') as file:
-            found = file.read()
-        assert found == content, (name, len(found), found[:20])
+    assert synced(B, 'f') == read(path) == content, (content[:20], read(path)[:20])
 
-def begin(flags=os.O_TRUNC, content=b'good'):
-    with open(path, 'wb') as file:
-        file.write(content)
-    return os.open(path, os.O_WRONLY | flags)
+def begin(flags=O_TRUNC, content=b'good'):
+    write(path, content)
+    return os.open(path, O_WRONLY | flags)
 
 # A later successful write does not make up for the refused one.
 fd = begin()
 os.write(fd, b'new')
-fails(os.pwrite, fd, b'xy', LIMIT - 1)
+fails(EFBIG, os.pwrite, fd, b'xy', LIMIT - 1)
 os.write(fd, b'er')
-fails(os.fsync, fd)
-fails(os.write, fd, b'its place would be in the old content')
-fails(os.fsync, fd)
-fails(os.close, fd)
+fails(EFBIG, os.fsync, fd)
+fails(EFBIG, os.write, fd, b'its place would be in the old content')
+fails(EFBIG, os.fsync, fd)
+fails(EFBIG, os.close, fd)
 expect(b'good')
 # The error is cleared if the program starts again or shortens the file.
 fd = begin()
-fails(os.pwrite, fd, b'xy', LIMIT - 1)
-fails(os.fsync, fd)
+fails(EFBIG, os.pwrite, fd, b'xy', LIMIT - 1)
+fails(EFBIG, os.fsync, fd)
 os.ftruncate(fd, 0)
 os.pwrite(fd, b'anew', 0)
 os.close(fd)
 expect(b'anew')
 fd = begin()
 os.write(fd, b'0123456789')
-fails(os.pwrite, fd, b'xy', LIMIT - 1)
+fails(EFBIG, os.pwrite, fd, b'xy', LIMIT - 1)
 os.ftruncate(fd, 5)
 os.close(fd)
 expect(b'01234')
 # A refused ftruncate counts too, unless the program then writes without it.
 fd = begin()
-fails(os.ftruncate, fd, LIMIT + 1)
-fails(os.close, fd)
+fails(EFBIG, os.ftruncate, fd, LIMIT + 1)
+fails(EFBIG, os.close, fd)
 expect(b'good')
 fd = begin()
-fails(os.ftruncate, fd, LIMIT + 1)
+fails(EFBIG, os.ftruncate, fd, LIMIT + 1)
 os.write(fd, b'short')
 os.close(fd)
 expect(b'short')
 # The program is killed after the refused write.
 fd = begin()
-closed, close = os.pipe()
-pid = os.fork()
-if pid == 0:
-    os.read(closed, 1)  # Else the other process would get the error of the refused write.
-    os.write(fd, b'half')
-    fails(os.pwrite, fd, b'xy', LIMIT - 1)
-    os.kill(os.getpid(), signal.SIGKILL)
-os.close(fd)
-os.write(close, b'x')
-os.waitpid(pid, 0)
+child = Program()
+os.close(fd)  # Otherwise this process would get the error of the refused write.
+child.does("os.write(fd, b'half'); fails(EFBIG, os.pwrite, fd, b'xy', LIMIT - 1)")
+kill(child.pid)
 expect(b'good')
 # Lines that other descriptors appended stay; writes in place behave as on a local disk.
 half = bytes(LIMIT // 2)
-fd = begin(os.O_APPEND, half)
-line = os.open(path, os.O_WRONLY | os.O_APPEND)
+fd = begin(O_APPEND, half)
+line = os.open(path, O_WRONLY | O_APPEND)
 os.write(line, b'line')
-fails(os.write, fd, half)
+fails(EFBIG, os.write, fd, half)
 os.close(fd)
 os.close(line)
 expect(half + b'line')
 fd = begin(0)
 os.write(fd, b'f')
-fails(os.pwrite, fd, b'xy', LIMIT - 1)
+fails(EFBIG, os.pwrite, fd, b'xy', LIMIT - 1)
 os.close(fd)
 expect(b'food')
 PYTHON
 }
 
 @test "if-version applies to the program that set it, and one of several programs on a host wins" {
-    python3 "$BATS_TEST_DIRNAME/conditions.py" "$A" "$B"
+    run_script conditions.py
 }
 
 # bats test_tags=kernel
@@ -147,71 +124,34 @@ PYTHON
 
 # bats test_tags=kernel
 @test "an unlock publishes all of its holder's writes, and none of another program's unfinished ones" {
-    python3 - "$A" "$B" <<'PYTHON'
-import fcntl, os, sys
-a, b = sys.argv[1:]
-
-class Program:
-    """A process that runs lines one at a time. Its parent, this process, writes nothing."""
-
-    def __init__(self):
-        inside, self.outside = os.pipe()
-        self.done, told = os.pipe()
-        self.pid = os.fork()
-        if self.pid == 0:
-            os.close(self.outside)
-            while line := os.read(inside, 4096):
-                exec(line, globals())
-                os.write(told, b'.')
-            os._exit(0)
-        os.close(inside)
-        os.close(told)
-
-    def does(self, line):
-        os.write(self.outside, line.encode())
-        assert os.read(self.done, 1) == b'.', line
-
-    def ends(self):
-        os.close(self.outside)
-        os.waitpid(self.pid, 0)
-
-def seen():
-    folder = os.open(b, os.O_RDONLY)
-    os.fsync(folder)
-    os.close(folder)
-    with open(b + '/file') as file:
-        return file.read()
-
+    python <<'PYTHON'
 def by_fcntl(holder):
-    holder.does('fcntl.lockf(lock, fcntl.LOCK_EX)')
-    holder.does('fcntl.lockf(lock, fcntl.LOCK_UN)')
+    holder.does('fcntl.lockf(lock, LOCK_EX); fcntl.lockf(lock, LOCK_UN)')
 
 def by_flock(holder):
-    holder.does('fcntl.flock(lock, fcntl.LOCK_EX)')
-    holder.does('fcntl.flock(lock, fcntl.LOCK_UN)')
+    holder.does('fcntl.flock(lock, LOCK_EX); fcntl.flock(lock, LOCK_UN)')
 
 def by_end(holder):
-    holder.does('fcntl.flock(lock, fcntl.LOCK_EX)')
+    holder.does('fcntl.flock(lock, LOCK_EX)')
     holder.ends()
 
 # Lock another file, then the written file itself.
 for name in 'lock', 'file':
     for lock in by_fcntl, by_flock, by_end:
-        with open(a + '/file', 'w') as file:
-            file.write('old')
+        write(f'{A}/file', 'old')
         writer, holder = Program(), Program()
-        holder.does(f'lock = os.open(a + "/{name}", os.O_RDWR | os.O_CREAT)')
-        writer.does('file = os.open(a + "/file", os.O_WRONLY | os.O_TRUNC)')
+        holder.does(f'lock = os.open("{A}/{name}", O_RDWR | O_CREAT)')
+        writer.does(f'file = os.open("{A}/file", O_WRONLY | O_TRUNC)')
         lock(holder)
-        assert seen() == 'old', (name, lock, 'emptied')
+        assert synced(B, 'file') == b'old', (name, lock, 'emptied')
         writer.does('os.write(file, b"new")')
         if lock != by_end:
             lock(holder)
             holder.ends()
-        assert seen() == 'old', (name, lock, 'half')
-        writer.does('lock = os.open(a + "/lock", os.O_RDWR | os.O_CREAT)')
+        assert synced(B, 'file') == b'old', (name, lock, 'half')
+        writer.does(f'lock = os.open("{A}/lock", O_RDWR | O_CREAT)')
         by_fcntl(writer)
-        assert seen() == 'new', (name, lock, 'under a lock')
+        assert synced(B, 'file') == b'new', (name, lock, 'under a lock')
         writer.ends()
 PYTHON
 }

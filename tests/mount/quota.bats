@@ -1,10 +1,10 @@
-#!/usr/bin/env bats
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Quotas limit the nodes and bytes below a directory, equally for all hosts.
 
 load ../lib/mounts
+
+: "${REPLICAS:=2}"
 
 setup()
 {
@@ -13,43 +13,27 @@ setup()
     wait_for 5 test -d "$B/q"
 }
 
-# value FILE NAME: prints the attribute user.znode.NAME.
-value() { getfattr --absolute-names --only-values -n "user.znode.$2" "$1"; }
-
 # limit DIRECTORY nodes|bytes NUMBER: sets a quota.
-limit() { setfattr -n "user.znode.quota.$2" -v "$3" "$1"; }
+limit() { set_znode "$1" "quota.$2" "$3"; }
 
 # usage DIRECTORY: prints the usage of its quota on one line.
-usage() { value "$1" quota | tr '\n' ' '; }
+usage() { znode "$1" quota | tr '\n' ' '; }
 is_usage() { [ "$(usage "$1")" = "$2 " ]; }
 
-# figure MOUNT NAME: prints one number of the mount's status.
-figure() { awk -v name="$2" '$1 == name { print $2 }' "$T/$1/.quorumfs/status"; }
-is_figure() { [ "$(figure "$1" "$2")" = "$3" ]; }
-
-# fails TEXT COMMAND...: the command fails, and its output contains TEXT.
-fails()
-{
-    local text=$1
-    shift
-    run env LC_ALL=C "$@"
-    [ "$status" -ne 0 ] && [[ $output == *"$text"* ]]
-}
-
 @test "only root sets a quota, as a number on a directory; its limit and usage can be read" {
-    fails "No such attribute" getfattr -n user.znode.quota.nodes "$A/q"
-    fails "No such attribute" getfattr -n user.znode.quota "$A/q"
+    fails_with "No such attribute" getfattr -n user.znode.quota.nodes "$A/q"
+    fails_with "No such attribute" getfattr -n user.znode.quota "$A/q"
     limit "$A/q" nodes 10
-    [ "$(value "$A/q" quota.nodes)" = 10 ]
-    fails "No such attribute" getfattr -n user.znode.quota.bytes "$A/q"
+    [ "$(znode "$A/q" quota.nodes)" = 10 ]
+    fails_with "No such attribute" getfattr -n user.znode.quota.bytes "$A/q"
     limit "$B/q" bytes 5000
-    [ "$(value "$B/q" quota.bytes)" = 5000 ]
+    [ "$(znode "$B/q" quota.bytes)" = 5000 ]
     mkdir "$B/q/d"
     printf 12345 >"$B/q/d/f"
     sync "$A"
     is_usage "$A/q" "nodes 2 10 bytes 5 5000"
     is_usage "$A/q/d/f" "nodes 2 10 bytes 5 5000"
-    fails "No such attribute" getfattr -n user.znode.quota.nodes "$A/q/d" # it is not its own
+    fails_with "No such attribute" getfattr -n user.znode.quota.nodes "$A/q/d" # it is not its own
     # With nested quotas the nearest one is shown.
     limit "$A/q/d" nodes 3
     is_usage "$A/q/d/f" "nodes 1 3 bytes 5 -"
@@ -58,17 +42,15 @@ fails()
     limit "$A/q" nodes 0
     is_usage "$A/q" "nodes 2 - bytes 5 5000"
     setfattr -x user.znode.quota.bytes "$A/q"
-    fails "No such attribute" getfattr -n user.znode.quota "$A/q"
+    fails_with "No such attribute" getfattr -n user.znode.quota "$A/q"
     for bad in "" -1 x 1k "1 " 99999999999999999999; do
-        fails "Invalid argument" setfattr -n user.znode.quota.nodes -v "$bad" "$A/q"
+        fails_with "Invalid argument" setfattr -n user.znode.quota.nodes -v "$bad" "$A/q"
     done
-    fails "Invalid argument" setfattr -n user.znode.quota.bytes -v 1 "$A/q/d/f"
-    fails "Operation not permitted" setfattr -n user.znode.quota -v 1 "$A/q"
-    chmod 711 "$T"
+    fails_with "Invalid argument" setfattr -n user.znode.quota.bytes -v 1 "$A/q/d/f"
+    fails_with "Operation not permitted" setfattr -n user.znode.quota -v 1 "$A/q"
     chmod 777 "$A/q"
     cd "$A/q"
-    fails "Operation not permitted" setpriv --reuid 12345 --regid 12345 --clear-groups \
-        setfattr -n user.znode.quota.nodes -v 1 .
+    fails_with "Operation not permitted" as 12345 setfattr -n user.znode.quota.nodes -v 1 .
     cd /
     [ -z "$(getfattr --absolute-names -m - "$A/q")" ]
 }
@@ -78,12 +60,12 @@ fails()
     mkdir "$A/q/d"
     : >"$B/q/f"
     ln -s f "$A/q/l"
-    fails "Disk quota exceeded" mkdir "$A/q/more"
-    fails "Disk quota exceeded" mkdir "$B/q/d/more"
-    fails "Disk quota exceeded" touch "$A/q/more"
-    fails "Disk quota exceeded" ln -s x "$B/q/more"
-    fails "Disk quota exceeded" mkfifo "$A/q/more"
-    [ "$(value "$A/q" children)" = 3 ]
+    fails_with "Disk quota exceeded" mkdir "$A/q/more"
+    fails_with "Disk quota exceeded" mkdir "$B/q/d/more"
+    fails_with "Disk quota exceeded" touch "$A/q/more"
+    fails_with "Disk quota exceeded" ln -s x "$B/q/more"
+    fails_with "Disk quota exceeded" mkfifo "$A/q/more"
+    [ "$(znode "$A/q" children)" = 3 ]
     mv "$A/q/l" "$A/q/m" # a rename adds no node
     sync "$B"
     rm "$B/q/m"
@@ -91,7 +73,7 @@ fails()
     limit "$A/q" nodes 2 # existing nodes stay
     sync "$B"
     is_usage "$B/q" "nodes 3 2 bytes 0 -"
-    fails "Disk quota exceeded" mkdir "$A/q/even"
+    fails_with "Disk quota exceeded" mkdir "$A/q/even"
     rmdir "$A/q/more" "$A/q/d"
     mkdir "$A/q/d"
 }
@@ -101,9 +83,9 @@ fails()
     limit "$A/q" bytes 10000
     head -c 4000 /dev/zero >"$B/q/rest"
     sync "$A"
-    fails "write error: Disk quota exceeded" bash -c 'echo x >"$1"' - "$B/q/new"
+    fails_with "write error: Disk quota exceeded" bash -c 'echo x >"$1"' - "$B/q/new"
     [ ! -s "$B/q/new" ]
-    fails "write error: Disk quota exceeded" bash -c 'echo x >>"$1"' - "$A/q/old"
+    fails_with "write error: Disk quota exceeded" bash -c 'echo x >>"$1"' - "$A/q/old"
     # The mount asks for the usage again and does not remember the refusal.
     rm "$B/q/rest"
     sync "$A"
@@ -112,47 +94,39 @@ fails()
     [ "$(stat -c %s "$B/q/old")" = 6002 ]
     truncate -s 6000 "$A/q/old"
     head -c 10001 /dev/zero >"$T/large"
-    fails "error writing '$B/q/new': Disk quota exceeded" cp "$T/large" "$B/q/new"
+    fails_with "error writing '$B/q/new': Disk quota exceeded" cp "$T/large" "$B/q/new"
     [ ! -s "$B/q/new" ]
-    fails "Disk quota exceeded" cp "$T/large" "$A/q/old"
+    fails_with "Disk quota exceeded" cp "$T/large" "$A/q/old"
     sync "$B"
     [ "$(stat -c %s "$B/q/old")" = 6000 ]
-    python3 - "$A/q" <<'PYTHON'
-import errno, os, sys
-os.chdir(sys.argv[1])
-def fails(function, *arguments):
-    try:
-        function(*arguments)
-    except OSError as error:
-        assert error.errno == errno.EDQUOT, (function, arguments, error)
-    else:
-        raise AssertionError((function, arguments))
-file = os.open('old', os.O_RDWR)
-fails(os.pwrite, file, b'x' * 11000, 0)
-fails(os.ftruncate, file, 10001)
+    python "$A/q" <<'PYTHON'
+os.chdir(ARGS[0])
+file = os.open('old', O_RDWR)
+fails(EDQUOT, os.pwrite, file, b'x' * 11000, 0)
+fails(EDQUOT, os.ftruncate, file, 10001)
 os.fsync(file)
 assert os.fstat(file).st_size == 6000
 os.pwrite(file, b'y' * 10000, 0)
-fails(os.pwrite, file, b'x', 10000)
+fails(EDQUOT, os.pwrite, file, b'x', 10000)
 os.close(file) # the accepted writes are published
 assert os.stat('old').st_size == 10000
 # Partial new content is not published: close repeats the error.
-file = os.open('old', os.O_WRONLY | os.O_TRUNC)
+file = os.open('old', O_WRONLY | O_TRUNC)
 os.write(file, b'z' * 3000)
-fails(os.write, file, b'z' * 8000)
-fails(os.close, file)
+fails(EDQUOT, os.write, file, b'z' * 8000)
+fails(EDQUOT, os.close, file)
 assert open('old').read() == 'y' * 10000
 # A shorter write in place of the refused one does not complete the content.
-file = os.open('old', os.O_WRONLY | os.O_TRUNC)
+file = os.open('old', O_WRONLY | O_TRUNC)
 os.write(file, b'z' * 3000)
-fails(os.write, file, b'z' * 8000)
+fails(EDQUOT, os.write, file, b'z' * 8000)
 os.write(file, b'z' * 1000)
-fails(os.close, file)
+fails(EDQUOT, os.close, file)
 assert open('old').read() == 'y' * 10000
 # After the quota is raised the content can be completed, in pieces of any size.
-file = os.open('old', os.O_WRONLY | os.O_TRUNC)
+file = os.open('old', O_WRONLY | O_TRUNC)
 os.write(file, b'z' * 3000)
-fails(os.write, file, b'z' * 8000)
+fails(EDQUOT, os.write, file, b'z' * 8000)
 os.setxattr('.', 'user.znode.quota.bytes', b'11000')
 for piece in range(4):
     os.write(file, b'z' * 2000)
@@ -161,10 +135,10 @@ assert open('old').read() == 'z' * 11000
 os.truncate('old', 4000)
 os.setxattr('.', 'user.znode.quota.bytes', b'10000')
 # Space counts as free if another file will release it before this one is published.
-old = os.open('old', os.O_WRONLY)
+old = os.open('old', O_WRONLY)
 os.ftruncate(old, 0)
-file = os.open('new', os.O_WRONLY)
-fails(os.write, file, b'x' * 10001)
+file = os.open('new', O_WRONLY)
+fails(EDQUOT, os.write, file, b'x' * 10001)
 os.write(file, b'x' * 9000)
 os.close(old)
 os.close(file)
@@ -172,7 +146,7 @@ PYTHON
     sync "$B"
     is_usage "$B/q" "nodes 2 - bytes 9000 10000"
     # An append counts from the end of the file. A removed quota no longer applies.
-    fails "Disk quota exceeded" bash -c 'head -c 1001 /dev/zero >>"$1"' - "$A/q/old"
+    fails_with "Disk quota exceeded" bash -c 'head -c 1001 /dev/zero >>"$1"' - "$A/q/old"
     setfattr -x user.znode.quota.bytes "$A/q"
     head -c 1001 /dev/zero >>"$A/q/old"
 }
@@ -180,63 +154,44 @@ PYTHON
 @test "bytes: close or fsync gives EDQUOT if another host took the space; unreported losses are counted" {
     limit "$A/q" bytes 10000
     head -c 6000 /dev/zero >"$A/q/old"
-    python3 - "$A/q" "$B/q" <<'PYTHON'
-import errno, os, sys
-os.chdir(sys.argv[1])
-def fails(function, *arguments):
-    try:
-        function(*arguments)
-    except OSError as error:
-        assert error.errno == errno.EDQUOT, (function, arguments, error)
-    else:
-        raise AssertionError((function, arguments))
+    python "$A/q" <<'PYTHON'
+os.chdir(ARGS[0])
 def overtake():
-    other = os.open(sys.argv[2], os.O_RDONLY)
-    os.fsync(other) # this host now sees the earlier removal too
-    os.close(other)
-    with open(sys.argv[2] + '/rest', 'w') as other:
-        other.write('x' * 3900)
-file = os.open('old', os.O_RDWR)
+    sync(B)  # This host now sees the earlier removal too.
+    write(f'{B}/q/rest', 'x' * 3900)
+file = os.open('old', O_RDWR)
 os.pwrite(file, b'x' * 9000, 0)
 overtake()
-fails(os.fsync, file)
+fails(EDQUOT, os.fsync, file)
 assert os.fstat(file).st_size == 6000
 assert os.pread(file, 7000, 0) == bytes(6000)
 os.close(file) # the error is reported only once
 os.unlink('rest')
-file = os.open('old', os.O_WRONLY)
+file = os.open('old', O_WRONLY)
 os.pwrite(file, b'x' * 3000, 6000)
 overtake()
-fails(os.close, file)
+fails(EDQUOT, os.close, file)
 os.unlink('rest')
-file = os.open('old', os.O_WRONLY | os.O_SYNC)
-fails(os.pwrite, file, b'x' * 5000, 6000)
+file = os.open('old', O_WRONLY | O_SYNC)
+fails(EDQUOT, os.pwrite, file, b'x' * 5000, 6000)
 os.pwrite(file, b'y' * 6000, 0) # as long as before
 os.close(file)
-fails(os.truncate, 'old', 10001)
+fails(EDQUOT, os.truncate, 'old', 10001)
 os.truncate('old', 10000)
 os.truncate('old', 6000)
 PYTHON
     sync "$B"
     [ "$(stat -c %s "$B/q/old")" = 6000 ]
-    [ "$(figure a lost_closes)" = 0 ]
+    [ "$(figure "$A" lost_closes)" = 0 ]
     # The last close is by a process that did not open the file, so no process gets the error.
-    python3 - "$A/q/old" "$B/q/rest" <<'PYTHON'
-import os, sys
-file = os.open(sys.argv[1], os.O_WRONLY)
-read, write = os.pipe()
-pid = os.fork()
-if pid == 0:
-    os.read(read, 1)
-    os.pwrite(file, b'z' * 3000, 6000)
-    with open(sys.argv[2], 'w') as other:
-        other.write('x' * 3900)
-    os._exit(0)
+    python <<'PYTHON'
+file = os.open(f'{A}/q/old', O_WRONLY)
+child = Program()
 os.close(file)
-os.write(write, b'x')
-assert os.waitpid(pid, 0)[1] == 0
+child.does("os.pwrite(file, b'z' * 3000, 6000); write(f'{B}/q/rest', 'x' * 3900)")
+child.ends()
 PYTHON
-    wait_for 5 is_figure a lost_closes 1
+    wait_for 5 is_figure "$A" lost_closes 1
     sync "$B"
     [ "$(stat -c %s "$B/q/old")" = 6000 ]
     is_usage "$A/q" "nodes 2 - bytes 9900 10000"
@@ -245,19 +200,10 @@ PYTHON
 @test "a rename across a quota gives EXDEV, so that mv copies; ephemeral nodes return their share" {
     limit "$A/q" nodes 2
     mkdir "$A/d"
-    python3 - "$A" <<'PYTHON'
-import errno, os, sys
-os.chdir(sys.argv[1])
-try:
-    os.rename('d', 'q/d')
-except OSError as error:
-    assert error.errno == errno.EXDEV, error
-else:
-    raise AssertionError('renamed')
-PYTHON
+    python <<<"fails(EXDEV, os.rename, f'{A}/d', f'{A}/q/d')"
     mv "$A/d" "$A/q/d"
     is_usage "$A/q" "nodes 1 2 bytes 0 -"
-    setfattr -n user.znode.lifetime -v process "$A/q"
+    set_znode "$A/q" lifetime process
     : >"$A/q/mine" # of this shell
     is_usage "$A/q" "nodes 2 2 bytes 0 -"
     rm "$A/q/mine"
@@ -270,7 +216,7 @@ shows() { [ "$(stat -f -c "$2" "$T/$1")" = "$3" ]; }
 
 @test "statfs of a mount under a quota shows its size and what is left of it" {
     limit "$A/q" bytes 409600
-    OPTIONS="-o subtree=/q" mount_tree c 3
+    OPTIONS="-o subtree=/q" mount_tree c 2
     wait_for 5 shows c "%S %b %f %a" "4096 100 100 100"
     head -c 40960 /dev/zero >"$A/q/f"
     wait_for 5 shows c "%b %f" "100 90"

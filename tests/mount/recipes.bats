@@ -1,34 +1,31 @@
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # The recipes of docs/recipes.md. Their commands and settings are read from that page.
 
-load ../lib/ensemble
+load ../lib/mounts
 load ../lib/recipes
+load ../lib/samba
+own_replicas
 
 setup()
 {
     ensemble_setup
-    A=$T/a B=$T/b
+    export_folders
     mkdir "$T/etc"
-    PATH=$QUORUMFS_BIN:$PATH
+    PATH=$T/bin:$QUORUMFS_BIN:$PATH
     export HOME=$T GIT_{AUTHOR,COMMITTER}_{NAME=test,EMAIL=test@example.org}
 }
-
-teardown() { ensemble_teardown; }
 
 two_hosts()
 {
     start_ensemble 1
-    mount_tree a 1
-    mount_tree b 1
+    mount_both
 }
 
 @test "dnsmasq follows the host files that another host writes, changes and removes" {
     two_hosts
     PORT=$(free_ports 1)
     mkdir "$B/dns"
-    chmod 755 "$T"
     recipe dnsmasq 1 "$B" >"$T/etc/dnsmasq.conf"
     in_background dnsmasq --keep-in-foreground --conf-file="$T/etc/dnsmasq.conf" --port="$PORT" --pid-file= \
         --listen-address=127.0.0.1 --bind-interfaces --no-resolv --no-hosts --log-facility="$T/dnsmasq.log"
@@ -48,34 +45,31 @@ nginx_config()
         "$T" "$PORT" "$1"
 }
 
-nginx_answers() { [ "$(curl -s "http://127.0.0.1:$PORT/")" = "$1" ]; }
-
 @test "nginx loads each good configuration that another host writes, and no bad one" {
     two_hosts
     PORT=$(free_ports 1)
-    mkdir "$T/etc/nginx" "$T/bin"
+    mkdir "$T/etc/nginx"
     # This wrapper gives nginx the test's defaults; a later -c replaces the first.
-    printf '#!/bin/sh\nexec /usr/sbin/nginx -e stderr -c %s "$@"\n' "$T/etc/nginx/nginx.conf" >"$T/bin/nginx"
-    chmod +x "$T/bin/nginx"
-    PATH=$T/bin:$PATH
+    printf '#!/bin/sh\nexec /usr/sbin/nginx -e stderr -c %s "$@"\n' "$T/etc/nginx/nginx.conf" | script nginx
     nginx_config v1 | tee "$A/nginx.conf" >"$T/etc/nginx/nginx.conf"
     in_background nginx -g 'daemon off;'
-    wait_for 10 nginx_answers v1
+    wait_for 10 answers v1
     in_background bash -c "exec $(recipe nginx 1 "$B") 2>$T/watch.log"
     nginx_config v2 >"$A/nginx.conf"
-    wait_for 10 nginx_answers v2
+    wait_for 10 answers v2
     echo 'no_such_directive;' >"$A/nginx.conf"
     wait_for 10 grep no_such_directive "$T/watch.log"
     nginx_config v2 | cmp - "$T/etc/nginx/nginx.conf"
     nginx_config v3 >"$A/nginx.conf"
-    wait_for 10 nginx_answers v3
+    wait_for 10 answers v3
 }
 
-# Creates the repository $T/work: 3 MB that cannot be compressed, in more files than git unpacks by itself.
+# Creates the repository $T/work: 1.3 MB that cannot be compressed, in more files than git unpacks by itself.
 make_repository()
 {
+    git config --global pack.window 0 # Random data has no deltas, and the search for them is slow.
     git init -q -b main "$T/work"
-    head -c 3000000 /dev/urandom | split -b 25000 - "$T/work/"
+    head -c 1300000 /dev/urandom | split -b 12800 - "$T/work/"
     git -C "$T/work" add .
     git -C "$T/work" commit -qm first
 }
@@ -91,7 +85,7 @@ make_repository()
 }
 
 @test "git takes a push and a gc that are larger than the largest file" {
-    SETTINGS='file_bytes_max = 2M' two_hosts
+    SETTINGS='file_bytes_max = 1100K' two_hosts
     make_repository
     git init -q --bare "$A/plain.git"
     run ! git -C "$T/work" push -q "$A/plain.git" main
@@ -124,41 +118,31 @@ done
 SCRIPT
 }
 
-smb() { timeout 20 smbclient -N -p "$PORT" //127.0.0.1/q -c "lcd $T; $1"; }
-
 @test "Samba saves files that are not executable, and serves those of another host" {
     two_hosts
-    PORT=$(free_ports 1)
-    mkdir "$T/samba"
-    {
-        printf '[global]\ninterfaces = 127.0.0.1\nbind interfaces only = yes\nsmb ports = %d\n' "$PORT"
-        printf 'disable netbios = yes\nmap to guest = Bad User\nload printers = no\ndisable spoolss = yes\n'
-        printf "%s = $T/samba\n" {lock,state,cache,pid}' directory' 'private dir'
-        printf 'ncalrpc dir = %s/samba/rpc\nlog file = %s/samba.log\nguest ok = yes\nforce user = root\n' "$T" "$T"
-        recipe Samba 1
-    } >"$T/etc/smb.conf"
-    in_background smbd -F -s "$T/etc/smb.conf"
+    start_samba "$A" "$(recipe Samba 1)"
     echo saved >"$T/text"
-    wait_for 20 smb 'put text'
+    smb "lcd $T; put text"
     sync "$B"
-    [ "$(stat -c %a "$B/text") $(cat "$B/text")" = "644 saved" ]
+    has "$B/text" saved
+    prints 644 stat -c %a "$B/text"
     echo other >"$B/text"
     sync "$A"
-    smb 'get text'
-    [ "$(cat "$T/text")" = other ]
+    smb "lcd $T; get text"
+    has "$T/text" other
 }
 
 @test "Ansible replaces a file once, and the next task finds it on every host" {
     two_hosts
     echo old >"$A/app.conf"
     sync "$B"
-    [ "$(cat "$B/app.conf")" = old ]
+    has "$B/app.conf" old
     echo new >"$T/app.conf"
     printf '%s ansible_connection=local ansible_python_interpreter=/usr/bin/python3 ansible_remote_tmp=%s\n' \
         a "$T/tmp" b "$T/tmp" >"$T/hosts"
     recipe Ansible 1 "$T/{{ inventory_hostname }}" >"$T/play.yml"
-    echo "    - ansible.builtin.command: grep -x new $T/{{ inventory_hostname }}/app.conf" >>"$T/play.yml"
-    LC_ALL=C.UTF-8 timeout 120 ansible-playbook -i "$T/hosts" "$T/play.yml" </dev/null
+    echo "    - ansible.builtin.raw: grep -x new $T/{{ inventory_hostname }}/app.conf" >>"$T/play.yml"
+    ANSIBLE_PIPELINING=1 LC_ALL=C.UTF-8 timeout 120 ansible-playbook -i "$T/hosts" "$T/play.yml" </dev/null
     [ "$(ctl 1 get /app.conf)" = new ]
 }
 

@@ -1,22 +1,16 @@
-#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # The program that serves a mount is killed or replaced, and the mount keeps working.
 
 load ../lib/mounts
 
+: "${REPLICAS:=1}"
+
 # Prints the pid of the process that now serves $T/NAME; it changes with each restart.
-server_of()
-{
-    cat "/proc/${HOLDERS[$1]}/task/${HOLDERS[$1]}/children"
-}
+server_of() { xargs <"/proc/${HOLDERS[$1]}/task/${HOLDERS[$1]}/children"; }
 
 # kill_server NAME: kills only the serving process, not its holder.
-kill_server()
-{
-    # shellcheck disable=SC2046 # one number and a blank
-    kill -9 $(server_of "$1")
-}
+kill_server() { kill -9 "$(server_of "$1")"; }
 
 @test "a mount whose program is killed works again by itself, each time" {
     local i
@@ -25,7 +19,7 @@ kill_server()
         kill_server a
         wait_for 10 grep -qx "$i" "$A/f"
         sync "$B"
-        [ "$(cat "$B/f")" = "$i" ]
+        has "$B/f" "$i"
     done
     kill -0 "${HOLDERS[a]}"
 }
@@ -36,42 +30,37 @@ kill_server()
     exec 7<"$T/c/f"
     kill_server c
     wait_for 10 grep -qx text "$T/c/f"
-    run cat <&7
+    fails_with "not connected" cat <&7
     exec 7<&-
-    [[ $output == *"not connected"* ]]
 }
 
 @test "a mount that recovers runs the program that is on the disk then" {
     cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
-    mkdir "$T/c"
-    "$T/quorumfs" -f "$(servers 1)" "$T/c" >>"$T/c.log" 2>&1 </dev/null 3>&- 8>&- &
-    mount_comes c $!
+    PROGRAM=$T/quorumfs mount_with c "$(servers)"
     echo x >"$T/c/f"
     cp "$QUORUMFS_BIN/quorumfs" "$T/new"
     mv "$T/new" "$T/quorumfs"
     kill_server c
     wait_for 10 grep -qx x "$T/c/f"
-    [ "$(readlink "/proc/$(server_of c | tr -d ' ')/exe")" = "$T/quorumfs" ]
+    [ "$(readlink "/proc/$(server_of c)/exe")" = "$T/quorumfs" ]
     [ "$(readlink "/proc/${HOLDERS[c]}/exe")" = "$T/quorumfs" ]
 }
 
 @test "after SIGHUP the new program takes over as soon as no lock is held, and open files keep working" {
     local old lock
     cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
-    mkdir "$T/c"
-    "$T/quorumfs" -f "$(servers 1)" "$T/c" >>"$T/c.log" 2>&1 </dev/null 3>&- 8>&- &
-    mount_comes c $!
+    PROGRAM=$T/quorumfs mount_with c "$(servers)"
     exec 7>>"$T/c/log"
     echo before >&7
     in_background flock --no-fork "$T/c/lock" sleep 1000
     lock=$!
-    wait_for 10 sh -c "! flock -n '$T/c/lock' true"
+    wait_for 10 is_locked "$T/c/lock"
     old=$(server_of c)
     cp "$QUORUMFS_BIN/quorumfs" "$T/new"
     mv "$T/new" "$T/quorumfs"
     kill -HUP "${HOLDERS[c]}"
     wait_for 10 grep -q "event=signal number=1" "$T/c.log"
-    sleep 0.3
+    pause 0.3
     [ "$(server_of c)" = "$old" ]
     kill "$lock"
     renewed() { grep -q event=renewed "$T/c.log" && cat "$T/c/log"; }
@@ -80,7 +69,7 @@ kill_server()
     echo after >&7
     exec 7>&-
     sync "$B"
-    [ "$(xargs <"$B/log")" = "before after" ]
+    has "$B/log" before after
 }
 
 @test "an unmount, or SIGTERM to either process, ends the mount for good" {
@@ -89,7 +78,7 @@ kill_server()
         mount_tree c 1
         eval "$how"
         wait "${HOLDERS[c]}"
-        [ "$(ls "$T/c")" = "" ]
+        lists "$T/c"
     done
 }
 
@@ -108,7 +97,7 @@ kill_server()
     wait_for 10 pauses
     kill "${HOLDERS[c]}"
     wait "${HOLDERS[c]}" || true
-    [ "$(ls "$T/c")" = "" ]
+    lists "$T/c"
 }
 
 @test "a mount whose holder is killed keeps working, also when it is asked to run another program" {
@@ -139,15 +128,8 @@ kill_server()
 }
 
 @test "the mount does not hang if its program is killed while it notifies the kernel of remote changes" {
-    local i loop='import os, sys
-while True:
-    try:
-        os.mkdir(sys.argv[1])
-        os.rmdir(sys.argv[1])
-    except OSError:
-        pass'
-    for i in "$A/1" "$A/2" "$B/3" "$B/4"; do
-        in_background python3 -c "$loop" "$i"
+    for path in "$A/1" "$A/2" "$B/3" "$B/4"; do
+        start_python "$path" <<<'while True: error_of(os.mkdir, *ARGS) or error_of(os.rmdir, *ARGS)'
     done
     for i in 1 2 3; do
         wait_for 10 sh -c "ls '$A' | grep -q '[34]'"
@@ -160,64 +142,33 @@ while True:
     mkdir -p "$A/d/e"
     echo text >"$A/d/e/f"
     echo gone >"$A/gone"
-    python3 - "$A" "$B" "$(server_of a)" <<'PYTHON'
-import ctypes, errno, os, signal, sys, time
-
-libc = ctypes.CDLL(None, use_errno=True)
-here, there, server = sys.argv[1], sys.argv[2], int(sys.argv[3])
-
-class Handle(ctypes.Structure):
-    _fields_ = [('bytes', ctypes.c_uint), ('type', ctypes.c_int), ('data', ctypes.c_ubyte * 128)]
-
-def handle_of(path):
-    handle, mount = Handle(bytes=128), ctypes.c_int()
-    assert libc.name_to_handle_at(-100, path.encode(), ctypes.byref(handle), ctypes.byref(mount), 0) == 0
-    return handle
-
-def open_handle(root, handle, flags=0):
-    mount = os.open(root, os.O_RDONLY)
-    fd = libc.open_by_handle_at(mount, ctypes.byref(handle), flags)
-    error = ctypes.get_errno()
-    os.close(mount)
-    if fd < 0:
-        raise OSError(error, os.strerror(error))
-    return fd
-
-file, folder, gone = (handle_of(f'{here}/{name}') for name in ('d/e/f', 'd/e', 'gone'))
-os.kill(server, signal.SIGKILL)
-while True:
-    try:
-        os.remove(here + '/gone')
-        break
-    except OSError as error:
-        assert error.errno == errno.ENOTCONN
-        time.sleep(0.01)
-for root in here, there:
-    fd = open_handle(root, file, os.O_RDWR)
+    python "$(server_of a)" <<'PYTHON'
+file, folder, gone = (handle_of(f'{A}/{name}') for name in ('d/e/f', 'd/e', 'gone'))
+os.kill(int(ARGS[0]), 9)
+while error := error_of(os.remove, f'{A}/gone'):
+    assert error == ENOTCONN
+    time.sleep(0.01)
+for mount in A, B:
+    fd = open_handle(mount, file, O_RDWR)
     assert os.read(fd, 100).startswith(b'text')
-    os.write(fd, root.encode())
+    os.write(fd, mount.encode())
     os.close(fd)
-    fd = open_handle(root, folder)
+    fd = open_handle(mount, folder)
     assert os.listdir(fd) == ['f']
-    assert os.readlink(f'/proc/self/fd/{fd}') == root + '/d/e'
-try:
-    open_handle(here, gone)
-    assert False
-except OSError as error:
-    assert error.errno == errno.ESTALE
+    assert os.readlink(f'/proc/self/fd/{fd}') == f'{mount}/d/e'
+fails(ESTALE, open_handle, A, gone)
 PYTHON
 }
 
 @test "open files, working directories and mappings survive a restart; lost state gives EIO" {
-    python3 "$BATS_TEST_DIRNAME/recover.py" "$A" "$B" "$(server_of a)" "${HOLDERS[a]}"
+    run_script recover.py "$(server_of a)" "${HOLDERS[a]}"
 }
 
 @test "watches survive a restart, and a replay in progress does not change the tree" {
     local i
     mkdir -p "$A/w/deep"
     ls "$B/w/deep"
-    in_background inotifywait -m "$B/w/deep" >"$T/events" 2>"$T/watching"
-    wait_for 10 grep -q 'Watches established' "$T/watching"
+    watch "$B/w/deep" "$T/events" .
     for i in 1 2 3; do
         in_background sh -c 'for i in $(seq 10); do echo x >"$1/f$2"; mv "$1/f$2" "$1/g$2"; rm "$1/g$2"; mkdir "$1/d$2"; rmdir "$1/d$2"; done
             echo kept >"$1/f$2"; mkdir "$1/d$2"' sh "$A/w/deep" "$i"
@@ -227,8 +178,8 @@ PYTHON
     done
     sync "$B"
     [ "$(cat "$A"/w/deep/f? | sort | uniq -c | xargs)" = "3 kept" ]
-    [ "$(ls "$A/w/deep" | xargs)" = "d1 d2 d3 f1 f2 f3" ]
-    [ "$(ls "$B/w/deep" | xargs)" = "d1 d2 d3 f1 f2 f3" ]
+    lists "$A/w/deep" d1 d2 d3 f1 f2 f3
+    lists "$B/w/deep" d1 d2 d3 f1 f2 f3
     kill_server b
     timeout 10 stat "$B" >/dev/null
     i=0
@@ -239,43 +190,37 @@ PYTHON
 @test "locks of a mount whose program was killed are free for others at once" {
     local begin us
     in_background flock --no-fork "$A/lock" sleep 1000
-    wait_for 10 sh -c "! flock -n '$B/lock' true"
+    wait_for 10 is_locked "$B/lock"
     kill_server a
     begin=${EPOCHREALTIME/./}
     timeout 20 flock "$B/lock" true
     us=$((${EPOCHREALTIME/./} - begin))
     [ "$us" -lt $((3000000 + BUSY_MS * 1000)) ]
     # The first mount no longer counts the lock as held either.
-    run timeout 10 flock -n "$A/lock" true
-    [ "$status" -eq 0 ]
+    run -0 timeout 10 flock -n "$A/lock" true
 }
 
 @test "name changes in progress at a restart succeed or give ETIMEDOUT, never EEXIST for the caller's own node" {
-    python3 - "$A" <<'PYTHON' &
-import errno, os, sys
-os.chdir(sys.argv[1])
+    start_python "$A" <<'PYTHON'
+os.chdir(ARGS[0])
 unknown = 0
 for i in range(100000):
     if os.path.exists('end'):
         break
     for call, *arguments in (os.mkdir, f'd{i}'), (os.rename, f'd{i}', f'e{i}'), (os.rmdir, f'e{i}'):
-        try:
-            call(*arguments)
-        except OSError as error:
-            assert error.errno == errno.ETIMEDOUT, error
+        if error := error_of(call, *arguments):
+            assert error == ETIMEDOUT, error
             unknown += 1
             break
 assert i > 4 and unknown <= 4, (i, unknown)
 PYTHON
-    local i python=$!
-    OTHERS+=("$python")
     for i in 1 2 3 4; do
         wait_for 10 sh -c "ls '$A' | grep -q ."
         kill_server a
         timeout 10 ls "$A" >/dev/null
     done
     touch "$A/end"
-    wait "$python"
+    wait $!
 }
 
 @test "readers keep their versions when the program is killed, and a version that is lost gives EIO" {
@@ -295,8 +240,7 @@ PYTHON
     sync "$A"
     [ "$(cat <&6)" = two ]
     [ "$(wc -c <&7)" -eq 3000000 ]
-    run cat <&9
-    [[ $output == *"Input/output error"* ]]
+    fails_with "Input/output error" cat <&9
     exec 5<&- 6<&- 7<&- 9<&-
     [ "$(cat "$A/kept" "$A/second" | uniq)" = other ]
 }

@@ -1,20 +1,11 @@
-#!/usr/bin/env bats
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Hosts without a replica, each in its own network namespace: 4 and 5 mount the tree with a key, 6 runs a ZooKeeper
 # client. Tests their permissions, the loss of replicas, links, hosts and keys, and encryption on the wire.
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
+load ../lib/mounts
 load ../lib/netns
-load ../lib/zookeeper
-
-setup()
-{
-    ensemble_setup
-    chmod 711 "$T"
-}
+own_replicas
 
 teardown()
 {
@@ -24,48 +15,46 @@ teardown()
 
 add_key() { ctl 1 key add "$@" >"$T/$1.key"; }
 
+# start N [SETTING]: starts N replicas, creates the other hosts up to 6, and adds the key `web`.
 start()
 {
-    HOSTS=3 start_netns_ensemble 3
+    HOSTS=$((6 - $1)) SETTINGS=${2:-} netns_configs "$1"
+    PREFIX=in_netns
+    start_netns_replicas
     wait_for 20 ctl 1 key ls # until the feature level has risen
     add_key web
 }
 
-# Mounts on two hosts; each is given only one replica.
+# start_mounts N: starts N replicas and mounts on two hosts. Each host is given only one replica.
 start_mounts()
 {
-    start
+    start "$1"
     mount_at 4 a 10.77.0.1 "key=$T/web.key,session_timeout=2"
-    mount_at 5 b 10.77.0.2 "key=$T/web.key"
-    A=$T/a
-    B=$T/b
+    mount_at 5 b "10.77.0.$(($1 > 1 ? 2 : 1))" "key=$T/web.key"
 }
-
-has() { [ "$(cat "$1")" = "$2" ]; }
 
 # ctl_at HOST COMMAND...: runs quorumctl on that host.
 ctl_at() { at_host "$1" "$QUORUMFS_BIN/quorumctl" "${@:2}"; }
 
-# refused HOST OPTION,... TEXT: mounting on HOST fails with one line that contains TEXT; the replica logs the refusal.
-refused()
+# is_refused HOST OPTION,... TEXT: mounting on HOST fails with one line that contains TEXT; the replica logs the refusal.
+is_refused()
 {
-    mkdir -p "$T/refused"
-    run -1 at_host "$1" timeout 30 "$QUORUMFS_BIN/quorumfs" -o "$2" 10.77.0.1 "$T/refused"
+    mkdir "$T/refused$1"
+    run -1 at_host "$1" timeout 30 "$QUORUMFS_BIN/quorumfs" -o "$2" 10.77.0.1 "$T/refused$1"
     echo "$output"
-    [ "${#lines[@]}" = 1 ]
-    [[ $output == *"$3"* ]]
+    [[ ${#lines[@]} -eq 1 && $output == *"$3"* ]]
     grep "event=client_refused client=10.77.0.$1:" "$T/1/log"
 }
 
 @test "two hosts with a key read, write, lock, watch, and know each other's users" {
-    start_mounts
+    start_mounts 1
     echo one >"$A/f"
     wait_for 5 has "$B/f" one
     chmod 777 "$A"
-    setpriv --reuid=1000 --regid=1000 --clear-groups sh -c "umask 077; echo mine >'$A/own'"
+    as 1000 sh -c "umask 077; echo mine >'$A/own'"
     wait_for 5 has "$B/own" mine
     [ "$(stat -c '%u %a' "$B/own")" = "1000 600" ]
-    run -1 setpriv --reuid=1001 --regid=1001 --clear-groups cat "$B/own"
+    run -1 as 1001 cat "$B/own"
 
     exec {held}<"$A/f"
     flock "$held"
@@ -73,23 +62,16 @@ refused()
     exec {held}<&-
     flock -w 5 "$B/f" true
 
-    timeout 20 inotifywait -e close_write "$B" >"$T/events" 2>"$T/watching" 3>&- 8>&- &
-    local watcher=$!
-    wait_for 10 grep -q established "$T/watching"
+    watch "$B" "$T/events" -e close_write .
     echo two >"$A/f"
-    wait "$watcher"
+    wait_for 20 has_lines "$T/events" 1
 }
 
-# as USER COMMAND...: runs the command as this user, who is the same on all hosts.
-as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
-
 @test "with a --no-root key, users have their own files and root is mapped to nobody" {
-    start
-    ctl 1 key add users --no-root >"$T/users.key"
+    start 1
+    add_key users --no-root
     mount_at 4 a 10.77.0.1 "key=$T/users.key"
-    mount_at 5 b 10.77.0.2 "key=$T/web.key"
-    A=$T/a
-    B=$T/b
+    mount_at 5 b 10.77.0.1 "key=$T/web.key"
     chmod 1777 "$B"
     mkdir -m 777 "$B/shared" # in a sticky one only owners may open with O_CREAT (fs.protected_regular)
     (umask 077 && echo secret >"$B/root" && mkdir "$B/closed" && echo inside >"$B/closed/f")
@@ -107,7 +89,7 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     as 1000 sh -c "(exec 9>>'$A/own/f'; echo two >&9; sleep 0.1 & exit) & wait"
     wait_for 5 has "$B/own/f" $'one\ntwo'
     echo three >"$B/own/f"
-    wait_for 5 eval '[ "$(as 1000 cat "$A/own/f")" = three ]'
+    wait_for 5 prints three as 1000 cat "$A/own/f"
     setpriv --reuid=1000 --regid=1000 --groups=2000 sh -c "echo ours >'$A/shared/group'"
     wait_for 5 has "$B/shared/group" ours
 
@@ -115,8 +97,7 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     local user file
     for user in 1001 0; do
         for file in root own/f closed/f; do
-            run -1 as "$user" cat "$A/$file"
-            [[ $output == *"Permission denied"* ]]
+            fails_with "Permission denied" as "$user" cat "$A/$file"
             run ! as "$user" sh -c "echo x >'$A/$file'"
         done
         run -1 as "$user" rm -f "$A/own/f" "$A/root" "$A/open"
@@ -132,21 +113,21 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
 }
 
 @test "a host that was given one replica keeps working when that replica dies" {
-    start_mounts
+    start_mounts 3
     echo one >"$A/f"
     wait_for 5 has "$B/f" one
     kill_replica 1
     echo two >"$A/f"
     wait_for 5 has "$B/f" two
     kill_replica 2 # its own one; reads go on without a majority
-    [ "$(cat "$B/f")" = two ]
+    has "$B/f" two
     start_replica 1
     wait_for 20 sh -c "echo three >'$B/f'"
     wait_for 20 has "$A/f" three
 }
 
 @test "the locks of a host that is cut off are free after its session timeout, and the host reconnects" {
-    start_mounts
+    start_mounts 1
     echo one >"$A/f"
     wait_for 5 has "$B/f" one
     exec {held}<>"$A/f"
@@ -161,17 +142,18 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     wait_for 20 has "$A/f" two
     run -1 bash -c "echo late >&$held"
     exec {held}>&-
-    [ "$(cat "$B/f")" = two ]
+    has "$B/f" two
 }
 
 @test "a wrong, unknown or missing key gives one line on both sides" {
-    start
+    start 1
     sed 's/^secret = .*/secret = AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHv8=/' "$T/web.key" >"$T/wrong"
     sed 's/^name = .*/name = other/' "$T/web.key" >"$T/unknown"
     chmod 600 "$T/wrong" "$T/unknown"
-    refused 4 "key=$T/wrong" "10.77.0.1:"
-    refused 5 "key=$T/unknown" "'other'"
-    refused 6 ro "not encrypted: other hosts need a key"
+    in_background is_refused 4 "key=$T/wrong" "10.77.0.1:"
+    in_background is_refused 5 "key=$T/unknown" "'other'"
+    in_background is_refused 6 ro "not encrypted: other hosts need a key"
+    wait_all "${OTHERS[@]}"
     chmod 644 "$T/wrong"
     run -1 ctl_at 4 --server 10.77.0.1 --key "$T/wrong" status
     [ "$output" = "quorumctl: $T/wrong: mode 0644 lets other users access it: run chmod 600" ]
@@ -180,9 +162,9 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
 }
 
 @test "a key that is removed ends its mounts and frees their locks" {
-    start_mounts
+    start_mounts 2
     add_key other
-    mount_at 6 c 10.77.0.3 "key=$T/other.key"
+    mount_at 6 c 10.77.0.2 "key=$T/other.key"
     echo one >"$A/f"
     wait_for 5 has "$T/c/f" one
     exec {held}<"$A/f"
@@ -193,59 +175,56 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     run -1 timeout 20 dd of="$B/f" conv=fsync status=none <<<two
     wait_for 20 grep -q 'event=refused' "$T/a.log"
     [ "$(grep -c 'event=refused server=10.77.0.1 ' "$T/a.log")" = 1 ]
-    [ "$(cat "$T/c/f")" = one ]
+    has "$T/c/f" one
 }
 
 @test "a key for one directory shows only that directory, to quorumctl too" {
-    start
-    ctl 1 create --dir /config
-    ctl 1 create --dir /config/web
+    start 1
+    ctl 1 create -p --dir /config/web
     ctl 1 create /config/secret no
     ctl 1 create /config/web/conf v1
-    ctl 1 key add reader --path /config/web --read-only >"$T/reader.key"
+    add_key reader --path /config/web --read-only
     mount_at 4 a 10.77.0.1 "key=$T/reader.key"
-    [ "$(ls "$T/a")" = conf ]
-    [ "$(cat "$T/a/conf")" = v1 ]
-    run -1 dd of="$T/a/conf" conv=fsync status=none <<<v2
+    [ "$(ls "$A")" = conf ]
+    has "$A/conf" v1
+    run -1 dd of="$A/conf" conv=fsync status=none <<<v2
     [[ $output == *"Read-only file system"* ]]
-    [ "$(ctl_at 4 get "$T/a/conf")" = v1 ]
-    [ "$(ctl_at 4 --mount "$T/a" get /config/web/conf)" = v1 ]
-    run -1 ctl_at 4 --mount "$T/a" get /config/secret
+    [ "$(ctl_at 4 get "$A/conf")" = v1 ]
+    [ "$(ctl_at 4 --mount "$A" get /config/web/conf)" = v1 ]
+    run -1 ctl_at 4 --mount "$A" get /config/secret
     [[ $output == *"(ACCESS)"* ]]
-    [ "$(QUORUMFS_KEY=$T/reader.key ctl_at 5 --server 10.77.0.2 get /config/web/conf)" = v1 ]
+    [ "$(QUORUMFS_KEY=$T/reader.key ctl_at 5 --server 10.77.0.1 get /config/web/conf)" = v1 ]
 }
 
 @test "neither contents nor keys appear on the wire" {
-    start
-    in_background nsenter --net="/run/netns/$NETNS-4" "$PYTHON" "$BATS_TEST_DIRNAME/hear.py" "$T/heard"
+    start 1
+    in_background nsenter --net="/run/netns/$NETNS-4" python3 -S -c '
+import socket, sys
+ETH_P_ALL = 3
+link = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.ntohs(ETH_P_ALL))
+with open(sys.argv[1], "wb", buffering=0) as file:
+    while True:
+        file.write(link.recv(1 << 16))' "$T/heard"
     wait_for 10 test -e "$T/heard"
     mount_at 4 a 10.77.0.1 "key=$T/web.key"
-    echo "a secret sentence" >"$T/a/f"
-    ctl_at 4 --server 10.77.0.2 --key "$T/web.key" get /f
+    echo "a secret sentence" >"$A/f"
+    ctl_at 4 --server 10.77.0.1 --key "$T/web.key" get /f
     # Prove that the tap works: it sees the unencrypted refusal of a four-letter word.
     at_host 4 timeout 5 bash -c 'exec 3<>/dev/tcp/10.77.0.1/2181; printf srvr >&3; cat <&3' | grep 'not encrypted'
     wait_for 10 grep -aq 'not encrypted' "$T/heard"
-    local secret
-    secret=$(sed -n 's/^secret = //p' "$T/web.key")
-    "$PYTHON" - "$T/heard" "$secret" <<'PYTHON'
-import base64, sys
-heard = open(sys.argv[1], 'rb').read()
+    python "$(sed -n 's/^secret = //p' "$T/web.key")" <<'PYTHON'
+import base64
+heard = read(f'{T}/heard')
 assert len(heard) > 4096
-for text in b'a secret sentence', sys.argv[2].encode(), base64.b64decode(sys.argv[2]):
+for text in b'a secret sentence', ARGS[0].encode(), base64.b64decode(ARGS[0]):
     assert text not in heard
 PYTHON
 }
 
 @test "unencrypted ZooKeeper clients of other hosts are served if the configuration says so, as nobody" {
-    HOSTS=3 netns_configs 3
-    sed -i '1i plain = everywhere' "$T"/*/conf
-    # shellcheck disable=SC2034 # start_replica uses it
-    PREFIX=in_netns
-    start_netns_replicas
-    wait_for 20 ctl 1 key ls
-    add_key web
+    start 3 'plain = everywhere'
     mount_at 4 a 10.77.0.1 "key=$T/web.key"
-    at_host 6 "$PYTHON" -W ignore - <<'PYTHON'
+    at_host 6 python3 -W ignore - <<'PYTHON'
 from kazoo.client import KazooClient
 zk = KazooClient('10.77.0.1:2181')
 zk.start()
@@ -254,7 +233,7 @@ config = zk.get('/zookeeper/config')[0].decode()
 assert all(f';10.77.0.{i}:2181' in config for i in (1, 2, 3)), config
 zk.stop()
 PYTHON
-    wait_for 5 has "$T/a/from-afar" x
+    wait_for 5 has "$A/from-afar" x
     # The mount runs on one host, the ZooKeeper clients on another.
-    at_host 6 timeout 200 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/../clients/modes.py" 10.77.0.1:2181 "$T/a" few
+    at_host 6 timeout 200 python3 -W ignore "$BATS_TEST_DIRNAME/../clients/modes.py" 10.77.0.1:2181 "$A" few
 }

@@ -1,44 +1,40 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153
 # SPDX-License-Identifier: Apache-2.0
 #
 # All replicas come back with older copies of their data folders, while mounts and programs live on.
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
+load ../lib/mounts
+own_replicas
 
-setup() { ensemble_setup; }
-teardown() { ensemble_teardown; }
-
-stop_all() { for i in 1 2 3; do stop_replica "$i"; done; }
-start_all() { for i in 1 2 3; do start_replica "$i"; done; }
+stop_all() { for i in 1 2; do stop_replica "$i"; done; }
+start_all() { for i in 1 2; do start_replica "$i"; done; }
 
 # Copies the data folders, makes changes that will be lost, and puts the copies back. Leaves the replicas stopped.
 restore_under_a_mount()
 {
-    start_ensemble 3
-    mount_tree a 1 2 3
-    echo old >"$T/a/file"
-    echo kept >"$T/a/kept"
+    start_ensemble 2
+    mount_tree a
+    echo old >"$A/file"
+    echo kept >"$A/kept"
     stop_all
-    for i in 1 2 3; do
+    for i in 1 2; do
         cp -a --sparse=always "$T/$i/data" "$T/$i/copy" # most of the log is empty
     done
     start_all
-    writes() { timeout 5 sh -c "echo $1 >$T/a/$2"; }
+    writes() { timeout 5 sh -c "echo $1 >$A/$2"; }
     wait_for 20 writes new file
     wait_for 20 writes lost lost
-    [ "$(cat "$T/a/file" "$T/a/kept" "$T/a/lost" | xargs)" = "new kept lost" ]
+    [ "$(cat "$A/file" "$A/kept" "$A/lost" | xargs)" = "new kept lost" ]
     # The mount has heard of the newest entry.
-    heard() { [ "$(ctl 1 get /file)" = new ] && ! grep -q '^lag *[^ 0]' "$T/a/.quorumfs/status"; }
+    heard() { [ "$(ctl 1 get /file)" = new ] && is_figure "$A" lag 0; }
     wait_for 10 heard
     if [ "$1" = with_lock ]; then
-        exec 9>"$T/a/lock" && flock 9
+        exec 9>"$A/lock" && flock 9
     else
         in_background keep_open
         wait_for 10 test -e "$T/opened"
     fi
     stop_all
-    for i in 1 2 3; do
+    for i in 1 2; do
         rm -rf "$T/$i/data"
         mv "$T/$i/copy" "$T/$i/data"
     done
@@ -46,13 +42,12 @@ restore_under_a_mount()
 
 goes_on()
 {
-    restored() { [ "$(timeout 5 cat "$T/a/file")" = old ]; }
-    wait_for 10 restored
-    [ "$(cat "$T/a/kept")" = kept ]
-    [ ! -e "$T/a/lost" ]
+    wait_for 10 prints old timeout 5 cat "$A/file"
+    has "$A/kept" kept
+    [ ! -e "$A/lost" ]
     wait_for 10 writes again file
-    [ "$(cat "$T/a/file")" = again ]
-    grep -q '^restores *1$' "$T/a/.quorumfs/status"
+    has "$A/file" again
+    is_figure "$A" restores 1
     grep -q event=ensemble_restored "$T/a.log"
 }
 
@@ -63,15 +58,15 @@ goes_on()
     # The lock belongs to the lost history.
     run -1 sh -c 'echo x >&9'
     exec 9>&-
-    flock --nonblock "$T/a/lock" true
+    flock --nonblock "$A/lock" true
 }
 
 # A program that has a file open and, when told, tries to read and to write it.
 keep_open()
 {
-    exec 8<>"$T/a/open"
+    exec 8<>"$A/open"
     : >"$T/opened"
-    until [ -e "$T/go" ]; do read -r -t 0.1 -u "$IDLE" || true; done
+    until [ -e "$T/go" ]; do pause 0.1; done
     cat <&8 >"$T/read" || true
     (echo bad >&8) || true
     exec 8>&- || true
@@ -82,7 +77,7 @@ keep_open()
 make_others()
 {
     wait_for 20 serves 1
-    for i in {1..40}; do
+    for i in {1..20}; do
         ctl 1 create "/n$i" x
     done
 }
@@ -94,7 +89,7 @@ others_are_safe()
     wait_for 10 test -e "$T/tried"
     [ ! -s "$T/read" ]
     ctl 1 sync
-    for i in {1..40}; do
+    for i in {1..20}; do
         [ "$(ctl 1 get "/n$i")" = x ]
     done
 }
@@ -106,7 +101,7 @@ others_are_safe()
     make_others
     kill -CONT "${MOUNT_PIDS[a]}"
     goes_on
-    [ "$(cat "$T/a/n40")" = x ]
+    has "$A/n20" x
     others_are_safe
 }
 

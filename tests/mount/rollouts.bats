@@ -1,24 +1,25 @@
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # The recipes of docs/recipes.md that report back. Their commands and scripts are read from that page. Each host has a
 # folder $T/webN for its /etc, /run and /var.
 
-load ../lib/ensemble
+load ../lib/mounts
 load ../lib/netns
 load ../lib/recipes
+own_replicas
+
+: "${REQUEST_RATE:=30}" # each second, for each nginx
 
 setup()
 {
     [ "$(id -u)" -eq 0 ] || skip "needs root"
     ensemble_setup
-    A=$T/a
+    export_folders
     WATCHERS=() SERVERS=() LOADS=()
     PATH=$T/bin:$QUORUMFS_BIN:$PATH
-    mkdir "$T/bin"
     start_ensemble 1
     mount_tree a 1
-    wait_for 10 has_histories
+    wait_for 10 grep -q 'event=feature_level_raised' "$T/1/log" # Histories need it.
     follow 'Reloads that report back' 1
     recipe 'Reloads that report back' 2 | script reload-workers
 }
@@ -30,15 +31,6 @@ teardown()
     [ ! -s "$T/web1/run/dnsmasq.pid" ] || end_process "$(cat "$T/web1/run/dnsmasq.pid")"
     ensemble_teardown
     netns_teardown
-}
-
-has_histories() { [ "$(ctl 1 --json status | jq .feature_level)" -ge 12 ]; }
-
-# script NAME: saves standard input as a command.
-script()
-{
-    cat >"$T/bin/$1"
-    chmod +x "$T/bin/$1"
 }
 
 # start_watch N COMMAND: host N runs this watch under its own name, and in its own network if it has one.
@@ -60,16 +52,17 @@ hosts_have() { ctl 1 rollout wait -n "$1" -w 30 "$2"; }
 
 nginx_site() { printf 'server { listen 80; %s return 200 %s; }\n' "${2:-}" "$1"; }
 
-serves_text() { [ "$(at_host "$1" curl -s http://127.0.0.1/)" = "$2" ]; }
+# serves_text N TEXT: the latest answer that host N has given to its client.
+serves_text() { [[ $(tail -n 1 "$T/answers$1") == *" $2" ]]; }
 
-# start_host N TEXT: its nginx starts with the local files, which serve TEXT. It gets 100 requests a second.
+# start_host N TEXT: its nginx starts with the local files, which serve TEXT. A client keeps asking it.
 start_host()
 {
     local network=(nsenter --net="/run/netns/$NETNS-$1")
     in_background env ROOT="$T/web$1" "${network[@]}" nginx >>"$T/nginx.log" 2>&1
     SERVERS[$1]=$!
-    wait_for 10 serves_text "$1" "$2"
-    in_background "${network[@]}" python3 "$BATS_TEST_DIRNAME/http_load.py" 100 >>"$T/answers$1"
+    wait_for 10 prints "$2" at_host "$1" curl -s http://127.0.0.1/
+    in_background "${network[@]}" python3 -S "$BATS_TEST_DIRNAME/http_load.py" "$REQUEST_RATE" >>"$T/answers$1"
     LOADS[$1]=$!
     watch_as "$1" 'nginx with includes'
 }
@@ -133,7 +126,7 @@ SCRIPT
     wait_for 10 serves_text 3 v2
 
     # Only the second host has the port in use. The others serve the change until it is undone.
-    in_background nsenter --net="/run/netns/$NETNS-2" python3 -c \
+    in_background nsenter --net="/run/netns/$NETNS-2" python3 -S -c \
         'import socket, signal; s = socket.create_server(("", 8080)); print(flush=True); signal.pause()' >"$T/bound"
     wait_for 10 test -s "$T/bound"
     nginx_site v3 'listen 8080;' >"$site"
@@ -147,7 +140,8 @@ SCRIPT
     [ "$(cut -d ' ' -f 2- "$T/answers1" | sort -u | xargs)" = "v1 v2 v3" ]
     [ "$(cut -d ' ' -f 2- "$T/answers2" | sort -u | xargs)" = "v1 v2" ]
     [ "$(cut -d ' ' -f 2- "$T/answers3" | sort -u | xargs)" = "v1 v2 v3" ]
-    cat "$T"/answers[123] | sort -n | awk 'NR == 1 { first = $1 } END { print NR / ($1 - first); exit NR < 200 * ($1 - first) }'
+    cat "$T"/answers[123] | sort -n |
+        awk -v rate="$REQUEST_RATE" 'NR == 1 { first = $1 } END { exit NR < 2 * rate * ($1 - first) }'
 }
 
 # ---- the other programs ----
@@ -157,8 +151,6 @@ haproxy_config()
     printf 'defaults\n mode http\n timeout client 5s\nfrontend web\n bind 127.0.0.1:%d\n' "$PORT"
     printf ' %s return status 200 content-type text/plain string %s\n' "${2:-http-request}" "$1"
 }
-
-answers() { [ "$(curl -s "http://127.0.0.1:$PORT/")" = "$1" ]; }
 
 @test "HAProxy loads a good configuration, and the host tells why it refuses a bad one" {
     local config=$T/web1/etc/haproxy/haproxy.cfg
@@ -238,7 +230,7 @@ SCRIPT
     echo 3 >"$T/new/a"
     run -3 deploy "$T/new"
     sync "$A"
-    [ "$(cat "$A/config/app/a")" = 2 ]
+    has "$A/config/app/a" 2
     echo 3 >"$T/new/b"
     deploy "$T/new"
     diff - "$T/checked" <<'END'

@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2034,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Everything at once on two mounts: the exerciser with its mappings, and the filesystem stressors of stress-ng. No call
@@ -10,6 +9,7 @@
 
 load ../lib/mounts
 
+: "${REPLICAS:=2}"
 : "${STRESS_SECONDS:=1}"
 
 # stressor NAME:OPERATIONS [OPTION...]: adds a stressor; its options must follow it. Stressors stop after a number of
@@ -62,15 +62,12 @@ stress()
     local end=$((SECONDS + STRESS_SECONDS))
     choose_stressors
     for files in "200000 $T/a/f" "1000000 $T/b/g" "200000 $T/a/h $T/b/h"; do
-        # shellcheck disable=SC2086 # words are wanted
         in_background "$QUORUMFS_TESTS/mount/exerciser" "$RANDOM" "$STRESS_SECONDS" $files
         exercisers+=($!)
     done
     while [ $SECONDS -lt "$end" ]; do
         stress || { cat "$T"/stress-[ab] && return 1; }
     done
-    for files in "${exercisers[@]}"; do
-        wait "$files"
-    done
+    wait_all "${exercisers[@]}"
     umount "$A" "$B" # which would be busy if a process were left
 }

@@ -1,15 +1,16 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # A subtree mount is confined: no request changes or reveals anything outside the subtree.
 
 load ../lib/mounts
 
+: "${REPLICAS:=2}"
+
 setup()
 {
     join_replicas
+    export_folders
     mount_tree a 1
-    A=$T/a
     mkdir -p "$A/sub/d" "$A/outside"
     echo x >"$A/a"
     echo x >"$A/outside/a"
@@ -19,15 +20,15 @@ setup()
 @test "no line of ctl changes anything outside, or ends the mount" {
     local seed=${SEED:-$RANDOM}
     echo "SEED=$seed"
-    timeout 100 python3 "$BATS_TEST_DIRNAME/ctl_lines.py" "$T/part" "$A" sub "$seed" "${LINES_COUNT:-400}"
+    timeout 100 python3 -S "$BATS_TEST_DIRNAME/ctl_lines.py" "$T/part" "$A" sub "$seed" "${LINES_COUNT:-400}"
     # From inside, the root of the subtree is an ordinary directory.
     exec 9<>"$T/part/.quorumfs/ctl"
     echo "create -s / x" >&9
     read -r ok path <&9
-    [ "$ok" = ok ] && [[ $path =~ ^/[0-9]{10}$ ]]
-    [ "$(cat "$T/part$path")" = x ]
+    [[ "$ok $path" =~ ^ok\ /[0-9]{10}$ ]]
+    has "$T/part$path" x
     echo "set / data" >&9
-    [ "$(cat "$T/part/.znode-data")" = data ]
+    has "$T/part/.znode-data" data
     exec 9>&-
 }
 
@@ -69,11 +70,7 @@ setup()
     mkdir "$A/sub/not-mine" "$A/else/moved/last"
     wait_for 10 grep -q last "$T/events"
     sync "$A"
-    [ "$(ls -R "$A/sub" | grep .)" = "$A/sub:
-d
-not-mine
-$A/sub/d:
-$A/sub/not-mine:" ]
+    has <(find "$A/sub" -mindepth 1 -printf '%P\n' | sort) d not-mine
     [ "$(cat "$A/else/moved/mine" "$A/else/moved/d/e/f")" = xx ]
     [ "$(ls "$A/else/moved" | wc -l)" -eq 4 ]
     cut -d ' ' -f 2,3 "$T/events" | grep -v '^attr' |
@@ -82,30 +79,25 @@ $A/sub/not-mine:" ]
     rm -r "$A/else/moved"
     mkdir -p "$A/else/moved"
     sync "$T/part" || true
-    if echo "create /again" >&9; then false; fi
+    ! echo "create /again" >&9 || false
     [[ $(cat <&9) == "error ESTALE "* ]]
     exec 9>&-
-    [ -z "$(ls "$A/else/moved")" ]
+    lists "$A/else/moved"
     wait_for 10 grep -q "removed / " "$T/events"
 }
 
 @test "a key and its mount follow the directory that is currently at the key's path" {
     mkdir -p "$A/own/d"
     echo one | tee "$A/own/f" >"$A/own/d/f"
-    ctl 1 key add tenant --path /own >"$T/tenant.key"
-    mkdir "$T/k"
-    "$QUORUMFS_BIN/quorumfs" -f -o "key=$T/tenant.key" "127.0.0.1:${CLIENT_PORTS[1]}" "$T/k" \
-        >>"$T/k.log" 2>&1 </dev/null 3>&- 8>&- &
-    mount_comes k $!
+    mount_with_key k --path /own
     [ "$(cat "$T/k/f" "$T/k/d/f")" = $'one\none' ]
     mkdir -p "$A/other/d"
     echo two | tee "$A/other/f" >"$A/other/d/f"
     mv "$A/own" "$A/was"
     mv "$A/other" "$A/own"
-    has_other() { [ "$(cat "$T/k/f" "$T/k/d/f")" = $'two\ntwo' ]; }
-    wait_for 10 has_other
+    wait_for 10 prints $'two\ntwo' cat "$T/k/f" "$T/k/d/f"
     echo three >"$T/k/f"
     sync "$A"
     [ "$(cat "$A/own/f" "$A/was/f")" = $'three\none' ]
-    ctl 1 key rm tenant
+    ctl 1 key rm k
 }

@@ -1,19 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """
-wal.py SECONDS PROCESSES DIR DIR: SQLite in WAL mode on two mounts. It keeps its index of the log in a shared
+wal.py SECONDS PROCESSES: SQLite in WAL mode on two mounts. It keeps its index of the log in a shared
 mapping and trusts locks to bring it up to date. Processes of both hosts insert rows; each that was committed
 must be there at the end, on both hosts, and every reader sees all rows that were committed before it began.
 """
-import mmap
-import os
 import sqlite3
-import struct
-import sys
-import time
 
-SECONDS, PROCESSES = float(sys.argv[1]), int(sys.argv[2])
-DIRS = sys.argv[3:5]
-# Rows that are committed, and those that each process has committed.
+from mounts import *
+
+SECONDS, PROCESSES = float(ARGS[0]), int(ARGS[1])
+# The number of rows that each process has committed.
 COUNTS = mmap.mmap(-1, 8 * (PROCESSES * 2))
 
 
@@ -26,7 +22,7 @@ def committed():
 
 
 def work(number):
-    base = connect(DIRS[number % 2])
+    base = connect((A, B)[number % 2])
     base.execute('PRAGMA wal_autocheckpoint = 20')
     end, count = time.monotonic() + SECONDS, 0
     while time.monotonic() < end:
@@ -41,36 +37,15 @@ def work(number):
     base.close()
 
 
-def main():
-    base = connect(DIRS[0])
-    mode = base.execute('PRAGMA journal_mode = WAL').fetchone()[0]
-    assert mode == 'wal', mode
-    base.execute('CREATE TABLE t (process INTEGER, row INTEGER, text TEXT)')
+base = connect(A)
+assert base.execute('PRAGMA journal_mode = WAL').fetchone() == ('wal',)
+base.execute('CREATE TABLE t (process INTEGER, row INTEGER, text TEXT)')
+base.close()
+sync(B)
+join(*[fork(work, number) for number in range(PROCESSES * 2)])
+for mount in A, B:
+    sync(mount)
+    base = connect(mount)
+    assert base.execute('SELECT count(*) FROM t').fetchone() == (committed(),), mount
+    assert base.execute('PRAGMA integrity_check').fetchone() == ('ok',), mount
     base.close()
-    os.fsync(os.open(DIRS[1], os.O_RDONLY))
-    children = []
-    for number in range(PROCESSES * 2):
-        pid = os.fork()
-        if pid == 0:
-            code = 1
-            try:
-                work(number)
-                code = 0
-            except (sqlite3.Error, AssertionError) as error:
-                print(f'{DIRS[number % 2]}: {error}', file=sys.stderr, flush=True)
-            os._exit(code)
-        children.append(pid)
-    failed = sum(os.waitpid(pid, 0)[1] != 0 for pid in children)
-    print('committed', committed(), 'failed', failed, flush=True)
-    for directory in DIRS:
-        os.fsync(os.open(directory, os.O_RDONLY))
-        base = connect(directory)
-        found = base.execute('SELECT count(*) FROM t').fetchone()[0]
-        check = base.execute('PRAGMA integrity_check').fetchone()[0]
-        base.close()
-        print(directory, found, check, flush=True)
-        failed += found != committed() or check != 'ok'
-    sys.exit(failed != 0)
-
-
-main()

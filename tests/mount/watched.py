@@ -1,21 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# watched.py LOCAL A B: watches below B get the same events for changes through A as watches in the local directory
+# watched.py LOCAL [CASE]: watches below B get the same events for changes through A as watches in the local directory
 # LOCAL get for the same operations. Before each operation B's kernel forgets all names that nobody uses: an inotify
 # watch holds only the watched inode, and none of the directories above.
 #
 # Cases in which a file is watched run twice more, with the operations on A and on B, while programs read all files.
 # Then the name of a changed file leads to another kernel inode than the watched one.
-import ctypes
-import os
 import select
-import struct
-import sys
-import time
 
-LOCAL, A, B = sys.argv[1:4]
-ONLY = sys.argv[4] if len(sys.argv) > 4 else ''
-libc = ctypes.CDLL(None, use_errno=True)
+from mounts import *
+
+LOCAL, ONLY = (ARGS + [''])[:2]
 
 NAMES = {0x2: 'MODIFY', 0x4: 'ATTRIB', 0x8: 'CLOSE_WRITE', 0x40: 'MOVED_FROM', 0x80: 'MOVED_TO', 0x100: 'CREATE',
          0x200: 'DELETE', 0x400: 'DELETE_SELF', 0x800: 'MOVE_SELF'}
@@ -48,36 +43,26 @@ CASES = {
 }
 
 
-def write(path, text, flags=os.O_TRUNC):
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | flags, 0o644)
-    os.write(fd, text.encode())
-    os.close(fd)
-
-
 def does(root, line):
-    verb, path, *more = line.split()
+    verb, path, argument = (line.split() + [None])[:3]
     path = f'{root}/{path}'
-    if verb == 'write':
-        write(path, more[0])
-    elif verb == 'append':
-        write(path, more[0], os.O_APPEND)
+    if verb in ('write', 'append'):
+        write(path, argument, verb[0])
     elif verb == 'empty':
-        os.close(os.open(path, os.O_WRONLY | os.O_CREAT, 0o644))
+        os.close(os.open(path, O_WRONLY | O_CREAT, 0o644))
     elif verb == 'touch':
-        fd = os.open(path, os.O_WRONLY)
+        fd = os.open(path, O_WRONLY)
         os.utime(fd)
         os.close(fd)
     elif verb == 'chmod':
-        os.chmod(path, int(more[0], 8))
+        os.chmod(path, int(argument, 8))
     elif verb == 'truncate':
         with open(path, 'r+b') as file:
-            file.truncate(int(more[0]))
+            file.truncate(int(argument))
     elif verb == 'symlink':
         os.symlink('-', path)
-    elif verb == 'exchange':
-        assert libc.renameat2(-100, path.encode(), -100, f'{root}/{more[0]}'.encode(), 2) == 0
-    elif verb in ('rename', 'link'):
-        getattr(os, verb)(path, f'{root}/{more[0]}')
+    elif argument:
+        {'exchange': exchange, 'rename': os.rename, 'link': os.link}[verb](path, f'{root}/{argument}')
     else:
         getattr(os, verb)(path)
 
@@ -90,9 +75,8 @@ def prepare(root):
 
 class Watcher:
     def __init__(self, root, paths):
-        self.fd = libc.inotify_init1(os.O_NONBLOCK)
-        self.paths = {libc.inotify_add_watch(self.fd, f'{root}/{path}'.encode(), MASK): path for path in paths}
-        assert min(self.paths) > 0
+        self.fd = libc('inotify_init1', os.O_NONBLOCK)
+        self.paths = {libc('inotify_add_watch', self.fd, f'{root}/{path}', MASK): path for path in paths}
 
     # Changes of one file by one operation count once.
     def events(self):
@@ -109,24 +93,15 @@ class Watcher:
         return found
 
 
-def sync():
-    fd = os.open(B, os.O_RDONLY)
-    os.fsync(fd)
-    os.close(fd)
-
-
-# A remount with other options drops all names that are not in use.
 def forget():
-    assert libc.mount(None, B.encode(), None, 32 | 2 | 4, None) == 0, os.strerror(ctypes.get_errno())
+    """A remount drops all names that are not in use."""
+    MS_NOSUID, MS_NODEV, MS_REMOUNT = 2, 4, 32
+    libc('mount', None, B, None, MS_REMOUNT | MS_NOSUID | MS_NODEV, None)
 
 
-def wait_until_told():
-    end = time.monotonic() + 20
-    while time.monotonic() < end:
-        with open(f'{B}/.quorumfs/status') as status:
-            if 'replay_waiting 0\n' in status.read():
-                return
-        time.sleep(0.001)
+def wait_for_replays():
+    sync(B)
+    wait_until(lambda: figure(B, 'replay_waiting') == 0)
 
 
 def open_all(root):
@@ -138,8 +113,7 @@ def compare(number, case, host, with_readers):
     local, changed, watched = (f'{root}/{number}' for root in (LOCAL, host, B))
     prepare(local)
     prepare(f'{A}/{number}')
-    sync()
-    wait_until_told()
+    wait_for_replays()
     expected, found = Watcher(local, paths), Watcher(watched, paths)
     readers, is_same = [], True
     for line in lines:
@@ -147,14 +121,12 @@ def compare(number, case, host, with_readers):
         readers += open_all(local) + open_all(watched) if with_readers else []
         does(local, line)
         does(changed, line)
-        sync()
-        wait_until_told()
+        wait_for_replays()
         right, events = expected.events(), found.events()
         if line == lines[-1]:  # DELETE_SELF comes with the last close.
             for reader in readers:
                 reader.close()
-            sync()
-            wait_until_told()
+            wait_for_replays()
             right, events = right + expected.events(), events + found.events()
         end = time.monotonic() + 20  # The close of an empty file is reported after it has returned.
         while len(events) < len(right) and time.monotonic() < end and select.select([found.fd], [], [], 5)[0]:

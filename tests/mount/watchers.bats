@@ -1,10 +1,12 @@
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # Debian's programs that wait for inotify on one mount are woken by changes made on another. Only tail polls, as it does
 # on every FUSE mount.
 
 load ../lib/mounts
+load ../lib/programs
+
+: "${REPLICAS:=1}"
 
 setup()
 {
@@ -13,9 +15,6 @@ setup()
     echo "line 0" >"$A/d/f"
     sync "$B"
 }
-
-has_ended() { ! kill -0 "$1"; }
-has_lines() { [ "$(wc -l <"$1")" -ge "$2" ]; }
 
 # bats test_tags=kernel
 @test "tail -F follows appends, a truncation, a new file by rename, and a removed one that comes again" {
@@ -76,8 +75,7 @@ entr_waits() { watches "$@" && grep -q '^7 0x[0-9a-f]* 0x[0-9a-f]* 0xffffffff* '
     wait_for 5 entr_waits $! "$B/d"
     echo 1 >"$A/d/another"
     wait_for 5 has_ended $!
-    wait $! || status=$?
-    [ "$status" -eq 2 ]
+    ends_with 2 $!
 }
 
 @test "a shell loop around inotifywait sees each of 50 values in turn, and none twice" {
@@ -102,40 +100,25 @@ SCRIPT
 @test "a watcher like systemd's path units is woken when a path is created component by component" {
     # Like systemd (PathExists, PathChanged): watch each directory on the path for new entries, and the last component
     # for a close after writing.
-    cat >"$T/path.py" <<'PYTHON'
-import ctypes, os, select, sys
-libc = ctypes.CDLL(None, use_errno=True)
+    start_python "$B/x/y/state" >"$T/out" <<'PYTHON'
+import select
 ATTRIB, CLOSE_WRITE, MOVED_FROM, MOVED_TO, CREATE, DELETE_SELF, MOVE_SELF = 4, 8, 0x40, 0x80, 0x100, 0x400, 0x800
-path = sys.argv[1]
-parts = path.split('/')
-fd = libc.inotify_init1(os.O_CLOEXEC)
-before = None
+parts, before = ARGS[0].split('/'), None
 while True:
-    watches = []
+    fd = libc('inotify_init1', 0)
     for i in range(2, len(parts) + 1):
-        mask = DELETE_SELF | MOVE_SELF | ATTRIB
-        mask |= CLOSE_WRITE if i == len(parts) else CREATE | MOVED_TO | MOVED_FROM
-        wd = libc.inotify_add_watch(fd, '/'.join(parts[:i]).encode(), mask)
-        if wd < 0:
+        mask = CLOSE_WRITE if i == len(parts) else CREATE | MOVED_TO | MOVED_FROM
+        if error_of(libc, 'inotify_add_watch', fd, '/'.join(parts[:i]), mask | DELETE_SELF | MOVE_SELF | ATTRIB):
             break
-        watches.append(wd)
     try:
-        now = open(path).read()
+        now = read(ARGS[0])
     except (FileNotFoundError, NotADirectoryError):
-        now = 'missing\n'
+        now = b'missing\n'
     if now != before:
-        sys.stdout.write(now)
-        sys.stdout.flush()
-        before = now
-    if not select.select([fd], [], [], 20)[0]:
-        sys.exit('not woken')
-    os.read(fd, 65536)
-    for wd in watches:
-        libc.inotify_rm_watch(fd, wd)
-    while select.select([fd], [], [], 0)[0]:
-        os.read(fd, 65536)
+        os.write(1, before := now)
+    assert select.select([fd], [], [], 20)[0], 'not woken'
+    os.close(fd)
 PYTHON
-    in_background python3 "$T/path.py" "$B/x/y/state" >"$T/out"
     wait_for 5 has_lines "$T/out" 1
     mkdir "$A/x"
     mkdir "$A/x/y"
