@@ -15,12 +15,13 @@ cd "$(dirname "$0")/../.."
 
 : "${QUORUMFS_BIN:?run by make check}"
 # A test costs ten times as much here, so those with the tag `uml_long` run only in `make soak`.
-case_step=1
+case_step=1 crowd_reads=1000 share=false
 if [ $# -eq 0 ]; then
-    tags=uml
+    tags=uml share=true
     if [ -z "${SOAK:-}" ]; then
         tags='uml,!uml_long'
         case_step=5 # still every way to read, every pair of lengths and every kind of change
+        crowd_reads=300
     fi
     mapfile -t files < <(grep -l '^# bats .*_tags=.*uml' tests/mount/*.bats)
     set -- -t "$tags" "${files[@]}"
@@ -47,11 +48,10 @@ mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t tmpfs tmpfs /run
 mount -t tmpfs tmpfs /mnt
-mkdir /run/out
+mkdir -p /run/out /dev/shm /dev/pts
 # The newer system calls for mounting take no folder as an option.
 LIBMOUNT_FORCE_MOUNT2=always mount -t hostfs -o "$work" none /run/out
 exec >/run/out/tap 2>/run/out/errors </dev/null
-mkdir -p /dev/shm /dev/pts
 mount -t tmpfs shm /dev/shm
 mount -t devpts pts /dev/pts
 ln -sfn /proc/self/fd /dev/fd
@@ -60,8 +60,15 @@ ip link set lo up
 insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/fuse/fuse.ko
 insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/overlayfs/overlay.ko
 mount -t fusectl fusectl /sys/fs/fuse/connections
-export CASE_STEP=$case_step READS=3 CROWD_READS=1000 EVENTS=10 REPLICAS=1 PATH=$PATH HOME=/mnt TMPDIR=/mnt QUORUMFS_BIN=$QUORUMFS_BIN QUORUMFS_TESTS=${QUORUMFS_TESTS:-}
+export CASE_STEP=$case_step READS=3 CROWD_READS=$crowd_reads EVENTS=10 REPLICAS=1
+export PATH=$PATH HOME=/mnt TMPDIR=/mnt QUORUMFS_BIN=$QUORUMFS_BIN QUORUMFS_TESTS=${QUORUMFS_TESTS:-}
 cd "$PWD"
+# The tagged tests share one replica, whose start takes seconds here.
+if $share; then
+    load() { . "tests/mount/\$1.bash"; }
+    load ../lib/shared
+    share_ensemble 1
+fi
 tests/bats.bash $(cat "$work/arguments")
 echo \$? >/run/out/status
 echo o >/proc/sysrq-trigger

@@ -35,6 +35,12 @@ mounts_setup()
 
 setup() { mounts_setup; }
 
+# tests/kernel/debian.sh starts one replica for all files.
+if [ -n "${SHARED:-}" ]; then
+    setup_file() { :; }
+    teardown_file() { :; }
+fi
+
 # The tests of this file find no replicas and no mounts.
 # shellcheck disable=SC2317 # bats calls them
 own_replicas()
