@@ -32,7 +32,7 @@ jobs=${TEST_JOBS:-$((5 * $(nproc)))} # most of the long ones wait for three quar
 # These files start first, so that no long one runs alone at the end.
 longest='kernel/debian tidy cluster/containers cluster/packages clients/differential clients/import mount/posix
     mount/programs. mount/reading mount/remote cluster/turns mount/recipes mount/rollouts mount/failover mount/files. cluster/health
-    mount/removed cluster/replica mount/lifetimes mount/inotify cluster/network cluster/pings cluster/members
+    mount/removed cluster/replica mount/lifetimes mount/inotify cluster/network cluster/members
     mount/large. cluster/watch cluster/reload clients/words mount/counted mount/replay mount/locks cluster/lock. clients/kazoo
     cluster/freeze cluster/disk cluster/damage mount/rights mount/examples clients/pipeline mount/mapped mount/publish
     mount/faces clients/config cluster/ensemble cluster/recover mount/recover cluster/faults mount/xattr sim/sim'
@@ -217,6 +217,7 @@ files_of()
 
 if [ "${1:-}" = --file ]; then
     results=$2
+    export RUN_TMPDIR="$results" # for files that several test files share
     run_file "$3" >"$results/$$.shown"
     cat "$results/$$.shown" # at once, so that files running side by side do not mix
     exit 0

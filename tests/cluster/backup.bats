@@ -3,11 +3,7 @@
 #
 # Saving a snapshot to a file, and starting a new ensemble from that file.
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
-
-setup() { ensemble_setup; }
-teardown() { ensemble_teardown; }
+load ../lib/cluster
 
 # restore FILE: restores the snapshot into a new single replica in $T/9.
 restore()
@@ -17,7 +13,7 @@ restore()
     mkdir -p "$T/9"
     sed -e "s|$T/1|$T/9|g" -e "s/^listen = .*/listen = 127.0.0.1:${ports[0]}/" -e '/^[23] =/d' \
         -e "s/^1 = .*/1 = 127.0.0.1:${ports[1]}/" "$T/1/conf" >"$T/9/conf"
-    "$QUORUMFS_BIN/quorumd" --config "$T/9/conf" --restore "$1"
+    daemon 9 --restore "$1"
 }
 
 # Prints the names, attributes, ACLs and links of a tree, without the files that keep changing.
@@ -31,7 +27,7 @@ tree_of()
     start_ensemble 3
     mount_tree a 1 2 3
     mkdir -p "$T/a/d" "$T/a/busy"
-    for i in $(seq 30); do
+    for i in {1..30}; do
         echo "$i" >"$T/a/d/$i"
     done
     chmod 640 "$T/a/d/1"
@@ -47,13 +43,14 @@ tree_of()
     ctl 1 key add web1 >/dev/null
     tree_of "$T/a" >"$T/before"
     # Write two files in turn. The snapshot must never have a write to the second without the write to the first.
-    in_background bash -c 'while echo "$((++i))" >'"'$T/a/busy/1'"' && echo "$i" >'"'$T/a/busy/2'"'; do :; done'
+    in_background bash -c 'while echo "$((++i))" >"$0/1" && echo "$i" >"$0/2"; do :; done' "$T/a/busy"
+    writer=$!
     wait_for 10 test -s "$T/a/busy/2"
     ctl 2 snapshot save "$T/snapshot"
-    [ "$(stat -c %a "$T/snapshot")" = 600 ]
+    kill "$writer"
+    prints 600 stat -c %a "$T/snapshot"
     restore "$T/snapshot"
-    start_replica 9
-    wait_for 20 serves 9
+    revive 9
     mount_tree n 9
     tree_of "$T/n" | diff "$T/before" -
     cmp "$T/a/large" "$T/n/large"
@@ -84,8 +81,7 @@ tree_of()
     read -r -u "${LOAD[0]}" rate
     echo "# $rate" >&3
     restore "$T/snapshot"
-    start_replica 9
-    wait_for 20 serves 9
+    revive 9
     python3 "$BATS_TEST_DIRNAME/prefix.py" check "$(sed -n 's/^listen = //p' "$T/9/conf")"
 }
 
@@ -103,27 +99,24 @@ tree_of()
     echo no snapshot >"$T/text"
     for bad in cut shorter empty flipped text; do
         run -1 ctl 1 snapshot show "$T/$bad"
-        run -1 restore "$T/$bad"
-        [[ $output == *"$T/$bad"* ]]
+        fails 1 "*$T/$bad*" restore "$T/$bad"
     done
     restore "$T/good" # the failed restores have left no files behind
-    run -1 "$QUORUMFS_BIN/quorumd" --config "$T/1/conf" --restore "$T/good"
-    [[ $output == *"already holds data of a replica"* ]]
+    fails 1 '*already holds data of a replica*' daemon 1 --restore "$T/good"
     [ "$(ctl 1 get /a)" = x ]
-    run -1 ctl 1 snapshot save "$T/no/such/folder"
-    [[ $output == *"No such file"* ]]
+    fails 1 '*No such file*' ctl 1 snapshot save "$T/no/such/folder"
 }
 
 @test "a snapshot saved on the replica's disk is not copied, and a killed save does not block the next one" {
     start_ensemble 1
     mount_tree a 1
     head -c 8M /dev/urandom | split -b 1M - "$T/a/"
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" snapshot save "$T/killed"
+    start_ctl 1 snapshot save "$T/killed"
     wait_for 10 test -e "$T/1/data/saving"
     kill -9 "$!"
     echo "of another host" >"$T/snapshot.partial"
     # The file size limit proves that quorumctl does not copy the snapshot.
-    (ulimit -f 1 && timeout 10 "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" snapshot save "$T/snapshot")
+    (ulimit -f 1 && timeout 10 quorumctl --server "unix:$T/1/sock" snapshot save "$T/snapshot")
     [ "$(stat -c '%a %u %h' "$T/snapshot")" = "600 0 1" ]
     ctl 1 snapshot show "$T/snapshot" | grep "^nodes 9"
     [ ! -e "$T/1/data/saved" ]
@@ -134,13 +127,13 @@ tree_of()
     start_ensemble 1
     mount_tree a 1
     head -c 8M /dev/urandom | split -b 1M - "$T/a/"
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" snapshot save "$T/first"
-    local first=$!
+    start_ctl 1 snapshot save "$T/first"
+    first=$!
     wait_for 10 test -e "$T/1/data/saving"
     kill -STOP "$first"
     mkfifo "$T/pipe"
     in_background timeout 20 cp "$T/pipe" "$T/second"
-    local copies=$!
+    copies=$!
     ctl 1 snapshot save "$T/pipe"
     wait "$copies"
     [ -p "$T/pipe" ]
@@ -161,17 +154,17 @@ tree_of()
     mkdir "$T/backups"
     # LeakSanitizer does not work under ptrace.
     ASAN_OPTIONS=detect_leaks=0 strace -y -o "$T/calls" -e trace=fsync,/^rename \
-        "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" snapshot save "$T/backups/snapshot"
+        quorumctl --server "unix:$T/1/sock" snapshot save "$T/backups/snapshot"
     grep -A 1 ^rename "$T/calls" | grep '^fsync(.*/backups>) *= 0'
 }
 
 @test "snapshot save on another host does not take the snapshot file of that host's own replica" {
-    [ "$(id -u)" -eq 0 ] || skip "needs root"
+    needs_root
     start_ensemble 1
     mkdir "$T/other"
     echo "half of another one" >"$T/other/saved"
     run -1 unshare --mount sh -c 'mount --bind "$1/other" "$1/1/data" &&
-        "$2/quorumctl" --server "unix:$1/1/sock" snapshot save "$1/snapshot"' sh "$T" "$QUORUMFS_BIN"
+        quorumctl --server "unix:$1/1/sock" snapshot save "$1/snapshot"' sh "$T"
     [[ $output == *"the file belongs to another replica"*"on the host of the replica that answers"* ]]
     [ ! -e "$T/snapshot" ]
 }

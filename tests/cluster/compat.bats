@@ -1,28 +1,27 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # Data folders of older releases. compat/levelN.tar.xz is a folder of feature level N. Its replica was killed, so some
 # changes are only in the log. The listing beside it shows the tree as the older release served it.
 
-load ../lib/ensemble
+load ../lib/cluster
 load ../lib/zookeeper
 
-setup() { ensemble_setup; }
-teardown() { ensemble_teardown; }
-
-# has_risen I [LEVEL]: the feature level of replica I is above LEVEL (default 4).
-has_risen() { [ "$(ctl "$1" status | awk '/^feature level/ { print $3 }')" -gt "${2:-4}" ]; }
-
-@test "a data folder of feature level 4 is served with all that was stored in it" {
+# start_on_level LEVEL [extended]: starts a replica on the old folder, and compares its tree with the listing.
+start_on_level()
+{
     local old=$BATS_TEST_DIRNAME/compat
     write_configs 1
-    sed -i '1i file_bytes_max = 8M' "$T/1/conf"
-    tar -C "$T/1" -xf "$old/level4.tar.xz"
+    tar -C "$T/1" -xf "$old/level$1.tar.xz"
     start_replicas
     mount_tree a 1
-    python3 "$old/dump.py" "$T/a" >"$T/found"
-    xz -dc "$old/level4.listing.xz" | diff - "$T/found"
-    wait_for 20 has_risen 1
+    python3 "$old/dump.py" "$T/a" "${@:2}" >"$T/found"
+    xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
+    wait_for 20 has_level 1 $(($1 + 1))
+}
+
+@test "a data folder of feature level 4 is served with all that was stored in it" {
+    SETTINGS='file_bytes_max = 8M' start_on_level 4
     # The old nodes can be used.
     echo v3 >"$T/a/etc/app/conf"
     mkdir "$T/a/zk/b"
@@ -33,15 +32,8 @@ has_risen() { [ "$(ctl "$1" status | awk '/^feature level/ { print $3 }')" -gt "
 # serves_all LEVEL: for the levels that also store links, ACLs and keys.
 serves_all()
 {
-    local old=$BATS_TEST_DIRNAME/compat
-    write_configs 1
-    tar -C "$T/1" -xf "$old/level$1.tar.xz"
-    start_replicas
-    mount_tree a 1
-    python3 "$old/dump.py" "$T/a" extended >"$T/found"
-    xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
+    start_on_level "$1" extended
     ctl 1 key ls | grep '^web1 .* /etc read-only$'
-    wait_for 20 has_risen 1 "$1"
     # The old nodes can be used, also after a restart on data that the new release has written.
     echo three >"$T/a/linked/one"
     kill_replica 1
@@ -77,48 +69,45 @@ PYTHON
 # digests. Prints the access that a ZooKeeper client has to root's files.
 write_all()
 {
-    local i
     mkdir -m 777 "$T/a/$1"
     (umask 077 && echo secret >"$T/a/$1/own" && echo text >"$T/a/$1/other" && mkdir "$T/a/$1/closed")
     ctl 1 create --plain "/$1/p" data
     ctl 2 create --plain "/$1/p/child"
     ctl 3 rm "/$1/p/child"
     setfattr -n user.znode.acl -v world:anyone:cdrwa "$T/a/$1/other"
-    for i in 1 2 3; do
-        timeout 60 "$PYTHON" -W ignore - "127.0.0.1:${CLIENT_PORTS[$i]}" "/$1" "$i" <<'PYTHON'
+    timeout 60 "$PYTHON" -W ignore - "/$1" "${CLIENT_PORTS[@]:1}" <<'PYTHON'
 import sys
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
-address, top, i = sys.argv[1:]
-zk = KazooClient(address)
-zk.start()
-zk.sync('/')
-for made in [zk.create_async(f'{top}/{i}-{n}', b'x') for n in range(350)]:
-    made.get()
+top, *ports = sys.argv[1:]
 def may(what, *args):
     try:
         return what(*args) is not None
     except NoAuthError:
         return False
-print(may(zk.get, f'{top}/own'), may(zk.set, f'{top}/other', b''), may(zk.create, f'{top}/closed/{i}'))
-zk.stop()
+for port in ports:
+    zk = KazooClient(f'127.0.0.1:{port}')
+    zk.start()
+    zk.sync('/')
+    for made in [zk.create_async(f'{top}/{port}-{n}', b'x') for n in range(350)]:
+        made.get()
+    print(may(zk.get, f'{top}/own'), may(zk.set, f'{top}/other', b''), may(zk.create, f'{top}/closed/{port}'))
+    zk.stop()
 PYTHON
-    done
 }
 
 @test "replicas of feature levels 4 and 5 agree, and their new rules begin together" {
-    local i
     write_configs 3
-    sed -i '1i feature_level = 4' "$T/2/conf"
+    configure 2 feature_level 4
     start_replicas
     mount_tree a 1 3
     write_all four >"$T/out"
     [ "$(sort -u "$T/out" | grep -v /)" = "True True True" ]
     stop_replica 2
-    sed -i '/^feature_level/d' "$T/2/conf"
+    configure 2 feature_level
     start_replica 2
     for i in 1 2 3; do
-        wait_for 20 has_risen "$i"
+        wait_for 20 has_level "$i" 5
     done
     write_all five >"$T/out"
     [ "$(sort -u "$T/out" | grep -v /)" = "False True False" ]

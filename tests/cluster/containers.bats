@@ -1,9 +1,10 @@
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # The image, the compose file and the pods of packaging/container, run by podman as docs/containers.md says.
 
-load ../lib/ensemble
+load ../lib/cluster
+load ../lib/packages
 load ../lib/podman
 
 FILES=$BATS_TEST_DIRNAME/../../packaging/container
@@ -12,14 +13,13 @@ IMAGE=localhost/quorumfs
 setup_file()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    [ "$(id -u)" -eq 0 ] || skip "needs root"
+    needs_root
     ensemble_setup
     start_container_host
-    DEB_BUILD_OPTIONS=noautodbgsym "$FILES/../deb.sh" "$T/debs" >"$T/debs.log" 2>&1
-    # shellcheck disable=SC2046 # words are wanted
+    build_packages
     make_base_image localhost/base libsasl2-modules \
-        $(for deb in "$T"/debs/*.deb; do dpkg-deb -f "$deb" Depends; done | tr , '\n' | awk '{ print $1 }')
-    BASE=localhost/base ENGINE=podman on_host "$FILES/image.sh" "$T/debs"
+        $(for deb in "$DEBS"/*.deb; do dpkg-deb -f "$deb" Depends; done | tr , '\n' | awk '{ print $1 }')
+    BASE=localhost/base ENGINE=podman on_host "$FILES/image.sh" "$DEBS"
 }
 
 teardown_file()
@@ -59,7 +59,7 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
     compose up -d replica1
     pin_bridge_address q_default
     compose up -d replica2 replica3
-    wait_for 30 podman exec quorumfs-1 quorumctl status
+    wait_for 30 podman exec quorumfs-1 quorumctl --timeout 20 status
     [ "$(podman top quorumfs-1 user | tail -n 1 | xargs)" = quorumfs ]
     on_host curl -fsS http://127.0.0.1:8080/ready
     podman exec quorumfs-1 quorumctl key add host >mount.key
@@ -71,10 +71,9 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
     [ "$(podman exec quorumfs-2 quorumctl get /conf)" = v1 ]
 
     # The mount either stops cleanly, or is killed and leaves a dead mount behind.
-    local seconds
     for seconds in 20 0; do
         podman rm --force --time "$seconds" quorumfs-mount
-        run ! in_application 'cat /q/tree/conf'
+        not in_application 'cat /q/tree/conf'
         compose up -d mount
         wait_for 30 application_reads conf v1
     done
@@ -99,8 +98,8 @@ start_pod()
 
 probe_of() { python3 "$BATS_TEST_DIRNAME/pod.py" "$FILES/kubernetes/$1.yaml" "$2Probe"; }
 
-# answers POD PORT/PATH
-answers() { on_host curl -fsS "$(podman inspect -f '{{.NetworkSettings.Networks.pods.IPAddress}}' "$1"):$2"; }
+# answers PORT/PATH: the pod at $ADDRESS answers this probe.
+answers() { on_host curl -fsS "$ADDRESS:$1"; }
 
 # make_secret NAME FILE GROUP: from standard input, as the kubelet stores it.
 make_secret()
@@ -110,18 +109,18 @@ make_secret()
 }
 
 @test "kubernetes: a replica that waits for the others is alive but not ready; the pods form an ensemble and mount it" {
-    local ready
     ready=$(probe_of replicas readiness)
     podman network create pods
     head -c 32 /dev/urandom | base64 | make_secret quorumfs-peer peer.key 2181
     start_pod replicas quorumfs-0
     pin_bridge_address pods
-    wait_for 30 answers quorumfs-0 "$(probe_of replicas startup)"
-    answers quorumfs-0 "$(probe_of replicas liveness)" >/dev/null
-    run -22 answers quorumfs-0 "$ready"
+    ADDRESS=$(podman inspect -f '{{.NetworkSettings.Networks.pods.IPAddress}}' quorumfs-0)
+    wait_for 30 answers "$(probe_of replicas startup)"
+    answers "$(probe_of replicas liveness)" >/dev/null
+    run -22 answers "$ready"
     start_pod replicas quorumfs-1
     start_pod replicas quorumfs-2
-    wait_for 30 answers quorumfs-0 "$ready"
+    wait_for 30 answers "$ready"
 
     podman exec quorumfs-0 quorumctl key add nodes | make_secret quorumfs-mount mount.key 0
     on_host mkdir -p /mnt/quorumfs
@@ -139,20 +138,18 @@ make_secret()
     wait_for 10 in_application 'test -d /q/tree/services; test ! -e /q/tree/services/web'
 }
 
-# refuses STATUS TEXT ARGUMENT...: `podman run` exits with STATUS, and its last line contains TEXT.
-refuses()
+# cannot_mount TEXT OPTION...: a mount beside the container `one` exits with 1, and its last line contains TEXT.
+cannot_mount()
 {
-    run "-$1" podman run --rm "${@:3}"
-    echo "$output"
-    [[ ${lines[-1]} == *"$2"* ]]
+    run -1 podman run --rm --network container:one -e QUORUMFS_SERVERS=127.0.0.1:2200 "${@:2}" "$IMAGE" mount
+    matches "${lines[-1]}" "*$1*"
 }
 
 @test "a container that cannot mount says why" {
     podman run -d --name one --network none -e QUORUMFS_SETTINGS=$'listen = 127.0.0.1:2200\r\n' "$IMAGE"
-    local beside=(--network container:one -e QUORUMFS_SERVERS=127.0.0.1:2200)
-    refuses 1 "there is no /dev/fuse" "${beside[@]}" --cap-add SYS_ADMIN "$IMAGE" mount
-    refuses 1 "lacks the capability SYS_ADMIN" "${beside[@]}" --device /dev/fuse "$IMAGE" mount
-    refuses 1 "not an empty directory" "${beside[@]}" --privileged -v "$FILES:/mnt/quorumfs/tree/full:ro" "$IMAGE" mount
+    cannot_mount "there is no /dev/fuse" --cap-add SYS_ADMIN
+    cannot_mount "lacks the capability SYS_ADMIN" --device /dev/fuse
+    cannot_mount "not an empty directory" --privileged -v "$FILES:/mnt/quorumfs/tree/full:ro"
 }
 
 @test "a container with a wrong environment says what to correct" {

@@ -1,14 +1,14 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # `make up` and `make down`: the processes that they start and stop, and their output.
 
-load ../lib/ensemble
+load ../lib/cluster
 
 setup()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers are slow"
-    unset RUN # the developer's
+    unset RUN # Never use the developer's own ensemble.
     ensemble_setup
     export RUN="$T/with blank"
     PORT=$(free_ports 1 0 1 2 707 708 709) # every port that up.sh uses
@@ -28,87 +28,55 @@ teardown()
 up() { "$BATS_TEST_DIRNAME/../../packaging/demo/up.sh" 3>&- 8>&-; }
 down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
 
-# has_content FILE TEXT
-has_content() { [ "$(cat "$1")" = "$2" ]; }
-
-# has_no_thread PID: all threads of the process have exited.
-has_no_thread() { ! cat /proc/"$1"/task/*/status 2>/dev/null | grep -q '^State:[[:space:]]*[^ZX[:space:]]'; }
-
-# runs PID: the process exists and is not a zombie.
-runs()
-{
-    local state
-    state=$(sed 's/.*) //' "/proc/$1/stat" 2>/dev/null | cut -c 1)
-    [ -n "$state" ] && [ "$state" != Z ]
-}
-
 @test "make up starts three replicas and two mounts and reports them; make down stops them and keeps the data" {
-    run up
-    echo "$output"
-    [ "$status" -eq 0 ]
-    [[ $output == *"$PORT, $((PORT + 1)), $((PORT + 2))"* ]]
+    prints "*$PORT, $((PORT + 1)), $((PORT + 2))*" up
     for i in 0 1 2; do
-        "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:$((PORT + i))" status
+        quorumctl --server "127.0.0.1:$((PORT + i))" status
     done
     echo v1 >"$RUN/a/conf"
-    wait_for 5 has_content "$RUN/b/conf" v1
-    run up
-    echo "$output"
-    [ "$status" -eq 0 ]
-    [[ $output == *"runs already"* ]]
+    wait_for 5 prints v1 cat "$RUN/b/conf"
+    prints '*runs already*' up
     kill -9 "$(cat "$RUN/1/pid")"
     echo v2 >"$RUN/a/conf"
-    wait_for 5 has_content "$RUN/b/conf" v2
+    wait_for 5 prints v2 cat "$RUN/b/conf"
     # make up restarts killed replicas, also one that died before its start time was recorded. The others keep running.
-    local second pids pid
     pid=$(cat "$RUN/3/pid")
     kill -9 "$pid"
     : >"$RUN/3/started"
-    wait_for 10 has_no_thread "$pid" # a remaining thread might hold the port
+    wait_for 10 has_ended "$pid" # a remaining thread might hold the port
     second=$(cat "$RUN/2/pid")
-    run up
-    [ "$status" -eq 0 ]
+    run -0 up
     [[ $output != *"runs already"* ]]
     [ "$(cat "$RUN/2/pid")" = "$second" ]
-    "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:$PORT" status
+    quorumctl --server "127.0.0.1:$PORT" status
     pids=$(cat "$RUN"/[123]/pid "$RUN"/[ab].pid)
-    run down
-    echo "$output"
-    [ "$status" -eq 0 ]
+    run -0 down
     for pid in $pids; do
-        run runs "$pid"
-        [ "$status" -ne 0 ]
+        has_ended "$pid"
     done
-    run grep -F "$T" /proc/mounts
-    [ "$status" -ne 0 ]
-    run find "$RUN" -name '*pid' -o -name started
-    [ -z "$output" ]
-    run up
-    [ "$status" -eq 0 ]
+    not grep -F "$T" /proc/mounts
+    prints '' find "$RUN" -name '*pid' -o -name started
+    run -0 up
     [ "$(cat "$RUN/b/conf")" = v2 ]
 }
 
 @test "the commands that make up prints work as they stand" {
-    run up
-    [ "$status" -eq 0 ]
+    run -0 up
     sed -n 's/^    //p' <<<"$output" >"$T/commands"
     [ "$(wc -l <"$T/commands")" -ge 5 ]
-    sync_after() { sync "$RUN/b" && sync "$RUN/a"; }
-    local command
     while read -r command; do
         case $command in
-        mkdir*) run sh -ec "$command" && [ "$status" -ne 0 ] ;; # the second has to fail
+        mkdir*) not sh -ec "$command" ;; # The second mkdir has to fail.
         *) wait_for 5 sh -ec "$command" ;; # another replica may apply it a moment later
         esac
-        sync_after
+        sync "$RUN/b" "$RUN/a"
     done <"$T/commands"
     [ "$(cat "$RUN/a/conf")" = v2 ]
     [ -d "$RUN/b/lock" ]
 }
 
 @test "the tour of README works line by line" {
-    run up
-    [ "$status" -eq 0 ]
+    run -0 up
     mkdir -p "$T/tour/build"
     ln -s "$RUN" "$T/tour/run"
     ln -s "${QUORUMFS_BIN%/bin}" "$T/tour/build/release"
@@ -126,7 +94,7 @@ runs()
 
 @test "two concurrent runs of make up start one ensemble" {
     up >"$T/first" 2>&1 &
-    local first=$!
+    first=$!
     up >"$T/second" 2>&1
     wait "$first"
     cat "$T/first" "$T/second"
@@ -135,21 +103,16 @@ runs()
 }
 
 @test "make down does not kill a process that has reused a recorded pid" {
-    sleep 1000 3>&- 8>&- &
-    local sleeper=$!
-    OTHERS+=("$sleeper")
+    in_background sleep 1000
+    sleeper=$!
     mkdir -p "$RUN/1"
     echo "$sleeper" >"$RUN/1/pid"
     echo 1 >"$RUN/1/started"
-    run down
-    echo "$output"
-    [ "$status" -eq 0 ]
-    [[ $output == *"nothing runs"* ]]
-    runs "$sleeper"
+    prints '*nothing runs*' down
+    not has_ended "$sleeper"
     [ ! -e "$RUN/1/pid" ]
     rm -r "$RUN"
-    run down
-    [ "$status" -eq 0 ]
+    run -0 down
 }
 
 @test "a start that fails says why and leaves nothing running" {
@@ -159,35 +122,19 @@ s = socket.create_server(('127.0.0.1', $PORT + 1))
 open('$T/taken', 'w').close()
 time.sleep(1000)"
     wait_for 10 test -e "$T/taken"
-    run up
-    echo "$output"
-    [ "$status" -eq 1 ]
-    [[ $output == *"cannot listen on 127.0.0.1:$((PORT + 1))"* ]]
+    fails 1 "*cannot listen on 127.0.0.1:$((PORT + 1))*" up
     [[ $output == *"replica 2 did not come up"* ]]
-    run find "$RUN" -name '*pid'
-    [ -z "$output" ]
-    run grep -F "$T" /proc/mounts
-    [ "$status" -ne 0 ]
-    run pgrep -f "$RUN"
-    [ "$status" -ne 0 ]
+    prints '' find "$RUN" -name '*pid'
+    not grep -F "$T" /proc/mounts
+    not pgrep -f "$RUN"
 }
 
 @test "an invalid port or folder gives a one-line error" {
-    local wrong
     for wrong in 0 70000 abc 08 -1; do
-        PORT=$wrong run up
-        echo "$output"
-        [ "$status" -eq 1 ]
-        [ "${#lines[@]}" -eq 1 ]
+        PORT=$wrong refuses 1 '*' up
     done
-    RUN="$T/a,b" run up
-    [ "$status" -eq 1 ]
-    [ "${#lines[@]}" -eq 1 ]
-    RUN="$T/$(printf 'x%.0s' $(seq 1 100))" run up
-    [ "$status" -eq 1 ]
-    [ "${#lines[@]}" -eq 1 ]
+    RUN="$T/a,b" refuses 1 '*' up
+    RUN=$T/$(printf %0100d 0) refuses 1 '*' up
     echo file >"$T/file"
-    RUN="$T/file" run up
-    echo "$output"
-    [ "$status" -eq 1 ]
+    RUN="$T/file" run -1 up
 }

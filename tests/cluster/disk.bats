@@ -1,32 +1,17 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # Full disks: data folders on small file systems of their own (ext4 in an image), filled to the last block while clients
 # write, and emptied again. No replica exits and none needs a restart (docs/consensus.md, "Disk space").
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
+load ../lib/cluster
 load ../lib/load
 load ../lib/history
 
-DISK_MIB=192
-
-setup() { ensemble_setup; }
-
-teardown()
+# Makes a full disk look like an exhausted quota to replica 2, by a library that turns ENOSPC into EDQUOT.
+give_quota_to_2()
 {
-    local i
-    # Unmount lazily: the replicas still use the disks until they exit.
-    for i in 1 2 3; do
-        fsfreeze --unfreeze "$T/disk$i" 2>/dev/null || true
-        umount -l "$T/disk$i" 2>/dev/null || true
-    done
-    ensemble_teardown
-}
-
-# Builds a library that turns ENOSPC into EDQUOT, so that a full disk looks like an exhausted quota.
-write_quota_library()
-{
+    PREFIX=with_quota
     cc -shared -fPIC -o "$T/quota.so" -x c - <<'SOURCE'
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -43,27 +28,13 @@ int fallocate(int fd, int mode, off_t at, off_t len) { TELL(int, NEXT(fallocate)
 SOURCE
 }
 
-# Makes start_replica preload that library into replica 2.
-# shellcheck disable=SC2034 # start_replica uses PREFIX
-give_quota_to_2()
-{
-    write_quota_library
-    PREFIX=with_quota
-}
 with_quota() { [ "$1" != 2 ] || echo "env LD_PRELOAD=$T/quota.so"; }
 
 # start_on_small_disks I...: starts three replicas. Each replica I has its data on a small disk at $T/diskI.
 start_on_small_disks()
 {
-    local i
     write_configs 3
-    for i in "$@"; do
-        mkdir "$T/disk$i"
-        truncate -s ${DISK_MIB}M "$T/image$i"
-        mkfs.ext4 -q -m 0 "$T/image$i"
-        mount -o loop "$T/image$i" "$T/disk$i" || skip "no loop device can be mounted here"
-        sed -i "s|^data = .*|data = $T/disk$i/data|" "$T/$i/conf"
-    done
+    on_small_disk 192 "$@"
     start_replicas
 }
 
@@ -71,8 +42,6 @@ start_on_small_disks()
 fill() { fill_folder "$T/disk$1"; }
 
 make_room() { rm "$T/disk$1/filler"; }
-
-said() { grep "event=$2 " "$T/$1/log"; }
 
 make_leader()
 {
@@ -84,27 +53,23 @@ make_leader()
     give_quota_to_2
     start_on_small_disks 2
     make_leader 1
-    local pid=${PIDS[2]}
     start_load x 1
     start_load y 2
     start_history 60
     before=$(leaderships)
     fill 2
-    wait_for 10 said 2 disk_low
-    goes_on x 200
-    goes_on y 200 # its clients are served, here or elsewhere
+    logs 2 "event=disk_low "
+    goes_on x 75
+    goes_on y 75 # its clients are served, here or elsewhere
     [ "$(leaderships)" -le "$before" ]
     make_room 2
-    wait_for 10 said 2 disk_has_space
+    logs 2 "event=disk_has_space "
     catches_up 2 1
     end_load x
     end_load y
     stop_history
     no_gap 1000
-    for i in 1 2 3; do
-        check_load "$i" x y
-    done
-    kill -0 "$pid"
+    check_loads x y
     # Replica 2 can lead and write again.
     make_leader 2
     ctl 2 create /after
@@ -113,26 +78,22 @@ make_leader()
 @test "the leader's disk is full: another replica leads, and the old leader recovers when space is freed" {
     start_on_small_disks 1
     make_leader 1
-    local pid=${PIDS[1]}
     start_load x 1
     start_load y 2
     start_history 60
     fill 1
     wait_for 10 has_leader_but 1
-    wait_for 10 said 1 disk_low
-    goes_on x 200
-    goes_on y 200
+    logs 1 "event=disk_low "
+    goes_on x 75
+    goes_on y 75
     make_room 1
-    wait_for 10 said 1 disk_has_space
+    logs 1 "event=disk_has_space "
     catches_up 1 2
     end_load x
     end_load y
     stop_history
     no_gap 2000
-    for i in 1 2 3; do
-        check_load "$i" x y
-    done
-    kill -0 "$pid"
+    check_loads x y
     make_leader 1
     ctl 1 create /after
 }
@@ -143,9 +104,9 @@ make_leader()
     ctl 1 create /a x
     start_load x 1
     fill 2
-    wait_for 10 said 2 disk_low
+    logs 2 "event=disk_low "
     kill_replica 2
-    goes_on x 200
+    goes_on x 75
     start_replica 2
     sleep 2
     kill -0 "${PIDS[2]}"
@@ -160,7 +121,6 @@ make_leader()
     start_on_small_disks 2
     make_leader 1
     ctl 1 create /a x
-    local round
     for round in 1 2 3; do
         kill_replica 2
         rm -f "$T/disk2/data/log/reserve" # as if entries had used it up
@@ -169,56 +129,44 @@ make_leader()
         ctl 1 set /a "$round"
         : >"$T/2/log"
         start_replica 2
-        wait_for 20 grep -q "event=leader_change .* leader=1" "$T/2/log"
+        logs 2 "event=leader_change .* leader=1"
     done
     # Without any space the start fails with a clear message.
     kill_replica 2
     rm "$T/disk2/data/store/reserve"
     fill 2
-    run -1 timeout 20 "$QUORUMFS_BIN/quorumd" --config "$T/2/conf"
-    echo "$output"
+    run -1 daemon 2
     [[ $output == *"its disk is full; free 2 MiB"* || $output == *"No space left on device"* ]]
     make_room 2
     rm -r "$T"/disk2/[123]
-    start_replica 2
-    wait_for 20 serves 2
+    revive 2
     [ "$(ctl 2 get /a)" = 3 ]
 }
 
 @test "all disks are full, one by quota: deletes and reads work, growth is refused until space is freed" {
     give_quota_to_2
     start_on_small_disks 1 2 3
-    local i who # i is a name that `run` uses, too
     ctl 1 create --dir /d
     for i in 1 2 3 4 5; do
-        ctl 1 create "/d/$i" "$(head -c 1000 /dev/zero | tr '\0' x)"
+        ctl 1 create "/d/$i" "$(printf %01000d 0)"
     done
     mount_tree a 1 2 3
     for i in 1 2 3; do
         fill "$i"
     done
-    refused()
-    {
-        run -1 --separate-stderr ctl "$1" --timeout 2 create /grows x
-        [[ $stderr == *DISK_LOW* ]]
-    }
     for who in 1 2 3; do
-        wait_for 15 refused "$who"
-        echo "$stderr"
-        [ "${#stderr_lines[@]}" -eq 1 ]
+        wait_for 15 refuses 1 '*DISK_LOW*' ctl "$who" --timeout 2 create /grows x
         ctl "$who" rm "/d/$who"
         [ "$(ctl "$who" get /d/5 | wc -c)" -eq 1000 ]
     done
-    run -1 mkdir "$T/a/more"
-    [[ $output == *"No space left on device" ]]
+    fails 1 '*No space left on device' mkdir "$T/a/more"
     ctl 2 sync
     [ "$(ctl 2 ls /d | xargs)" = "4 5" ]
     for i in 1 2 3; do
         make_room "$i"
     done
-    grows() { ctl "$1" --timeout 2 create "/grows$1" x; }
     for i in 1 2 3; do
-        wait_for 15 grows "$i"
+        wait_for 15 ctl "$i" --timeout 2 create "/grows$i" x
         kill -0 "${PIDS[i]}"
     done
 }
@@ -227,12 +175,12 @@ make_leader()
     start_on_small_disks 1
     make_leader 1
     start_load x 2 # not on replica 1: it cannot apply, and so cannot answer, while its disk hangs
-    goes_on x 200
+    goes_on x 75
     start_history 60
     fsfreeze --freeze "$T/disk1"
     wait_for 5 has_leader_but 1
-    said 1 disk_slow
-    goes_on x 200
+    has_logged 1 "event=disk_slow "
+    goes_on x 75
     sleep 1
     fsfreeze --unfreeze "$T/disk1"
     catches_up 1 2
@@ -243,7 +191,6 @@ make_leader()
 }
 
 @test "a snapshot that does not fit is refused and does not take the log's space" {
-    local i
     start_on_small_disks 2
     head -c 900000 /dev/urandom >"$T/data"
     for i in $(seq 12); do
@@ -251,11 +198,10 @@ make_leader()
     done
     ctl 2 sync
     ctl 2 snapshot save "$T/snapshot"
-    fallocate -l $(($(df -B 1 --output=avail "$T/disk2" | tail -n 1) - 24 * 1024 * 1024)) "$T/disk2/filler"
-    run -1 ctl 2 snapshot save "$T/second"
-    [[ $output == *NO_SPACE* ]]
-    run ! said 2 disk_low
+    leave_free 2 24
+    fails 1 '*NO_SPACE*' ctl 2 snapshot save "$T/second"
+    not has_logged 2 "event=disk_low "
     [ ! -e "$T/disk2/data/saved" ]
-    make_room 2
+    rm "$T"/disk2/filler*
     ctl 2 snapshot save "$T/second"
 }

@@ -1,9 +1,9 @@
 #!/usr/bin/env bats
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # quorumctl elect: one candidate leads, the others wait, and any client can query the leader.
 
+load ../lib/cluster
 load ../lib/shared
 load ../lib/programs
 
@@ -21,29 +21,24 @@ leads() { [ "$(tail -n 1 "$T/leaders" | cut -d ' ' -f 2)" = "$1" ]; }
 # is_leader LAUNCHER: `quorumctl elect` names this process as the leader.
 is_leader()
 {
-    [ "$(ctl_any elect /e)" = "$(hostname) $1 $(tail -n 1 "$T/leaders" | cut -d ' ' -f 1)" ]
+    [ "$(ctl_any elect /e)" = "$HOSTNAME $1 $(tail -n 1 "$T/leaders" | cut -d ' ' -f 1)" ]
 }
 
-nobody_leads()
-{
-    local status=0
-    ctl_any elect /e >"$T/out" || status=$?
-    [ "$status" -eq 1 ] && [ ! -s "$T/out" ]
-}
+nobody_leads() { run -1 --separate-stderr ctl_any elect /e && [ -z "$output" ]; }
 
 @test "elect: without a program it prints the leader, or exits with 1 if there is none" {
     wait_for 5 nobody_leads
-    [ "$(ctl_any --json elect /e | jq .leader)" = null ]
+    gives '.leader == null' ctl_any --json elect /e
     candidate 1
     wait_for 10 leads 1
     is_leader $!
-    [ "$(ctl_any --json elect /e | jq -r .leader)" = "$(ctl_any elect /e)" ]
+    [ "$(field leader ctl_any --json elect /e)" = "$(ctl_any elect /e)" ]
 }
 
 @test "elect: candidates lead in order of arrival, and each exits with the status of its program" {
-    local launchers=() i
+    launchers=()
     candidate 0
-    local first=$!
+    first=$!
     wait_for 10 leads 0
     for i in 1 2 3 4; do
         under elect /e -- sh -c 'echo "$QUORUMFS_FENCE $0" >>"$1"; exit "$0"' "$i" "$T/leaders"
@@ -61,7 +56,7 @@ nobody_leads()
 }
 
 @test "elect: the next candidate leads at once when the leader's launcher, keeper or program is killed" {
-    local victim n=0 launcher next killed
+    n=0
     candidate 0
     launcher=$!
     wait_for 10 leads 0
@@ -86,12 +81,12 @@ nobody_leads()
 
 @test "elect: a leader that loses the leadership becomes a candidate again" {
     candidate 1
-    local launcher=$!
+    launcher=$!
     wait_for 10 leads 1
     candidate 2
-    local other=$!
+    other=$!
     wait_for 10 waiters 2
-    ctl_any session kill "$(ctl_any --json stat /e/leader | jq .owner)"
+    ctl_any session kill "$(field owner ctl_any --json stat /e/leader)"
     wait_for 5 leads 2
     is_leader "$other"
     wait_for 10 waiters 2
@@ -104,7 +99,7 @@ nobody_leads()
 
 @test "elect: the program of a frozen keeper is dead before another candidate leads" {
     under elect --session-timeout 4 /e -- "${BEATS[@]}" "$T/beats"
-    local launcher=$! keeper
+    launcher=$!
     wait_for 10 test -s "$T/beats"
     candidate 2
     wait_for 10 waiters 2
@@ -120,7 +115,7 @@ nobody_leads()
 
 @test "elect: the elected program keeps leading when the ensemble's leader is killed" {
     candidate 1
-    local launcher=$! old
+    launcher=$!
     wait_for 10 leads 1
     old=$(leader)
     kill_replica "$old"
@@ -132,15 +127,8 @@ nobody_leads()
 }
 
 @test "elect: exits with 125 if the parent directory is missing, with 126 or 127 if the program cannot run" {
-    local status=0
-    ctl_any elect /none/e -- true 2>"$T/err" || status=$?
-    [ "$status" -eq 125 ]
-    grep -q NO_NODE "$T/err"
-    status=0
-    ctl_any elect /e -- /etc/passwd || status=$?
-    [ "$status" -eq 126 ]
-    status=0
-    ctl_any elect /e -- "$T/none" || status=$?
-    [ "$status" -eq 127 ]
+    fails 125 '*NO_NODE*' ctl_any elect /none/e -- true
+    run -126 ctl_any elect /e -- /etc/passwd
+    run -127 ctl_any elect /e -- "$T/none"
     wait_for 5 nobody_leads
 }

@@ -1,22 +1,14 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # Clients write and read while replicas are killed, frozen and partitioned. Their history must be linearizable, each
 # acknowledged append must appear once, and no live session may expire.
 
-load ../lib/ensemble
+load ../lib/cluster
 load ../lib/netns
 load ../lib/history
 
 : "${FAULT_SECONDS:=6}" # of each kind; for minutes: make soak-faults
-
-setup() { ensemble_setup; }
-
-teardown()
-{
-    ensemble_teardown
-    netns_teardown
-}
 
 # history_with COMMAND: runs the clients, and COMMAND again and again meanwhile.
 history_with()
@@ -77,12 +69,7 @@ part()
     case $((RANDOM % 4)) in
     0) isolate "$i" ;;
     1) part_from "$i" "$j" ;;
-    2)
-        i=$(leader || random_replica)
-        for j in $(seq "$COUNT"); do
-            [ "$j" -eq "$i" ] || part_from "$i" "$j" # the leader sends but does not receive
-        done
-        ;;
+    2) block_input "$(leader || random_replica)" ;;
     3)
         lose_from "$i" "$j" 20
         lose_from "$j" "$i" 20
@@ -100,15 +87,13 @@ part()
 part_and_kill()
 {
     local i
-    i=$(random_replica)
-    isolate "$i"
+    isolate "$(random_replica)"
     pause
     i=$(random_replica)
     kill_replica "$i"
     pause
     heal
-    start_replica "$i"
-    wait_for 20 serves "$i"
+    revive "$i"
 }
 
 @test "the history is linearizable when five voters and two learners are partitioned and killed at once" {
@@ -116,6 +101,6 @@ part_and_kill()
     ctl 1 members demote 6
     ctl 1 members demote 7
     history_with part_and_kill
-    [ "$(ctl_any members | grep -c ' voter ')" -eq 5 ]
+    prints "1 2 3 4 5" voters 1
     [ "$(ctl_any members | grep -c ' learner ')" -eq 2 ]
 }

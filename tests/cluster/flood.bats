@@ -1,19 +1,17 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # Floods: clients that send at full speed and never read, and a replica that receives nothing. The memory that replicas
 # use for them is bounded by common/limits.h. The figures are printed as TAP comments.
 
-load ../lib/ensemble
-load ../lib/load
+load ../lib/cluster
 
 setup()
 {
-    [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers need memory of their own"
     ensemble_setup
+    [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers need memory of their own"
+    start_ensemble 3
 }
-
-teardown() { [ -z "${T:-}" ] || ensemble_teardown; }
 
 # For a longer run: FLOOD_SECONDS=30 bats tests/cluster/flood.bats
 FLOOD_SECONDS=${FLOOD_SECONDS:-1}
@@ -33,18 +31,15 @@ own_mib()
         2 * ($(limit_mib INFLIGHT_BYTES_MAX) + $(limit_mib SEND_QUEUE_BYTES_MAX)))))
 }
 
-# Peak of memory of replica I, in MiB.
-peak_mib() { awk '/^VmHWM/ { print int($2 / 1024) }' "/proc/${PIDS[$1]}/status"; }
-
 # peaks_below MIB LABEL: the peak memory of each running replica is at most MIB.
 peaks_below()
 {
-    local i
+    local i peak
     for i in "${!PIDS[@]}"; do
-        echo "# $2: replica $i needed at most $(peak_mib "$i") MiB, limit $1" >&3
-    done
-    for i in "${!PIDS[@]}"; do
-        [ "$(peak_mib "$i")" -le "$1" ]
+        peak=$(($(memory_kib "${PIDS[i]}" VmHWM) / 1024))
+        echo "# $2: replica $i needed at most $peak MiB, limit $1" >&3
+        [ "$peak" -gt 0 ]
+        [ "$peak" -le "$1" ]
     done
 }
 
@@ -79,7 +74,6 @@ make_node()
 }
 
 @test "memory stays bounded when a hundred clients request large nodes and never read" {
-    start_ensemble 3
     make_node 1048576
     flood 1000 1 read /node 0 50 &
     flood 1000 2 read /node 0 50
@@ -91,7 +85,6 @@ make_node()
 }
 
 @test "memory stays bounded when a hundred clients write small nodes at full speed and never read" {
-    start_ensemble 3
     make_node 1
     flood 1000 1 write /node 100 50 &
     flood 1000 2 write /node 100 50
@@ -103,30 +96,25 @@ make_node()
 }
 
 @test "memory stays bounded when a follower is frozen under full load and then catches up" {
-    start_ensemble 3
-    local leader frozen other before behind
-    leader=$(leader)
-    frozen=$((leader % 3 + 1))
-    other=$((frozen % 3 + 1))
-    ctl "$other" create --dir /set
-    in_background "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers "$other")" --folder /set \
+    find_roles
+    ctl "$OTHER" create --dir /set
+    in_background "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers "$OTHER")" --folder /set \
         --nodes 100 --bytes 16384 --outstanding 128 --seconds $((FLOOD_SECONDS + 1)) >"$T/bench.log" 2>&1
-    local bench=$!
+    bench=$!
     sleep 1
-    kill -STOP "${PIDS[frozen]}"
-    before=$(applied "$leader")
+    kill -STOP "${PIDS[FOLLOWER]}"
+    before=$(applied "$LEADER")
     wait "$bench"
     cat "$T/bench.log"
-    behind=$(($(applied "$leader") - before))
+    behind=$(($(applied "$LEADER") - before))
     echo "# $behind entries of 16 KiB behind" >&3
     [ "$behind" -ge 100 ]
-    kill -CONT "${PIDS[frozen]}"
-    catches_up "$frozen" "$leader"
+    kill -CONT "${PIDS[FOLLOWER]}"
+    catches_up "$FOLLOWER" "$LEADER"
     peaks_below "$(own_mib)" "frozen follower"
 }
 
 @test "memory stays bounded when clients write large nodes at full speed and never read" {
-    start_ensemble 3
     make_node 1
     flood 4 1 write /node 1048576 2 &
     flood 4 2 write /node 1048576 2

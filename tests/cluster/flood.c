@@ -24,6 +24,7 @@
 #include "common/parse.h"
 #include "common/wire.h"
 #include "tests/lib/connect.h"
+#include "tests/lib/messages.h"
 
 #define CONNECTIONS_FLOOD_MAX 512u
 #define ANSWER_WAIT_MS        10000u /* for the session */
@@ -34,7 +35,7 @@ struct flooder {
     int fd;            /* -1: closed by the replica */
     uint64_t sequence; /* of the newest request */
     struct buffer out; /* one frame */
-    size_t sent;       /* of it */
+    size_t sent;       /* bytes of `out` */
 };
 
 struct flood {
@@ -87,21 +88,14 @@ static void await_session(int fd)
 
 static void introduce(struct flood *flood, struct flooder *flooder, uint64_t number)
 {
-    Wire__ClientHello hello = WIRE__CLIENT_HELLO__INIT;
-    Wire__OpenSession open = WIRE__OPEN_SESSION__INIT;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
     uint64_t nonce[2] = {(uint64_t)getpid() << 32 | number, clock_boottime_ms()};
     struct buffer bytes = {0};
 
-    hello.version = 1;
-    message.body_case = WIRE__TO_REPLICA__BODY_HELLO;
-    message.hello = &hello;
-    pack(&message, &bytes);
-    open.timeout_ms = SESSION_TIMEOUT_MS_DEFAULT;
-    open.nonce = wire_bytes(nonce, sizeof nonce);
-    message.body_case = WIRE__TO_REPLICA__BODY_OPEN;
-    message.open = &open;
-    pack(&message, &bytes);
+    pack(TO_REPLICA(HELLO, hello, WIRE(ClientHello, client_hello, .version = 1)), &bytes);
+    pack(TO_REPLICA(OPEN, open,
+                    WIRE(OpenSession, open_session, .timeout_ms = SESSION_TIMEOUT_MS_DEFAULT,
+                         .nonce = wire_bytes(nonce, sizeof nonce))),
+         &bytes);
     flooder->fd = connect_to(flood->address);
     CHECK(send(flooder->fd, bytes.data, bytes.len, MSG_NOSIGNAL) == (ssize_t)bytes.len);
     buffer_done(&bytes);
@@ -113,43 +107,23 @@ static void introduce(struct flood *flood, struct flooder *flooder, uint64_t num
 
 static void next_request(struct flood *flood, struct flooder *flooder)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__DataRead read = WIRE__DATA_READ__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-    Wire__Range range = WIRE__RANGE__INIT;
-    Wire__Range *ranges[1] = {&range};
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__Request request = WIRE__REQUEST__INIT;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
+    Wire__Range *range = WIRE(Range, range, .data = wire_bytes(flood->data, flood->bytes));
+    Wire__Request *request =
+        flood->writes
+            ? REQUEST_WRITE(AT(flood->path), .truncate = true, .n_ranges = 1, .ranges = &range)
+            : REQUEST_DATA(AT(flood->path), .bytes_max = FILE_BYTES_MAX);
 
-    at.path = wire_bytes(flood->path, strlen(flood->path));
-    request.call = ++flooder->sequence;
+    request->call = ++flooder->sequence;
     if (flood->writes) {
-        range.data = wire_bytes(flood->data, flood->bytes);
-        write.at = &at;
-        write.truncate = true;
-        write.n_ranges = 1;
-        write.ranges = ranges;
-        op.body_case = WIRE__OP__BODY_WRITE;
-        op.write = &write;
-        request.sequence = flooder->sequence;
-        request.answered_below = flooder->sequence;
-        request.body_case = WIRE__REQUEST__BODY_OP;
-        request.op = &op;
-    } else {
-        read.at = &at;
-        read.bytes_max = FILE_BYTES_MAX;
-        request.body_case = WIRE__REQUEST__BODY_DATA;
-        request.data = &read;
+        request->sequence = flooder->sequence;
+        request->answered_below = flooder->sequence;
     }
-    message.body_case = WIRE__TO_REPLICA__BODY_REQUEST;
-    message.request = &request;
     flooder->out.len = 0;
     flooder->sent = 0;
-    pack(&message, &flooder->out);
+    pack(TO_REPLICA(REQUEST, request, request), &flooder->out);
 }
 
-/* As much as the socket takes, but one request at most, so that all get their turn. */
+/* Sends as much as the socket takes, but at most one request, so that every client gets its turn. */
 static void send_some(struct flood *flood, struct flooder *flooder)
 {
     ssize_t len = 0;

@@ -3,60 +3,44 @@
 #
 # The health of an ensemble (docs/operations.md, "Health"): quorumctl, the page's data, the metrics and the log agree.
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
+load ../lib/cluster
 load ../lib/clock
+load ../lib/programs
 
 setup()
 {
     ensemble_setup
-    read -ra HTTP <<<"x $(free_ports 3 | sed 's/[0-9]*/127.0.0.1:&/g')"
+    give_http_ports 3
     write_configs 3
-}
-
-teardown()
-{
-    local disk
-    for disk in "$T"/disk?; do
-        fsfreeze --unfreeze "$disk" 2>/dev/null || true
-        umount -l "$disk" 2>/dev/null || true
-    done
-    ensemble_teardown
 }
 
 get() { curl -s -m 10 "http://${HTTP[$1]}$2"; }
 
 # shows I FILTER: the jq filter is true for the status of replica I.
-shows() { { ctl "$1" --timeout 1 --json status || true; } | jq -e "$2"; }
-
-# says I STATE PATTERN: all sources of replica I have this state, and their summary matches.
-says()
-{
-    local verdict=".health | .state == \"$2\" and (.summary | test(\"$3\"))"
-    wait_for 30 shows "$1" "$verdict" || { get "$1" /status | jq .health && false; }
-    wait_for 10 eval "get $1 /status | jq -e '$verdict'"
-    wait_for 10 eval "get $1 /metrics | grep -Fx 'quorumfs_health{state=\"$2\"} 1'"
-    wait_for 10 eval "ctl $1 --timeout 1 status | grep -E '^health +$3'"
-}
+shows() { gives "$2" ctl "$1" --timeout 1 --json status; }
 
 has_metric() { get "$1" /metrics | grep -E "^quorumfs_$2\$"; }
-logs() { wait_for 10 grep -E "$2" "$T/$1/log"; }
 
-on_small_disk()
+tells() { ctl "$1" --timeout 1 status | grep -E "^health +$2"; }
+
+# json_says I STATE PATTERN: both quorumctl and the page's data have this verdict.
+json_says()
 {
-    mkdir "$T/disk$1"
-    truncate -s 256M "$T/image$1"
-    mkfs.ext4 -q -m 0 "$T/image$1"
-    mount -o loop "$T/image$1" "$T/disk$1" || skip "no loop device can be mounted here"
-    sed -i "s|^data = .*|data = $T/disk$1/data|" "$T/$1/conf"
+    { ctl "$1" --timeout 1 --json status || true; get "$1" /status; } |
+        jq -se "map(.health | select(.state == \"$2\" and (.summary | test(\"$3\")))) | length == 2"
 }
 
-# leave I MIB: fills the disk of replica I until MIB are free.
-leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2 * 1048576)) "$T/disk$1/filler$2"; }
+# says I STATE PATTERN: all sources of replica I have this state, and their summary matches. The cheapest source is
+# polled first, because a state may take many seconds to appear.
+says()
+{
+    wait_for 30 tells "$1" "$3" || { ctl "$1" --timeout 1 status && false; }
+    wait_for 10 has_metric "$1" "health\{state=\"$2\"\} 1"
+    wait_for 10 json_says "$@"
+}
 
 @test "every replica shows the figures of all members; a lost member is a risk, a lost majority stops changes" {
-    local i version
-    version=$("$QUORUMFS_BIN/quorumd" --version)
+    version=$(quorumd --version)
     start_replicas
     for i in 1 2 3; do
         wait_for 10 shows "$i" "[.members[] | select(.is_up and .version == \"${version#* }\" and .lag == 0 and
@@ -92,27 +76,24 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
     kill -STOP "${PIDS[3]}"
     says 1 at_risk 'at risk: member 3 has been unreachable'
     says 2 at_risk 'at risk: member 3 has been unreachable'
-    run -1 ctl 2 members transfer 3
-    [[ $output == *MEMBER_AWAY* ]]
+    fails 1 '*MEMBER_AWAY*' ctl 2 members transfer 3
     kill -CONT "${PIDS[3]}"
     says 2 works 'works$'
 }
 
 @test "a disk with little space is a risk; a member with a full one is refused the leadership at once" {
-    local term
-    on_small_disk 3
+    on_small_disk 256 3
     start_replicas
     ctl 1 members transfer 1
-    leave 3 20
+    leave_free 3 20
     says 2 at_risk 'at risk: the disk of member 3 is nearly full .[12][0-9] MiB left.$'
     has_metric 2 'member_risk\{member="3",reason="disk"\} 1'
-    leave 3 8
+    leave_free 3 8
     logs 3 event=disk_low
     wait_for 10 shows 1 '.members[2].disk_free_bytes < 9 * 1048576'
-    term=$(ctl 1 --json status | jq .term)
-    run -1 ctl 2 members transfer 3
-    [[ $output == *"the disk of this member is nearly full"* ]]
-    [ "$(ctl 1 --json status | jq .term)" = "$term" ]
+    term=$(field term ctl 1 --json status)
+    fails 1 '*the disk of this member is nearly full*' ctl 2 members transfer 3
+    [ "$(field term ctl 1 --json status)" = "$term" ]
     ctl 1 members transfer
     [ "$(leader_by 1)" = 2 ]
     rm "$T"/disk3/filler*
@@ -121,8 +102,7 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
 }
 
 @test "a member whose disk hangs is reported as behind; two such members stop changes despite a leader" {
-    on_small_disk 2
-    on_small_disk 3
+    on_small_disk 256 2 3
     start_replicas
     ctl 1 members transfer 1
     fsfreeze --freeze "$T/disk3"
@@ -138,9 +118,7 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
 }
 
 @test "all replicas name the member whose clock is wrong, also that member itself" {
-    local i
     can_jump || skip "faketime is missing"
-    # shellcheck disable=SC2034 # start_replica uses it
     PREFIX=with_clock
     jump 1 +0
     jump 2 +0
@@ -161,15 +139,14 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
     logs 1 "waits for 127.0.0.1:${PEER_PORTS[2]};"
     says 3 no_changes "no changes: .*waits for 127.0.0.1:${PEER_PORTS[2]};"
     shows 3 '.error == "TIMEOUT"'
-    run -1 ctl 1 --timeout 1 ls /
-    [[ $output == *"waits for 127.0.0.1:${PEER_PORTS[2]}"* ]]
+    fails 1 "*waits for 127.0.0.1:${PEER_PORTS[2]}*" ctl 1 --timeout 1 ls /
 }
 
 @test "a replica with another key and a removed one give their reason; a removal may be repeated" {
     start_replicas
     stop_replica 3
     (umask 077 && echo "the key of another ensemble" >"$T/other")
-    sed -i "s|^key_file = .*|key_file = $T/other|" "$T/3/conf"
+    configure 3 key_file "$T/other"
     start_replica 3
     says 3 no_changes 'no changes: this replica and other members have different keys'
     [[ $(get 3 /health) == *"different keys"* ]]
@@ -178,24 +155,24 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
     ctl 2 members remove 3
     says 1 works 'works$'
     stop_replica 3
-    sed -i "s|^key_file = .*|key_file = $T/key|" "$T/3/conf"
+    configure 3 key_file "$T/key"
     start_replica 3
     says 3 no_changes 'no changes: this replica was removed'
     [[ $(get 3 /ready) == *"was removed"* ]]
 }
 
 # has_locks COUNT: the page lists COUNT sessions with a lock.
-has_locks() { get 1 /status | jq -e "[.sessions[] | select(.locks == 1)] | length == $1"; }
+has_locks() { gives "[.sessions[] | select(.locks == 1)] | length == $1" get 1 /status; }
 
 @test "session kill accepts a session id from the page's data, and a decimal one" {
-    local i id
-    start_replicas
+    start_ensemble 1
     for i in {1..8}; do # Small numbers look the same in both notations.
         ctl 1 create "/$i"
     done
     for i in 1 2 3; do
-        in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" lock "/$i" -- sleep 60
+        start_ctl 1 lock "/$i" -- sleep 60
     done
+    wait_for 10 waiters 3
     wait_for 10 has_locks 3
     id=$(get 1 /status | jq -r '.locks[] | select(.path == "/2") | .session')
     ctl 1 session ls | grep "^$((id)) "
@@ -205,6 +182,6 @@ has_locks() { get 1 /status | jq -e "[.sessions[] | select(.locks == 1)] | lengt
     ctl 1 session kill "$id"
     wait_for 10 has_locks 2
     get 1 /status | jq -e '[.locks[].path] | sort == ["/1", "/3"]'
-    ctl 1 session kill "$(ctl 1 --json session ls | jq '.[0].id')"
+    ctl 1 session kill "$(field id ctl 1 --json session ls)"
     wait_for 10 has_locks 1
 }

@@ -3,16 +3,9 @@
 #
 # quorumctl history, log, diff, restore --at, and --at of get, ls and stat.
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
+load ../lib/cluster
 
-setup()
-{
-    ensemble_setup
-    export TZ=UTC
-}
-
-teardown() { ensemble_teardown; }
+export TZ=UTC
 
 q() { ctl 1 "$@"; }
 
@@ -33,7 +26,8 @@ user()
     setpriv --reuid 1234 --regid 1234 --clear-groups "$T/quorumctl" --server "unix:$T/1/sock" "$@"
 }
 
-field() { q --json stat "$1" | jq -r ".$2"; }
+# of PATH KEY: prints one field of the node's stat.
+of() { field "$2" q --json stat "$1"; }
 
 @test "history shows, changes and removes a setting" {
     start
@@ -44,30 +38,22 @@ field() { q --json stat "$1" | jq -r ".$2"; }
     q create --dir /config/run
     q history --none /config/run
     [ "$(q history /config/run)" = '/config/run is set to keep no history' ]
-    run -1 q log /config/run/pid
-    [[ $output == *'/config/run is set to keep no history (NO_HISTORY)' ]]
-    run -1 q history --forget /config/run
-    [[ $output == *'no history of its own'* ]]
+    fails 1 '*/config/run is set to keep no history (NO_HISTORY)' q log /config/run/pid
+    fails 1 '*no history of its own*' q history --forget /config/run
     q history --inherit /config/run
     [[ $(q history /config/run) == '/config keeps 90 minutes'* ]]
-    run -1 user history --none /config
-    [[ $output == *'only root'* ]]
-    run -1 q history --keep 1d /config/app.conf
-    [[ $output == *'not a directory'* ]]
+    fails 1 '*only root*' user history --none /config
+    fails 1 '*not a directory*' q history --keep 1d /config/app.conf
     q history --inherit /config
     [ "$(q history /config)" = '/config has no history' ]
     run -1 q history /confgi
-    run -1 q get --at 5m /config/app.conf
-    [[ $output == *'quorumctl history --keep (NO_HISTORY)' ]]
+    fails 1 '*quorumctl history --keep (NO_HISTORY)' q get --at 5m /config/app.conf
 }
 
 @test "below its feature level a history is refused, and a snapshot is still restored" {
-    write_configs 1
-    sed -i '1i feature_level = 11' "$T/1/conf"
-    start_replicas
+    SETTINGS='feature_level = 11' start_ensemble 1
     q create -p /config/file x
-    run -1 q history --keep 1d /config
-    [[ $output == *'(OLD_REPLICAS)' ]]
+    fails 1 '*(OLD_REPLICAS)' q history --keep 1d /config
     run -1 q log /config
     q snapshot save "$T/snapshot"
     q restore --replace "$T/snapshot" /config
@@ -87,8 +73,7 @@ field() { q --json stat "$1" | jq -r ".$2"; }
     done
     [ "$(TZ=EAST-2 q --json stat --at "$east" /config/app.conf | jq .bytes)" = 17 ]
     [ "$(q ls --at "$east +02:00" /config/app.conf)" = /config/app.conf ]
-    run -1 q stat --at "$FIRST" /config/later
-    [[ $output == *"no such node at zxid $FIRST"* ]]
+    fails 1 "*no such node at zxid $FIRST*" q stat --at "$FIRST" /config/later
 }
 
 @test "a moment outside the history is refused with the date at which it begins" {
@@ -98,26 +83,22 @@ field() { q --json stat "$1" | jq -r ".$2"; }
     begins=$(q history /config | sed 's/.* since //')
     for command in get ls stat restore; do
         for when in "$FIRST" yesterday 1969-01-01; do
-            run -1 q "$command" --at "$when" /config/app.conf
-            [[ $output == *"the history of /config begins later, at $begins; --at "*" names its oldest state (HISTORY_EXPIRED)" ]]
+            fails 1 "*the history of /config begins later, at $begins; --at * names its oldest state (HISTORY_EXPIRED)" \
+                q "$command" --at "$when" /config/app.conf
         done
     done
     oldest=${output##*--at }
     [ "$(q get --at "${oldest%% *}" /config/app.conf)" = new ]
-    run -2 q history --bytes 1GB /config
-    [[ $output == *"such as 500M or 1G"* ]]
-    run -1 q rm -r /config
-    [[ $output == *"history --none discards it"* ]]
+    fails 2 '*such as 500M or 1G*' q history --bytes 1GB /config
+    fails 1 '*history --none discards it*' q rm -r /config
     q restore --at "${oldest%% *}" /config
-    run -2 q diff --at 3d /config
-    [[ $output == *"$begins"* ]]
+    fails 2 "*$begins*" q diff --at 3d /config
     for when in 999999 2200-01-01; do
-        run -1 q get --at "$when" /config/app.conf
-        [[ $output == *'has not come yet: it is now 20'* ]]
+        fails 1 '*has not come yet: it is now 20*' q get --at "$when" /config/app.conf
     done
 }
 
-@test "log says who did what, oldest first" {
+@test "log names each change and its author, oldest first" {
     start
     q create --dir -m 777 /config/open
     user create /config/open/mine x
@@ -156,7 +137,7 @@ END
     q restore --at "$FIRST" /config
 }
 
-@test "no name moves the cursor of a terminal" {
+@test "control characters in names are escaped in all output" {
     start
     name=$'\e[2J\r\n\xc2\x9b'
     q create --dir "/config/$name"
@@ -210,14 +191,11 @@ END
 -bye
 /config/same: ACL or extended attributes differ
 END
-    run -1 q diff -q --at "$before" --to "$changed" /config
-    [ "$output" = '/config/app.conf: data 17 -> 17 bytes' ]
+    fails 1 '/config/app.conf: data 17 -> 17 bytes' q diff -q --at "$before" --to "$changed" /config
     [ "$(q --json diff --at "$before" /config/app.conf | jq -c 'map(.what)')" = '["mode","data"]' ]
     run -2 q diff --at "$before" /config/never
-    run -2 user diff --at "$before" /config/app.conf
-    [[ $output == *'permission denied'* ]]
-    PATH=/nowhere run -2 q diff --at "$before" /config/gone
-    [[ $output == *'cannot run diff'* ]]
+    fails 2 '*permission denied*' user diff --at "$before" /config/app.conf
+    PATH=/nowhere fails 2 '*cannot run diff*' q diff --at "$before" /config/gone
 }
 
 @test "restore changes only what differs, in one entry, and can be undone" {
@@ -232,7 +210,7 @@ END
     q rm /config/large
     q create /config/later
     broken=$(applied 1)
-    same=$(field /config/same azxid)
+    same=$(of /config/same azxid)
     diff - <(q restore --dry-run --at "$before" /config) <<END
 app.conf  6 -> 17 bytes
 large     created, 2500000 bytes
@@ -240,9 +218,9 @@ later     removed
 This would restore the state of zxid $before. Nothing was changed.
 END
     [ "$(applied 1)" = "$broken" ]
-    zxid=$(q --json restore --at "$before" /config | jq .zxid)
-    [ "$(field /config/app.conf mzxid) $(field /config/large mzxid)" = "$zxid $zxid" ]
-    [ "$(field /config/same azxid)" = "$same" ]
+    zxid=$(field zxid q --json restore --at "$before" /config)
+    [ "$(of /config/app.conf mzxid) $(of /config/large mzxid)" = "$zxid $zxid" ]
+    [ "$(of /config/same azxid)" = "$same" ]
     q get /config/large | cmp - "$T/large"
     [ "$(q restore --at "$before" /config)" = "Nothing differs from zxid $before." ]
     q restore --at "$broken" /config
@@ -258,18 +236,15 @@ END
     before=$(applied 1)
     run -1 q rm -r /config
     [ -z "$(q ls /config)" ]
-    run -1 q restore --at "$before" /config/sub/deep/file
-    [[ $output == *'parent directory does not exist'* ]]
+    fails 1 '*parent directory does not exist*' q restore --at "$before" /config/sub/deep/file
     q restore --at "$before" /config
     q diff --at "$before" /config
     q restore --at "$before" /config/sub /copy
     [ "$(q get /copy/deep/file) $(q get /copy/zk) $(q acl /copy/zk/child)" = 'x data world:anyone:r' ]
-    run -1 q restore --at "$before" /config/app.conf /copy
-    [[ $output == *'already exists'*--replace* ]]
+    fails 1 '*already exists*--replace*' q restore --at "$before" /config/app.conf /copy
     q restore --replace --at "$before" /config/app.conf /copy
     [ "$(q get /copy | wc -c)" = 17 ]
-    run -1 q restore --at "$FIRST" /config/sub
-    [[ $output == *'no such node at zxid'* ]]
+    fails 1 '*no such node at zxid*' q restore --at "$FIRST" /config/sub
     q stat /config/sub
 }
 
@@ -285,7 +260,7 @@ END
     q create -p /config/new/other x
     q create --dir /config/own
     q history --keep 1d /config/own
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" run --register /config/pid=new \
+    start_ctl 1 run --register /config/pid=new \
         --register /config/new/web=1 -- sleep 60
     wait_for 5 q stat /config/new/web
     diff - <(q restore --at "$before" /config | sed '$d') <<'END'
@@ -319,17 +294,16 @@ END
     before=$(applied 1)
     q rm /config/web/site
     q key add --path /config/web web >"$T/web.key"
-    host() { "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/web.key" "$@"; }
+    host() { remote --key "$T/web.key" "$@"; }
     run -0 host log /config/web
     [[ $output == *'- - -  web/site '*removed* && $output != *app.conf* ]]
-    run -1 host diff --at "$before" /config/web
-    [[ $output == *-one* ]]
+    fails 1 '*-one*' host diff --at "$before" /config/web
     host restore --at "$before" /config/web
     [ "$(q get /config/web/site)" = one ]
     run -1 host restore --at "$before" /config/app.conf /config/web/copy
 }
 
-@test "users restore what they may write, and else nothing" {
+@test "a user can restore only nodes that the user may write" {
     start
     q create --dir -m 777 /config/open
     user create -m 444 /config/open/mine one
@@ -338,16 +312,14 @@ END
     q rm /config/open/roots
     q set /config/open/mine two
     q set /config/app.conf new
-    run -1 user restore --at "$before" /config
-    [[ $output == *'/config/app.conf: permission denied; nothing was restored'* ]]
+    fails 1 '*/config/app.conf: permission denied; nothing was restored*' user restore --at "$before" /config
     [ "$(q get /config/open/mine)" = two ]
-    run -0 user restore --at "$before" /config/open
-    [[ $output == *'roots  created, 3 bytes, only root can restore the owner 0:0'* ]]
-    [ "$(q get /config/open/mine) $(field /config/open/mine mode)" = 'one 0444' ]
-    [ "$(field /config/open/roots uid) $(field /config/open/roots mode)" = '1234 0666' ]
+    prints '*roots  created, 3 bytes, only root can restore the owner 0:0*' user restore --at "$before" /config/open
+    [ "$(q get /config/open/mine) $(of /config/open/mine mode)" = 'one 0444' ]
+    [ "$(of /config/open/roots uid) $(of /config/open/roots mode)" = '1234 0666' ]
 }
 
-@test "restore compares again if somebody was faster" {
+@test "restore compares again if another client changed a file meanwhile" {
     start
     q create /config/other old
     before=$(applied 1)
@@ -355,9 +327,9 @@ END
     q create /config/marker # Only the transaction names this path.
     # The proxy holds back the transaction until both files have changed.
     python3 "$BATS_TEST_DIRNAME/hold_request.py" "$T/proxy" "$T/1/sock" /config/marker \
-        "$QUORUMFS_BIN/quorumctl --server unix:$T/1/sock set /config/app.conf fast &&
-         $QUORUMFS_BIN/quorumctl --server unix:$T/1/sock set /config/other fast" \
-        "$QUORUMFS_BIN/quorumctl" --server "unix:$T/proxy" restore --at "$before" /config >"$T/said"
+        "quorumctl --server unix:$T/1/sock set /config/app.conf fast &&
+         quorumctl --server unix:$T/1/sock set /config/other fast" \
+        quorumctl --server "unix:$T/proxy" restore --at "$before" /config >"$T/said"
     [ "$(head -n 3 "$T/said")" = $'app.conf  4 -> 17 bytes\nmarker    removed\nother     4 -> 3 bytes' ]
     q diff --at "$before" /config
 }
@@ -374,20 +346,18 @@ END
     [ "$(q get /config/a/b/file) $(q get --at "$before" /config/a/b/file)" = 'old new' ]
     [ "$(q get --at "$(applied 1)" /config/a/b/file)" = old ]
     [[ $(q log /config/a/b/file) == *'a/b/file  '*'changed, 3 bytes'*'exchanged with a/b/' ]]
-    run -1 q diff -q --at "$before" /config/a/b
-    [ "$output" = '/config/a/b/file: data 3 -> 3 bytes' ]
+    fails 1 '/config/a/b/file: data 3 -> 3 bytes' q diff -q --at "$before" /config/a/b
     q restore --replace "$T/snapshot" /config/run/sub
     q quota --nodes 100 /config/a # a quota below a history
     q restore --replace "$T/snapshot" /config/a/b
     q quota --nodes 100 /config # and above a setting
     q restore --replace "$T/snapshot" /config/run/sub
     for directory in /config /config/run; do
-        run -1 q restore --replace "$T/snapshot" "$directory"
-        [[ $output == *"$directory: has a history setting"*'restore what it contains'* ]]
+        fails 1 "*$directory: has a history setting*restore what it contains*" \
+            q restore --replace "$T/snapshot" "$directory"
     done
     q create -p --dir /above/config
     q history --keep 1d /above/config
-    run -1 q restore --replace "$T/snapshot" /config /above
-    [[ $output == *'/above: contains a directory with a history'* ]]
+    fails 1 '*/above: contains a directory with a history*' q restore --replace "$T/snapshot" /config /above
     q history /above/config | grep keeps
 }

@@ -28,13 +28,14 @@
 #include "common/parse.h"
 #include "fs/client/client.h"
 #include "tests/lib/linear.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/pace.h"
 
 #define CLIENTS_MAX     64u
 #define REGISTERS_MAX   64u
 #define WRITE_MS        5000u
 #define READ_MS         5000u
-#define SETTLE_MS       30000u /* after the end: for what is still under way */
+#define SETTLE_MS       30000u /* the time that pending requests get after the end */
 #define APPENDS_MAX     60000u /* lines of the log, which must fit into one node */
 #define APPEND_PER_CENT 10
 #define LINE_BYTES      32u
@@ -53,9 +54,7 @@ enum fate {
 };
 
 struct worker {
-    struct history *history;
     struct client *client;
-    bool ready;
     bool was_ready;
     bool busy;
     bool closed;
@@ -78,6 +77,7 @@ struct history {
     uint64_t seed;
     uint64_t timeout_ms; /* of the sessions; 0: default */
     char folder[32];     /* of this run */
+    char log[40];        /* the path of the node that gets the appends */
     uv_loop_t loop;
     uv_signal_t stop;
     uv_timer_t turn;
@@ -101,84 +101,32 @@ static struct history history;
 
 /* ---- requests ---- */
 
-/* The data that a request points at until it is packed. */
-struct message {
-    char path[64];
-    char text[LINE_BYTES];
-    Wire__Address at;
-    Wire__Op op;
-    Wire__CreateOp create;
-    Wire__WriteOp write;
-    Wire__Range range;
-    Wire__Range *ranges[1];
-    Wire__SyncRead sync;
-    Wire__DataRead read;
-    Wire__Request request;
-};
-
-static void message_init(struct message *message, const char *path)
-{
-    (void)snprintf(message->path, sizeof(message->path), "%s", path);
-    wire__address__init(&message->at);
-    wire__op__init(&message->op);
-    wire__request__init(&message->request);
-    message->at.path = wire_bytes(message->path, strlen(message->path));
-    message->request.body_case = WIRE__REQUEST__BODY_OP;
-    message->request.op = &message->op;
-}
-
-static void message_create(struct message *message, Wire__Kind kind)
-{
-    wire__create_op__init(&message->create);
-    message->create.at = &message->at;
-    message->create.kind = kind;
-    message->create.mode = 0755;
-    message->op.body_case = WIRE__OP__BODY_CREATE;
-    message->op.create = &message->create;
-}
-
-static void message_write(struct message *message, bool append, uint64_t value)
-{
-    int len = snprintf(message->text, sizeof(message->text), append ? "%" PRIu64 "\n" : "%" PRIu64,
-                       value);
-    ProtobufCBinaryData text = wire_bytes(message->text, (size_t)len);
-
-    wire__write_op__init(&message->write);
-    message->write.at = &message->at;
-    if (append) {
-        message->write.append = text;
-    } else {
-        wire__range__init(&message->range);
-        message->range.data = text;
-        message->ranges[0] = &message->range;
-        message->write.truncate = true;
-        message->write.n_ranges = 1;
-        message->write.ranges = message->ranges;
-    }
-    message->op.body_case = WIRE__OP__BODY_WRITE;
-    message->op.write = &message->write;
-}
-
-static void message_read(struct message *message)
-{
-    wire__data_read__init(&message->read);
-    message->read.at = &message->at;
-    message->read.bytes_max = FILE_BYTES_MAX;
-    message->request.body_case = WIRE__REQUEST__BODY_DATA;
-    message->request.data = &message->read;
-}
-
-static void ask(struct worker *worker, struct message *message, uint32_t timeout_ms,
+static void ask(struct worker *worker, Wire__Request *request, uint32_t timeout_ms,
                 client_answer_fn *done)
 {
     struct call_options options = {.timeout_ms = timeout_ms, .done = done, .arg = worker};
     enum err err = ERR_OK;
 
     worker->busy = true;
-    CHECK(client_call(worker->client, &message->request, &options, &err) != NULL);
+    CHECK(client_call(worker->client, request, &options, &err) != NULL);
 }
 
-/* ---- what happened ---- */
+/* Returns the path of a register. It is valid until the next call. */
+static const char *register_path(size_t number)
+{
+    static char path[64];
+
+    (void)snprintf(path, sizeof(path), "%s/%zu", history.folder, number);
+    return path;
+}
+
+static void ask_data(struct worker *worker, const char *path, uint32_t timeout_ms,
+                     client_answer_fn *done)
+{
+    ask(worker, REQUEST_DATA(AT(path), .bytes_max = FILE_BYTES_MAX), timeout_ms, done);
+}
+
+/* ---- outcomes ---- */
 
 static void record(size_t at, struct linear_op op)
 {
@@ -223,8 +171,6 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
     struct worker *worker = arg;
     struct linear_op op = {.value = worker->value, .begin = worker->begin, .end = uv_hrtime()};
     enum fate fate = FATE_NONE;
-    struct message message;
-    char path[64];
     char text[LINE_BYTES] = "";
 
     worker->busy = false;
@@ -244,10 +190,7 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
         history.unread += err == ERR_OK ? 0 : 1;
         if (err == ERR_OK) {
             worker->step = STEP_READ;
-            (void)snprintf(path, sizeof(path), "%s/%zu", history.folder, worker->at);
-            message_init(&message, path);
-            message_read(&message);
-            ask(worker, &message, READ_MS, on_answer);
+            ask_data(worker, register_path(worker->at), READ_MS, on_answer);
             return;
         }
         break;
@@ -282,38 +225,45 @@ static uint64_t random_below(uint64_t limit)
     return history.seed * UINT64_C(0x2545F4914F6CDD1D) % limit;
 }
 
+static void send_append(struct worker *worker)
+{
+    char text[LINE_BYTES];
+
+    worker->step = STEP_APPEND;
+    worker->at = history.appends++;
+    history.append[worker->at] = FATE_UNKNOWN;
+    int len = snprintf(text, sizeof(text), "%zu\n", worker->at);
+    ask(worker, REQUEST_WRITE(AT(history.log), .append = wire_bytes(text, (size_t)len)), WRITE_MS,
+        on_answer);
+}
+
+static void send_write(struct worker *worker)
+{
+    const char *path = register_path(worker->at);
+    char text[LINE_BYTES];
+
+    worker->step = STEP_WRITE;
+    worker->value = ++history.value;
+    int len = snprintf(text, sizeof(text), "%" PRIu64, worker->value);
+    Wire__Range *range = WIRE(Range, range, .data = wire_bytes(text, (size_t)len));
+    ask(worker, REQUEST_WRITE(AT(path), .truncate = true, .n_ranges = 1, .ranges = &range),
+        WRITE_MS, on_answer);
+}
+
 static void next(struct worker *worker)
 {
-    struct message message;
-    char path[64];
-
     if (uv_hrtime() >= history.end_ns || !pace_ask()) {
         return;
     }
     worker->begin = uv_hrtime();
     worker->at = random_below(history.registers);
-    (void)snprintf(path, sizeof(path), "%s/%zu", history.folder, worker->at);
     if (random_below(100) < APPEND_PER_CENT && history.appends < APPENDS_MAX) {
-        worker->step = STEP_APPEND;
-        worker->at = history.appends++;
-        history.append[worker->at] = FATE_UNKNOWN;
-        (void)snprintf(path, sizeof(path), "%s/log", history.folder);
-        message_init(&message, path);
-        message_write(&message, /* append */ true, worker->at);
-        ask(worker, &message, WRITE_MS, on_answer);
+        send_append(worker);
     } else if (random_below(2) == 0) {
-        worker->step = STEP_WRITE;
-        worker->value = ++history.value;
-        message_init(&message, path);
-        message_write(&message, /* append */ false, worker->value);
-        ask(worker, &message, WRITE_MS, on_answer);
+        send_write(worker);
     } else {
         worker->step = STEP_SYNC;
-        message_init(&message, path);
-        wire__sync_read__init(&message.sync);
-        message.request.body_case = WIRE__REQUEST__BODY_SYNC;
-        message.request.sync = &message.sync;
-        ask(worker, &message, READ_MS, on_answer);
+        ask(worker, REQUEST_SYNC(), READ_MS, on_answer);
     }
 }
 
@@ -333,8 +283,7 @@ static void on_state(void *arg, enum client_state state)
 {
     struct worker *worker = arg;
 
-    worker->ready = state == CLIENT_READY;
-    worker->was_ready = worker->was_ready || worker->ready;
+    worker->was_ready = worker->was_ready || state == CLIENT_READY;
     history.lost += state == CLIENT_LOST ? 1 : 0;
 }
 
@@ -407,18 +356,13 @@ static bool run_until_all(bool (*is)(const struct worker *worker))
 
 static void make_node(const char *path, Wire__Kind kind)
 {
-    struct message message;
-
-    message_init(&message, path);
-    message_create(&message, kind);
-    ask(&history.worker[0], &message, WRITE_MS, on_made);
+    ask(&history.worker[0], REQUEST_CREATE(AT(path), .kind = kind, .mode = 0755), WRITE_MS,
+        on_made);
     CHECK(run_until_all(is_idle));
 }
 
 static void begin(void)
 {
-    char path[64];
-
     CHECK(uv_loop_init(&history.loop) == 0);
     for (uint64_t i = 0; i < history.clients; i++) {
         struct worker *worker = &history.worker[i];
@@ -431,17 +375,14 @@ static void begin(void)
                                                .timeout_ms = (uint32_t)history.timeout_ms,
                                                .state = on_state,
                                                .arg = worker};
-        worker->history = &history;
         CHECK(client_new(&history.loop, &options, &worker->client, &error) == ERR_OK);
         buffer_done(&servers);
     }
     CHECK(run_until_all(is_ready));
     make_node(history.folder, WIRE__KIND__KIND_DIR);
-    (void)snprintf(path, sizeof(path), "%s/log", history.folder);
-    make_node(path, WIRE__KIND__KIND_FILE);
-    for (uint64_t i = 0; i < history.registers; i++) {
-        (void)snprintf(path, sizeof(path), "%s/%" PRIu64, history.folder, i);
-        make_node(path, WIRE__KIND__KIND_FILE);
+    make_node(history.log, WIRE__KIND__KIND_FILE);
+    for (size_t i = 0; i < history.registers; i++) {
+        make_node(register_path(i), WIRE__KIND__KIND_FILE);
     }
 }
 
@@ -516,19 +457,10 @@ static void on_log(void *arg, enum err err, const Wire__Answer *answer)
 static bool check_log(void)
 {
     struct worker *worker = &history.worker[0];
-    struct message message;
-    char path[64];
 
-    (void)snprintf(path, sizeof(path), "%s/log", history.folder);
-    message_init(&message, path);
-    wire__sync_read__init(&message.sync);
-    message.request.body_case = WIRE__REQUEST__BODY_SYNC;
-    message.request.sync = &message.sync;
-    ask(worker, &message, 0, on_made);
+    ask(worker, REQUEST_SYNC(), 0, on_made);
     CHECK(run_until_all(is_idle));
-    message_init(&message, path);
-    message_read(&message);
-    ask(worker, &message, 0, on_log);
+    ask_data(worker, history.log, 0, on_log);
     CHECK(run_until_all(is_idle));
     return log_is_good;
 }
@@ -622,6 +554,7 @@ int main(int argc, char **argv)
     logging_set_level(LOG_LEVEL_ERROR);
     (void)printf("SEED=%" PRIu64 "\n", history.seed);
     (void)snprintf(history.folder, sizeof(history.folder), "/history-%" PRIx64, history.seed);
+    (void)snprintf(history.log, sizeof(history.log), "%s/log", history.folder);
     begin();
     CHECK(uv_signal_init(&history.loop, &history.stop) == 0);
     CHECK(uv_signal_start(&history.stop, on_stop, SIGTERM) == 0);

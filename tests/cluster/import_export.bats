@@ -1,9 +1,9 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # quorumctl import and export between two quorumfs ensembles, without a ZooKeeper server.
 
-load ../lib/ensemble
+load ../lib/cluster
 
 setup()
 {
@@ -19,26 +19,21 @@ setup()
     wait_for 20 takes_changes 2
 }
 
-teardown() { ensemble_teardown; }
-
-zxid() { ctl 2 --json stat "$2" | jq ".$1"; }
+zxid() { field "$1" ctl 2 --json stat "$2"; }
 
 @test "a quota counts from the start of an import, and is enforced only after the import" {
-    local quota=/zookeeper/quota/app deep=/app/1/2/3/4/5/6/7/8 i
+    quota=/zookeeper/quota/app deep=/app/1/2/3/4/5/6/7/8
     ctl 1 create -p --plain $quota/zookeeper_limits "count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit=3"
     ctl 1 create --plain $quota/zookeeper_stats "count=0,bytes=0"
     ctl 1 create -p --plain $deep x
     for i in "" --merge; do
-        # shellcheck disable=SC2086 # no word if there is none
         ctl 2 import $i "zk://127.0.0.1:${CLIENT_PORTS[1]}/"
         [ "$(ctl 2 get $deep)" = x ]
     done
     [ "$(ctl 2 get $quota/zookeeper_stats)" = count=9,bytes=1 ]
     [ "$(ctl 2 get $quota/zookeeper_limits)" = "$(ctl 1 get $quota/zookeeper_limits)" ]
     [ "$(zxid czxid $quota/zookeeper_stats)" -lt "$(zxid czxid /app)" ]
-    run ctl 2 create /app/more
-    [ "$status" = 1 ]
-    [[ $output == *"(QUOTA)"* ]]
+    fails 1 '*(QUOTA)*' ctl 2 create /app/more
 }
 
 @test "a file with several names becomes several nodes, and the summary counts them" {
@@ -52,22 +47,17 @@ zxid() { ctl 2 --json stat "$2" | jq ".$1"; }
 }
 
 @test "a dry run without a replica names the server and the reason, and reports no unknown outcome" {
-    run "$QUORUMFS_BIN/quorumctl" --server "unix:$T/none" --timeout 1 import --dry-run "zk://127.0.0.1:${CLIENT_PORTS[1]}/"
-    echo "$output"
-    [ "$status" = 1 ]
-    [[ $output == *"no replica answers"*"$T/none: "* ]]
+    fails 1 "*no replica answers*$T/none: *" \
+        quorumctl --server "unix:$T/none" --timeout 1 import --dry-run "zk://127.0.0.1:${CLIENT_PORTS[1]}/"
     [[ $output != *unknown* && $output != *--merge* ]]
 }
 
 @test "export --files leaves out the names that ZooKeeper does not allow, and keeps the others" {
-    local name
     ctl 1 create -p --plain /x/good 1
     for name in $'caf\xe9' $'caf\xe8' $'bell\a' 🎉; do
         ctl 1 create --plain "/x/$name" 2
     done
-    run ctl 1 --json export --files "$T/files" /x
-    echo "$output"
-    [ "$status" = 1 ]
+    run -1 ctl 1 --json export --files "$T/files" /x
     [[ $output == *'"left_out": 4'* ]]
     ctl 2 import --files "$T/files" /x
     [ "$(ctl 2 ls /x)" = good ]

@@ -1,13 +1,9 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # quorumctl key: permission to manage keys, and the output.
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
-
-setup() { ensemble_setup; }
-teardown() { ensemble_teardown; }
+load ../lib/cluster
 
 has_keys() { ctl 1 key ls >/dev/null 2>&1; }
 
@@ -24,7 +20,7 @@ secret() { sed -n 's/^secret = //p' "$1"; }
     [ "$(head -n 2 "$T/web1.key")" = "# quorumfs key web1
 name = web1" ]
     [ "$(secret "$T/web1.key" | base64 -d | wc -c)" = 32 ]
-    "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/web1.key" --json status |
+    remote --key "$T/web1.key" --json status |
         jq -e '.health.state != null and .health.reasons == [] and .members == []' # The key is bound.
     ctl 1 key add ops@office.example --admin >"$T/ops.key"
     [ "$(secret "$T/web1.key")" != "$(secret "$T/ops.key")" ]
@@ -38,12 +34,9 @@ name = web1" ]
         "web1 /config/web true false 0" ]
 
     # Each refusal names its cause.
-    run -1 ctl 1 key add web1
-    [[ $output == *"web1: a key with this name already exists (KEY_EXISTS)" ]]
-    run -1 ctl 1 key add web2 --path /nowhere
-    [[ $output == *"/nowhere: no such node (NO_NODE)" ]]
-    run -1 ctl 1 key rm web2
-    [[ $output == *"web2: no such key (KEY_NONE)" ]]
+    fails 1 '*web1: a key with this name already exists (KEY_EXISTS)' ctl 1 key add web1
+    fails 1 '*/nowhere: no such node (NO_NODE)' ctl 1 key add web2 --path /nowhere
+    fails 1 '*web2: no such key (KEY_NONE)' ctl 1 key rm web2
     run -2 ctl 1 key add web2 --admin --read-only
     run -2 ctl 1 key add "web 2"
 
@@ -53,12 +46,10 @@ name = web1" ]
     ctl 1 --timeout 20 key rm web1
     [ "$(ctl 1 key ls | wc -l)" = 2 ]
     # A host's key is added again from its file, as after a restore.
-    with_key() { "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/web1.key" "$@"; }
+    with_key() { remote --key "$T/web1.key" "$@"; }
     run -1 with_key ls /config/web
-    run -2 ctl 1 key add web2 --file "$T/web1.key"
-    [[ $output == *"the key in $T/web1.key is named 'web1'"* ]]
-    run -2 ctl 1 key add web1 --file "$T/none.key"
-    [[ $output == *"$T/none.key"* ]]
+    fails 2 "*the key in $T/web1.key is named 'web1'*" ctl 1 key add web2 --file "$T/web1.key"
+    fails 2 "*$T/none.key*" ctl 1 key add web1 --file "$T/none.key"
     run -0 ctl 1 key add web1 --file "$T/web1.key" --path /config/web
     [ -z "$output" ]
     with_key ls /config/web
@@ -69,25 +60,20 @@ name = web1" ]
 @test "managing keys needs root on the host of a replica" {
     start_ensemble 1
     wait_for 10 has_keys
-    local command
     for command in "add web" "ls" "rm web"; do
-        # shellcheck disable=SC2086
-        run -1 "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" key $command
-        [[ $output == *"needs root on the host of a replica, or a key with --admin (NOT_ADMIN)" ]]
+        fails 1 '*needs root on the host of a replica, or a key with --admin (NOT_ADMIN)' remote key $command
     done
 }
 
 @test "keys cannot be used until all replicas are upgraded" {
     write_configs 3
-    sed -i '1i feature_level = 5' "$T/2/conf"
+    configure 2 feature_level 5
     start_replicas
     ctl 1 create /a x
-    run -1 ctl 1 key add web
-    [[ $output == *"all replicas must be upgraded first (OLD_REPLICAS)" ]]
-    run -1 ctl 1 key ls
-    [[ $output == *"all replicas must be upgraded first (OLD_REPLICAS)" ]]
+    fails 1 '*all replicas must be upgraded first (OLD_REPLICAS)' ctl 1 key add web
+    fails 1 '*all replicas must be upgraded first (OLD_REPLICAS)' ctl 1 key ls
     stop_replica 2
-    sed -i '/^feature_level/d' "$T/2/conf"
+    configure 2 feature_level
     start_replica 2
     wait_for 20 has_keys
     ctl 3 key add web | grep '^secret = '

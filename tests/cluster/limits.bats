@@ -1,9 +1,9 @@
 #!/usr/bin/env bats
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # quorumctl session, quota, and nodes that are removed automatically: create -e, -c and -t.
 
+load ../lib/cluster
 load ../lib/shared
 load ../lib/programs
 load ../lib/load
@@ -11,7 +11,7 @@ load ../lib/load
 SETTINGS='container_check_ms = 200'
 
 # of PATH KEY: prints one field of the node's stat.
-of() { ctl_any --json stat "$1" | jq -r ".$2"; }
+of() { field "$2" ctl_any --json stat "$1"; }
 
 is_not_there() { ! ctl_any stat "$1"; }
 
@@ -19,21 +19,19 @@ is_not_there() { ! ctl_any stat "$1"; }
 sessions() { ctl "$1" --json session ls | jq -r "$2"; }
 
 @test "session ls shows ephemerals, locks and client on all replicas, and the address on the client's replica" {
-    [ "$(sessions 1 length)" -eq 0 ]
+    prints 0 sessions 1 length
     ctl_any create --dir /svc
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/2/sock" run -r /svc/a -r /svc/b \
+    start_ctl 2 run -r /svc/a -r /svc/b \
         --session-timeout 7 -- sleep 1000
     wait_for 10 ctl_any stat /svc/b
-    local i
-    for i in 1 2 3; do
+    host=$HOSTNAME
+    owner=$(of /svc/a owner)
+    for row in '1 false null' '2 true unix' '3 false null'; do
+        read -r i is_here address <<<"$row"
         ctl "$i" sync
-        [ "$(sessions "$i" '.[0] | "\(.timeout_ms) \(.ephemerals) \(.locks)"')" = "7000 2 0" ]
-        [ "$(sessions "$i" '.[0].id')" = "$(of /svc/a owner)" ]
+        prints "$owner 7000 2 0 $is_here quorumctl $host $address" sessions "$i" \
+            '.[0] | "\(.id) \(.timeout_ms) \(.ephemerals) \(.locks) \(.is_here) \(.program) \(.host) \(.address)"'
     done
-    local host
-    host=$(hostname)
-    [ "$(sessions 2 '.[0] | "\(.is_here) \(.program) \(.host) \(.address)"')" = "true quorumctl $host unix" ]
-    [ "$(sessions 1 '.[0] | "\(.is_here) \(.program) \(.host) \(.address)"')" = "false quorumctl $host null" ]
     [ "$(ctl 2 session ls | awk 'NR == 2 { print $2, $3, $4, $5, $6, $7 }')" = "7000 2 0 $host quorumctl unix" ]
     [ "$(ctl 3 session ls | awk 'NR == 2 { print $2, $3, $4, $5, $6, $7 }')" = "7000 2 0 $host quorumctl " ]
     ctl_any stat /svc/a | grep -q "^session  *$(of /svc/a owner)$"
@@ -41,7 +39,7 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
 
 @test "top sorts clients by their load; slow shows where changes spent their time" {
     # One client that only has a session, and one that writes.
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" run -r /idle -- sleep 1000
+    start_ctl 1 run -r /idle -- sleep 1000
     wait_for 10 ctl_any stat /idle
     start_load a 1
     ctl 1 --json top -n 1 -d 1 >"$T/top"
@@ -49,11 +47,9 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
         .[1].changes_per_second < 1' "$T/top"
     # Another replica applies the same changes; it knows nothing of reads.
     ctl 2 --json top -n 1 -d 1 -s changes | jq -e '.[0].changes_per_second > 10 and .[0].is_here == false'
-    run ctl 1 top -s nonsense
-    [ "$status" -eq 2 ]
+    run -2 ctl 1 top -s nonsense
     ctl 1 slow | head -n 1 | grep -q "LEADER.*DISKS.*APPLY"
-    run "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" slow
-    [[ $output == *NOT_ADMIN* ]]
+    fails 1 '*NOT_ADMIN*' remote slow
     end_load a
 }
 
@@ -61,25 +57,20 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     ctl_any create --dir /svc
     under create -e /svc/a
     wait_for 10 ctl_any stat /svc/a
-    local front=$! status=0
+    front=$!
     ctl_any session kill "$(of /svc/a owner)"
     is_not_there /svc/a
     # The command reports that its node is gone, and exits.
     ends_with 1 "$front"
-    ctl_any session kill 12345 2>"$T/err" || status=$?
-    [ "$status" -eq 1 ]
-    grep -q SESSION_EXPIRED "$T/err"
+    fails 1 '*SESSION_EXPIRED*' ctl_any session kill 12345
     # An untrusted client cannot kill sessions.
-    status=0
-    "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" session kill 1 2>"$T/err" ||
-        status=$?
-    [ "$status" -eq 1 ]
-    grep -q -E '\((PERM|ACCESS)\)' "$T/err"
+    run -1 remote session kill 1
+    [[ $output =~ \((PERM|ACCESS)\) ]]
 }
 
 @test "create --ephemeral: the node is removed when the command exits" {
     under create --ephemeral /a data
-    local front=$!
+    front=$!
     wait_for 10 ctl_any stat /a
     [ "$(ctl_any get /a)" = data ]
     [ "$(of /a owner)" -ne 0 ]
@@ -89,7 +80,6 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
 }
 
 @test "create --ephemeral: the command can be terminated as soon as it has printed the path" {
-    local front path
     mkfifo "$T/told"
     exec 5<>"$T/told"
     for _ in {1..50}; do
@@ -126,7 +116,6 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
 }
 
 @test "quota shows usage and limits, refuses growth above them with QUOTA, and can be removed" {
-    local status=0
     ctl_any create --dir /q
     ctl_any create --dir /q/in
     [ "$(ctl_any quota /q)" = "no quota" ]
@@ -134,12 +123,9 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     [ "$(ctl_any quota /q | tr -s ' ' | paste -s -d ,)" = "set here,nodes 1 of 3,bytes 0 of 1024" ]
     ctl_any create /q/in/a 0123456789
     ctl_any create /q/b
-    ctl_any create /q/c 2>"$T/err" || status=$?
-    [ "$status" -eq 1 ]
-    grep -q '(QUOTA)' "$T/err"
+    fails 1 '*(QUOTA)*' ctl_any create /q/c
     head -c 1015 /dev/zero | tr '\0' x >"$T/data"
-    ctl_any set /q/b - <"$T/data" 2>"$T/err" && return 1
-    grep -q '(QUOTA)' "$T/err"
+    fails 1 '*(QUOTA)*' ctl_any set /q/b - <"$T/data"
     # A subdirectory reports the quota of its nearest ancestor.
     [ "$(ctl_any --json quota /q/in | jq -c '[.set_here, .nodes, .nodes_max, .bytes, .bytes_max]')" = \
         '[false,3,3,10,1024]' ]

@@ -1,9 +1,9 @@
 #!/usr/bin/env bats
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # quorumctl lock: holders, waiters, and the fate of the lock when a process is killed.
 
+load ../lib/cluster
 load ../lib/shared
 load ../lib/programs
 
@@ -16,74 +16,57 @@ setup()
 
 lock() { ctl_any lock "$@"; }
 
-# fails_with CODE COMMAND...
-fails_with()
-{
-    local code=$1 status=0
-    shift
-    "$@" >"$T/out" 2>"$T/err" || status=$?
-    [ "$status" -eq "$code" ] && return 0
-    echo "status $status, not $code: $*" >&2
-    cat "$T/err" >&2
-    return 1
-}
-
 # ---- exit codes: one test for each row of the man page ----
 
 @test "lock: the program gets the environment, input and output, and its exit status is returned" {
     lock /l -- true
-    fails_with 7 lock /l -- sh -c 'exit 7'
-    fails_with 1 lock /l -- false
+    run -7 lock /l -- sh -c 'exit 7'
+    run -1 lock /l -- false
     [ "$(echo input | lock /l -- cat)" = input ]
     [ "$(lock /l -- sh -c 'echo "$QUORUMFS_LOCK"')" = /l ]
     [ "$(ctl_any get /l)" = "" ]
 }
 
-@test "lock: 2 for a wrong usage" {
-    fails_with 2 lock /l true
-    [ "$(wc -l <"$T/err")" -eq 2 ]
+@test "lock: wrong usage exits with 2" {
+    run -2 --separate-stderr lock /l true
+    [ "${#stderr_lines[@]}" -eq 2 ]
 }
 
-@test "lock: 122 and a one-line message if the lock is not acquired in time" {
+@test "lock: the command exits with 122 and one line if the lock is not acquired in time" {
     hold "$T/in" lock /l --
-    fails_with 122 lock --nowait /l -- touch "$T/ran"
-    [ "$(cat "$T/err")" = "quorumctl: lock /l: locked by another owner (LOCKED)" ]
-    fails_with 122 lock -w 0 /l -- touch "$T/ran"
-    fails_with 122 lock -w 1 /l -- touch "$T/ran"
-    [ "$(cat "$T/err")" = "quorumctl: lock /l: timed out after 1 s" ]
+    refuses 122 'quorumctl: lock /l: locked by another owner (LOCKED)' lock --nowait /l -- touch "$T/ran"
+    run -122 lock -w 0 /l -- touch "$T/ran"
+    refuses 122 'quorumctl: lock /l: timed out after 1 s' lock -w 1 /l -- touch "$T/ran"
     [ ! -e "$T/ran" ]
     wait_for 5 waiters 1
 }
 
-@test "lock: 123 when the lock was lost" {
+@test "lock: the command exits with 123 when the lock was lost" {
     hold "$T/in" lock /l --
-    local launcher=$!
-    ctl_any session kill "$(ctl_any --json session ls | jq '.[0].id')"
+    launcher=$!
+    ctl_any session kill "$(field id ctl_any --json session ls)"
     ends_with 123 "$launcher"
     is_gone "$(cat "$T/in")"
 }
 
-@test "lock: 125 when quorumctl fails before the program runs" {
-    fails_with 125 lock /none/l -- touch "$T/ran"
-    grep -q NO_NODE "$T/err"
-    fails_with 125 "$QUORUMFS_BIN/quorumctl" --server "unix:$T/none" --timeout 1 lock /l -- \
-        touch "$T/ran"
+@test "lock: the command exits with 125 when it fails before the program runs" {
+    fails 125 '*NO_NODE*' lock /none/l -- touch "$T/ran"
+    run -125 quorumctl --server "unix:$T/none" --timeout 1 lock /l -- touch "$T/ran"
     [ ! -e "$T/ran" ]
 }
 
-@test "lock: 126 and 127 for a program that cannot be run and one that is not there" {
-    fails_with 126 lock /l -- /etc/passwd
-    fails_with 127 lock /l -- "$T/none"
-    fails_with 127 lock /l -- no-such-program-anywhere
+@test "lock: the command exits with 126 if the program cannot run, and with 127 if it is missing" {
+    run -126 lock /l -- /etc/passwd
+    run -127 lock /l -- "$T/none"
+    run -127 lock /l -- no-such-program-anywhere
     lock --nowait /l -- true
     lock --wait 0 /l -- true
 }
 
-@test "lock: 128+N if a signal ends the program or the wait" {
-    fails_with 137 lock /l -- sh -c 'kill -9 $$'
-    fails_with 143 lock /l -- sh -c 'kill $$'
+@test "lock: the command exits with 128+N if a signal ends the program or the wait" {
+    run -137 lock /l -- sh -c 'kill -9 $$'
+    run -143 lock /l -- sh -c 'kill $$'
     hold "$T/in" lock /l --
-    local signal code
     for signal in INT:130 TERM:143 HUP:129 QUIT:131; do
         code=${signal#*:}
         under lock /l -- touch "$T/ran"
@@ -98,9 +81,9 @@ fails_with()
 # ---- order of holders ----
 
 @test "lock: waiters get the lock one at a time, in order of arrival" {
-    local launchers=() i
+    launchers=()
     hold "$T/in" lock /l --
-    local holder=$!
+    holder=$!
     for ((i = 1; i <= 6; i++)); do
         under lock /l -- sh -c 'echo "$QUORUMFS_FENCE $0" >>"$1"' "$i" "$T/order"
         launchers+=($!)
@@ -114,19 +97,20 @@ fails_with()
 
 @test "lock --shared: readers hold the lock together, but never with a writer" {
     hold "$T/in1" lock -s /l --
-    local first=$!
+    first=$!
     hold "$T/in2" lock --shared /l --
-    local second=$!
-    fails_with 122 lock --nowait /l -- true
+    second=$!
+    run -122 lock --nowait /l -- true
     kill "$first" "$second"
     ends_with 143 "$first"
     lock -w 8 /l -- true
     hold "$T/in3" lock /l --
-    fails_with 122 lock -s --nowait /l -- true
+    run -122 lock -s --nowait /l -- true
 }
 
 @test "lock --slots: at most N holders run at once, and all N slots are used" {
-    local launchers=() i turn='echo "in $QUORUMFS_FENCE" >>"$0"
+    launchers=()
+    turn='echo "in $QUORUMFS_FENCE" >>"$0"
         until [ "$(grep -c ^in "$0")" -ge 3 ]; do sleep 0.02; done; sleep 0.3; echo out >>"$0"'
     for i in 1 2 3 4 5 6 7 8; do
         under lock -n 3 /sem -- sh -c "$turn" "$T/turns"
@@ -142,13 +126,13 @@ fails_with()
 
 @test "lock: removing the node while others wait does not admit two holders" {
     hold "$T/in" lock /l --
-    local old=$!
+    old=$!
     under lock /l -- sh -c 'echo "in" >>"$0"; sleep 0.3; echo out >>"$0"' "$T/turns"
-    local waiter=$!
+    waiter=$!
     wait_for 5 waiters 2
     ctl_any rm /l
     under lock /l -- sh -c 'echo "in" >>"$0"; sleep 0.6; echo out >>"$0"' "$T/turns"
-    local new=$!
+    new=$!
     wait_for 5 test -s "$T/turns"
     kill "$old"
     wait "$waiter" "$new"
@@ -158,7 +142,8 @@ fails_with()
 
 @test "lock: waiters keep their order when the node is renamed" {
     hold "$T/in" lock /l --
-    local old=$! i turn='echo "$0" >>"$1"; until [ -e "$2" ]; do sleep 0.02; done' launchers=()
+    old=$!
+    turn='echo "$0" >>"$1"; until [ -e "$2" ]; do sleep 0.02; done' launchers=()
     for i in 1 2 3; do
         under lock /l -- sh -c "$turn" "$i" "$T/order" "$T/end"
         launchers+=($!)
@@ -183,7 +168,7 @@ fails_with()
 @test "lock: signals reach the program, which decides" {
     under lock /l -- bash -c 'trap "echo usr1 >>\"\$0\"" USR1; trap "exit 9" TERM
         echo ready >"$0"; while :; do sleep 1 & wait $!; done' "$T/said"
-    local launcher=$!
+    launcher=$!
     wait_for 5 test -s "$T/said"
     kill -USR1 "$launcher"
     wait_for 5 grep -q usr1 "$T/said"
@@ -192,9 +177,9 @@ fails_with()
 }
 
 @test "lock: a signal that was ignored stays ignored" {
-    in_background nohup "$QUORUMFS_BIN/quorumctl" --server "$(servers)" lock /l -- \
+    in_background nohup quorumctl --server "$(servers)" lock /l -- \
         sh -c 'echo $$ >"$0"; exec sleep 1000' "$T/in"
-    local launcher=$!
+    launcher=$!
     wait_for 5 test -s "$T/in"
     kill -HUP "$launcher"
     kill -HUP "$(cat "$T/in")"
@@ -203,7 +188,7 @@ fails_with()
 }
 
 @test "lock: the program has the terminal: input, ^C, ^Z and fg" {
-    python3 - "$QUORUMFS_BIN/quorumctl" "$(servers)" <<'PYTHON'
+    python3 -IS - "$QUORUMFS_BIN/quorumctl" "$(servers)" <<'PYTHON'
 import os, pty, select, sys, time
 
 pid, terminal = pty.fork()
@@ -252,7 +237,7 @@ PYTHON
 }
 
 @test "lock: ^Z stops nothing if there is no shell to resume the job" {
-    python3 - "$QUORUMFS_BIN/quorumctl" "$(servers)" <<'PYTHON'
+    python3 -IS - "$QUORUMFS_BIN/quorumctl" "$(servers)" <<'PYTHON'
 import os, pty, signal, sys
 
 signal.alarm(20)
@@ -299,18 +284,16 @@ check_next()
 
 @test "lock: when the launcher is killed, the lock passes on as soon as all of the program's processes are gone" {
     begin_family "$T/family"
-    local killed pids
     # Select this test's processes that a search for "quorumctl" finds. The keeper must not be among them.
     pids=$(pgrep -f quorumctl | grep -x -e "$!" -e "$(keeper_of $!)")
     killed=$(now)
-    # shellcheck disable=SC2086 # one word for each
     kill -9 $pids
     check_next "$T/family" "$killed"
 }
 
 @test "lock: when the keeper is killed, the lock passes on as soon as all of the program's processes are gone" {
     begin_family "$T/family"
-    local launcher=$! killed
+    launcher=$!
     killed=$(now)
     kill -9 "$(keeper_of "$launcher")"
     check_next "$T/family" "$killed"
@@ -319,7 +302,7 @@ check_next()
 
 @test "lock: when the program is killed, the lock passes on as soon as its children are gone" {
     begin_family "$T/family"
-    local launcher=$! killed
+    launcher=$!
     killed=$(now)
     kill -9 "$(tail -n 1 "$T/family")"
     check_next "$T/family" "$killed"
@@ -328,13 +311,13 @@ check_next()
 
 @test "lock: a waiter whose launcher or keeper is killed leaves the queue" {
     hold "$T/in" lock /l --
-    local holder=$!
+    holder=$!
     under lock /l -- touch "$T/ran"
     wait_for 5 waiters 2
     kill -9 $!
     wait_for 1 waiters 1
     under lock /l -- touch "$T/ran"
-    local launcher=$!
+    launcher=$!
     wait_for 5 waiters 2
     kill -9 "$(keeper_of "$launcher")"
     ends_with 125 "$launcher"
@@ -346,14 +329,14 @@ check_next()
 
 @test "lock: when the leader is killed, the holder keeps the lock and the waiter later gets it once" {
     hold "$T/in" lock /l --
-    local holder=$!
+    holder=$!
     under lock /l -- sh -c 'echo "$QUORUMFS_FENCE" >>"$0"' "$T/got"
-    local waiter=$! old
+    waiter=$!
     wait_for 5 waiters 2
     old=$(leader)
     kill_replica "$old"
     wait_for 10 has_leader_but "$old"
-    fails_with 122 lock --nowait /l -- true
+    run -122 lock --nowait /l -- true
     kill -0 "$(cat "$T/in")"
     [ ! -e "$T/got" ]
     # The keeper must release the lock even if its replica was the killed one.
@@ -365,7 +348,7 @@ check_next()
 
 @test "lock: if the program ends while there is no leader, the lock is released after the election" {
     under lock /l -- sh -c 'echo $$ >"$0"; until [ -e "$1" ]; do sleep 0.02; done' "$T/in" "$T/end"
-    local launcher=$! old i killed
+    launcher=$!
     wait_for 5 test -s "$T/in"
     old=$(leader)
     kill_replica "$old"
@@ -380,7 +363,7 @@ check_next()
 
 @test "lock: the program of a keeper frozen beyond the timeout is dead before the next holder starts" {
     under lock --session-timeout 4 /l -- "${BEATS[@]}" "$T/beats"
-    local launcher=$! keeper
+    launcher=$!
     wait_for 5 test -s "$T/beats"
     keeper=$(keeper_of "$launcher")
     kill -STOP "$keeper"
@@ -392,12 +375,12 @@ check_next()
 
 @test "lock: all processes of a holder that is cut off are dead before the next holder starts" {
     # The holder knows only one replica, which is then frozen. The program exits on SIGTERM, but its child does not.
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" lock --session-timeout 4 /l -- \
+    start_ctl 1 lock --session-timeout 4 /l -- \
         sh -c 'trap "exit 0" TERM; setsid sh -c "echo \$\$ >\"\$0\"; exec sleep 1000" "$0" & wait' "$T/child"
-    local launcher=$!
+    launcher=$!
     wait_for 5 test -s "$T/child"
     kill -STOP "${PIDS[1]}"
-    "$QUORUMFS_BIN/quorumctl" --server "$(servers 2)" lock -w 20 /l -- \
+    quorumctl --server "$(servers 2)" lock -w 20 /l -- \
         sh -c 'if kill -0 "$(cat "$0")" 2>/dev/null; then echo lives; else echo gone; fi' \
         "$T/child" >"$T/next"
     ends_with 123 "$launcher"
@@ -408,7 +391,7 @@ check_next()
 @test "lock: if launcher and keeper are frozen, the fence rises, and the program is killed when they resume" {
     # No process can kill the program in time; the fence exists for this case.
     under lock --session-timeout 3 /l -- sh -c 'echo "$QUORUMFS_FENCE" >"$0"; exec sleep 1000' "$T/in"
-    local launcher=$! keeper program
+    launcher=$!
     wait_for 5 test -s "$T/in"
     keeper=$(keeper_of "$launcher")
     program=$(program_of "$launcher")
@@ -425,16 +408,12 @@ check_next()
     under lock --session-timeout 8 /l -- bash -c \
         'trap "date +%s%N >\"\$1\"" TERM; echo $$ >"$0"; while :; do : >"$2"; sleep 0.01; done' \
         "$T/in" "$T/term" "$T/alive"
-    local launcher=$! i begun
+    launcher=$!
     wait_for 5 test -s "$T/in"
-    for i in 1 2 3; do
-        kill -STOP "${PIDS[i]}"
-    done
+    kill -STOP "${PIDS[@]}"
     begun=$(now)
     ends_with 123 "$launcher"
-    for i in 1 2 3; do
-        kill -CONT "${PIDS[i]}"
-    done
+    kill -CONT "${PIDS[@]}"
     is_gone "$(cat "$T/in")"
     [ -s "$T/term" ]
     is_within 8000 "$begun" "$(cat "$T/term")" # 6,000, plus one lease check and the delay of the shell
@@ -443,7 +422,7 @@ check_next()
 
 @test "lock: if one replica is silent, the holder moves to another and keeps the lock" {
     hold "$T/in" lock /l --
-    local launcher=$!
+    launcher=$!
     kill -STOP "${PIDS[1]}"
     wait_for 10 waiters 1 2
     kill -0 "$(cat "$T/in")"
@@ -457,9 +436,8 @@ check_next()
 @test "lock: a counter is exact while launchers, keepers, programs and the leader are killed" {
     echo 0 >"$T/counter"
     : >"$T/log"
-    local turn='n=$(($(cat "$0") + 1)); echo "$n" >"$0.new"; mv "$0.new" "$0"
+    turn='n=$(($(cat "$0") + 1)); echo "$n" >"$0.new"; mv "$0.new" "$0"
         echo "$QUORUMFS_FENCE $n" >>"$1"'
-    local round launcher victim i launchers
     for round in 1 2 3 4; do
         launchers=()
         for i in 1 2 3 4; do

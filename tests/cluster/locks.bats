@@ -3,6 +3,7 @@
 #
 # Many locks, and many waiters for one lock: checks the order and prints figures. For the long form: LOCKS=10000.
 
+load ../lib/cluster
 load ../lib/shared
 
 : "${LOCKS:=500}"

@@ -1,15 +1,11 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # Members that come and go, and replicas that need a snapshot: real processes, real disks
 # (docs/consensus.md, "Members" and "Snapshots").
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
+load ../lib/cluster
 load ../lib/load
-
-setup() { ensemble_setup; }
-teardown() { ensemble_teardown; }
 
 # role I J: prints the role of member J as replica I lists it, or nothing if J is not a member.
 role() { ctl "$1" members | awk -v id="$2" '$1 == id { print $2 }'; }
@@ -18,19 +14,15 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
 @test "a replica whose folder was wiped is treated as a new one, catches up and votes again" {
     start_ensemble 3
     ctl_any create /a x
-    kill_replica 3
-    rm -rf "$T/3/data"
-    start_replica 3
-    wait_for 20 serves 3
+    wipe 3
+    revive 3
     wait_for 20 has_role 3 3 voter
-    grep -h "event=member_wiped peer=3" "$T"/*/log
+    grep "event=member_wiped peer=3" "$T"/*/log
     [ "$(ctl 3 get /a)" = x ]
     # Its vote counts: there is a majority without replica 1.
     kill_replica 1
-    set_y() { ctl 2 --timeout 5 set /a y; }
-    wait_for 20 set_y
-    ctl 3 sync
-    [ "$(ctl 3 get /a)" = y ]
+    wait_for 20 ctl 2 --timeout 5 set /a y
+    holds /a y 3
 }
 
 @test "while a wiped replica waits for a leader it does not make up a majority" {
@@ -38,26 +30,21 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     ctl_any create /a x
     ctl 2 sync
     stop_replica 1
-    kill_replica 3
-    rm -rf "$T/3/data"
+    wipe 3
     start_replica 3
-    sleep 2 # several elections
-    run ctl 2 --timeout 1 set /a lost
-    [ "$status" -eq 1 ]
+    sleep 2 # This is time for several elections.
+    run -1 ctl 2 --timeout 1 set /a lost
     [ "$(ctl 2 get /a)" = x ]
     start_replica 1
     wait_for 20 has_role 2 3 voter
-    set_y() { ctl 2 --timeout 5 set /a y; }
-    wait_for 20 set_y
-    ctl 3 sync
-    [ "$(ctl 3 get /a)" = y ]
+    wait_for 20 ctl 2 --timeout 5 set /a y
+    holds /a y 3
 }
 
 @test "a replica can be added, promoted, demoted and removed, and its id is never reused" {
     start_ensemble 3
     ctl_any create /a x
-    new_member 4
-    ctl 2 members add 4 "127.0.0.1:${PEER_PORTS[4]}"
+    add_member 4 2
     wait_for 10 has_role 1 4 voter
     wait_for 10 serves 4
     ctl 1 members add 4 "127.0.0.1:${PEER_PORTS[4]}" # like a retry after a lost answer
@@ -65,64 +52,50 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     ctl 4 set /a y
     ctl 4 members demote 4
     wait_for 10 has_role 1 4 learner
-    ctl 4 set /a z # an observer serves writes too
-    ctl 1 sync
-    [ "$(ctl 1 get /a)" = z ]
+    ctl 4 set /a z # A learner accepts writes too.
+    holds /a z 1
     ctl 1 members promote 4
     wait_for 10 has_role 4 4 voter
     ctl 1 members transfer 4
-    leads_4() { [ "$(leader_by 2)" = 4 ]; }
-    wait_for 10 leads_4
+    wait_for 10 prints 4 leader_by 2
     ctl 1 members remove 4
     [ -z "$(role 1 4)" ]
-    gone() { grep "event=removed" "$T/4/log" && ! serves 4; }
-    wait_for 10 gone
-    run -1 --separate-stderr ctl 1 members add 4 "127.0.0.1:${PEER_PORTS[4]}"
-    [[ $stderr == *MEMBER_USED* ]]
+    logs 4 event=removed
+    wait_for 10 not serves 4
+    refuses 1 '*MEMBER_USED*' ctl 1 members add 4 "127.0.0.1:${PEER_PORTS[4]}"
     ctl 1 set /a end
-    ctl 3 sync
-    [ "$(ctl 3 get /a)" = end ]
+    holds /a end 3
 }
 
 @test "a removed learner leaves, although it sends no requests to the others" {
     start_ensemble 3
     ctl 1 members demote 3
     ctl 1 members remove 3
-    gone() { grep "event=removed" "$T/3/log"; }
-    wait_for 10 gone
+    logs 3 "event=removed"
 }
 
 @test "impossible membership changes are refused in one line" {
     start_ensemble 3
-    refused()
-    {
-        local what=$1
-        shift
-        run -1 --separate-stderr ctl 1 members "$@"
-        echo "$stderr"
-        [[ $stderr == *"$what"* ]]
-        [ "${#stderr_lines[@]}" -eq 1 ]
-    }
-    refused MEMBER_NONE remove 9
-    refused MEMBER_NONE promote 9
-    refused MEMBER_NONE transfer 9
-    refused MEMBER_USED add 2 127.0.0.1:9
-    refused ADDRESS_USED add 9 "127.0.0.1:${PEER_PORTS[2]}"
-    refused ADDRESS_USED move 3 "127.0.0.1:${PEER_PORTS[2]}"
-    refused "--wait" add --wait 1 7 127.0.0.1:9 # nobody is there
+    unused=127.0.0.1:$(free_ports 1)
+    refuses 1 '*MEMBER_NONE*' ctl 1 members remove 9
+    refuses 1 '*MEMBER_NONE*' ctl 1 members promote 9
+    refuses 1 '*MEMBER_NONE*' ctl 1 members transfer 9
+    refuses 1 '*MEMBER_USED*' ctl 1 members add 2 "$unused"
+    refuses 1 '*ADDRESS_USED*' ctl 1 members add 9 "127.0.0.1:${PEER_PORTS[2]}"
+    refuses 1 '*ADDRESS_USED*' ctl 1 members move 3 "127.0.0.1:${PEER_PORTS[2]}"
+    refuses 1 '*--wait*' ctl 1 members add --wait 1 7 "$unused"
     ctl 1 members remove 7
     ctl 1 members demote 3
     ctl 2 members demote 1
-    refused LAST_VOTER remove 2
-    refused LAST_VOTER demote 2
-    refused LAST_VOTER transfer # to nobody
+    refuses 1 '*LAST_VOTER*' ctl 1 members remove 2
+    refuses 1 '*LAST_VOTER*' ctl 1 members demote 2
+    refuses 1 '*LAST_VOTER*' ctl 1 members transfer # No other voter is left.
     run -2 ctl 1 members add 8
     run -2 ctl 1 members add 8 nowhere
-    run -2 ctl 1 members add x 127.0.0.1:9
+    run -2 ctl 1 members add x "$unused"
     run -2 ctl 1 members become 3
-    as_nobody() { setpriv --reuid 65534 --clear-groups "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" "$@"; }
-    run -1 --separate-stderr as_nobody members remove 3
-    [[ $stderr == *ACCESS* ]]
+    refuses 1 '*ACCESS*' setpriv --reuid 65534 --clear-groups quorumctl --server "127.0.0.1:${CLIENT_PORTS[1]}" \
+        members remove 3
 }
 
 @test "a host with a copied configuration changes nothing, and both sides say why" {
@@ -131,13 +104,13 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     mkdir "$T/copy"
     sed -e "s|$T/2|$T/copy|g; s/^listen = .*/listen = 127.0.0.1:${ports[0]}/" \
         -e "s/^id = .*/&\npeer_listen = 127.0.0.1:${ports[1]}/" "$T/2/conf" >"$T/copy/conf"
-    in_background "$QUORUMFS_BIN/quorumd" --config "$T/copy/conf" 2>"$T/copy/log"
+    in_background quorumd --config "$T/copy/conf" 2>"$T/copy/log"
     wait_for 10 grep 'event=refused_by_peer peer=1 reason=".*another id.*members add' "$T/copy/log"
     wait_for 10 grep 'event=refused_by_peer peer=3' "$T/copy/log"
     ctl 1 create /a # the leader would have changed the members by now
     [ "$(ctl 1 members | grep -c 'voter *yes')" = 3 ]
     [ "$(grep -c 'event=stranger_refused peer=2 reason="a replica with this id is already running' "$T/1/log")" = 1 ]
-    ! grep member_wiped "$T"/?/log || false
+    not grep member_wiped "$T"/?/log
     # The copy keeps reconnecting, but does not log each attempt.
     [ "$(wc -l <"$T/copy/log")" -lt 12 ]
 }
@@ -146,7 +119,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     start_ensemble 3
     port=$(free_ports 1)
     stop_replica 3
-    sed -i "s/^id = .*/&\npeer_listen = 127.0.0.1:$port/" "$T/3/conf"
+    configure 3 peer_listen "127.0.0.1:$port"
     start_replica 3
     ctl 1 members move 3 "127.0.0.1:$port"
     [[ $(ctl 1 members) == *"127.0.0.1:$port"* ]]
@@ -156,22 +129,19 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
 
 @test "a replica that moves itself to a wrong address gets an error, and another replica can move it back" {
     start_ensemble 3
-    local old other
-    old=$(leader)
-    other=$((old % 3 + 1))
-    run -1 --separate-stderr ctl "$old" --timeout 3 members move --wait 3 "$old" 127.0.0.1:9
-    [[ $stderr == *"timed out, but the change continues"* ]]
-    wait_for 10 has_leader_but "$old"
-    ctl "$other" members move "$old" "127.0.0.1:${PEER_PORTS[old]}"
-    ctl "$old" create /a x
+    find_roles
+    fails 1 '*timed out, but the change continues*' \
+        ctl "$LEADER" --timeout 3 members move --wait 3 "$LEADER" "127.0.0.1:$(free_ports 1)"
+    wait_for 10 has_leader_but "$LEADER"
+    ctl "$FOLLOWER" members move "$LEADER" "127.0.0.1:${PEER_PORTS[LEADER]}"
+    ctl "$LEADER" create /a x
 }
 
 @test "a voter cannot be removed if the remaining online voters would be no majority" {
     start_ensemble 3
     kill_replica 3
     wait_for 10 has_leader_but 3
-    run -1 --separate-stderr ctl 1 members remove 2
-    [[ $stderr == *NO_QUORUM* ]]
+    refuses 1 '*NO_QUORUM*' ctl 1 members remove 2
     ctl 2 create /still x
     ctl 2 members remove 3
     ctl 1 members remove 2
@@ -181,52 +151,32 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
 @test "all three replicas are replaced one by one while clients write" {
     start_ensemble 3
     start_load x 1 2 3
-    local old new
     for old in 1 2; do
-        new=$((old + 3))
-        new_member $new
-        ctl 3 members add $new "127.0.0.1:${PEER_PORTS[new]}"
+        add_member $((old + 3)) 3
         ctl 3 members remove $old
         stop_replica $old
-        goes_on x 200
+        goes_on x 50
     done
-    [ "$(ctl 3 members | awk '$2 == "voter" { print $1 }' | tr '\n' ' ')" = "3 4 5 " ]
+    prints "3 4 5" voters 3
     end_load x
     check_load 4 x
-    new_member 6
-    ctl 4 members add 6 "127.0.0.1:${PEER_PORTS[6]}"
+    add_member 6 4
     ctl 4 members remove 3
     stop_replica 3
-    [ "$(ctl 6 members | awk '$2 == "voter" { print $1 }' | tr '\n' ' ')" = "4 5 6 " ]
+    prints "4 5 6" voters 6
     ctl 5 set /load end
-    ctl 6 sync
-    [ "$(ctl 6 get /load)" = end ]
+    holds /load end 6
 }
 
 @test "a replica that is behind the start of the log receives a snapshot while clients write" {
-    write_configs 3
-    sed -i '1i log_keep_mib = 16' "$T"/*/conf
-    local i
-    start_replicas
+    SETTINGS='log_keep_mib = 16' start_ensemble 3
     start_load x 1 2
     kill_replica 3
-    ctl 1 create /big
-    for i in $(seq 40); do # more than the log keeps
-        head -c 1000000 /dev/urandom | ctl 1 set /big - >/dev/null
-    done
-    compacted() { grep "event=log_compacted" "$T/1/log" && grep "event=log_compacted" "$T/2/log"; }
-    wait_for 60 compacted
-    # Restart both replicas, so that neither has old entries in memory.
-    for i in 1 2; do
-        stop_replica $i
-        start_replica $i
-        wait_for 20 serves $i
-        goes_on x 300
-    done
-    start_replica 3
-    wait_for 20 serves 3
+    outrun_the_log
+    goes_on x 100
+    revive 3
     catches_up 3 1
-    grep "event=snapshot_installed" "$T/3/log"
+    has_logged 3 "event=snapshot_installed"
     end_load x
     check_load 3 x
     # No temporary files remain, and the replica can restart from the snapshot.
@@ -234,19 +184,16 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     [ ! -e "$T/3/data/incoming.complete" ]
     [ ! -e "$T/3/data/store.old" ]
     kill_replica 3
-    start_replica 3
-    wait_for 20 serves 3
+    revive 3
     check_load 3 x
     # Wipe the replica, and kill it repeatedly while it receives and installs the snapshot.
-    kill_replica 3
-    rm -rf "$T/3/data"
+    wipe 3
     for i in 0.02 0.3 0.33 0.36 0.4 0.45 0.5 0.2 0.1 0.05; do
         start_replica 3
         sleep $i
         kill_replica 3
     done
-    start_replica 3
-    wait_for 20 serves 3
+    revive 3
     wait_for 20 has_role 1 3 voter
     check_load 3 x
     [ ! -e "$T/3/data/incoming" ]

@@ -1,50 +1,29 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # Bad networks between the replicas, one kind per test, while clients write through all of them: the history is
 # linearizable, no session expires, and writes never stop (docs/consensus.md, "Elections").
 
-load ../lib/ensemble
+load ../lib/cluster
 load ../lib/netns
 load ../lib/history
-
-setup() { ensemble_setup; }
-
-teardown()
-{
-    ensemble_teardown
-    netns_teardown
-}
-
-# others_follow_another I: true if all other replicas follow a leader other than I.
-others_follow_another()
-{
-    local i seen
-    for i in $(seq "$COUNT"); do
-        if [ "$i" -ne "$1" ]; then
-            seen=$(leader_by "$i") && [ "$seen" -ne "$1" ] || return 1
-        fi
-    done
-}
 
 @test "20 ms of delay and 20 ms of jitter each way cause no change of leader" {
     SLOW_NET=1 start_netns_ensemble 3
     delay 20 20
-    local before
     before=$(leaderships)
-    start_history 5
+    start_history 5 --clients 12 # Six clients complete too few operations at this speed.
     end_history
     [ "$(leaderships)" -le "$before" ]
     # Prove that the delay was in effect: a write takes at least one round trip.
-    begin=$(date +%s%3N)
+    start_timer
     ctl 1 create /a x
-    [ $(($(date +%s%3N) - begin)) -ge 40 ]
+    [ "$(timer_ms)" -ge 40 ]
     no_gap 1000
 }
 
 @test "writes continue when a twentieth of all packets is lost" {
     start_netns_ensemble 3
-    local i j
     start_history 6
     for i in 1 2 3; do
         for j in 1 2 3; do
@@ -57,45 +36,30 @@ others_follow_another()
 
 @test "a leader that cannot receive is replaced, and so is one that cannot send" {
     start_netns_ensemble 3
-    local old i
     start_history 60
-    old=$(leader)
-    for i in 1 2 3; do
-        [ "$i" -eq "$old" ] || part_from "$old" "$i"
+    for block in block_input block_output; do
+        old=$(leader)
+        "$block" "$old"
+        wait_for 5 others_follow_another "$old"
+        sleep 1
+        heal
+        wait_for 10 leader_by "$old"
     done
-    wait_for 5 others_follow_another "$old"
-    sleep 1
-    heal
-    wait_for 10 leader_by "$old"
-    old=$(leader)
-    for i in 1 2 3; do
-        [ "$i" -eq "$old" ] || part_from "$i" "$old"
-    done
-    wait_for 5 others_follow_another "$old"
-    sleep 1
-    heal
     stop_history
     no_gap 3000
 }
 
 @test "a follower that cannot receive or cannot send causes no election" {
     start_netns_ensemble 3
-    local leader follower i before
-    leader=$(leader)
-    follower=$((leader % 3 + 1))
+    find_roles
     start_history 60
     before=$(leaderships)
-    for i in 1 2 3; do
-        [ "$i" -eq "$follower" ] || part_from "$follower" "$i"
+    for block in block_input block_output; do
+        "$block" "$FOLLOWER"
+        sleep 2
+        heal
+        wait_for 10 leader_by "$FOLLOWER"
     done
-    sleep 2
-    heal
-    wait_for 10 leader_by "$follower"
-    for i in 1 2 3; do
-        [ "$i" -eq "$follower" ] || part_from "$i" "$follower"
-    done
-    sleep 2
-    heal
     stop_history
     [ "$(leaderships)" -le "$before" ]
     no_gap 1500
@@ -103,7 +67,6 @@ others_follow_another()
 
 @test "a leader that is cut off is replaced, and its clients move" {
     start_netns_ensemble 3
-    local old
     old=$(leader)
     start_history 60
     isolate "$old"
@@ -117,19 +80,16 @@ others_follow_another()
 
 @test "when two replicas reach only the third, there is one leader and writes continue" {
     start_netns_ensemble 3
-    local leader a b before
-    leader=$(leader)
-    a=$((leader % 3 + 1))
-    b=$((a % 3 + 1))
+    find_roles
     start_history 60
     # A cut between the followers must have no effect.
     before=$(leaderships)
-    cut_between "$a" "$b"
+    cut_between "$FOLLOWER" "$OTHER"
     sleep 2
     [ "$(leaderships)" -le "$before" ]
     heal
     # A cut between the leader and a follower may change the leader, but not repeatedly.
-    cut_between "$leader" "$a"
+    cut_between "$LEADER" "$FOLLOWER"
     sleep 3
     [ $(($(leaderships) - before)) -le 2 ]
     heal

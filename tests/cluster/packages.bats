@@ -1,7 +1,10 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # The Debian packages, made of the programs that are built already, and the RPM specification.
+
+bats_require_minimum_version 1.5.0
+load ../lib/packages
 
 # Timeout for one test machine, in seconds. It only catches hangs: dpkg alone may take more than a minute while other
 # tests run.
@@ -9,73 +12,82 @@ export MACHINE_SECONDS=600
 
 setup_file()
 {
-    [ -z "$(why_not)" ] || return 0
-    cd "$BATS_TEST_DIRNAME/../.." || return 1
-    export DEBS=$BATS_FILE_TMPDIR/debs
-    DEB_BUILD_OPTIONS=noautodbgsym packaging/deb.sh "$DEBS" >"$BATS_FILE_TMPDIR/log" 2>&1 || {
-        cat "$BATS_FILE_TMPDIR/log" >&2
-        return 1
-    }
-    # The next version.
-    local package
+    local tool package
+    [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
+    [ "$EUID" -eq 0 ] || skip "needs root"
+    for tool in dpkg-buildpackage dh debconf-updatepo lintian; do
+        command -v "$tool" || skip "$tool is missing"
+    done
+    build_packages
+    # The test machines see these packages and their next version.
+    export OFFERED=$BATS_FILE_TMPDIR/offered
+    mkdir "$OFFERED"
+    cp "$DEBS"/*.deb "$OFFERED"
     for package in quorumfs quorumfs-server; do
-        dpkg-deb -R "$DEBS/$package"_*.deb "$DEBS/next"
-        sed -i 's/^Version: .*/Version: 99/' "$DEBS/next/DEBIAN/control"
-        dpkg-deb --root-owner-group -Znone -b "$DEBS/next" "$DEBS/next-$package.deb"
-        rm -r "$DEBS/next"
-    done >/dev/null
+        dpkg-deb -R "$DEBS/${package}"_*.deb "$OFFERED/next"
+        sed -i 's/^Version: .*/Version: 99/' "$OFFERED/next/DEBIAN/control"
+        dpkg-deb --root-owner-group -Znone -b "$OFFERED/next" "$OFFERED/next-$package.deb"
+        rm -r "$OFFERED/next"
+    done
 }
 
 setup()
 {
-    local reason
-    reason=$(why_not | head -n 1)
-    [ -z "$reason" ] || skip "$reason"
     cd "$BATS_TEST_DIRNAME/../.." || return 1
-    T=$BATS_TEST_TMPDIR
+    export T=$BATS_TEST_TMPDIR
 }
 
-why_not()
+# Runs in new namespaces, and leaves the shell in $T/machine, a private copy of this machine without quorumfs. Its
+# temporary folders start empty, or systemd would spend seconds on cleaning them.
+prepare_machine()
 {
-    local tool
-    [ -z "${QUORUMFS_SAN:-}" ] || echo "packages hold no sanitizers"
-    [ "$(id -u)" -eq 0 ] || echo "needs root"
-    for tool in dpkg-buildpackage dh debconf-updatepo lintian; do
-        command -v "$tool" >/dev/null || echo "$tool is missing"
+    local folder
+    mount -t tmpfs tmpfs "$T/changes"
+    mkdir "$T/changes/files" "$T/changes/work"
+    mount -t overlay -o "lowerdir=/,upperdir=$T/changes/files,workdir=$T/changes/work" overlay "$T/machine"
+    cd "$T/machine" || return 1
+    mount --rbind /dev dev
+    mount -t proc proc proc
+    for folder in run mnt tmp var/tmp; do
+        mount -t tmpfs tmpfs "$folder"
     done
+    mkdir mnt/debs mnt/out mnt/q mnt/old
+    mount --bind "$OFFERED" mnt/debs
+    mount --bind "$T/out" mnt/out
+    rm -rf usr/sbin/policy-rc.d etc/quorumfs var/lib/quorumfs usr/local/*/quorum* etc/systemd/system/*.wants
+    ip link set lo up
+}
+export -f prepare_machine
+
+# Saves standard input as the script of a test machine, which finds it in /mnt/out.
+save_script()
+{
+    mkdir "$T/machine" "$T/changes" "$T/out"
+    cat - /dev/fd/4 4<&0 >"$T/out/script" <<'SCRIPT'
+export PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive PS4='+ ${SECONDS}s ' TMPDIR=/tmp
+dpkg() { command dpkg --force-unsafe-io --no-triggers "$@"; }
+not() { ! "$@"; }
+SCRIPT
 }
 
 # Runs the script on standard input in a private copy of this machine. The script's files, mounts and processes are gone
 # when it ends. A stand-in for systemctl records its arguments.
 on_a_new_machine()
 {
-    cat >"$T/script"
-    mkdir "$T/machine" "$T/changes"
-    # shellcheck disable=SC2016 # to be expanded by the inner shell
-    T=$T unshare --mount --pid --net --fork --kill-child bash -e -c '
-        mount -t tmpfs tmpfs "$T/changes"
-        mkdir "$T/changes/files" "$T/changes/work"
-        mount -t overlay -o "lowerdir=/,upperdir=$T/changes/files,workdir=$T/changes/work" overlay "$T/machine"
-        cd "$T/machine"
-        mount --rbind /dev dev
-        mount -t proc proc proc
-        mount -t tmpfs tmpfs run
-        mount -t tmpfs tmpfs mnt
-        mkdir -p run/systemd/system mnt/debs mnt/q
-        mount --bind "$DEBS" mnt/debs
+    save_script
+    unshare --mount --pid --net --fork --kill-child bash -e -c '
+        prepare_machine
+        mkdir -p run/systemd/system
         printf "#!/bin/sh\necho \"\$*\" >>/run/told\n" >usr/bin/systemctl
-        rm -rf usr/sbin/policy-rc.d etc/quorumfs var/lib/quorumfs usr/local/*/quorum*
-        ip link set lo up
-        cp "$T/script" run/script
-        exec chroot . timeout "$MACHINE_SECONDS" bash -ex /run/script' </dev/null
+        exec chroot . timeout "$MACHINE_SECONDS" bash -ex /mnt/out/script' </dev/null
 }
 
 # Like on_a_new_machine, but boots systemd, so that the packages act on real units. Prints the script's output and fails
 # if the script fails.
 on_a_booted_machine()
 {
-    { echo 'export PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive PS4="+ \${SECONDS}s "'; cat; } >"$T/script"
-    mkdir "$T/machine" "$T/changes" "$T/out"
+    [ -x /lib/systemd/systemd ] || skip "systemd is missing"
+    save_script
     : >"$T/console"
     cat >"$T/script.service" <<UNIT
 [Unit]
@@ -89,26 +101,12 @@ ExecStopPost=sh -c 'echo \$EXIT_STATUS >/mnt/out/status'
 StandardOutput=file:/mnt/out/said
 StandardError=file:/mnt/out/said
 UNIT
-    cp "$T/script" "$T/out"
-    # shellcheck disable=SC2016 # to be expanded by the inner shell
-    T=$T timeout -s KILL "$MACHINE_SECONDS" unshare --mount --pid --net --cgroup --uts --ipc --fork --kill-child bash -e -c '
-        mount -t tmpfs tmpfs "$T/changes"
-        mkdir "$T/changes/files" "$T/changes/work"
-        mount -t overlay -o "lowerdir=/,upperdir=$T/changes/files,workdir=$T/changes/work" overlay "$T/machine"
-        cd "$T/machine"
-        mount --rbind /dev dev
+    timeout -s KILL "$MACHINE_SECONDS" unshare --mount --pid --net --cgroup --uts --ipc --fork --kill-child bash -e -c '
+        prepare_machine
         mount --bind "$T/console" dev/console
-        mount -t proc proc proc
         mount -t sysfs sysfs sys
         mount -t cgroup2 cgroup2 sys/fs/cgroup
-        mount -t tmpfs tmpfs run
-        mount -t tmpfs tmpfs mnt
-        mkdir mnt/debs mnt/out mnt/q mnt/old
-        mount --bind "$DEBS" mnt/debs
-        mount --bind "$T/out" mnt/out
-        rm -rf usr/sbin/policy-rc.d etc/quorumfs var/lib/quorumfs usr/local/*/quorum* etc/systemd/system/*.wants
         cp "$T/script.service" etc/systemd/system
-        ip link set lo up
         pivot_root . mnt/old
         umount -l /mnt/old
         exec env -i container=other /lib/systemd/systemd --system --unit=script.service' </dev/null >"$T/log" 2>&1 || true
@@ -117,9 +115,7 @@ UNIT
 }
 
 @test "the packages pass lintian and depend on no build tools" {
-    run lintian --fail-on error,warning "$DEBS"/quorumfs*_*.deb
-    echo "$output"
-    [ "$status" -eq 0 ]
+    run -0 lintian --fail-on error,warning "$DEBS"/quorumfs*_*.deb
     [[ $output != *"W: "* ]]
     for package in "$DEBS"/quorumfs*_*.deb; do
         run dpkg-deb -f "$package" Depends
@@ -131,7 +127,6 @@ UNIT
 }
 
 @test "programs and packages have one version" {
-    local version program
     version=$(packaging/version.sh)
     for program in quorumctl quorumd quorumfs; do
         [ "$("$QUORUMFS_BIN/$program" --version)" = "$program $version" ]
@@ -169,9 +164,6 @@ SCRIPT
 
 @test "installed programs work, an upgrade stops nothing, and a purge deletes the data only on request" {
     on_a_new_machine <<'SCRIPT'
-export DEBIAN_FRONTEND=noninteractive PATH=/usr/sbin:/usr/bin:/sbin:/bin
-dpkg() { command dpkg --force-unsafe-io --no-triggers "$@"; }
-
 : "new"
 dpkg -i /mnt/debs/quorumfs*_*.deb
 [ "$(stat -c '%U %a' /var/lib/quorumfs)" = 'quorumfs 700' ]
@@ -239,9 +231,7 @@ SCRIPT
 }
 
 @test "under systemd one command sets up a replica, an upgrade stops nothing, and a removal stops the replica" {
-    [ -x /lib/systemd/systemd ] || skip "systemd is missing"
     on_a_booted_machine <<'SCRIPT'
-dpkg() { command dpkg --force-unsafe-io --no-triggers "$@"; }
 dpkg -i /mnt/debs/quorumfs*_*.deb
 [ "$(systemctl is-active quorumd)" = inactive ]
 quorumctl setup 127.0.0.1
@@ -269,7 +259,7 @@ systemctl restart quorumd
 
 : "a killed replica is restarted"
 systemctl kill -s KILL quorumd
-until [ "$(systemctl is-active quorumd)" = active ] && quorumctl status; do sleep 0.1; done
+until [ "$(systemctl is-active quorumd)" = active ] && quorumctl status; do sleep 0.3; done
 
 : "a hanging replica is restarted"
 mkdir /run/systemd/system/quorumd.service.d
@@ -278,7 +268,7 @@ systemctl daemon-reload
 systemctl restart quorumd
 hangs=$(systemctl show -P MainPID quorumd)
 kill -STOP "$hangs"
-until [ "$(systemctl show -P MainPID quorumd)" != "$hangs" ] && [ "$(systemctl is-active quorumd)" = active ]; do sleep 0.1; done
+until [ "$(systemctl show -P MainPID quorumd)" != "$hangs" ] && [ "$(systemctl is-active quorumd)" = active ]; do sleep 0.3; done
 [ "$(cat /mnt/q/conf)" = v1 ]
 
 : "a reload takes a key that root has written, and fails for a configuration that would not start"
@@ -291,10 +281,10 @@ systemctl reload quorumd
 systemctl restart quorumd
 install -m 600 new.key /mnt/foreign.key
 sed -i '1i old_key_file = /mnt/foreign.key' quorumd.conf
-if systemctl reload quorumd; then exit 1; fi
+not systemctl reload quorumd
 sed -i 1d quorumd.conf
 sed -i '1i no_such_key = 1' quorumd.conf
-if systemctl reload quorumd; then exit 1; fi
+not systemctl reload quorumd
 quorumctl status
 
 : "the data folder is on another disk; root has made it"
@@ -318,9 +308,7 @@ SCRIPT
 }
 
 @test "an operator can move from make install to packages, change disk and certificates, check and restore" {
-    [ -x /lib/systemd/systemd ] || skip "systemd is missing"
     on_a_booted_machine <<'SCRIPT'
-dpkg() { command dpkg --force-unsafe-io --no-triggers "$@"; }
 conf=/etc/quorumfs/quorumd.conf
 
 : "a replica as make install leaves it: the unit without its user"
@@ -336,13 +324,13 @@ replica=$(systemctl show -P MainPID quorumd)
 : "neither the packages nor a reload take its files away; a restart changes the user"
 rm /usr/local/sbin/quorumd /usr/local/lib/systemd/system/quorumd.service
 dpkg -i /mnt/debs/quorumfs*_*.deb
-if systemctl reload quorumd; then exit 1; fi
+not systemctl reload quorumd
 [ -z "$(find /var/lib/quorumfs /etc/quorumfs -not -user root)" ]
 quorumctl set /conf v2
 [ "$(systemctl show -P MainPID quorumd)" = "$replica" ]
 systemctl restart quorumd
 [ "$(ps -o user= -C quorumd) $(quorumctl get /conf)" = "quorumfs v2" ]
-until [ "$(systemctl show -P StatusText quorumd)" = works ]; do sleep 0.1; done
+until [ "$(systemctl show -P StatusText quorumd)" = works ]; do sleep 0.3; done
 
 : "root's check finds the obstacles of the service"
 systemctl stop quorumd
@@ -364,7 +352,7 @@ refused 'key_file = /mnt/open/peer.key' 'user quorumfs cannot read /mnt/open/pee
 refused 'socket = /mnt/open/sock' 'user quorumfs cannot write in /mnt/open'
 refused 'http = 127.0.0.1:80' 'may not listen on port 80'
 chmod 600 $conf
-if quorumd --check --config $conf; then exit 1; fi
+not quorumd --check --config $conf
 chmod 644 $conf
 
 : "certificates of quorumctl ca work from any folder; the authority's key stays root's"

@@ -1,9 +1,9 @@
-# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # quorumctl watch --exec: copies of directories, --back, --splay, reports and pins.
 
-load ../lib/ensemble
+load ../lib/cluster
 
 setup()
 {
@@ -14,8 +14,6 @@ setup()
     ctl 1 create --dir /config
 }
 
-teardown() { ensemble_teardown; }
-
 keep_history() { wait_for 10 ctl 1 history --keep 1d /config; }
 
 # Commands that append the state that they got to $T/HOST.runs. They fail if it has the word "bad".
@@ -25,7 +23,7 @@ DIR='cd "$QUORUMFS_DIR" && echo $(cat *) >>"$T/$QUORUMFS_HOST.runs" && ! grep -r
 # watch HOST ARGUMENT...: its pid is in $WATCHER.
 watch()
 {
-    in_background "$QUORUMFS_BIN/quorumctl" --server "${SERVER:-$(servers)}" watch --debounce 0 --name "$@" \
+    in_background quorumctl --server "${SERVER:-$(servers)}" watch --debounce 0 --name "$@" \
         >>"$T/$1.out" 2>>"$T/$1.log"
     WATCHER=$!
 }
@@ -37,7 +35,12 @@ end_watch()
 }
 
 # ran HOST STATES: the host has run exactly these, separated by commas.
-has_run() { [ "$(paste -s -d , "$T/$1.runs")" = "$2" ]; }
+has_run()
+{
+    local IFS=, states
+    mapfile -t states <"$T/$1.runs" && [ "${states[*]}" = "$2" ]
+}
+
 ran() { wait_for 10 has_run "$@" || { cat "$T/$1.runs" && false; }; }
 
 applied_by() { ctl 1 rollout wait -n "$1" -w 20 /config; }
@@ -72,7 +75,7 @@ for i in range(150):
     os.rename(f'{sys.argv[1]}/{"az"[i % 2]}/token', f'{sys.argv[1]}/{"za"[i % 2]}/token')
     time.sleep(0.03 if i % 10 == 0 else 0)
 PYTHON
-    wait_for 10 eval '[ "$(wc -l <"$T/web.runs")" -ge 2 ]'
+    wait_for 10 has_lines "$T/web.runs" 2
     end_watch
     [ "$(sort -u "$T/web.runs")" = 1 ]
 }
@@ -88,12 +91,12 @@ PYTHON
 }
 
 @test "a directory that cannot be copied still runs the command, with a path that cannot exist" {
-    local show='echo "${QUORUMFS_DIR-none}" >>"$T/$QUORUMFS_HOST.runs"'
+    show='echo "${QUORUMFS_DIR-none}" >>"$T/$QUORUMFS_HOST.runs"'
     ctl 1 create -m 600 /config/secret text
     SERVER=127.0.0.1:${CLIENT_PORTS[1]} watch anyone -r /config --exec "$show"
     ran anyone /dev/null/no-copy
     grep "without a copy in QUORUMFS_DIR: permission denied" "$T/anyone.log"
-    "$QUORUMFS_TESTS/bench/bench_native" fill --server "$(servers)" --nodes 10000 --outstanding 256
+    fill_tree 10000
     watch large -r /fill --exec "$show"
     watch none -r --no-copy /fill --exec "$show"
     ran large /dev/null/no-copy
@@ -188,8 +191,7 @@ PYTHON
     ctl 1 create /config/a v1
     applied_by 1
     ctl 1 rm /config/a
-    run -3 ctl 1 rollout wait --undo -w 20 /config
-    [[ $output == *"the node does not exist"* ]]
+    fails 3 '*the node does not exist*' ctl 1 rollout wait --undo -w 20 /config
     applied_by 1
     has_run web v1
 }
@@ -226,7 +228,6 @@ PYTHON
 }
 
 @test "a host with a read-only key reports again in a new session, and counts as 'away' once its watch ends" {
-    local session
     keep_history
     ctl 1 create /config/a v1
     ctl 1 key add web --path /config --read-only >"$T/web.key"
@@ -241,7 +242,6 @@ PYTHON
 }
 
 @test "a report that the ensemble refuses does not stop the watch" {
-    local path
     keep_history
     printf -v path '/%0250d' {1..12}
     ctl 1 create -p "/config$path" v1
@@ -264,7 +264,6 @@ PYTHON
 }
 
 @test "--splay spreads the hosts after a change, but not at their start" {
-    local i
     ctl 1 create /config/a v1
     watch slow --splay 86400 /config/a --exec "$FILE"
     ran slow v1
@@ -282,12 +281,9 @@ PYTHON
 }
 
 @test "wrong options name the cause" {
-    run -2 ctl 1 watch --back /config
-    [[ $output == *"require --exec"* ]]
-    run -2 ctl 1 watch --exec true --splay 1.5 /config
-    [[ $output == *"'1.5' is not a number of seconds"* ]]
+    fails 2 '*require --exec*' ctl 1 watch --back /config
+    fails 2 "*'1.5' is not a number of seconds*" ctl 1 watch --exec true --splay 1.5 /config
     for name in '' 'a b' a,b "$(printf '%065d' 0)"; do
-        run -2 ctl 1 watch --exec true --name "$name" /config
-        [[ $output == *"--name takes 1 to 64 bytes"* ]]
+        fails 2 '*--name takes 1 to 64 bytes*' ctl 1 watch --exec true --name "$name" /config
     done
 }

@@ -3,12 +3,7 @@
 #
 # quorumctl restore: copies a part of a snapshot back into the running ensemble.
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
-
-
-setup() { ensemble_setup; }
-teardown() { ensemble_teardown; }
+load ../lib/cluster
 
 # Prints the metadata of a tree: names, types, modes, owners, times, links, attributes.
 tree_of()
@@ -49,7 +44,7 @@ tree_of()
     cmp "$T/a/d/large" "$T/a/e/large"
     cmp "$T/a/d/larger" "$T/a/e/larger"
     [ "$(ctl 1 acl /e/zk)" = "$(ctl 1 acl /d/zk)" ]
-    [ "$(ctl 1 --json acl /e/1 | jq .of_mode)" = true ] # Its mode still restricts ZooKeeper clients.
+    [ "$(field of_mode ctl 1 --json acl /e/1)" = true ] # Its mode still restricts ZooKeeper clients.
     [ "$(ctl 1 quota /e)" = "$(ctl 1 quota /d)" ]
 }
 
@@ -64,8 +59,7 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     ctl 1 snapshot save "$T/snapshot"
     echo new >"$T/a/d/file"
     echo more >"$T/a/d/more"
-    run -1 ctl 1 restore "$T/snapshot" /d
-    [[ $output == *"/d: already exists;"*--replace* ]]
+    fails 1 '*/d: already exists;*--replace*' ctl 1 restore "$T/snapshot" /d
     [ "$(cat "$T/a/d/file")" = new ]
     # An open file in the directory does not prevent the replacement.
     exec 5<"$T/a/d/more"
@@ -76,23 +70,17 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     # A single file can be restored, and --replace creates a missing target.
     ctl 1 restore -r "$T/snapshot" /d/file /d/copy
     kept d/copy
-    run -1 ctl 1 restore "$T/snapshot" /none /x
-    [[ $output == *"/none: is not in the snapshot"* ]]
-    run -1 ctl 1 restore "$T/snapshot" /d /none/x
-    [[ $output == *"/none/x: "*"parent directory does not exist"* ]]
-    run -1 ctl 1 restore "$T/snapshot" / /
-    [[ $output == *root* ]]
+    fails 1 '*/none: is not in the snapshot*' ctl 1 restore "$T/snapshot" /none /x
+    fails 1 '*/none/x: *parent directory does not exist*' ctl 1 restore "$T/snapshot" /d /none/x
+    fails 1 '*root*' ctl 1 restore "$T/snapshot" / /
     head -c -40 "$T/snapshot" >"$T/cut"
-    run -1 ctl 1 restore "$T/cut" /d /x
-    [[ $output == *"$T/cut: damaged"* ]]
-    run -1 ctl 1 restore "$T/no-file" /d /x
-    [[ $output == *"$T/no-file: No such file"* ]]
+    fails 1 "*$T/cut: damaged*" ctl 1 restore "$T/cut" /d /x
+    fails 1 "*$T/no-file: No such file*" ctl 1 restore "$T/no-file" /d /x
     mkdir "$T/small"
     head -c 100000 /dev/urandom >"$T/a/large"
     ctl 1 snapshot save "$T/larger"
-    # shellcheck disable=SC2016
     TMPDIR=$T/small run -1 unshare -m sh -c 'mount -t tmpfs -o size=4k none "$TMPDIR" && exec "$@"' - \
-        "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" restore "$T/larger" /d /x
+        quorumctl --server "unix:$T/1/sock" restore "$T/larger" /d /x
     [[ $output == *"$T/small (TMPDIR): no space left"* ]]
     # The whole tree can be restored into a directory, without ZooKeeper's own nodes.
     ctl 1 restore "$T/snapshot" / /all
@@ -115,8 +103,7 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     exec 5>&-
     [[ $output == *"2 nodes "*"left out: 1 ephemeral nodes"*"left out: the locks on 1 nodes"* ]]
     [ "$(ls "$T/a/e")" = file ]
-    run -1 ctl 1 restore "$T/snapshot" /d/lock /lock
-    [[ $output == *ephemeral* ]]
+    fails 1 '*ephemeral*' ctl 1 restore "$T/snapshot" /d/lock /lock
 }
 
 @test "only administrators may restore" {
@@ -125,20 +112,19 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     ctl 1 snapshot save "$T/snapshot"
     chmod 644 "$T/snapshot"
     chmod 755 "$T"
-    run -1 setpriv --reuid 1234 --clear-groups "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" restore "$T/snapshot" /d /e
-    [[ $output == *"needs root on the host of a replica"* ]]
+    fails 1 '*needs root on the host of a replica*' \
+        setpriv --reuid 1234 --clear-groups quorumctl --server "unix:$T/1/sock" restore "$T/snapshot" /d /e
     # Only a key with --admin may restore.
-    local limits key=0
+    key=0
     for limits in "" --no-root --read-only "--path /d"; do
-        # shellcheck disable=SC2086 # no word, one or two
         ctl 1 key add $limits "k$((++key))" >"$T/key"
-        run -1 "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/key" restore "$T/snapshot" /d /d/e
+        run -1 remote --key "$T/key" restore "$T/snapshot" /d /d/e
         echo "$limits: $output"
         [[ $output != *restored* ]]
     done
     [ -z "$(ctl 1 ls /d)" ]
     ctl 1 key add --admin admin >"$T/key"
-    "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/key" restore "$T/snapshot" /d /d/e
+    remote --key "$T/key" restore "$T/snapshot" /d /d/e
     ctl 1 stat /d/e
 }
 
@@ -146,13 +132,13 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     start_ensemble 1
     ctl 1 create -d /d
     ctl 1 key add --path /d tenant >"$T/key"
-    local tenant=("$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/key")
-    "${tenant[@]}" create -d /d/old
-    "${tenant[@]}" --json locks /d/old >"$T/made"
+    tenant() { remote --key "$T/key" "$@"; }
+    tenant create -d /d/old
+    tenant --json locks /d/old >"$T/made"
     grep -q quorumctl "$T/made"
     ctl 1 snapshot save "$T/snapshot"
     ctl 1 restore "$T/snapshot" /d/old /d/new
-    "${tenant[@]}" --json locks /d/new | grep -q quorumctl
+    tenant --json locks /d/new | grep -q quorumctl
 }
 
 # is_clean: no staging directory is left.
@@ -164,11 +150,11 @@ is_clean() { ! ctl 1 ls / | grep restore; }
     ctl 1 snapshot save "$T/snapshot"
     # The snapshot never ends.
     mkfifo "$T/slow"
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" restore "$T/slow" /d /e
-    local pid=$!
+    start_ctl 1 restore "$T/slow" /d /e
+    pid=$!
     exec 5>"$T/slow"
     head -c 100 "$T/snapshot" >&5
-    wait_for 10 eval '! is_clean'
+    wait_for 10 not is_clean
     session=$(ctl 1 session ls | awk 'NR == 2 { print $1 }')
     kill -9 "$pid"
     exec 5>&-
@@ -178,15 +164,12 @@ is_clean() { ! ctl 1 ls / | grep restore; }
 }
 
 @test "while a replica runs an older release, restore is refused and files have no writer attribute" {
-    write_configs 1
-    sed -i '1i feature_level = 7' "$T/1/conf"
-    start_replicas
+    SETTINGS='feature_level = 7' start_ensemble 1
     mount_tree a 1
     echo old >"$T/a/file"
     run -1 getfattr --absolute-names -n user.znode.writer "$T/a/file"
     ctl 1 snapshot save "$T/snapshot"
-    run -1 ctl 1 restore "$T/snapshot" /file /copy
-    [[ $output == *"all replicas must be upgraded first"* ]]
+    fails 1 '*all replicas must be upgraded first*' ctl 1 restore "$T/snapshot" /file /copy
     ls -A "$T/a"
     [ "$(ls -A "$T/a")" = file ]
 }

@@ -3,16 +3,14 @@
 #
 # quorumctl rollout with real watches, and the rollouts and histories on the status page.
 
+load ../lib/cluster
 load ../lib/shared
 
 setup_file()
 {
-    ensemble_setup
-    read -ra HTTP <<<"x 127.0.0.1:$(free_ports 1)"
-    start_ensemble 3
-    export SHARED=$T PAGE=http://${HTTP[1]}
-    keep_replicas
-    disown "${PIDS[@]}"
+    give_http_ports 1
+    share_ensemble 3
+    export PAGE=http://${HTTP[1]}
 }
 
 setup()
@@ -37,51 +35,61 @@ host()
     local name=$1
     shift
     [ $# -ne 0 ] || set -- --server "unix:$T/${name: -1}/sock"
-    # shellcheck disable=SC2016 # The shell of the watch expands these.
-    in_background env T="$T" "$QUORUMFS_BIN/quorumctl" "$@" watch -r -d 0 --name "$name" /config \
+    in_background env T="$T" quorumctl "$@" watch -r -d 0 --name "$name" /config \
         --check '! grep -e bad -e "not-$QUORUMFS_HOST" "$QUORUMFS_DIR/app"' \
         --exec 'while [ -e "$T/$QUORUMFS_HOST.slow" ]; do sleep 0.05; done; cp "$QUORUMFS_DIR/app" "$T/$QUORUMFS_HOST"' \
         >>"$T/$name.log" 2>&1
     WATCHES[$name]=$!
 }
 
+wait_for_hosts() { ctl 1 rollout wait -w 20 "$@" /config; }
+
 three_hosts()
 {
     host web1
     host web2
     host db3
-    ctl 1 rollout wait -w 20 -n 3 /config
+    wait_for_hosts -n 3
 }
 
 # counts: applied, refused, waiting, pinned and away of /config.
 counts() { ctl 1 rollout status /config | awk '$1 == "/config" && $2 != "is" { print $3, $4, $5, $6, $7 }'; }
 has_counts() { [ "$(counts)" = "$*" ]; }
-runs() { [ "$(cat "$T/$1")" = "$2" ]; }
+
+# runs DATA NAME...: these hosts have installed the data.
+runs()
+{
+    local name
+    for name in "${@:2}"; do
+        matches "$(<"$T/$name")" "$1" || return 1
+    done
+}
+
 page_has() { curl -sf "$PAGE/$1" >"$T/body" && jq -e "$2" "$T/body"; }
 
-@test "a change goes to two hosts, then to all, and is taken back, as the manual says" {
+@test "a change goes to two hosts, then to all, and is taken back, as described in the manual" {
     three_hosts
-    run ctl 1 rollout only 'web1, WEB[2]' /config
-    [[ $output == "/config is pinned at zxid "*" UTC), except on web1,WEB[2]" ]]
+    prints '/config is pinned at zxid * UTC), except on web1,WEB[2]' ctl 1 rollout only 'web1, WEB[2]' /config
     before=$(awk '{ print $6 }' <<<"$output")
     ctl 2 set /config/app good2
-    ctl 1 rollout wait -w 20 /config
+    wait_for_hosts
     has_counts 2 0 0 1 0
-    runs web1 good2 && runs web2 good2 && runs db3 good1 || false
+    runs good2 web1 web2
+    runs good1 db3
 
     end_process "${WATCHES[db3]}"
     wait_for 10 has_counts 2 0 0 0 1
     rm "$T/db3"
     host db3
     wait_for 10 has_counts 2 0 0 1 0
-    runs db3 good1
+    runs good1 db3
 
     [ -z "$(ctl 1 rollout all /config)" ]
-    ctl 1 rollout wait -w 20 /config
-    runs db3 good2
+    wait_for_hosts
+    runs good2 db3
     ctl 1 restore --at "$before" /config
     ctl 3 rollout wait -w 20 /config
-    runs web1 good1 && runs web2 good1 && runs db3 good1
+    runs good1 web1 web2 db3
 }
 
 @test "a pin below a watched directory holds its hosts, and a printing watch sees no pin" {
@@ -89,65 +97,55 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && jq -e "$2" "$T/body"; }
     since=$(applied 1)
     ctl 1 rollout only nobody /config/app
     ctl 1 set /config/app good2
-    run ctl 1 rollout status /config
-    [ "$status" -eq 4 ]
-    [[ $output == *"all hosts are pinned"* ]]
+    fails 4 '*all hosts are pinned*' ctl 1 rollout status /config
     ctl 1 rollout only web1 /config/app
-    ctl 1 rollout wait -w 20 /config
-    runs web1 good2 && runs web2 good1 || false
+    wait_for_hosts
+    runs good2 web1
+    runs good1 web2
     [[ $(ctl 1 rollout all /config) == "/config/app is pinned"* ]]
     ctl 1 rollout all /config/app
-    ctl 1 rollout wait -w 20 -n 3 /config
-    runs web2 good2
+    wait_for_hosts -n 3
+    runs good2 web2
     [[ $(ctl 1 watch -r --once --since "$since" /config) == *" data /config/app 1" ]]
 }
 
 @test "wait ends with 4 while a host is slow, and with 0 if enough others have the change" {
-    run ctl 1 rollout status /config
-    [ "$status" -eq 4 ]
-    [[ $output == *"no host runs 'quorumctl watch --exec'"* ]]
+    fails 4 "*no host runs 'quorumctl watch --exec'*" ctl 1 rollout status /config
     three_hosts
     touch "$T/db3.slow"
     ctl 1 set /config/app good2
-    ctl 1 rollout wait -w 20 -n 2 /config
+    wait_for_hosts -n 2
     ctl 1 rollout status -n 66% /config
-    run ctl 1 rollout status -n 67% /config
-    [ "$status" -eq 4 ]
-    run ctl 1 --json rollout wait -w 1 --long /config
-    [ "$status" -eq 4 ]
+    run -4 ctl 1 rollout status -n 67% /config
+    run -4 ctl 1 --json rollout wait -w 1 --long /config
     jq -e '.result == "incomplete" and [.hosts[] | .host, .state] ==
         ["db3", "waiting", "web1", "applied", "web2", "applied"]' <<<"$output"
     rm "$T/db3.slow"
-    ctl 1 rollout wait -w 20 /config
+    wait_for_hosts
 }
 
 @test "a refusal ends the wait with 3 and shows its reason, and --undo brings the good state back" {
     three_hosts
     ctl 1 set /config/app $'not-db3 \e[2J'
-    run ctl 1 rollout wait -w 20 /config
-    [ "$status" -eq 3 ]
+    run -3 wait_for_hosts
     [[ $output == *$'\n'"db3 refused /config at zxid "*" (exit status 1) and runs zxid "*$'\n''    not-db3 \x1b[2J' ]]
-    run ctl 1 rollout wait -n 1 --undo /config
-    [ "$status" -eq 3 ]
-    [[ $output == *"Undone: /config is back at the state of zxid "* ]]
-    ctl 1 rollout wait -w 20 --undo /config
-    runs web1 good1 && runs db3 good1 || false
+    fails 3 '*Undone: /config is back at the state of zxid *' ctl 1 rollout wait -n 1 --undo /config
+    wait_for_hosts --undo
+    runs good1 web1 db3
     ctl 1 log /config | grep 'quorumctl undo'
 }
 
-@test "a removed file is refused without an exit status, and hosts that are away are called so" {
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" watch --name web1 --exec true /config/app 2>/dev/null
+@test "a removed file is refused without an exit status, and hosts that are away are reported as such" {
+    start_ctl 1 watch --name web1 --exec true /config/app 2>/dev/null
     watch=$!
-    ctl 1 rollout wait -w 20 /config
+    wait_for_hosts
     ctl 1 rm /config/app
-    run ctl 1 rollout wait -w 20 /config
+    run wait_for_hosts
     [[ $output =~ "web1 refused /config/app at zxid "[0-9]+" and runs zxid "[0-9]+.*"the node does not exist" ]]
     ctl 1 --json rollout status /config | jq -e '.hosts[0] | .state == "refused" and .exit_status == null'
     end_process "$watch"
-    wait_for 10 is_all_away
+    wait_for 10 fails 4 '*all hosts are away*' ctl 1 rollout status /config
 }
-
-is_all_away() { [[ $(ctl 1 rollout status /config 2>&1) == *"all hosts are away"* ]]; }
 
 @test "only and all warn of a path that does not exist" {
     [[ $(ctl 1 rollout only web1 /config/ap 2>&1) == *"/config/ap: warning: this path does not exist"* ]]
@@ -159,7 +157,7 @@ is_all_away() { [[ $(ctl 1 rollout status /config 2>&1) == *"all hosts are away"
     three_hosts
     touch "$T/db3.slow"
     ctl 1 set /config/app good2
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" --json rollout wait --undo /config >"$T/waited"
+    start_ctl 1 --json rollout wait --undo /config >"$T/waited"
     waiter=$!
     wait_for 10 has_polled
     ctl 1 set /config/app bad
@@ -175,12 +173,11 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
 @test "an undo is not undone, and a host that never worked causes none" {
     ctl 1 set /config/app not-web1
     host web1
-    run ctl 1 rollout wait -w 20 --undo /config
-    [[ $output == *"Not undone: /config: no state of it has worked on the refusing hosts."* ]]
+    fails 3 '*Not undone: /config: no state of it has worked on the refusing hosts.*' wait_for_hosts --undo
     end_process "${WATCHES[web1]}"
 
     host web2
-    ctl 1 rollout wait -w 20 /config
+    wait_for_hosts
     ctl 1 set /config/app not-web2
     host web1
     wait_for 10 has_counts 1 1 0 0 0
@@ -192,9 +189,9 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
 
 @test "a watch that runs wait --undo does not wait for itself" {
     host web1
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/2/sock" watch -r --no-copy --name guard /config \
-        --exec "'$QUORUMFS_BIN/quorumctl' --server 'unix:$T/2/sock' rollout wait --undo /config || true" >"$T/guard.log"
-    ctl 1 rollout wait -w 20 -n 2 /config
+    start_ctl 2 watch -r --no-copy --name guard /config \
+        --exec "quorumctl --server 'unix:$T/2/sock' rollout wait --undo /config || true" >"$T/guard.log"
+    wait_for_hosts -n 2
     ctl 1 set /config/app bad
     wait_for 10 has_counts 2 0 0 0 0
     [ "$(ctl 1 get /config/app)" = good1 ]
@@ -205,33 +202,25 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     keyed=(--server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/rollout.key")
     host mine "${keyed[@]}"
     host secret1
-    ctl 1 rollout wait -w 20 -n 2 /config
+    wait_for_hosts -n 2
     ctl 1 rollout only 'secret1,mine' /config
     ctl 1 set /config/app not-secret1
     wait_for 10 has_counts 1 1 0 0 0
-    run "$QUORUMFS_BIN/quorumctl" "${keyed[@]}" rollout status --long /config
-    [ "$status" -eq 3 ]
+    run -3 quorumctl "${keyed[@]}" rollout status --long /config
     [[ $output == *$'\n'"mine "*applied*$'\n'"- refused /config"* && $output != *secret* ]]
-    run "$QUORUMFS_BIN/quorumctl" "${keyed[@]}" rollout all /config
-    [[ $status -eq 1 && $output == *KEY_READ_ONLY* ]]
-    run "$QUORUMFS_BIN/quorumctl" "${keyed[@]}" rollout status /
-    [[ $status -eq 1 && $output == *ACCESS* ]]
+    fails 1 '*KEY_READ_ONLY*' quorumctl "${keyed[@]}" rollout all /config
+    fails 1 '*ACCESS*' quorumctl "${keyed[@]}" rollout status /
     ctl 1 key rm rollout
 }
 
 @test "wrong usage gives 2, and a path without a history says how to start one" {
-    local line
     for line in 'stats /config' 'status' 'only /config' 'only /config web1' 'only , /config' 'all -l /config' \
         'status --undo /config' 'wait -n 0 /config' 'wait -n 101% /config' 'wait -n % /config' 'wait -w soon /config' \
         "only $(printf 'a%.0s' {0..1024}) /config"; do
-        # shellcheck disable=SC2086 # The line has several words.
-        run ctl 1 rollout $line
-        [ "$status" -eq 2 ]
+        run -2 ctl 1 rollout $line
     done
     for line in status wait 'only web1'; do
-        # shellcheck disable=SC2086
-        run ctl 1 rollout $line /elsewhere
-        [[ $status -eq 1 && $output == *"quorumctl history --keep"* ]]
+        fails 1 '*quorumctl history --keep*' ctl 1 rollout $line /elsewhere
     done
 }
 
@@ -262,7 +251,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     ctl 1 create --dir --mode 0700 /secret
     ctl 1 history --keep 1d /secret
     ctl 1 create /secret/file
-    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" watch --exec 'echo secret; false' /secret/file >/dev/null 2>&1
+    start_ctl 1 watch --exec 'echo secret; false' /secret/file >/dev/null 2>&1
     wait_for 10 page_has status '.rollouts[0] | .path == null and .refused == 1 and .refusals == []'
     curl -sf "$PAGE/"{status,histories,metrics} >"$T/all"
     grep -x 'quorumfs_hosts{path="(other)",state="refused"} 1' "$T/all"
@@ -272,7 +261,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
 
 # Long patterns make the pages short. HOSTS=1000 is the long form.
 @test "the reports of many hosts are added up over several pages" {
-    local count=${HOSTS:-200}
+    count=${HOSTS:-200}
     ctl 1 create /config/main
     ctl 1 rollout only "*,$(printf 'a%.0s' {1..1000})" /config/main
     ctl 1 key add many >"$T/many.key"
@@ -281,8 +270,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     ctl 1 rollout wait -w 60 -n "$count" /config
     ctl 1 set /config/main 1
     ctl 1 --json rollout wait -w 60 --long /config >"$T/all"
-    jq -e --argjson n "$count" '.paths | length == 1 and .[0].applied == $n' "$T/all"
-    jq -e --argjson n "$count" '[.hosts[].host] | . == unique and length == $n' "$T/all"
+    gives "[.paths[].applied] == [$count] and ([.hosts[].host] | . == unique and length == $count)" cat "$T/all"
     wait_for 10 page_has status ".rollouts[0].applied == $count"
     ctl 1 key rm many
 }

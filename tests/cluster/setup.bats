@@ -1,10 +1,10 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # `quorumctl setup` on fresh hosts: namespaces with a network, processes and files of their own. A stand-in for
 # systemctl starts the replica.
 
-load ../lib/ensemble
+load ../lib/cluster
 load ../lib/netns
 
 HOSTS_ARE="10.77.0.1 10.77.0.2 10.77.0.3"
@@ -12,7 +12,7 @@ HOSTS_ARE="10.77.0.1 10.77.0.2 10.77.0.3"
 setup()
 {
     ensemble_setup
-    [ "$(id -u)" -eq 0 ] || skip "needs root"
+    needs_root
     netns_setup 3
     HOST=() # by number: the process that holds its namespaces
     mkdir "$T/bin"
@@ -22,7 +22,6 @@ setup()
 quorumctl --timeout 1 status >/dev/null 2>&1 || quorumd --config /etc/quorumfs/quorumd.conf 2>>/run/log >/dev/null &
 SCRIPT
     chmod +x "$T/bin/systemctl"
-    # shellcheck disable=SC2016 # for the inner shell
     for i in 1 2 3; do
         mkdir "$T/$i"
         in_background nsenter --net="/run/netns/$NETNS-$i" unshare --mount --pid --fork --kill-child bash -e -c '
@@ -44,8 +43,7 @@ SCRIPT
 teardown()
 {
     kill -9 "${HOST[@]}" # all that runs there goes with it
-    ensemble_teardown
-    netns_teardown
+    cluster_teardown
 }
 
 # on_host I COMMAND...: runs the command in the namespaces of host I.
@@ -53,7 +51,7 @@ on_host()
 {
     local pid
     read -r pid <"/proc/${HOST[$1]}/task/${HOST[$1]}/children" || true # without an end of line
-    PATH=$T/bin:$QUORUMFS_BIN:$PATH ${AS:-} nsenter --target "$pid" --net --mount --pid --no-fork "${@:2}"
+    PATH=$T/bin:$PATH ${AS:-} nsenter --target "$pid" --net --mount --pid --no-fork "${@:2}"
 }
 
 # Starts setup on host 1, waits until it prints its code, and sets $CODE.
@@ -83,8 +81,8 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
     key=$(on_host 1 cat /etc/quorumfs/peer.key)
     [ ${#key} -eq 64 ]
     [ -s "$T/wire" ]
-    ! grep -qaF "$key" "$T/wire" || false
-    ! grep -qaF "${CODE//-/}" "$T/wire" || false
+    not grep -qaF "$key" "$T/wire"
+    not grep -qaF "${CODE//-/}" "$T/wire"
     [ "$(on_host 2 stat -c %a /etc/quorumfs/peer.key)" = 600 ]
 
     for i in 1 2 3; do
@@ -99,19 +97,14 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
 }
 
 @test "setup names each error with its remedy, and leaves no files behind" {
-    run on_host 2 quorumctl setup $HOSTS_ARE <<<AAAA-BBBB-CCCC-DDDD
-    [ "$status" -eq 1 ]
-    [[ $output == *"10.77.0.1, port 2888: Connection refused"*"must be waiting there"* ]]
-    run on_host 2 quorumctl setup 10.77.0.1 10.77.0.3 </dev/null
-    [[ $output == *"this host is not in the list"* ]]
-    run on_host 2 quorumctl setup $HOSTS_ARE </dev/null
-    [[ $output == *"a code is needed"* ]]
+    fails 1 '*10.77.0.1, port 2888: Connection refused*must be waiting there*' \
+        on_host 2 quorumctl setup $HOSTS_ARE <<<AAAA-BBBB-CCCC-DDDD
+    fails 1 "*this host is not in the list*" on_host 2 quorumctl setup 10.77.0.1 10.77.0.3 </dev/null
+    fails 1 "*a code is needed*" on_host 2 quorumctl setup $HOSTS_ARE </dev/null
 
     first_host_begins
-    run on_host 2 quorumctl setup $HOSTS_ARE <<<AAAA-BBBB-CCCC-DDDD
-    [[ $output == *"the code is not the one that 10.77.0.1 shows"* ]]
-    run on_host 2 quorumctl setup 10.77.0.1 10.77.0.2 <<<"$CODE"
-    [[ $output == *"10.77.0.1 was given a different list of hosts: $HOSTS_ARE"* ]]
+    fails 1 "*the code is not the one that 10.77.0.1 shows*" on_host 2 quorumctl setup $HOSTS_ARE <<<AAAA-BBBB-CCCC-DDDD
+    fails 1 "*10.77.0.1 was given a different list of hosts: $HOSTS_ARE*" on_host 2 quorumctl setup 10.77.0.1 10.77.0.2 <<<"$CODE"
     run on_host 2 ls /etc/quorumfs/peer.key /etc/quorumfs/quorumd.conf
     [[ $output == *"peer.key': No such"*"quorumd.conf': No such"* ]]
 
@@ -124,7 +117,5 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
     wait "$FIRST"
     wait_for 20 has_leader 1
 
-    run on_host 1 quorumctl setup 10.77.0.1 10.77.0.2 </dev/null
-    [ "$status" -eq 1 ]
-    [[ $output == *"exists and names another id or other members"* ]]
+    fails 1 '*exists and names another id or other members*' on_host 1 quorumctl setup 10.77.0.1 10.77.0.2 </dev/null
 }

@@ -3,11 +3,7 @@
 #
 # A slow disk delays only the clients that read from it.
 
-load ../lib/ensemble
-
-setup() { ensemble_setup; }
-
-teardown() { ensemble_teardown; }
+load ../lib/cluster
 
 # Builds a library that simulates a slow disk: once $T/slow exists, the first read of each page of the tree takes 0.5 s.
 write_slow_library()
@@ -63,7 +59,6 @@ start_on_slow_disk()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "the library of the test must come first"
     write_slow_library
-    # shellcheck disable=SC2034 # start_replica uses PREFIX
     PREFIX=with_slow_disk
     SETTINGS="cache_bytes_max = 1M" start_ensemble 1
     ADDRESS=127.0.0.1:${CLIENT_PORTS[1]}
@@ -72,14 +67,14 @@ start_on_slow_disk()
 # others_are_served COUNT: at least COUNT of six requests are answered before the disk has read a page.
 others_are_served()
 {
-    local begin i quick=0 took
+    local i quick=0 took
     for ((i = 0; i < 6; i++)); do
-        begin=$(date +%s%N)
+        start_timer
         exec 4<>"/dev/tcp/127.0.0.1/${CLIENT_PORTS[1]}"
         printf srvr >&4
         grep -q Zxid <&4
         exec 4>&-
-        took=$((($(date +%s%N) - begin) / 1000000))
+        took=$(timer_ms)
         echo "answered after $took ms"
         [ "$took" -ge 400 ] || quick=$((quick + 1))
         sleep 0.2
@@ -89,7 +84,6 @@ others_are_served()
 
 # bats test_tags=timed
 @test "while one client reads from a slow disk, others are served" {
-    local load
     start_on_slow_disk
     "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$ADDRESS" --nodes 100000 fill
     "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$ADDRESS" --nodes 100000 --sessions 4 --seconds 4 get >"$T/load" &
@@ -103,7 +97,6 @@ others_are_served()
 
 # bats test_tags=timed
 @test "while a mount reads from a slow disk, others are served" {
-    local begin reads
     start_on_slow_disk
     "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$ADDRESS" --nodes 5000 --bytes 3000 fill
     mount_tree a 1
@@ -115,11 +108,11 @@ others_are_served()
     wait_for 20 takes_changes 1
     mount_tree m 1
     touch "$T/slow"
-    begin=$(date +%s%N)
+    begin=${EPOCHREALTIME/./}
     { ls "$T/m/few" && cat "$T/m/bench/n1000" "$T/m/bench/n3000"; } >"$T/read" &
     reads=$!
     others_are_served 6
     wait "$reads"
     [ "$(stat -c %s "$T/read")" -eq 6141 ]
-    [ $(($(date +%s%N) - begin)) -ge 1500000000 ] # the disk was slow
+    [ $((${EPOCHREALTIME/./} - begin)) -ge 1500000 ] # the disk was slow
 }

@@ -160,7 +160,6 @@ short_fault()
 # A fault that lasts until all_is_well.
 long_fault()
 {
-    local i
     draw_replicas
     draw 9
     case $DRAWN in
@@ -169,20 +168,16 @@ long_fault()
         isolate "$ONE"
         ;;
     1)
-        say "$ONE does not hear $TWO"
+        say "$ONE receives nothing from $TWO"
         part_from "$ONE" "$TWO"
         ;;
     2)
-        say "$ONE hears nobody"
-        for ((i = 1; i <= REPLICAS; i++)); do
-            [ "$i" -eq "$ONE" ] || part_from "$ONE" "$i"
-        done
+        say "$ONE receives nothing"
+        block_input "$ONE"
         ;;
     3)
-        say "nobody hears $ONE"
-        for ((i = 1; i <= REPLICAS; i++)); do
-            [ "$i" -eq "$ONE" ] || part_from "$i" "$ONE"
-        done
+        say "nothing from $ONE arrives"
+        block_output "$ONE"
         ;;
     4)
         say "link cut between $ONE and $TWO"

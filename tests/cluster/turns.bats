@@ -1,11 +1,10 @@
 #!/usr/bin/env bats
-# shellcheck shell=bash disable=SC2030,SC2031,SC2034,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
 # A replica serves one request at a time, so no turn of its event loop may take 20 ms of processor time, whatever
-# clients do.
+# clients do. The long form of the last test is SESSIONS=9000 PING_SECONDS=10.
 
-load ../lib/shared
+load ../lib/cluster
 load ../lib/turns
 load ../lib/zookeeper # PYTHON
 
@@ -16,7 +15,13 @@ setup_file()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers take time of their own"
     write_turns_library
-    share_ensemble 1
+}
+
+# Each test has its own replica: a start is cheaper than the removal of a large tree.
+setup()
+{
+    ensemble_setup
+    start_ensemble 1
 }
 
 rewrite()
@@ -40,7 +45,7 @@ write_and_remove()
     turns_stay_short write_and_remove
 }
 
-load_replica() { "$PYTHON" "$BATS_TEST_DIRNAME/turns.py" "127.0.0.1:${CLIENT_PORTS[1]}" "$@"; }
+load_replica() { "$PYTHON" -S "$BATS_TEST_DIRNAME/turns.py" "127.0.0.1:${CLIENT_PORTS[1]}" "$@"; }
 
 # Measures from the moment when the clients are ready.
 load_prepared()
@@ -55,22 +60,11 @@ load_prepared()
 transaction()
 {
     load_replica transaction 30000
-    ctl 1 rm -r / # for the next try
-}
-
-@test "turns stay short while a transaction creates 30,000 nodes" {
-    turns_stay_short transaction
-}
-
-remove_many()
-{
-    load_replica transaction 20000
-    turns_begin
     ctl 1 rm -r /
 }
 
-@test "turns stay short while rm -r removes a directory of 20,000 nodes" {
-    turns_stay_short remove_many
+@test "turns stay short while a transaction creates 30,000 nodes, and while rm -r removes them" {
+    turns_stay_short transaction
 }
 
 @test "turns stay short while a session lists its 3,000 nodes and ends" {
@@ -110,16 +104,40 @@ no_staging_place() { ! ctl 1 ls / | grep -F .quorumctl-restore; }
 # Also waits until the replaced tree is removed.
 restore()
 {
-    ctl 1 restore --replace "$T/snapshot" /many /restored
+    ctl 1 restore --replace "$T/snapshot" /fill
     wait_for 30 no_staging_place
 }
 
 @test "turns stay short while a directory of 10,000 files, one of them large, is restored" {
+    fill_tree 10000
     mount_tree a 1
-    "$QUORUMFS_TESTS/bench/bench_native" fill --server "$(servers)" --folder /many --nodes 10000 --outstanding 256
-    head -c 24M /dev/urandom >"$T/a/many/large"
+    head -c 24M /dev/urandom >"$T/source"
+    cp "$T/source" "$T/a/fill/large"
     ctl 1 snapshot save "$T/snapshot"
-    restore
+    inode=$(stat -c %i "$T/a/fill/large")
     turns_stay_short restore
-    cmp "$T/a/many/large" "$T/a/restored/large"
+    cmp "$T/source" "$T/a/fill/large"
+    [ "$(stat -c %i "$T/a/fill/large")" != "$inode" ]
+}
+
+# Sessions send pings at a fixed rate, however fast the replica answers. Measures once all of them are connected.
+ping()
+{
+    coproc LOAD {
+        "$QUORUMFS_TESTS/bench/bench_pings" "${CLIENT_PORTS[1]}" "${SESSIONS:-1000}" "${PINGS:-80000}" "${PING_SECONDS:-1}"
+    }
+    local from=${LOAD[0]} pid=$LOAD_PID figures
+    exec {from}<&"$from"
+    read -r -u "$from"
+    turns_begin
+    echo >&"${LOAD[1]}"
+    read -r -u "$from" figures
+    echo "# $figures" >&3
+    wait "$pid"
+}
+
+# On a busy machine the first sessions expire before the last one is connected.
+# bats test_tags=timed
+@test "turns stay short while sessions send 80,000 pings a second" {
+    turns_stay_short ping
 }

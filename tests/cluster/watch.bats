@@ -1,33 +1,28 @@
-# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2016,SC2317
+#!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
 # quorumctl watch: streams of changes from any replica, and the reloader on top of them.
 
-load ../lib/ensemble
+load ../lib/cluster
 load ../lib/load
-
-setup() { ensemble_setup; }
-teardown() { ensemble_teardown; }
+load ../lib/programs
 
 # watch NAME I ARGUMENT...: starts a watcher that tries replica I first. Its output goes to $T/NAME.lines, its errors to
 # $T/NAME.err, and its pid to $WATCHER.
 watch()
 {
-    local name=$1 i=$2
-    shift 2
-    in_background "$QUORUMFS_BIN/quorumctl" --server "$(servers "$i")" watch "$@" \
-        >"$T/$name.lines" 2>"$T/$name.err"
+    in_background quorumctl --server "$(servers "$2")" watch "${@:3}" >"$T/$1.lines" 2>"$T/$1.err"
     WATCHER=$!
 }
 
-# has_lines NAME N
-has_lines() { [ "$(wc -l <"$T/$1.lines")" -ge "$2" ]; }
+# sees NAME COUNT: waits until the watcher has printed so many lines.
+sees() { wait_for 10 has_lines "$T/$1.lines" "$2"; }
 
 # events NAME: the lines without zxids.
 events() { cut -d ' ' -f 2- "$T/$1.lines"; }
 
 # Prints the current zxid of replica 1, for --since.
-now() { ctl 1 sync; }
+zxid_now() { ctl 1 sync; }
 
 # Stops the newest watcher with SIGTERM and returns its status.
 end_watch()
@@ -38,10 +33,9 @@ end_watch()
 
 @test "a recursive watch prints all changes of the subtree in order, a plain watch only those of the children" {
     start_ensemble 1
-    local since
     ctl 1 create --dir /w
     ctl 1 create --dir /out
-    since=$(now)
+    since=$(zxid_now)
     watch all 1 -r --since "$since" /w
     watch plain 1 --since "$since" /w
     ctl 1 create /w/a 1
@@ -58,7 +52,7 @@ end_watch()
     ctl 1 mv /v /w
     ctl 1 rm -r /w
     ctl 1 create /end 1
-    wait_for 5 has_lines all 14
+    sees all 14
     # The children of a directory are removed in an unspecified order.
     diff <(events all | sed -n 1,10p; events all | sed 1,10d | sort) - <<'END'
 created /w/a 0
@@ -77,7 +71,7 @@ removed /w/e 0
 removed /w/out 0
 END
     [ "$(events all | tail -n 1)" = "removed /w 0" ]
-    wait_for 5 has_lines plain 12
+    sees plain 12
     diff <(events plain) <(events all | grep -v 'a.x20name')
     # The zxids never fall.
     sort -c -s -n -k 1,1 "$T/all.lines"
@@ -87,66 +81,48 @@ END
 
 @test "--since prints the rest of the stream after that zxid, also as JSON" {
     start_ensemble 1
-    local since middle i
-    since=$(now)
-    for i in 1 2 3 4 5 6; do
-        ctl 1 create "/n$i" "$i"
-    done
+    since=$(zxid_now)
+    create_texts 1 6
     watch all 1 --since "$since" /
-    wait_for 5 has_lines all 6
+    sees all 6
     middle=$(sed -n 3p "$T/all.lines" | cut -d ' ' -f 1)
     watch half 1 --since "$middle" /
-    wait_for 5 has_lines half 3
+    sees half 3
     diff <(sed 1,3d "$T/all.lines") "$T/half.lines"
     watch json 1 --json --since "$middle" /
-    wait_for 5 has_lines json 3
-    python3 - "$T/json.lines" <<'PYTHON'
-import json, sys
-lines = [json.loads(line) for line in open(sys.argv[1])]
-assert [line['path'] for line in lines] == ['/n4', '/n5', '/n6'], lines
-assert all(line['event'] == 'created' and line['kind'] == 'file' for line in lines), lines
-PYTHON
-    run ctl 1 watch --since "$since" --once /
-    [ "$status" -eq 0 ]
-    [ "$output" = "$(head -n 1 "$T/all.lines")" ]
+    sees json 3
+    jq -se 'map(.path) == ["/n4", "/n5", "/n6"] and all(.event == "created" and .kind == "file")' "$T/json.lines"
+    prints "$(head -n 1 "$T/all.lines")" ctl 1 watch --since "$since" --once /
 }
 
 @test "a restarted replica reports a gap for earlier changes, and then the new changes" {
     start_ensemble 1
-    local since
-    since=$(now)
+    since=$(zxid_now)
     ctl 1 create /before 1
-    stop_replica 1
-    start_replica 1
-    wait_for 10 serves 1
+    restart_replica 1
     watch late 1 --since "$since" /
-    wait_for 5 has_lines late 1
+    sees late 1
     ctl 1 create /after 1
-    wait_for 5 has_lines late 2
+    sees late 2
     head -n 1 "$T/late.lines" | grep -E "^[0-9]+ gap $((since + 1))-[0-9]+$"
     [ "$(events late | tail -n 1)" = "created /after 0" ]
     # A watcher that runs through the restart misses nothing, because it resumes from its last zxid.
-    since=$(now)
+    since=$(zxid_now)
     watch early 1 --since "$since" /
     ctl 1 create /one 1
-    wait_for 5 has_lines early 1
-    stop_replica 1
-    start_replica 1
-    wait_for 10 serves 1
+    sees early 1
+    restart_replica 1
     ctl 1 create /two 1
     wait_for 10 grep -q " created /two 0" "$T/early.lines"
 }
 
 @test "a stalled reader gets a gap for the changes that it missed, and memory stays bounded" {
     start_ensemble 1
-    local long="" i since
-    for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14; do
-        long="$long/$(printf '%0250d' "$i")"
-    done
+    printf -v long '/%0250d' {1..14}
     ctl 1 create -p --dir "$long/bench"
-    since=$(now)
+    since=$(zxid_now)
     mkfifo "$T/fifo"
-    in_background bash -c "exec '$QUORUMFS_BIN/quorumctl' --server '$(servers 1)' watch -r --since $since / >'$T/fifo'"
+    in_background bash -c "exec quorumctl --server '$(servers 1)' watch -r --since $since / >'$T/fifo'"
     WATCHER=$!
     # Opens the pipe, and reads only once $T/awake exists.
     in_background bash -c "exec <'$T/fifo'; until [ -e '$T/awake' ]; do sleep 0.05; done; cat >'$T/slow.lines'"
@@ -154,30 +130,18 @@ PYTHON
     "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers 1)" --folder "$long/bench" --sessions 4 \
         --outstanding 64 --nodes 10 --ops 12000 --bytes 10 >"$T/bench.out"
     ctl 1 create /end 1
-    grep VmHWM "/proc/$WATCHER/status" "/proc/${PIDS[1]}/status"
-    # Sanitizers need memory of their own.
-    [ -n "${QUORUMFS_SAN:-}" ] || [ "$(awk '/^VmHWM/ { print $2 }' "/proc/$WATCHER/status")" -lt 24576 ]
-    [ -n "${QUORUMFS_SAN:-}" ] || [ "$(awk '/^VmHWM/ { print $2 }' "/proc/${PIDS[1]}/status")" -lt 262144 ]
+    if [ -z "${QUORUMFS_SAN:-}" ]; then # Sanitizers need memory of their own.
+        [ "$(memory_kib "$WATCHER" VmHWM)" -lt 24576 ]
+        [ "$(memory_kib "${PIDS[1]}" VmHWM)" -lt 262144 ]
+    fi
     touch "$T/awake"
-    wait_for 60 grep -q "created /end 0" "$T/slow.lines" # 40 MB of lines
+    wait_for 60 eval 'tail -c 50 "$T/slow.lines" | grep "created /end 0"' # The file grows to 40 MB.
     # There is exactly one gap, in zxid order with the changes; nothing else is missing.
-    python3 - "$T/slow.lines" "$since" <<'PYTHON'
-import sys
-told, gaps, changes = int(sys.argv[2]), 0, 0
-for line in open(sys.argv[1]):
-    words = line.split()
-    if words[1] == 'gap':
-        begin, end = map(int, words[2].split('-'))
-        assert begin == told + 1 or begin > told, line
-        assert end >= begin, line
-        told, gaps = end - 1, gaps + 1
-    else:
-        changes += 1
-        assert int(words[0]) > told, line[:20]
-        told = int(words[0])
-assert gaps == 1, gaps
-assert 5000 < changes < 11500, changes
-PYTHON
+    awk -v told="$since" '
+        $2 == "gap" { split($3, gap, "-"); bad += gap[1] <= told || gap[2] < gap[1]; told = gap[2] - 1; gaps++; next }
+        { bad += $1 <= told; told = $1; changes++ }
+        END { print bad, gaps, changes; exit bad || gaps != 1 || changes <= 5000 || changes >= 11500 }' \
+        <(cut -c 1-60 "$T/slow.lines")
     end_watch
 }
 
@@ -186,9 +150,8 @@ names() { awk '$2 == "created" { print $3 }' "$T/$1.lines"; }
 
 @test "a watcher misses and repeats none of 2,000 changes while its replica is killed repeatedly" {
     start_ensemble 3
-    local since i
     ctl 1 create --dir /load
-    since=$(now)
+    since=$(zxid_now)
     watch calm 3 -r --since "$since" /
     watch stormy 1 -r --since "$since" /
     start_load x 3 2 1
@@ -196,8 +159,7 @@ names() { awk '$2 == "created" { print $3 }' "$T/$1.lines"; }
     for i in 1 2 1 2; do
         kill_replica "$i"
         goes_on x 400
-        start_replica "$i"
-        wait_for 20 serves "$i"
+        revive "$i"
         catches_up "$i" 3
     done
     goes_on x 200
@@ -206,9 +168,8 @@ names() { awk '$2 == "created" { print $3 }' "$T/$1.lines"; }
     wait_for 20 grep -q "created /load-end 0" "$T/calm.lines"
     wait_for 20 grep -q "created /load-end 0" "$T/stormy.lines"
     check_load 3 x
-    echo "$(wc -l <"$T/calm.lines") changes"
     [ "$(wc -l <"$T/calm.lines")" -gt 2000 ]
-    [ "$(cat "$T/calm.lines" "$T/stormy.lines" | grep -c ' gap ')" -eq 0 ]
+    not grep ' gap ' "$T/calm.lines"
     cmp "$T/calm.lines" "$T/stormy.lines"
     # The watcher saw exactly the nodes that the writer created, each once.
     diff <(names stormy | grep /load/ | sort) <(cut -d ' ' -f 1 "$T/x.acked" | sed 's,^,/load/,' | sort)
@@ -216,12 +177,11 @@ names() { awk '$2 == "created" { print $3 }' "$T/$1.lines"; }
 
 @test "untrusted users see changes only where they may read" {
     start_ensemble 1
-    local since
     ctl 1 create --dir -m 700 /secret
     ctl 1 create --dir -m 755 /open
     ctl 1 create --dir -m 755 /secret/inner
-    since=$(now)
-    in_background "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" watch -r --since "$since" / \
+    since=$(zxid_now)
+    in_background quorumctl --server "127.0.0.1:${CLIENT_PORTS[1]}" watch -r --since "$since" / \
         >"$T/anyone.lines" 2>"$T/anyone.err"
     ctl 1 create /secret/a 1
     ctl 1 create /secret/inner/b 1
@@ -254,8 +214,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     ctl 1 set /conf second
     wait_for 5 loaded second
     [ "$(grep -c '^600$' "$T/loaded")" -eq 2 ]
-    [ "$(awk '$1 == "/conf" && $2 == 1 { print $3 }' "$T/loaded")" -ge \
-        "$(ctl 1 stat /conf | awk '$1 == "mzxid" { print $2 }')" ]
+    [ "$(awk '$1 == "/conf" && $2 == 1 { print $3 }' "$T/loaded")" -ge "$(field mzxid ctl 1 --json stat /conf)" ]
     # The node is removed, and returns by a rename.
     ctl 1 rm /conf
     wait_for 5 grep -q "the node does not exist" "$T/exec.err"
@@ -279,16 +238,14 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     chmod 600 "$T/a/conf"
     ctl 1 set /conf "good 3"
     wait_for 5 loaded "good 3"
-    [ "$(grep -c bad "$T/loaded")" -eq 0 ]
+    not grep bad "$T/loaded"
     [ "$(wc -l <"$CHECKED")" -eq 3 ]
-    kill "$WATCHER"
-    wait "$WATCHER"
+    end_watch
 }
 
 @test "commands run one at a time; changes meanwhile lead to one more run" {
     start_ensemble 1
     export LOADED=$T/loaded HOLD=$T/hold
-    local i runs
     ctl 1 create /conf 0
     watch exec 1 --debounce 50 /conf \
         --exec 'echo begin >>"$LOADED"; while [ -e "$HOLD" ]; do sleep 0.05; done; cat "$QUORUMFS_FILE" >>"$LOADED"; echo >>"$LOADED"; echo end >>"$LOADED"'
@@ -323,20 +280,14 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     wait_for 5 loaded begin
     end_watch
     loaded end
-    watch once 1 --since "$(now)" --once --exec 'exit 7' --check 'true' --debounce 1 /conf
+    watch once 1 --since "$(zxid_now)" --once --exec 'exit 7' --check 'true' --debounce 1 /conf
     ctl 1 set /conf 1
-    wait "$WATCHER" || status=$?
-    [ "${status:-0}" -eq 7 ]
-    run ctl 1 watch --since "$(($(now) - 2))" --once --exec 'exit 7' --debounce 1 /conf
-    [ "$status" -eq 7 ]
-    run ctl 1 watch --since "$(($(now) - 2))" --once --exec 'kill $$' --debounce 1 /conf
-    [ "$status" -eq 143 ]
-    run ctl 1 watch --since "$(($(now) - 2))" --once --exec 'exit 0' --check 'exit 3' --debounce 1 /conf
-    [ "$status" -eq 1 ]
-    [[ "$output" == *"the check exited with status 3"* ]]
-    run "$QUORUMFS_BIN/quorumctl" --server "unix:$T/nobody" --timeout 1 watch /conf
-    [ "$status" -eq 1 ]
-    [[ "$output" == *"no replica answers"* ]]
+    ends_with 7 "$WATCHER"
+    run -7 ctl 1 watch --since "$(($(zxid_now) - 2))" --once --exec 'exit 7' --debounce 1 /conf
+    run -143 ctl 1 watch --since "$(($(zxid_now) - 2))" --once --exec 'kill $$' --debounce 1 /conf
+    fails 1 '*the check exited with status 3*' \
+        ctl 1 watch --since "$(($(zxid_now) - 2))" --once --exec 'exit 0' --check 'exit 3' --debounce 1 /conf
+    fails 1 '*no replica answers*' quorumctl --server "unix:$T/nobody" --timeout 1 watch /conf
 }
 
 # nginx_config TEXT: prints a configuration that answers every request with TEXT.
@@ -369,7 +320,6 @@ serves_text() { [ "$(curl -s -m 5 "http://127.0.0.1:$PORT_NGINX/")" = "$1" ]; }
 @test "nginx behind --check and --exec never loads a bad or partial configuration" {
     start_ensemble 1
     mount_tree a 1
-    local i whole
     PORT_NGINX=$(free_ports 1)
     mkdir "$T/nginx"
     nginx_config "good 0" >"$T/nginx/conf"
@@ -377,18 +327,9 @@ serves_text() { [ "$(curl -s -m 5 "http://127.0.0.1:$PORT_NGINX/")" = "$1" ]; }
     in_background /usr/sbin/nginx -p "$T/nginx" -e "$T/nginx/error.log" -c "$T/nginx/conf"
     wait_for 10 serves_text "good 0"
     # Record every answer of nginx.
-    cat >"$T/poll.py" <<'PYTHON'
-import os, sys, time, urllib.request
-url, seen, stop = sys.argv[1:]
-texts = set()
-while not os.path.exists(stop):
-    texts.add(urllib.request.urlopen(url, timeout=5).read().decode())
-    time.sleep(0.02)
-with open(seen + '.new', 'w') as f:
-    f.writelines(text + '\n' for text in texts)
-os.rename(seen + '.new', seen)
-PYTHON
-    in_background python3 "$T/poll.py" "http://127.0.0.1:$PORT_NGINX/" "$T/seen" "$T/stop"
+    in_background curl -fsS -m 5 --fail-early --rate 50/s -H 'Connection: close' -w '\n' \
+        "http://127.0.0.1:$PORT_NGINX/[1-100000]" -N >"$T/seen"
+    poller=$!
     watch exec 1 --debounce 10 /conf \
         --check "/usr/sbin/nginx -q -t -p '$T/nginx' -e stderr -c \"\$QUORUMFS_FILE\"" \
         --exec "cp \"\$QUORUMFS_FILE\" '$T/nginx/conf.new' && mv '$T/nginx/conf.new' '$T/nginx/conf' &&
@@ -409,13 +350,12 @@ PYTHON
         [ $((i % 10)) -ne 0 ] || sleep 0.2
     done
     wait_for 10 serves_text "good 40"
-    touch "$T/stop"
-    wait_for 10 test -e "$T/seen"
-    cat "$T/seen"
-    [ "$(grep -cv '^good ' "$T/seen")" -eq 0 ]
-    [ "$(wc -l <"$T/seen")" -ge 3 ]
+    wait_for 10 grep -x "good 40" "$T/seen"
+    kill "$poller" # It would have exited after a failed request.
+    not grep -v '^good ' "$T/seen"
+    [ "$(sort -u "$T/seen" | wc -l)" -ge 3 ]
     # The running nginx never got a configuration that it could not load.
-    [ "$(grep -cE '\[(emerg|alert)\]' "$T/nginx/error.log")" -eq 0 ]
+    run -1 grep -E '\[(emerg|alert)\]' "$T/nginx/error.log"
     grep -q "the check exited with status 1; this version is skipped" "$T/exec.err"
     end_watch
 }

@@ -21,6 +21,7 @@
 #include "common/logging.h"
 #include "common/parse.h"
 #include "fs/client/client.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/pace.h"
 
 #define CALL_TIMEOUT_MS 60000u
@@ -75,10 +76,6 @@ static void slot_next(struct slot *slot)
 {
     struct load *load = slot->load;
     struct call_options options = {.timeout_ms = CALL_TIMEOUT_MS, .done = on_answer, .arg = slot};
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__Request request = WIRE__REQUEST__INIT;
     char path[PATH_BYTES_MAX];
     enum err err = ERR_OK;
 
@@ -89,17 +86,10 @@ static void slot_next(struct slot *slot)
     int len = snprintf(path, sizeof path, "%s/%s-%llu-", load->folder, load->name,
                        (unsigned long long)slot->number);
     CHECK(len > 0 && (size_t)len < sizeof path);
-    at.path = wire_bytes(path, (size_t)len);
-    create.at = &at;
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.mode = 0644;
-    create.sequential = true;
-    op.body_case = WIRE__OP__BODY_CREATE;
-    op.create = &create;
-    request.body_case = WIRE__REQUEST__BODY_OP;
-    request.op = &op;
+    Wire__Request *request =
+        REQUEST_CREATE(AT(path), .kind = WIRE__KIND__KIND_FILE, .mode = 0644, .sequential = true);
     slot->begun_ns = uv_hrtime();
-    if (client_call(load->client, &request, &options, &err) == NULL) {
+    if (client_call(load->client, request, &options, &err) == NULL) {
         (void)fprintf(stderr, "write_load: %s\n", err_text(err));
         exit(1);
     }

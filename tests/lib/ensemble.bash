@@ -96,7 +96,7 @@ free_ports()
 }
 
 # wait_for SECONDS COMMAND...: retries the command until it succeeds. The timeout is at least ten seconds, because other
-# tests share the processors. Polls less often after a quarter of a second.
+# tests share the processors. Each try starts processes, so the pauses grow.
 wait_for()
 {
     local end=$((SECONDS + ($1 > 10 ? $1 : 10) * ${SLOWNESS:-1})) tries=0
@@ -107,7 +107,7 @@ wait_for()
             return 1
         fi
         tries=$((tries + 1))
-        read -r -t "0.$((tries < 8 ? 0 : 1))2" -u "$IDLE" || true
+        read -r -t "0.$((tries < 8 ? 0 : tries < 24 ? 1 : 2))2" -u "$IDLE" || true
     done
 }
 
@@ -117,14 +117,17 @@ wait_for()
 # lines; HTTP holds an address for each replica.
 write_configs()
 {
-    local n=$1 i ports
+    local n=$1 i j ports folders=()
     COUNT=$n
     read -ra ports <<<"$(free_ports $((2 * n)))"
     CLIENT_PORTS=(0 "${ports[@]:0:n}")
     PEER_PORTS=(0 "${ports[@]:n:n}")
     (umask 077 && echo "the key of this test, $RANDOM" >"$T/key")
     for ((i = 1; i <= n; i++)); do
-        mkdir -p "$T/$i"
+        folders+=("$T/$i")
+    done
+    mkdir -p "${folders[@]}"
+    for ((i = 1; i <= n; i++)); do
         {
             printf 'id = %d\ndata = %s/%d/data\nlisten = 127.0.0.1:%d\nsocket = %s/%d/sock\n' \
                 "$i" "$T" "$i" "${CLIENT_PORTS[i]}" "$T" "$i"
@@ -141,8 +144,8 @@ start_replica()
 {
     local i=$1
     # bats waits for descriptor 3. PREFIX names a function that prints a command prefix for the daemon.
-    # shellcheck disable=SC2046
-    $(${PREFIX:-true} "$i") "$QUORUMFS_BIN/quorumd" --config "$T/$i/conf" >>"$T/$i/log" 2>&1 </dev/null 3>&- 8>&- &
+    # shellcheck disable=SC2086 # words are wanted
+    ${PREFIX:+$($PREFIX "$i")} "$QUORUMFS_BIN/quorumd" --config "$T/$i/conf" >>"$T/$i/log" 2>&1 </dev/null 3>&- 8>&- &
     PIDS[i]=$!
 }
 
@@ -232,9 +235,8 @@ serves()
 # The leader, as replica I sees it; fails while it sees none.
 leader_by()
 {
-    local leader
-    leader=$(ctl "$1" --timeout 1 status | awk '$1 == "leader" { print $2 }')
-    [[ $leader =~ ^[1-9] ]] && echo "$leader"
+    local line=$'\nleader +([1-9][0-9]*)'
+    [[ $(ctl "$1" --timeout 1 status) =~ $line ]] && echo "${BASH_REMATCH[1]}"
 }
 
 # The leader, as some running replica sees it, within some seconds.
@@ -254,7 +256,7 @@ leader()
 # because the machine is to blame for them.
 leaderships()
 {
-    echo $(($(cat "$T"/*/log | grep -c "role=leader") - $(cat "$T"/*/log | grep -cE "event=(disk_slow|stalled) ")))
+    awk '/role=leader/ { n++ } /event=(disk_slow|stalled) / { n-- } END { print n + 0 }' "$T"/*/log
 }
 
 # has_leader_but X: the running replicas follow a leader other than X.
@@ -288,7 +290,8 @@ ctl_any()
 
 applied()
 {
-    ctl "$1" status | awk '/^applied index / { print $3 }'
+    [[ $(ctl "$1" status) =~ applied\ index\ +([0-9]+) ]] || return 0
+    echo "${BASH_REMATCH[1]}"
 }
 
 has_applied() { [ "$(applied "$1")" -ge "$2" ]; }
@@ -309,7 +312,7 @@ fill_folder()
 # flip_bit FILE [OFFSET]: flips one bit, by default in the middle of the data before the trailing zeros.
 flip_bit()
 {
-    python3 - "$@" <<'PYTHON'
+    python3 -IS - "$@" <<'PYTHON'
 import sys
 with open(sys.argv[1], 'r+b') as f:
     at = int(sys.argv[2]) if len(sys.argv) > 2 else len(f.read().rstrip(b'\0')) // 2

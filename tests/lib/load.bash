@@ -32,7 +32,7 @@ end_load()
 answers() { wc -l <"$T/$1.acked"; }
 
 # has_answers NAME N
-has_answers() { [ "$(wc -l <"$T/$1.acked")" -ge "$2" ]; }
+has_answers() { [ "$(answers "$1")" -ge "$2" ]; }
 
 # goes_on NAME N: waits until the load has N more answers.
 goes_on()
@@ -41,26 +41,36 @@ goes_on()
 }
 
 # check_load I NAME...: replica I has each acknowledged write exactly once, no other node, and no gap in the sequence
-# numbers.
+# numbers. A node is named NAME-WRITE-SEQUENCE.
 check_load()
 {
-    local i=$1
-    shift
+    local i=$1 files=("${@:2}")
+    files=("${files[@]/%/.acked}")
     ctl "$i" sync >/dev/null
     ctl "$i" ls /load >"$T/listing"
-    python3 - "$T" "$@" <<'PYTHON'
-import sys
-folder, names = sys.argv[1], sys.argv[2:]
-there = open(f'{folder}/listing').read().split()
-acked = [line.split()[0] for name in names for line in open(f'{folder}/{name}.acked')]
-lost = set(acked) - set(there)
-assert not lost, f'lost: {sorted(lost)[:5]} of {len(acked)}'
-writes = ['-'.join(name.split('-')[:2]) for name in there]
-assert len(set(writes)) == len(writes), 'some write was done twice'
-numbers = sorted(int(name.split('-')[2]) for name in there)
-assert numbers == list(range(len(there))), 'some sequential number was left out or given twice'
-assert len(there) == len(acked), f'{len(there)} nodes, {len(acked)} answers'
-print(f'{len(acked)} writes, the slowest answered after',
-      max(int(line.split()[1]) for name in names for line in open(f'{folder}/{name}.acked')), 'ms')
-PYTHON
+    awk -v listing="$T/listing" '
+        function fail(why) { print why; failed = 1; exit }
+        FILENAME == listing {
+            split($1, part, "-")
+            if (writes[part[1], part[2]]++) { fail("a write was done twice: " $1) }
+            there[$1] = numbers[part[3] + 0] = 1
+            nodes++
+            next
+        }
+        !($1 in there) { fail("lost: " $1) }
+        { answers++; slowest = $2 > slowest ? $2 : slowest }
+        END {
+            for (n = 0; n < nodes && (n in numbers); n++) { }
+            printf "%d nodes, %d of them in sequence, %d answers, the slowest after %d ms\n", nodes, n, answers, slowest
+            exit failed || answers == 0 || n != nodes || answers != nodes
+        }' "$T/listing" "${files[@]/#/$T/}"
+}
+
+# check_loads NAME...: check_load for each running replica.
+check_loads()
+{
+    local i
+    for i in "${!PIDS[@]}"; do
+        check_load "$i" "$@"
+    done
 }

@@ -108,7 +108,6 @@ netns_configs()
     for ((i = 1; i <= $1; i++)); do
         [ -z "${HOSTS:-}" ] || listen=10.77.0.$i:2181
         sed -i "/^listen/s/.*/listen = $listen/; s/^\([0-9]*\) = .*/\1 = 10.77.0.\1:2888/" "$T/$i/conf"
-        sed -i "s|^socket.*|socket = $T/$i/sock|" "$T/$i/conf"
     done
 }
 
@@ -143,6 +142,21 @@ start_netns_replicas()
 part_from()
 {
     nft_at "$1" add rule inet faults input ip saddr "10.77.0.$2" drop
+}
+
+# block_input I: I receives nothing from the others.
+block_input()
+{
+    nft_at "$1" add rule inet faults input iifname eth0 drop
+}
+
+# block_output I: the others receive nothing from I.
+block_output()
+{
+    local j
+    for ((j = 1; j <= NETNS_COUNT; j++)); do
+        [ "$j" -eq "$1" ] || part_from "$j" "$1"
+    done
 }
 
 # isolate I: nothing passes between I and the others.

@@ -73,8 +73,10 @@ make_base_image()
 {
     local packages essential more=$T/base
     essential=$(dpkg-query -W -f '${Essential} ${Package}\n' | sed -n 's/^yes //p')
-    # shellcheck disable=SC2086 # words are wanted
-    packages=$(apt-cache depends --recurse --important --installed $essential apt passwd "${@:2}" | grep '^[a-z0-9]' |
+    # Without sources apt reads only the list of installed packages, which is a second faster.
+    # shellcheck disable=SC2016,SC2086 # the dollars are dpkg-query's, and words are wanted
+    packages=$(apt-cache -o{Dir::Etc::Source{List,Parts}=/dev/null,Dir::Cache::{,src}pkgcache=} \
+        depends --recurse --important --installed $essential apt passwd "${@:2}" | grep '^[a-z0-9]' |
         xargs dpkg-query -W -f '${db:Status-Status} ${binary:Package}\n' 2>/dev/null | sed -n 's/^installed //p')
     # shellcheck disable=SC2086
     {

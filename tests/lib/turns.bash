@@ -9,7 +9,7 @@
 write_turns_library()
 {
     export TURNS_LIBRARY=$BATS_FILE_TMPDIR/turns.so
-    cc -O2 -shared -fPIC -o "$TURNS_LIBRARY" -x c - <<'SOURCE'
+    cc -shared -fPIC -o "$TURNS_LIBRARY" -x c - <<'SOURCE'
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
