@@ -62,7 +62,7 @@ struct orphan {
 struct shared {
     uint64_t rounds;
     uint64_t version;            /* of the file when its number was 0 */
-    atomic_uint_fast64_t holder; /* its life; 0: nobody */
+    atomic_uint_fast64_t holder; /* the life of the worker that holds the lock, or 0 */
     atomic_uint_fast64_t holder_pid;
     atomic_uint_fast64_t fence; /* the newest that was seen */
     atomic_uint_fast64_t value;
@@ -86,7 +86,7 @@ struct counter {
     struct worker worker[WORKERS];
     uint64_t lives;
     uint64_t kills;
-    uint64_t seen; /* the newest number, and when it came */
+    uint64_t seen; /* the newest number, and the time of its arrival */
     uint64_t moved_ns;
 };
 
@@ -96,7 +96,7 @@ static void fail(const char *what)
     exit(1);
 }
 
-/* As /proc/uptime counts. */
+/* Uses the clock of /proc/uptime. */
 static uint64_t now_ns(void)
 {
     struct timespec now;
@@ -440,7 +440,7 @@ static void run(struct counter *counter)
 
 /* ---- results ---- */
 
-/* The part of the orphan's time in which there was a leader, in milliseconds. */
+/* Returns the milliseconds between the kill and the next holder during which there was a leader. */
 static double orphan_ms(const struct orphan *orphan, FILE *outages)
 {
     double killed = (double)orphan->killed_ns * 1e-9;

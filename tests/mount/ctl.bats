@@ -159,7 +159,8 @@ def transfer(mount):
     while moved < 20:
         # If the other host changes a file after this, the commit fails and the loop retries.
         vx, vy = (os.getxattr(name, 'user.znode.version') for name in 'xy')
-        lines = b'multi\nset -v %s /q/x %d\nset -v %s /q/y %d\ncommit\n' % (vx, int(read('x')) - 1, vy, int(read('y')) + 1)
+        x, y = int(read('x')), int(read('y'))
+        lines = b'multi\nset -v %s /q/x %d\nset -v %s /q/y %d\ncommit\n' % (vx, x - 1, vy, y + 1)
         moved += error_of(os.write, ctl, lines) == 0
 join(fork(transfer, A), fork(transfer, B))
 PYTHON

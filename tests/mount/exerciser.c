@@ -37,7 +37,7 @@ struct state {
     size_t bytes_max;
     const char *name[2];
     int name_count;
-    int now; /* which name works */
+    int now; /* the index of the name in use */
     int handle[HANDLES];
     uint8_t *kept; /* a mapping of bytes_max bytes that outlives changes of the length; or NULL */
     bool append[HANDLES];
@@ -65,6 +65,13 @@ static _Noreturn void stop(const char *what, size_t offset)
         (void)fprintf(stderr, "  %llu %s\n", (unsigned long long)i, state.history[i % HISTORY]);
     }
     exit(1);
+}
+
+static void stop_if(bool has_failed, const char *what, size_t offset)
+{
+    if (has_failed) {
+        stop(what, offset);
+    }
 }
 
 static void note(const char *what, size_t a, size_t b)
@@ -115,24 +122,18 @@ static void reopen(size_t i)
 {
     static const int flags[] = {O_RDWR, O_RDONLY, O_WRONLY, O_WRONLY | O_APPEND};
     int flag = i == 0 ? O_RDWR : flags[below(4)];
-    if (state.handle[i] >= 0 && close(state.handle[i]) != 0) {
-        stop("close", i);
-    }
+    stop_if(state.handle[i] >= 0 && close(state.handle[i]) != 0, "close", i);
     note("reopen", i, (size_t)flag);
     state.append[i] = (flag & O_APPEND) != 0;
     state.handle[i] = open(path(), flag);
-    if (state.handle[i] < 0) {
-        stop("open", i);
-    }
+    stop_if(state.handle[i] < 0, "open", i);
 }
 
 static void close_all(void)
 {
     note("close", 0, 0);
     for (size_t i = 0; i < HANDLES; i++) {
-        if (state.handle[i] >= 0 && close(state.handle[i]) != 0) {
-            stop("close", i);
-        }
+        stop_if(state.handle[i] >= 0 && close(state.handle[i]) != 0, "close", i);
         state.handle[i] = -1;
     }
 }
@@ -159,9 +160,8 @@ static void do_write(void)
     len = offset + len > state.bytes_max ? state.bytes_max - offset : len;
     random_bytes(len);
     note("write", offset, len);
-    if (pwrite(any_handle(O_WRONLY), state.buffer, len, (off_t)offset) != (ssize_t)len) {
-        stop("write", offset);
-    }
+    stop_if(pwrite(any_handle(O_WRONLY), state.buffer, len, (off_t)offset) != (ssize_t)len, "write",
+            offset);
     model_write(offset, len);
 }
 
@@ -172,9 +172,7 @@ static void do_append(void)
         if (state.append[i] && state.len + len <= state.bytes_max) {
             random_bytes(len);
             note("append", state.len, len);
-            if (write(state.handle[i], state.buffer, len) != (ssize_t)len) {
-                stop("append", state.len);
-            }
+            stop_if(write(state.handle[i], state.buffer, len) != (ssize_t)len, "append", state.len);
             model_write(state.len, len);
             return;
         }
@@ -200,15 +198,12 @@ static void read_at(int fd, size_t offset, size_t len)
     size_t got = 0;
     while (got < want) {
         ssize_t n = pread(fd, state.buffer + got, len - got, (off_t)(offset + got));
-        if (n <= 0) {
-            stop("short read", offset + got);
-        }
+        stop_if(n <= 0, "short read", offset + got);
         got += (size_t)n;
     }
-    if (got != want || pread(fd, state.buffer + got, 1, (off_t)(offset + got)) !=
-                           (offset + got < state.len ? 1 : 0)) {
-        stop("read beyond the end", offset + got);
-    }
+    stop_if(got != want || pread(fd, state.buffer + got, 1, (off_t)(offset + got)) !=
+                               (offset + got < state.len ? 1 : 0),
+            "read beyond the end", offset + got);
     compare(state.buffer, offset, want, "read");
 }
 
@@ -219,9 +214,7 @@ static void do_read(void)
     note("read", offset, len);
     /* A descriptor that only reads keeps its version. The old ones stay open beside it. */
     int fd = below(2) == 0 ? open(path(), O_RDONLY) : dup(any_handle(O_RDWR));
-    if (fd < 0) {
-        stop("open", 0);
-    }
+    stop_if(fd < 0, "open", 0);
     read_at(fd, offset, len);
     (void)close(fd);
 }
@@ -231,10 +224,9 @@ static void do_truncate(void)
     size_t len = below(4) == 0 ? 0 : below(state.bytes_max);
     bool by_name = below(2) == 0;
     note(by_name ? "truncate" : "ftruncate", state.len, len);
-    if ((by_name ? truncate(path(), (off_t)len) : ftruncate(any_handle(O_WRONLY), (off_t)len)) !=
-        0) {
-        stop("truncate", len);
-    }
+    stop_if(
+        (by_name ? truncate(path(), (off_t)len) : ftruncate(any_handle(O_WRONLY), (off_t)len)) != 0,
+        "truncate", len);
     model_length(len);
 }
 
@@ -249,17 +241,13 @@ static void do_map(bool writes)
     note(writes ? "map and write" : "map and read", offset, len);
     uint8_t *map = mmap(NULL, state.len, PROT_READ | (writes ? PROT_WRITE : 0), MAP_SHARED,
                         state.handle[0], 0);
-    if (map == MAP_FAILED) {
-        stop("mmap", offset);
-    }
+    stop_if(map == MAP_FAILED, "mmap", offset);
     compare(map + offset, offset, len, "mapped read");
     if (writes) {
         random_bytes(len);
         memcpy(map + offset, state.buffer, len);
         model_write(offset, len);
-        if (below(2) == 0 && msync(map, state.len, MS_SYNC) != 0) {
-            stop("msync", offset);
-        }
+        stop_if(below(2) == 0 && msync(map, state.len, MS_SYNC) != 0, "msync", offset);
     }
     (void)munmap(map, state.len);
 }
@@ -271,9 +259,7 @@ static void do_kept_map(void)
         note("keep a mapping", 0, state.bytes_max);
         state.kept =
             mmap(NULL, state.bytes_max, PROT_READ | PROT_WRITE, MAP_SHARED, state.handle[0], 0);
-        if (state.kept == MAP_FAILED) {
-            stop("mmap", 0);
-        }
+        stop_if(state.kept == MAP_FAILED, "mmap", 0);
     }
     if (state.len == 0) {
         return;
@@ -321,9 +307,7 @@ static void do_times(void)
     time_t time = (time_t)(1 + below(1000000000));
     const struct timespec times[2] = {{.tv_sec = time}, {.tv_sec = time}};
     note("utimens", (size_t)time, 0);
-    if (utimensat(AT_FDCWD, path(), times, 0) != 0) {
-        stop("utimens", 0);
-    }
+    stop_if(utimensat(AT_FDCWD, path(), times, 0) != 0, "utimens", 0);
     state.mtime = time;
 }
 
@@ -338,9 +322,7 @@ static void do_program(void)
     random_bytes(len);
     note(truncates ? "program writes anew" : "program writes", offset, len);
     int fd = open(path(), O_WRONLY | (truncates ? O_TRUNC : 0));
-    if (fd < 0 || pipe(go) != 0) {
-        stop("open for a program", 0);
-    }
+    stop_if(fd < 0 || pipe(go) != 0, "open for a program", 0);
     pid_t pid = fork();
     if (pid == 0) {
         uint8_t byte = 0;
@@ -349,15 +331,10 @@ static void do_program(void)
         _exit(is_done ? 0 : 1);
     }
     int status = 0;
-    if (closes_first && close(fd) != 0) {
-        stop("close before a program", 0);
-    }
-    if (write(go[1], "", 1) != 1 || waitpid(pid, &status, 0) != pid || status != 0) {
-        stop("program", offset);
-    }
-    if (!closes_first && close(fd) != 0) {
-        stop("close after a program", 0);
-    }
+    stop_if(closes_first && close(fd) != 0, "close before a program", 0);
+    stop_if(write(go[1], "", 1) != 1 || waitpid(pid, &status, 0) != pid || status != 0, "program",
+            offset);
+    stop_if(!closes_first && close(fd) != 0, "close after a program", 0);
     (void)close(go[0]);
     (void)close(go[1]);
     if (truncates) {
@@ -378,22 +355,19 @@ static bool is_on_quorumfs(void)
     return getxattr(path(), "user.znode.version", NULL, 0) > 0;
 }
 
-/* Publishes the changes of other open files, so that they do not affect the next operation. */
-static void settle(void)
+/* Publishes the changes of all open files, so that they do not affect the next operation. */
+static void do_sync(void)
 {
-    if (fsync(state.handle[0]) != 0) {
-        stop("fsync", 0);
-    }
+    note("fsync", 0, 0);
+    stop_if(fsync(state.handle[0]) != 0, "fsync", 0);
 }
 
 static void expect_refused(bool is_refused, const char *what)
 {
-    if (!is_refused || errno != EFBIG) {
-        stop(what, 0);
-    }
+    stop_if(!is_refused || errno != EFBIG, what, 0);
 }
 
-/* A program replaces the content and fails: nobody sees any of that. */
+/* A program fails to replace the content, which stays as it was. */
 static void do_refused(void)
 {
     if (!is_on_quorumfs()) {
@@ -403,23 +377,19 @@ static void do_refused(void)
     bool is_length = below(4) == 0;
     bool goes_on = !is_length && below(2) == 0;
     note(goes_on ? "is refused and goes on" : "is refused", len, is_length);
-    settle();
+    do_sync();
     random_bytes(len);
     int fd = open(path(), O_WRONLY | O_TRUNC);
-    if (fd < 0 || write(fd, state.buffer, len) != (ssize_t)len) {
-        stop("write anew", len);
-    }
+    stop_if(fd < 0 || write(fd, state.buffer, len) != (ssize_t)len, "write anew", len);
     if (is_length) {
         expect_refused(ftruncate(fd, FAR_AWAY) < 0, "length that was not refused");
     } else {
         expect_refused(pwrite(fd, "", 1, FAR_AWAY) < 0, "write that was not refused");
     }
-    if (goes_on && write(fd, "more", 4) != 4) {
-        stop("write after a refused one", 0);
-    }
+    stop_if(goes_on && write(fd, "more", 4) != 4, "write after a refused one", 0);
     expect_refused(close(fd) < 0, "close that forgot a refused write");
     state.mtime = 0;
-    check_size(); /* Until it is asked, the kernel maps no more than the length that was lost. */
+    check_size(); /* Until the next stat the kernel maps only the length of the lost content. */
 }
 
 /* One of the concurrent writers. Exits with 0 if its change is in the tree. */
@@ -439,8 +409,8 @@ static _Noreturn void race(const char *name, int go, const char *version, size_t
     _exit(is_written && is_closed ? 0 : errno == ESTALE ? 1 : 2);
 }
 
-/* Two programs replace the content, on condition of the version that both have seen: one wins. Or only one of
- * them has a condition: then the content of the other one is there in the end. */
+/* Two programs replace the content. If both set if-version to the same version, one wins. If only the first sets it,
+ * the file ends up with the content of the second. */
 static void do_race(void)
 {
     char version[32] = "";
@@ -453,11 +423,9 @@ static void do_race(void)
         return;
     }
     note(is_both ? "two race" : "one with and one without a condition race", 0, len);
-    settle();
+    do_sync();
     random_bytes(2 * len);
-    if (getxattr(path(), "user.znode.version", version, sizeof version - 1) <= 0) {
-        stop("version", 0);
-    }
+    stop_if(getxattr(path(), "user.znode.version", version, sizeof version - 1) <= 0, "version", 0);
     for (int i = 0; i < 2; i++) {
         pid[i] = fork();
         if (pid[i] == 0) {
@@ -468,10 +436,9 @@ static void do_race(void)
     (void)close(go[0]);
     (void)close(go[1]);
     for (int i = 0; i < 2; i++) {
-        if (waitpid(pid[i], &status[i], 0) != pid[i] || !WIFEXITED(status[i]) ||
-            WEXITSTATUS(status[i]) > 1) {
-            stop("race", (size_t)i);
-        }
+        stop_if(waitpid(pid[i], &status[i], 0) != pid[i] || !WIFEXITED(status[i]) ||
+                    WEXITSTATUS(status[i]) > 1,
+                "race", (size_t)i);
     }
     bool is_right = is_both ? (status[0] == 0) != (status[1] == 0) : status[1] == 0;
     if (!is_right) {
@@ -493,34 +460,29 @@ static void do_rename(void)
     unsigned flags = below(2) == 0 ? RENAME_WHITEOUT : 0;
     struct stat left;
     note("rename", flags, 0);
-    if (renameat2(AT_FDCWD, path(), AT_FDCWD, other, flags) != 0) {
-        stop("rename", flags);
-    }
+    stop_if(renameat2(AT_FDCWD, path(), AT_FDCWD, other, flags) != 0, "rename", flags);
     bool is_left = lstat(path(), &left) == 0;
-    if (is_left != (flags != 0) || (is_left && (!S_ISCHR(left.st_mode) || left.st_rdev != 0)) ||
-        rename(other, path()) != 0) {
-        stop("rename back", flags);
-    }
+    stop_if(is_left != (flags != 0) || (is_left && (!S_ISCHR(left.st_mode) || left.st_rdev != 0)) ||
+                rename(other, path()) != 0,
+            "rename back", flags);
 }
 
-/* The capabilities of a program stay until somebody writes, also if the file is open for writing all the time. */
+/* A file keeps its capabilities until the next write, even if it is open for writing all the time. */
 static void do_capability(void)
 {
     static const uint32_t none[] = {0x02000000, 0, 0, 0, 0}; /* struct vfs_cap_data, of version 2 */
     static const char name[] = "security.capability";
     char found[sizeof none];
     note("capability", 0, 0);
-    if (setxattr(path(), name, none, sizeof none, 0) != 0 ||
-        getxattr(path(), name, found, sizeof found) != (ssize_t)sizeof none) {
-        stop("capability", 0);
-    }
+    stop_if(setxattr(path(), name, none, sizeof none, 0) != 0 ||
+                getxattr(path(), name, found, sizeof found) != (ssize_t)sizeof none,
+            "capability", 0);
     do_write();
-    if (getxattr(path(), name, found, sizeof found) >= 0 || errno != ENODATA) {
-        stop("capability after a write", 0);
-    }
+    stop_if(getxattr(path(), name, found, sizeof found) >= 0 || errno != ENODATA,
+            "capability after a write", 0);
 }
 
-/* The file changes its name by link and unlink, and keeps it in a rename to its other name. */
+/* Links and unlinks a second name. A rename between two names of one file must keep both. */
 static void do_link(void)
 {
     char other[4096];
@@ -528,16 +490,12 @@ static void do_link(void)
     struct stat found = {0};
     (void)snprintf(other, sizeof other, "%s.link", path());
     note("link", 0, 0);
-    if (stat(path(), &before) != 0 || link(path(), other) != 0 || rename(path(), other) != 0 ||
-        stat(path(), &found) != 0 || found.st_nlink != before.st_nlink + 1) {
-        stop("link", found.st_nlink);
-    }
-    if (below(2) == 0 && (unlink(path()) != 0 || link(other, path()) != 0)) {
-        stop("link again", 0);
-    }
-    if (unlink(other) != 0 || stat(path(), &found) != 0 || found.st_nlink != before.st_nlink) {
-        stop("unlink", found.st_nlink);
-    }
+    stop_if(stat(path(), &before) != 0 || link(path(), other) != 0 || rename(path(), other) != 0 ||
+                stat(path(), &found) != 0 || found.st_nlink != before.st_nlink + 1,
+            "link", 0);
+    stop_if(below(2) == 0 && (unlink(path()) != 0 || link(other, path()) != 0), "link again", 0);
+    stop_if(unlink(other) != 0 || stat(path(), &found) != 0 || found.st_nlink != before.st_nlink,
+            "unlink", 0);
 }
 
 /* Extends the file, or zeroes a range of it. */
@@ -550,9 +508,8 @@ static void do_allocate(void)
     size_t len = 1 + below(PIECE_BYTES);
     len = offset + len > state.bytes_max ? state.bytes_max - offset : len;
     note("fallocate", offset, len);
-    if (fallocate(any_handle(O_WRONLY), mode, (off_t)offset, (off_t)len) != 0) {
-        stop("fallocate", (size_t)mode);
-    }
+    stop_if(fallocate(any_handle(O_WRONLY), mode, (off_t)offset, (off_t)len) != 0, "fallocate",
+            (size_t)mode);
     if ((mode & FALLOC_FL_KEEP_SIZE) == 0 && offset + len > state.len) {
         model_length(offset + len);
     }
@@ -578,16 +535,13 @@ static void do_copy(void)
         got = copy_file_range(state.handle[0], &from, fd, NULL, 1u << 30, 0);
     }
     (void)snprintf(folder, sizeof folder, "/proc/self/fd/%d", fd);
-    if (got != 0 ||
-        (is_unnamed && linkat(AT_FDCWD, folder, AT_FDCWD, other, AT_SYMLINK_FOLLOW) != 0)) {
-        stop("copy", 0);
-    }
+    stop_if(got != 0 ||
+                (is_unnamed && linkat(AT_FDCWD, folder, AT_FDCWD, other, AT_SYMLINK_FOLLOW) != 0),
+            "copy", 0);
     int handle = state.handle[0];
     state.handle[0] = open(other, O_RDONLY);
     read_at(state.handle[0], 0, state.bytes_max);
-    if (close(state.handle[0]) != 0 || close(fd) != 0 || unlink(other) != 0) {
-        stop("remove copy", 0);
-    }
+    stop_if(close(state.handle[0]) != 0 || close(fd) != 0 || unlink(other) != 0, "remove copy", 0);
     state.handle[0] = handle;
 }
 
@@ -595,76 +549,54 @@ static void do_truncating_open(void)
 {
     note("open O_TRUNC", state.len, 0);
     int fd = open(path(), O_WRONLY | O_TRUNC);
-    if (fd < 0 || close(fd) != 0) {
-        stop("open O_TRUNC", 0);
-    }
+    stop_if(fd < 0 || close(fd) != 0, "open O_TRUNC", 0);
     model_length(0);
 }
 
-static void do_sync(void)
+static void do_reopen(void)
 {
-    note("fsync", 0, 0);
-    if (fsync(state.handle[0]) != 0) {
-        stop("fsync", 0);
-    }
+    reopen(below(HANDLES));
 }
+
+static void do_read_all(void)
+{
+    note("read all", 0, state.len);
+    read_at(state.handle[0], 0, state.bytes_max);
+}
+
+static void do_map_and_write(void)
+{
+    do_map(true);
+}
+
+static void do_map_and_read(void)
+{
+    do_map(false);
+}
+
+/* The weights add up to WEIGHTS. */
+#define WEIGHTS 400u
+static const struct {
+    void (*run)(void);
+    size_t weight;
+} operations[] = {
+    {do_write, 112},    {do_read, 72},          {do_append, 40},
+    {do_reopen, 32},    {do_truncate, 28},      {do_map_and_read, 24},
+    {do_kept_map, 24},  {do_map_and_write, 20}, {do_program, 8},
+    {do_copy, 4},       {do_allocate, 4},       {drop_kept_map, 4},
+    {check_size, 4},    {do_times, 4},          {do_sync, 4},
+    {do_rename, 4},     {do_link, 4},           {do_read_all, 4},
+    {do_race, 1},       {do_refused, 1},        {do_truncating_open, 1},
+    {do_capability, 1},
+};
 
 static void do_one(void)
 {
-    size_t what = below(100);
-    if (what < 28) {
-        do_write();
-    } else if (what < 29) {
-        do_copy();
-    } else if (what < 30) {
-        do_allocate();
-    } else if (what < 48) {
-        do_read();
-    } else if (what < 54) {
-        do_kept_map();
-    } else if (what < 55) {
-        drop_kept_map();
-    } else if (what < 65) {
-        do_append();
-    } else if (what < 72) {
-        do_truncate();
-    } else if (what < 77) {
-        do_map(true);
-    } else if (what < 83) {
-        do_map(false);
-    } else if (what < 91) {
-        reopen(below(HANDLES));
-    } else if (what < 92) {
-        check_size();
-    } else if (what < 93) {
-        do_times();
-    } else if (what < 95) {
-        do_program();
-    } else if (what < 96) {
-        do_sync();
-    } else if (what < 97) {
-        do_rename();
-    } else if (what < 98) {
-        do_link();
-    } else if (what < 99) {
-        switch (below(4)) {
-        case 0:
-            do_truncating_open();
-            break;
-        case 1:
-            do_capability();
-            break;
-        case 2:
-            do_refused();
-            break;
-        default:
-            do_race();
-            break;
-        }
-    } else {
-        note("read all", 0, state.len);
-        read_at(state.handle[0], 0, state.bytes_max);
+    size_t i = 0;
+    for (size_t left = below(WEIGHTS); left >= operations[i].weight; i++) {
+        left -= operations[i].weight;
     }
+    operations[i].run();
 }
 
 /* The other mount continues, after a read barrier. */
@@ -677,9 +609,7 @@ static void change_roles(void)
     (void)snprintf(folder, sizeof folder, "%s", path());
     /* Sync the directory: without the barrier the file may still have its other name here. */
     int fd = open(dirname(folder), O_RDONLY);
-    if (fd < 0 || fsync(fd) != 0 || close(fd) != 0) {
-        stop("barrier", 0);
-    }
+    stop_if(fd < 0 || fsync(fd) != 0 || close(fd) != 0, "barrier", 0);
     check_size();
     for (size_t i = 0; i < HANDLES; i++) {
         reopen(i);

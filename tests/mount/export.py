@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """export.py PORT THERE SERVER
 
-A client of the NFS server at this port, which exports the tree as /q. THERE is the same tree at another host. SERVER is the
-process of the exported mount; it is killed meanwhile.
+A client of the NFS server at this port, which exports the tree as /q. THERE is the same tree at another host.
+SERVER is the process of the exported mount; it is killed meanwhile.
 """
 import ctypes
 

@@ -110,8 +110,8 @@ PYTHON
     has "$B/state" $((4 * COUNTS))
 }
 
-# start_writer NAME MOUNT: writes files and appends lines to NAME.log until $T/stop exists. $T/NAME.acked gets the number
-# and the milliseconds of each acknowledged write, $T/NAME.err each error.
+# start_writer NAME MOUNT: writes files and appends lines to NAME.log until $T/stop exists. $T/NAME.acked gets the
+# number and the milliseconds of each acknowledged write, $T/NAME.err each error.
 start_writer()
 {
     start_python "$@" >"$T/$1.acked" 2>"$T/$1.err" <<'PYTHON'

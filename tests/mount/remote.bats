@@ -36,7 +36,7 @@ start_mounts()
 # ctl_at HOST COMMAND...: runs quorumctl on that host.
 ctl_at() { at_host "$1" "$QUORUMFS_BIN/quorumctl" "${@:2}"; }
 
-# is_refused HOST OPTION,... TEXT: mounting on HOST fails with one line that contains TEXT; the replica logs the refusal.
+# is_refused HOST OPTION,... TEXT: mounting on HOST fails with one line that contains TEXT; the replica logs it.
 is_refused()
 {
     mkdir "$T/refused$1"

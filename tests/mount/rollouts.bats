@@ -77,7 +77,7 @@ stop_host()
 
 roll_out() { follow 'nginx with includes' 2; }
 
-# is_undone REASON HOSTS: a host refuses the change for this reason. Then the tree and all hosts have the files of before.
+# is_undone REASON HOSTS: a host refuses the change for this reason. Then the tree and all hosts have the old files.
 is_undone()
 {
     local i

@@ -36,13 +36,15 @@ struct shared {
     atomic_uint_fast64_t wrong;
 };
 
-static void fail(const char *what)
+static void fail_if(bool has_failed, const char *what)
 {
-    (void)fprintf(stderr, "turns: %s: %s\n", what, strerror(errno));
-    exit(1);
+    if (has_failed) {
+        (void)fprintf(stderr, "turns: %s: %s\n", what, strerror(errno));
+        exit(1);
+    }
 }
 
-/* The number in `state`; false: the file is not whole. */
+/* Reads the number in `state`. Returns false if the file is not whole. */
 static bool look(uint64_t *out)
 {
     char text[32];
@@ -64,9 +66,7 @@ static void write_number(const char *name, int flags, uint64_t number)
     char text[32];
     int len = snprintf(text, sizeof text, "%" PRIu64 "\n", number);
     int fd = open(name, O_WRONLY | O_CREAT | flags, 0644);
-    if (fd < 0 || write(fd, text, (size_t)len) != len || close(fd) != 0) {
-        fail(name);
-    }
+    fail_if(fd < 0 || write(fd, text, (size_t)len) != len || close(fd) != 0, name);
 }
 
 static void replace(bool by_rename, uint64_t number)
@@ -78,9 +78,7 @@ static void replace(bool by_rename, uint64_t number)
     }
     (void)snprintf(name, sizeof name, "new-%d", (int)getpid());
     write_number(name, O_EXCL, number);
-    if (rename(name, "state") != 0) {
-        fail("rename");
-    }
+    fail_if(rename(name, "state") != 0, "rename");
 }
 
 enum lock_kind {
@@ -96,10 +94,9 @@ static int lock_fd = -1;
 static void lock_file(short type)
 {
     struct flock whole = {.l_type = type, .l_whence = SEEK_SET};
-    if (lock_kind == LOCK_FLOCK ? flock(lock_fd, type == F_WRLCK ? LOCK_EX : LOCK_UN) != 0
-                                : fcntl(lock_fd, F_SETLKW, &whole) != 0) {
-        fail("lock");
-    }
+    fail_if(lock_kind == LOCK_FLOCK ? flock(lock_fd, type == F_WRLCK ? LOCK_EX : LOCK_UN) != 0
+                                    : fcntl(lock_fd, F_SETLKW, &whole) != 0,
+            "lock");
 }
 
 static void lock(void)
@@ -110,9 +107,7 @@ static void lock(void)
         return;
     }
     while (mkdir("lock", 0755) != 0) {
-        if (errno != EEXIST) {
-            fail("mkdir lock");
-        }
+        fail_if(errno != EEXIST, "mkdir lock");
         (void)nanosleep(&pause, NULL);
     }
 }
@@ -121,8 +116,8 @@ static void unlock(void)
 {
     if (lock_kind != LOCK_MKDIR) {
         lock_file(F_UNLCK);
-    } else if (rmdir("lock") != 0) {
-        fail("rmdir lock");
+    } else {
+        fail_if(rmdir("lock") != 0, "rmdir lock");
     }
 }
 
@@ -145,13 +140,9 @@ static void take_turn(struct shared *shared, bool by_rename)
 static _Noreturn void run(struct shared *shared, bool by_rename, uint64_t turns, const char *dir)
 {
     uint64_t number = 0;
-    if (chdir(dir) != 0) {
-        fail(dir);
-    }
+    fail_if(chdir(dir) != 0, dir);
     lock_fd = lock_kind == LOCK_MKDIR ? -1 : open("lock", O_RDWR | O_CREAT, 0644);
-    if (lock_kind != LOCK_MKDIR && lock_fd < 0) {
-        fail("lock");
-    }
+    fail_if(lock_kind != LOCK_MKDIR && lock_fd < 0, "lock");
     while (atomic_fetch_add(&shared->turns, 1) < turns) {
         take_turn(shared, by_rename);
         for (int i = 0; i < LOOKS_OUTSIDE; i++) {

@@ -127,7 +127,7 @@ PYTHON
     echo two >"$A/f"
     sync "$B"
     has "$B/f" two
-    fails_with "Stale file handle" setfattr -n user.znode.if-version -v "$version" "$A/f" # the version has already changed
+    fails_with "Stale file handle" setfattr -n user.znode.if-version -v "$version" "$A/f" # It has changed.
     # Another host writes between the check and the write.
     setfattr -n user.znode.if-version -v $((version + 1)) "$A/f"
     echo other >"$B/f"
