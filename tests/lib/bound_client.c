@@ -11,10 +11,10 @@ struct bound bound;
 
 const char *const bound_paths[NODES] = {
     [IN_DIR] = "/in",
+    [OUT_DIR] = OUTSIDE,
     [IN_FILE] = "/in/file",
     [IN_BELOW] = "/in/dir",
-    [OUT_DIR] = "/" OUT_MARK,
-    [OUT_FILE] = "/" OUT_MARK "/" OUT_MARK "-file",
+    [OUT_FILE] = OUTSIDE "/" OUT_MARK "-file",
 };
 
 void bound_make(enum bound_node node)
@@ -59,7 +59,7 @@ static void check_message(const ProtobufCMessage *message)
         const Wire__Event *event = (const void *)message;
         assert_false(is_outside(event->parent) || is_outside(event->to_parent));
     }
-    assert_int_equal(wire_pack(message, &bytes), ERR_OK);
+    assert_ok(wire_pack(message, &bytes));
     if (memmem(bytes.data, bytes.len, OUT_MARK, strlen(OUT_MARK)) != NULL) {
         fail_msg("%s reveals a name or data from outside", type->name);
     }
@@ -112,9 +112,12 @@ static void on_message(const struct client_conn *conn, const Wire__ToClient *mes
         bound.watch_err = err_from_number(message->watch_changes->err);
         for (size_t i = 0; i < message->watch_changes->n_changes; i++) {
             const Wire__Change *change = message->watch_changes->changes[i];
-            assert_int_equal(buffer_printf(&bound.changes, "%u %.*s\n", (unsigned)change->kind,
-                                           (int)change->path.len, (const char *)change->path.data),
-                             ERR_OK);
+            const char *kind = protobuf_c_enum_descriptor_get_value(&wire__event_kind__descriptor,
+                                                                    (int)change->kind)
+                                   ->name +
+                               strlen("EVENT_");
+            assert_ok(buffer_printf(&bound.changes, "%s %.*s; ", kind, (int)change->path.len,
+                                    (const char *)change->path.data));
         }
     }
 }

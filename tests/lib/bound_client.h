@@ -11,6 +11,7 @@
 #define REQUEST_KEY(...) REQUEST_OP(KEY, key, WIRE(KeyOp, key_op, .name = __VA_ARGS__))
 
 #define OUT_MARK         "secret" /* in every name and in all data outside */
+#define OUTSIDE          "/" OUT_MARK
 #define BOUND_EVENTS_MAX 32u
 
 /* The nodes of the tree. */
@@ -40,7 +41,7 @@ extern struct bound {
     size_t event_count; /* events sent to the bound client */
     struct bound_event events[BOUND_EVENTS_MAX];
     enum err watch_err;
-    struct buffer changes; /* received WatchChanges: one line `kind path` per change */
+    struct buffer changes; /* received WatchChanges: "kind path; " for each change */
 } bound;
 
 /* cmocka's setup and teardown. */

@@ -96,7 +96,7 @@ static bool has_room(void *context, struct client_conn *conn, bool for_large)
 static void send_bytes(UNUSED void *context, struct client_conn *conn, const void *bytes,
                        size_t len)
 {
-    assert_int_equal(buffer_append(&conn->bytes, bytes, len), ERR_OK);
+    assert_ok(buffer_append(&conn->bytes, bytes, len));
 }
 
 static void close_client(UNUSED void *context, struct client_conn *conn, UNUSED const char *reason)
@@ -244,7 +244,7 @@ static void log_members(struct replica_fixture *fixture, const struct raft_membe
                         uint64_t term)
 {
     struct buffer bytes = {0};
-    assert_int_equal(raft_members_encode(members, &bytes), ERR_OK);
+    assert_ok(raft_members_encode(members, &bytes));
     struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_MEMBERS, bytes.data, bytes.len);
     assert_non_null(entry);
     entry->index = ++fixture->last;
@@ -361,7 +361,7 @@ int replica_fixture_begin(void **state, struct replica_settings settings)
     log_state.last_term = fixture->entries[fixture->last]->term;
     fixture->replica = replica_new(&options, &env, &fixture->kv, fixture->now_ms);
     assert_non_null(fixture->replica);
-    assert_int_equal(replica_start(fixture->replica, &log_state, fixture->now_ms), ERR_OK);
+    assert_ok(replica_start(fixture->replica, &log_state, fixture->now_ms));
     replica_fixture_pass_time(fixture, 100);
     assert_int_equal(replica_is_serving(fixture->replica), !settings.leaving);
     if (!settings.leaving) {

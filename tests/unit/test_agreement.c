@@ -4,7 +4,7 @@
  * "Digests" and "Feature levels").
  *
  * The replica under test is number 1 of an ensemble whose core does not run. The test sets its applied entries and
- * the messages of the others. Its tree is empty, so its own digest is OWN at every index; any other number is a
+ * the messages of the others. Its tree is empty, so its own digest is world.own at every index; any other number is a
  * differing digest.
  */
 #include "common/logging.h"
@@ -161,9 +161,19 @@ static void report(uint64_t id, uint64_t digest)
     report_at(id, DIGEST_EVERY, digest);
 }
 
-static enum peer_alarm alarm_of(uint64_t id)
+/* Returns the conclusions of the replica, such as "1 stops; 3 differs; ". Peers that agree are left out. */
+static const char *verdict(void)
 {
-    return peers_find(world.replica->peers, id)->alarm;
+    const char *text = world.fail_count > 0 ? "1 stops; " : "";
+
+    for (unsigned id = 2; id <= PEERS; id++) {
+        const struct peer *peer = peers_find(world.replica->peers, id);
+        if (peer != NULL && peer->alarm != PEER_AGREES) {
+            text = formatted("%s%u %s; ", text, id,
+                             peer->alarm == PEER_DIFFERS ? "differs" : "diverged");
+        }
+    }
+    return text;
 }
 
 /* ---- digests: the verdict ---- */
@@ -196,9 +206,7 @@ TEST_F(replicas_that_agree_raise_no_alarm)
     report(2, world.own);
     apply(DIGEST_EVERY);
     report(3, world.own);
-    assert_int_equal(world.fail_count, 0);
-    assert_int_equal(alarm_of(2), PEER_AGREES);
-    assert_int_equal(alarm_of(3), PEER_AGREES);
+    assert_string_equal(verdict(), "");
 }
 
 TEST_F(digests_of_different_entries_are_not_compared)
@@ -209,16 +217,14 @@ TEST_F(digests_of_different_entries_are_not_compared)
     /* This index has the same slot in the ring as the replica's own. */
     report_at(2, (uint64_t)(DIGEST_NOTES + 1) * DIGEST_EVERY, OTHER);
     report_at(3, (uint64_t)(DIGEST_NOTES + 1) * DIGEST_EVERY, OTHER);
-    assert_int_equal(world.fail_count, 0);
-    assert_int_equal(alarm_of(2), PEER_AGREES);
+    assert_string_equal(verdict(), "");
 }
 
 TEST_F(neither_of_two_differing_replicas_stops)
 {
     start_with_digest(2, 2);
     report(2, OTHER);
-    assert_int_equal(world.fail_count, 0);
-    assert_int_equal(alarm_of(2), PEER_DIFFERS);
+    assert_string_equal(verdict(), "2 differs; ");
 }
 
 TEST_F(none_of_three_differing_replicas_stops)
@@ -226,9 +232,7 @@ TEST_F(none_of_three_differing_replicas_stops)
     start_with_digest(3, 3);
     report(2, OTHER);
     report(3, ANOTHER);
-    assert_int_equal(world.fail_count, 0);
-    assert_int_equal(alarm_of(2), PEER_DIFFERS);
-    assert_int_equal(alarm_of(3), PEER_DIFFERS);
+    assert_string_equal(verdict(), "2 differs; 3 differs; ");
 }
 
 TEST_F(two_of_four_replicas_are_no_majority)
@@ -246,9 +250,7 @@ TEST_F(the_differing_replica_is_named_when_it_reports_last)
     start_with_digest(3, 3);
     report(3, world.own);
     report(2, OTHER);
-    assert_int_equal(alarm_of(2), PEER_DIVERGED);
-    assert_int_equal(alarm_of(3), PEER_AGREES);
-    assert_int_equal(world.fail_count, 0);
+    assert_string_equal(verdict(), "2 diverged; ");
 }
 
 /* No verdict is possible before the third replica reports; after that the verdict must come. */
@@ -256,10 +258,9 @@ TEST_F(the_differing_replica_is_named_when_it_reports_first)
 {
     start_with_digest(3, 3);
     report(2, OTHER);
-    assert_int_equal(alarm_of(2), PEER_DIFFERS);
+    assert_string_equal(verdict(), "2 differs; ");
     report(3, world.own);
-    assert_int_equal(alarm_of(2), PEER_DIVERGED);
-    assert_int_equal(world.fail_count, 0);
+    assert_string_equal(verdict(), "2 diverged; ");
 }
 
 TEST_F(a_learner_that_differs_makes_no_majority)
@@ -269,8 +270,7 @@ TEST_F(a_learner_that_differs_makes_no_majority)
     report(4, OTHER);
     assert_int_equal(world.fail_count, 0);
     report(2, world.own);
-    assert_int_equal(alarm_of(3), PEER_DIVERGED);
-    assert_int_equal(alarm_of(4), PEER_DIVERGED);
+    assert_string_equal(verdict(), "3 diverged; 4 diverged; ");
 }
 
 TEST_F(the_digest_of_a_replica_that_is_no_member_is_ignored)
@@ -289,7 +289,7 @@ TEST_F(digests_of_an_earlier_incarnation_are_forgotten)
     start_with_digest(3, 3);
     report(2, OTHER);
     meet_as(2, 999, FEATURE_LEVEL_MAX);
-    assert_int_equal(alarm_of(2), PEER_AGREES);
+    assert_string_equal(verdict(), "");
     report(3, OTHER);
     assert_int_equal(world.fail_count, 0);
 }
@@ -330,8 +330,7 @@ TEST_F(a_digest_of_entry_0_is_malformed_and_no_verdict)
     start(3, 3);
     assert_int_equal(report_many(2, &index, 1, &digest, 1), ERR_MALFORMED);
     assert_int_equal(report_many(3, &index, 1, &digest, 1), ERR_MALFORMED);
-    assert_int_equal(world.fail_count, 0);
-    assert_int_equal(alarm_of(2), PEER_AGREES);
+    assert_string_equal(verdict(), "");
 }
 
 /* ---- digests: the receivers ---- */

@@ -12,9 +12,9 @@
 /* The bound client looks up every node inside, so that it holds promises for them. */
 static void cache_nodes_inside(void)
 {
-    assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT("/in"))), ERR_OK);
-    assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT("/in/file"))), ERR_OK);
-    assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT("/in/dir"))), ERR_OK);
+    assert_ok(BOUND_ASK(REQUEST_LOOKUP(AT("/in"))));
+    assert_ok(BOUND_ASK(REQUEST_LOOKUP(AT("/in/file"))));
+    assert_ok(BOUND_ASK(REQUEST_LOOKUP(AT("/in/dir"))));
     bound.event_count = 0;
 }
 
@@ -33,7 +33,7 @@ static bool is_promised(uint64_t ino)
 
 static void write_to(const char *path)
 {
-    ROOT_DOES(REQUEST_WRITE(AT(path), .append = wire_bytes("x", 1)));
+    ROOT_DOES(REQUEST_WRITE(AT(path), .append = wire_text("x")));
 }
 
 FIXTURE(void, bound_setup, bound_teardown);
@@ -55,11 +55,11 @@ TEST_F(changes_inside_are_reported)
 TEST_F(a_node_that_moves_out_is_reported_as_removed_and_never_again)
 {
     cache_nodes_inside();
-    ROOT_RENAMES("/in/file", "/" OUT_MARK "/a");
+    ROOT_RENAMES("/in/file", OUTSIDE "/a");
     expect_event(0, WIRE__EVENT_KIND__EVENT_REMOVED, bound.ino[IN_FILE], bound.ino[IN_DIR]);
     assert_false(is_promised(bound.ino[IN_FILE]));
     size_t count = bound.event_count;
-    write_to("/" OUT_MARK "/a");
+    write_to(OUTSIDE "/a");
     assert_int_equal(bound.event_count, count);
     assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_STALE);
 }
@@ -91,28 +91,27 @@ TEST_F(a_file_with_a_name_outside_is_reported_only_under_its_name_inside)
     const uint64_t ino = bound.ino[IN_FILE];
 
     cache_nodes_inside();
-    ROOT_DOES(REQUEST_LINK(AT("/in/file"), .to = AT("/" OUT_MARK "/a")));
+    ROOT_DOES(REQUEST_LINK(AT("/in/file"), .to = AT(OUTSIDE "/a")));
     assert_int_equal(bound.event_count, 1);
     expect_event(0, WIRE__EVENT_KIND__EVENT_RESYNC, ino, 0);
-    write_to("/" OUT_MARK "/a");
+    write_to(OUTSIDE "/a");
     assert_int_equal(bound.event_count, 2);
     expect_event(1, WIRE__EVENT_KIND__EVENT_DATA, ino, bound.ino[IN_DIR]);
-    assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT_INO(ino))), ERR_OK);
-    assert_int_equal(BOUND_ASK(REQUEST_DATA(AT_INO(ino), .bytes_max = 100)), ERR_OK);
-    assert_int_equal(BOUND_ASK(REQUEST_STATFS(AT_INO(ino))), ERR_OK);
-    assert_int_equal(BOUND_ASK(REQUEST_XATTRS(AT_INO(ino))), ERR_OK);
-    assert_int_equal(BOUND_ASK(REQUEST_LINK(AT_INO(ino), .to = AT("/in/new"))), ERR_OK);
-    assert_int_equal(BOUND_ASK(REQUEST_REMOVE(AT("/in/new"))), ERR_OK);
-    assert_int_equal(BOUND_ASK(REQUEST_LINK(AT_INO(ino), .to = AT("/" OUT_MARK "/b"))), ERR_ACCESS);
-    assert_int_equal(BOUND_ASK(REQUEST_LINK(AT("/" OUT_MARK "/a"), .to = AT("/in/new"))),
-                     ERR_ACCESS);
+    assert_ok(BOUND_ASK(REQUEST_LOOKUP(AT_INO(ino))));
+    assert_ok(BOUND_ASK(REQUEST_DATA(AT_INO(ino), .bytes_max = 100)));
+    assert_ok(BOUND_ASK(REQUEST_STATFS(AT_INO(ino))));
+    assert_ok(BOUND_ASK(REQUEST_XATTRS(AT_INO(ino))));
+    assert_ok(BOUND_ASK(REQUEST_LINK(AT_INO(ino), .to = AT("/in/new"))));
+    assert_ok(BOUND_ASK(REQUEST_REMOVE(AT("/in/new"))));
+    assert_int_equal(BOUND_ASK(REQUEST_LINK(AT_INO(ino), .to = AT(OUTSIDE "/b"))), ERR_ACCESS);
+    assert_int_equal(BOUND_ASK(REQUEST_LINK(AT(OUTSIDE "/a"), .to = AT("/in/new"))), ERR_ACCESS);
 
     bound.event_count = 0;
     ROOT_DOES(REQUEST_REMOVE(AT("/in/file")));
     expect_event(0, WIRE__EVENT_KIND__EVENT_REMOVED, ino, bound.ino[IN_DIR]);
     assert_false(is_promised(ino));
     bound.event_count = 0;
-    write_to("/" OUT_MARK "/a");
+    write_to(OUTSIDE "/a");
     assert_int_equal(bound.event_count, 0);
     assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT_INO(ino))), ERR_STALE);
 }
@@ -123,13 +122,13 @@ TEST_F(promises_are_withdrawn_for_nodes_that_move_out_with_their_directory)
     ROOT_DOES(REQUEST_CREATE(AT("/in/dir/deep"), .kind = WIRE__KIND__KIND_FILE, .mode = 0644));
     uint64_t deep = bound.root->answer->attr->ino;
     cache_nodes_inside();
-    assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT("/in/dir/deep"))), ERR_OK);
-    ROOT_RENAMES("/in/dir", "/" OUT_MARK "/dir");
+    assert_ok(BOUND_ASK(REQUEST_LOOKUP(AT("/in/dir/deep"))));
+    ROOT_RENAMES("/in/dir", OUTSIDE "/dir");
     bound.event_count = 0;
-    write_to("/" OUT_MARK "/dir/deep");
+    write_to(OUTSIDE "/dir/deep");
     assert_int_equal(bound.event_count, 1);
     expect_event(0, WIRE__EVENT_KIND__EVENT_REVOKED, deep, 0);
-    write_to("/" OUT_MARK "/dir/deep");
+    write_to(OUTSIDE "/dir/deep");
     assert_int_equal(bound.event_count, 1);
 }
 
@@ -156,11 +155,12 @@ TEST_F(a_reclaim_reports_nodes_outside_as_gone)
 
 /* ---- streams of changes ---- */
 
-static void watch(const char *path)
+static enum err watch(const char *path)
 {
     conn_hand_in(bound.conn, TO_REPLICA(WATCH, watch,
                                         WIRE(Watch, watch, .watch = 1, .recursive = true,
                                              .path = wire_text(path))));
+    return bound.watch_err;
 }
 
 static void expect_changes(const char *text)
@@ -168,41 +168,36 @@ static void expect_changes(const char *text)
     conn_hand_in(bound.conn,
                  TO_REPLICA(WATCH_MORE, watch_more, WIRE(WatchMore, watch_more, .watch = 1)));
     replica_fixture_turn(the_fixture);
-    assert_int_equal(buffer_append(&bound.changes, "", 1), ERR_OK);
     assert_string_equal((const char *)bound.changes.data, text);
     buffer_clear(&bound.changes);
 }
 
 TEST_F(nothing_outside_can_be_watched)
 {
-    watch("/");
-    assert_int_equal(bound.watch_err, ERR_ACCESS);
-    watch("/" OUT_MARK);
-    assert_int_equal(bound.watch_err, ERR_ACCESS);
-    watch("/inside");
-    assert_int_equal(bound.watch_err, ERR_ACCESS);
+    assert_int_equal(watch("/"), ERR_ACCESS);
+    assert_int_equal(watch(OUTSIDE), ERR_ACCESS);
+    assert_int_equal(watch("/inside"), ERR_ACCESS);
 }
 
 TEST_F(a_stream_reports_nodes_that_cross_the_border)
 {
-    watch("/in");
-    assert_int_equal(bound.watch_err, ERR_OK);
+    assert_ok(watch("/in"));
     write_to("/in/file");
     write_to(bound_paths[OUT_FILE]);
-    ROOT_RENAMES("/in/file", "/" OUT_MARK "/a");
-    ROOT_RENAMES("/" OUT_MARK "/a", "/in/b");
-    expect_changes("2 /in/file\n4 /in/file\n1 /in/b\n");
+    ROOT_RENAMES("/in/file", OUTSIDE "/a");
+    ROOT_RENAMES(OUTSIDE "/a", "/in/b");
+    expect_changes("DATA /in/file; REMOVED /in/file; CREATED /in/b; ");
     /* The key's directory itself moves away and back. */
-    ROOT_RENAMES("/in", "/" OUT_MARK "/in");
-    ROOT_RENAMES("/" OUT_MARK "/in", "/in");
-    expect_changes("4 /in\n1 /in\n");
+    ROOT_RENAMES("/in", OUTSIDE "/in");
+    ROOT_RENAMES(OUTSIDE "/in", "/in");
+    expect_changes("REMOVED /in; CREATED /in; ");
 }
 
 /* ---- lists ---- */
 
 TEST_F(a_bound_client_sees_the_sessions_of_its_key_alone)
 {
-    assert_int_equal(BOUND_ASK(REQUEST_SESSIONS(0)), ERR_OK);
+    assert_ok(BOUND_ASK(REQUEST_SESSIONS(0)));
     assert_int_equal(bound.conn->answer->n_sessions, 1);
     assert_int_equal(bound.conn->answer->sessions[0]->id, bound.conn->session);
     ROOT_DOES(REQUEST_SESSIONS(0));
@@ -215,7 +210,7 @@ TEST_F(a_quota_above_the_directory_shows_only_its_remaining_space)
     ROOT_DOES(REQUEST_QUOTA(AT("/"), .set_nodes = true, .nodes_max = 100));
     ROOT_DOES(REQUEST_STATFS(AT("/in")));
     uint64_t left = bound.root->answer->quota->nodes_max - bound.root->answer->quota->nodes;
-    assert_int_equal(BOUND_ASK(REQUEST_STATFS(AT("/in"))), ERR_OK);
+    assert_ok(BOUND_ASK(REQUEST_STATFS(AT("/in"))));
     assert_non_null(bound.conn->answer->quota);
     assert_int_equal(bound.conn->answer->quota->nodes, 1);
     assert_int_equal(bound.conn->answer->quota->nodes_max, left + 1);
@@ -225,7 +220,7 @@ TEST_F(a_quota_above_the_directory_shows_only_its_remaining_space)
 
 static enum err remove_key(void)
 {
-    return conn_ask(bound.root, REQUEST_KEY(wire_bytes("web", 3), .remove = true));
+    return conn_ask(bound.root, REQUEST_KEY(wire_text("web"), .remove = true));
 }
 
 TEST_F(a_removed_key_ends_connections_and_sessions)
@@ -233,10 +228,9 @@ TEST_F(a_removed_key_ends_connections_and_sessions)
     struct client_origin origin;
     struct tree_session session;
 
-    assert_int_equal(
-        BOUND_ASK(REQUEST_CREATE(AT("/in/own"), .kind = WIRE__KIND__KIND_FILE, .ephemeral = true)),
-        ERR_OK);
-    assert_int_equal(remove_key(), ERR_OK);
+    assert_ok(
+        BOUND_ASK(REQUEST_CREATE(AT("/in/own"), .kind = WIRE__KIND__KIND_FILE, .ephemeral = true)));
+    assert_ok(remove_key());
     assert_true(bound.conn->closed);
     assert_false(client_origin_of_key(the_fixture->replica, "web", &origin));
     replica_fixture_pass_time(the_fixture, 200);

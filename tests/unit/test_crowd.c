@@ -149,7 +149,7 @@ static void promise_all(UNUSED struct replica_fixture *fixture, size_t count)
     assert_non_null(watches);
     assert_non_null(watchers);
     for (size_t i = 0; i < 2 * count; i++) {
-        assert_int_equal(watch_grant(watches, &watchers[i % count], 1, i + 1, &revoked), ERR_OK);
+        assert_ok(watch_grant(watches, &watchers[i % count], 1, i + 1, &revoked));
     }
     for (size_t i = 0; i < count; i++) {
         watch_forget(watches, &watchers[i], 1, UINT64_MAX);

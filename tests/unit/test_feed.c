@@ -153,7 +153,7 @@ TEST_F(changes_wait_until_the_client_is_ready)
     expect_last(1, "/a");
     assert_int_equal(received.zxid, replica.applied_index);
     create("/b", NODE_FILE);
-    assert_int_equal(received.messages, 2); /* Asked for one message, got one. */
+    assert_int_equal(received.messages, 2); /* The client asked for only one message. */
     read_more(1);
     assert_string_equal(received.path, "/b");
     feeds_unwatch(&replica, &client, 1);
@@ -218,7 +218,7 @@ TEST_F(a_stream_from_before_the_oldest_change_begins_with_a_gap)
     assert_string_equal(received.path, "/f");
 }
 
-TEST_F(a_reader_that_falls_behind_is_told_of_the_gap)
+TEST_F(a_reader_that_falls_behind_is_notified_of_the_gap)
 {
     create("/f", NODE_FILE);
     assert_ok(WATCH(1, "/", .recursive = true));

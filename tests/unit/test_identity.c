@@ -17,12 +17,32 @@
 static int lock_fd;
 static struct buffer error;
 static struct replica_identity opened; /* the result of open_it */
+static struct replica_identity formed; /* as large as an identity can be */
+
+static void make_formed(void)
+{
+    formed = (struct replica_identity){.id = ID,
+                                       .incarnation = INCARNATION,
+                                       .formed = true,
+                                       .founded_ns = -1,
+                                       .founders.count = MEMBERS_MAX};
+    for (size_t i = 0; i < ENSEMBLE_ID_BYTES; i++) {
+        formed.ensemble[i] = (uint8_t)(0xF0 + i);
+    }
+    for (size_t i = 0; i < MEMBERS_MAX; i++) {
+        struct raft_member *member = &formed.founders.member[i];
+        *member =
+            (struct raft_member){.id = i + 1, .incarnation = UINT64_MAX - i, .voter = i % 2 == 0};
+        memset(member->address, 'a' + (int)i, ADDRESS_BYTES_MAX);
+    }
+}
 
 static int setup(UNUSED void **state)
 {
     assert_int_equal(rmdir(temp_folder_make()), 0); /* identity_lock creates the folder. */
     assert_ok(identity_lock(temp_folder, &lock_fd, &error));
     assert_int_equal(error.len, 0);
+    make_formed();
     return 0;
 }
 
@@ -58,36 +78,18 @@ static enum err open_it(void)
     return identity_open(temp_folder, ID, INCARNATION, &opened, &error);
 }
 
-/* Makes a formed identity that is as large as possible. */
-static void fill(struct replica_identity *identity)
+static void expect_formed(void)
 {
-    *identity = (struct replica_identity){.id = ID,
-                                          .incarnation = INCARNATION,
-                                          .formed = true,
-                                          .founded_ns = -1,
-                                          .founders.count = MEMBERS_MAX};
-    for (size_t i = 0; i < ENSEMBLE_ID_BYTES; i++) {
-        identity->ensemble[i] = (uint8_t)(0xF0 + i);
-    }
-    for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        struct raft_member *member = &identity->founders.member[i];
-        *member =
-            (struct raft_member){.id = i + 1, .incarnation = UINT64_MAX - i, .voter = i % 2 == 0};
-        memset(member->address, 'a' + (int)i, ADDRESS_BYTES_MAX);
-    }
-}
-
-static void expect_same(const struct replica_identity *a, const struct replica_identity *b)
-{
-    assert_int_equal(a->id, b->id);
-    assert_int_equal(a->incarnation, b->incarnation);
-    assert_int_equal(a->formed, b->formed);
-    assert_memory_equal(a->ensemble, b->ensemble, ENSEMBLE_ID_BYTES);
-    assert_int_equal(a->founded_ns, b->founded_ns);
-    assert_int_equal(a->founders.count, b->founders.count);
-    for (size_t i = 0; i < a->founders.count; i++) {
-        const struct raft_member *member = &a->founders.member[i];
-        const struct raft_member *other = &b->founders.member[i];
+    assert_ok(open_it());
+    assert_int_equal(opened.id, formed.id);
+    assert_int_equal(opened.incarnation, formed.incarnation);
+    assert_int_equal(opened.formed, formed.formed);
+    assert_memory_equal(opened.ensemble, formed.ensemble, ENSEMBLE_ID_BYTES);
+    assert_int_equal(opened.founded_ns, formed.founded_ns);
+    assert_int_equal(opened.founders.count, formed.founders.count);
+    for (size_t i = 0; i < opened.founders.count; i++) {
+        const struct raft_member *member = &opened.founders.member[i];
+        const struct raft_member *other = &formed.founders.member[i];
         assert_int_equal(member->id, other->id);
         assert_int_equal(member->incarnation, other->incarnation);
         assert_int_equal(member->voter, other->voter);
@@ -182,12 +184,8 @@ TEST_F(an_unreadable_log_is_not_taken_for_empty)
 
 TEST_F(a_formed_identity_comes_back_whole)
 {
-    struct replica_identity identity;
-
-    fill(&identity);
-    assert_ok(identity_save(temp_folder, &identity, &error));
-    assert_ok(open_it());
-    expect_same(&identity, &opened);
+    assert_ok(identity_save(temp_folder, &formed, &error));
+    expect_formed();
     assert_false(temp_exists("identity.new"));
 }
 
@@ -201,10 +199,8 @@ TEST_F(a_kill_before_the_first_rename_leaves_an_empty_folder)
 
 TEST_F(a_kill_before_a_later_rename_leaves_the_old_identity)
 {
-    struct replica_identity formed;
     char bytes[FILE_BYTES];
 
-    fill(&formed);
     assert_ok(identity_save(temp_folder, &formed, &error));
     size_t len = read_identity(bytes);
     assert_int_equal(unlink(temp_path("identity")), 0);
@@ -215,17 +211,13 @@ TEST_F(a_kill_before_a_later_rename_leaves_the_old_identity)
         assert_false(opened.formed);
     }
     assert_ok(identity_save(temp_folder, &formed, &error));
-    assert_ok(open_it());
-    expect_same(&formed, &opened);
+    expect_formed();
 }
 
 TEST_F(a_failed_save_leaves_the_old_identity)
 {
-    struct replica_identity formed;
-
     assert_ok(open_it());
     temp_mkdir("identity.new");
-    fill(&formed);
     expect_error(identity_save(temp_folder, &formed, &error), err_from_errno(EISDIR),
                  formatted("cannot write %s: Is a directory", temp_path("identity.new")));
     assert_ok(open_it());
@@ -275,12 +267,9 @@ TEST_F(every_damage_of_a_new_identity_is_found)
 
 TEST_F(every_damage_of_a_formed_identity_is_found)
 {
-    struct replica_identity identity;
-
-    fill(&identity);
-    identity.founders.count = 1; /* keeps the file short: each byte costs several file writes */
-    identity.founders.member[0].address[10] = '\0';
-    assert_ok(identity_save(temp_folder, &identity, &error));
+    formed.founders.count = 1; /* keeps the file short: each byte costs several file writes */
+    formed.founders.member[0].address[10] = '\0';
+    assert_ok(identity_save(temp_folder, &formed, &error));
     expect_all_damage_found();
 }
 

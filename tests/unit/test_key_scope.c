@@ -9,6 +9,17 @@
 #include "server/base/state.h"
 #include "tests/lib/bound_client.h"
 
+FIXTURE(void, bound_setup, bound_teardown);
+
+/* Defines a test that runs twice: with a read-only key and with a key that may write. */
+#define TEST_BOTH_KEYS(name)                                              \
+    static void name(test_fixture *fixture);                              \
+    TEST_WITH(name##_if_read_only, bound_setup_read_only, bound_teardown) \
+    {                                                                     \
+        name(fixture);                                                    \
+    }                                                                     \
+    TEST_F(name)
+
 /* ---- addresses ---- */
 
 /* The ways to name a node. */
@@ -26,12 +37,12 @@ static Wire__Address outside(enum naming naming, bool exists)
     Wire__Address at = WIRE__ADDRESS__INIT;
 
     if (naming == BY_PATH) {
-        at.path = exists ? wire_text(bound_paths[OUT_FILE]) : wire_bytes("/nowhere", 8);
+        at.path = exists ? wire_text(bound_paths[OUT_FILE]) : wire_text("/nowhere");
     } else if (naming == BY_INO) {
         at.ino = exists ? bound.ino[OUT_FILE] : 1u << 30;
     } else {
         at.ino = bound.ino[OUT_DIR];
-        at.name = exists ? wire_text(name) : wire_bytes("nothing", 7);
+        at.name = exists ? wire_text(name) : wire_text("nothing");
     }
     return at;
 }
@@ -86,13 +97,14 @@ struct row {
     bool has_address;
 };
 
-#define ROW(name_, message_, ...)                                 \
-    {                                                             \
-        .name = #name_, .message = &(message_)->base, __VA_ARGS__ \
+/* The arguments after the name are the message and further fields of the row. */
+#define ROW(name_, ...)                                            \
+    {                                                              \
+        .name = #name_, .message = (ProtobufCMessage *)__VA_ARGS__ \
     }
 #define CHANGES .has_address = true, .read_only = ERR_KEY_READ_ONLY
 
-/* The row for a member of a oneof. */
+/* Returns the row for a member of a oneof. */
 static struct row *row_of(struct row *rows, size_t count, const char *name)
 {
     size_t i = 0;
@@ -133,7 +145,7 @@ static void try_parts(struct row *rows, size_t count)
     }
 }
 
-/* `is_last`: the operation ends the session. */
+/* Tries only the operation that ends the session if `is_last`, else all others. */
 static void try_operations(struct row *rows, size_t count, bool is_last)
 {
     const ProtobufCMessageDescriptor *ops = &wire__op__descriptor;
@@ -148,7 +160,7 @@ static void try_operations(struct row *rows, size_t count, bool is_last)
     }
 }
 
-static void expect_operations_to_stay_inside(void)
+TEST_BOTH_KEYS(no_operation_leaves_the_directory_of_its_key)
 {
     Wire__Address *file = AT("/in/file");
     Wire__Address *new = AT("/in/new");
@@ -156,18 +168,17 @@ static void expect_operations_to_stay_inside(void)
     Wire__Part *check = PART(CHECK, check, WIRE(CheckOp, check_op, .at = file));
     struct row rows[] = {
         ROW(create, CREATE_OP(.at = new, .kind = WIRE__KIND__KIND_FILE), CHANGES),
-        ROW(write, WRITE_OP(.at = file, .append = wire_bytes("x", 1)), CHANGES),
+        ROW(write, WRITE_OP(.at = file, .append = wire_text("x")), CHANGES),
         ROW(setattr, SETATTR_OP(.at = file, .set_mode = true, .mode = 0700), CHANGES),
         ROW(remove, REMOVE_OP(.at = file), CHANGES),
         ROW(rename, WIRE(RenameOp, rename_op, .from = file, .to = new), CHANGES),
         ROW(link, WIRE(LinkOp, link_op, .at = AT("/in/file"), .to = AT("/in/new")), CHANGES),
-        ROW(xattr,
-            XATTR_OP(.at = file, .name = wire_bytes("user.x", 6), .value = wire_bytes("x", 1)),
+        ROW(xattr, XATTR_OP(.at = file, .name = wire_text("user.x"), .value = wire_text("x")),
             CHANGES),
         ROW(quota, QUOTA_OP(.at = AT("/in/dir"), .set_nodes = true), CHANGES),
         ROW(history, WIRE(HistoryOp, history_op, .at = AT("/in/dir")), CHANGES),
         ROW(expire, WIRE(ExpireOp, expire_op, ), .inside = ERR_MALFORMED),
-        ROW(report, WIRE(ReportOp, report_op, .at = file, .host = wire_bytes("a", 1)),
+        ROW(report, WIRE(ReportOp, report_op, .at = file, .host = wire_text("a")),
             .has_address = true, .inside = ERR_NO_HISTORY),
         ROW(rollout, WIRE(RolloutOp, rollout_op, .at = file), CHANGES, .inside = ERR_NO_HISTORY),
         ROW(stamp, WIRE(StampOp, stamp_op, .at = file), CHANGES),
@@ -176,13 +187,12 @@ static void expect_operations_to_stay_inside(void)
         ROW(lock, LOCK_OP(.ino = bound.ino[IN_DIR], .end = UINT64_MAX,
                           .type = WIRE__LOCK_TYPE__LOCK_TYPE_READ,
                           .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK)),
-        ROW(stage, STAGE_OP(.stage = 1, .append = wire_bytes("x", 1)),
-            .read_only = ERR_KEY_READ_ONLY),
+        ROW(stage, STAGE_OP(.stage = 1, .append = wire_text("x")), .read_only = ERR_KEY_READ_ONLY),
         ROW(cancel, WIRE(CancelOp, cancel_op, .sequence = 0), .inside = ERR_INVALID),
         ROW(refused, WIRE(RefusedOp, refused_op, )),
         ROW(zxid, WIRE(ZxidOp, zxid_op, .above = 1), .inside = ERR_NOT_ADMIN),
         ROW(key,
-            WIRE(KeyOp, key_op, .name = wire_bytes("mine", 4), .path = wire_bytes("/", 1),
+            WIRE(KeyOp, key_op, .name = wire_text("mine"), .path = wire_text("/"),
                  .secret = wire_bytes(secret, sizeof secret)),
             .inside = ERR_NOT_ADMIN),
         ROW(session_open, WIRE(SessionOpenOp, session_open_op, ), .inside = ERR_MALFORMED),
@@ -206,20 +216,7 @@ static void expect_operations_to_stay_inside(void)
     ROOT_DOES(REQUEST_SYNC()); /* Root's session was not closed. */
 }
 
-FIXTURE(void, bound_setup, bound_teardown);
-
-TEST_F(no_operation_leaves_the_directory_of_its_key)
-{
-    expect_operations_to_stay_inside();
-}
-
-TEST_WITH(no_operation_leaves_the_directory_of_a_read_only_key, bound_setup_read_only,
-          bound_teardown)
-{
-    expect_operations_to_stay_inside();
-}
-
-static void expect_reads_to_stay_inside(void)
+TEST_BOTH_KEYS(no_read_leaves_the_directory_of_its_key)
 {
     Wire__Address *file = AT("/in/file");
     struct row rows[] = {
@@ -261,16 +258,6 @@ static void expect_reads_to_stay_inside(void)
     }
 }
 
-TEST_F(no_read_leaves_the_directory_of_its_key)
-{
-    expect_reads_to_stay_inside();
-}
-
-TEST_WITH(no_read_leaves_the_directory_of_a_read_only_key, bound_setup_read_only, bound_teardown)
-{
-    expect_reads_to_stay_inside();
-}
-
 /* ---- locks ---- */
 
 static enum err lock(uint64_t ino, Wire__LockType type)
@@ -295,12 +282,12 @@ TEST_F(no_lock_is_taken_or_seen_outside)
 
 TEST_F(a_lock_can_be_released_wherever_its_node_is_now)
 {
-    assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ), ERR_OK);
-    ROOT_RENAMES("/in/file", "/" OUT_MARK "/moved");
+    assert_ok(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ));
+    ROOT_RENAMES("/in/file", OUTSIDE "/moved");
     /* The client may query its locks, but take no more. */
-    assert_int_equal(BOUND_ASK(REQUEST_LOCK_READ(bound.ino[IN_FILE])), ERR_OK);
+    assert_ok(BOUND_ASK(REQUEST_LOCK_READ(bound.ino[IN_FILE])));
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_WRITE), ERR_STALE);
-    assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE), ERR_OK);
+    assert_ok(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE));
     assert_int_equal(tree_session_locks(the_fixture->replica->tree, bound.conn->session), 0);
     assert_int_equal(BOUND_ASK(REQUEST_LOCK_READ(bound.ino[IN_FILE])), ERR_STALE);
 }
@@ -308,8 +295,8 @@ TEST_F(a_lock_can_be_released_wherever_its_node_is_now)
 TEST_WITH(a_key_that_may_only_read_takes_only_read_locks, bound_setup_read_only, bound_teardown)
 {
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_WRITE), ERR_KEY_READ_ONLY);
-    assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ), ERR_OK);
-    assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE), ERR_OK);
+    assert_ok(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ));
+    assert_ok(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE));
 }
 
 /* ---- the directory itself ---- */
@@ -318,7 +305,7 @@ TEST_F(a_key_cannot_move_its_own_directory)
 {
     Wire__Address *const names[] = {AT("/in"), AT_INO(bound.ino[IN_DIR])};
 
-    assert_int_equal(BOUND_ASK(REQUEST_REMOVE(AT("/in/file"))), ERR_OK);
+    assert_ok(BOUND_ASK(REQUEST_REMOVE(AT("/in/file"))));
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(BOUND_ASK(REQUEST_REMOVE(names[i])), ERR_ACCESS);
         assert_int_equal(BOUND_ASK(REQUEST_RENAME(names[i], .to = AT("/in/new"))), ERR_ACCESS);
@@ -332,32 +319,31 @@ TEST_F(a_key_cannot_move_its_own_directory)
     assert_int_equal(
         BOUND_ASK(REQUEST_CREATE(AT("/in"), .kind = WIRE__KIND__KIND_FILE, .sequential = true)),
         ERR_ACCESS);
-    assert_int_equal(BOUND_ASK(REQUEST_SETATTR(AT("/in"), .set_mode = true, .mode = 0755)), ERR_OK);
+    assert_ok(BOUND_ASK(REQUEST_SETATTR(AT("/in"), .set_mode = true, .mode = 0755)));
 }
 
 TEST_F(without_its_directory_a_key_sees_nothing)
 {
-    assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ), ERR_OK);
-    ROOT_RENAMES("/in", "/" OUT_MARK "/in");
+    assert_ok(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ));
+    ROOT_RENAMES("/in", OUTSIDE "/in");
     assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT("/in"))), ERR_NO_NODE);
     assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT_INO(bound.ino[IN_DIR]))), ERR_STALE);
     assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_STALE);
     assert_int_equal(BOUND_ASK(REQUEST_CREATE(AT("/in"), .kind = WIRE__KIND__KIND_DIR)),
                      ERR_ACCESS);
-    assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE), ERR_OK);
+    assert_ok(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE));
     /* A new directory at the same path belongs to the key. */
     bound_make(IN_DIR);
     bound_make(IN_FILE);
-    assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_OK);
+    assert_ok(BOUND_ASK(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))));
 }
 
 TEST_F(a_create_is_not_undone_after_its_node_has_moved_outside)
 {
-    assert_int_equal(BOUND_ASK(REQUEST_CREATE(AT("/in/new"), .kind = WIRE__KIND__KIND_FILE)),
-                     ERR_OK);
-    ROOT_RENAMES("/in/new", "/" OUT_MARK "/new");
-    assert_int_equal(BOUND_ASK(REQUEST_CANCEL(bound.conn->sequence)), ERR_OK);
-    ROOT_DOES(REQUEST_LOOKUP(AT("/" OUT_MARK "/new")));
+    assert_ok(BOUND_ASK(REQUEST_CREATE(AT("/in/new"), .kind = WIRE__KIND__KIND_FILE)));
+    ROOT_RENAMES("/in/new", OUTSIDE "/new");
+    assert_ok(BOUND_ASK(REQUEST_CANCEL(bound.conn->sequence)));
+    ROOT_DOES(REQUEST_LOOKUP(AT(OUTSIDE "/new")));
 }
 
 TEST_F(a_read_of_the_past_reveals_nothing_of_a_node_that_is_outside_now)
@@ -366,10 +352,10 @@ TEST_F(a_read_of_the_past_reveals_nothing_of_a_node_that_is_outside_now)
 
     ROOT_DOES(REQUEST_HISTORY(AT("/")));
     then->zxid = the_fixture->replica->applied_index;
-    ROOT_RENAMES("/in/dir", "/" OUT_MARK "/moved");
-    ROOT_DOES(REQUEST_QUOTA(AT("/" OUT_MARK "/moved"), .set_nodes = true, .nodes_max = 7));
+    ROOT_RENAMES("/in/dir", OUTSIDE "/moved");
+    ROOT_DOES(REQUEST_QUOTA(AT(OUTSIDE "/moved"), .set_nodes = true, .nodes_max = 7));
     assert_int_equal(BOUND_ASK(REQUEST_LOCKS(then)), ERR_INVALID);
     assert_int_equal(BOUND_ASK(REQUEST_STATFS(then)), ERR_INVALID);
-    assert_int_equal(BOUND_ASK(REQUEST_XATTRS(then)), ERR_OK);
+    assert_ok(BOUND_ASK(REQUEST_XATTRS(then)));
     assert_null(bound.conn->answer->quota);
 }

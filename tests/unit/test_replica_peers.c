@@ -31,7 +31,7 @@ static void forward(struct replica_fixture *fixture, uint64_t round, uint64_t fi
                                               .commands = commands, .n_commands = count));
     replica->peers->peer[0].id = OTHER;
     replica->peers->count = 1;
-    assert_int_equal(replica_peer_message(replica, OTHER, message), ERR_OK);
+    assert_ok(replica_peer_message(replica, OTHER, message));
     replica->peers->count = 0;
     free(command);
     replica_fixture_turn(fixture);
@@ -118,7 +118,7 @@ static void admit(struct follower *follower, char letter)
         .entry = raft_entry_new(RAFT_ENTRY_COMMAND, &letter, 1),
     };
     assert_non_null(proposal.entry);
-    assert_int_equal(proposals_add(follower->replica.proposals, &proposal), ERR_OK);
+    assert_ok(proposals_add(follower->replica.proposals, &proposal));
     raft_entry_unref(proposal.entry);
 }
 
@@ -134,7 +134,7 @@ static void refuse(struct follower *follower, uint64_t round, uint64_t first)
     Wire__PeerMessage *message =
         WIRE_TO_PEER(FORWARD_REFUSED, .forward_refused = WIRE(ForwardRefused, forward_refused,
                                                               .round = round, .first = first));
-    assert_int_equal(replica_peer_message(&follower->replica, OTHER, message), ERR_OK);
+    assert_ok(replica_peer_message(&follower->replica, OTHER, message));
 }
 
 TEST(a_follower_offers_the_refused_command_and_all_later_ones_again)
@@ -196,7 +196,7 @@ static void meet(struct replica_fixture *fixture, uint64_t members_index, bool n
                                   .members_index = members_index,
                                   .member_count = names_us ? 2 : 1,
                                   .member = {OTHER, 1}};
-    assert_int_equal(replica_peer_hello(fixture->replica, &hello, /* why */ NULL), ERR_OK);
+    assert_ok(replica_peer_hello(fixture->replica, &hello, /* why */ NULL));
     replica_fixture_turn(fixture);
 }
 
@@ -214,7 +214,7 @@ static void receive(struct replica_fixture *fixture, struct raft_message message
 {
     message.from = OTHER;
     message.to = 1;
-    assert_int_equal(replica_peer_raft(fixture->replica, &message), ERR_OK);
+    assert_ok(replica_peer_raft(fixture->replica, &message));
     replica_fixture_turn(fixture);
 }
 
