@@ -5,7 +5,8 @@
 # Each function closes the sessions of its clients.
 from urllib.parse import quote
 
-from steps import (CONTAINER, EPHEMERAL, EPHEMERAL_SEQUENTIAL, Ref, Step, ask, create, look)
+from jute import CONTAINER, EPHEMERAL, EPHEMERAL_SEQUENTIAL
+from steps import Ref, Step, ask, create, look
 
 
 def parents(path):

@@ -1,15 +1,9 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# The members of the ensemble for ZooKeeper's clients: /zookeeper/config, the watches on it, and reconfig, from zkCli.sh
-# and kazoo; and the same through the mount and quorumctl.
+# ZooKeeper's clients see the members of the ensemble in /zookeeper/config, watch them, and change them by reconfig.
 
-load ../lib/ensemble
-load ../lib/zookeeper
-
-setup() { ensemble_setup; }
-
-teardown() { ensemble_teardown; }
+load ../lib/clients
 
 # The line of replica I in /zookeeper/config.
 line_of()
@@ -26,16 +20,11 @@ lines_of()
     done
 }
 
-# zkcli I COMMAND...: runs the commands in one zkCli.sh session on replica I and prints the output. Ignores the exit
-# status, which is that of the last command.
-zkcli()
-{
-    local i=$1
-    shift
-    printf '%s\n' "$@" quit |
-        (cd "$T" && timeout 60 /usr/share/zookeeper/bin/zkCli.sh -server "127.0.0.1:${CLIENT_PORTS[$i]}" 2>&1) ||
-        true
-}
+# session I COMMAND...: runs the commands in one zkCli.sh session on replica I, and writes the output to $T/out. Ignores
+# the exit status, which is that of the last command.
+session() { printf '%s\n' "${@:2}" quit | zkcli "$(address "$1")" >"$T/out" || true; }
+
+SUPER='addauth digest super:secret'
 
 # Prints the members in /zookeeper/config of replica I, without the version line.
 members_at() { ctl "$1" get /zookeeper/config | grep '^server'; }
@@ -44,9 +33,8 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
 
 @test "config shows the members on every replica, with the node's zxid as their version" {
     start_servers 3
-    local i text
     for i in 1 2 3; do
-        zkcli "$i" 'config -s' 'config -c' >"$T/out"
+        session "$i" 'config -s' 'config -c'
         [ "$(grep '^server' "$T/out")" = "$(lines_of 1 2 3)" ]
         text=$(sed -n 's/^version=//p' "$T/out")
         grep -qx "mZxid = 0x$text" "$T/out"
@@ -60,7 +48,7 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     write_configs 3
     sed -i '1i advertise = db1.example:7000' "$T/1/conf"
     start_replicas
-    zkcli 2 config >"$T/out" # the first such client makes the node
+    session 2 config # the first ZooKeeper client causes the node to be created
     diff <(
         echo "$(line_of 1 | cut -d ';' -f 1);db1.example:7000"
         lines_of 2 3 | cut -d ';' -f 1
@@ -69,14 +57,14 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
 
 @test "a single replica shows an empty config, like a standalone server" {
     start_servers 1
-    zkcli 1 'config -s' 'addauth digest super:secret' 'reconfig -remove 2' >"$T/out"
+    session 1 'config -s' "$SUPER" 'reconfig -remove 2'
     grep -qx 'dataLength = 0' "$T/out"
     grep -q 'KeeperErrorCode = Unimplemented' "$T/out"
 }
 
 @test "reconfig is refused unless the configuration allows it" {
     start_ensemble 3
-    zkcli 1 'reconfig -remove 3' config >"$T/out"
+    session 1 'reconfig -remove 3' config
     grep -qi 'reconfig is disabled' "$T/out"
     [ "$(grep -c '^server' "$T/out")" = 3 ]
 }
@@ -84,10 +72,10 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
 @test "zkCli.sh: reconfig grows the ensemble from three to four and back, and fires watches" {
     start_servers 3
     new_member 4
-    zkcli 1 'reconfig -remove 3' 'addauth digest super:secret' 'config -w' \
+    session 1 'reconfig -remove 3' "$SUPER" 'config -w' \
         "reconfig -add $(line_of 4)" 'config -w' 'reconfig -v 1 -remove 4' \
         'reconfig -s -remove 4' "reconfig -add $(line_of 4)" 'reconfig -add server.5=h:1:2' \
-        'reconfig -remove x' 'reconfig -remove 1,2,3' >"$T/out"
+        'reconfig -remove x' 'reconfig -remove 1,2,3'
     grep -q 'Insufficient permission' "$T/out"
     # Each successful reconfig prints all members at that time; a new member may still be catching up.
     diff <(lines_of 1 2 3 4 && lines_of 1 2 3) <(awk '
@@ -100,7 +88,6 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     [ "$(grep -c 'Arguments are not valid' "$T/out")" = 4 ]
     grep -h 'err=MEMBER_USED' "$T"/*/log
     grep -q 'reason="server 5 has no client port"' "$T/1/log"
-    local i
     for i in 1 2 3; do
         wait_for 10 shows "$i" 1 2 3
     done
@@ -109,8 +96,8 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
 @test "zkCli.sh: a persistent watch reports every change of the members" {
     start_servers 3
     new_member 4
-    zkcli 2 'addauth digest super:secret' 'addWatch -m PERSISTENT /zookeeper/config' \
-        "reconfig -add $(line_of 4 observer)" 'reconfig -remove 4' 'getAcl /' >"$T/out"
+    session 2 "$SUPER" 'addWatch -m PERSISTENT /zookeeper/config' \
+        "reconfig -add $(line_of 4 observer)" 'reconfig -remove 4' 'getAcl /'
     [ "$(grep -c '^Committed' "$T/out")" = 2 ]
     # At least two: a new member's client address may be published a moment after the member.
     [ "$(grep -c 'type:NodeDataChanged path:/zookeeper/config' "$T/out")" -ge 2 ]
@@ -118,12 +105,10 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
 
 @test "a reconfig sent to a follower can remove the leader" {
     start_servers 3
-    local leader other
     leader=$(leader)
     other=$((leader % 3 + 1))
-    local rest
     mapfile -t rest < <(seq 3 | grep -vx "$leader")
-    zkcli "$other" 'addauth digest super:secret' "reconfig -remove $leader" >"$T/out"
+    session "$other" "$SUPER" "reconfig -remove $leader"
     diff <(lines_of "${rest[@]}") <(sed -n '/^Committed/,/^version/p' "$T/out" | grep '^server')
     wait_for 10 grep event=removed "$T/$leader/log"
     ctl "$other" create /still x
@@ -131,27 +116,25 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
 
 @test "reconfig refuses a removal after which the online voters would be no majority" {
     start_servers 3
-    local leader dead
     leader=$(leader)
     dead=$((leader % 3 + 1))
     kill_replica "$dead"
-    zkcli "$leader" 'addauth digest super:secret' "reconfig -remove $((dead % 3 + 1))" >"$T/out"
+    session "$leader" "$SUPER" "reconfig -remove $((dead % 3 + 1))"
     grep -q '^No quorum of new config is connected' "$T/out"
     ctl "$leader" create /still x
-    zkcli "$leader" 'addauth digest super:secret' "reconfig -remove $dead" >"$T/out"
+    session "$leader" "$SUPER" "reconfig -remove $dead"
     grep -q '^Committed' "$T/out"
 }
 
 @test "kazoo: incremental and full reconfig work, with their errors and with watches on every replica" {
     start_servers 3
     new_member 4
-    timeout 100 "$PYTHON" "$BATS_TEST_DIRNAME/config_kazoo.py" "$SERVERS" "$(line_of 4)" \
-        "127.0.0.1:${CLIENT_PORTS[4]}"
+    py config_kazoo "$SERVERS" "$(line_of 4)" "$(address 4)"
 }
 
 @test "quorumctl members changes what config shows; the mount shows the same text" {
     start_servers 3
-    zkcli 2 config >"$T/before" # the first client makes the node
+    session 2 config
     mount_tree m 3
     new_member 4
     ctl 1 members add 4 "127.0.0.1:${PEER_PORTS[4]}"
@@ -164,7 +147,6 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     in_mount() { grep -qxF "$(line_of 4 observer)" "$T/m/zookeeper/config"; }
     wait_for 10 in_mount
     # A replica with a new client address announces it after its restart.
-    local version
     version=$(ctl 1 get /zookeeper/config | tail -n 1)
     stop_replica 4
     CLIENT_PORTS[4]=$(free_ports 1)

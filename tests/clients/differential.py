@@ -11,8 +11,8 @@
 # barrier is a ping, or a sync if there are several servers, which may lag. Values that must differ between two runs are
 # replaced: zxids by the position of their change in the sequence, session ids by names, and times by descriptions.
 #
-# `compare` goes through two transcripts and prints every difference that no line of DIFFERENCES
-# allows (its form: see there); a line there that allows nothing is an error too.
+# `compare` prints every difference between two transcripts that no line of DIFFERENCES allows (see differences.txt). A
+# line that allows nothing is an error too.
 import bisect
 import itertools
 import fnmatch
@@ -28,16 +28,17 @@ from jute import Closed, Connection
 SILENT_S = 10       # a later answer counts as missing
 SILENCES_MAX = 10    # then the server is given up
 SHOWN_KINDS = 150    # of differences
-SHOWN_WHOLE = 5      # steps with differences that are shown with all that came
+SHOWN_WHOLE = 5      # so many steps with differences are shown in full
 SESSION_MS = 40000   # the maximum: on a busy machine a step may take long
 IDLE_S = 5           # after this a session sends a ping
-GONE_S = 30          # within this a container, a node with a time or a lost session has gone
+GONE_S = 30          # a container, a node with a time to live or a silent session must be gone by then
 CHANGES = ('create', 'create2', 'createContainer', 'createTTL', 'delete', 'setData', 'setACL', 'multi',
            'close')
 READS = ('exists', 'getData', 'getChildren', 'getChildren2', 'getACL', 'getAllChildrenNumber', 'getEphemerals',
          'multiRead', 'check', 'ping', 'sync', 'auth', 'whoAmI', 'addWatch', 'removeWatches', 'checkWatches',
          'setWatches', 'setWatches2')
 ZXIDS = ('zxid', 'czxid', 'mzxid', 'pzxid')
+VARYING = {*ZXIDS, 'ephemeralOwner', 'session', 'ctime', 'mtime'}  # numbers that differ between two runs
 
 
 # ---- record ----
@@ -48,7 +49,12 @@ class Session:
         self.id, self.password, self.xid = 0, bytes(16), 0
         self.zxid = self.zxid_at_drop = 0
         self.sent_s = 0.0  # when it last sent a request
-        self.hears = False  # without being asked: events, or its end
+        self.hears = False  # the server may send it an event, or close it
+
+    def disconnect(self):
+        if self.connection:
+            self.connection.close()
+            self.connection = None
 
 
 class Run:
@@ -75,9 +81,7 @@ class Run:
 
     def end(self, session, kind):
         """Closes the connection; `kind` says how it ended."""
-        if session.connection:
-            session.connection.close()
-            session.connection = None
+        session.disconnect()
         self.output(session.name, kind)
         if kind == 'silent':
             self.silences += 1
@@ -92,7 +96,7 @@ class Run:
             if tries and len(self.addresses) > 1 and 0 < arguments.get('zxid', 0) < steps.AHEAD:
                 session.connection.close()
                 time.sleep(0.01)
-                return self.handshake(session, tries - 1, **arguments)  # to one that has seen as much
+                return self.handshake(session, tries - 1, **arguments)  # this server lags; try the next
             return self.end(session, 'closed')
         except TimeoutError:
             return self.end(session, 'silent')
@@ -114,8 +118,8 @@ class Run:
             self.end(session, 'silent')
 
     def step_open(self, step):
-        if step.session in self.sessions and self.sessions[step.session].connection:
-            self.sessions[step.session].connection.close()
+        if step.session in self.sessions:
+            self.sessions[step.session].disconnect()
         session = self.sessions[step.session] = Session(step.session)
         self.handshake(session, **step.args)
 
@@ -134,9 +138,7 @@ class Run:
     def step_drop(self, step):
         session = self.sessions[step.session]
         session.zxid_at_drop = session.zxid
-        if session.connection:
-            session.connection.close()
-            session.connection = None
+        session.disconnect()
 
     def step_close(self, step):
         session = self.sessions[step.session]
@@ -178,14 +180,14 @@ class Run:
             self.exchange(session, step.args)
 
     def resolve(self, value, session):
-        """Looks up what a Ref means on this server."""
+        """Replaces each Ref by its value on this server."""
         if isinstance(value, steps.Ref):
             if value.what == 'created':
                 path = self.created[value.number] if value.number < len(self.created) else '/none'
                 return path + value.more
             return session.zxid_at_drop if value.what == 'zxid at drop' else session.zxid
         if isinstance(value, (tuple, list)):
-            return type(value)(self.resolve(v, session) for v in value)
+            return [self.resolve(v, session) if isinstance(v, (tuple, list)) else v for v in value]
         return value
 
     def exchange(self, session, requests):
@@ -200,21 +202,10 @@ class Run:
         for op, fields in requests:
             fields = self.resolve(fields, session)
             session.hears = session.hears or op == 'close' or 'Watch' in str(op) or True in fields
-            if isinstance(fields, bytes):
-                body = fields
-            elif op in ('multi', 'multiRead'):
-                body = jute.multi_request(fields)
-            else:
-                body = jute.encode(jute.REQUESTS[op], fields)
-            special = {'ping': jute.XID_PING, 'auth': jute.XID_AUTH,
-                       'setWatches': jute.XID_SETWATCHES, 'setWatches2': jute.XID_SETWATCHES}
-            xid = special.get(op)
-            if xid is None:
-                session.xid += 1
-                xid = session.xid
+            session.xid += op not in jute.XIDS
+            xid = jute.XIDS.get(op, session.xid)
             sent.setdefault(xid, []).append((op, fields))
-            frame = jute.encode('int', xid) + jute.encode('int', jute.OPS.get(op, op)) + body
-            frames += len(frame).to_bytes(4, 'big') + frame
+            frames += jute.frame(jute.request(xid, op, fields))
         try:
             session.connection.send_raw(frames)
         except Closed:
@@ -234,7 +225,7 @@ class Run:
             self.end(session, 'silent')
 
     def take(self, session, header, body, sent):
-        """One reply or event."""
+        """Records a reply or an event."""
         if header['xid'] == jute.XID_EVENT:
             event = jute.Decoder(body)
             fields = event.get(jute.EVENT)
@@ -244,7 +235,7 @@ class Run:
             return
         waiting = sent.get(header['xid'])
         op, request = waiting.pop(0) if waiting else ('nothing', None)
-        fields = {'zxid': header['zxid'], 'err': jute.error_name(header['err'])}
+        fields = {'zxid': header['zxid'], 'err': jute.ERRORS.get(header['err'], header['err'])}
         if header['xid'] > 0:
             session.zxid = max(session.zxid, header['zxid'])
             fields['xid'] = header['xid']
@@ -295,7 +286,7 @@ class Run:
         while session.connection and time.monotonic() < end:
             before, xid = len(self.outputs), session.xid
             self.exchange(session, [('exists', (path, False))])
-            session.xid = xid  # how often we ask is not the same twice
+            session.xid = xid  # the number of polls varies
             answers = [o for o in self.outputs[before:] if o[1] != 'event']
             self.outputs[before:] = [o for o in self.outputs[before:] if o[1] == 'event']
             if not answers or answers[-1][2].get('err') != 'ok':
@@ -314,7 +305,7 @@ class Run:
         self.until_gone(self.sessions[observer], path)
 
     def step_tree(self, step):
-        """Every node with all that can be read of it."""
+        """Reads the data, the children and the ACL of every node."""
         session, paths = self.sessions[step.session], ['/']
         self.exchange(session, [('auth', (0, 'digest', steps.SUPER))])
         while paths and session.connection:
@@ -362,6 +353,8 @@ class Normal:
         self.zxids = sorted(run.zxids)
 
     def value(self, name, value, fields):
+        if isinstance(value, int) and name not in VARYING:
+            return value
         if isinstance(value, dict):
             return {n: self.value(n, v, value) for n, v in value.items()}
         if isinstance(value, bytes):
@@ -401,17 +394,13 @@ class Normal:
             return 'before ctime'
         return 'now' if abs(time.time() * 1000 - value) < 3600 * 1000 else 'strange'
 
-    def transcript(self, transcript):
-        for step in transcript:
-            step['outputs'] = [[session, kind, self.value('', fields, {})]
-                               for session, kind, fields in step['outputs']]
-        return transcript
-
 
 def record(addresses, seed, count):
     run = Run(addresses)
     transcript = run.run(itertools.chain(steps.sequence(seed, count), applications.sequence()))
-    for step in Normal(run).transcript(transcript):
+    normal = Normal(run)
+    for step in transcript:
+        step['outputs'] = [[session, kind, normal.value('', fields, {})] for session, kind, fields in step['outputs']]
         print(json.dumps(step))
 
 
@@ -446,6 +435,8 @@ def field_differences(name, a, b):
 
 def step_differences(peer, ours):
     """Lines `operation field: peer | ours` of one step."""
+    if peer['outputs'] == ours['outputs']:
+        return
     one, other = by_session(peer), by_session(ours)
     for session in sorted(one.keys() | other.keys()):
         a, b = one.get(session, []), other.get(session, [])
@@ -500,9 +491,7 @@ def is_allowed(allowed, step, difference):
 
 
 def outline(step):
-    lines = []
-    for session, kind, fields in step['outputs']:
-        lines.append(f'      {session} {kind} {json.dumps(fields)}'[:600])
+    lines = [f'      {session} {kind} {json.dumps(fields)}'[:600] for session, kind, fields in step['outputs']]
     return '\n'.join(lines) or '      nothing'
 
 
@@ -511,9 +500,8 @@ def load(path):
         return [json.loads(line) for line in f]
 
 
-def compare(peer_path, ours_path, allowed_path=None):
+def compare(peer, ours, allowed_path=None):
     allowed = read_allowed(allowed_path) if allowed_path else []
-    peer, ours = load(peer_path), load(ours_path)
     if len(peer) != len(ours) or not peer:
         sys.exit(f'{len(peer)} and {len(ours)} steps')
     kinds = {}  # of differences, without the session: [how many, the first step]
@@ -544,6 +532,6 @@ if __name__ == '__main__':
     if len(sys.argv) == 5 and sys.argv[1] == 'record':
         record(sys.argv[2].split(','), int(sys.argv[3]), int(sys.argv[4]))
     elif len(sys.argv) in (4, 5) and sys.argv[1] == 'compare':
-        sys.exit(compare(*sys.argv[2:]))
+        sys.exit(compare(load(sys.argv[2]), load(sys.argv[3]), *sys.argv[4:]))
     else:
         sys.exit('usage: differential.py record ADDRESS SEED COUNT | compare PEER OURS [DIFFERENCES]')

@@ -4,8 +4,7 @@
 # ZooKeeper's Java client and the recipes of Apache Curator: JavaClient.java and CuratorClient.java,
 # compiled here.
 
-load ../lib/ensemble
-load ../lib/zookeeper
+load ../lib/clients
 
 setup_file()
 {
@@ -19,10 +18,6 @@ setup_file()
 }
 
 teardown_file() { rm -rf "$CLASSES"; }
-
-setup() { ensemble_setup; }
-
-teardown() { ensemble_teardown; }
 
 # java_client CLASS REPLICAS
 java_client()

@@ -1,16 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# kazoo_recipes.py HOSTS [TEST...]: kazoo unchanged, each of its recipes with several clients that
-# compete for the same thing. Against any server that speaks the protocol.
+# kazoo_recipes.py HOSTS [TEST...]: runs each of kazoo's recipes with several clients that compete for the same thing.
 import signal
 import subprocess
 import sys
 import threading
-import time
 import unittest
 
 import jute
-from kazoo.client import KazooClient, KazooState
+from kazoo.client import KazooState
 from kazoo.exceptions import (BadVersionError, CancelledError, LockTimeout, NoAuthError, NodeExistsError,
                               NoNodeError, NotEmptyError, RolledBackError, RuntimeInconsistency)
 from kazoo.protocol.states import EventType, WatchedEvent
@@ -20,18 +18,10 @@ from kazoo.recipe.party import Party, ShallowParty
 from kazoo.recipe.queue import LockingQueue, Queue
 from kazoo.recipe.watchers import PatientChildrenWatch
 from kazoo.security import make_digest_acl
+from support import WAIT_S, kazoo, wait_until
 
 HOSTS = sys.argv[1]
-WAIT_S = 15
 FROZEN = '--frozen'
-
-
-def wait_until(true):
-    end = time.monotonic() + WAIT_S
-    while not true():
-        if time.monotonic() > end:
-            raise AssertionError('timed out')
-        time.sleep(0.01)
 
 
 class Recipes(unittest.TestCase):
@@ -47,16 +37,12 @@ class Recipes(unittest.TestCase):
         for client in self.clients:
             client.stop()
             client.close()
-        for thread in self.threads:
-            thread.join(WAIT_S)
-            self.assertFalse(thread.is_alive())
+        self.join()
 
-    def client(self, **options):
-        """One more client, with a session of its own."""
-        client = KazooClient(HOSTS, timeout=10, **options)
-        self.clients.append(client)
-        client.start(WAIT_S)
-        return client
+    def client(self, auth=None):
+        """Returns a new client with a session of its own."""
+        self.clients.append(kazoo(HOSTS, auth))
+        return self.clients[-1]
 
     def start(self, target, *arguments):
         thread = threading.Thread(target=target, args=arguments)
@@ -100,7 +86,7 @@ class Recipes(unittest.TestCase):
         self.assertEqual(zk.get(f'{self.root}/n499')[1].dataLength, 499)
 
     def test_acl(self):
-        owner, other = self.client(auth_data=[('digest', 'ann:secret')]), self.client()
+        owner, other = self.client('ann:secret'), self.client()
         owner.create(self.root, b'1', acl=[make_digest_acl('ann', 'secret', all=True)])
         other.sync(self.root)
         with self.assertRaises(NoAuthError):
@@ -136,7 +122,7 @@ class Recipes(unittest.TestCase):
     # -- recipes --
 
     def exclusive(self, lock_of):
-        """No two of three clients are inside at once; each comes in ten times."""
+        """Lets three clients take the lock ten times each, and returns the largest number of holders."""
         inside, most, entries = [], [0], [0]
 
         def work(client, number):
@@ -382,7 +368,7 @@ class Recipes(unittest.TestCase):
             try:
                 if thief.connect(session=session, password=password)['session'] != session:
                     return True  # it was ended, by the attempt before
-                thief.send(1, 'close', b'')
+                thief.send(1, 'close', ())
                 thief.receive()
                 return True
             except jute.Closed:
@@ -419,7 +405,7 @@ class Recipes(unittest.TestCase):
             frozen.kill()
             frozen.communicate()
 
-    def test_watch_comes_before_what_it_tells_of(self):
+    def test_an_event_comes_before_the_new_data(self):
         """No client sees new data before the event of a watch that it set on the old."""
         self.zk.create(self.root, b'0')
         watcher = self.client()
@@ -436,8 +422,7 @@ class Recipes(unittest.TestCase):
 
 def freeze(path):
     """The process of test_session_expires: prints the states of its session until it is killed."""
-    zk = KazooClient(HOSTS, timeout=4)
-    zk.start(WAIT_S)
+    zk = kazoo(HOSTS, timeout=4)
     zk.create(path, ephemeral=True)
     print('CONNECTED', flush=True)
     zk.add_listener(lambda state: print(state, flush=True))

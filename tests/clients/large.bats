@@ -4,20 +4,14 @@
 # Requests above 1 MiB (jute_maxbuffer), as Solr sends them with large configsets, and transactions of many parts, as
 # HBase sends them.
 
-load ../lib/ensemble
-load ../lib/zookeeper
-
-setup() { ensemble_setup; }
-
-teardown() { ensemble_teardown; }
+load ../lib/clients
 
 @test "nodes of several MiB can be created, set and read, also in a transaction" {
     SETTINGS='jute_maxbuffer = 4M' start_servers 3
-    timeout 100 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/large.py" "$SERVERS"
+    py large "$SERVERS"
     # An import handles them too, also when it is repeated.
     for _ in 1 2; do
         ctl 1 --json import --merge "zk://$SERVERS/config" /copy >"$T/json"
-        cat "$T/json" >&2
     done
     [ "$(jq -c '[.changed, .unchanged, .complete]' "$T/json")" = '[0,2,true]' ]
     ctl 1 get /config | cmp - <(ctl 1 get /copy)

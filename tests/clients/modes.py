@@ -6,8 +6,8 @@
 import os
 import sys
 
-from kazoo.client import KazooClient
-from kazoo.exceptions import KazooException, NoAuthError
+from kazoo.exceptions import NoAuthError
+from support import kazoo
 
 HOSTS, MOUNT = sys.argv[1:3]
 NOBODY = 65534
@@ -43,7 +43,7 @@ def open_and_close(path, flags):
 
 
 # Each operation, as done in the mount and by a client. Both start from the same state.
-DEEDS = {
+OPERATIONS = {
     'stat': (lambda at: os.stat(at + FILE), lambda zk: zk.exists_async(FILE)),
     'read': (lambda at: open_and_close(at + FILE, os.O_RDONLY), lambda zk: zk.get_async(FILE)),
     'write': (lambda at: open_and_close(at + FILE, os.O_WRONLY), lambda zk: zk.set_async(FILE, b'x')),
@@ -55,6 +55,7 @@ DEEDS = {
     'make': (lambda at: open_and_close(at + OTHER, os.O_WRONLY | os.O_CREAT | os.O_EXCL),
              lambda zk: zk.create_async(OTHER, b'')),
 }
+CHANGES = 'write', 'write data', 'remove', 'make'
 
 
 def follow():
@@ -79,16 +80,17 @@ def granted(result):
         return False
 
 
-def compare(zk, path, mode, deeds):
+def compare(zk, path, mode, operations):
     os.chmod(MOUNT + path, mode)
-    for deed in deeds:
-        in_mount, by_client = DEEDS[deed]
-        ensure_other(deed == 'remove')
+    for operation in operations:
+        in_mount, by_client = OPERATIONS[operation]
+        ensure_other(operation == 'remove')
         expected = may(in_mount, MOUNT)
-        ensure_other(deed == 'remove')
+        ensure_other(operation == 'remove')
         found = granted(by_client(zk))
-        follow()
-        assert found == expected, f'{deed}, {path} of mode {mode:04o}: mount {expected}, client {found}'
+        if found and operation in CHANGES:
+            follow()
+        assert found == expected, f'{operation}, {path} of mode {mode:04o}: mount {expected}, client {found}'
 
 
 def main():
@@ -99,13 +101,12 @@ def main():
     for path in FILE, DIR + '/.znode-data':
         with open(MOUNT + path, 'w', encoding='ascii') as file:
             file.write('data')
-    zk = KazooClient(HOSTS)
-    zk.start(60)
+    zk = kazoo(HOSTS)
     for mode in MODES:
         compare(zk, FILE, mode, ['stat', 'read', 'write'])
     os.chmod(MOUNT + FILE, 0o666)
     for mode in [*MODES, *STICKY]:
-        compare(zk, DIR, mode, DEEDS)
+        compare(zk, DIR, mode, OPERATIONS)
     os.chmod(MOUNT + DIR, 0o777)
     for mode in MODES:
         compare(zk, TOP, mode, ['read'])

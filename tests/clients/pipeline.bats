@@ -1,31 +1,25 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Demanding sessions: many requests at a time, also while leaders are killed (fifo.py, pipeline.py), many connections in
-# a row (hop.py), more ephemeral nodes than fit in one entry (many_ephemerals.py), and much to read (slow_reader.py).
-# Also the end of a session (leaving.py).
+# Demanding sessions: many requests at a time, also while leaders are killed, many connections in a row, much to read,
+# and more ephemeral nodes than fit in one entry.
 
-load ../lib/ensemble
-load ../lib/zookeeper
-
-setup() { ensemble_setup; }
-
-teardown() { ensemble_teardown; }
+load ../lib/clients
 
 @test "a pipelined read shows the writes sent before it, and none sent after it" {
     start_servers 3
-    timeout 200 "$PYTHON" "$BATS_TEST_DIRNAME/fifo.py" "$SERVERS" "${PIPELINED:-400}"
+    py fifo "$SERVERS" "${PIPELINED:-400}"
 }
 
 @test "a client that moves to another replica sees nothing older, and gets the events that it missed" {
     start_servers 3
-    timeout 200 "$PYTHON" "$BATS_TEST_DIRNAME/hop.py" "$SERVERS" "${HOPS:-50}"
+    py hop "$SERVERS" "${HOPS:-50}"
 }
 
 @test "pipelined writes are applied in order and once while leaders are killed" {
     local client leader _
     start_servers 3
-    in_background timeout 200 "$PYTHON" "$BATS_TEST_DIRNAME/pipeline.py" "$SERVERS" "$T"
+    in_background py pipeline "$SERVERS" "$T"
     client=$!
     wait_for 20 test -e "$T/begun"
     for _ in 1 2 3; do
@@ -41,23 +35,20 @@ teardown() { ensemble_teardown; }
 
 @test "a client that reads for longer than its session timeout keeps its session" {
     start_servers 1
-    timeout 100 "$PYTHON" "$BATS_TEST_DIRNAME/slow_reader.py" "$SERVERS"
+    py sessions read_slowly "$SERVERS"
 }
 
 @test "a session ends at once, even if its client does not wait for the answer to its close" {
     start_servers 3
-    timeout 100 "$PYTHON" "$BATS_TEST_DIRNAME/leaving.py" "$SERVERS"
+    py sessions leave "$SERVERS"
 }
 
-has_none_left()
-{
-    [ -z "$(ctl "$1" ls /many)" ]
-}
+has_none_left() { [ -z "$(ctl "$1" ls /many)" ]; }
 
 @test "a session with more ephemerals than fit in one entry leaves none, though the leader dies" {
     local leader
     start_servers 3
-    timeout 200 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/many_ephemerals.py" "$SERVERS" 15000
+    py sessions close_with_many_ephemerals "$SERVERS"
     leader=$(leader)
     kill_replica "$leader"
     wait_for 20 has_leader_but "$leader"

@@ -1,13 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# plant.py KIND TRANSCRIPT: writes the transcript of differential.py with one thing changed, as a server with this bug
-# would produce it.
-import json
+# plant.py TRANSCRIPT DIFFERENCES: changes a transcript of differential.py as a faulty server would, one fault at a
+# time. The comparison must find exactly that difference.
+import contextlib
+import io
+import pickle
 import sys
+
+from differential import compare, load
 
 
 def first(transcript, fits):
-    """(outputs of the step, place of the output) of the first that fits, in the second half."""
+    """Finds the first output in the second half that fits. Returns the outputs of its step, and its position."""
     for step in transcript[len(transcript) // 2:]:
         for at, output in enumerate(step['outputs']):
             if not step['unordered'] and fits(step['outputs'], at, *output):
@@ -74,10 +78,18 @@ def applications(transcript):
         answers[len(answers) // 2][2]['err'] = 'NOAUTH'
 
 
-PLANTS = {f.__name__: f for f in (version, zxid, error, child, swap, lost, more, closed, applications)}
+def expect(count, plant, transcript, *allowed):
+    changed = pickle.loads(pickle.dumps(transcript))
+    plant(changed)
+    with contextlib.redirect_stdout(io.StringIO()) as output:
+        status = compare(transcript, changed, *allowed)
+    assert status == (count > 0) and output.getvalue().endswith(f' {count} differences, 0 allowed\n'), \
+        f'{plant.__name__}: {output.getvalue()}'
 
-with open(sys.argv[2], encoding='utf-8') as file:
-    lines = [json.loads(line) for line in file]
-PLANTS[sys.argv[1]](lines)
-for line in lines:
-    print(json.dumps(line))
+
+whole = load(sys.argv[1])
+expect(0, lambda transcript: None, whole)
+for fault in version, zxid, error, child, swap, lost, more, closed:
+    expect(1, fault, whole[-600:])
+# No allowed difference hides a wrong answer to an application.
+expect(len(APPLICATIONS), applications, whole, sys.argv[2])

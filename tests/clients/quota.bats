@@ -4,8 +4,7 @@
 # Quotas that ZooKeeper clients set also count and refuse the changes of mounts. The counts are files, and every replica
 # has them. differential.bats and zkcli.bats compare the clients' view with Apache ZooKeeper.
 
-load ../lib/ensemble
-load ../lib/zookeeper
+load ../lib/clients
 
 STATS=zookeeper/quota/q/zookeeper_stats
 
@@ -20,37 +19,30 @@ setup()
     B=$T/b
 }
 
-teardown() { ensemble_teardown; }
+has_counts() { [ "$(ctl "$1" get "/$STATS")" = "$2" ]; }
 
-# shell COMMAND...: one command of zkCli.sh.
-shell() { (cd "$T" && timeout 60 /usr/share/zookeeper/bin/zkCli.sh -server "$SERVERS" "$@" 2>&1); }
-
-# is_count I TEXT: replica I has these counts. counts TEXT: all replicas and both mounts have them.
-is_count() { [ "$(ctl "$1" get "/$STATS")" = "$2" ]; }
+# counts TEXT: all replicas and both mounts have these counts.
 counts()
 {
     local i
     for i in 1 2 3; do
-        wait_for 10 is_count "$i" "$1"
+        wait_for 10 has_counts "$i" "$1"
     done
     sync "$A" "$B"
-    [ "$(cat "$A/$STATS")" = "$1" ]
-    [ "$(cat "$B/$STATS")" = "$1" ]
-    [ "$(stat -c %s "$B/$STATS")" = "${#1}" ]
+    [ "$(<"$A/$STATS") $(<"$B/$STATS") $(stat -c %s "$B/$STATS")" = "$1 $1 ${#1}" ]
 }
 
+# fails TEXT COMMAND...
 fails()
 {
-    local text=$1
-    shift
-    run env LC_ALL=C "$@"
-    [ "$status" -ne 0 ] && [[ $output == *"$text"* ]]
+    run ! env LC_ALL=C "${@:2}"
+    says "$1"
 }
 
 @test "changes through mounts are counted on every replica, also after restarts" {
     local i
     mkdir "$A/q"
-    shell setquota -n 100 /q
+    zkcli "$SERVERS" setquota -n 100 /q
     counts count=1,bytes=0
     printf 12345 >"$A/q/f"
     mkdir "$B/q/d"
@@ -62,9 +54,8 @@ fails()
     counts count=4,bytes=10 # its session has ended
     rm "$B/q/l"
     # A change of the counts fires no ZooKeeper watch, but does fire an inotify watch.
-    inotifywait -t 20 -e modify "$B/$STATS" >"$T/modified" 2>"$T/watching" 3>&- &
+    in_background inotifywait -t 20 -e modify "$B/$STATS" >"$T/modified" 2>"$T/watching"
     i=$!
-    OTHERS+=("$i")
     wait_for 10 grep -q established "$T/watching"
     : >"$A/q/g"
     wait "$i"
@@ -81,12 +72,8 @@ fails()
     counts count=2,bytes=0
     mv "$A/p/d" "$A/q/d"
     counts count=4,bytes=1
-    for i in 1 2 3; do
-        kill_replica "$i"
-    done
-    for i in 1 2 3; do
-        start_replica "$i"
-    done
+    end_replicas
+    start_replicas
     counts count=4,bytes=1
     rm -r "$A/q/d"
     counts count=2,bytes=0
@@ -94,15 +81,15 @@ fails()
     counts count=0,bytes=0
     mkdir "$B/q"
     counts count=1,bytes=0
-    shell delquota /q
+    zkcli "$SERVERS" delquota /q
     sync "$A"
     [ -z "$(ls -A "$A/zookeeper/quota")" ]
 }
 
 @test "hard limits refuse writes of mounts, and the leader logs exceeded soft limits" {
     mkdir -m 777 "$A/q"
-    shell setquota -N 3 /q
-    shell setquota -B 8 /q
+    zkcli "$SERVERS" setquota -N 3 /q
+    zkcli "$SERVERS" setquota -B 8 /q
     printf 12345 >"$A/q/f"
     : >"$B/q/g"
     fails "Disk quota exceeded" touch "$B/q/h"
@@ -110,10 +97,10 @@ fails()
     : >"$A/out"
     fails "Disk quota exceeded" "$PYTHON" -c 'import os, sys; os.rename(*sys.argv[1:])' "$A/out" "$A/q/out"
     counts count=3,bytes=5
-    run shell create /q/h x
-    [[ $output == *"Quota has exceeded : /q/h"* ]]
-    shell setquota -n 2 /q
-    shell delquota -N /q
+    run zkcli "$SERVERS" create /q/h x
+    says "Quota has exceeded : /q/h"
+    zkcli "$SERVERS" setquota -n 2 /q
+    zkcli "$SERVERS" delquota -N /q
     grep -h 'event=quota_exceeded' "$T"/*/log | grep 'limits=/zookeeper/quota/q/zookeeper_limits' |
         grep 'what=nodes kind=hard max=3 wanted=4'
     : >"$B/q/h"

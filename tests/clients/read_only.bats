@@ -4,21 +4,16 @@
 # Read-only clients of a replica without a majority (zk_read_only; ZooKeeper's readonlymode.enabled): kazoo, the C
 # client and the Java client.
 
-load ../lib/ensemble
-load ../lib/zookeeper
+load ../lib/clients
 
 READ_ONLY=true
-
-setup() { ensemble_setup; }
-
-teardown() { ensemble_teardown; }
 
 said() { grep -qx "$1" "$T/said"; }
 
 @test "clients that allow read-only mode read without a majority, and write again when it is back" {
     start_servers 3
     local first=${SERVERS%%,*}
-    in_background "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/read_only.py" "$SERVERS" >"$T/said"
+    py_in_background read_only "$SERVERS" >"$T/said"
     wait_for 40 said ready
     [ "$(four_letters "$first" isro)" = rw ]
     kill_server 2
@@ -27,7 +22,7 @@ said() { grep -qx "$1" "$T/said"; }
     [ "$(four_letters "$first" isro)" = ro ]
     [[ $(four_letters "$first" srvr) == *"Mode: read-only"* ]]
     timeout 30 "$QUORUMFS_TESTS/clients/mt_client" "$first" read
-    timeout 30 /usr/share/zookeeper/bin/zkCli.sh -r -server "$first" get /app 2>&1 | grep -qx before
+    zkcli "$first" -r get /app | grep -qx before
     restart_server 2
     wait_for 60 said changes
 }

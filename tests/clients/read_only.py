@@ -1,53 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# A client that may be read-only (kazoo), while read_only.bats takes the majority away and brings it back.
-#
-#   read_only.py HOSTS   makes /app, says "ready"; "reads" when it has a session without a majority;
-#                        "changes" when it may change /app again
+# read_only.py HOSTS: a kazoo client that allows read-only mode, while read_only.bats stops and restores the majority.
+# It prints "ready" after it has created /app, "reads" when it has a session without a majority, and "changes" when it
+# has changed /app again.
 import sys
-import threading
 
-from kazoo.client import KazooClient
 from kazoo.exceptions import NotReadOnlyCallError
 from kazoo.protocol.states import KeeperState
+from support import kazoo, refused, wait_until
 
-client = KazooClient(hosts=sys.argv[1], timeout=6, read_only=True)
-state = threading.Condition()
-
-
-def changed(_):
-    with state:
-        state.notify_all()
-
-
-def wait_for(wanted):
-    with state:
-        assert state.wait_for(lambda: client.client_state == wanted, 40), client.client_state
-
-
-def refused(call, *arguments):
-    try:
-        call(*arguments)
-    except NotReadOnlyCallError:
-        return
-    raise AssertionError(f'{call.__name__} was not refused')
-
-
-client.add_listener(changed)
-client.start(30)
+client = kazoo(sys.argv[1], timeout=6, read_only=True)
 client.create('/app', b'before')
 print('ready', flush=True)
-wait_for(KeeperState.CONNECTED_RO)
+wait_until(lambda: client.client_state == KeeperState.CONNECTED_RO, 40)
 assert client.get('/app')[0] == b'before'
 assert 'app' in client.get_children('/')
-refused(client.set, '/app', b'x')
-refused(client.create, '/other')
-refused(client.sync, '/app')
+refused(NotReadOnlyCallError, client.set, '/app', b'x')
+refused(NotReadOnlyCallError, client.create, '/other')
+refused(NotReadOnlyCallError, client.sync, '/app')
 transaction = client.transaction()
 transaction.delete('/app')
-refused(transaction.commit)
+refused(NotReadOnlyCallError, transaction.commit)
 print('reads', flush=True)
-wait_for(KeeperState.CONNECTED)
+wait_until(lambda: client.client_state == KeeperState.CONNECTED, 40)
 client.set('/app', b'after')
 print('changes', flush=True)
 client.stop()

@@ -1,23 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The sequence of the differential test: first directed cases, one for each rule that we know of, then operations at
-# random from a seed. A sequence knows nothing of the answers, so that both servers get the same whatever they say; a
-# value that depends on an answer (the name of a sequential node, a zxid) is a Ref, looked up by the driver in that
-# server's answers.
+# The requests of the differential test: first directed cases, one for each known rule, then random operations from a
+# seed. The sequence does not depend on the answers, so both servers get the same requests. A value that only an answer
+# reveals (the name of a sequential node, a zxid) is a Ref, which differential.py looks up for each server.
 import random
 from collections import namedtuple
 
 import jute
-from jute import ADMIN, ALL, CREATE, DELETE, READ, WORLD, WRITE
+from jute import (ADMIN, ALL, CONTAINER, CREATE, DELETE, EPHEMERAL, EPHEMERAL_SEQUENTIAL, PERSISTENT, READ, SEQUENTIAL,
+                  TTL, TTL_SEQUENTIAL, WORLD, WRITE)
 
-# kind: ask (requests: pipelined, then all answers are read), open, attach, drop, close, expire,
-# gone, raw. unordered: the peer gives the events of this step in the order of a hash table.
+# `kind` names a method step_KIND of differential.py. If `unordered` is true, the peer sends the events of the step in
+# the order of a hash table.
 Step = namedtuple('Step', 'kind session args unordered', defaults=(None, False))
-# what: created (the path of a sequential create, the n-th back), zxid (the last that the session
-# saw), with something added.
+# `what` is 'created' (the path of the sequential create `number` steps back, followed by `more`), 'zxid' (the last one
+# that the session saw) or 'zxid at drop'.
 Ref = namedtuple('Ref', 'what number more', defaults=(0, ''))
 
-PERSISTENT, EPHEMERAL, SEQUENTIAL, EPHEMERAL_SEQUENTIAL, CONTAINER, TTL, TTL_SEQUENTIAL = range(7)
 HOUR_MS = 3600 * 1000
 AHEAD = 1 << 60
 ADD_PERSISTENT, ADD_RECURSIVE = 0, 1
@@ -218,7 +217,7 @@ def creating():
               ('getEphemerals', ('',)), ('getEphemerals', (None,)))
     yield Step('close', 'B', None, True)
     yield ask('A', ('exists', ('/e', False)))
-    # Containers go when their last child has gone, nodes with a time when it is over.
+    # A container disappears after its last child, and a node with a time to live after that time.
     yield ask('A', create('/container', op='createContainer', flags=CONTAINER),
               create('/container/c'), ('delete', ('/container/c', -1)))
     yield Step('gone', 'A', '/container')
@@ -559,14 +558,6 @@ def breaking():
         yield Step('raw', None, data)
 
 
-DIRECTED = (opening, reading, creating, access, watching, many, quotas, breaking)
-
-
-def directed():
-    for chapter in DIRECTED:
-        yield from chapter()
-
-
 # ---- at random ----
 
 class Random:
@@ -749,5 +740,6 @@ class Random:
 
 
 def sequence(seed, count):
-    yield from directed()
+    for chapter in opening, reading, creating, access, watching, many, quotas, breaking:
+        yield from chapter()
     yield from Random(seed, count).steps()

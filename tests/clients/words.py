@@ -1,27 +1,24 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Four-letter words of a server, and of two side by side.
-
-    words.py compare OURS PEER           every word to both, after the same requests; compares the format
-    words.py keys ADDRESS                keys of mntr, one a line
-    words.py silent ADDRESS N            N connections that say nothing, until stdin ends
-    words.py hold ADDRESS N              N connections with a session, until stdin ends; how many
-                                         were let in
-"""
+#
+#   words.py compare OURS PEER   sends every four-letter word to both servers, and compares the format of the answers
+#   words.py keys ADDRESS        prints the keys of mntr, one a line
+#   words.py hold ADDRESS N      opens N sessions, prints how many the server accepted, and keeps their connections
+#   words.py silent ADDRESS N    the same with connections that send nothing
+#   words.py oversize ADDRESS    announces a packet at the size limit, and one above it
+import contextlib
 import re
+import signal
 import socket
-import struct
 import sys
 
-from kazoo.client import KazooClient
+import jute
+from support import refused
 
-WORDS = ['ruok', 'srvr', 'stat', 'cons', 'conf', 'dirs', 'isro', 'wchs', 'wchc', 'wchp', 'dump',
-         'crst', 'srst', 'abcd', 'hash', 'icfg']
+WORDS = 'ruok srvr stat cons conf dirs isro wchs wchc wchp dump crst srst abcd hash icfg'.split()
 
 
 def ask(address, word):
-    host, port = address.rsplit(':', 1)
-    with socket.create_connection((host, int(port)), timeout=10) as s:
+    with jute.open_socket(address) as s:
         s.sendall(word.encode())
         s.shutdown(socket.SHUT_WR)  # as `nc -N` and ZooKeeper's own tool do
         return b''.join(iter(lambda: s.recv(65536), b'')).decode()
@@ -36,48 +33,36 @@ def shape(text):
     return re.sub(r'\d+(\.\d+)?', lambda m: 'F' if m.group(1) else 'N', text)
 
 
-def sets(text):
-    """The number of sessions that expire in the same two seconds is random."""
-    return re.sub(r'(N expire at DATE:\n)+', '', re.sub(r'N expire at DATE:\n', '', shape(text)))
-
-
 def lines(word, text):
-    """Sessions and paths come in any order."""
-    return sorted((sets if word == 'dump' else shape)(text).split('\n'))
+    """Sessions and paths come in any order, and the number of expiry times in a dump is random."""
+    return sorted((shape(text).replace('N expire at DATE:\n', '') if word == 'dump' else shape(text)).split('\n'))
 
 
-def busy(address):
-    client = KazooClient(address, timeout=40)  # without a ping: `cons` shows the last operation
-    client.start()
-    client.create('/words', b'x')
-    client.create('/words/e', b'y', ephemeral=True)
-    client.get('/words', watch=print)
-    client.exists('/none', watch=print)
-    client.get_children('/words', watch=print)
-    return client
+@contextlib.contextmanager
+def busy_session(address):
+    session = jute.Session(address)
+    session.create('/words', b'x')
+    session.create('/words/e', b'y', flags=jute.EPHEMERAL)
+    session.ask('getData', '/words', True)
+    session.call('exists', '/none', True)
+    session.ask('getChildren', '/words', True)
+    yield
+    session.call('multi', ('delete', ('/words/e', -1)), ('delete', ('/words', -1)))
+    session.call('close')
+    session.connection.close()
 
 
 def compare(ours, peer):
-    clients = [busy(ours), busy(peer)]
-    bad = 0
-    for word in WORDS:
-        for _ in range(3):  # the peer prints a session not at all while it moves it to its next deadline
-            mine, theirs = ask(ours, word), ask(peer, word)
-            if lines(word, mine) == lines(word, theirs):
-                break
-        else:
-            print(f'{word}: ours\n{mine}\nthe peer\'s\n{theirs}')
-            bad += 1
-    known = set(keys(peer)) | {'zk_followers'}  # as ZooKeeper 3.5 called the learners
-    for key in keys(ours):
-        if key not in known:
-            print(f'mntr: {key} is unknown to the peer')
-            bad += 1
-    for client in clients:
-        client.delete('/words', recursive=True)
-        client.stop()
-        client.close()
-    return bad
+    with busy_session(ours), busy_session(peer):
+        for word in WORDS:
+            for _ in range(3):  # the peer omits a session while it moves it to its next deadline
+                mine, theirs = ask(ours, word), ask(peer, word)
+                if lines(word, mine) == lines(word, theirs):
+                    break
+            else:
+                sys.exit(f"{word}: ours\n{mine}\nthe peer's\n{theirs}")
+        unknown = set(keys(ours)) - set(keys(peer)) - {'zk_followers'}  # the name of the learners in ZooKeeper 3.5
+        assert not unknown, unknown
 
 
 def keys(address):
@@ -86,37 +71,33 @@ def keys(address):
     return [row.split('\t')[0] for row in rows]
 
 
-def hold(address, count):
-    host, port = address.rsplit(':', 1)
-    request = struct.pack('>iqiqi', 0, 0, 30000, 0, 16) + bytes(17)
-    held = []
-    for _ in range(count):
-        s = socket.create_connection((host, int(port)), timeout=10)
-        s.sendall(struct.pack('>i', len(request)) + request)
-        try:
-            if s.recv(4):
-                held.append(s)
-        except ConnectionResetError:
-            pass
-    print(len(held), flush=True)
-    sys.stdin.read()
-
-
 def silent(address, count):
-    host, port = address.rsplit(':', 1)
-    held = [socket.create_connection((host, int(port)), timeout=10) for _ in range(count)]
-    print(len(held), flush=True)
-    sys.stdin.read()
+    sockets = [jute.open_socket(address) for _ in range(int(count))]
+    print(len(sockets), flush=True)
+    signal.pause()
 
 
-def main():
-    what, arguments = sys.argv[1], sys.argv[2:]
-    if what == 'compare':
-        sys.exit(1 if compare(*arguments) else 0)
-    elif what == 'keys':
-        print('\n'.join(keys(*arguments)))
-    else:
-        {'hold': hold, 'silent': silent}[what](arguments[0], int(arguments[1]))
+def hold(address, count):
+    connections, accepted = [], 0
+    for _ in range(int(count)):  # without waiting for answers, so that the server syncs many sessions at once
+        connections.append(jute.Connection(address))
+        with contextlib.suppress(jute.Closed):
+            connections[-1].send_frame(jute.encode(jute.CONNECT, (0, 0, 30000, 0, bytes(16))) + b'\0')
+    for connection in connections:
+        with contextlib.suppress(jute.Closed):
+            accepted += len(connection.frame()) > 0
+    print(accepted, flush=True)
+    signal.pause()
 
 
-main()
+def oversize(address):
+    for length, timeout_s, error in (0x100000, 20, jute.Closed), (0xfffff, 0.5, TimeoutError):
+        connection = jute.Connection(address)
+        connection.send_raw(jute.INT.pack(length) + bytes(100))
+        connection.socket.settimeout(timeout_s)
+        refused(error, connection.fill, 1)
+
+
+COMMANDS = {'compare': compare, 'keys': lambda address: print(*keys(address), sep='\n'), 'oversize': oversize,
+            'hold': hold, 'silent': silent}
+COMMANDS[sys.argv[1]](*sys.argv[2:])

@@ -3,11 +3,7 @@
 #
 # ZooKeeper clients with certificates of quorumctl ca: kazoo, and Java's client with its default settings.
 
-bats_require_minimum_version 1.5.0
-load ../lib/ensemble
-load ../lib/zookeeper
-
-NETTY=org.apache.zookeeper.ClientCnxnSocketNetty
+load ../lib/clients
 
 setup()
 {
@@ -15,66 +11,27 @@ setup()
     cd "$T" || return 1
     ca client web1
     ca server replica >lines
-    write_configs 1
-    cat lines 1/conf >conf
-    mv conf 1/conf
-}
-
-teardown()
-{
-    cd / && ensemble_teardown
 }
 
 ca() { "$QUORUMFS_BIN/quorumctl" ca "$@"; }
 
-start()
-{
-    start_replica 1
-    wait_for 10 serves 1
-}
-
-zkcli()
-{
-    local options=("${JAVA[@]:1}")
-    openssl pkcs12 -export -in web1.pem -inkey web1.key -passout pass:secret -out client.p12
-    keytool "${options[@]/#/-J}" -importcert -noprompt -file ca.pem -keystore trust.p12 -storetype PKCS12 \
-        -storepass secret 2>/dev/null
-    timeout 30 "${JAVA[@]}" -Dzookeeper.client.secure=true -Dzookeeper.clientCnxnSocket=$NETTY \
-        -Dzookeeper.ssl.keyStore.location="$T/client.p12" -Dzookeeper.ssl.keyStore.password=secret \
-        -Dzookeeper.ssl.trustStore.location="$T/trust.p12" -Dzookeeper.ssl.trustStore.password=secret \
-        -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$ZOOKEEPER_JARS$(printf ":/usr/share/java/netty-%s.jar" buffer codec common handler resolver transport)" \
-        org.apache.zookeeper.ZooKeeperMain -waitforconnection -server "localhost:${CLIENT_PORTS[1]}" 2>&1
-}
+start() { start_with 1 "$(<lines)"; }
 
 @test "clients with certificates own the nodes that they create, by the name in the certificate" {
     start
-    timeout 60 "$PYTHON" -W ignore - "${CLIENT_PORTS[1]}" "$T" <<'PYTHON'
-import sys
-from kazoo.client import KazooClient
-from kazoo.exceptions import NoAuthError
-from kazoo.security import ACL, Id
-port, folder = sys.argv[1:]
-own = KazooClient(hosts='localhost:' + port, use_ssl=True, verify_certs=True, ca=folder + '/ca.pem',
-                  certfile=folder + '/web1.pem', keyfile=folder + '/web1.key')
-own.start(timeout=20)
-own.create('/mine', b'secret text', acl=[ACL(31, Id('auth', ''))])
-assert own.get('/mine')[0] == b'secret text'
-assert own.get_acls('/mine')[0][0].id == Id('x509', 'CN=web1'), own.get_acls('/mine')
-other = KazooClient(hosts='localhost:' + port)
-other.start(timeout=20)
-try:
-    other.get('/mine')
-    raise AssertionError('an unencrypted client reads it')
-except NoAuthError:
-    pass
-own.stop()
-other.stop()
-PYTHON
+    zk 'own = support.kazoo(address.replace("127.0.0.1", "localhost"), use_ssl=True, verify_certs=True, ca="ca.pem",
+                    certfile="web1.pem", keyfile="web1.key")
+own.create("/mine", b"secret text", acl=[make_acl("auth", "", all=True)])
+assert own.get("/mine")[0] == b"secret text"
+assert own.get_acls("/mine")[0][0].id == ("x509", "CN=web1")
+denied(zk.get, "/mine")'
     [ "$(ctl 1 acl /mine)" = x509:CN=web1:cdrwa ]
-    run zkcli <<<$'whoami\nget /mine'
-    echo "$output"
-    [[ $output == *"x509: CN=web1"* ]]
-    [[ $output == *"secret text"* ]]
+    ZKCLI_OPTIONS=(-Dzookeeper.client.secure=true -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty
+        -Dzookeeper.ssl.keyStore.location="$T/client.p12" -Dzookeeper.ssl.keyStore.password=secret
+        -Dzookeeper.ssl.trustStore.location="$T/ca.pem")
+    openssl pkcs12 -export -in web1.pem -inkey web1.key -passout pass:secret -out client.p12
+    run zkcli "localhost:${CLIENT_PORTS[1]}" -waitforconnection <<<$'whoami\nget /mine'
+    says "x509: CN=web1" "secret text"
 }
 
 # ZooKeeper's C client, built with OpenSSL, ignores data that follows an answer in the same TLS record.
@@ -104,13 +61,9 @@ PYTHON
     wait_for 5 grep -q 'event=client_refused.*certificate' 1/log
     stop_replica 1
     sed -i '/^tls_key/d' 1/conf
-    run "$QUORUMFS_BIN/quorumd" --check --config 1/conf
-    [ "$status" = 2 ]
-    [[ $output == *"tls_cert, tls_key and tls_ca must be set together"* ]]
+    check_reports "tls_cert, tls_key and tls_ca must be set together"
     sed -i "1i tls_key = $T/web1.key" 1/conf
-    run "$QUORUMFS_BIN/quorumd" --check --config 1/conf
-    [ "$status" = 2 ]
-    [[ $output == *"web1.key: cannot read a private key"* ]]
+    check_reports "web1.key: cannot read a private key"
 }
 
 @test "quorumctl ca replaces no file, and only the owner can read the keys" {
@@ -129,5 +82,5 @@ PYTHON
     cmp web1.pem before/web1.pem
     rm ca.pem
     run -1 ca client web2
-    [[ $output == *"ca.pem: No such file"* ]]
+    says "ca.pem: No such file"
 }

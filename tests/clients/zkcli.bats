@@ -4,12 +4,7 @@
 # ZooKeeper's own shell: the commands of zkcli.txt, whose answers must be those written there, as
 # Apache ZooKeeper gives them (CLIENTS_AGAINST=zookeeper).
 
-load ../lib/ensemble
-load ../lib/zookeeper
-
-setup() { ensemble_setup; }
-
-teardown() { ensemble_teardown; }
+load ../lib/clients
 
 # A line that zkCli.sh prints for `get /mark` shows where the answer of a command ends.
 MARK='Node does not exist: /mark'
@@ -38,7 +33,7 @@ answers()
                 }
                 next
             }
-            /^$|^SLF4J/ { next }
+            /^$/ { next }
             /^ip: / { address = $0 "\n"; next }
             $0 == mark { printf "%s", address; address = ""; at++; print "> " command[at + 1]; next }
             /^JLine support is disabled$/ { print "> " command[1]; begun = 1; next }
@@ -49,8 +44,7 @@ shell_answers()
 {
     local transcript=$BATS_TEST_DIRNAME/zkcli.txt
     start_servers "$1"
-    commands "$transcript" |
-        (cd "$T" && timeout 60 /usr/share/zookeeper/bin/zkCli.sh -server "$SERVERS" >said 2>&1) || true # its status is that of the last command
+    commands "$transcript" | zkcli "$SERVERS" >"$T/said" || true # its status is that of the last command
     answers "$transcript" "$T/said" >"$T/answers"
     diff -u <(grep -v '^#' "$transcript") "$T/answers"
 }
@@ -65,12 +59,8 @@ shell_answers()
 
 @test "zkCli.sh: a command can be given as arguments" {
     start_servers 1
-    cd "$T"
-    run /usr/share/zookeeper/bin/zkCli.sh -server "$SERVERS" create /a b
-    [ "$status" -eq 0 ]
-    run /usr/share/zookeeper/bin/zkCli.sh -server "$SERVERS" get /a
-    [ "$status" -eq 0 ]
-    [ "${lines[-1]}" = b ] || [[ $output == *$'\nb'* ]]
-    run /usr/share/zookeeper/bin/zkCli.sh -server "$SERVERS" get /none
-    [ "$status" -ne 0 ]
+    zkcli "$SERVERS" create /a b
+    run -0 zkcli "$SERVERS" get /a
+    says $'\nb'
+    run ! zkcli "$SERVERS" get /none
 }

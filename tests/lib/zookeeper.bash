@@ -2,11 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Debian's Apache ZooKeeper, the "peer" with which quorumfs is compared: `load ../lib/zookeeper` after ensemble.bash. It
-# runs in $T on free ports and is ended by pid. Starting a JVM takes a second or two, so one peer serves all tests of a
-# file:
-#
-#   setup_file() { ensemble_setup; start_zookeeper 1; export ZOOKEEPER; }
-#   teardown_file() { ensemble_teardown; }
+# runs in $T on free ports and is ended by pid.
 #
 # start_servers starts the servers under test: quorumfs replicas, or with CLIENTS_AGAINST=zookeeper the peer, which
 # checks the test itself.
@@ -15,9 +11,8 @@
 # shellcheck disable=SC2034
 PYTHON=/usr/bin/python3
 
-# Programs that run for seconds: the second compiler of a JVM costs more than it saves. zkCli.sh reads the variable.
-JAVA=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1)
-export CLIENT_JVMFLAGS="${JAVA[*]:1}"
+# The optimising compiler of a JVM costs more than it saves in programs that run for seconds.
+JAVA=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData)
 
 # Prints the class path of the ZooKeeper in a folder (zookeeper.jar names its own dependencies).
 jars_in() { printf '%s/%s:' "$1" zookeeper-jute.jar "$1" zookeeper.jar && echo /usr/share/java/slf4j-{api,simple}.jar | tr ' ' :; }
@@ -102,24 +97,23 @@ zookeeper_config()
 start_zookeeper_server()
 {
     local folder=$T/zookeeper$1
-    "${JAVA[@]}" "${ZOOKEEPER_OPTIONS[@]}" -Dzookeeper.enforceQuota="$ENFORCE_QUOTA" -Dreadonlymode.enabled="$READ_ONLY" -Dorg.slf4j.simpleLogger.logFile="$folder/log" \
+    "${JAVA[@]}" "${ZOOKEEPER_OPTIONS[@]}" -Dzookeeper.enforceQuota="$ENFORCE_QUOTA" \
+        -Dreadonlymode.enabled="$READ_ONLY" -Dorg.slf4j.simpleLogger.logFile="$folder/log" \
         -cp "$SERVER_JARS" org.apache.zookeeper.server.quorum.QuorumPeerMain "$folder/zoo.cfg" \
         >>"$folder/out" 2>&1 </dev/null 3>&- 8>&- &
     ZOOKEEPER_PIDS[$1]=$!
     OTHERS+=($!)
 }
 
-# four_letters ADDRESS WORD: the answer to a four-letter word.
+# four_letters ADDRESS WORD: prints the answer to a four-letter word.
 four_letters()
 {
-    # shellcheck disable=SC2016 # the words are those of the inner shell
-    timeout 9 bash -c 'exec 5<>"/dev/tcp/${1%:*}/${1##*:}" && printf %s "$2" >&5 && cat <&5' ask "$@"
+    local text
+    { printf %s "$2" >&5 && { IFS= read -r -d '' -t 9 text <&5 || [ $? -eq 1 ]; }; } 5<>"/dev/tcp/${1%:*}/${1##*:}" &&
+        printf %s "$text"
 }
 
-zookeeper_serves()
-{
-    four_letters "$1" srvr | grep -q '^Mode: '
-}
+zookeeper_serves() { [[ $(four_letters "$1" srvr) == *$'\nMode: '* ]]; }
 
 # start_servers N: starts N replicas or peers and puts their addresses into SERVERS. kill_server and restart_server take
 # a position in that list, from 1. RECONFIG=false disables reconfig on the replicas.
@@ -129,14 +123,20 @@ start_servers()
         start_zookeeper "$1"
         SERVERS=$ZOOKEEPER
     else
-        write_configs "$1"
-        # The same settings as the peer's.
-        sed -i "1i container_check_ms = 1000\nzk_words = *\nzk_connections_max = 0\nzk_super_digest = $SUPER_DIGEST\nzk_enforce_quota = $ENFORCE_QUOTA\nzk_read_only = $READ_ONLY\nzk_reconfig_enabled = ${RECONFIG:-true}" \
-            "$T"/*/conf
-        start_replicas
-        SERVERS=$(printf '127.0.0.1:%d,' "${CLIENT_PORTS[@]:1}")
-        SERVERS=${SERVERS%,}
+        # These are the peer's settings.
+        start_with "$1" 'container_check_ms = 1000' 'zk_words = *' 'zk_connections_max = 0' \
+            "zk_super_digest = $SUPER_DIGEST" "zk_enforce_quota = $ENFORCE_QUOTA" "zk_read_only = $READ_ONLY" \
+            "zk_reconfig_enabled = ${RECONFIG:-true}"
     fi
+}
+
+# start_with N LINE...: starts N replicas with these lines in their configuration, and sets SERVERS.
+start_with()
+{
+    SETTINGS=$(printf '%s\n' "${@:2}" "${SETTINGS:-}") write_configs "$1"
+    start_replicas
+    printf -v SERVERS '127.0.0.1:%d,' "${CLIENT_PORTS[@]:1}"
+    SERVERS=${SERVERS%,}
 }
 
 kill_server()

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# both_worlds.py HOSTS MOUNT [TEST...]: one tree, a ZooKeeper client on one side and a mount on the other. Each side
-# sees the other's changes and gets their events.
+# with_mount.py HOSTS MOUNT [TEST...]: a ZooKeeper client and a mount share one tree. Each sees the other's changes and
+# gets their events.
 import errno
 import os
 import queue
@@ -9,17 +9,15 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 import unittest
 
 import jute
-from kazoo.client import KazooClient
 from kazoo.exceptions import BadArgumentsError, NoAuthError, NoChildrenForEphemeralsError, NotEmptyError
 from kazoo.protocol.states import EventType
 from kazoo.security import make_digest_acl
+from support import WAIT_S, kazoo, wait_until
 
 HOSTS, MOUNT = sys.argv[1:3]
-WAIT_S = 15
 DATA = '.znode-data'  # the data of a node that is shown as a directory
 
 # Trees as these programs create them: nodes with both data and children, empty nodes, binary data.
@@ -80,16 +78,8 @@ def shell(command):
     subprocess.run(['bash', '-c', 'set -e\n' + command], cwd=MOUNT, check=True)
 
 
-def wait_until(true):
-    end = time.monotonic() + WAIT_S
-    while not true():
-        if time.monotonic() > end:
-            raise AssertionError('timed out')
-        time.sleep(0.01)
-
-
 class Inotify:
-    """inotifywait on a folder of the mount: its lines."""
+    """Collects the lines of inotifywait for a folder of the mount."""
 
     def __init__(self, folder):
         self.process = subprocess.Popen(
@@ -117,10 +107,9 @@ class Inotify:
         self.process.stderr.close()
 
 
-class BothWorlds(unittest.TestCase):
+class WithMount(unittest.TestCase):
     def setUp(self):
-        self.zk = KazooClient(HOSTS)
-        self.zk.start(WAIT_S)
+        self.zk = kazoo(HOSTS)
         self.events = queue.Queue()
         self.watchers = []
 
@@ -130,16 +119,15 @@ class BothWorlds(unittest.TestCase):
         self.zk.stop()
         self.zk.close()
 
-    def test_the_writer_of_a_file_is_told(self):
-        self.zk.create('/written', b'a')
-        self.appears('/written')
-        writer = os.getxattr(at('/written'), 'user.znode.writer').decode()
-        self.assertRegex(writer, r'^20\S+Z 127\.0\.0\.1(:[0-9]+)? - ZooKeeper client$')
-        shell('echo b >written')
+    def in_mount(self, command):
+        """Runs a shell command in the mount, and waits until the client's replica has its changes."""
+        shell(command)
         self.zk.sync('/')
-        self.zk.set('/written', b'c')
-        wait_until(lambda: content('/written') == b'c')
-        self.assertIn(' - ', os.getxattr(at('/written'), 'user.znode.writer').decode())
+
+    def create(self, path, *arguments, **options):
+        """Creates a node by the client, and waits until the mount shows it."""
+        self.zk.create(path, *arguments, **options)
+        self.appears(path)
 
     def appears(self, path):
         """The mount may use a different replica than the client, so wait."""
@@ -155,9 +143,17 @@ class BothWorlds(unittest.TestCase):
 
     # -- one tree --
 
+    def test_an_attribute_names_the_last_writer(self):
+        self.create('/written', b'a')
+        writer = os.getxattr(at('/written'), 'user.znode.writer').decode()
+        self.assertRegex(writer, r'^20\S+Z 127\.0\.0\.1(:[0-9]+)? - ZooKeeper client$')
+        self.in_mount('echo b >written')
+        self.zk.set('/written', b'c')
+        wait_until(lambda: content('/written') == b'c')
+        self.assertIn(' - ', os.getxattr(at('/written'), 'user.znode.writer').decode())
+
     def test_node_of_a_client_is_a_file(self):
-        self.zk.create('/file', b'hello\n')
-        self.appears('/file')
+        self.create('/file', b'hello\n')
         self.assertEqual(content('/file'), b'hello\n')
         self.assertEqual(os.stat(at('/file')).st_size, 6)
         self.zk.set('/file', b'other\n')
@@ -166,29 +162,23 @@ class BothWorlds(unittest.TestCase):
         wait_until(lambda: not os.path.exists(at('/file')))
 
     def test_data_and_children_of_one_node(self):
-        self.zk.create('/both')
-        self.appears('/both')
+        self.create('/both')
         self.assertTrue(os.path.isdir(at('/both')))
-        self.zk.create('/both/leaf', b'x')
-        self.appears('/both/leaf')
+        self.create('/both/leaf', b'x')
         self.assertEqual(os.listdir(at('/both')), ['leaf'])
         self.zk.set('/both', b'both')
         self.appears(f'/both/{DATA}')
         self.assertEqual(sorted(os.listdir(at('/both'))), [DATA, 'leaf'])
         self.assertEqual(content(f'/both/{DATA}'), b'both')
-        shell(f'echo changed >both/{DATA}')
-        self.zk.sync('/both')
+        self.in_mount(f'echo changed >both/{DATA}')
         self.assertEqual(self.zk.get('/both')[0], b'changed\n')
-        shell(f'rm both/{DATA}; rm both/leaf')
-        self.zk.sync('/both')
+        self.in_mount(f'rm both/{DATA}; rm both/leaf')
         self.assertEqual((self.zk.get('/both')[0], self.zk.get_children('/both')), (b'', []))
-        shell('rmdir both')
-        self.zk.sync('/')
+        self.in_mount('rmdir both')
         self.assertIsNone(self.zk.exists('/both'))
 
     def test_files_of_the_mount_are_nodes(self):
-        shell('umask 0; mkdir -p made/deep; echo text >made/file; ln -s file made/link; mkfifo made/fifo')
-        self.zk.sync('/')
+        self.in_mount('umask 0; mkdir -p made/deep; echo text >made/file; ln -s file made/link; mkfifo made/fifo')
         self.assertEqual(sorted(self.zk.get_children('/made')), ['deep', 'fifo', 'file', 'link'])
         data, stat = self.zk.get('/made/file')
         self.assertEqual((data, stat.dataLength, stat.ephemeralOwner), (b'text\n', 5, 0))
@@ -196,16 +186,14 @@ class BothWorlds(unittest.TestCase):
         for path in ('/made/file', '/made/link'):
             with self.assertRaises(NoChildrenForEphemeralsError):
                 self.zk.create(path + '/child')
-        self.zk.create('/made/deep/by-a-client', b'1')
-        self.appears('/made/deep/by-a-client')
+        self.create('/made/deep/by-a-client', b'1')
         with self.assertRaises(NotEmptyError):
             self.zk.delete('/made/deep')
         self.zk.delete('/made/deep', recursive=True)
         wait_until(lambda: not os.path.exists(at('/made/deep')))
 
-    def test_what_only_some_may_read_is_not_open_to_every_user(self):
-        self.zk.create('/secret', b's', acl=[make_digest_acl('ann', 'secret', all=True)])
-        self.appears('/secret')
+    def test_a_protected_node_is_closed_to_other_users(self):
+        self.create('/secret', b's', acl=[make_digest_acl('ann', 'secret', all=True)])
         self.assertEqual(os.stat(at('/secret')).st_mode & 0o077, 0)
         with self.assertRaises(NoAuthError):
             self.zk.get('/secret')
@@ -213,8 +201,7 @@ class BothWorlds(unittest.TestCase):
     # -- events --
 
     def test_echo_fires_a_watch(self):
-        self.zk.create('/watched', b'')
-        self.appears('/watched')
+        self.create('/watched', b'')
         self.zk.get('/watched', watch=self.events.put)
         shell('rmdir watched; echo new >watched')
         self.expect_event(EventType.DELETED, '/watched')
@@ -232,9 +219,8 @@ class BothWorlds(unittest.TestCase):
         shell('rmdir fresh')
         self.expect_event(EventType.DELETED, '/fresh')
 
-    def test_rename_is_deleted_and_created_for_all_below(self):
-        shell('mkdir -p old/deep; echo x >old/deep/leaf')
-        self.zk.sync('/')
+    def test_a_rename_deletes_and_creates_all_nodes_below(self):
+        self.in_mount('mkdir -p old/deep; echo x >old/deep/leaf')
         self.zk.get('/old/deep/leaf', watch=self.events.put)
         self.zk.exists('/renamed/deep/leaf', watch=self.events.put)
         shell('mv old renamed')
@@ -243,25 +229,17 @@ class BothWorlds(unittest.TestCase):
                          [(EventType.DELETED, '/old/deep/leaf'), (EventType.CREATED, '/renamed/deep/leaf')])
         self.assertEqual(self.zk.get('/renamed/deep/leaf')[0], b'x\n')
 
-    def test_a_file_published_by_rename_is_news_to_a_client_that_was_away(self):
-        shell('echo 1 >published; echo 2 >published.new')
-        self.zk.sync('/')
+    def test_a_rename_fires_the_watch_of_a_client_that_was_away(self):
+        self.in_mount('echo 1 >published; echo 2 >published.new')
         seen = self.zk.exists('/').pzxid
-        shell('mv published.new published')
-        self.zk.sync('/')
-        back = jute.Connection(HOSTS)
-        back.connect(zxid=seen)
-        back.send(jute.XID_SETWATCHES, 'setWatches',
-                  jute.encode(jute.REQUESTS['setWatches'], (seen, ['/published'], [], [])))
-        header, body = back.receive()
-        self.assertEqual(header['xid'], jute.XID_EVENT)
-        event = jute.Decoder(body).get(jute.EVENT)
-        self.assertEqual((event['type'], event['path']), (3, '/published'))
-        back.close()
+        self.in_mount('mv published.new published')
+        back = jute.Session(HOSTS, zxid=seen)
+        back.send(('setWatches', (seen, ['/published'], [], [])))
+        self.assertEqual(back.event(), 'NodeDataChanged /published')
+        back.connection.close()
 
     def test_a_linked_node_is_at_each_path(self):
-        self.zk.create('/plain', b'one')
-        self.appears('/plain')
+        self.create('/plain', b'one')
         os.link(at('/plain'), at('/other'))
         self.zk.sync('/')
         self.assertEqual(self.zk.get('/other'), self.zk.get('/plain'))
@@ -278,21 +256,18 @@ class BothWorlds(unittest.TestCase):
         wait_until(lambda: not os.path.exists(at('/plain')) and os.stat(at('/other')).st_nlink == 1)
 
     def test_mode_and_owner_are_no_change_of_the_data(self):
-        shell('echo x >plain')
-        self.zk.sync('/')
+        self.in_mount('echo x >plain')
         self.zk.get('/plain', watch=self.events.put)
         self.zk.get_children('/', watch=self.events.put)
         version = self.zk.get('/plain')[1].version
-        shell('chmod 604 plain; touch -a plain')
-        self.zk.sync('/')
+        self.in_mount('chmod 604 plain; touch -a plain')
         self.assertEqual(self.zk.get('/plain')[1].version, version)
         self.assertTrue(self.events.empty())
         shell('echo y >plain')
         self.expect_event(EventType.CHANGED, '/plain')
 
     def test_changes_of_a_client_fire_inotify(self):
-        shell('mkdir -m 777 seen')
-        self.zk.sync('/')
+        self.in_mount('mkdir -m 777 seen')
         inotify = self.inotify('/seen')
         self.zk.create('/seen/node', b'1')
         inotify.until('CREATE node')
@@ -302,7 +277,7 @@ class BothWorlds(unittest.TestCase):
         inotify.until('DELETE node')
         self.zk.create('/seen/session', b'e', ephemeral=True)
         inotify.until('CREATE session')
-        # Without data it is shown as a directory, and yet holds nothing.
+        # An ephemeral node without data is shown as a directory, but can have no children.
         self.zk.create('/seen/empty', b'', ephemeral=True)
         inotify.until('CREATE,ISDIR empty')
         for make in os.mkdir, os.mkfifo, lambda path: open(path, 'x'):
@@ -312,11 +287,9 @@ class BothWorlds(unittest.TestCase):
         self.zk.stop()
         inotify.until('DELETE session')
 
-    def test_a_directory_that_becomes_a_file_goes_and_a_file_comes(self):
-        shell('mkdir -m 777 outer')
-        self.zk.sync('/')
-        self.zk.create('/outer/both')
-        self.appears('/outer/both')
+    def test_a_directory_that_becomes_a_file_is_deleted_and_created(self):
+        self.in_mount('mkdir -m 777 outer')
+        self.create('/outer/both')
         outer, inner = self.inotify('/outer'), self.inotify('/outer/both')
         self.zk.set('/outer/both', b'data')
         inner.until('DELETE_SELF')
@@ -330,9 +303,8 @@ class BothWorlds(unittest.TestCase):
         outer.until('CLOSE_WRITE,CLOSE both')
         self.assertEqual(content('/outer/both'), b'more')
 
-    def test_what_has_had_children_stays_a_directory(self):
-        shell('mkdir -m 777 kept')
-        self.zk.sync('/')
+    def test_a_node_that_had_children_stays_a_directory(self):
+        self.in_mount('mkdir -m 777 kept')
         outer = self.inotify('/kept')
         self.zk.create('/kept/node', b'data')
         outer.until('CLOSE_WRITE,CLOSE node')
@@ -354,12 +326,11 @@ class BothWorlds(unittest.TestCase):
             events.append(outer.lines.get(timeout=WAIT_S))
         self.assertFalse([event for event in events if event.startswith(('DELETE', 'CREATE')) and event.endswith(' node')])
 
-    def test_names_that_zookeeper_does_not_allow(self):
+    def test_names_that_zookeeper_forbids_are_escaped(self):
         names = {b'caf\xe9': 'caf%e9', b'a\nb': 'a%0ab', '\N{GRINNING FACE}'.encode(): '%f0%9f%98%80',
                  b'100%': '100%', 'caf\xe9'.encode(): 'caf\xe9', b'sp ace;"': 'sp ace;"'}
         top = os.fsencode(at('/names'))
-        self.zk.create('/names')
-        self.appears('/names')
+        self.create('/names')
         umask = os.umask(0)
         for name in names:
             os.makedirs(os.path.join(top, name))
@@ -379,13 +350,12 @@ class BothWorlds(unittest.TestCase):
         self.zk.delete('/names', recursive=True)
         wait_until(lambda: not os.path.exists(top))
 
-    def test_names_that_mean_something_in_a_mount_are_refused(self):
+    def test_reserved_names_of_a_mount_are_refused(self):
         self.zk.create('/reserved')
         for name in DATA, '.quorumfs':
             with self.assertRaises(BadArgumentsError):
                 self.zk.create(f'/reserved/{name}')
-        self.zk.create('/reserved/child')
-        self.appears('/reserved/child')
+        self.create('/reserved/child')
         shell('rm -r reserved')
 
     def test_a_lock_is_listed(self):
@@ -402,8 +372,7 @@ class BothWorlds(unittest.TestCase):
         # The mount can remove the lock.
         self.assertTrue(lock.acquire(timeout=WAIT_S))
         wait_until(lambda: len(os.listdir(at('/lock'))) == 1)
-        shell('rm lock/*')
-        self.zk.sync('/lock')
+        self.in_mount('rm lock/*')
         self.assertEqual(self.zk.get_children('/lock'), [])
 
     # -- trees of other programs --
@@ -442,8 +411,7 @@ class BothWorlds(unittest.TestCase):
         self.zk.sync('/')
         for copy in (f'{root}-copy', f'{root}-tar{root}', f'{root}-back'):
             self.assertEqual(self.nodes(copy), nodes)
-        shell(f'rm -r .{root} .{root}-copy .{root}-tar .{root}-back')
-        self.zk.sync('/')
+        self.in_mount(f'rm -r .{root} .{root}-copy .{root}-tar .{root}-back')
         self.assertIsNone(self.zk.exists(root))
 
     def test_tree_of_kafka(self):
