@@ -52,7 +52,7 @@ start()
 # change KEY NEW OLD: the median change between the same lines of two files.
 change()
 {
-    paste <(values "$1" <"$2") <(values "$1" <"$3") |
+    paste <(all_values "$1" <"$2") <(all_values "$1" <"$3") |
         awk '{ printf "%.1f\n", ($2 > 0 ? $1 / $2 - 1 : 0) * 100 }' | median
 }
 

@@ -4,15 +4,15 @@
 # What the scripts of tests/bench share: figures from lines of key=value, what processes cost, and a load that goes on
 # when it is told. Behind ../lib/ensemble.
 
-# values KEY: all its values in lines of key=value on stdin.
-values()
+# all_values KEY: prints its values from lines of key=value on stdin.
+all_values()
 {
     tr ' ' '\n' | sed -n "s/^$1=//p"
 }
 
 value()
 {
-    values "$1" | tail -n 1
+    all_values "$1" | tail -n 1
 }
 
 # The median of the numbers on stdin.
@@ -23,7 +23,7 @@ median()
 
 median_of()
 {
-    values "$1" | median
+    all_values "$1" | median
 }
 
 # leader_first ADDRESSES LEADER: the same addresses, with the leader's (counted from 1) first.
