@@ -13,10 +13,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/check.h"
+#include "common/clock.h"
 
 #define FILE_BYTES   1024u
 #define FILES        100u
@@ -28,10 +28,7 @@ static char content[FILE_BYTES];
 
 static double now_us(void)
 {
-    struct timespec time = {0};
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &time);
-    return (double)time.tv_sec * 1e6 + (double)time.tv_nsec / 1e3;
+    return (double)clock_monotonic_ns() / 1e3;
 }
 
 static void write_file(const char *path)

@@ -13,14 +13,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 
 #include "common/check.h"
 #include "common/clock.h"
-#include "common/key_file.h"
 #include "common/logging.h"
-#include "common/parse.h"
 #include "fs/client/watch.h"
+#include "tests/lib/load.h"
 
 #define HOSTS_MAX   20000u
 #define IN_LOOP_MAX 250u /* each client runs in every turn of its loop */
@@ -37,36 +35,8 @@ struct host {
     bool has_reported;
 };
 
-static struct tls_psk key;
+static const struct tls_psk *key;
 static uint64_t ready_count;
-
-static void ask(struct client *client, Wire__Request *request, client_answer_fn *done, void *arg)
-{
-    const struct call_options options = {.timeout_ms = 60000, .done = done, .arg = arg};
-    enum err err = ERR_OK;
-
-    if (client_call(client, request, &options, &err) == NULL) {
-        errx(1, "%s", err_text(err));
-    }
-}
-
-static void expect_ok(enum err err)
-{
-    if (err != ERR_OK) {
-        errx(1, "%s", err_text(err));
-    }
-}
-
-static struct client *connect_to(uv_loop_t *loop, const char *server, const char *host)
-{
-    const struct client_options options = {
-        .servers = server, .program = "bench_rollout", .host = host, .key = &key, .session = true};
-    struct client *client = NULL;
-    struct buffer error = {0};
-
-    expect_ok(client_new(loop, &options, &client, &error));
-    return client;
-}
 
 /* ---- hosts ---- */
 
@@ -75,7 +45,7 @@ static void on_reported(void *arg, enum err err, const Wire__Answer *answer)
     struct host *host = arg;
 
     (void)answer;
-    expect_ok(err);
+    load_check(err);
     ready_count += host->has_reported ? 0 : 1;
     host->has_reported = true;
     client_watch_more(host->watch);
@@ -85,11 +55,11 @@ static void on_data(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct host *host = arg;
 
-    expect_ok(err);
+    load_check(err);
     Wire__ReportOp *report = WIRE(ReportOp, report_op, .at = AT_WATCHED,
                                   .host = wire_bytes(host->name, strlen(host->name)),
                                   .zxid = answer->zxid, .running_zxid = answer->zxid);
-    ask(host->client, REQUEST_OP(REPORT, report, report), on_reported, host);
+    load_call(host->client, REQUEST_OP(REPORT, report, report), on_reported, host);
 }
 
 static void on_allowed(void *arg, enum err err, const Wire__Answer *answer)
@@ -97,9 +67,9 @@ static void on_allowed(void *arg, enum err err, const Wire__Answer *answer)
     struct host *host = arg;
     Wire__Address *at = AT_WATCHED;
 
-    expect_ok(err);
+    load_check(err);
     at->zxid = answer->zxid;
-    ask(host->client, REQUEST_DATA(at, .bytes_max = FILE_BYTES_MAX), on_data, host);
+    load_call(host->client, REQUEST_DATA(at, .bytes_max = FILE_BYTES_MAX), on_data, host);
 }
 
 static void begin_round(struct host *host)
@@ -107,7 +77,7 @@ static void begin_round(struct host *host)
     Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_WATCHED,
                                    .host = wire_bytes(host->name, strlen(host->name)));
 
-    ask(host->client, REQUEST(ROLLOUT, rollout, read), on_allowed, host);
+    load_call(host->client, REQUEST(ROLLOUT, rollout, read), on_allowed, host);
 }
 
 static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
@@ -135,7 +105,8 @@ static void on_progress(void *arg, uint64_t zxid)
     }
 }
 
-static void host_start(struct host *host, size_t number, uv_loop_t *loop, const char *server)
+static void host_start(struct host *host, size_t number, uv_loop_t *loop, char **servers,
+                       size_t count)
 {
     const struct client_watch_options options = {.path = WATCHED,
                                                  .path_len = sizeof WATCHED - 1,
@@ -146,8 +117,10 @@ static void host_start(struct host *host, size_t number, uv_loop_t *loop, const 
                                                  .arg = host};
 
     (void)snprintf(host->name, sizeof host->name, "web%u", (unsigned)number);
-    host->client = connect_to(loop, server, host->name);
-    expect_ok(client_watch(host->client, &options, &host->watch));
+    /* A client with only one address would reconnect as soon as a pong is late. */
+    host->client = load_connect(loop, (struct client_options){.host = host->name, .key = key},
+                                servers, count, number);
+    load_check(client_watch(host->client, &options, &host->watch));
 }
 
 /* Waits for input, and runs the loops that have some, or a timer that is due. */
@@ -171,19 +144,13 @@ static void run_hosts(size_t count, char **servers, size_t server_count)
 {
     static uv_loop_t loops[LOOPS_MAX];
     static struct host hosts[HOSTS_MAX];
-    struct buffer list = {0};
     size_t loop_count = 0;
 
     for (size_t i = 0; i < count; i++) {
         if (i % IN_LOOP_MAX == 0) {
             CHECK(uv_loop_init(&loops[loop_count++]) == 0);
         }
-        /* Give each client all addresses: a client with only one reconnects as soon as a pong is late. */
-        buffer_clear(&list);
-        for (size_t k = 0; k < server_count; k++) {
-            expect_ok(buffer_printf(&list, k != 0 ? ",%s" : "%s", servers[(i + k) % server_count]));
-        }
-        host_start(&hosts[i], i, &loops[loop_count - 1], (const char *)list.data);
+        host_start(&hosts[i], i, &loops[loop_count - 1], servers, server_count);
         (void)uv_run(&loops[loop_count - 1], UV_RUN_NOWAIT);
         while (ready_count + (i + 1 < count ? COMING_MAX : 0) <= i) {
             turn(loops, loop_count);
@@ -207,7 +174,7 @@ static void on_written(void *arg, enum err err, const Wire__Answer *answer)
     uint64_t *due_us = arg;
 
     (void)answer;
-    expect_ok(err);
+    load_check(err);
     (void)printf("%llu %llu\n", (unsigned long long)*due_us,
                  (unsigned long long)(now_us() - *due_us));
     free(due_us);
@@ -218,10 +185,10 @@ static void on_tick(uv_timer_t *timer)
     (void)timer; /* The timer only wakes the loop. */
 }
 
-static void run_writes(uint64_t rate, const char *server)
+static void run_writes(uint64_t rate, char *server)
 {
     uv_loop_t *loop = uv_default_loop();
-    struct client *client = connect_to(loop, server, NULL);
+    struct client *client = load_connect(loop, (struct client_options){.key = key}, &server, 1, 0);
     uv_timer_t timer;
 
     CHECK(uv_timer_init(loop, &timer) == 0 && uv_timer_start(&timer, on_tick, 1, 1) == 0);
@@ -232,7 +199,8 @@ static void run_writes(uint64_t rate, const char *server)
         uint64_t *due_us = malloc(sizeof *due_us);
         CHECK(due_us != NULL);
         *due_us = next_us;
-        ask(client,
+        load_call(
+            client,
             REQUEST_WRITE(AT_PATH("/other", 6), .truncate = true, .append = wire_bytes("x", 1)),
             on_written, due_us);
     }
@@ -240,19 +208,14 @@ static void run_writes(uint64_t rate, const char *server)
 
 int main(int argc, char **argv)
 {
-    struct buffer error = {0};
-    struct rlimit files;
-    uint64_t number = 0;
-
-    if (argc < 5 || key_file_read(argv[2], key.name, key.secret, &error) != ERR_OK ||
-        parse_u64(argv[3], 1, HOSTS_MAX, &number) != ERR_OK) {
+    if (argc < 5) {
         errx(2, "usage: bench_rollout hosts|writes KEY NUMBER ADDRESS...");
     }
+    uint64_t number = load_number(argv[3], 1, HOSTS_MAX);
+    key = load_key(argv[2]);
     logging_set_level(LOG_LEVEL_ERROR);
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
-    CHECK(getrlimit(RLIMIT_NOFILE, &files) == 0);
-    files.rlim_cur = files.rlim_max;
-    (void)setrlimit(RLIMIT_NOFILE, &files);
+    load_raise_file_limit();
     if (strcmp(argv[1], "hosts") == 0) {
         run_hosts(number, argv + 4, (size_t)argc - 4);
     } else {

@@ -7,16 +7,15 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <time.h>
-#include <unistd.h>
 
 #include "common/buffer.h"
 #include "common/check.h"
+#include "common/clock.h"
 #include "common/omap.h"
 #include "common/parse.h"
 #include "server/store/store.h"
+#include "tests/lib/load.h"
 #include "tests/lib/store_fixture.h"
 
 #define ROWS_DEFAULT     100000u
@@ -35,10 +34,7 @@ struct bench {
 
 static double now_s(void)
 {
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+    return (double)clock_monotonic_ns() / 1e9;
 }
 
 /* A key as the tree has them: 'N' be64(folder) name. Numbers are spread, as are those of a tree. */
@@ -147,24 +143,6 @@ static void bench_scan(struct bench *bench)
     report("scan_row", middle - start, now_s() - middle, seen);
 }
 
-static uint64_t resident_bytes(void)
-{
-    FILE *file = fopen("/proc/self/statm", "r");
-    char line[128] = "";
-    uint64_t pages = 0;
-
-    CHECK(file != NULL);
-    CHECK(fgets(line, sizeof(line), file) != NULL);
-    (void)fclose(file);
-    /* Pages in all, pages resident, and so on. */
-    char *second = strchr(line, ' ');
-    CHECK(second != NULL);
-    second++;
-    second[strcspn(second, " ")] = '\0';
-    CHECK_OP(parse_u64(second, 1, UINT32_MAX, &pages), ==, ERR_OK);
-    return pages * (uint64_t)sysconf(_SC_PAGESIZE);
-}
-
 int main(int argc, char **argv)
 {
     struct bench bench = {.rows = ROWS_DEFAULT};
@@ -177,10 +155,10 @@ int main(int argc, char **argv)
     CHECK(bench.map != NULL);
     store_fixture_init(&bench.fixture);
     bench.fixture.has_default_sizes = true;
-    uint64_t before = resident_bytes();
+    uint64_t before = load_resident_bytes("self");
     store_fixture_open(&bench.fixture);
     printf("rows=%" PRIu64 " row_bytes=%u\n", bench.rows, ROW_BYTES);
-    printf("open_resident_bytes=%" PRIu64 "\n", resident_bytes() - before);
+    printf("open_resident_bytes=%" PRIu64 "\n", load_resident_bytes("self") - before);
     bench_put(&bench);
     bench_get(&bench);
     bench_scan(&bench);

@@ -7,29 +7,10 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}"
+. tests/lib/figures.bash
 ENTRIES=${1:-1000000}
 
-ensemble_setup
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
-
-# memory FIELD I: prints a memory figure of replica I, in MiB.
-memory()
-{
-    awk -v field="$1:" '$1 == field { printf "%d", $2 / 1024 }' "/proc/${PIDS[$2]}/status"
-}
-
 now_ms() { date +%s%3N; }
-
-start_writers()
-{
-    in_background "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers 1 2)" \
-        --outstanding 256 --seconds 3600 --folder /set --nodes 1000 >/dev/null 2>&1
-    WRITERS=$!
-}
 
 # is_near I: replica 3 is at most 1,000 entries behind replica I.
 is_near() { [ "$(applied 3)" -gt 0 ] && [ $(($(applied 3) + 1000)) -ge "$(applied "$1")" ]; }
@@ -45,14 +26,14 @@ measure()
     target=$((begin + ENTRIES))
     wait_for 600 has_applied 1 "$target"
     away=$((($(applied 1) - begin) * 1000 / ($(now_ms) - away_begin)))
-    before_mib=$(memory VmRSS "$leader")
+    before_mib=$(mib VmRSS "${PIDS[leader]}")
     [ "$fault" = "away" ] || rm -rf "$T/3/data"
     begin=$(applied "$leader")
     away_begin=$(now_ms)
     start_replica 3
     wait_for 600 is_near "$leader"
     took=$(($(now_ms) - away_begin))
-    after_mib=$(memory VmHWM "$leader")
+    after_mib=$(mib VmHWM "${PIDS[leader]}")
     printf '%-26s %9s %8s %10s %10s %8s %8s\n' "$name" "$took" \
         "$(grep -c event=snapshot_installed "$T/3/log" || true)" "$away" \
         "$((($(applied "$leader") - begin) * 1000 / took))" "$before_mib" "$after_mib"
@@ -62,15 +43,11 @@ measure()
 printf '%-26s %9s %8s %10s %10s %8s %8s   (%s entries)\n' "" "back ms" snapshot "before /s" \
     "beside /s" "RSS MiB" "HWM MiB" "$ENTRIES"
 for keep in 256 16; do
-    write_configs 3
-    sed -i "1i log_keep_mib = $keep" "$T"/*/conf
+    SETTINGS="log_keep_mib = $keep" write_configs 3
     start_replicas
-    start_writers
+    in_background "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers 1 2)" \
+        --outstanding 256 --seconds 3600 --folder /set --nodes 1000 >/dev/null 2>&1
     measure "away, log_keep_mib = $keep" away
     measure "wiped, log_keep_mib = $keep" wiped
-    end_process "$WRITERS"
-    for i in 1 2 3; do
-        stop_replica "$i"
-        rm -rf "${T:?}/$i"
-    done
+    start_over
 done

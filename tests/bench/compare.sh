@@ -16,16 +16,9 @@ fi
 mapfile -t BUILDS < <(realpath -e "$@")
 [ ${#BUILDS[@]} -eq $# ] || exit 2
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}" "${ROUNDS:=25}" "${MS:=200}" "${BYTES:=1024}"
+: "${ROUNDS:=25}" "${MS:=200}" "${BYTES:=1024}"
 read -ra LOADS <<<"${LOADS:-set:1 set:64 set:256 create:64}"
-
-ensemble_setup
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 
 ADDRESSES=() SERVER_PIDS=() # by build
 

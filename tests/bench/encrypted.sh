@@ -6,19 +6,11 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}"
 ROUNDS=${1:-5}
 
-ensemble_setup
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 start_ensemble 3
-wait_for 20 ctl 1 key ls >/dev/null
-ctl 1 key add bench >"$T/key"
+add_key bench
 
 # load SUM WHAT IN-FLIGHT OPTION...: runs the load for a second, and adds its operations to $SUM and the replicas'
 # processor time to $SUM_ticks. The nodes belong to the measuring client, which without a key is the user nobody.
@@ -27,7 +19,7 @@ load()
     local -n sum=$1 ticks=$1_ticks
     local before
     before=$(cpu_ticks "${PIDS[@]}")
-    sum=$((sum + $("$QUORUMFS_TESTS/bench/bench_native" "$2" --server "127.0.0.1:${CLIENT_PORTS[1]}" --nodes 10 \
+    sum=$((sum + $(native "$2" --server "127.0.0.1:${CLIENT_PORTS[1]}" --nodes 10 \
         --outstanding "$3" --seconds 1 "${@:4}" | value ops)))
     ticks=$((ticks + $(cpu_ticks "${PIDS[@]}") - before))
 }
@@ -40,7 +32,7 @@ for what in set get; do
         plain=0 plain_ticks=0 encrypted=0 encrypted_ticks=0
         for ((i = 0; i < ROUNDS; i++)); do
             load plain $what $flight --folder /plain
-            load encrypted $what $flight --folder /encrypted --key "$T/key"
+            load encrypted $what $flight --folder /encrypted --key "$T/bench.key"
         done
         printf '%-5s %10s | %10s %10s %6s | %s and %s\n' $what $flight $((plain / ROUNDS)) \
             $((encrypted / ROUNDS)) "$(ratio $encrypted $plain)" "$(ratio $((plain_ticks * 10000)) $plain)" \

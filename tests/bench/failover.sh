@@ -8,16 +8,10 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/history.bash
+. tests/lib/figures.bash
 . tests/lib/history.bash
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}"
 ROUNDS=${1:-20}
 
-ensemble_setup
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 start_ensemble 3
 
 # gap FAULT: runs one round and appends the gap in ms to $T/FAULT.

@@ -9,21 +9,14 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-# shellcheck source=tests/lib/turns.bash
 . tests/lib/turns.bash
-# The test libraries close descriptor 3 of bats in their children, so it must exist.
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}" "${ROUNDS:=7}" "${SECONDS_EACH:=2}" "${VERSIONS:=1000000}"
+: "${ROUNDS:=7}" "${SECONDS_EACH:=2}" "${VERSIONS:=1000000}"
 
 # sets FOLDER IN_FLIGHT SECONDS: prints the rate.
 sets()
 {
-    "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers 1)" --folder "$1" --nodes 1000 \
-        --outstanding "$2" --seconds "$3" | value ops_per_s
+    native set --server "$(servers 1)" --folder "$1" --nodes 1000 --outstanding "$2" --seconds "$3" | value ops_per_s
 }
 
 # ms COMMAND...: the median time of five runs.
@@ -70,7 +63,7 @@ restart()
     begin=${EPOCHREALTIME/./}
     start_replica 1
     until ctl 1 stat / >/dev/null 2>&1; do :; done
-    echo "$1: start $(((${EPOCHREALTIME/./} - begin) / 1000)) ms, then $(($(rss_kib "${PIDS[1]}") / 1024)) MiB"
+    echo "$1: start $(((${EPOCHREALTIME/./} - begin) / 1000)) ms, then $(mib VmRSS "${PIDS[1]}") MiB"
 }
 
 is_empty() { ctl 1 --json history /with | grep -q '"bytes": *0\b'; }
@@ -95,13 +88,13 @@ versions()
     PREFIX=with_turns
     start_ensemble 1
     fill /without
-    echo "without a history: $(($(rss_kib "${PIDS[1]}") / 1024)) MiB under load"
+    echo "without a history: $(mib VmRSS "${PIDS[1]}") MiB under load"
     restart "without a history"
     ctl 1 create --dir /with >/dev/null
     ctl 1 history --keep 30d --bytes 10G /with >/dev/null
     middle=$(($(applied 1) + VERSIONS / 2))
     fill /with
-    echo "$VERSIONS versions: $(($(rss_kib "${PIDS[1]}") / 1024)) MiB under load, $(du -sm "$T/1" | cut -f 1) MiB on disk"
+    echo "$VERSIONS versions: $(mib VmRSS "${PIDS[1]}") MiB under load, $(du -sm "$T/1" | cut -f 1) MiB on disk"
     restart "$VERSIONS versions"
     echo "quorumctl: stat $(ms ctl 1 stat $file) ms, log of a file $(ms ctl 1 log $file) ms," \
         "ls -l of 1,000 files $(ms ctl 1 ls -l /with/000000) ms, then $(ms ctl 1 ls -l --at $middle /with/000000) ms"
@@ -113,6 +106,4 @@ versions()
     longest "64 MiB expire" forget
 }
 
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
-ensemble_setup
 "${1:-writes}"

@@ -6,14 +6,9 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# The test libraries close descriptor 3 of bats in their children, so it must exist.
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}" "${STORM_SECONDS:=5}"
+. tests/lib/figures.bash
+: "${STORM_SECONDS:=5}"
 
-ensemble_setup
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 start_ensemble 3
 mount_tree a 1 2 3
 mount_tree b 2 3 1
@@ -96,7 +91,7 @@ echo "replays: $(awk -v n="$(($(figure replayed) - before))" -v ns="$((end - beg
     'BEGIN { printf "%d of 1000 changes, %.0f", n, n / ns * 1e9 }') a second, with the changes themselves"
 
 # The storm: sets at full speed of nodes that the other mount holds.
-"$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers 1)" --folder /storm --outstanding 64 \
+native set --server "$(servers 1)" --folder /storm --outstanding 64 \
     --nodes 100 --ops 200 >"$T/load.out"
 sync "$T/b"
 storm=$(dirname "$(find "$T/b/storm" -type f | head -n 1)")

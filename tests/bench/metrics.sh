@@ -7,17 +7,10 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}"
 SECONDS_EACH=${1:-8}
 FUNCTIONS='histogram_add|replica_clock_us|replica_read_begins|replica_read_ends|answer_metrics|past_take'
 
-ensemble_setup
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 PORT=$(free_ports 1)
 # shellcheck disable=SC2034 # write_configs uses it
 HTTP=(x "127.0.0.1:$PORT")
@@ -26,7 +19,7 @@ start_ensemble 3
 ctl 1 create --dir /bench >/dev/null
 
 for what in set get; do
-    "$QUORUMFS_TESTS/bench/bench_native" $what --server "127.0.0.1:${CLIENT_PORTS[1]}" --nodes 10 --folder /bench \
+    native $what --server "127.0.0.1:${CLIENT_PORTS[1]}" --nodes 10 --folder /bench \
         --outstanding 64 --seconds $((SECONDS_EACH + 2)) >/dev/null &
     load=$!
     perf record -q -F 999 --call-graph dwarf,2048 -o "$T/perf" -p "$(IFS=,; echo "${PIDS[*]}")" -- \

@@ -8,23 +8,10 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-# The test libraries close descriptor 3 of bats in their children, so it must exist.
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}" "${AGE:=0}" "${FILES:=10000}"
+: "${AGE:=0}" "${FILES:=10000}"
 
-finish()
-{
-    umount "$T/floor" "$T/tmpfs" 2>/dev/null || true
-    BATS_TEST_COMPLETED=1
-    ensemble_teardown
-}
-
-ensemble_setup
-trap finish EXIT
+trap 'umount "$T/floor" "$T/tmpfs" 2>/dev/null || true; finish' EXIT
 
 # ---- programs ----
 
@@ -129,7 +116,7 @@ for what in stat enoent cat ls rewrite create cycle; do
     printf '%-8s %10s %10s %10s %12s %12s\n' $what "$a" "$b" "$c" "$(ratio "$c" "$a")" "$(ratio "$c" "$b")"
 done
 echo "cat: open, read, read, close. cycle: create, write, close, unlink."
-entry=$("$QUORUMFS_TESTS/bench/bench_native" set --server "unix:$T/1/sock" --seconds 2 | value p50_us)
+entry=$(native set --server "unix:$T/1/sock" --seconds 2 | value p50_us)
 start_nfs
 nfs=$(python3 tests/bench/nfs.py "$NFS_PORT" 300)
 echo "one log entry: $entry us. NFS: create $(value create_us <<<"$nfs") us, unlink $(value unlink_us <<<"$nfs") us"
@@ -137,8 +124,8 @@ echo
 echo "programs, ms: untar of $FILES files of 1 KB, rsync -a and git clone of 1,000"
 make_sources
 compare_programs "$entry"
-"$QUORUMFS_TESTS/bench/bench_native" fill --server "$(servers)" --nodes 20000 --outstanding 256 >&8
+native fill --server "$(servers)" --nodes 20000 --outstanding 256 >&8
 echo "quorumctl rm -r of 20,000 files: $(($(us ctl 1 rm -r /fill) / 1000)) ms"
 echo
-echo "memory of a replica: $(for i in 1 2 3; do awk '/^VmRSS/ { printf "%d ", $2 / 1024 }' "/proc/${PIDS[i]}/status"; done)MiB;" \
-    "of the mount: $(awk '/^VmRSS/ { printf "%d", $2 / 1024 }' "/proc/${MOUNT_PIDS[a]}/status") MiB"
+echo "memory of a replica: $(for pid in "${PIDS[@]}"; do echo -n "$(mib VmRSS "$pid") "; done)MiB;" \
+    "of the mount: $(mib VmRSS "${MOUNT_PIDS[a]}") MiB"

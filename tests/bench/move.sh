@@ -8,19 +8,13 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/zookeeper.bash
+. tests/lib/figures.bash
 . tests/lib/zookeeper.bash
-exec 3>/dev/null
 : "${RUNNING:=100000}"
 [ $# -gt 0 ] || set -- 100000 1000000
 
 ZOOKEEPER_OPTIONS=(-Xmx4g -Dzookeeper.jmx.log4j.disable=true -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
     -Dzookeeper.DigestAuthenticationProvider.superDigest="$SUPER_DIGEST")
-
-ensemble_setup
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 
 row() { printf '%-44s %9s %8s %12s\n' "$@"; }
 
@@ -28,15 +22,7 @@ row() { printf '%-44s %9s %8s %12s\n' "$@"; }
 move()
 {
     local figures
-    if ! figures=$(python3 - "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" "${@:2}" 2>"$T/move.log" <<'PYTHON'
-import os, subprocess, sys, time
-begin = time.monotonic()
-program = subprocess.Popen(sys.argv[1:], stdout=sys.stderr)
-_, status, used = os.wait4(program.pid, 0)
-print(f'{time.monotonic() - begin:.1f} {used.ru_utime + used.ru_stime:.1f} {used.ru_maxrss // 1024}')
-sys.exit(status != 0)
-PYTHON
-    ); then
+    if ! figures=$(cost "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" "${@:2}" 2>"$T/move.log"); then
         tail -n 5 "$T/move.log" >&2
         return 1
     fi
@@ -56,8 +42,7 @@ start_peer()
     wait_for 300 zookeeper_serves "$ZOOKEEPER"
     begin=$(($(date +%s%1N) - begin))
     [ -z "$1" ] || row "$1" "$((begin / 10)).$((begin % 10))" \
-        "$(awk '{ printf "%.1f", ($14 + $15) / 100 }' "/proc/${ZOOKEEPER_PIDS[1]}/stat")" \
-        "$(awk '/^VmHWM/ { print int($2 / 1024) }' "/proc/${ZOOKEEPER_PIDS[1]}/status")"
+        "$(ratio "$(cpu_ticks "${ZOOKEEPER_PIDS[1]}")" 100)" "$(mib VmHWM "${ZOOKEEPER_PIDS[1]}")"
 }
 
 # Measures how long clients wait after they have left the source, while --follow checks each node once more. The only

@@ -7,33 +7,24 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-# shellcheck source=tests/lib/turns.bash
 . tests/lib/turns.bash
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}"
 LOAD=$QUORUMFS_TESTS/bench/bench_rollout
 HOSTS=${1:-10000}
 CHANGES=3
 RATE=200
 
-ensemble_setup
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 read -ra HTTP <<<"x 127.0.0.1:$(free_ports 1)"
 BATS_FILE_TMPDIR=$T write_turns_library
 PREFIX=with_turns
 start_ensemble 3
-wait_for 20 ctl 1 key ls >/dev/null
-ctl 1 key add hosts >"$T/hosts.key"
+add_key hosts
 ctl 1 create --dir /config >/dev/null
 ctl 1 create /config/main 0 >/dev/null
 ctl 1 create /other >/dev/null
 ctl 1 history --keep 30d /config >/dev/null
 
-IFS=, read -ra addresses <<<"$(printf '127.0.0.1:%d,' "${CLIENT_PORTS[@]:1}")"
+IFS=, read -ra addresses <<<"$(all_addresses)"
 begin hosts "$T/hosts.key" "$HOSTS" "${addresses[@]}"
 wait_for 180 said ready
 in_background "$LOAD" writes "$T/hosts.key" "$RATE" "${addresses[0]}" >"$T/writes"

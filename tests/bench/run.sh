@@ -6,16 +6,7 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-# The test libraries close descriptor 3 of bats in their children, so it must exist.
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}"
-
-ensemble_setup
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 
 # Measures one fdatasync of 4 KiB, which limits the rate of single writes.
 sync_us()
@@ -44,7 +35,7 @@ for what in set get create; do
     nodes=1000
     [ $what = create ] && nodes=20000
     for outstanding in 1 64 256; do
-        line=$("$QUORUMFS_TESTS/bench/bench_native" $what --server "$(servers 1)" \
+        line=$(native $what --server "$(servers 1)" \
             --outstanding $outstanding --seconds 3 --folder "/$what-$outstanding" \
             --nodes "$nodes" | tail -n 1)
         printf '%-8s %12s %12s %12s %12s\n' "$what" "$outstanding" "$(value ops_per_s <<<"$line")" \
@@ -58,29 +49,14 @@ echo "one set at a time is $(ratio "$one" "$limit") times an fdatasync"
 echo
 
 echo
-BATS_TEST_COMPLETED=1 ensemble_teardown
-trap - EXIT
-tests/bench/mount.sh
-echo
-tests/bench/inotify.sh
-echo
-tests/bench/failover.sh
-echo
-tests/bench/catchup.sh
-echo
-tests/bench/zookeeper.sh
-echo
-tests/bench/sweep.sh
-echo
-tests/bench/encrypted.sh
-echo
-tests/bench/mounts.sh
-echo
+start_over
+for script in mount.sh inotify.sh failover.sh catchup.sh zookeeper.sh sweep.sh encrypted.sh mounts.sh; do
+    tests/bench/$script
+    echo
+done
 tests/bench/history.sh writes
 tests/bench/history.sh versions
-echo
-tests/bench/rollout.sh
-echo
-tests/bench/move.sh
-echo
-tests/bench/snapshot.sh
+for script in rollout.sh move.sh snapshot.sh; do
+    echo
+    tests/bench/$script
+done

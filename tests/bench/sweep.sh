@@ -6,18 +6,13 @@
 # docs/performance, draws them, and renews the tables in docs/performance.md (plot.py). Takes about ten minutes on two
 # processors. Part of `make bench`; without the package zookeeper only our side.
 #
-# ONLY="cache replicas": these series. NODES, REPLICAS: only these sizes. QUICK=1: small numbers, to try it out; docs/ stays as it is. FOLDER: another one.
+# ONLY="cache replicas": these series. NODES, REPLICAS: only these sizes. QUICK=1: small numbers, to try it out;
+# docs/ stays as it is. FOLDER: another folder for the results.
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/zookeeper.bash
-. tests/lib/zookeeper.bash
-# shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}"
+. tests/lib/zookeeper.bash
 TIME=2
 : "${REPLICAS:=1 3 5 7}"
 : "${NODES:=1000 100000 1000000 5000000}"
@@ -41,19 +36,13 @@ ask()
     [ -z "$1" ] || "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$1" --seconds $TIME "${@:2}" | tail -n 1
 }
 
-finish() { [ -z "${OURS:-}" ] || BATS_TEST_COMPLETED=1 ensemble_teardown; }
-
-# start N: so many servers of each, in the place of those before; in OURS and THEIRS.
+# start N: replaces the servers by N new ones of each system, whose addresses are in OURS and THEIRS.
 start()
 {
     local what
-    finish
-    ensemble_setup
-    write_configs "$1"
-    sed -i '1i zk_connections_max = 0\njute_maxbuffer = 4M' "$T"/*/conf
-    start_replicas
-    OURS=$(printf '127.0.0.1:%d,' "${CLIENT_PORTS[@]:1}")
-    OURS=${OURS%,}
+    start_over
+    start_with "$1" 'zk_connections_max = 0' 'jute_maxbuffer = 4M'
+    OURS=$SERVERS
     THEIRS=
     [ -e /usr/share/java/zookeeper.jar ] || return 0
     start_zookeeper "$1"
@@ -64,7 +53,7 @@ start()
     done
 }
 
-# A row of the table, also for those who wait.
+# Prints a row, and appends it to the table.
 row() { (IFS=$'\t' && echo "$*") | tee -a "$FOLDER/$SERIES.tsv"; }
 
 # compare X OPTIONS...: sets and gets at both, one after the other.
@@ -79,8 +68,6 @@ compare()
     done
 }
 
-mib() { [ $# = 0 ] || echo $(($(rss_kib "$1") / 1024)); }
-
 # ---- the series ----
 
 nodes()
@@ -91,7 +78,7 @@ nodes()
         ask "$OURS" --nodes "$count" fill
         ask "$THEIRS" --nodes "$count" fill
         compare "$count" --nodes "$count" --sessions 8 --in-flight 8
-        row "$count" memory "$(mib "${PIDS[1]}")" "$(mib ${ZOOKEEPER_PIDS[1]:+"${ZOOKEEPER_PIDS[1]}"})"
+        row "$count" memory "$(mib VmRSS "${PIDS[1]}")" "${THEIRS:+$(mib VmRSS "${ZOOKEEPER_PIDS[1]}")}"
         ours=$(ask "$OURS" --nodes "$count" list)
         theirs=$(ask "$THEIRS" --nodes "$count" list)
         for what in first again changed; do
@@ -137,7 +124,6 @@ replicas()
     done
 }
 
-trap finish EXIT
 mkdir -p "$FOLDER"
 for SERIES in ${ONLY:-nodes cache sessions values replicas}; do
     echo "$SERIES: what, quorumfs and ZooKeeper per second, p99 of both in us ($SECONDS s)"

@@ -11,14 +11,8 @@
 set -eu
 
 cd "$(dirname "$0")/../.."
-# shellcheck source=tests/lib/ensemble.bash
-. tests/lib/ensemble.bash
-# shellcheck source=tests/lib/zookeeper.bash
-. tests/lib/zookeeper.bash
-# shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-exec 3>/dev/null
-: "${QUORUMFS_TESTS:?}"
+. tests/lib/zookeeper.bash
 LOAD=$QUORUMFS_TESTS/bench/bench_zookeeper
 TIME=${1:-3}
 ROUNDS=${ROUNDS:-5}
@@ -30,14 +24,6 @@ BACK=$((MANY / 10))
 # As Debian installs it: Java's optimising compiler is on, and every write is synced.
 JAVA=(java)
 ZOOKEEPER_OPTIONS=(-Dzookeeper.jmx.log4j.disable=true -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
-
-ensemble_setup
-trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
-
-zookeeper_pids()
-{
-    echo "${ZOOKEEPER_PIDS[@]:1}"
-}
 
 declare -A ADDRESSES=() SERVER_PIDS=() # by system
 
@@ -95,84 +81,82 @@ compare_all()
     done
 }
 
-# idle NAME ADDRESSES PIDS...: what sessions cost that only ping.
+# on_both FUNCTION ARGUMENT...: calls it for each system, with `name`, `servers`, `pids` and `leader_pid` set.
+on_both()
+{
+    local system name servers pids leader_pid
+    for system in quorumfs ${THEIRS:+zookeeper}; do
+        servers=${ADDRESSES[$system]}
+        read -ra pids <<<"${SERVER_PIDS[$system]}"
+        if [ "$system" = quorumfs ]; then
+            name=ours leader_pid=${PIDS[$(leader)]}
+        else
+            name=theirs leader_pid=${ZOOKEEPER_PIDS[THEIR_LEADER]}
+        fi
+        "$@"
+    done
+}
+
+# Measures the cost of sessions that only ping.
 idle()
 {
-    local name=$1 servers=$2 before after ticks
-    shift 2
-    before=$(rss_kib "$@")
-    "$LOAD" --server "$servers" --sessions "$MANY" --timeout-ms 10000 --seconds 12 idle \
-        >"$T/said" 3>&- 8>&- &
-    LOAD_PID=$!
+    local before after ticks
+    before=$(rss_kib "${pids[@]}")
+    begin --server "$servers" --sessions "$MANY" --timeout-ms 10000 --seconds 12 idle
     wait_for 120 said opened
-    ticks=$(cpu_ticks "$@")
+    ticks=$(cpu_ticks "${pids[@]}")
     sleep 10
-    ticks=$(($(cpu_ticks "$@") - ticks))
-    after=$(rss_kib "$@")
+    ticks=$(($(cpu_ticks "${pids[@]}") - ticks))
+    after=$(rss_kib "${pids[@]}")
     wait "$LOAD_PID"
     printf '%-10s %s sessions pinging every 3.3 s: opened in %s ms, %s KiB more (%s before), %s%% of a processor, expired %s\n' \
-        "$name" "$MANY" "$(grep ^opened "$T/said" | value ms)" $((after - before)) \
-        "$before" "$(awk -v t=$ticks 'BEGIN { print t / 10 }')" \
-        "$(value expired <"$T/said")"
+        "$name" "$MANY" "$(said_of opened ms)" $((after - before)) "$before" \
+        "$(awk -v t=$ticks 'BEGIN { print t / 10 }')" "$(said_of idle expired)"
 }
 
-# watch NAME ADDRESSES NODES PIDS...: as many watches as sessions on one node, or on each of some.
+# watch NODES: every session watches each of the nodes.
 watch()
 {
-    local name=$1 servers=$2 nodes=$3 before
-    shift 3
-    before=$(rss_kib "$@")
-    begin --server "$servers" --sessions "$MANY" --nodes "$nodes" watch
+    local before
+    before=$(rss_kib "${pids[@]}")
+    begin --server "$servers" --sessions "$MANY" --nodes "$1" watch
     wait_for 180 said watching
-    before=$(($(rss_kib "$@") - before))
+    before=$(($(rss_kib "${pids[@]}") - before))
     go
     printf '%-10s %s watches on %s node(s): set in %s ms, %s KiB with the sessions, all fired within %s ms\n' \
-        "$name" $((MANY * nodes)) "$nodes" "$(grep ^watching "$T/said" | value ms)" "$before" \
-        "$(grep ^fired "$T/said" | value ms)"
+        "$name" $((MANY * $1)) "$1" "$(said_of watching ms)" "$before" "$(said_of fired ms)"
 }
 
-# come_back NAME ADDRESSES LEADER-PID: the first address is the leader's.
 come_back()
 {
-    begin --server "$2" --sessions "$BACK" --timeout-ms 10000 return
+    begin --server "$servers" --sessions "$BACK" --timeout-ms 10000 return
     wait_for 60 said opened
-    kill -9 "$3"
+    kill -9 "$leader_pid"
     go
-    printf '%-10s %s sessions when the leader dies: all back after %s ms, expired %s\n' "$1" "$BACK" \
-        "$(grep ^returned "$T/said" | value ms)" "$(value expired <"$T/said")"
+    printf '%-10s %s sessions when the leader dies: all back after %s ms, expired %s\n' "$name" "$BACK" \
+        "$(said_of returned ms)" "$(said_of returned expired)"
 }
 
-write_configs 3
-sed -i '1i zk_connections_max = 0' "$T"/*/conf
-start_replicas
-OURS=$(client_addresses)
+start_with 3 'zk_connections_max = 0'
+ADDRESSES[quorumfs]=$(client_addresses)
+SERVER_PIDS[quorumfs]=${PIDS[*]}
 THEIRS=
 if [ -e /usr/share/java/zookeeper.jar ]; then
     start_zookeeper 3
-    IFS=, read -ra ports <<<"$ZOOKEEPER"
     for i in 1 2 3; do
-        if four_letters "${ports[i - 1]}" srvr | grep -q '^Mode: leader'; then
+        if four_letters "$(cut -d , -f "$i" <<<"$ZOOKEEPER")" srvr | grep -q '^Mode: leader'; then
             THEIR_LEADER=$i
         fi
     done
     THEIRS=$(leader_first "$ZOOKEEPER" "$THEIR_LEADER")
+    ADDRESSES[zookeeper]=$THEIRS
+    SERVER_PIDS[zookeeper]=${ZOOKEEPER_PIDS[*]:1}
 fi
-
-# Split the process ids at blanks and newlines, into one array element each.
-IFS=$' \n' read -r -d '' -a their_pids < <([ -z "$THEIRS" ] || zookeeper_pids) || true
-
-ADDRESSES=([quorumfs]=$OURS [zookeeper]=$THEIRS)
-SERVER_PIDS=([quorumfs]=${PIDS[*]} [zookeeper]=${their_pids[*]})
 start_floor
 compare_all
 [ -z "${ONLY_LOADS:-}" ] || exit 0
 echo
-idle ours "$OURS" "${PIDS[@]}"
-[ -z "$THEIRS" ] || idle theirs "$THEIRS" "${their_pids[@]}"
-watch ours "$OURS" 1 "${PIDS[@]}"
-[ -z "$THEIRS" ] || watch theirs "$THEIRS" 1 "${their_pids[@]}"
-watch ours "$OURS" 10 "${PIDS[@]}"
-[ -z "$THEIRS" ] || watch theirs "$THEIRS" 10 "${their_pids[@]}"
-
-come_back ours "$OURS" "${PIDS[$(leader)]}"
-[ -z "$THEIRS" ] || come_back theirs "$THEIRS" "${ZOOKEEPER_PIDS[THEIR_LEADER]}"
+on_both idle
+on_both watch 1
+on_both watch 10
+on_both come_back

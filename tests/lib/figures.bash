@@ -1,47 +1,74 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# What the scripts of tests/bench share: figures from lines of key=value, what processes cost, and a load that goes on
-# when it is told. Behind ../lib/ensemble.
+# The start of each script in tests/bench, which sources this file from the top folder. Creates the folder $T, and ends
+# all processes with the script. Has helpers for lines of key=value, for the cost of processes, and for loads.
 
-# all_values KEY: prints its values from lines of key=value on stdin.
-all_values()
+. tests/lib/ensemble.bash
+: "${QUORUMFS_TESTS:?}"
+exec 3>/dev/null # The test libraries close descriptor 3 of bats in their children, so it must exist.
+
+finish() { BATS_TEST_COMPLETED=1 ensemble_teardown; }
+
+# Ends all processes, and continues in a new folder.
+start_over()
 {
-    tr ' ' '\n' | sed -n "s/^$1=//p"
+    finish
+    ensemble_setup
 }
 
-value()
+ensemble_setup
+trap finish EXIT
+
+# ---- figures, from standard input ----
+
+# all_values KEY, value KEY: print all values of the key in lines of key=value, or its last one.
+all_values() { tr ' ' '\n' | sed -n "s/^$1=//p"; }
+value() { all_values "$1" | tail -n 1; }
+
+median() { sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
+median_of() { all_values "$1" | median; }
+
+ratio() { awk -v a="$1" -v b="$2" 'BEGIN { if (b > 0) printf "%.1f", a / b; else printf "-" }'; }
+
+# ---- processes ----
+
+# mib FIELD PID: prints a memory figure of the process, such as VmRSS.
+mib() { awk -v field="$1:" '$1 == field { printf "%d", $2 / 1024 }' "/proc/$2/status"; }
+
+# rss_kib PID..., cpu_ticks PID...: print the sum of their memory, or of their processor time in hundredths of a second.
+rss_kib() { printf '/proc/%s/status\n' "$@" | xargs cat | awk '/^VmRSS/ { sum += $2 } END { printf "%d\n", sum }'; }
+cpu_ticks() { printf '/proc/%s/stat\n' "$@" | xargs cat | awk '{ sum += $14 + $15 } END { printf "%d\n", sum }'; }
+
+# cost COMMAND...: prints its seconds, its processor seconds and its peak memory in MiB. Its output goes to stderr.
+cost()
 {
-    all_values "$1" | tail -n 1
+    python3 - "$@" <<'PYTHON'
+import os, subprocess, sys, time
+begin = time.monotonic()
+_, status, used = os.wait4(subprocess.Popen(sys.argv[1:], stdout=sys.stderr).pid, 0)
+print(f'{time.monotonic() - begin:.1f} {used.ru_utime + used.ru_stime:.1f} {used.ru_maxrss // 1024}')
+sys.exit(status != 0)
+PYTHON
 }
 
-# The median of the numbers on stdin.
-median()
-{
-    sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'
-}
+# ---- loads ----
 
-median_of()
-{
-    all_values "$1" | median
-}
+native() { "$QUORUMFS_TESTS/bench/bench_native" "$@"; }
 
-# leader_first ADDRESSES LEADER: the same addresses, with the leader's (counted from 1) first.
-leader_first()
-{
-    local all
-    IFS=, read -ra all <<<"$1"
-    local first=${all[$2 - 1]}
-    unset "all[$2 - 1]"
-    (IFS=, && echo "$first,${all[*]}")
-}
+# Prints the client addresses of the replicas, with commas.
+all_addresses() { printf '127.0.0.1:%d\n' "${CLIENT_PORTS[@]:1}" | paste -s -d ,; }
 
-# The addresses of our replicas for ZooKeeper clients, with the leader's first.
-client_addresses()
+# leader_first ADDRESSES LEADER: prints the same addresses, with the leader's (counted from 1) first.
+leader_first() { tr , '\n' <<<"$1" | awk -v n="$2" '{ print NR != n, $0 }' | sort -s -k 1,1 | cut -c 3- | paste -s -d ,; }
+
+client_addresses() { leader_first "$(all_addresses)" "$(leader)"; }
+
+# add_key NAME: adds a key to the ensemble, and writes it to $T/NAME.key.
+add_key()
 {
-    local all
-    all=$(printf '127.0.0.1:%d,' "${CLIENT_PORTS[@]:1}")
-    leader_first "${all%,}" "$(leader)"
+    wait_for 20 ctl 1 key ls
+    ctl 1 key add "$1" >"$T/$1.key"
 }
 
 # run_load ADDRESSES "PIDS" REQUEST:IN-FLIGHT OPTION...: prints the line of bench_zookeeper. 64 in flight are 8
@@ -54,32 +81,7 @@ run_load()
         --sessions "$sessions" --in-flight $((${3#*:} / sessions)) "${@:4}" "${3%:*}" | grep '^what='
 }
 
-ratio()
-{
-    awk -v a="$1" -v b="$2" 'BEGIN { if (b > 0) printf "%.1f", a / b; else printf "-" }'
-}
-
-# rss_kib PIDS...: their memory.
-rss_kib()
-{
-    local pid sum=0
-    for pid in "$@"; do
-        sum=$((sum + $(awk '/^VmRSS/ { print $2 }' "/proc/$pid/status")))
-    done
-    echo $sum
-}
-
-# Seconds of processor time, in hundredths.
-cpu_ticks()
-{
-    local pid sum=0
-    for pid in "$@"; do
-        sum=$((sum + $(awk '{ print $14 + $15 }' "/proc/$pid/stat")))
-    done
-    echo $sum
-}
-
-# begin ARGUMENTS...: a load that waits for a line from us; what it says is in $T/said.
+# begin ARGUMENT...: starts the program $LOAD, which waits for a line from `go`. Its output is in $T/said.
 begin()
 {
     rm -f "$T/go"
@@ -98,7 +100,6 @@ go()
     wait "$LOAD_PID"
 }
 
-said()
-{
-    grep -q "^$1 " "$T/said"
-}
+# said WORD: the load has printed a line that starts with the word. said_of WORD KEY prints a value of that line.
+said() { grep -q "^$1 " "$T/said"; }
+said_of() { grep "^$1 " "$T/said" | value "$2"; }
