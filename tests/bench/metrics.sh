@@ -9,7 +9,7 @@ set -eu
 cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
 SECONDS_EACH=${1:-8}
-FUNCTIONS='histogram_add|replica_clock_us|replica_read_begins|replica_read_ends|answer_metrics|past_take'
+FUNCTIONS='histogram_add|replica_clock_us|replica_read_begins|replica_read_ends|answer_metrics|time_series_take'
 
 PORT=$(free_ports 1)
 # shellcheck disable=SC2034 # write_configs uses it

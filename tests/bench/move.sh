@@ -62,7 +62,7 @@ zk = KazooClient(sys.argv[1]); zk.start(60); print("ready", flush=True); sys.std
     follow=$!
     OTHERS+=("$client" "$follow")
     # Wait until the first pass has copied the changes so far.
-    wait_for 3600 grep -q 'the source has 1 clients' "$T/follow"
+    wait_for 3600 grep -q 'the source has' "$T/follow"
     begin=$(date +%s%1N)
     exec 9>&-
     wait "$client"
