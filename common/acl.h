@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper's access control lists, as bytes and as text. A "line" is one entry of a list. Any thread.
+ * ZooKeeper's access control lists, in binary and in text form. A "line" is one entry of a list. Any thread may call
+ * these functions.
  *
- * As bytes, in rows, commands and answers, a list is a run of lines: be32 permissions, length of the
- * scheme (a byte), scheme, be16 length of the id, id; at most ACL_BYTES_MAX. As text a line is
- * `SCHEME:ID:PERMISSIONS`, the permissions some of the letters cdrwa, and the lines are separated by commas, as in
- * zkCli.sh.
+ * The binary form is used in rows, commands and answers. It is a sequence of lines, at most ACL_BYTES_MAX in total:
+ *
+ *     be32 permissions, u8 length of the scheme, scheme, be16 length of the id, id
+ *
+ * The text form is that of zkCli.sh. Each line is `SCHEME:ID:PERMISSIONS`, where the permissions are some of the
+ * letters cdrwa. Lines are separated by commas.
  */
 #pragma once
 
@@ -26,11 +29,11 @@ enum acl_perm {
     ACL_ALL = 31,
 };
 
-/* The mode of nodes created by ZooKeeper clients, which only ACLs restrict. Mounts add the bits that a directory
- * needs. */
+/* The mode of nodes that ZooKeeper clients create. Only ACLs restrict these clients' access to such a node. Mounts add
+ * the search bits when they show the node as a directory. */
 #define PLAIN_MODE 0644u
 
-/* One line; points into the list, or at memory of the caller. */
+/* One line of an ACL. The pointers refer to the encoded list or to the caller's memory. */
 struct acl_line {
     uint32_t perms;
     const uint8_t *scheme;
@@ -39,13 +42,13 @@ struct acl_line {
     uint16_t id_len;
 };
 
-/* world:anyone:cdrwa: the same as no list at all. */
+/* The ACL world:anyone:cdrwa, which is equivalent to having no ACL. */
 extern const struct acl_line acl_open;
 
 /* Reads the line at *at and advances *at. False at the end, or if the bytes are malformed. */
 bool acl_next(const uint8_t *list, size_t len, size_t *at, struct acl_line *out);
 
-/* ERR_MEMORY, ERR_TOO_BIG leave the list as it was. */
+/* Appends a line to the list. On ERR_MEMORY or ERR_TOO_BIG the list is unchanged. */
 enum err acl_append(struct buffer *list, const struct acl_line *line);
 
 /* True if these bytes are a valid list. */
@@ -66,9 +69,9 @@ bool acl_is_allowed(const struct acl_line *line);
 /* True if the address in the id of `client` lies in the network of `line`. Both have the scheme ip. */
 bool acl_is_in_network(const struct acl_line *client, const struct acl_line *line);
 
-/* Parses text into *out, replacing its content. There must be 1 to ACL_LINES_MAX lines, all allowed.
- * ERR_ACL_INVALID, also for more than ACL_BYTES_MAX; ERR_MEMORY. */
+/* Parses the text of an ACL into *out, replacing its content. Fails with ERR_ACL_INVALID unless there are 1 to
+ * ACL_LINES_MAX lines, all of them allowed, of at most ACL_BYTES_MAX in total. Can also fail with ERR_MEMORY. */
 enum err acl_parse(const char *text, size_t len, struct buffer *out);
 
-/* Appends the text of a list. An empty list prints as acl_open. ERR_MEMORY. */
+/* Appends the text form of a list. An empty list prints as acl_open. Can fail with ERR_MEMORY. */
 enum err acl_print(const uint8_t *list, size_t len, struct buffer *out);

@@ -17,7 +17,7 @@
 
 #include "common/check.h"
 
-/* The first allocation: most messages fit, so that they cost one malloc. */
+/* Size of the first allocation. Most messages fit into it, so they need only one malloc. */
 #define CAPACITY_MIN 256u
 
 /* True if `len` more bytes stay within the maximum. */

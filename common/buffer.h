@@ -15,7 +15,8 @@ struct buffer {
     uint8_t *data; /* owned, NULL while capacity is 0 */
     size_t len;
     size_t capacity;
-    size_t max; /* 0 = no maximum; appending beyond it is ERR_TOO_BIG and changes nothing */
+    /* Maximum length, or 0 for none. An append beyond it fails with ERR_TOO_BIG and changes nothing. */
+    size_t max;
 };
 
 /* Frees the bytes; the struct is empty again and keeps its maximum. */
@@ -24,7 +25,7 @@ void buffer_done(struct buffer *buffer);
 /* Keeps the memory, drops the content. */
 void buffer_clear(struct buffer *buffer);
 
-/* Appends. ERR_MEMORY or ERR_TOO_BIG leave the buffer as it was. */
+/* These functions append to the buffer. On ERR_MEMORY or ERR_TOO_BIG the buffer is unchanged. */
 enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len);
 enum err buffer_append_u8(struct buffer *buffer, uint8_t value);
 enum err buffer_append_be16(struct buffer *buffer, uint16_t value);
@@ -35,8 +36,8 @@ enum err buffer_append_be64(struct buffer *buffer, uint64_t value);
 enum err buffer_printf(struct buffer *buffer, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Reserves `len` more bytes after buffer->len and returns their address, or NULL (memory, max). buffer->len is
- * unchanged; the caller adds the number of bytes written. */
+/* Reserves `len` more bytes after buffer->len and returns their address. Returns NULL if there is no memory or the
+ * maximum would be exceeded. buffer->len is unchanged; the caller adds the number of bytes written. */
 uint8_t *buffer_reserve(struct buffer *buffer, size_t len);
 
 /* Removes the first `len` (<= buffer->len) bytes. */

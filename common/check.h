@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * CHECK asserts conditions that only a bug of ours can break. On in release builds. Data from outside is never
- * CHECKed but refused.
+ * CHECK asserts conditions that only a bug of ours can break. It is active in release builds too. Never use CHECK on
+ * external input: reject bad input with an error.
  */
 #pragma once
 

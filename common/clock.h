@@ -11,7 +11,8 @@
 uint64_t clock_monotonic_ms(void);
 uint64_t clock_monotonic_ns(void);
 
-/* CLOCK_BOOTTIME in milliseconds: the client's lease, which must also run while the host sleeps. */
+/* Returns CLOCK_BOOTTIME in milliseconds. The client's lease uses this clock, because it must also advance while the
+ * host is suspended. */
 uint64_t clock_boottime_ms(void);
 
 /* CLOCK_REALTIME in nanoseconds: time stamps of files. */

@@ -104,8 +104,8 @@ enum err {
 /* The errno for `err`, 0 for ERR_OK, EIO for a number that is not in the table. */
 int err_errno(enum err err);
 
-/* The short name ("NO_NODE") and the text; "UNKNOWN" for a number that is not in the table.
- * Static storage. */
+/* Return the short name ("NO_NODE") and the message text of an error, as static strings. An unknown number yields
+ * "UNKNOWN". */
 const char *err_name(enum err err);
 const char *err_text(enum err err);
 

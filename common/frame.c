@@ -14,7 +14,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* Inlined, so that the hash state is a complete type that fits on the stack and a checksum needs no allocation. */
+/* Inline xxHash. Its state is then a complete type that can be put on the stack, so a checksum needs no allocation. */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 

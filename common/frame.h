@@ -31,9 +31,10 @@ struct frame {
 };
 
 enum frame_state {
-    FRAME_WHOLE,     /* *out is set */
-    FRAME_PARTIAL,   /* more bytes are needed */
-    FRAME_MALFORMED, /* magic, lengths (FRAME_BYTES_MAX, FRAME_RAW_BYTES_MAX) or checksum */
+    FRAME_WHOLE,   /* *out is set */
+    FRAME_PARTIAL, /* more bytes are needed */
+    /* wrong magic or checksum, or a length above FRAME_BYTES_MAX or FRAME_RAW_BYTES_MAX */
+    FRAME_MALFORMED,
 };
 
 /* Parses a frame at the start of `bytes`. Reports a wrong magic or length as soon as those bytes have arrived. */
@@ -43,6 +44,6 @@ enum frame_state frame_parse(const uint8_t *bytes, size_t len, struct frame *out
  * The caller appends the message, then (maybe) raw bytes, and calls frame_end. */
 enum err frame_begin(struct buffer *out, size_t *out_start);
 
-/* Fills in the header of the frame begun at `start`; the last raw_len bytes are raw. ERR_TOO_BIG
- * when above the limits (the buffer is cut back to `start`). */
+/* Fills in the header of the frame that begins at `start`. Its last raw_len bytes are the raw bytes. If the frame
+ * exceeds the limits, cuts the buffer back to `start` and fails with ERR_TOO_BIG. */
 enum err frame_end(struct buffer *out, size_t start, size_t raw_len);

@@ -60,5 +60,6 @@ uint64_t histogram_quantile_us(const struct histogram *histogram, double part)
             break;
         }
     }
-    return histogram_bound_us(i); /* longer durations count as twice the last bound */
+    /* A duration above the last bound is reported as twice that bound. */
+    return histogram_bound_us(i);
 }

@@ -188,7 +188,8 @@ void ini_done(struct ini *text)
 
 /* ---- lines ---- */
 
-/* Returns the length of the blank at `at`, or 0. The special spaces of copied text count as blanks too. */
+/* Returns the length of the blank at `at`, or 0. No-break spaces and byte order marks, which pasted text may contain,
+ * count as blanks too. */
 static size_t blank_at(const char *at)
 {
     static const char *const blanks[] = {" ", "\t", "\v", "\f", "\xC2\xA0", "\xEF\xBB\xBF"};
@@ -294,7 +295,7 @@ static bool take_line(struct ini *text, char *line, struct ini_line *out, struct
     return out->value != NULL;
 }
 
-/* Cuts the next line off the rest: LF, CR LF and CR end one. */
+/* Removes the next line from text->rest and returns it. A line ends with LF, CR LF or CR. */
 static char *next_line(struct ini *text)
 {
     char *line = text->rest;

@@ -2,9 +2,9 @@
  *
  * Parses a configuration or key file, as saved by any editor: lines of KEY = VALUE and [SECTION].
  *
- * UTF-8 and UTF-16 with or without a byte order mark, and all line ends, mean the same. Blanks around a
- * key or value do not count. A comment begins with # or ; at the beginning of a line or after a blank. A value in
- * quotes, single or double, is taken literally. Thread: any.
+ * The parser accepts UTF-8 and UTF-16, with or without a byte order mark, and all kinds of line ending. It ignores
+ * blanks around a key or value. A comment begins with # or ; at the beginning of a line or after a blank. A value in
+ * single or double quotes is taken literally. Any thread may call these functions.
  */
 #pragma once
 
@@ -21,15 +21,16 @@ struct ini {
 };
 
 struct ini_line {
-    char *section; /* NULL: the line holds a key and its value */
+    char *section; /* NULL if the line holds a key and a value */
     char *key;
     char *value;
-    /* The value as parsed by older releases, which knew neither quotes nor a trailing # comment; cut to 511 bytes. */
+    /* The value as parsed by older releases, which supported neither quotes nor a trailing # comment. It is cut to 511
+     * bytes. */
     const char *literal;
 };
 
-/* Reads the whole file. `is_secret`: refuses a file that group or others can access. ERR_CONFIG and a reason in
- * `error`, with text->line if a line is at fault. */
+/* Reads the whole file. With `is_secret`, refuses a file that group or others can access. Fails with ERR_CONFIG and
+ * puts the reason into `error`. If a line is at fault, text->line is its number. */
 enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buffer *error);
 
 /* Reads the next line that is not blank or a comment; its strings are valid until the next call. False at the end,

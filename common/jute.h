@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Jute, the encoding of ZooKeeper's packets: numbers big-endian, a boolean in a byte, bytes and text
- * after their be32 length (-1: null), a vector after its count (-1: null). Any thread.
+ * Jute, the encoding of ZooKeeper's packets. Numbers are big-endian, and a boolean is one byte. Byte strings and text
+ * are preceded by their length (be32), and a vector by its element count. A length or count of -1 means null. Any
+ * thread may call these functions.
  */
 #pragma once
 
@@ -37,8 +38,9 @@ bool jute_bool(struct jute_in *in);
 int32_t jute_int(struct jute_in *in);
 int64_t jute_long(struct jute_in *in);
 struct jute_bytes jute_bytes(struct jute_in *in);
-/* Reads the count of a vector; null is 0. Each element must take at least `least` (> 0) bytes. A count that cannot fit
- * into the packet sets `bad`, so the packet's size bounds a loop over the elements. */
+/* Reads the element count of a vector; a null vector has 0. `least` (> 0) is the minimum size of an element in bytes.
+ * If that many elements cannot fit into the packet, sets `bad`. So the size of the packet bounds any loop over the
+ * elements. */
 size_t jute_count(struct jute_in *in, size_t least);
 
 /* ---- writing ----

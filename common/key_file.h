@@ -16,12 +16,12 @@
 #include "common/err.h"
 #include "common/limits.h"
 
-/* Reads a key file, which only its owner may access. `name` gets a C string. ERR_CONFIG: `error` gets a sentence that
- * begins with the file and, if there is one, the line at fault, and never shows the secret; `name` and `secret` are
- * unchanged. */
+/* Reads a key file, which only its owner may be able to access. `name` receives a C string. On failure, returns
+ * ERR_CONFIG and leaves `name` and `secret` unchanged. `error` then gets a sentence that begins with the file name and
+ * the faulty line, if any. That sentence never shows the secret. */
 enum err key_file_read(const char *path, char name[KEY_NAME_BYTES_MAX + 1],
                        uint8_t secret[KEY_SECRET_BYTES], struct buffer *error);
 
-/* Appends the text of such a file. ERR_MEMORY. */
+/* Appends the text of a key file to `out`. Can fail with ERR_MEMORY. */
 enum err key_file_write(const char *name, const uint8_t secret[KEY_SECRET_BYTES],
                         struct buffer *out);

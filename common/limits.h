@@ -8,58 +8,77 @@
 #define MIB (1024u * 1024u)
 
 /* Tree. */
-#define PATH_BYTES_MAX          4096u                 /* PATH_MAX of Linux */
-#define NAME_BYTES_MAX          (PATH_BYTES_MAX - 1u) /* a name that fills a path */
-#define NAME_BYTES_OLD          255u         /* for older mounts, and below FEATURE_POSIX */
-#define SHORT_NAME_BYTES_MAX    255u         /* NAME_MAX of Linux: every mount can show it */
-#define NAME_BYTES_SHOWN        1024u        /* longest in a mount: FUSE_NAME_MAX of Linux 5.15 */
-#define XATTR_NAME_BYTES_MAX    255u         /* XATTR_NAME_MAX of Linux */
-#define FILE_BYTES_MAX          (1u * MIB)   /* data in one log entry; minimum of file_bytes_max */
-#define FILE_BYTES_LIMIT        (64u * MIB)  /* data of one node; file_bytes_max by default */
-#define DATA_CHUNK_BYTES        (1u * MIB)   /* large data is stored in rows of this size */
-#define STAGE_PARTS_MAX         1024u        /* parts of one staged write */
-#define STAGED_BYTES_MAX        (128u * MIB) /* all staged writes of a session */
-#define STAGE_PART_BYTES        1024u        /* overhead counted per part: bounds the rows too */
-#define FILE_NAMES_MAX          1000u        /* hard links of a file: each gets change events */
-#define XATTRS_BYTES_MAX        (64u * KIB) /* names and values of the stored attributes of a node */
-#define POSIX_ACL_BYTES_MAX     4096u       /* one POSIX ACL: Linux reads this much at once */
-#define DATA_INLINE_BYTES_MAX   1024u       /* data up to this size is stored in the node's row */
-#define HOLDER_BYTES_MAX        255u        /* holder of a node, in its row */
-#define WRITER_BYTES_MAX        160u        /* identity of a node's last writer, in its row */
-#define ACL_BYTES_MAX           (16u * KIB) /* a node's ACL, or a ZooKeeper client's ids */
-#define ACL_LINES_MAX           256u        /* lines that a client may set at once */
-#define GROUPS_MAX              64u         /* supplementary groups in an identity */
-#define PATCH_RANGES_MAX        4096u       /* ranges in one write command */
-#define MULTI_PARTS_MAX         4096u       /* changes in one transaction */
-#define MULTI_PARTS_LIMIT       65536u /* for ZooKeeper clients: more than fit into a request */
-#define MULTI_BYTES_MAX         (256u * MIB)    /* long rows of one transaction, all in memory */
-#define TTL_MS_MAX              0xffffffffffull /* 40 bits, as in ZooKeeper: 34 years */
-#define ZXID_ABOVE_MAX          0x3fffffffffffffffull /* highest imported zxid: half of all zxids */
-#define ZXID_BASES_MAX          256u                  /* offsets of the zxids that clients see */
-#define QUOTAS_MAX              1024u                 /* directories with a quota; all in memory */
+#define PATH_BYTES_MAX 4096u                 /* PATH_MAX of Linux */
+#define NAME_BYTES_MAX (PATH_BYTES_MAX - 1u) /* a name that fills a path */
+/* Name length for older mounts, and for ensembles below FEATURE_POSIX. */
+#define NAME_BYTES_OLD 255u
+/* NAME_MAX of Linux, a length that every mount can show */
+#define SHORT_NAME_BYTES_MAX 255u
+/* Longest name that a mount shows. This is FUSE_NAME_MAX of Linux 5.15. */
+#define NAME_BYTES_SHOWN     1024u
+#define XATTR_NAME_BYTES_MAX 255u /* XATTR_NAME_MAX of Linux */
+/* Data in one log entry. This is also the minimum of the setting file_bytes_max. */
+#define FILE_BYTES_MAX (1u * MIB)
+/* Data of one node. This is also the default of the setting file_bytes_max. */
+#define FILE_BYTES_LIMIT (64u * MIB)
+#define DATA_CHUNK_BYTES (1u * MIB)   /* large data is stored in rows of this size */
+#define STAGE_PARTS_MAX  1024u        /* parts of one staged write */
+#define STAGED_BYTES_MAX (128u * MIB) /* all staged writes of a session */
+/* Overhead that each part counts toward STAGED_BYTES_MAX. This also bounds the number of rows. */
+#define STAGE_PART_BYTES 1024u
+#define FILE_NAMES_MAX   1000u       /* hard links of a file: each gets change events */
+#define XATTRS_BYTES_MAX (64u * KIB) /* names and values of the stored attributes of a node */
+/* size of one POSIX ACL; Linux reads this much at once */
+#define POSIX_ACL_BYTES_MAX   4096u
+#define DATA_INLINE_BYTES_MAX 1024u /* data up to this size is stored in the node's row */
+/* length of a node's holder (user.znode.holder) in its row */
+#define HOLDER_BYTES_MAX 255u
+/* length of the last writer's identity in a node's row */
+#define WRITER_BYTES_MAX 160u
+#define ACL_BYTES_MAX    (16u * KIB) /* a node's ACL, or a ZooKeeper client's ids */
+#define ACL_LINES_MAX    256u        /* lines that a client may set at once */
+#define GROUPS_MAX       64u         /* supplementary groups in an identity */
+#define PATCH_RANGES_MAX 4096u       /* ranges in one write command */
+#define MULTI_PARTS_MAX  4096u       /* changes in one transaction */
+/* Changes in one transaction of a ZooKeeper client. One request cannot hold this many. */
+#define MULTI_PARTS_LIMIT 65536u
+/* Bytes of the rows that one transaction writes. They are all held in memory. */
+#define MULTI_BYTES_MAX (256u * MIB)
+#define TTL_MS_MAX      0xffffffffffull /* 40 bits as in ZooKeeper, about 34 years */
+/* Highest zxid that can be imported. It is half of the range of zxids. */
+#define ZXID_ABOVE_MAX 0x3fffffffffffffffull
+/* How often a ZxidOp may shift the zxids that ZooKeeper clients see. */
+#define ZXID_BASES_MAX          256u
+#define QUOTAS_MAX              1024u   /* directories with a quota; all in memory */
 #define QUOTA_COUNT_MAX         100000u /* nodes counted by the one entry that sets a quota */
 #define HISTORIES_MAX           1024u   /* directories with a history setting; all in memory */
 #define HISTORY_KEEP_MS_DEFAULT (30ull * 24 * 3600 * 1000)
-#define HISTORY_KEEP_MS_MAX     (36500ull * 24 * 3600 * 1000) /* sums of ages do not overflow */
+/* 100 years, so that sums of ages cannot overflow. */
+#define HISTORY_KEEP_MS_MAX     (36500ull * 24 * 3600 * 1000)
 #define HISTORY_BYTES_DEFAULT   (1024ull * MIB)
-#define LOG_PAGE_MAX            256u     /* changes in the answer to a LogRead */
-#define REPORT_OUTPUT_BYTES_MAX 400u     /* output of a failed reload in a host's report */
-#define REMOVE_NODES_MAX        250u     /* nodes that one recursive RemoveOp removes: 10 ms */
-#define SUBTREE_NODES_MAX       1000000u /* nodes that quorumctl compares or copies in memory */
-#define LOG_CHANGES_MAX         1000000u /* changes that quorumctl log holds in memory */
-#define REAP_MAX                1000u    /* nodes named in one ReapOp */
+#define LOG_PAGE_MAX            256u /* changes in the answer to a LogRead */
+#define REPORT_OUTPUT_BYTES_MAX 400u /* output of a failed reload in a host's report */
+/* Nodes that one recursive RemoveOp removes. That takes about 10 ms. */
+#define REMOVE_NODES_MAX  250u
+#define SUBTREE_NODES_MAX 1000000u /* nodes that quorumctl compares or copies in memory */
+#define LOG_CHANGES_MAX   1000000u /* changes that quorumctl log holds in memory */
+#define REAP_MAX          1000u    /* nodes named in one ReapOp */
 
 /* Rollouts. */
-#define RELOAD_NODES_MAX 10000u         /* nodes that watch -r --exec copies per round */
+/* Nodes that `quorumctl watch -r --exec` copies for one reload. */
+#define RELOAD_NODES_MAX 10000u
 #define RELOAD_BYTES_MAX (256ull * MIB) /* data of these nodes */
 /* path of a report or pin, relative to the directory with the history */
 #define WATCHED_PATH_BYTES_MAX 1024u
-/* above this, reports of absent hosts are removed early */
-#define REPORTS_KEPT_MAX       SESSIONS_MAX
-#define PINS_MAX               128u /* each reload of a host reads them all */
-#define PINS_PER_HISTORY_MAX   32u
-#define PIN_PATTERNS_BYTES_MAX 1024u /* matched against each host that is counted */
-#define OUTPUT_NODES_MAX       1000u /* nodes checked before a user sees the output of a failed reload */
+/* Above this number of reports, those of hosts without a session are removed early. */
+#define REPORTS_KEPT_MAX     SESSIONS_MAX
+#define PINS_MAX             128u /* pins in the tree; each reload on a host reads them all */
+#define PINS_PER_HISTORY_MAX 32u
+/* Length of a pin's host patterns. They are matched against every host that a rollout counts. */
+#define PIN_PATTERNS_BYTES_MAX 1024u
+/* The output of a failed reload is shown only to a user who may read the whole subtree. At most this many nodes are
+ * checked for that. */
+#define OUTPUT_NODES_MAX 1000u
 
 /* Log entries and messages. */
 #define COMMAND_BYTES_MAX   (FILE_BYTES_MAX + 64u * KIB) /* data plus the rest of the command */
@@ -68,7 +87,8 @@
 #define READDIR_BYTES_MAX   (256u * KIB) /* one page of a directory listing */
 
 /* Sessions and connections. */
-#define SESSION_WINDOW       512u   /* remembered answers: writes in flight and their cancels */
+/* Answers that are stored per session: enough for all writes in flight and a cancel request for each. */
+#define SESSION_WINDOW       512u
 #define WRITES_IN_FLIGHT_MAX 256u   /* unanswered writes of one session */
 #define SESSIONS_MAX         65536u /* sessions of an ensemble */
 #define ZK_SESSIONS_MAX      49152u /* ZooKeeper sessions; the rest is kept for mounts */
@@ -77,26 +97,30 @@
 #define REQUESTS_WAITING_MAX 4096u  /* requests of one connection that wait for something */
 /* The replica stops reading from a connection whose pending writes reach this size. */
 #define WRITES_WAITING_BYTES_MAX (16u * MIB)
-#define PROPOSALS_MAX            65536u /* writes that wait in a replica */
-/* bytes of these writes; above this, connections that write are not read */
+#define PROPOSALS_MAX            65536u /* writes that are pending in one replica */
+/* Total size of the waiting writes. Above it, the replica stops reading from connections that send writes. */
 #define PROPOSALS_BYTES_MAX (96u * MIB)
 /* unsent bytes to the leader; above this, no more commands are forwarded */
 #define FORWARD_UNSENT_BYTES_MAX (4u * MIB)
-#define SEND_QUEUE_BYTES_MAX     (16u * MIB) /* unsent bytes of one connection; above: closed */
-/* unsent large answers of all connections; above this, no new one starts */
-#define LARGE_ANSWERS_BYTES_MAX  (64u * MIB)
-#define PROMISES_PER_SESSION_MAX 1000000u /* at the limit the oldest promise is revoked */
+/* Unsent bytes of one connection. Above this, the connection is closed. */
+#define SEND_QUEUE_BYTES_MAX (16u * MIB)
+/* Unsent bytes of large answers on all connections. Above this, no new large answer is started. */
+#define LARGE_ANSWERS_BYTES_MAX (64u * MIB)
+/* Cache promises of one session. At the limit, the oldest promise is revoked. */
+#define PROMISES_PER_SESSION_MAX 1000000u
 #define ZK_PACKET_BYTES_MAX      0xfffffu /* one request: ZooKeeper's jute.maxbuffer */
-/* Total size of queued requests at which the replica stops reading from clients that have some queued. */
+/* When the queued requests of all ZooKeeper clients reach this size, the replica stops reading from clients that have
+ * requests queued. */
 #define ZK_WAITING_BYTES_MAX   (64u * MIB)
-#define ZK_LISTING_PAGE        2000u       /* names read per listing and turn */
-#define ZK_DIR_CACHE_NAMES_MIN 100u        /* smallest directory whose names are cached */
-#define ZK_DIR_CACHE_BYTES_MAX (96u * MIB) /* all cached listings; longer listings are read twice */
-#define ZK_DIR_CACHE_IDLE_MS   600000u     /* cache lifetime after the last listing */
-#define ZK_DIR_CACHE_PAGE      8000u       /* names read per turn for all cached listings */
-/* one answer; holds the largest file and 16 MiB more */
+#define ZK_LISTING_PAGE        2000u /* names that one listing reads per turn of the event loop */
+#define ZK_DIR_CACHE_NAMES_MIN 100u  /* smallest directory whose names are cached */
+/* Memory for all cached listings. A directory whose listing does not fit is read twice. */
+#define ZK_DIR_CACHE_BYTES_MAX (96u * MIB)
+#define ZK_DIR_CACHE_IDLE_MS   600000u /* cache lifetime after the last listing */
+#define ZK_DIR_CACHE_PAGE      8000u   /* names read per turn for all cached listings */
+/* Size of one answer to a multi-read. It holds the largest file and 16 MiB more. */
 #define ZK_MULTI_READ_BYTES_MAX (FILE_BYTES_LIMIT + 16u * MIB)
-/* watches of one connection: 400,000 on paths of 64 bytes */
+/* Memory for the watches of one connection. It is enough for 400,000 watches on paths of 64 bytes. */
 #define ZK_WATCHES_BYTES_MAX      (128u * MIB)
 #define ZK_WATCHES_ALL_BYTES_MAX  (1024u * MIB) /* watches of all connections of a replica */
 #define ZK_WATCH_BYTES            256u          /* overhead per watch, besides its path */
@@ -112,10 +136,11 @@
 #define SESSIONS_PAGE_MAX         1000u  /* sessions in one answer */
 #define LOCKS_PAGE_MAX            1000u  /* locks of a node in an answer */
 #define LOCKS_PER_SESSION_MAX     65536u /* locks held and waited for */
-/* nodes, including children, that one entry removes with their session */
+/* The most nodes, including children, that one entry removes when it ends their session. */
 #define EPHEMERALS_PER_SESSION_MAX 10000u
-#define ENDING_NODES_MAX           250u /* nodes of an ending session removed per entry: 10 ms */
-/* replaces ENDING_NODES_MAX below FEATURE_PARTS, for sessions with more than 10,000 nodes */
+/* Nodes of an ending session that one entry removes. That takes about 10 ms. */
+#define ENDING_NODES_MAX 250u
+/* Used instead of ENDING_NODES_MAX below FEATURE_PARTS, for sessions with more than 10,000 nodes. */
 #define ENDING_NODES_OLD           1000u
 #define ENDING_LOCKS_MAX           1000u /* locks of an ended session released per entry */
 #define SESSION_TIMEOUT_MS_MIN     1000u
@@ -132,40 +157,44 @@
 #define KEYS_MAX            65536u /* keys of hosts; as many as sessions */
 #define KEYS_PAGE_MAX       256u   /* keys in one answer */
 
-/* Host names that one loop resolves at once, each in a thread. This is twice the servers that a client may have. */
+/* Host names that one event loop resolves at once, each in a thread. This is twice the maximum number of servers of a
+ * client. */
 #define LOOKUPS_MAX 64u
 
 /* Consensus. */
-#define MEMBERS_MAX           16u                     /* voters and learners */
-#define ADDRESS_BYTES_MAX     255u                    /* host:port of a member */
-#define CONFIG_BYTES_MAX      (16u * KIB)             /* member list in /zookeeper/config */
-#define APPEND_BYTES_MAX      (1u * MIB + 128u * KIB) /* entries of one append message */
-#define APPEND_ENTRIES_MAX    1024u                   /* entries of one append message */
-#define INFLIGHT_MESSAGES_MAX 64u                     /* unanswered append messages per peer */
-#define INFLIGHT_BYTES_MAX    (8u * MIB)              /* bytes of these messages */
+#define MEMBERS_MAX       16u         /* voters and learners */
+#define ADDRESS_BYTES_MAX 255u        /* host:port of a member */
+#define CONFIG_BYTES_MAX  (16u * KIB) /* member list in /zookeeper/config */
+/* total size of the entries in one append message */
+#define APPEND_BYTES_MAX      (1u * MIB + 128u * KIB)
+#define APPEND_ENTRIES_MAX    1024u      /* number of entries in one append message */
+#define INFLIGHT_MESSAGES_MAX 64u        /* unanswered append messages per peer */
+#define INFLIGHT_BYTES_MAX    (8u * MIB) /* bytes of these messages */
 /* a leader's uncommitted entries; above this, proposals wait */
 #define UNCOMMITTED_BYTES_MAX (16u * MIB)
 #define RAFT_TAIL_BYTES_MAX   (32u * MIB) /* entries that the core keeps in memory */
-/* entries kept in memory although they are applied and replicated */
+/* Bytes of entries that stay in memory even after they are applied and replicated. */
 #define RAFT_TAIL_BYTES_MIN (256u * KIB)
-#define READS_WAITING_MAX   65536u /* read-index requests that wait for a round */
+#define READS_WAITING_MAX   65536u /* read-index requests that wait for a heartbeat round */
 
 /* Log and store. */
 #define LOG_SEGMENT_BYTES   (64u * MIB) /* a segment is sealed at this size */
 #define LOG_GROUP_BYTES_MAX (4u * MIB)  /* entries of one fdatasync */
-#define OVERLAY_BYTES_MAX   (32u * MIB) /* results not yet in RocksDB; above: apply waits */
-#define OVERLAY_FREEZE_MS   500u        /* age at which the overlay is handed to RocksDB */
-/* size at which the overlay is handed to RocksDB: more would delay other work */
-#define OVERLAY_FREEZE_BYTES  (1u * MIB)
-#define LOG_KEEP_BYTES        (256u * MIB) /* entries kept for members that fall behind */
-#define SNAPSHOT_CHUNK_BYTES  (1u * MIB)   /* data in one SnapshotChunk */
-#define SNAPSHOT_FILES_MAX    100000u      /* files in one snapshot */
-#define ROWS_FETCHED_MAX      64u          /* rows prefetched at once for the loop */
-#define STORE_FLUSH_LOG_BYTES (16u * MIB)  /* log since the last flush; bounds the start time */
+/* Results that are not yet in RocksDB. Above this size, no further entries are applied. */
+#define OVERLAY_BYTES_MAX (32u * MIB)
+#define OVERLAY_FREEZE_MS 500u /* age at which the overlay is written to RocksDB */
+/* Size at which the overlay is written to RocksDB. A larger batch would delay other work. */
+#define OVERLAY_FREEZE_BYTES (1u * MIB)
+#define LOG_KEEP_BYTES       (256u * MIB) /* entries kept for members that fall behind */
+#define SNAPSHOT_CHUNK_BYTES (1u * MIB)   /* data in one SnapshotChunk */
+#define SNAPSHOT_FILES_MAX   100000u      /* files in one snapshot */
+#define ROWS_FETCHED_MAX     64u          /* rows prefetched at once for the loop */
+/* The store is flushed after this many bytes of log. This bounds the replay time at startup. */
+#define STORE_FLUSH_LOG_BYTES (16u * MIB)
 
 /* The recent changes that a replica keeps for clients (server/clients/recent_changes.h). */
 #define RECENT_CHANGES_MAX         100000u     /* changes remembered */
-#define RECENT_CHANGES_BYTES_MAX   (32u * MIB) /* their bytes in memory */
+#define RECENT_CHANGES_BYTES_MAX   (32u * MIB) /* memory for these changes */
 #define WATCHES_PER_CONNECTION_MAX 64u
 #define WATCH_BYTES_MAX            (64u * KIB) /* changes in one message, roughly */
 
@@ -174,6 +203,8 @@
 #define REMOVED_NODES_KEEP_MS   60000u
 
 /* Mount. */
-#define NAMES_KNOWN_MAX         100000u     /* cached name lookups (fs/mount/nodes/names.h) */
-#define VIEW_NODES_BYTES_MAX    (16u * MIB) /* nodes in the view of the past, about 50,000 */
-#define CONTENT_CACHE_BYTES_MAX (64u * MIB) /* contents of closed files, unless cache= says more */
+#define NAMES_KNOWN_MAX 100000u /* cached name lookups (fs/mount/nodes/names.h) */
+/* nodes cached for the view of the past, about 50,000 */
+#define VIEW_NODES_BYTES_MAX (16u * MIB)
+/* Cached contents of closed files, unless the mount option cache= allows more. */
+#define CONTENT_CACHE_BYTES_MAX (64u * MIB)

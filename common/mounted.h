@@ -10,7 +10,7 @@
 /* A mount. The strings point into `line`. */
 struct mounted {
     char *path;
-    char *root; /* mounted directory of the file system; not "/": a bind mount */
+    char *root; /* the directory of the file system that is mounted; "/" except for a bind mount */
     char *type;
     char *source;
     unsigned minor; /* minor device number */
@@ -18,7 +18,7 @@ struct mounted {
     char *line;     /* owned */
 };
 
-/* Finds the mount that holds this absolute path, which must contain no links and no "..". False if that cannot be
- * determined. Call mounted_done on *out in any case. */
+/* Finds the mount that holds this absolute path, which must contain no symbolic links and no "..". Returns false if the
+ * mount cannot be determined. Call mounted_done on *out in any case. */
 bool mounted_find(const char *path, struct mounted *out);
 void mounted_done(struct mounted *mounted);

@@ -25,7 +25,7 @@
 #define CHUNK_BYTES_MAX (64u * 1024u)
 #define SMALL_BYTES_MAX 2048u /* a larger entry gets an allocation of its own */
 
-/* Above this size, a value's room is reallocated when the value shrinks below a quarter of it. */
+/* A value buffer above this size is reallocated when the value shrinks below a quarter of the buffer. */
 #define ROOM_KEPT_BYTES 4096u
 
 struct node {
@@ -62,7 +62,8 @@ static inline int compare_nodes(const struct node *a, const struct node *b)
     return compare_to_node(a->entry.key, a->entry.key_len, b);
 }
 
-/* RB_GENERATE_STATIC wants __unused, which a library other than libbsd would define otherwise. */
+/* RB_GENERATE_STATIC is avoided because it needs the macro __unused, which other libraries define differently from
+ * libbsd. */
 RB_GENERATE_INTERNAL(node_tree, node, links, compare_nodes, __attribute__((unused)) static)
 
 static size_t node_bytes(const struct node *node)
@@ -75,7 +76,7 @@ static bool is_large(const struct node *node)
     return node_bytes(node) > SMALL_BYTES_MAX;
 }
 
-/* Allocates room in a chunk; NULL: no memory. */
+/* Allocates bytes from a chunk. Returns NULL if there is no memory. */
 static void *chunk_take(struct omap *map, size_t bytes)
 {
     struct chunk *chunk = map->chunks;
@@ -135,7 +136,7 @@ static void node_free(struct omap *map, struct node *node)
     }
 }
 
-/* Stores the value in the room of the node. `value` may be (a part of) the node's own old value. */
+/* Stores the value in the node's own buffer. `value` may point into the node's old value. */
 static void node_set_value(struct node *node, const void *value, size_t value_len)
 {
     CHECK(value_len <= node->room);
@@ -169,7 +170,7 @@ static void replace_node(struct omap *map, struct node *old, struct node *node)
     node_free(map, old);
 }
 
-/* True if the value fits the current room without wasting most of a large one. */
+/* True if the value fits into the node's buffer, and would not leave a large buffer mostly unused. */
 static bool capacity_fits(const struct node *node, size_t value_len)
 {
     if (value_len > node->room) {
@@ -186,7 +187,7 @@ static enum err overwrite(struct omap *map, struct node *old, const void *value,
         node = node_new(map, old->entry.key, old->entry.key_len, value_len);
     }
     if (node == NULL) {
-        /* A value that fits the old room must not fail for lack of memory. */
+        /* Reuse the old node if the value fits, so that such an update never fails for lack of memory. */
         if (value_len > old->room) {
             return ERR_MEMORY;
         }
@@ -237,11 +238,11 @@ void omap_free(struct omap *map)
     free(map);
 }
 
-/* Where a key is in the tree, or belongs. */
+/* The position in the tree where a key is, or where it would be inserted. */
 struct place {
     struct node *node;   /* the node with the key, or NULL */
     struct node *parent; /* the parent for a new node; NULL: the tree is empty */
-    int order;           /* on which side of the parent */
+    int order;           /* which side of the parent the key belongs on */
 };
 
 static struct place find_place(const struct omap *map, const void *key, size_t key_len)
@@ -388,7 +389,7 @@ const struct omap_entry *omap_seek(const struct omap *map, const void *key, size
     return best != NULL ? &best->entry : NULL;
 }
 
-/* As RB_NEXT, which does not take a const node. */
+/* Does the same as RB_NEXT, which cannot be used because it does not accept a const node. */
 const struct omap_entry *omap_next(const struct omap *map, const struct omap_entry *entry)
 {
     const struct node *node = (const struct node *)(const void *)entry;

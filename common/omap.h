@@ -34,8 +34,8 @@ static inline uint64_t omap_word(const uint8_t *bytes)
     return be64toh(word);
 }
 
-/* The order of the map, for callers that merge it with another: below 0, 0 or above 0. Compares 8 bytes at a time,
- * which is faster than calling memcmp because most keys differ early. */
+/* Compares two keys in the order of the map, for callers that merge it with other data. The result is like that of
+ * memcmp. Compares 8 bytes at a time, which is faster than calling memcmp because most keys differ early. */
 static inline int omap_compare(const void *a, size_t a_len, const void *b, size_t b_len)
 {
     const uint8_t *left = a;
@@ -57,10 +57,10 @@ static inline int omap_compare(const void *a, size_t a_len, const void *b, size_
     return a_len < b_len ? -1 : a_len > b_len;
 }
 
-struct omap *omap_new(void); /* NULL: no memory */
+struct omap *omap_new(void); /* returns NULL if there is no memory */
 void omap_free(struct omap *map);
 
-/* Copies key and value; value NULL stores a tombstone. ERR_MEMORY changes nothing. */
+/* Copies the key and the value. A NULL value stores a tombstone. On ERR_MEMORY nothing is changed. */
 enum err omap_put(struct omap *map, const void *key, size_t key_len, const void *value,
                   size_t value_len);
 

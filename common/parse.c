@@ -42,7 +42,7 @@ enum err parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out)
     return parse_digits(text, strlen(text), 10, min, max, out);
 }
 
-/* Returns the number of bits by which a size suffix shifts; 0: no suffix. */
+/* Returns the number of bits by which a size suffix shifts, or 0 if the character is not a suffix. */
 static unsigned shift_of(char suffix)
 {
     static const char suffixes[] = "kKmMgG";
@@ -76,7 +76,7 @@ enum err parse_mode(const char *text, uint32_t *out)
     return err;
 }
 
-/* Letters and digits of ASCII only: isalnum depends on the locale. */
+/* Accepts only ASCII letters and digits. isalnum is not used because it depends on the locale. */
 static bool is_alphanumeric(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');

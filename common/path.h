@@ -11,18 +11,19 @@
 
 #include "common/err.h"
 
-/* ERR_OK, ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
+/* Checks one name. Fails with ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
 enum err path_name_check(const uint8_t *name, size_t len, size_t name_max);
 
-/* Checks each name of the path. ERR_OK, ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
+/* Checks each name in the path. Fails with ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
 enum err path_check(const char *path, size_t len, size_t name_max);
 
-/* Outputs the name after *offset in a checked path, and advances *offset. Returns 0 at the end, else 1. */
+/* Returns the next name of a validated path, starting at *offset, and advances *offset. The result is 1 if there was a
+ * name, and 0 at the end. */
 int path_next(const char *path, size_t len, size_t *offset, const char **out_name,
               size_t *out_name_len);
 
-/* Splits a checked path other than "/" into parent path length ("/a/b" -> 2; "/a" -> 1: "/") and
- * name. */
+/* Splits a validated path other than "/" into its parent and its last name. The parent is returned as a prefix length:
+ * 2 for "/a/b", and 1 for "/a". */
 void path_split(const char *path, size_t len, size_t *out_parent_len, const char **out_name,
                 size_t *out_name_len);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Looks at the files of the unit. systemd is not asked, because it need not be running.
+ * Inspects the files of the systemd unit. It does not query systemd, which may not be running.
  */
 #include "common/service.h"
 

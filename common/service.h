@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How this host runs the replica as a service (packaging/systemd, packaging/user). Thread: the main thread.
+ * Finds out how this host runs the replica as a service (packaging/systemd, packaging/user). Call from the main thread
+ * only.
  */
 #pragma once
 

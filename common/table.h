@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Hash tables: uthash with XXH3 as its hash and with failed allocations reported, not fatal.
- * Include this, never <uthash.h>. After HASH_ADD the table was out of memory exactly if the added
- * element's `hh.tbl` is NULL.
+ * Hash tables: uthash, configured to use XXH3 and to survive failed allocations. Include this file, never <uthash.h>.
+ * If HASH_ADD runs out of memory, it leaves `hh.tbl` of the added element NULL.
  */
 #pragma once
 

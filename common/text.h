@@ -11,16 +11,16 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-/* Appends the bytes, and escapes invalid UTF-8, control characters and backslashes as \xNN. `blanks_too` also
- * escapes blanks, so that the text is one word. ERR_MEMORY. */
+/* Appends the bytes, and escapes invalid UTF-8, control characters and backslashes as \xNN. `blanks_too` also escapes
+ * blanks, so that the text is one word. Can fail with ERR_MEMORY. */
 enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too);
 
-/* Appends the text with \xNN, \n and \\ unescaped. ERR_INVALID: any other escape; the text before it has been
- * appended. ERR_MEMORY, ERR_TOO_BIG. */
+/* Appends the text, decoding the escapes \xNN, \n and \\. Any other escape fails with ERR_INVALID, after the text
+ * before it has been appended. Can also fail with ERR_MEMORY or ERR_TOO_BIG. */
 enum err text_unescape(struct buffer *out, const char *text, size_t len);
 
-/* Copies as much as fits into `out`, a string of out_bytes. All but printable ASCII becomes a question mark, and so do
- * quotation marks and backslashes: the result can stand in a log line or a label. */
+/* Copies as many bytes as fit into `out`, a string buffer of out_bytes. Replaces quotation marks, backslashes and all
+ * bytes that are not printable ASCII with question marks. The result is safe in a log line or a metric label. */
 void text_plain(char *out, size_t out_bytes, const void *bytes, size_t len);
 
 struct short_text {

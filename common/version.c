@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Compiled once more for each program, with the text of packaging/version.sh. Tests get only the release number, so
- * that a new commit does not relink them.
+ * Defines version_text. This file is compiled separately for each program, with the output of packaging/version.sh.
+ * Tests get only the release number, so that a new commit does not relink them.
  */
 #include "common/version.h"
 

@@ -9,26 +9,29 @@
 /* The release. Programs built in a git clone append time and commit: 0.1.0+20261223.094912.f6e418b0. */
 extern const char version_text[];
 
-/* Feature levels number the formats that replicas support (docs/consensus.md, "Feature levels"): commands, rows, the
- * digest. The level of an ensemble is stored in its tree and rises when all members know a higher one; it never falls.
- * Code tests for a level by its name below, never by its number. */
-#define FEATURE_BASE      1u  /* an empty tree */
-#define FEATURE_FILES     3u  /* stored attributes, large files, transactions, locks */
-#define FEATURE_ZOOKEEPER 4u  /* lifetimes, quotas, semaphores, ZooKeeper's clients */
-#define FEATURE_GUARDS    5u  /* modes restrict ZooKeeper clients, agreed times, guarded writes */
-#define FEATURE_KEYS      6u  /* keys of hosts without a replica */
-#define FEATURE_STAMPS    6u  /* versions and times of imported nodes */
-#define FEATURE_PARTS     6u  /* a large session ends by several entries */
-#define FEATURE_LINKS     6u  /* files with several names */
-#define FEATURE_POSIX     7u  /* POSIX ACLs, server-side copies, long names, null data */
-#define FEATURE_WRITERS   8u  /* last writer of a file, directory restore from snapshots */
-#define FEATURE_LARGE     8u  /* transactions larger than an entry, many attributes at once */
-#define FEATURE_CLIENTS   8u  /* names of clients, times of locks */
-#define FEATURE_RIGHTS    9u  /* a new file's mode and owner do not undo later changes */
-#define FEATURE_CANCELS   10u /* a canceled create keeps other clients' writes */
-#define FEATURE_INHERIT   11u /* an application owns files that replace its node */
+/* A feature level says which commands, row formats and digest are in use (docs/consensus.md, "Feature levels"). The
+ * level of an ensemble is stored in its tree. It rises when all members support a higher one, and never falls. Code
+ * must test for a level by its name below, never by its number. */
+#define FEATURE_BASE      1u /* an empty tree */
+#define FEATURE_FILES     3u /* stored attributes, large files, transactions, locks */
+#define FEATURE_ZOOKEEPER 4u /* lifetimes, quotas, semaphores, ZooKeeper's clients */
+/* File modes apply to ZooKeeper clients; agreed times; writes guarded by their lock. */
+#define FEATURE_GUARDS  5u
+#define FEATURE_KEYS    6u /* keys of hosts without a replica */
+#define FEATURE_STAMPS  6u /* versions and times of imported nodes */
+#define FEATURE_PARTS   6u /* a large session is ended by several entries */
+#define FEATURE_LINKS   6u /* files with several names */
+#define FEATURE_POSIX   7u /* POSIX ACLs, server-side copies, long names, null data */
+#define FEATURE_WRITERS 8u /* last writer of a file, directory restore from snapshots */
+#define FEATURE_LARGE   8u /* transactions larger than an entry, many attributes at once */
+#define FEATURE_CLIENTS 8u /* names of clients, times of locks */
+/* A new file's deferred mode and owner do not overwrite newer values. */
+#define FEATURE_RIGHTS  9u
+#define FEATURE_CANCELS 10u /* canceling a create keeps what other clients have written */
+/* A file that replaces a ZooKeeper node inherits the ACL and the kind of that node. */
+#define FEATURE_INHERIT   11u
 #define FEATURE_ROOT_ACL  11u /* ZooKeeper clients may set the ACL of the root */
-#define FEATURE_NEW_FILES 11u /* unfinished files; the ACL and the order of rights of new files */
+#define FEATURE_NEW_FILES 11u /* unfinished files, CreateOp.posix_acl, Rights.none_set */
 #define FEATURE_HISTORY   12u /* histories of directories, reports of hosts */
 #define FEATURE_SUBTREES  12u /* one entry removes many nodes */
 #define FEATURE_LEVEL_MAX FEATURE_HISTORY

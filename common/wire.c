@@ -22,8 +22,8 @@
 
 #define ALIGNMENT 16u
 
-/* A message is larger unpacked than packed: an element of 6 bytes becomes a struct of 48, a pointer and some
- * bookkeeping. A message that needs more than this is hostile. */
+/* These limit the memory for unpacking one message. A message grows when it is unpacked: an element of 6 bytes becomes
+ * a struct of 48 bytes, a pointer and some bookkeeping. A message that exceeds the limit is treated as hostile. */
 #define ARENA_BYTES_MIN      ((size_t)256 * KIB)
 #define ARENA_BYTES_PER_BYTE 32u
 
@@ -151,7 +151,7 @@ static bool enums_are_known(const ProtobufCFieldDescriptor *field, const uint8_t
     return true;
 }
 
-/* The number of the field that is set in the oneof of this field; 0: none. */
+/* Returns the number of the field that is set in the oneof to which `field` belongs, or 0 if none is set. */
 static uint32_t oneof_case(const ProtobufCFieldDescriptor *field, const uint8_t *base)
 {
     return *(const uint32_t *)(const void *)(base + field->quantifier_offset);
@@ -178,8 +178,8 @@ static bool submessages_are_valid(const ProtobufCFieldDescriptor *field, const u
     return true;
 }
 
-/* Checks that each oneof is set and each enum number is known (invariant 2). With `strict`, also checks that no field
- * is unknown. The types do not contain themselves, so the depth is bounded. */
+/* Checks that each oneof is set and each enum number is known. With `strict`, also checks that no field is unknown. The
+ * recursion is bounded, because no message type contains itself. */
 static bool message_is_valid(const ProtobufCMessage *message, bool strict)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
@@ -334,9 +334,10 @@ static bool oneofs_are_set(const ProtobufCMessageDescriptor *type, const uint8_t
     return true;
 }
 
-/* The fast path. It reads a message whose fields are in ascending order, each once and none repeated, as wire_pack
- * writes them. Most log entries are like that, and the general parser of protobuf-c takes several times as long.
- * The result is the same, and valid. NULL: the message is unusual or malformed; protobuf-c then decides. */
+/* The fast path of unpacking. It handles a message whose fields are in ascending order, occur only once and are not of
+ * a repeated type. wire_pack writes most log entries that way, and the general parser of protobuf-c takes several times
+ * as long. The result is valid and equals that of protobuf-c. Returns NULL if the message is unusual or malformed; the
+ * caller then falls back to protobuf-c. */
 static ProtobufCMessage *read_fast(const ProtobufCMessageDescriptor *type, struct arena *arena,
                                    const uint8_t *at, const uint8_t *end)
 {

@@ -3,7 +3,7 @@
  * Converts between bytes and the messages of wire.proto. This is the only file that includes the generated header.
  * The generated structs are used directly, because our own would only duplicate them.
  *
- * One call of wire_free frees everything that an unpack function returns. Any thread.
+ * One call of wire_free frees everything that an unpack function returns. Any thread may call these functions.
  */
 #pragma once
 
@@ -21,40 +21,40 @@
 #define RIGHTS_SET_UID  2u
 #define RIGHTS_SET_GID  4u
 
-/* Unpacks. Unknown fields are tolerated. ERR_MALFORMED (also: no body in the oneof of an envelope,
- * an unknown enum number), ERR_MEMORY. */
+/* Unpacks a message and ignores unknown fields. Fails with ERR_MALFORMED or ERR_MEMORY. A message is also malformed if
+ * a oneof has no body or an enum has an unknown number. */
 enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
                      ProtobufCMessage **out);
 
-/* Like wire_unpack, but an unknown field at any depth is ERR_MALFORMED: for log entries, which all replicas must apply
- * alike. */
+/* Like wire_unpack, but fails with ERR_MALFORMED on an unknown field at any depth. This is meant for log entries, which
+ * all replicas must apply identically. */
 enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
                             size_t len, ProtobufCMessage **out);
 
 /* Frees the result of an unpack function; accepts NULL. */
 void wire_free(ProtobufCMessage *message);
 
-/* Appends the packed message to `out`. ERR_MEMORY, ERR_TOO_BIG leave it as it was. */
+/* Appends the packed message to `out`. On ERR_MEMORY or ERR_TOO_BIG, `out` is unchanged. */
 enum err wire_pack(const ProtobufCMessage *message, struct buffer *out);
 
 /* Appends one whole frame with the message and raw_len raw bytes. */
 enum err wire_frame(const ProtobufCMessage *message, const void *raw, size_t raw_len,
                     struct buffer *out);
 
-/* A message as an expression, with the fields that are set: WIRE(Address, address, .ino = 7).
- * A pointer, valid until the end of the block in which it stands. */
+/* Builds a message in an expression from the given fields, for example WIRE(Address, address, .ino = 7). Yields a
+ * pointer that is valid until the end of the enclosing block. */
 #define WIRE(type, name, ...) \
     (&(Wire__##type){.base = PROTOBUF_C_MESSAGE_INIT(&wire__##name##__descriptor), __VA_ARGS__})
 
-/* The messages with a oneof, likewise: WIRE_TO_CLIENT(PONG, .pong = pong). */
+/* Like WIRE, for the messages with a oneof. For example: WIRE_TO_CLIENT(PONG, .pong = pong). */
 #define WIRE_OP(kind, ...) WIRE(Op, op, .body_case = WIRE__OP__BODY_##kind, __VA_ARGS__)
 #define WIRE_TO_CLIENT(kind, ...) \
     WIRE(ToClient, to_client, .body_case = WIRE__TO_CLIENT__BODY_##kind, __VA_ARGS__)
 #define WIRE_TO_PEER(kind, ...) \
     WIRE(PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_##kind, __VA_ARGS__)
 
-/* A bytes field that points at memory of the caller (not copied, not freed by wire_free: only for
- * packing). */
+/* Returns a bytes field that points to the caller's memory. The bytes are not copied, and wire_free does not free them.
+ * Use it only in messages that are built for packing. */
 static inline ProtobufCBinaryData wire_bytes(const void *data, size_t len)
 {
     ProtobufCBinaryData bytes = {.len = len, .data = (uint8_t *)(uintptr_t)data};

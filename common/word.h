@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The user-visible words for protocol values, in the attributes of a mount and the output of quorumctl. Pure;
- * returned strings are static.
+ * The user-visible words for protocol values, as used in the attributes of a mount and the output of quorumctl. The
+ * functions are pure and return static strings.
  */
 #pragma once
 
@@ -10,12 +10,12 @@
 #include "common/err.h"
 #include "common/wire.h"
 
-/* An unknown number gives "none". */
+/* Returns "none" for an unknown kind. */
 const char *word_of_kind(Wire__Kind kind);
 
-/* `persistent`, `session`, `fd`, `process`, `parent`, `group`. An unknown number gives "session", because every
- * lifetime but `persistent` ends with the session at the latest. */
+/* Returns "persistent", "session", "fd", "process", "parent" or "group". Returns "session" for an unknown number,
+ * because every lifetime except "persistent" ends with the session at the latest. */
 const char *word_of_lifetime(Wire__Lifetime lifetime);
 
-/* ERR_INVALID: there is no such word; *out unchanged. */
+/* Fails with ERR_INVALID if the word is unknown, and then leaves *out unchanged. */
 enum err word_to_lifetime(const char *word, size_t len, Wire__Lifetime *out);

@@ -5,10 +5,11 @@
  *
  * Invariants:
  *   1. Each lookup has its own thread, so a slow name delays no other name.
- *   2. At most one lookup runs for each host and port. Later attempts wait for the same answer.
- *   3. Addresses that arrive between two attempts are kept for the next one. After they were used,
+ *   2. At most one lookup runs for each host and port. Later connection attempts wait for the same answer.
+ *   3. Addresses that arrive between two attempts are kept for the next attempt. After the addresses have been used,
  *      the name is resolved again.
- *   4. The loop thread frees a lookup that has ended. A dropped lookup is freed by its own thread.
+ *   4. The loop thread frees a lookup that has ended. A lookup that is abandoned while it runs is freed by its own
+ *      thread.
  */
 #include "net/lookup.h"
 
@@ -100,7 +101,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* The thread blocks all signals, so that it takes none that the program waits for. */
+/* Starts the thread with all signals blocked, so that it receives none that the program is waiting for. */
 static bool start_thread(struct lookup *lookup)
 {
     pthread_t thread;
@@ -119,7 +120,7 @@ static bool start_thread(struct lookup *lookup)
 
 /* ---- the loop thread ---- */
 
-/* NULL: no memory or no thread. */
+/* Returns NULL if there is no memory or the thread cannot be started. */
 static struct lookup *lookup_new(const char *host, uint16_t port)
 {
     size_t host_bytes = strlen(host) + 1;

@@ -20,8 +20,8 @@ struct lookup_waiter {
     LIST_ENTRY(lookup_waiter) link;
 };
 
-/* Waits for the addresses of the host, and starts a lookup unless one is running or has an unused
- * answer. Returns 0 or an error of libuv; UV_EAI_AGAIN at LOOKUPS_MAX. */
+/* Registers `waiter` for the addresses of the host. Starts a lookup, unless one is running or has an unused answer.
+ * Returns 0 or a libuv error. The error is UV_EAI_AGAIN if there are already LOOKUPS_MAX lookups. */
 int lookup_join(struct lookup_list *lookups, const char *host, uint16_t port,
                 struct lookup_waiter *waiter);
 

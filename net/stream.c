@@ -143,7 +143,7 @@ static bool has_to_wait(const struct stream *stream)
     return stream_is_time_over(stream) || (stream->hub->is_suspended && !stream->events->is_urgent);
 }
 
-/* Starts the time budget of this part of the turn, unless it is running already. */
+/* Starts the time budget of the current phase of the turn, unless it is running already. */
 static void start_time_budget(struct stream_hub *hub)
 {
     if (hub->turn_end_ns == 0) {
@@ -217,7 +217,7 @@ void stream_schedule_input(struct stream *stream)
 
 /* ---- TLS ---- */
 
-/* Breaks the stream. Sends the TLS alert if the kernel takes it at once. */
+/* Fails the stream. Sends the TLS alert only if the kernel accepts it without blocking. */
 static void fail_handshake(struct stream *stream)
 {
     uv_buf_t alert = uv_buf_init((char *)stream->encrypted.data, (unsigned)stream->encrypted.len);
@@ -271,7 +271,7 @@ static void take_encrypted(struct stream *stream, const uint8_t *bytes, size_t l
     }
 }
 
-/* Switches to TLS. The bytes in `in` followed the last unencrypted frame. */
+/* Switches to TLS. Any bytes in `in` arrived after the last unencrypted frame, so they are already TLS data. */
 static void switch_to_tls(struct stream *stream)
 {
     struct buffer rest = stream->in;
@@ -323,7 +323,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
     if (stream->in.len != 0 && !is_encrypted(stream)) {
         room = buffer_reserve(&stream->in, READ_BYTES);
     }
-    /* Without memory libuv gives UV_ENOBUFS to on_read. */
+    /* If there is no memory, the buffer is empty, and libuv calls on_read with UV_ENOBUFS. */
     *buf = uv_buf_init((char *)room, room == NULL ? 0 : READ_BYTES);
 }
 
@@ -450,7 +450,7 @@ void stream_hub_resume(struct stream_hub *hub)
 
     hub->turn_end_ns = 0;
     hub->turn++;
-    /* Streams that resume meanwhile are at the end of the list and wait for the next turn. */
+    /* Streams that are resumed during this loop are appended to the list, and wait for the next turn. */
     while (stream != NULL && stream->resumed_turn != hub->turn) {
         if (has_to_wait(stream)) {
             stream = TAILQ_NEXT(stream, in_resumed);

@@ -37,9 +37,9 @@ struct stream_hub {
     size_t large_bytes;         /* unsent bytes of stream_send_large */
     bool is_busy;               /* a stream had an event since the last stream_hub_flush began */
     bool is_suspended;          /* set by the owner: only urgent streams deliver frames */
-    uint64_t turn;              /* the number of the turn */
-    uint64_t turn_ns;           /* time budget of each part of a turn: STREAM_TURN_NS */
-    uint64_t turn_end_ns;       /* end of the current part; 0: it has not begun */
+    uint64_t turn;
+    uint64_t turn_ns;     /* time budget of each phase of a turn, normally STREAM_TURN_NS */
+    uint64_t turn_end_ns; /* end of the current phase; 0 if the phase has not begun */
 };
 
 #define STREAM_TURN_NS 3000000u
@@ -51,16 +51,17 @@ enum stream_break {
     STREAM_MALFORMED,      /* invalid frame, or end of stream within a frame */
     STREAM_FULL,           /* unsent output exceeds SEND_QUEUE_BYTES_MAX */
     STREAM_NO_MEMORY,
-    STREAM_INSECURE, /* no TLS, a wrong key, or changed bytes */
+    STREAM_INSECURE, /* no TLS, a wrong key, or data altered in transit */
 };
 
 struct stream_events {
-    /* The stream's work is never postponed to a later turn, because other replicas treat silence as failure. */
+    /* If set, the stream's work is never postponed to a later turn of the event loop. Links between replicas need this,
+     * because a replica treats silence as a failure. */
     bool is_urgent;
-    /* This side sends requests and receives answers. Answers are delivered however much output is unsent; the owner
-     * limits the output. */
+    /* Set if this side sends requests and receives answers. Incoming frames are then delivered even while much output
+     * is unsent. The owner of the stream must limit the output itself. */
     bool is_asking;
-    /* Looks for a frame at the start of the bytes; NULL: frame_parse. */
+    /* Looks for a frame at the start of the bytes. If NULL, frame_parse is used. */
     enum frame_state (*cut)(void *arg, const uint8_t *bytes, size_t len, struct frame *out);
     /* stream_dial only: the connection is open, and the other side has proved the key if there is one. */
     void (*connected)(void *arg);
@@ -76,40 +77,43 @@ struct stream_events {
     void (*closed)(void *arg);
 };
 
-/* ERR_MEMORY. The hub must outlive its streams. */
+/* Can fail with ERR_MEMORY. The hub must outlive its streams. */
 enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop);
 void stream_hub_done(struct stream_hub *hub);
 
 /* Delivers frames that waited because their stream was paused or the last turn ran out of time. */
 void stream_hub_resume(struct stream_hub *hub);
 
-/* Writes the output queued since the last call. True if another turn is due at once. */
+/* Writes the output queued since the last call. Returns true if the event loop must run again without waiting. */
 bool stream_hub_flush(struct stream_hub *hub);
 
-/* Takes over the descriptor of a connection, TCP or unix. NULL: no memory, and it is closed. */
+/* Takes ownership of the descriptor of a TCP or unix connection. If there is no memory, closes the descriptor and
+ * returns NULL. */
 struct stream *stream_accept(struct stream_hub *hub, int fd, const struct stream_events *events,
                              void *arg);
 
 struct stream_target {
     const char *host; /* a name, an address, or the path of a unix socket */
     uint16_t port;
-    size_t attempt; /* chooses among the addresses of a name, which is resolved each time */
+    /* Selects one of the addresses of the host name. The name is resolved again for each attempt. */
+    size_t attempt;
     const struct tls_psk *key; /* NULL: not encrypted */
 };
 
-/* Connects, and copies the whole target. Returns NULL without memory; every other failure arrives as `broken` in a
- * later turn. */
+/* Starts connecting to the target, which is copied with all that it points to. Returns NULL if there is no memory.
+ * Every other failure is reported later through the `broken` callback. */
 struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *to,
                            const struct stream_events *events, void *arg);
 
 /* ---- TLS ---- */
 
-/* Call right after stream_accept: the other side may begin with TLS. `server` outlives the stream. */
+/* Allows the peer to begin the connection with TLS. Call right after stream_accept. `server` must outlive the
+ * stream. */
 void stream_offer_tls(struct stream *stream, const struct tls_server *server);
 
-/* Switches both sides to TLS, after the output queued so far and after the current frame. This side is the dialer
- * with a key (copied), or the acceptor with a `server` that outlives the stream. Later output waits for the
- * handshake. */
+/* Switches the connection to TLS, after the output queued so far and after the current input frame. The client side
+ * passes a `key`, which is copied. The server side passes a `server`, which must outlive the stream. Later output is
+ * held back until the handshake is done. */
 void stream_begin_tls(struct stream *stream, const struct tls_psk *key,
                       const struct tls_server *server);
 
@@ -118,14 +122,14 @@ enum err stream_subject(const struct stream *stream, struct buffer *out);
 
 /* ---- sending ---- */
 
-/* Returns the buffer to pack frames into; call stream_send_end afterwards. NULL: the stream is ended, broken or
- * full, so drop the message. */
+/* Returns the buffer to pack frames into; call stream_send_end afterwards. Returns NULL if the stream is ended, broken
+ * or full, and the caller must then drop the message. */
 struct buffer *stream_send_begin(struct stream *stream);
 /* `err` is the result of packing. On an error the stream breaks at its next flush. */
 void stream_send_end(struct stream *stream, enum err err);
 
-/* Hands queued output to the kernel now, as far as the kernel takes it. Calls no event: the next stream_hub_flush
- * writes the rest and reports errors. */
+/* Writes as much queued output as the kernel accepts now. Invokes no callback; the next stream_hub_flush writes the
+ * rest and reports errors. */
 void stream_send_now(struct stream *stream);
 
 /* Call after stream_send_end if `bytes` of the output are one oversized answer. Until nearly all output is written,
@@ -136,8 +140,8 @@ void stream_send_large(struct stream *stream, size_t bytes);
 size_t stream_unsent_bytes(const struct stream *stream);
 /* True if so much output is unsent that no frames are delivered. */
 bool stream_is_backlogged(const struct stream *stream);
-/* True if the kernel accepted output since the last call, or none is pending. *out_is_slow: the kernel accepted
- * some, but the stream is still backlogged. */
+/* True if the kernel has accepted output since the last call, or if no output is pending. Sets *out_is_slow if the
+ * kernel has accepted output but the stream is still backlogged. */
 bool stream_moves(struct stream *stream, bool *out_is_slow);
 
 /* Delivers no frame after the current one. stream_resume restarts delivery in the next turn. */
@@ -156,7 +160,8 @@ bool stream_is_reached(const struct stream *stream);
 /* The descriptor; -1 while there is none. */
 int stream_fd(const struct stream *stream);
 
-/* "127.0.0.1:4711", "[::1]:4711"; "unix" for a unix socket; "?" if unknown. */
+/* Writes the peer's address as "127.0.0.1:4711" or "[::1]:4711". Writes "unix" for a unix socket, and "?" if the
+ * address is unknown. */
 void stream_address(const struct stream *stream, char *to, size_t to_bytes);
 
 bool stream_is_unix(const struct stream *stream);

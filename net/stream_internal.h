@@ -9,16 +9,16 @@
 #include "net/stream.h"
 
 /* Invariants:
- *   1. At most one write request is under way; later output gathers in `out`.
- *   2. The struct is freed when its socket and `resolve.answered` are closed, nowhere else.
+ *   1. At most one write request is under way; later output accumulates in `out`.
+ *   2. The struct is freed only when its socket and `resolve.answered` are both closed.
  *   3. After `broken`, stream_end or stream_close no frame is delivered.
- *   4. A partial frame is stored in `in`, decrypted; a stream without one needs no buffer of its own.
+ *   4. A partial frame is stored in `in`, decrypted. A stream without a partial frame needs no input buffer.
  *   5. While more than BACKLOG_BYTES are unsent no further frame is delivered. A peer that does not read its answers
  *      has to wait, so only unsolicited messages can fill the queue.
- *   6. Under any load, each of the three parts of a turn (resumed input, output, new input) ends after
+ *   6. Under any load, each of the three phases of a turn (resumed input, output, new input) ends after
  *      hub->turn_ns. The remaining work waits for the next turn, oldest first.
  *   7. With TLS, output is encrypted from `out` into `encrypted` and then written. Nothing from `out` is sent before
- *      both sides have proved the key. */
+ *      both sides are authenticated. */
 struct stream {
     struct stream_hub *hub;
     const struct stream_events *events;
@@ -35,24 +35,25 @@ struct stream {
     size_t attempt; /* copy of stream_target.attempt */
     TAILQ_ENTRY(stream) in_changed;
     TAILQ_ENTRY(stream) in_resumed;
-    struct tls *tls;                     /* NULL: none yet, or never */
-    const struct tls_server *offers_tls; /* set until the first byte decides for or against TLS */
-    struct buffer writing;               /* bytes of the running write request */
-    /* bytes of `writing` that the kernel took before the request */
+    struct tls *tls; /* NULL unless TLS has begun */
+    /* set until the first byte shows whether the peer uses TLS */
+    const struct tls_server *offers_tls;
+    struct buffer writing; /* bytes of the running write request */
+    /* leading bytes of `writing` that the kernel accepted before the write request began */
     size_t written;
     struct buffer encrypted; /* bytes ready for the wire */
     struct buffer out;
     size_t out_encrypted; /* leading bytes of `out` that are already in `encrypted` */
     struct buffer in;
     size_t large_bytes;    /* bytes declared with stream_send_large */
-    uint64_t handed_bytes; /* total given to the kernel or to libuv */
-    uint64_t seen_bytes;   /* total that the kernel had taken at the last stream_moves */
+    uint64_t handed_bytes; /* total bytes passed to the kernel or to libuv */
+    uint64_t seen_bytes;   /* total bytes that the kernel had accepted at the last stream_moves */
     int dial_status;       /* an error of stream_dial, reported at the next flush */
     uint64_t resumed_turn; /* the turn in which the stream entered hub->resumed */
     bool is_unix;
-    bool resolving; /* `resolve.answered` is open */
+    bool resolving; /* the handle `resolve.answered` is open */
     bool is_connected;
-    bool is_dialed;          /* from stream_dial, and `connected` has not been called yet */
+    bool is_dialed;          /* opened by stream_dial, and `connected` has not been called yet */
     bool is_tls_next;        /* TLS begins after the current frame */
     bool is_secured;         /* the handshake is done */
     bool has_sent_close;     /* we have sent TLS close_notify */
@@ -63,9 +64,10 @@ struct stream {
     bool is_resumed;      /* in hub->resumed */
     bool is_read_skipped; /* the read was skipped because the turn ran out of time */
     bool is_paused;       /* the owner has called stream_pause */
-    bool is_backlogged;   /* too much output is unsent: no frames are delivered (invariant 5) */
-    bool no_memory;       /* no memory for output: breaks at the next flush */
-    bool is_full;         /* output exceeds SEND_QUEUE_BYTES_MAX: breaks at the next flush */
+    bool is_backlogged;   /* too much output is unsent, so no frames are delivered */
+    bool no_memory;       /* There was no memory for output, so the next flush fails the stream. */
+    /* The output exceeds SEND_QUEUE_BYTES_MAX, so the next flush fails the stream. */
+    bool is_full;
     bool ending;
     bool broken;
     bool closing;
@@ -79,7 +81,7 @@ bool stream_is_over(const struct stream *stream);
 /* Schedules the stream for the next flush. */
 void stream_schedule_flush(struct stream *stream);
 
-/* Schedules frame delivery for the next turn, not for the current call. */
+/* Schedules the delivery of frames for the next turn. Delivers nothing during this call. */
 void stream_schedule_input(struct stream *stream);
 
 /* Marks the stream as broken and tells the owner why. Only the event `closed` follows. */
@@ -88,10 +90,10 @@ void stream_fail(struct stream *stream, enum stream_break what, const char *reas
 /* Starts reading if the stream is connected and may deliver frames. */
 void stream_start_reading(struct stream *stream);
 
-/* Frees the stream if no request is pending (invariant 2). */
+/* Frees the stream, unless a libuv request on it is still pending. */
 void stream_release(struct stream *stream);
 
-/* True if the current part of the turn has used up its time (invariant 6). */
+/* True if the current phase of the turn has used up its time budget (hub->turn_ns). */
 bool stream_is_time_over(const struct stream *stream);
 
 /* ---- stream_open.c ---- */
@@ -104,7 +106,7 @@ void stream_stop_resolving(struct stream *stream);
 /* Frees the memory of a buffer that is empty and large. */
 void stream_trim_buffer(struct buffer *buffer);
 
-/* Writes pending output, then breaks or closes the stream, or resumes its input, as needed. */
+/* Writes pending output. Then fails the stream, closes it or resumes its input, as needed. */
 void stream_flush(struct stream *stream);
 
 /* Stops counting the bytes of stream_send_large separately. */

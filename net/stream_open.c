@@ -70,7 +70,7 @@ struct stream *stream_accept(struct stream_hub *hub, int fd, const struct stream
         (void)close(fd);
         stream->dial_status = status;
     }
-    /* Failures are reported at the next flush: this function raises no events. */
+    /* This function must not invoke callbacks, so failures are reported at the next flush. */
     stream_start_reading(stream);
     stream_schedule_flush(stream);
     return stream;
@@ -78,7 +78,7 @@ struct stream *stream_accept(struct stream_hub *hub, int fd, const struct stream
 
 /* ---- TLS ---- */
 
-/* The dialer speaks first. */
+/* Starts the TLS handshake on the client side, which sends the first message. */
 static void begin_handshake(struct stream *stream)
 {
     struct buffer nothing = {0};
@@ -142,7 +142,7 @@ static int dial_address(struct stream *stream, const struct sockaddr *address)
     return uv_tcp_connect(&stream->connect, &stream->uv.tcp, address, on_connect);
 }
 
-/* Dials one of the name's addresses; each attempt takes the next one. */
+/* Connects to one of the addresses of the host name. Each attempt uses the next address. */
 static int dial_one(struct stream *stream, const struct addrinfo *list)
 {
     size_t count = 0;
@@ -251,7 +251,8 @@ int stream_fd(const struct stream *stream)
 
 bool stream_is_reached(const struct stream *stream)
 {
-    return stream->is_connected; /* uv_is_writable is already true while connecting */
+    /* uv_is_writable cannot be used, because it is already true while the stream is connecting. */
+    return stream->is_connected;
 }
 
 bool stream_is_unix(const struct stream *stream)

@@ -8,7 +8,7 @@
 #include "net/stream_internal.h"
 
 #define KEEP_BYTES    (64u * KIB)  /* larger buffers are freed when they are empty */
-#define BACKLOG_BYTES (1u * MIB)   /* see invariant 5 */
+#define BACKLOG_BYTES (1u * MIB)   /* above this much unsent output, no frames are delivered */
 #define ENCRYPT_BYTES (256u * KIB) /* bytes encrypted at a time */
 
 void stream_forget_large(struct stream *stream)
@@ -55,7 +55,8 @@ bool stream_is_backlogged(const struct stream *stream)
 
 bool stream_moves(struct stream *stream, bool *out_is_slow)
 {
-    /* The amount of unsent output shows no progress: it stays constant for a client that repeats one request. */
+    /* Measure progress by the total that the kernel has accepted. The amount of unsent output is no measure: it stays
+     * constant for a client that repeats one request. */
     uint64_t taken = stream->handed_bytes - uv_stream_get_write_queue_size(&stream->uv.stream);
     bool has_taken = taken != stream->seen_bytes;
 
@@ -73,7 +74,7 @@ void stream_trim_buffer(struct buffer *buffer)
     }
 }
 
-/* Encrypts the next bytes. False: no memory. */
+/* Encrypts the next part of the output. Returns false if there is no memory. */
 static bool encrypt_next(struct stream *stream)
 {
     struct buffer *out = &stream->out;
@@ -84,7 +85,7 @@ static bool encrypt_next(struct stream *stream)
         return false;
     }
     stream->out_encrypted += count;
-    /* Move the rest only when it is shorter than the consumed part. */
+    /* Compact the buffer only when more than half of it has been encrypted, to limit copying. */
     if (stream->out_encrypted > out->len / 2) {
         buffer_consume(out, stream->out_encrypted);
         stream->out_encrypted = 0;
@@ -93,8 +94,8 @@ static bool encrypt_next(struct stream *stream)
     return true;
 }
 
-/* True if each answer needs its own TLS record. ZooKeeper's C client polls the socket, not OpenSSL, so it would
- * miss a second answer in a record. */
+/* True if each answer needs its own TLS record. ZooKeeper's C client polls the socket, not OpenSSL, so it would miss a
+ * second answer in the same record. */
 static bool needs_own_records(const struct stream *stream)
 {
     return stream->is_secured && tls_key_name(stream->tls)[0] == '\0';

@@ -3,8 +3,8 @@
  * TLS with OpenSSL, through a BIO that reads and writes the buffers of the current call.
  *
  * Invariants:
- *   1. OpenSSL takes all bytes of a call before the call returns. It buffers a partial record itself.
- *   2. The dialing side is secured only by a key that both sides have proved; it accepts no certificate.
+ *   1. OpenSSL consumes all bytes of a call before the call returns. It buffers a partial record itself.
+ *   2. The client side authenticates the server only by the pre-shared key, and accepts no certificate.
  */
 #include <openssl/err.h>
 #include <pthread.h>
@@ -20,7 +20,7 @@
 
 struct tls {
     SSL *ssl;
-    const struct tls_server *server; /* NULL: this side dials */
+    const struct tls_server *server; /* NULL on the client side */
     struct tls_psk psk;              /* after the handshake only the key's name is kept */
     enum tls_state state;
     bool is_unknown; /* the other side named an unknown key */
@@ -54,7 +54,7 @@ static int on_write(BIO *bio, const char *bytes, int len)
 
     BIO_clear_retry_flags(bio);
     if (tls->is_unknown) {
-        return len; /* refuse_unknown sends a better alert */
+        return len; /* Discard OpenSSL's alert, because refuse_unknown sends a better one. */
     }
     return buffer_append(tls->to, bytes, (size_t)len) == ERR_OK ? len : -1;
 }
@@ -69,7 +69,7 @@ static long on_control(BIO *bio, int command, long number, void *pointer)
 
 /* ---- keys ---- */
 
-/* Wraps a key in the session object that OpenSSL expects. NULL: no memory. */
+/* Wraps a key in the session object that OpenSSL expects. Returns NULL if there is no memory. */
 static SSL_SESSION *session_of(SSL *ssl, const struct tls_psk *psk)
 {
     static const unsigned char aes_128_gcm_sha256[] = {0x13, 0x01};
@@ -85,7 +85,7 @@ static SSL_SESSION *session_of(SSL *ssl, const struct tls_psk *psk)
     return session;
 }
 
-/* The side that dials names its key. */
+/* OpenSSL callback on the client side: supplies the pre-shared key and its name. */
 static int on_use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **out_name,
                       size_t *out_len, SSL_SESSION **out)
 {
@@ -93,7 +93,7 @@ static int on_use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **out_
 
     *out = NULL;
     if (digest != NULL && !EVP_MD_is_a(digest, "SHA256")) {
-        return 1; /* no key fits, which ends the handshake */
+        return 1; /* offer no key, so that the handshake fails */
     }
     *out = session_of(ssl, &tls->psk);
     *out_name = (const unsigned char *)tls->psk.name;
@@ -101,11 +101,12 @@ static int on_use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **out_
     return *out != NULL;
 }
 
-/* The accepting side looks up the key. */
+/* OpenSSL callback on the server side: looks up the pre-shared key that the client names. */
 static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESSION **out)
 {
     struct tls *tls = SSL_get_app_data(ssl);
-    struct tls_psk found = {.name = ""}; /* not tls->psk: `find` reads the name while it writes */
+    /* Use a separate struct, because `find` reads tls->psk.name while it writes its result. */
+    struct tls_psk found = {.name = ""};
 
     *out = NULL;
     tls->psk = (struct tls_psk){.name = ""};
@@ -117,7 +118,8 @@ static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESS
             return *out != NULL;
         }
     } else if (tls->server->certificates != NULL) {
-        return 1; /* another server's session ticket: the client uses its certificate */
+        /* This is a session ticket from another server. Ignore it, so that the client uses its certificate. */
+        return 1;
     }
     tls->is_unknown = true;
     return 0;
@@ -127,7 +129,7 @@ static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESS
 
 static struct {
     pthread_once_t once;
-    SSL_CTX *client; /* NULL: no memory */
+    SSL_CTX *client; /* NULL if there was no memory */
     SSL_CTX *server;
     BIO_METHOD *method;
 } shared = {.once = PTHREAD_ONCE_INIT};
@@ -138,7 +140,7 @@ static SSL_CTX *make_context(const SSL_METHOD *method)
 
     if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) != 1 ||
-        /* The suites that fit a key whose digest is SHA-256. */
+        /* Allow only the cipher suites with SHA-256, which is the digest of our pre-shared keys. */
         SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256") !=
             1 ||
         SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384") != 1 ||
@@ -237,7 +239,7 @@ void tls_free(struct tls *tls)
 
 /* ---- failures ---- */
 
-/* Failures of the other side, worded to suit the logs of both sides. */
+/* Handshake failures caused by the peer. The texts are worded to suit the log of either side. */
 static const struct cause {
     int code;
     const char *text;
@@ -268,7 +270,7 @@ static void fail(struct tls *tls, const char *text, bool with_name)
     }
 }
 
-/* Sends unknown_psk_identity. OpenSSL would report an internal error. */
+/* Sends the alert unknown_psk_identity by hand, because OpenSSL would send "internal error". */
 static void refuse_unknown(struct tls *tls)
 {
     static const uint8_t unknown_psk_identity[] = {0x15, 3, 3, 0, 2, 2, 115};
@@ -288,7 +290,7 @@ static void explain(struct tls *tls)
     int code = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
     const char *text = ERR_reason_error_string(error);
 
-    /* Check the code too: `verified` is never OK on a connection with a key. */
+    /* Test the error code instead of `verified`, which is never X509_V_OK on a connection with a pre-shared key. */
     if (tls->server != NULL && code == SSL_R_CERTIFICATE_VERIFY_FAILED) {
         (void)snprintf(tls->reason, sizeof(tls->reason), "its certificate: %s",
                        X509_verify_cert_error_string(verified));

@@ -33,53 +33,57 @@ struct tls_server {
     /* Looks up a key by its name, which is untrusted input. If the key exists, copies it to *out and returns true. */
     bool (*find)(void *arg, const char *name, struct tls_psk *out);
     void *arg;
-    const struct tls_certificates *certificates; /* NULL: only keys; outlives the connections */
+    /* Without certificates (NULL), only keys are accepted. The certificates must outlive the connections. */
+    const struct tls_certificates *certificates;
 };
 
 struct tls_certificates;
 
-/* Reads the certificate (followed by its intermediates), its key, and the certificates of the authorities whose
- * clients are accepted, all as PEM. An authority need not be a root. ERR_CONFIG, also for a key with a pass phrase:
- * `error` gets a sentence with the file. */
+/* Reads three PEM files: the server's certificate (followed by its intermediates), its key, and the certificates of the
+ * authorities whose clients are accepted. An authority need not be a root. Fails with ERR_CONFIG, and then `error` gets
+ * a sentence that names the file. A key with a pass phrase is such a failure. */
 enum err tls_certificates_read(const char *certificate, const char *key, const char *authorities,
                                struct tls_certificates **out, struct buffer *error);
-/* New connections use the certificates of `from`. Frees `from`. */
+/* Replaces the content of `certificates` with that of `from`, and frees `from`. Only new connections are affected. */
 void tls_certificates_replace(struct tls_certificates *certificates, struct tls_certificates *from);
-void tls_certificates_free(struct tls_certificates *certificates); /* NULL is fine */
+void tls_certificates_free(struct tls_certificates *certificates); /* accepts NULL */
 
 /*     HANDSHAKE ---> SECURED ---> ENDED
  *         |             |
  *         +-------------+-------> FAILED */
 enum tls_state {
     TLS_HANDSHAKE, /* nothing can be sent yet */
-    TLS_SECURED,   /* both sides have proved the key, or shown a certificate */
+    TLS_SECURED,   /* both sides are authenticated, by key or by certificate */
     TLS_ENDED,     /* the other side has sent close_notify; sending is still possible */
     TLS_FAILED,    /* tls_reason tells why; the bytes in `out` should still be sent */
 };
 
 struct tls;
 
-/* Create the dialing side (copies the key) and the accepting side (`server` must outlive it). NULL: no memory. */
+/* tls_new_client creates the client side of a connection and copies the key. tls_new_server creates the server side;
+ * `server` must outlive it. Both return NULL if there is no memory. */
 struct tls *tls_new_client(const struct tls_psk *psk);
 struct tls *tls_new_server(const struct tls_server *server);
-void tls_free(struct tls *tls); /* NULL is fine */
+void tls_free(struct tls *tls); /* accepts NULL */
 
-/* Consumes all these bytes from the other side. Appends the plaintext to `plain` and any reply to `out`. A client
- * starts the handshake by passing no bytes. */
+/* Processes all of these bytes, which were received from the peer. Appends the plaintext to `plain` and any reply to
+ * `out`. A client starts the handshake by passing no bytes. */
 enum tls_state tls_take(struct tls *tls, const void *bytes, size_t len, struct buffer *plain,
                         struct buffer *out);
 
-/* Encrypts bytes into `out`; not during the handshake. ERR_MEMORY, ERR_CLOSED: it has failed. */
+/* Encrypts bytes and appends them to `out`. Must not be called during the handshake. Fails with ERR_MEMORY, or with
+ * ERR_CLOSED if the connection has failed. */
 enum err tls_send(struct tls *tls, const void *bytes, size_t len, struct buffer *out);
 
 /* Writes close_notify to `out`. */
 void tls_end(struct tls *tls, struct buffer *out);
 
-/* The name of the key that was proved; "" before TLS_SECURED, and for a peer with a certificate. */
+/* Returns the name of the key that authenticated the connection. Returns "" before TLS_SECURED, or if the peer used a
+ * certificate. */
 const char *tls_key_name(const struct tls *tls);
 
-/* Appends the subject of the peer's certificate in Java's format (RFC 2253), such as "CN=web1,O=Example"; nothing
- * if the peer has shown none. ERR_MEMORY. */
+/* Appends the subject of the peer's certificate in Java's format (RFC 2253), such as "CN=web1,O=Example". Appends
+ * nothing if the peer has presented no certificate. Can fail with ERR_MEMORY. */
 enum err tls_subject(const struct tls *tls, struct buffer *out);
 
 /* The reason for a failure, as a sentence for the local log. Valid as long as the struct. */

@@ -17,7 +17,7 @@ static enum err describe_failure(const char *file, const char *what, struct buff
     unsigned long first = ERR_peek_error();
     const char *reason = ERR_reason_error_string(ERR_peek_last_error());
 
-    if (ERR_SYSTEM_ERROR(first)) { /* OpenSSL's own text is "system lib". */
+    if (ERR_SYSTEM_ERROR(first)) { /* for these, OpenSSL's text is only "system lib" */
         reason = ERR_GET_REASON(first) == EACCES
                      ? "Permission denied; the user of the replica must be able to read it"
                      : strerror(ERR_GET_REASON(first));
@@ -27,7 +27,7 @@ static enum err describe_failure(const char *file, const char *what, struct buff
     return ERR_CONFIG;
 }
 
-/* OpenSSL would prompt at the terminal, which a service lacks. Sets the bool at `arg` instead. */
+/* Replaces OpenSSL's password prompt, because a service has no terminal. Only sets the bool at `arg`. */
 // NOLINTNEXTLINE(readability-non-const-parameter): the type is OpenSSL's
 static int refuse_pass_phrase(char *to, int size, int is_writing, void *arg)
 {
@@ -45,7 +45,7 @@ static enum err read_key(SSL_CTX *context, const char *key, struct buffer *error
     bool is_encrypted = false;
 
     SSL_CTX_set_default_passwd_cb_userdata(context, &is_encrypted);
-    /* A key of another algorithm than the certificate's is noticed only by the check. */
+    /* Only SSL_CTX_check_private_key detects a key whose algorithm differs from that of the certificate. */
     bool is_read = SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) == 1 &&
                    SSL_CTX_check_private_key(context) == 1;
     SSL_CTX_set_default_passwd_cb_userdata(context, NULL);
@@ -97,7 +97,8 @@ enum err tls_certificates_read(const char *certificate, const char *key, const c
         SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20") != 1) {
         goto out;
     }
-    /* OpenSSL requires a session id context when it verifies peers, even for keys. */
+    /* OpenSSL requires a session id context whenever peer verification is on, even for connections with a pre-shared
+     * key. */
     (void)SSL_CTX_set_session_id_context(context, (const unsigned char *)"quorumfs", 8);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     /* As in a Java truststore, an authority is trusted even without its root certificate. */
@@ -134,7 +135,7 @@ void tls_certificates_free(struct tls_certificates *certificates)
 
 /* ---- names ---- */
 
-/* The attributes that RFC 2253 names; all others are written as numbers. */
+/* Returns the short name of an attribute if RFC 2253 defines one. All other attributes are written as numeric OIDs. */
 static const char *short_name(const ASN1_OBJECT *object)
 {
     switch (OBJ_obj2nid(object)) {
@@ -197,7 +198,8 @@ static enum err append_entry(const X509_NAME_ENTRY *entry, struct buffer *out)
     return append_value(X509_NAME_ENTRY_get_data(entry), name == NULL, out);
 }
 
-/* Returns the first entry of the set that ends at `last`. Entries of one set are joined by a plus. */
+/* Returns the index of the first entry in the RDN set whose last entry is `last`. In text, the entries of one set are
+ * joined by '+'. */
 static int find_first(const X509_NAME *name, int last)
 {
     int first = last;
@@ -214,7 +216,7 @@ enum err tls_append_name(const X509_NAME *name, struct buffer *out)
     int count = X509_NAME_entry_count(name);
     enum err err = ERR_OK;
 
-    /* Write the sets of the name in reverse order. */
+    /* Write the components (RDN sets) of the name in reverse order. */
     for (int end = count; end > 0 && err == ERR_OK;) {
         int first = find_first(name, end - 1);
 

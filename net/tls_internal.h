@@ -12,8 +12,8 @@ struct tls_certificates {
     SSL_CTX *context;
 };
 
-/* Returns a server context for pre-shared keys, to be freed with SSL_CTX_free. NULL: no memory. */
+/* Returns a server context for pre-shared keys, or NULL if there is no memory. Free it with SSL_CTX_free. */
 SSL_CTX *tls_make_server_context(void);
 
-/* Appends a name as Java's X500Principal.getName does. ERR_MEMORY. */
+/* Appends a name in the format of Java's X500Principal.getName. Can fail with ERR_MEMORY. */
 enum err tls_append_name(const X509_NAME *name, struct buffer *out);

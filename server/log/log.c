@@ -65,7 +65,7 @@ enum err log_segment_begin(struct log *log, uint64_t bytes, struct log_file *out
         return err;
     }
     err = log_file_reserve(out, MAX(bytes, log->segment_bytes));
-    /* Without reserved space the file grows with each write. */
+    /* Preallocation is optional. Without it, the file grows with each write. */
     return err == ERR_NO_SPACE || err == ERR_UNSUPPORTED ? ERR_OK : err;
 }
 
@@ -112,7 +112,7 @@ enum err log_segment_create(struct log *log)
 
 /* ---- open and close ---- */
 
-/* NULL: no memory. */
+/* Returns NULL if there is no memory. */
 static struct log *log_new(const struct log_options *options)
 {
     struct log *log = malloc(sizeof(*log));
@@ -227,7 +227,7 @@ static enum err write_zeros(struct log *log, uint64_t from)
     }
     tail->zeros_end = end;
     enum err err = log_file_size(&log->tail_file, &size);
-    end = MIN(end, size); /* a file without reserved space grows by its groups only */
+    end = MIN(end, size); /* Do not write zeros beyond the preallocated size of the file. */
     if (err != ERR_OK || end <= from) {
         return err;
     }
@@ -291,7 +291,7 @@ static enum err append_group(struct log *log, struct raft_entry *const *entries,
     if (err == ERR_OK && is_full(log, log->group.len)) {
         err = log_segment_create(log);
         if (err == ERR_OK) {
-            /* The checksum covers the group's position. */
+            /* Encode the group again, because its checksum covers its position, which has changed. */
             err = encode_entries(log, entries, count);
         }
     }

@@ -22,8 +22,8 @@
 #include "common/err.h"
 #include "server/raft/raft.h"
 
-/* The file calls of the log; each returns like its system call (>= 0, or -1 with errno set). The
- * simulator puts its own disk here. `context` is the first argument of each. */
+/* The file operations that the log uses. The simulator replaces them with a virtual disk. Each returns what its system
+ * call returns (>= 0, or -1 with errno set), and takes `context` as its first argument. */
 struct log_io {
     void *context;
     int (*open)(void *context, const char *path, int flags, mode_t mode);
@@ -32,7 +32,8 @@ struct log_io {
     ssize_t (*pwrite)(void *context, int fd, const void *from, size_t len, off_t offset);
     int (*fdatasync)(void *context, int fd);
     int (*ftruncate)(void *context, int fd, off_t len);
-    int (*fallocate)(void *context, int fd, off_t offset, off_t len); /* keeps zeros readable */
+    /* also extends the file size */
+    int (*fallocate)(void *context, int fd, off_t offset, off_t len);
     off_t (*size)(void *context, int fd);
     int (*rename)(void *context, const char *from, const char *to);
     int (*unlink)(void *context, const char *path);
@@ -50,52 +51,56 @@ extern const struct log_io log_io_system;
 struct log_options {
     const char *folder;      /* exists; owned by this process (the caller holds the lock) */
     const struct log_io *io; /* outlives the log */
-    size_t segment_bytes;    /* 0: LOG_SEGMENT_BYTES */
+    size_t segment_bytes;    /* 0 means LOG_SEGMENT_BYTES */
     /* drop damaged entries and all later ones instead of failing with ERR_CORRUPT */
     bool give_up_damaged;
 };
 
-/* Space is low below this many free bytes (or a sixteenth of a smaller file system): the next segment would not
- * fit. Space stops being low at a quarter more. */
+/* Space counts as low below this many free bytes, because the next segment would not fit. On a small file system the
+ * threshold is a sixteenth of its size. Space counts as sufficient again at 25% above the threshold. */
 #define LOG_LOW_SPACE_BYTES ((uint64_t)LOG_SEGMENT_BYTES)
-/* The reserve is a quarter of a segment (or a sixteenth of a smaller file system). That is enough to log the deletes
- * and closes until old segments can be removed. */
+/* The reserve file has a quarter of the size of a segment, but at most a sixteenth of the file system. That is enough
+ * to log node removals and session closes until old segments can be removed. */
 #define LOG_RESERVE_PART 4u
 #define LOG_SPACE_PART   16u
 
 /* The result of recovery. */
 struct log_state {
-    uint64_t term; /* {0, 0} in a new folder */
+    uint64_t term; /* term and vote are 0 in a new folder */
     uint64_t vote;
-    /* first entry in the log, or the next one if it is empty; 1 in a new folder */
+    /* Index of the first entry in the log. If the log is empty, index of the next entry (1 in a new folder). */
     uint64_t first_index;
-    uint64_t last_index;  /* first_index - 1 when empty */
-    uint64_t last_term;   /* before_term when empty */
+    uint64_t last_index;  /* first_index - 1 if the log is empty */
+    uint64_t last_term;   /* equals before_term if the log is empty */
     int64_t last_time_ns; /* time of the last entry, even a removed one; 0 after a reset */
     uint64_t before_term; /* term of the entry first_index - 1; 0 if first_index is 1 */
-    uint64_t torn_bytes;  /* size of a torn last group that was dropped; for the log line */
+    uint64_t torn_bytes;  /* size of a torn last group that was dropped; only for logging */
     bool gave_up;         /* damaged entries were removed, as options.give_up_damaged asks */
     bool vote_is_lost;    /* the vote record is missing or damaged: term and vote are 0 */
-    uint64_t lost_index;  /* the log was once durable up to here but now ends earlier; 0: no loss */
-    uint64_t lost_term;   /* term of the entry lost_index */
+    /* If entries were lost, the index up to which the log was once durable. Otherwise 0. */
+    uint64_t lost_index;
+    uint64_t lost_term;    /* term of the entry lost_index */
     bool members_are_lost; /* one of the lost entries may have changed the members */
 };
 
 struct log;
 
-/* Opens or makes the log and recovers: a torn last group is dropped; the last segment is copied to
- * a new file and synced before it is trusted. ERR_CORRUPT: a group was damaged after it was
- * durable, or entries are missing, so the replica must not vote; `error` (if not NULL) gets one sentence with file,
- * offset and values. ERR_IO, ERR_NO_SPACE, ERR_MEMORY likewise. A full disk is no error if the
- * reserve or writing in place suffices. A lost vote record is left untouched until log_save_term: the caller
- * knows whether other replicas rely on it (state->vote_is_lost). */
+/* Opens or creates the log, and recovers it. A torn last group is dropped. The last segment is copied to a new file and
+ * synced before it is trusted.
+ *
+ * Fails with ERR_CORRUPT if a group was damaged after it was durable, or if entries are missing; the replica must then
+ * not vote. Can also fail with ERR_IO, ERR_NO_SPACE or ERR_MEMORY. On failure, `error` (if not NULL) gets one sentence
+ * with the file, offset and values. A full disk is no error if releasing the reserve or writing in place suffices.
+ *
+ * A lost vote record sets state->vote_is_lost, and is left untouched until log_save_term. Only the caller knows whether
+ * other replicas rely on that vote. */
 enum err log_open(const struct log_options *options, struct log **out, struct log_state *state,
                   struct buffer *error);
 void log_close(struct log *log);
 
-/* ERR_NO_SPACE of the writing functions: the disk is full, the reserve is used up, and no sync has
- * failed; the caller may repeat the call, and must do so before any other write except log_compact. Any other
- * failure: end the process, never retry (docs/consensus.md, "The log on disk"). */
+/* The writing functions below return ERR_NO_SPACE if the disk is full, the reserve is used up, and no sync has failed.
+ * The caller may then repeat the call, and must do so before any other write except log_compact. After any other error
+ * the caller must end the process and never retry (docs/consensus.md, "The log on disk"). */
 
 /* Makes {term, vote} durable in both slots, so that one bad sector cannot destroy it. */
 enum err log_save_term(struct log *log, uint64_t term, uint64_t vote);
@@ -110,41 +115,43 @@ enum err log_sync_end(struct log *log);
 /* Removes all entries >= index, durably. */
 enum err log_truncate(struct log *log, uint64_t index);
 
-/* Appends entries as groups of at most LOG_GROUP_BYTES_MAX and makes them durable: one fdatasync
- * for a call whose entries fit one group. The first index is last_index + 1, CHECKed. After
- * ERR_NO_SPACE some groups may be durable: call again for the entries after log_last_index. */
+/* Appends entries in groups of at most LOG_GROUP_BYTES_MAX and makes them durable, with one fdatasync per group. The
+ * first entry must have the index last_index + 1. After ERR_NO_SPACE some groups may already be durable, so retry with
+ * only the entries after log_last_index. */
 enum err log_append(struct log *log, struct raft_entry *const *entries, size_t count);
 
-/* Durably removes the segments that hold only entries < index, oldest first. The newest segment is removed only if
- * all entries are; an empty one then replaces it. The caller must keep the entries that members or a snapshot need.
- * ERR_NO_SPACE: some segments may have been removed; the log stays usable. */
+/* Durably removes the segments that hold only entries < index, oldest first. If the newest segment is removed too, an
+ * empty one replaces it. The caller must keep the entries that members or a snapshot need. After ERR_NO_SPACE some
+ * segments may have been removed, and the log stays usable. */
 enum err log_compact(struct log *log, uint64_t index);
 
-/* Drops all entries for a snapshot: the log restarts after entry `index` of `term`, and {term, vote} stay. A crash
- * at any point leaves the old log or the new one. No log_thread may be running. */
+/* Drops all entries, for the installation of a snapshot. The log restarts after the entry with this index and term. The
+ * {term, vote} record is kept. A crash at any point leaves either the old log or the new one. No log_thread may be
+ * running. */
 enum err log_reset(struct log *log, uint64_t index, uint64_t term);
 
-/* Sets *out_low if the reserve is used up or less than LOG_LOW_SPACE_BYTES are free. Recreates the reserve when it
- * fits. */
+/* Sets *out_low if the reserve is used up or less than LOG_LOW_SPACE_BYTES are free. Recreates the reserve file if
+ * there is room for it. */
 enum err log_check_space(struct log *log, bool *out_low);
 
-/* Reads entries from `index` on, at least one if it exists, until `bytes_max` of data. The caller
- * unrefs each. May be called from another thread than the writer for entries that are durable
- * (internal lock). ERR_NO_NODE: outside [first, last]. */
+/* Reads entries from `index` on, up to `bytes_max` of data, but at least one entry. The caller must unref each entry.
+ * Fails with ERR_NO_NODE if `index` is not in the log. A thread other than the writer may call this for durable
+ * entries; the function locks internally. */
 enum err log_read(struct log *log, uint64_t index, size_t bytes_max, size_t count_max,
                   struct raft_entry **out, size_t *out_count);
 
-/* The term of an entry, also of the one before the first; else ERR_NO_NODE. Threads as log_read. */
+/* Looks up the term of an entry in the log, or of the entry just before the first. Fails with ERR_NO_NODE for any other
+ * index. The rules for threads are those of log_read. */
 enum err log_term(struct log *log, uint64_t index, uint64_t *out_term);
 
-/* The last durable index, first index - 1 if there is none. Any thread. */
+/* Returns the last durable index, or the first index minus 1 if the log is empty. Any thread may call this. */
 uint64_t log_last_index(struct log *log);
 
-/* Bytes of all segments up to their last groups. Any thread. */
+/* Returns the total size of all segments, without their unused preallocated space. Any thread may call this. */
 uint64_t log_bytes(struct log *log);
 
-/* Returns the index to pass to log_compact to keep at least `bytes` of log. It is the first index of a segment, or
- * of the log if the whole log is smaller. Any thread. */
+/* Returns the index to pass to log_compact so that at least `bytes` of log remain. This is the first index of a
+ * segment. If the whole log is smaller than `bytes`, it is the first index of the log. Any thread may call this. */
 uint64_t log_index_of_bytes(struct log *log, uint64_t bytes);
 
 /* ---- the log on a thread of its own ---- */
@@ -156,7 +163,7 @@ struct log_save {
     bool save_term;
     uint64_t term;
     uint64_t vote;
-    uint64_t lost_index; /* 0: nothing; see log_save_end */
+    uint64_t lost_index; /* if not 0, call log_save_end with this index */
     uint64_t lost_term;
     bool truncate;
     uint64_t truncate_index;
@@ -175,24 +182,28 @@ struct log_saved {
     /* the first entry of the log after compaction; before_term is the term of the entry before it */
     uint64_t first_index;
     uint64_t before_term;
-    bool low_space;       /* current value (log_check_space); each change calls `wake` */
-    uint64_t sync_us_max; /* the slowest group since the last poll, including one still running */
+    bool low_space; /* current result of log_check_space; `wake` is called when it changes */
+    /* duration of the slowest write and sync since the last poll, including a running one */
+    uint64_t sync_us_max;
 };
 
-/* `wake` is called on the log thread when log_thread_poll has news (uv_async_send). A full disk
- * holds up the work: it is tried again every 200 ms. Any other failed write or sync logs an error
- * line and aborts the process with exit status 1 (`_exit`). */
+/* Starts the log thread. It calls `wake` (for example uv_async_send) when log_thread_poll has something to report. If
+ * the disk is full, the thread retries every 200 ms. After any other failed write or sync, it logs an error and ends
+ * the process with _exit(1). */
 enum err log_thread_start(struct log *log, void (*wake)(void *arg), void *arg,
                           struct log_thread **out);
 
-/* From the loop. Submissions that wait are merged into one group with one fdatasync. ERR_MEMORY. */
+/* Submits work to the log thread. Call from the loop. Waiting submissions are merged into one group with one fdatasync.
+ * Can fail with ERR_MEMORY. */
 enum err log_thread_submit(struct log_thread *thread, const struct log_save *save);
 
-/* From the loop: schedules log_compact between two groups. Of several pending requests, the highest index is used. */
+/* Call from the loop. Makes the log thread run log_compact between two groups. If several requests are pending, the
+ * highest index is used. */
 void log_thread_compact(struct log_thread *thread, uint64_t index);
 
-/* From the loop: returns the work that became durable since the last poll (merged: the newest term, the last index)
- * and releases its references. False: nothing is new, but low_space and sync_us_max are set. */
+/* Call from the loop. Reports in *out the work that has become durable since the last poll, and releases the references
+ * to its entries. Several saves are merged into the newest term and the last index. Returns false if nothing is new;
+ * low_space and sync_us_max are set even then. */
 bool log_thread_poll(struct log_thread *thread, struct log_saved *out);
 
 /* Finishes all submitted work, except work blocked by a full disk, and ends the thread. The log stays open. */

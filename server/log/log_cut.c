@@ -72,7 +72,8 @@ static enum err write_truncation(struct log *log)
     return err == ERR_OK ? log_write_group(log) : err;
 }
 
-/* The steps before the truncation group. ERR_NO_SPACE: nothing has been removed yet. */
+/* Does the steps of a truncation that precede writing the truncation group. After ERR_NO_SPACE nothing has been removed
+ * yet. */
 static enum err begin_truncation(struct log *log, uint64_t index)
 {
     struct log_position before = log->before;

@@ -39,7 +39,8 @@ static enum err failed(struct log_disk *disk, const char *call, const char *name
     return errno_value == ENOMEM ? ERR_MEMORY : ERR_IO;
 }
 
-/* The kernel reports lost data only once, so a failed sync must not be retried. */
+/* Records a failed sync and always returns ERR_IO, so that it is not retried. The kernel reports lost data only once,
+ * so a retry could falsely succeed. */
 static enum err sync_failed(struct log_disk *disk, const char *call, const char *name)
 {
     (void)failed(disk, call, name, 0, errno);
@@ -153,12 +154,12 @@ enum err log_file_reserve(struct log_file *file, uint64_t len)
             return ERR_OK;
         }
     } while (is_interrupted(&interrupts));
-    /* Some file systems restart fallocate after each signal. If frequent signals keep it from finishing, the file
-     * grows as it is written. */
+    /* Treat EINTR like missing support, so that the file grows as it is written. Some file systems restart fallocate
+     * after each signal, and frequent signals can keep it from ever finishing. */
     if (errno != EOPNOTSUPP && errno != EINTR) {
         err = failed(file->disk, "fallocate", file->name.text, 0, errno);
     }
-    /* Release a partial reservation: small groups may still fit. */
+    /* Release any space that was partly preallocated, because small groups may still fit into it. */
     if ((err == ERR_NO_SPACE || err == ERR_UNSUPPORTED) && log_file_truncate(file, 0) != ERR_OK) {
         return ERR_IO;
     }
@@ -207,7 +208,7 @@ enum err log_disk_unlink(struct log_disk *disk, const char *name)
 
 enum err log_disk_list(struct log_disk *disk, void (*each)(void *arg, const char *name), void *arg)
 {
-    /* Only opening the folder can be interrupted, so a retry lists no name twice. */
+    /* Retrying is safe. Only opening the folder can be interrupted, so no name is listed twice. */
     long result = TEMP_FAILURE_RETRY(disk->io->list(disk->io->context, disk->folder, each, arg));
 
     return result == 0 ? ERR_OK : failed(disk, "readdir", ".", 0, errno);

@@ -88,11 +88,12 @@ enum err log_end_compare(struct log *log, struct log_state *state)
     if (is_ahead(log)) {
         state->lost_index = log->end.index;
         state->lost_term = log->end.term;
-        /* A lost entry of a newer term may have a lower index than the last entry. */
+        /* The second test is needed because a lost entry of a newer term may have a lower index than the last entry. */
         state->members_are_lost =
             log->members_index > log->last.index || log->members_index == log->end.index;
     } else if (is_older(&log->end, &log->last)) {
-        log_end_note_members(log, log->last.index); /* The file has not seen the last entries. */
+        /* The file `end` does not cover the last entries, so assume that they may change the members. */
+        log_end_note_members(log, log->last.index);
     }
     return log_end_note(log);
 }
@@ -108,7 +109,7 @@ enum err log_end_note(struct log *log)
 
 enum err log_end_cut(struct log *log, const struct log_position *before)
 {
-    /* Write even if the file seems up to date: a failed sync may have left it in the page cache only. */
+    /* Write the record even if it seems up to date. After a failed sync it may exist only in the page cache. */
     enum err err = PLANT(END_NOT_CUT, true, is_ahead(log)) ? ERR_OK : write_end(log, before);
 
     if (err != ERR_OK) {
@@ -123,7 +124,8 @@ enum err log_save_end(struct log *log, uint64_t index, uint64_t term)
     enum err err = ERR_OK;
 
     if (is_older(&log->end, &end)) {
-        log_end_note_members(log, index); /* The types of the lost entries are unknown. */
+        /* The types of the lost entries are unknown, so assume that they may change the members. */
+        log_end_note_members(log, index);
         err = write_end(log, &end);
     }
     if (err == ERR_OK) {

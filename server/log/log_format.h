@@ -104,7 +104,7 @@ bool log_header_decode(const uint8_t sector[static LOG_SECTOR_BYTES], struct log
 /* How many of the entries fit one group; at least one. */
 size_t log_group_fit(struct raft_entry *const *entries, size_t count);
 
-/* Makes the buffer hold one group, ready to be written at `offset`. ERR_MEMORY. */
+/* Replaces the content of the buffer with one group, ready to be written at `offset`. Can fail with ERR_MEMORY. */
 enum err log_group_encode(struct buffer *out, struct raft_entry *const *entries, size_t count,
                           uint64_t offset, uint64_t chain);
 enum err log_group_encode_truncation(struct buffer *out, const struct log_position *before,
@@ -125,9 +125,10 @@ bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t 
 
 /* ---- index of a segment (log_segment.c) ---- */
 
-/* The index is sparse: one mark per about 64 KiB of file, and one after each truncation. A mark covers the indexes
- * from its own up to the next mark's. Searching from the mark's offset, the first group that holds such an index
- * holds the live entry. (Truncated entries are stored after earlier marks, which no longer cover them.) */
+/* A mark in the sparse index of a segment. There is one mark per about 64 KiB of file, and one after each truncation. A
+ * mark covers the log indexes from its own up to that of the next mark. To find a covered entry, scan from the mark's
+ * offset: the first group that holds the index holds the live entry. (Truncated entries are stored after earlier marks,
+ * which no longer cover them.) */
 struct log_mark {
     uint64_t index;
     uint64_t offset;
@@ -152,7 +153,7 @@ struct log_extent {
     uint64_t index_end; /* one past the last index of the extent */
 };
 
-/* Adds the group that begins at segment->end to the index. ERR_MEMORY changes nothing. */
+/* Adds the group that begins at segment->end to the segment's index. On ERR_MEMORY nothing is changed. */
 enum err log_segment_add(struct log_segment *segment, const struct log_group *group);
 void log_segment_find(const struct log_segment *segment, uint64_t index, struct log_extent *out);
 
@@ -163,19 +164,19 @@ void log_trailer_put(struct buffer *group, uint64_t offset);
 
 /* Describes the bytes after the last intact group of a file. Start with a zeroed struct. */
 struct log_rest {
-    uint64_t bytes; /* up to the last sector that is not all zeros */
-    uint64_t zeros; /* all-zero sectors before that sector */
+    uint64_t bytes; /* length up to and including the last non-zero sector */
+    uint64_t zeros; /* all-zero sectors before the last non-zero sector */
     uint8_t first[LOG_SECTOR_BYTES];
-    uint8_t trailer[LOG_TRAILER_BYTES]; /* the last bytes of that sector */
+    uint8_t trailer[LOG_TRAILER_BYTES]; /* the last bytes of the last non-zero sector */
     bool is_cut;                        /* the file ends within a sector */
-    uint64_t added_bytes;               /* total of all calls of log_rest_add */
-    uint64_t trailing_zeros;            /* all-zero sectors after that sector */
+    uint64_t added_bytes;               /* total bytes passed to log_rest_add */
+    uint64_t trailing_zeros;            /* all-zero sectors after the last non-zero sector */
 };
 
 /* Adds the next sector of the file; `len` is less than a sector only at the end of the file. */
 void log_rest_add(struct log_rest *rest, const uint8_t *bytes, size_t len);
-/* True if an interrupted write can have left `rest`; false if durable data has changed. The last intact group ends
- * at `offset` and has the checksum `chain`. No intact group may begin within `rest`. */
+/* True if `rest` can be the result of an interrupted write. False means that durable data has been damaged. The last
+ * intact group ends at `offset` and has the checksum `chain`. No intact group may begin within `rest`. */
 bool log_rest_is_torn(const struct log_rest *rest, uint64_t offset, uint64_t chain);
 
 /* ---- the files `vote` and `end` (log_segment.c) ---- */

@@ -12,11 +12,11 @@
 
 /* ---- file calls that record their failures (log_disk.c) ---- */
 
-/* The last failed call; `call` is NULL if none has failed. */
+/* The last file call that failed. */
 struct log_failure {
-    const char *call; /* static; NULL: none */
+    const char *call; /* a static string; NULL if no call has failed */
     struct log_name name;
-    int errno_value; /* 0: the file is shorter than it must be */
+    int errno_value; /* 0 if the file was shorter than expected */
     uint64_t offset;
 };
 
@@ -32,17 +32,17 @@ struct log_file {
     struct log_name name;
 };
 
-/* Each function retries interrupted and short calls. An error fills disk->failure and is ERR_IO, ERR_NO_SPACE or
- * ERR_MEMORY. A failed sync is always ERR_IO, because its data stays lost. `name` is the file name within the
- * folder. */
+/* Each function retries interrupted and short calls. On an error it fills disk->failure and returns ERR_IO,
+ * ERR_NO_SPACE or ERR_MEMORY. A failed sync always returns ERR_IO, because a retry would not bring the data back.
+ * `name` is the file name within the folder. */
 enum err log_file_open(struct log_disk *disk, const char *name, int flags, struct log_file *out);
-void log_file_close(struct log_file *file); /* a closed file is fine */
+void log_file_close(struct log_file *file); /* accepts a closed file */
 enum err log_file_size(struct log_file *file, uint64_t *out_size);
 enum err log_file_read(struct log_file *file, void *to, size_t len, uint64_t offset);
 enum err log_file_write(struct log_file *file, const void *from, size_t len, uint64_t offset);
 enum err log_file_sync(struct log_file *file);
 enum err log_file_truncate(struct log_file *file, uint64_t len);
-/* Preallocates `len` bytes of an empty file. ERR_NO_SPACE or ERR_UNSUPPORTED: the file is still empty. */
+/* Preallocates `len` bytes of an empty file. After ERR_NO_SPACE or ERR_UNSUPPORTED the file is still empty. */
 enum err log_file_reserve(struct log_file *file, uint64_t len);
 /* Syncs the file, then renames it durably. */
 enum err log_file_publish(struct log_file *file, const char *name);
@@ -51,7 +51,7 @@ enum err log_disk_unlink(struct log_disk *disk, const char *name);
 enum err log_disk_list(struct log_disk *disk, void (*each)(void *arg, const char *name), void *arg);
 enum err log_disk_space(struct log_disk *disk, uint64_t *out_total, uint64_t *out_free);
 
-/* One clause for log lines and errors: `pwrite of 00...1.log at 512: No space left on device`. */
+/* Formats a failure for log lines and errors, like `pwrite of 00...1.log at 512: No space left on device`. */
 void log_failure_text(const struct log_failure *failure, char text[static LOG_TEXT_BYTES]);
 
 /* ---- reading through a window (log_read.c) ---- */
@@ -75,11 +75,11 @@ enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, 
 /* ---- the log ---- */
 
 /* Invariants:
- *   1. segments[0] exists; each next one begins after the last index of the one before.
- *   2. The last segment is the tail, open as tail_file; only it is written to.
+ *   1. segments[0] exists. Each further segment begins right after the last index of the previous one.
+ *   2. The last segment is the tail, and is open as tail_file. No other segment is written to.
  *   3. Nothing is written while an earlier group of this log is unsynced.
- *   4. `end` of a segment moves only after its fdatasync: readers see durable entries only.
- *   5. After `end` the tail holds only zeros, except during a write.
+ *   4. A segment's `end` advances only after the fdatasync, so readers see only durable entries.
+ *   5. After its `end` the tail holds only zeros, except during a write.
  * Only the writing thread changes fields other than `window`; `lock` makes the changes visible to readers. */
 struct log {
     struct log_disk disk;
@@ -87,16 +87,18 @@ struct log {
     uint64_t segment_bytes;
     bool failed; /* a write failed: nothing more is written */
     struct log_file tail_file;
-    struct log_file vote_file; /* closed: the record was lost; the next vote makes a new one */
-    uint64_t vote_counter;     /* counter of the newest vote record */
+    /* Closed if the vote record was lost. The next vote then creates a new file. */
+    struct log_file vote_file;
+    uint64_t vote_counter; /* counter of the newest vote record */
     struct log_file end_file;
     struct log_position end; /* content of the file `end`; time_ns is not used */
-    uint64_t members_index;  /* no later entry, present or lost, changes the members */
+    uint64_t members_index;  /* no entry after this index, present or lost, changes the members */
     bool end_is_unsynced;
     struct buffer group; /* the group that is being written */
     struct log_position last;
     uint32_t generation;
-    bool truncation_due; /* `last` is truncated, but a full disk delays the truncation group */
+    /* `last` already reflects a truncation, but a full disk has delayed writing the truncation group. */
+    bool truncation_due;
     bool has_reserve;
     bool no_reserve; /* the file system cannot preallocate space */
     bool low_space;  /* the last result of log_check_space */
@@ -130,14 +132,14 @@ enum err log_segment_make(struct log *log, struct log_header *header, struct log
 /* Creates a new tail segment after log->last. (log.c) */
 enum err log_segment_create(struct log *log);
 
-/* Writes the group in log->group at the end of the tail, syncs it, and lets readers see it up to log->last.
- * ERR_NO_SPACE: nothing is written. (log.c) */
+/* Writes the group in log->group at the end of the tail segment and syncs it. Then makes the entries up to log->last
+ * visible to readers. On ERR_NO_SPACE nothing is written. (log.c) */
 enum err log_write_group(struct log *log);
 
-/* True if the call that ended with *err should be retried: it was ERR_NO_SPACE and the reserve has now been
- * released. May change *err. (log_space.c) */
+/* Releases the reserve after a call has failed with ERR_NO_SPACE in *err. Returns true if the call should now be
+ * retried. May change *err. (log_space.c) */
 bool log_make_room(struct log *log, enum err *err);
-/* Looks for the reserve. (log_space.c) */
+/* Checks whether the reserve file exists. (log_space.c) */
 enum err log_space_open(struct log *log);
 
 /* Finds all segments, checks every group and rewrites the tail. In a new log, creates the first segment.
@@ -145,7 +147,7 @@ enum err log_space_open(struct log *log);
 enum err log_recover(struct log *log, const struct log_options *options, struct log_state *state,
                      struct buffer *error);
 
-/* Looks up the live entry `index`. ERR_NO_NODE. (log_read.c) */
+/* Looks up the position of the live entry `index`. Fails with ERR_NO_NODE if there is none. (log_read.c) */
 enum err log_position_of(struct log *log, uint64_t index, struct log_position *out);
 
 /* Reads the vote and rewrites it to a new file before trusting it. Leaves a lost record untouched. (log_vote.c) */
@@ -157,10 +159,11 @@ enum err log_vote_open(struct log *log, struct log_state *state);
 enum err log_end_open(struct log *log);
 /* Notes that this entry may change the members. The next write of the file `end` records this. */
 void log_end_note_members(struct log *log, uint64_t index);
-/* Call after recovery. Reports lost entries in `state` if the file is ahead of the log. Updates the file if it lags
- * behind, as after a power failure or if an older release wrote the log. */
+/* Compares the file `end` with the log after recovery. If the file is ahead, reports the lost entries in `state`. If it
+ * lags behind, as after a power failure or if an older release wrote the log, updates it. */
 enum err log_end_compare(struct log *log, struct log_state *state);
 /* Records that the log is durable up to log->last. */
 enum err log_end_note(struct log *log);
-/* Call before removing all entries after `before`. ERR_NO_SPACE: try again. */
+/* Durably moves the recorded end back to `before`. Call before removing the entries after `before`. After ERR_NO_SPACE
+ * the call may be repeated. */
 enum err log_end_cut(struct log *log, const struct log_position *before);

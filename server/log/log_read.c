@@ -85,7 +85,7 @@ static enum err locate(struct log *log, uint64_t index, struct log_extent *out)
 struct walk {
     uint64_t index; /* index of the next entry wanted */
     bool is_done;
-    struct raft_entry **entries; /* NULL: only the position of one entry is wanted */
+    struct raft_entry **entries; /* NULL if only the position of one entry is wanted */
     size_t count;
     size_t count_max;
     size_t bytes_left;
@@ -113,7 +113,7 @@ static enum err take_entry(struct walk *walk, const struct log_entry_view *view)
     return ERR_OK;
 }
 
-/* Takes the entries of one group, from walk->index to before index_end. */
+/* Reads the entries of one group, from walk->index up to but not including index_end. */
 static enum err walk_group(struct walk *walk, const uint8_t *bytes, const struct log_group *group,
                            uint64_t index_end)
 {
@@ -145,7 +145,7 @@ static enum err walk_extent(struct log_window *window, struct walk *walk,
     while (err == ERR_OK && !walk->is_done && walk->index < extent->index_end) {
         const uint8_t *bytes = NULL;
         struct log_group group;
-        /* The group with the index was durable, so it must come before the end. */
+        /* The group that holds the wanted index is durable, so it must begin before extent->end. */
         if (offset >= extent->end) {
             return ERR_CORRUPT;
         }

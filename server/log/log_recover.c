@@ -214,7 +214,7 @@ static enum err open_segment(struct recovery *recovery, uint64_t first_index,
     if (err != ERR_OK) {
         return err;
     }
-    /* A segment gets its name only when its header is durable. */
+    /* A bad header cannot be a torn write, because a segment gets its name only after its header is durable. */
     if (!log_header_decode(bytes, out)) {
         return corrupt(recovery, 0, "a bad segment header", get_be64(bytes + 16), first_index);
     }
@@ -289,8 +289,8 @@ static enum err write_tail(struct log *log)
     return err;
 }
 
-/* Copies the intact part of the tail to a new file. Pages that a failed sync left only in memory are then really on
- * disk, and only zeros follow the end. */
+/* Copies the intact part of the tail segment to a new file. This puts on disk any pages that a failed sync left only in
+ * memory, and ensures that only zeros follow the last group. */
 static enum err recreate_tail(struct log *log)
 {
     const struct log_segment *tail = log_tail(log);

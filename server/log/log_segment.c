@@ -17,14 +17,15 @@
 #define SEGMENT_VERSION 1u
 #define GROUP_MAGIC     0x51464752u /* "QFGR" */
 
-/* File bytes between two marks: bounds a search, and gives 1024 marks for a full segment. */
+/* File bytes between two marks of the sparse index. This bounds the length of a search. A full segment has 1024
+ * marks. */
 #define MARK_BYTES (64u * KIB)
 
 #define NAME_DIGITS 20u /* digits of the largest index */
 
-#define CHECKSUM_AT (LOG_SECTOR_BYTES - 8u) /* in a segment header or a slot */
+#define CHECKSUM_AT (LOG_SECTOR_BYTES - 8u) /* offset in a segment header or a slot */
 
-#define HAS_TRAILER 1u /* the byte after each entry's type */
+#define HAS_TRAILER 1u /* value of the byte after an entry's type if its group has a trailer */
 
 struct log_name log_segment_name(uint64_t first_index)
 {

@@ -29,9 +29,9 @@
 #include "common/logging.h"
 #include "server/log/log_internal.h"
 
-#define RETRY_MS       200  /* between attempts on a full disk */
-#define SPACE_CHECK_MS 1000 /* between checks of the free space while idle */
-#define END_SYNC_MS    1000 /* minimum between syncs of the file `end` */
+#define RETRY_MS       200  /* interval between attempts while the disk is full */
+#define SPACE_CHECK_MS 1000 /* interval between checks of the free space while idle */
+#define END_SYNC_MS    1000 /* minimum interval between syncs of the file `end` */
 
 struct job {
     STAILQ_ENTRY(job) link;
@@ -54,12 +54,12 @@ struct log_thread {
     pthread_cond_t has_work; /* waiting is not empty, compact_index is set, or stop */
     struct job_queue waiting;
     struct job_queue done;
-    struct job_queue dropped; /* jobs blocked by a full disk at the stop */
+    struct job_queue dropped; /* jobs abandoned at shutdown because the disk was full */
     bool stop;
-    uint64_t compact_index; /* 0: nothing to do */
-    struct log_saved stats; /* for the next poll: the results that belong to no job */
+    uint64_t compact_index; /* argument of the pending log_compact, or 0 */
+    struct log_saved stats; /* results for the next poll that belong to no job */
     bool has_stats;         /* `stats` has changed */
-    uint64_t busy_since_us; /* 0: no write or sync is under way */
+    uint64_t busy_since_us; /* start of the running write or sync, or 0 if there is none */
 };
 
 static uint64_t now_us(void)
@@ -89,7 +89,7 @@ struct batch {
     struct log_save save;
 };
 
-/* Ends the process: the state of the disk is unknown, and a retry could falsely succeed. */
+/* Ends the process after a failed write. The state of the disk is unknown, and a retry could falsely report success. */
 static _Noreturn void give_up(struct log_thread *thread, const struct log_save *save,
                               const char *doing, enum err err)
 {
@@ -198,7 +198,7 @@ static void check_space(struct log_thread *thread)
     report_low_space(thread, low);
 }
 
-/* The caller holds the lock. */
+/* Records the duration of the write or sync that has just ended. The caller holds the lock. */
 static void end_busy_time(struct log_thread *thread)
 {
     uint64_t us = now_us() - thread->busy_since_us;
@@ -212,7 +212,7 @@ static void sync_end(struct log_thread *thread)
     if (now_us() - thread->end_synced_us < END_SYNC_MS * 1000) {
         return;
     }
-    /* A disk that stalls here delays the next batch, so the time counts as that of a sync. */
+    /* Count this time toward sync_us_max, because a disk that stalls here delays the next batch. */
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     thread->busy_since_us = now_us();
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
@@ -275,8 +275,8 @@ static enum err append_rest(struct log *log, const struct log_save *save)
     return log_append(log, save->entries + done, save->entry_count - (size_t)done);
 }
 
-/* True if a write that ended with `err` should be repeated, after a wait for space. Any error but a full disk ends the
- * process. */
+/* True if a write that ended with `err` should be repeated. Waits for disk space before it returns true. Any error
+ * except a full disk ends the process. */
 static bool must_retry(struct log_thread *thread, const struct log_save *save, const char *doing,
                        enum err err)
 {
@@ -286,7 +286,7 @@ static bool must_retry(struct log_thread *thread, const struct log_save *save, c
     return err == ERR_NO_SPACE && wait_for_space(thread);
 }
 
-/* False if the thread must stop while a full disk blocks the batch. */
+/* Writes one batch. Returns false if the thread was told to stop while a full disk was blocking the batch. */
 static bool write_batch(struct log_thread *thread, const struct log_save *save)
 {
     enum err err = ERR_OK;
@@ -325,7 +325,8 @@ static void wait_for_work(struct log_thread *thread)
     }
 }
 
-/* Writes and reports one batch. False if the thread must stop while a full disk blocks the batch. */
+/* Writes one batch and reports it to the loop. Returns false if the thread was told to stop while a full disk was
+ * blocking the batch. */
 static bool do_batch(struct log_thread *thread, struct batch *batch)
 {
     gather(thread, batch);

@@ -5,8 +5,8 @@
  *
  * Unwritten space reads as zeros, and a crash keeps or loses each sector of an unfinished write as a whole. So a
  * torn group is correct except for some sectors that are all zeros. Every other difference is damage. The trailer
- * of a group reveals missing sectors. Its last byte is never zero, and it counts the sectors that were meant to be all
- * zeros.
+ * of a group reveals missing sectors: the trailer never ends in a zero byte, and it records how many sectors of the
+ * group are meant to be all zeros.
  *
  * This file does no I/O.
  */
@@ -85,7 +85,7 @@ bool log_rest_is_torn(const struct log_rest *rest, uint64_t offset, uint64_t cha
         return rest->zeros > get_be32(rest->trailer + 8);
     }
     if (is_zero(entry, LOG_ENTRY_HEADER_BYTES)) {
-        return true; /* cut off within the first sector */
+        return true; /* the write was cut off within the first sector */
     }
     if (!log_group_peek(rest->first, offset, UINT64_MAX, &group) || group.chain != chain) {
         return false;
@@ -93,7 +93,7 @@ bool log_rest_is_torn(const struct log_rest *rest, uint64_t offset, uint64_t cha
     if (group.bytes != rest->bytes) {
         return group.bytes > rest->bytes;
     }
-    /* Groups of older releases have no trailer: such a group is surely complete only if no sector is all zeros. */
+    /* Groups written by older releases have no trailer. Such a group may be torn if any of its sectors is all zeros. */
     return log_group_has_trailer(rest->first) ? rest->trailer[LOG_TRAILER_BYTES - 1] == 0
                                               : rest->zeros > 0;
 }

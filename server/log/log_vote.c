@@ -60,8 +60,8 @@ static enum err read_record(struct log_file *file, struct record *out, bool *out
     return err;
 }
 
-/* Writes the record to both slots, the older one first. While one slot is being written the other is intact, and it
- * keeps the previous record until the new one is durable. */
+/* Writes the record to both slots, the older slot first. While one slot is being written, the other is intact. So the
+ * previous record survives until the new one is durable. */
 static enum err write_slots(struct log *log, const struct record *record)
 {
     enum err err = ERR_OK;
@@ -120,7 +120,7 @@ static void note_name(void *arg, const char *name)
     found->segment = found->segment || log_segment_parse_name(name, &first_index);
 }
 
-/* Writes the record again as it is, under new counters. */
+/* Rewrites the record with the same term and vote, but new counters. */
 static enum err renew(struct log *log, const struct record *record, bool has_file)
 {
     struct record next = *record;

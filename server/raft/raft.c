@@ -36,7 +36,8 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_start 
     raft->term = start->term;
     raft->vote = start->vote;
     if (start->last_term > start->term) {
-        raft->term = start->last_term; /* an entry can be durable before the record of its term */
+        /* An entry can become durable before the {term, vote} record of its term does. */
+        raft->term = start->last_term;
         raft->vote = 0;
     }
     raft_log_init(&raft->log, start);
@@ -46,7 +47,8 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_start 
     raft->members_before_index = start->members_before_index;
     raft_progress_update(raft);
     raft_election_reset(raft);
-    /* The number differs from those used before a restart, and never overflows. */
+    /* Start the request numbers at a random value, so that they differ from those before a restart. The shift prevents
+     * an overflow. */
     raft->reads.request = raft_random(raft) >> 1;
     if (raft->self_voter && !raft->is_joint && raft_members_voters(&raft->members) == 1) {
         raft->election_deadline_ms = raft->now_ms; /* the only voter need not wait */
@@ -111,8 +113,8 @@ static bool is_from_leader(enum raft_message_type type)
            type == RAFT_MSG_READ_INDEX_ANSWER;
 }
 
-/* A vote request does not count as contact with a follower: its sender follows no leader, and may be a non-member
- * that uses a member's id. */
+/* True for a vote or pre-vote request. Such a request does not count as contact with a follower, because its sender
+ * follows no leader and may be a non-member that uses a member's id. */
 static bool asks_for_votes(enum raft_message_type type)
 {
     return type == RAFT_MSG_PREVOTE || type == RAFT_MSG_VOTE;
@@ -298,8 +300,8 @@ static void step_peer_closed(struct raft *raft, uint64_t id)
     }
     if (raft->role == RAFT_LEADER && peer != NULL) {
         raft_progress_probe(raft, peer); /* messages in flight are lost */
-        /* The peer may return with an older disk. So an entry counts for a majority, and is reported to the peer as
-         * committed, only after the peer has acknowledged it again. */
+        /* The peer may restart with an older copy of its disk. So forget its acknowledgements: an entry counts toward a
+         * majority, and is reported to the peer as committed, only after the peer has acknowledged it again. */
         peer->match = PLANT(MATCH_KEPT, peer->match, 0);
         /* a heartbeat reports `stored_index` to the peer */
         raft->heartbeat_wanted = raft->heartbeat_wanted || peer->stored_index > 0;
@@ -307,7 +309,8 @@ static void step_peer_closed(struct raft *raft, uint64_t id)
     raft_election_on_peer_closed(raft, id);
 }
 
-/* Restarts the timeouts: while this process was stalled, silence said nothing about the peers. */
+/* Restarts the timeouts after this process was stalled. The silence during the stall does not mean that the peers have
+ * failed. */
 static void step_stalled(struct raft *raft)
 {
     raft_election_reset(raft);

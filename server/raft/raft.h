@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The Raft core: a pure step function. Owns no socket, file, clock, thread or random source.
+ * The Raft core: a pure step function. It uses no socket, file, clock, thread or random source.
  *
- * One turn: hand in events with raft_step(); then raft_effects() gives what to do, in this order:
- *   1. send   hand every message to the network (messages that must wait for a save are not listed yet);
- *   2. save   hand `save_*` to the log thread (term+vote record and entries, in order);
- *   3. fetch  read old entries for slow followers, answer with RAFT_EV_FETCHED;
- *   4. apply  entries up to `apply_index`, then RAFT_EV_APPLIED;
- *   5. reads  answer confirmed reads once applied_index >= their index.
- * Then raft_effects_done(). Call all functions from the loop thread.
+ * In each turn the caller passes events to raft_step(), and then carries out the result of raft_effects() in order:
+ *   1. Send the messages. Messages that must wait for a save are not listed yet.
+ *   2. Submit `save_*` to the log thread: first the {term, vote} record, then the entries.
+ *   3. Fetch old entries for slow followers, and report them with RAFT_EV_FETCHED.
+ *   4. Apply the entries up to `apply_index`, and report that with RAFT_EV_APPLIED.
+ *   5. Answer each confirmed read once the applied index has reached its index.
+ * Finally it calls raft_effects_done(). Call all functions from the loop thread.
  *
  * Sources: Ongaro, "Consensus: Bridging Theory and Practice" (the dissertation), 3, 4, 6.4, 9.6; etcd's raft.
  */
@@ -47,7 +47,8 @@ struct raft_entry {
     uint8_t data[];
 };
 
-/* A new entry with one reference and a copy of `data`, or uninitialized bytes if `data` is NULL. NULL: no memory. */
+/* Returns a new entry with one reference, or NULL if there is no memory. The entry holds a copy of `data`, or
+ * uninitialized bytes if `data` is NULL. */
 struct raft_entry *raft_entry_new(uint8_t type, const void *data, size_t len);
 struct raft_entry *raft_entry_ref(struct raft_entry *entry);
 void raft_entry_unref(struct raft_entry *entry);
@@ -55,11 +56,11 @@ void raft_entry_unref(struct raft_entry *entry);
 /* ---- members ---- */
 
 struct raft_member {
-    uint64_t id;          /* 1.., never used again for another replica */
-    uint64_t incarnation; /* random id of the data folder; 0: not known yet (never for a voter) */
-    bool voter;           /* false: learner, or leaving */
-    bool was_voter;       /* joint: a voter in the old configuration */
-    bool leaving;         /* joint: not in the new configuration */
+    uint64_t id;          /* starts at 1; never reused for another replica */
+    uint64_t incarnation; /* random id of the data folder; may be 0 (unknown) for a learner */
+    bool voter;           /* false for a learner and for a leaving member */
+    bool was_voter;       /* in a joint configuration: is a voter in the old one */
+    bool leaving;         /* in a joint configuration: is not in the new one */
     bool joining; /* a learner to promote once it has caught up; the core only stores this flag */
     char address[ADDRESS_BYTES_MAX + 1];
 };
@@ -72,7 +73,7 @@ struct raft_members {
     struct raft_member member[MEMBERS_MAX]; /* by ascending id */
 };
 
-/* Encode and decode the data of a RAFT_ENTRY_MEMBERS entry. Any other data gives ERR_MALFORMED. */
+/* Encode and decode the data of a RAFT_ENTRY_MEMBERS entry. Decoding invalid data fails with ERR_MALFORMED. */
 enum err raft_members_encode(const struct raft_members *members, struct buffer *out);
 enum err raft_members_decode(const uint8_t *data, size_t len, struct raft_members *out);
 const struct raft_member *raft_members_find(const struct raft_members *members, uint64_t id);
@@ -90,9 +91,10 @@ enum raft_message_type {
     RAFT_MSG_APPEND_ANSWER = 6,
     RAFT_MSG_HEARTBEAT = 7,
     RAFT_MSG_HEARTBEAT_ANSWER = 8,
-    RAFT_MSG_READ_INDEX = 9,         /* follower -> leader: `context` is the follower's own */
-    RAFT_MSG_READ_INDEX_ANSWER = 10, /* leader -> follower: `context`, `commit` = read index */
-    RAFT_MSG_TRANSFER = 11,          /* leader -> follower: campaign at once */
+    RAFT_MSG_READ_INDEX = 9, /* follower -> leader: `context` numbers the request */
+    /* leader -> follower: `commit` is the read index for `context` */
+    RAFT_MSG_READ_INDEX_ANSWER = 10,
+    RAFT_MSG_TRANSFER = 11, /* leader -> follower: campaign at once */
 };
 
 /* Meaning of the fields by type; a field not named is zero.
@@ -119,33 +121,33 @@ struct raft_message {
     uint64_t hint_term;
     bool reject;
     bool force;
-    int64_t clock_ns; /* the sender's clock; 0: not sent. The core neither sets nor reads it */
+    int64_t clock_ns; /* sender's clock, or 0 if not sent; not used by the core */
     size_t entry_count;
-    struct raft_entry **entries; /* in raft_effects: owned by the core until raft_effects_done; in
-                                    RAFT_EV_MESSAGE: owned by the caller (the core takes its own
-                                    references) */
+    /* The core owns the entries of an outgoing message until raft_effects_done. In RAFT_EV_MESSAGE the caller owns
+     * them, and the core takes its own references. */
+    struct raft_entry **entries;
 };
 
 /* ---- events ---- */
 
 enum raft_event_type {
-    RAFT_EV_TICK,        /* time has passed (due at effects.deadline_ms, allowed any time) */
-    RAFT_EV_MESSAGE,     /* message: from a member of the right incarnation */
-    RAFT_EV_PROPOSE,     /* entry: the leader appends it (takes a reference, sets index and term);
-                            time_back_ns */
-    RAFT_EV_READ,        /* context: asks for a read index, in any role; see effects.reads */
-    RAFT_EV_TERM_SAVED,  /* term: the {term, vote} record of that save is durable */
-    RAFT_EV_LOG_SAVED,   /* index, term of the last durable entry of one save */
-    RAFT_EV_APPLIED,     /* index: applied to the tree */
-    RAFT_EV_FETCHED,     /* peer, entries: the result of a fetch, empty if they are compacted;
-                            log_term: term of the entry before the first */
-    RAFT_EV_PEER_CLOSED, /* peer: its connection broke; if it is the leader: pre-vote in 0-30 ms */
-    RAFT_EV_PEER_CONNECTED, /* peer: it is reachable again; a leader gets PEER_CLOSED instead */
-    RAFT_EV_TRANSFER,       /* peer: hand leadership to this voter */
-    RAFT_EV_STALLED,        /* this process was itself stalled: do not campaign on old ticks */
-    RAFT_EV_CHANGE,         /* members: the target, not joint; the leader reaches it step by step */
-    RAFT_EV_COMPACTED,      /* index: the first entry that the log on disk still has */
-    RAFT_EV_SNAPSHOT_ENDED, /* peer, index: it installed a snapshot at that index; 0: it failed */
+    RAFT_EV_TICK,        /* time has passed; due at effects.deadline_ms, but always allowed */
+    RAFT_EV_MESSAGE,     /* `message` arrived from a member of the right incarnation */
+    RAFT_EV_PROPOSE,     /* the leader appends `entry`, takes a reference to it and sets its index
+                            and term; also uses `time_back_ns` */
+    RAFT_EV_READ,        /* asks for a read index for `context`, in any role (effects.reads) */
+    RAFT_EV_TERM_SAVED,  /* the saved {term, vote} record of `term` is durable */
+    RAFT_EV_LOG_SAVED,   /* a save is durable; `index` and `term` name its last entry */
+    RAFT_EV_APPLIED,     /* the entries up to `index` are applied to the tree */
+    RAFT_EV_FETCHED,     /* `entries` were fetched for `peer` (none if they are compacted);
+                            `log_term` is the term of the entry before the first */
+    RAFT_EV_PEER_CLOSED, /* `peer` disconnected; if it is the leader, pre-vote within 30 ms */
+    RAFT_EV_PEER_CONNECTED, /* `peer` is reachable again; a leader gets PEER_CLOSED instead */
+    RAFT_EV_TRANSFER,       /* transfer leadership to the voter `peer` */
+    RAFT_EV_STALLED,        /* this process was stalled, so restart the timeouts */
+    RAFT_EV_CHANGE,         /* change to `members`, which must not be joint, step by step */
+    RAFT_EV_COMPACTED,      /* the log on disk now begins at `index` */
+    RAFT_EV_SNAPSHOT_ENDED, /* `peer` installed a snapshot at `index`, or failed if that is 0 */
 };
 
 struct raft_event {
@@ -156,8 +158,8 @@ struct raft_event {
     struct raft_entry **entries;
     size_t entry_count;
     const struct raft_members *members;
-    /* If the entry's time is before the previous entry's by less than this, it gets the previous entry's time, because
-     * clocks never agree fully. 0: no limit. */
+    /* Tolerance for clock skew. If a new entry's time is earlier than the previous entry's by less than this, the new
+     * entry gets the previous entry's time. 0 means no limit. */
     int64_t time_back_ns;
     uint64_t peer;
     uint64_t index;
@@ -171,24 +173,24 @@ struct raft_event {
 struct raft_read {
     uint64_t context; /* copied from RAFT_EV_READ */
     uint64_t index;   /* answer when applied >= index */
-    enum err err;     /* ERR_OK, or ERR_NO_LEADER: the read has failed; ask again */
+    enum err err;     /* ERR_OK, or ERR_NO_LEADER if the read failed and must be retried */
 };
 
 struct raft_fetch {
-    uint64_t peer;  /* our own id if we need the terms of entries from before our start */
-    uint64_t index; /* first entry wanted; also the term of index - 1 */
+    uint64_t peer;  /* the follower, or our own id to learn the terms of old local entries */
+    uint64_t index; /* first entry wanted; the term of index - 1 is wanted too */
     size_t bytes_max;
 };
 
 struct raft_effects {
-    bool save_term; /* make {term, vote} durable, then RAFT_EV_TERM_SAVED */
+    bool save_term; /* make {term, vote} durable, then report RAFT_EV_TERM_SAVED */
     uint64_t term;
     uint64_t vote; /* 0: none */
     bool truncate; /* first remove all entries >= truncate_index from the log */
     uint64_t truncate_index;
-    size_t save_count; /* then append these, then RAFT_EV_LOG_SAVED */
+    size_t save_count; /* then append the entries in `save` and report RAFT_EV_LOG_SAVED */
     struct raft_entry **save;
-    uint64_t lost_index; /* the disk has lost this entry: persist that; 0: none */
+    uint64_t lost_index; /* if not 0, durably record that the disk has lost this entry */
     uint64_t lost_term;
     size_t message_count;
     const struct raft_message *messages;
@@ -197,11 +199,11 @@ struct raft_effects {
     uint64_t apply_index; /* min(commit index, own durable index): apply up to here */
     size_t read_count;
     const struct raft_read *reads;
-    /* these peers need compacted entries: send each a snapshot, then RAFT_EV_SNAPSHOT_ENDED */
+    /* Peers that need compacted entries. Send each a snapshot, then report RAFT_EV_SNAPSHOT_ENDED. */
     size_t snapshot_count;
     const uint64_t *snapshots;
     bool role_changed;    /* role, leader or term changed since the last effects */
-    uint64_t deadline_ms; /* RAFT_EV_TICK is due then */
+    uint64_t deadline_ms; /* when the next RAFT_EV_TICK is due */
 };
 
 /* ---- core ---- */
@@ -220,16 +222,16 @@ struct raft_config {
 struct raft_start {
     uint64_t term;
     uint64_t vote;
-    uint64_t first_index; /* first entry of the log on disk; empty log: last_index + 1 */
+    uint64_t first_index; /* first entry on disk, or last_index + 1 if the log is empty */
     uint64_t last_index;  /* last durable entry */
     uint64_t last_term;
     uint64_t applied_index;
     int64_t last_time_ns; /* time of the last entry */
-    uint64_t lost_index;  /* the log was once durable up to this entry; 0: up to last_index */
+    uint64_t lost_index;  /* if entries were lost, the last that was once durable; else 0 */
     uint64_t lost_term;
     struct raft_members members; /* from the newest RAFT_ENTRY_MEMBERS entry in log or store */
     uint64_t members_index;      /* index of that entry */
-    /* The previous configuration, restored if that entry is truncated. count 0: that entry is committed. */
+    /* The previous configuration, restored if entry members_index is truncated. Empty if that is committed. */
     struct raft_members members_before;
     uint64_t members_before_index;
     uint64_t now_ms;
@@ -237,33 +239,31 @@ struct raft_start {
 
 struct raft;
 
-/* NULL: no memory. A non-voter (not in members, or a learner) never campaigns.
- * Snapshots: effects.snapshots lists the peers that need one. The receiver installs the snapshot and creates a new
- * core that starts after it, with the same {term, vote}. */
+/* Creates a core, or returns NULL if there is no memory. A replica that is not a voter never campaigns. A replica that
+ * has installed a snapshot must create a new core that starts after the snapshot, with the same {term, vote}. */
 struct raft *raft_new(const struct raft_config *config, const struct raft_start *start);
 void raft_free(struct raft *raft);
 
-/* Takes one event. ERR_OK, or:
- *   PROPOSE   ERR_NOT_LEADER; ERR_LIMIT (UNCOMMITTED_BYTES_MAX; leadership is being handed over):
- *             nothing has changed, try later
- *   CHANGE    ERR_NOT_LEADER; ERR_LIMIT (leadership is being handed over; the no-op or the change
- *             before is not yet committed): try later; ERR_INVALID: joint, no voter, ids not
- *             ascending, a voter of another or no incarnation
- *   READ      ERR_LIMIT (READS_WAITING_MAX)
- *   TRANSFER  ERR_NOT_LEADER, ERR_INVALID (no such voter)
- *   MESSAGE   ERR_MALFORMED: dropped (entries not in sequence, unknown type)
- *   any       ERR_MEMORY: the caller stops the replica */
+/* Processes one event. Returns ERR_OK or, depending on the event, one of these errors:
+ *   PROPOSE   ERR_NOT_LEADER. ERR_LIMIT at UNCOMMITTED_BYTES_MAX or during a leadership transfer; nothing has changed,
+ *             so try later.
+ *   CHANGE    ERR_NOT_LEADER. ERR_LIMIT during a leadership transfer, or until the no-op and the previous change are
+ *             committed; try later. ERR_INVALID if the members are joint, have no voter or are not sorted by id, or if
+ *             a voter's incarnation is unknown or would change.
+ *   READ      ERR_LIMIT at READS_WAITING_MAX.
+ *   TRANSFER  ERR_NOT_LEADER. ERR_INVALID if there is no such voter.
+ *   MESSAGE   ERR_MALFORMED if the message is dropped, for example for entries out of sequence or an unknown type.
+ *   any       ERR_MEMORY, after which the caller must stop the replica. */
 enum err raft_step(struct raft *raft, const struct raft_event *event);
 
-/* The effects of the events since the last raft_effects_done. Valid until the next raft_step or
- * raft_effects_done, whichever is first. Calling it again without raft_effects_done is allowed. Between
- * raft_effects and raft_effects_done only RAFT_EV_READ, PROPOSE and APPLIED may be stepped: their effects are left
- * for the next raft_effects. */
+/* Returns the effects of the events since the last raft_effects_done. The result is valid until the next raft_step or
+ * raft_effects_done. Repeated calls are allowed. Between raft_effects and raft_effects_done, raft_step may be called
+ * only with RAFT_EV_READ, PROPOSE and APPLIED. The next raft_effects returns the effects of these events. */
 const struct raft_effects *raft_effects(struct raft *raft);
 void raft_effects_done(struct raft *raft);
 
-/* Returns the entry if the core has it in memory, else NULL: read it from the log then. Memory holds all unapplied
- * entries that arrived since the start and fit into RAFT_TAIL_BYTES_MAX. No reference is given. */
+/* Returns the entry, without taking a reference, or NULL if it is not in memory and must be read from the log. Memory
+ * holds all unapplied entries that arrived since the start, as far as they fit into RAFT_TAIL_BYTES_MAX. */
 struct raft_entry *raft_entry_at(const struct raft *raft, uint64_t index);
 
 struct raft_peer_status {
@@ -286,7 +286,7 @@ struct raft_status {
     uint64_t applied_index;
     bool lacks_entries;     /* the disk has lost entries, and the log has not caught up with them */
     uint64_t members_index; /* the entry that holds raft_members() */
-    bool change_ready; /* this is the leader and RAFT_EV_CHANGE would not be refused as too soon */
+    bool change_ready;      /* this is the leader, and RAFT_EV_CHANGE would not get ERR_LIMIT */
     size_t peer_count;
     struct raft_peer_status peer[MEMBERS_MAX];
 };

@@ -80,7 +80,7 @@ void raft_send_entry(struct raft *raft, struct raft_entry *entry)
 void raft_send(struct raft *raft, struct raft_message message)
 {
     if (raft->no_memory) {
-        return; /* entries may be missing */
+        return; /* raft_send_entry may have failed to add the entries */
     }
     CHECK(message.to != 0 && message.to != raft->config.id);
     message.from = raft->config.id;
@@ -90,7 +90,8 @@ void raft_send(struct raft *raft, struct raft_message message)
     if (PLANT(VOTE_EARLY, true, raft_record_is_durable(raft))) {
         raft_outbox_add(raft, &raft->out, &message);
     } else {
-        CHECK(message.entry_count == 0); /* a leader's record is durable */
+        /* Only a leader sends entries, and its term and vote are already durable. */
+        CHECK(message.entry_count == 0);
         raft_outbox_add(raft, &raft->deferred, &message);
     }
 }
@@ -251,7 +252,8 @@ void raft_effects_done(struct raft *raft)
     }
     raft->loss_is_unsaved = raft->loss_is_unsaved && effects->lost_index == 0;
     if (effects->save_count > 0) {
-        /* The log was not truncated since raft_effects (invariant 3 of raft.c). */
+        /* The log cannot have been truncated since raft_effects: events that truncate it must wait for
+         * raft_effects_done. */
         CHECK_OP(raft->reported.truncations, ==, raft->log.truncations);
         raft_log_submitted(&raft->log, effects->save_count);
     }

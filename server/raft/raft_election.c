@@ -29,10 +29,11 @@
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
 
-#define FAILOVER_MS     30u /* longest delay of a pre-vote after the leader's connection broke */
-#define RETRY_MS_MIN    5u  /* shortest delay between two attempts without a leader */
-#define RETRY_SHIFT_MAX 4u  /* the retry span starts at FAILOVER_MS and doubles this many times */
-#define YIELD_MS        20u /* time left to another pre-candidate before we campaign */
+#define FAILOVER_MS  30u /* longest delay of a pre-vote after the leader's connection broke */
+#define RETRY_MS_MIN 5u  /* shortest delay between election attempts while there is no leader */
+/* The range of the retry delay starts at FAILOVER_MS and doubles at most this many times. */
+#define RETRY_SHIFT_MAX 4u
+#define YIELD_MS        20u /* how long we wait for another pre-candidate before we campaign */
 #define UNSYNCED_MS     10u /* delay until we check again whether the disk has caught up */
 
 /* splitmix64 (Steele, Lea, Flood: "Fast splittable pseudorandom number generators"). */
@@ -58,7 +59,8 @@ void raft_election_reset(struct raft *raft)
     raft->election_deadline_ms = raft->now_ms + raft->timeout_ms;
 }
 
-/* Schedules the next attempt when there is known to be no leader: soon, but at a random time to avoid rivals. */
+/* Schedules the next election attempt when it is known that there is no leader. The delay is short, but random to avoid
+ * split votes. */
 static void retry_soon(struct raft *raft)
 {
     uint32_t shift = raft->attempts > 0 ? raft->attempts - 1 : 0;
@@ -174,13 +176,13 @@ static void campaign(struct raft *raft, bool force)
     request_votes(raft, RAFT_MSG_VOTE, raft->term, force);
 }
 
-/* 1 if this voter granted its vote. */
+/* Returns 1 if this voter has granted its vote, otherwise 0. */
 static uint64_t granted_by(const struct raft_progress *peer)
 {
     return peer->vote == RAFT_VOTE_GRANTED ? 1 : 0;
 }
 
-/* 1 if this voter granted its vote or still may. A disconnected voter will not answer. */
+/* Returns 1 if this voter has granted its vote or may still grant it. A disconnected voter will not answer. */
 static uint64_t may_grant(const struct raft_progress *peer)
 {
     return granted_by(peer) == 1 || (peer->vote == RAFT_VOTE_NONE && !peer->closed) ? 1 : 0;
@@ -282,7 +284,8 @@ void raft_election_on_peer_closed(struct raft *raft, uint64_t id)
     give_up_if_lost(raft);
 }
 
-/* The peer may have returned with an older disk. Our pre-vote has_hint the peer so before its election timeout ends. */
+/* The peer may have restarted with an older copy of its disk. Start a pre-vote at once: its hint reveals the lost
+ * entries to the peer before the peer's own election timeout expires. */
 void raft_election_on_peer_connected(struct raft *raft, uint64_t id)
 {
     const struct raft_progress *peer = raft_progress_find(raft, id);

@@ -28,10 +28,10 @@ static void commit_to(struct raft *raft, uint64_t index)
     }
 }
 
-/* Commits the entries that both we and the leader have on disk, if the two of us are a majority: the leader's reply
- * to our acknowledgement would add nothing. As on a leader, only an entry of the leader's term counts (dissertation
- * 3.6.2). Our configuration may be older than the leader's; that is safe, because any replica with the newer one
- * has these entries too. */
+/* Advances the commit index on a follower without waiting for the leader. If this follower and the leader form a
+ * majority, an entry that both have on disk is committed. As on a leader, only an entry of the leader's term counts
+ * (dissertation 3.6.2). Our configuration may be older than the leader's. That is safe, because any replica with the
+ * newer configuration has these entries too. */
 void raft_follower_commit(struct raft *raft)
 {
     const struct raft_log *log = &raft->log;
@@ -66,8 +66,8 @@ static enum fit entry_fits(const struct raft *raft, uint64_t index, uint64_t ter
     return FIT_UNKNOWN;
 }
 
-/* True if the message matches the first entry whose term we know. All earlier entries then match too, even those
- * with unknown terms (log matching). */
+/* True if the message contains the oldest entry whose term we know, with that same term. By Raft's log matching
+ * property, all earlier entries then match too, even those with unknown terms. */
 static bool first_known_fits(const struct raft *raft, const struct raft_message *message)
 {
     const struct raft_run *run = &raft->log.runs[0];
@@ -77,9 +77,10 @@ static bool first_known_fits(const struct raft *raft, const struct raft_message 
            message->entries[run->index - message->log_index - 1]->term == run->term;
 }
 
-/* Compares the message with the local log. *out_prev: the entry before its first one matches. *out_count: that many
- * of its entries are already in the log. Returns FIT_NO if the next entry conflicts, or if *out_prev is false
- * (*out_count is 0 then). Returns FIT_YES if the remaining entries come after the end of the log. */
+/* Compares an append message with the local log. Sets *out_prev if the log matches at the index before the message's
+ * first entry. Sets *out_count to the number of leading entries of the message that are already in the log, or to 0 if
+ * *out_prev is false. Returns FIT_NO if *out_prev is false or the next entry conflicts. Returns FIT_YES if the
+ * remaining entries come after the end of the log. */
 static enum fit message_fits(const struct raft *raft, const struct raft_message *message,
                              bool *out_prev, size_t *out_count)
 {
@@ -107,8 +108,8 @@ static enum fit message_fits(const struct raft *raft, const struct raft_message 
     return FIT_YES;
 }
 
-/* Rejects an append. The hint is the last index that may match, and at least the commit index, which always
- * matches. */
+/* Rejects an append. The hint in the answer is the last index that may match. It is never below the commit index,
+ * because committed entries always match. */
 static void reject(struct raft *raft, const struct raft_message *message)
 {
     const struct raft_log *log = &raft->log;
@@ -132,8 +133,8 @@ static void reject(struct raft *raft, const struct raft_message *message)
                     });
 }
 
-/* Starts reading the terms of entries that were written before this process started. The message is dropped; the
- * leader sends it again. */
+/* Starts reading the terms of entries that were written before this process started. The append message that needs
+ * these terms is dropped, and the leader will send it again. */
 static void scan_start(struct raft *raft)
 {
     struct raft_log *log = &raft->log;
@@ -157,7 +158,7 @@ void raft_on_scanned(struct raft *raft, const struct raft_event *event)
     }
 }
 
-/* Appends the entries from `count` on and truncates conflicting ones. */
+/* Appends the entries of the message, except the first `count`. Truncates conflicting entries of the log first. */
 static void take_entries(struct raft *raft, const struct raft_message *message, size_t count)
 {
     uint64_t index = message->log_index + count + 1;

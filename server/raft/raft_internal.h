@@ -48,7 +48,8 @@ void raft_log_init(struct raft_log *log, const struct raft_start *start);
 void raft_log_done(struct raft_log *log);
 struct raft_entry *raft_log_entry(const struct raft_log *log, uint64_t index);
 bool raft_log_term(const struct raft_log *log, uint64_t index, uint64_t *out_term);
-/* Takes a reference; entry->index is last_index + 1. ERR_MEMORY changes nothing. */
+/* Appends an entry, whose index must be last_index + 1, and takes a reference to it. On ERR_MEMORY nothing is
+ * changed. */
 enum err raft_log_append(struct raft_log *log, struct raft_entry *entry);
 /* Removes all entries >= index; `term_before` is the term of index - 1. */
 void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_before);
@@ -57,7 +58,7 @@ size_t raft_log_save_count(const struct raft_log *log);
 void raft_log_submitted(struct raft_log *log, size_t count);
 /* Records a completed save. True if durable_index moved. */
 bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term);
-/* True if the disk has lost entries and not regained them: the durable log ends before them. */
+/* True if the disk has lost entries and the durable log has not caught up with them yet. */
 bool raft_log_has_loss(const struct raft_log *log);
 /* Records that the disk once had this entry. True if this reveals a loss that was not known yet. */
 bool raft_log_note_stored(struct raft_log *log, uint64_t index, uint64_t term);
@@ -68,22 +69,23 @@ void raft_log_trim(struct raft_log *log, uint64_t done_index);
  * reaches unknown terms, it stops there with *out_term 0. */
 void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *index,
                         uint64_t *out_term);
-/* True if all entries match the known terms of the log (a fetch may be stale). */
+/* True if all entries match the known terms of the log. Entries that were fetched from disk may be stale. */
 bool raft_log_fits(const struct raft_log *log, uint64_t term_before,
                    struct raft_entry *const *entries, size_t count);
-/* Learns the terms of entries read from the local disk. True if more are needed, from scan_next on. */
+/* Records the terms of entries that were read from the local disk. Returns true if the scan must continue at
+ * scan_next. */
 bool raft_log_scanned(struct raft_log *log, uint64_t term_before, struct raft_entry *const *entries,
                       size_t count);
 
 /* ---- raft_members.c ---- */
 
-/* The value that a majority of the `count` values reaches; 0 for no values. Sorts them. */
+/* Returns the highest value that a majority of the `count` values reaches, or 0 if there are none. Sorts the array. */
 uint64_t raft_quorum(uint64_t *values, size_t count);
 /* True if `wanted` is a valid target: it is not joint and has at least one voter, every voter has a known
  * incarnation, and no current or future voter changes its incarnation. */
 bool raft_members_can_follow(const struct raft_members *now, const struct raft_members *wanted);
-/* Computes the next configuration on the way from `now` to `wanted`. It is joint, unless the voters stay the same
- * and no member leaves: then it is `wanted`. */
+/* Computes the next configuration on the way from `now` to `wanted`. If the voters stay the same and no member leaves,
+ * the result is `wanted` itself. Otherwise it is a joint configuration. */
 enum err raft_members_between(const struct raft_members *now, const struct raft_members *wanted,
                               struct raft_members *out);
 /* Returns the configuration that follows a joint one. */
@@ -113,8 +115,9 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
 
 /* ---- raft_loss.c ---- */
 
-/* Records that the peer has durably stored this entry of the current leader's log. `term` is the entry's term as
- * the peer reported it, or 0. It is needed because we do not know the terms of entries from before our start. */
+/* Records that the peer has durably stored this entry of the current leader's log. `term` is the entry's term as the
+ * peer reported it, or 0. The peer's report is needed because we may not know the terms of entries written before this
+ * process started. */
 void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
                     uint64_t term);
 /* Call when a term begins. Lowers each peer's `stored_index` to the commit index, because the new leader may replace
@@ -174,7 +177,7 @@ void raft_members_appended(struct raft *raft, const struct raft_entry *entry);
 void raft_members_truncated(struct raft *raft, uint64_t index);
 enum err raft_change(struct raft *raft, const struct raft_members *wanted);
 bool raft_change_is_ready(const struct raft *raft);
-/* Call when the leader's commit index moved: appends the final configuration once the joint one is committed. */
+/* Appends the final configuration once the joint one is committed. Call whenever the leader's commit index advances. */
 void raft_change_finish(struct raft *raft);
 
 /* ---- raft_read.c ---- */

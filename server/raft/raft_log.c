@@ -96,7 +96,7 @@ struct raft_entry *raft_log_entry(const struct raft_log *log, uint64_t index)
     return *slot(log, index);
 }
 
-/* The run that holds `index`, which must be known. Almost always the last one. */
+/* Returns the run that holds `index`, whose term must be known. This is almost always the last run. */
 static size_t run_find(const struct raft_log *log, uint64_t index)
 {
     size_t i = log->run_count - 1;
@@ -196,7 +196,8 @@ void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_befor
     }
     if (index < log->save_next) {
         log->save_next = index;
-        /* If an earlier truncation is pending, save_next is its index, so this truncation covers it. */
+        /* This may replace a pending truncation. That is safe: the pending one was at the old save_next, so the new one
+         * removes its entries too. */
         log->truncate = true;
         log->truncate_index = index;
     }
@@ -295,7 +296,7 @@ void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *ind
             return;
         }
         if (run->index == 0) {
-            break; /* only a log whose index 0 has a term other than 0 gets here */
+            break; /* reached only if index 0 has a non-zero term */
         }
         *index = run->index - 1;
     }
@@ -321,7 +322,7 @@ bool raft_log_fits(const struct raft_log *log, uint64_t term_before,
     return true;
 }
 
-/* Puts the runs that were read from disk before those already known. */
+/* Prepends the runs that were read from disk (log->scan) to log->runs. */
 static void runs_join(struct raft_log *log)
 {
     struct raft_run known[RAFT_RUNS_MAX];

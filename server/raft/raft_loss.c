@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Detects rolled-back disks. An older copy of a data folder looks intact, so only other replicas can notice it
- * (docs/consensus.md, "Damaged and old disks"). Each replica remembers the last entry that each peer has stored.
- * Heartbeats and pre-votes name that entry, and a peer whose log ends before it knows of its loss.
+ * (docs/consensus.md, "Damaged and old disks"). Each replica remembers the last entry that each peer has stored, and
+ * names that entry in its heartbeats and pre-votes. If the peer's log ends earlier, the peer learns of its loss.
  *
  * Invariants:
  *   1. A peer's `stored_index` is committed, or an entry in the log of this term's leader. So the peer can have
  *      removed that entry only in a newer term, and an intact disk is never mistaken for an old one.
- *   2. A replica that learns of a loss has forgotten its term, too. It enters the sender's term, so that no deposed
- *      leader can form a majority with it.
+ *   2. A replica that has lost entries may also have lost its term. So it enters the sender's term when it learns of
+ *      the loss. Otherwise a deposed leader could form a majority with it.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -42,7 +42,7 @@ void raft_loss_on_message(struct raft *raft, const struct raft_message *message)
     bool is_prevote = message->type == RAFT_MSG_PREVOTE;
     uint64_t term = is_prevote ? message->term - 1 : message->term; /* the sender's current term */
 
-    /* This incarnation has not promised to keep the entries of an earlier one. */
+    /* Require self_is_member, because a new incarnation need not have the entries that an earlier one acknowledged. */
     if ((!is_prevote && message->type != RAFT_MSG_HEARTBEAT) || !raft->self_is_member ||
         term < raft->term || message->hint_term > term ||
         !raft_log_note_stored(&raft->log, message->hint_index, message->hint_term)) {

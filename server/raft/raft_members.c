@@ -33,7 +33,7 @@ enum err raft_members_encode(const struct raft_members *members, struct buffer *
     uint8_t *at = bytes + HEAD_BYTES;
 
     CHECK(members->count > 0 && members->count <= MEMBERS_MAX);
-    /* The creator of the list maintains last_id, but a higher id in the list takes precedence. */
+    /* The caller maintains last_id. Raise it if the list contains a higher id. */
     put_be64(bytes + 1, MAX(members->last_id, members->member[members->count - 1].id));
     bytes[HEAD_BYTES - 1] = (uint8_t)members->count;
     for (size_t i = 0; i < members->count; i++) {
@@ -144,7 +144,8 @@ bool raft_members_can_follow(const struct raft_members *now, const struct raft_m
         if (member->id <= id_before || member->was_voter || member->leaving) {
             return false;
         }
-        /* One configuration cannot count two incarnations of an id: the old one must lose its vote first. */
+        /* A voter needs a known incarnation that does not change. A configuration cannot count two incarnations of one
+         * id, so the old incarnation must first lose its vote. */
         if (member->voter && member->incarnation == 0) {
             return false;
         }
@@ -166,7 +167,8 @@ static bool needs_joint(const struct raft_members *now, const struct raft_member
             return true;
         }
     }
-    return raft_members_voters(wanted) != raft_members_voters(now); /* a new member is a voter */
+    /* The number of voters differs only if a new member is a voter. */
+    return raft_members_voters(wanted) != raft_members_voters(now);
 }
 
 /* Puts a member into its place by id. */

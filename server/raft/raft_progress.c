@@ -8,11 +8,13 @@
  *      | +------ snapshot installed, failed or not needed --+   v
  *      +------------ needs compacted entries -------------> SNAPSHOT
  *
- * PROBE: match is a lower bound; at most one append is in flight (probe_sent) until the peer answers it or a
- * heartbeat. REPLICATE: match is exact as of the last answer; appends go out ahead of the answers, at most
- * INFLIGHT_MESSAGES_MAX and INFLIGHT_BYTES_MAX of them. SNAPSHOT: only heartbeats go out.
+ * In PROBE, `match` is only a lower bound. The leader sends one append (probe_sent), and no other until the peer has
+ * answered that append or a heartbeat.
+ * In REPLICATE, `match` is exact as of the last answer. The leader sends appends without waiting for answers, up to
+ * INFLIGHT_MESSAGES_MAX and INFLIGHT_BYTES_MAX.
+ * In SNAPSHOT, the leader sends only heartbeats.
  *
- * Invariants: match < next; inflight_count is 0 in PROBE and SNAPSHOT; inflight last_index ascends.
+ * Invariants: match < next; inflight_count is 0 in PROBE and SNAPSHOT; `inflight` is sorted by last_index.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -37,7 +39,7 @@ void raft_progress_update(struct raft *raft)
 
     memcpy(old, raft->peer, sizeof(old));
     if (self != NULL && self->incarnation != raft->config.incarnation) {
-        self = NULL; /* the data folder was wiped: its earlier promises are lost */
+        self = NULL; /* The data folder was wiped, so this replica is no longer that member. */
     }
     raft->is_joint = raft_members_is_joint(&raft->members);
     raft->self_is_member = self != NULL;
@@ -94,7 +96,7 @@ bool raft_peer_votes(const struct raft_progress *peer)
     return peer->voter || peer->was_voter;
 }
 
-/* The value that a majority of the old or the new voters has reached. */
+/* Returns the value that a majority of the voters has reached. `of_old` selects the old voters instead of the new. */
 static uint64_t majority_value(const struct raft *raft, bool of_old, uint64_t self,
                                uint64_t (*value_of)(const struct raft_progress *peer))
 {
@@ -185,8 +187,8 @@ void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t 
 
 void raft_progress_replicate(struct raft *raft, struct raft_progress *peer)
 {
-    /* Assume that the peer accepted the probe's entries if its log matches up to the entry before them. If the probe
-     * was lost, the peer rejects the next append and the leader probes again. */
+    /* True if the probe's entries count as in flight. That is assumed if the peer's log matches up to the entry before
+     * them. If the probe was in fact lost, the peer rejects the next append and the leader probes again. */
     bool taken = peer->probe_sent && peer->match + 1 >= peer->next && peer->probe_end > peer->match;
 
     CHECK_OP(peer->state, ==, RAFT_PROBE);

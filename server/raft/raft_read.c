@@ -2,21 +2,22 @@
  *
  * Linearizable reads without a log entry (ReadIndex, dissertation 6.4).
  *
- * Leader: waiting reads get a heartbeat round and a read index. The index is the current commit index, or a higher one
- * if a follower may have committed entries before the leader (raft_follow.c). The reads complete once that index is
- * committed here and a majority has answered their round or a later one: no other leader can have committed anything
- * before then. Rounds only grow, so an answer to an old one confirms nothing new (etcd-io/raft #397). Before the no-op
- * of the term is committed no read gets a round: the commit index may lag behind what an earlier leader answered.
+ * The leader assigns a heartbeat round and a read index to each waiting read. The read index is the commit index, or a
+ * higher index if a follower may have committed entries before the leader (raft_follow.c). The read completes once the
+ * leader has committed that index and a majority has answered the round or a later one. This proves that no other
+ * leader had committed anything when the read arrived. Round numbers only grow, so an answer to an old round confirms
+ * nothing new (etcd-io/raft #397). No read gets a round until the no-op of the term is committed, because until then
+ * the commit index may lag behind what an earlier leader has answered.
  *
- * A follower's request itself confirms the leader: the follower was still in this term after its reads arrived. If
- * the two are a majority, as in an ensemble of three, the answer needs no round. The request confirms no other
- * reads, because they may have arrived after it was sent.
+ * A follower's request is itself a confirmation of the leader: it shows that the follower was still in this term after
+ * its reads arrived. So if leader and follower form a majority, as in an ensemble of three, the answer needs no round.
+ * The request confirms no other reads, because they may have arrived after it was sent.
  *
- * Follower: waiting reads go to the leader as one numbered request, and the answer completes all reads up to its
- * number. Numbers start at a random value. So an answer to a request from before a restart does no harm. If its number
- * is too low, it completes no read; if it is too high, it is ignored.
+ * A follower sends its waiting reads to the leader as one numbered request. The answer completes all reads up to that
+ * number. The numbers start at a random value, so that an answer to a request from before a restart does no harm: if
+ * its number is too low, it completes no read, and if it is too high, it is ignored.
  *
- * Invariant: the first `asked` reads have a round, ascending; the others have none.
+ * Invariant: the first `asked` reads have a round, in ascending order; the others have none.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -25,7 +26,7 @@
 
 #define CAPACITY_MIN      64u
 #define RESEND_HEARTBEATS 2u /* heartbeats until an unanswered request is resent */
-#define TIMEOUT_ELECTIONS 5u /* the longest wait of a read, even with a leader */
+#define TIMEOUT_ELECTIONS 5u /* longest wait of a read if there is a leader, in election timeouts */
 
 static struct raft_waiting_read *read_at(const struct raft_reads *reads, size_t i)
 {
@@ -101,7 +102,8 @@ static struct raft_waiting_read pop(struct raft_reads *reads)
     return read;
 }
 
-/* A follower may have committed every entry that we reported as durable here. */
+/* Returns the highest index that any replica may have committed. A follower may commit every entry that this leader has
+ * announced as durable. */
 static uint64_t committed_anywhere(const struct raft *raft)
 {
     uint64_t announced = PLANT(READ_BEHIND_FOLLOWER, 0, raft->durable_announced);
@@ -166,7 +168,8 @@ void raft_on_read_index_answer(struct raft *raft, const struct raft_message *mes
 {
     struct raft_reads *reads = &raft->reads;
 
-    /* A larger number than ours is from before a restart: its index may be too old. */
+    /* Ignore an answer whose request number is higher than any we have sent. It answers a request from before our
+     * restart, so its read index may be too old. */
     if (raft->role != RAFT_FOLLOWER || raft->leader != message->from ||
         message->context > reads->request) {
         return;
@@ -193,8 +196,8 @@ void raft_reads_fail(struct raft *raft)
     }
 }
 
-/* The deadline of the oldest read. Without a leader, all waiting reads arrived after the leader was lost, because
- * that loss failed the earlier ones. */
+/* Returns the deadline of the oldest read. The timeout is shorter while there is no leader. It then applies only to
+ * reads that arrived without a leader, because losing the leader failed all earlier reads. */
 static uint64_t timeout_at(const struct raft *raft)
 {
     uint64_t elections = raft->leader == 0 ? 1 : TIMEOUT_ELECTIONS;

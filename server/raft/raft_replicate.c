@@ -13,9 +13,10 @@
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
 
-#define RESEND_MS_MAX 5000u    /* for a peer that answers heartbeats but no appends */
-#define LINK_BYTES_MS 128u     /* bytes per ms; a slower link is assumed to lose messages */
-#define NOOP_NS_MAX   1000000u /* the longest random step of the time in a no-op */
+/* Longest delay before appends are resent to a peer that answers only heartbeats. */
+#define RESEND_MS_MAX 5000u
+#define LINK_BYTES_MS 128u     /* slowest link speed that we wait for, in bytes per ms */
+#define NOOP_NS_MAX   1000000u /* maximum random increment of a no-op's timestamp */
 
 static uint64_t match_of(const struct raft_progress *peer)
 {
@@ -52,9 +53,11 @@ void raft_leader_append(struct raft *raft, uint8_t type, const void *data, size_
         raft->no_memory = true;
         return;
     }
-    entry->time_ns = raft->log.last_time_ns; /* the core has no clock */
-    /* After a restore, an entry may get the index and term of a lost entry. While entry times stand still it would
-     * get the same time too, and clients could not tell the two apart (server/native/restored.c). */
+    /* The core has no clock, so reuse the time of the previous entry. */
+    entry->time_ns = raft->log.last_time_ns;
+    /* Add a random amount to the time of a no-op. After a restore, an entry may get the same index and term as a lost
+     * entry. If the times of entries are not advancing, it would also get the same time, and clients could not tell the
+     * two apart (server/native/restored.c). */
     if (type == RAFT_ENTRY_NOOP) {
         entry->time_ns += 1 + (int64_t)(raft_random(raft) % NOOP_NS_MAX);
     }
@@ -126,7 +129,8 @@ void raft_leader_commit(struct raft *raft)
     }
     CHECK_OP(index, <=, log->last_index);
     for (uint64_t i = log->commit_index + 1; i <= index; i++) {
-        /* Entries before the no-op were never counted. Uncommitted entries are never trimmed from memory. */
+        /* uncommitted_bytes counts only the entries from our no-op on. The entry is in memory, because uncommitted
+         * entries are never trimmed. */
         if (i >= raft->noop_index) {
             raft->uncommitted_bytes -= raft_entry_bytes(raft_log_entry(log, i));
         }
@@ -149,7 +153,7 @@ bool raft_is_majority_with(const struct raft *raft, struct raft_progress *peer)
 {
     uint64_t acked = peer->round_acked;
 
-    /* Test whether a round that only the two of us have answered counts as confirmed. */
+    /* Pretend that only this replica and the peer have answered a round, and test whether that confirms the round. */
     peer->round_acked = UINT64_MAX;
     bool is_majority = raft_majority_value(raft, UINT64_MAX, round_of) == UINT64_MAX;
     peer->round_acked = acked;
@@ -166,9 +170,9 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
         peer->durable_sent = raft->log.durable_index;
         raft->durable_announced = raft->log.durable_index;
     } else {
-        /* The peer remembers this index (raft_loss.c). The index must be committed. Otherwise a peer with an older
-         * configuration could take the two of us for a majority and commit up to the index, and our reads would not
-         * wait for those entries. */
+        /* The peer remembers this index (raft_loss.c), so announce only a committed one. Otherwise a peer with an older
+         * configuration could wrongly assume that it forms a majority with us, and commit up to the index. Our reads
+         * would not wait for those entries. */
         peer->durable_sent = MIN(raft->log.durable_index, raft->log.commit_index);
     }
     raft_send(raft, (struct raft_message){
@@ -231,7 +235,7 @@ static void send_append(struct raft *raft, struct raft_progress *peer, uint64_t 
     raft_progress_sent(raft, peer, end, bytes);
 }
 
-/* Sends the next entries from memory; false: they have to be fetched first. */
+/* Sends the next entries from memory. Returns false if they must first be fetched from disk. */
 static bool send_next(struct raft *raft, struct raft_progress *peer)
 {
     struct raft_log *log = &raft->log;
@@ -340,8 +344,8 @@ void raft_leader_flush(struct raft *raft)
 
 /* ---- time ---- */
 
-/* Treats appends as lost if a live peer does not answer them. The timeout grows with the bytes in flight: an open
- * connection loses nothing, so on a slow link the appends are only late, and resending would clog it. */
+/* Treats appends as lost if a live peer does not answer them in time. The timeout grows with the bytes in flight,
+ * because on a slow link the appends are merely late, and resending them would clog the link. */
 static void resend_lost(struct raft *raft, struct raft_progress *peer)
 {
     if (peer->state != RAFT_REPLICATE || peer->inflight_count == 0 ||
@@ -382,7 +386,7 @@ static void on_reject(struct raft *raft, struct raft_progress *peer,
     uint64_t term = 0;
 
     if (message->log_index <= peer->match) {
-        return; /* stale: this index has been acknowledged since */
+        return; /* stale rejection: the peer has since acknowledged this index */
     }
     if (peer->state == RAFT_REPLICATE) {
         raft_progress_probe(raft, peer);

@@ -34,11 +34,10 @@ struct raft_log {
     uint64_t applied_index;
     uint64_t durable_index;
     uint64_t durable_term;
-    uint64_t
-        lost_index; /* the disk once had this entry; 0: it has lost none. See raft_log_has_loss */
+    uint64_t lost_index; /* an entry that the disk once had, or 0; see raft_log_has_loss */
     uint64_t lost_term;
     uint64_t save_next;  /* the first entry not yet submitted */
-    uint64_t disk_last;  /* the last entry that was ever submitted and not truncated on disk */
+    uint64_t disk_last;  /* the last entry submitted to the disk and not truncated there since */
     uint64_t disk_first; /* the first entry that the disk still has */
     bool in_flight;      /* saves up to disk_last are not yet reported */
     bool truncate;       /* the next save begins with a truncation at truncate_index */
@@ -53,9 +52,10 @@ struct raft_log {
 };
 
 enum raft_progress_state {
-    RAFT_PROBE,     /* match unknown: one append, then wait for its answer */
-    RAFT_REPLICATE, /* match known: appends stream ahead up to the window */
-    RAFT_SNAPSHOT,  /* peer needs compacted entries: only heartbeats until it has a snapshot */
+    RAFT_PROBE,     /* `match` is unknown, so send one append and wait for its answer */
+    RAFT_REPLICATE, /* `match` is known, so pipeline appends up to the in-flight limits */
+    /* the peer needs compacted entries; send only heartbeats until it has a snapshot */
+    RAFT_SNAPSHOT,
 };
 
 enum raft_vote_state {
@@ -70,35 +70,37 @@ struct raft_inflight {
     size_t bytes;
 };
 
-/* The state of one peer. Apart from its identity, `closed`, `vote` and `stored_index`, the fields serve the leader. */
+/* The state of one peer. Only a leader uses the fields other than the peer's identity, `closed`, `vote` and
+ * `stored_index`. */
 struct raft_progress {
     uint64_t id;
     uint64_t incarnation;
     bool voter;
-    bool was_voter; /* joint: a voter in the old configuration */
+    bool was_voter; /* in a joint configuration: is a voter in the old one */
     bool closed;    /* the connection broke, and no message has arrived since */
     enum raft_vote_state vote;
     enum raft_progress_state state;
-    /* durable on the peer and equal to our log, as reported on this connection */
+    /* The last entry that is durable on the peer and matches our log, as reported on the current connection. */
     uint64_t match;
     uint64_t stored_index; /* the last entry that the peer's disk must still have (raft_loss.c) */
-    uint64_t stored_term;  /* term of that entry or, if unknown, of an earlier one */
-    uint64_t next;         /* the next entry to send; > match */
+    /* term of the entry stored_index or, if that is unknown, of an earlier entry */
+    uint64_t stored_term;
+    uint64_t next; /* the next entry to send; > match */
     bool probe_sent;
     bool probe_again;   /* this probe is a retry and carries no entries */
     uint64_t probe_end; /* the last entry of the probe */
     size_t probe_bytes;
     bool fetching;
     uint64_t fetch_index;
-    /* entries or snapshot were unavailable: do not retry before this time */
+    /* Earliest time to retry after entries or a snapshot were unavailable. */
     uint64_t fetch_after_ms;
     uint64_t commit_sent;  /* the commit index that the peer learns from our messages */
     uint64_t durable_sent; /* our durable index, as last sent to the peer */
-    /* the peer advances its commit index itself for entries that both of us have (raft_follow.c) */
+    /* The peer commits by itself the entries that both it and the leader have on disk (raft_follow.c). */
     bool commits;
     uint64_t round_acked;
     uint64_t heard_ms;
-    uint64_t moved_ms; /* when match last moved or the window was last empty */
+    uint64_t moved_ms; /* when `match` last advanced, or no append was last in flight */
     uint64_t resend_ms;
     struct raft_inflight inflight[INFLIGHT_MESSAGES_MAX]; /* ring, oldest at inflight_first */
     size_t inflight_first;
@@ -106,12 +108,14 @@ struct raft_progress {
     size_t inflight_bytes;
 };
 
-/* A waiting read. Reads with a round precede reads without one. */
+/* A waiting read. In the queue, the reads that have been assigned a round come first. */
 struct raft_waiting_read {
     uint64_t context;
-    uint64_t from; /* 0: a read of this replica */
+    uint64_t from; /* the requesting follower, or 0 for a local read */
     uint64_t index;
-    uint64_t round; /* 0: not yet asked; leader: heartbeat round; follower: number of the request */
+    /* The heartbeat round (on a leader) or request number (on a follower) that the read waits for. 0 if none is
+     * assigned yet. */
+    uint64_t round;
     uint64_t arrived_ms;
 };
 
@@ -121,7 +125,7 @@ struct raft_reads {
     size_t first;
     size_t count;
     size_t asked;     /* number of waiting reads that have a round */
-    uint64_t request; /* the newest request to a leader */
+    uint64_t request; /* number of the newest read-index request sent to a leader */
     uint64_t resend_ms;
 };
 
@@ -172,7 +176,8 @@ struct raft {
 
     struct raft_members members;
     uint64_t members_index; /* index of the entry that holds `members` */
-    /* the previous members, restored if that entry is truncated; count 0: the entry is committed */
+    /* The previous members. They are restored if the entry members_index is truncated. Their count is 0 if that entry
+     * is committed. */
     struct raft_members members_before;
     uint64_t members_before_index;
     bool is_joint;
@@ -185,9 +190,9 @@ struct raft {
     /* Elections. */
     uint64_t timeout_ms; /* timeout of the current election */
     uint64_t election_deadline_ms;
-    uint64_t heard_ms;   /* when the leader was last heard */
-    bool leader_gone;    /* the leader's connection broke, and no leader was heard since */
-    uint32_t attempts;   /* elections since a leader was heard */
+    uint64_t heard_ms;   /* time of the last message from the leader */
+    bool leader_gone;    /* the leader's connection broke, and no leader has sent a message since */
+    uint32_t attempts;   /* election attempts since the last message from a leader */
     bool campaign_waits; /* a campaign waits until the local log is durable */
     bool transfer_waits; /* a leadership transfer waits until the local log is durable */
     enum raft_vote_state own_vote;
@@ -196,7 +201,7 @@ struct raft {
     uint64_t verified; /* our log equals the leader's up to here, as seen in this term */
     uint64_t acked;
     bool ack_wanted;
-    uint64_t leader_durable; /* durable on the leader, as reported in this term */
+    uint64_t leader_durable; /* the leader's durable index, as reported in this term */
     bool loss_is_unsaved;    /* log.lost_index still has to be saved */
 
     /* Leader. */
@@ -226,5 +231,5 @@ struct raft {
     size_t save_capacity;
     struct raft_effects effects;
     struct raft_reported reported;
-    struct raft_view known; /* as of the last raft_effects_done */
+    struct raft_view known; /* role, leader and term at the last raft_effects_done */
 };

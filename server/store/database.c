@@ -23,14 +23,16 @@
 #include "common/logging.h"
 #include "server/store/no_wait.h"
 
-/* An upper bound longer than this is not given to RocksDB; the prefix is compared anyway. */
+/* A longer upper bound is not passed to RocksDB. That is safe, because the scan checks the prefix of each key
+ * anyway. */
 #define BOUND_BYTES_MAX 512u
 
 /* After this many rows a scan switches to readahead and stops filling the block cache. */
 #define LONG_SCAN_ROWS       200u
 #define LONG_SCAN_READ_BYTES (256u * KIB)
 
-#define PAGE_ROWS 400u /* a mount lists 64 KiB at a time, and a name takes at least 160 bytes */
+/* Rows in one page of a directory listing. A mount lists 64 KiB at a time, and each name takes at least 160 bytes. */
+#define PAGE_ROWS 400u
 
 /* A batch up to this size is reused: allocating its memory takes longer than filling it. */
 #define BATCH_BYTES_KEPT (4u * MIB)
@@ -48,13 +50,13 @@ struct database_cursor {
 _Noreturn void store_die(const char *event, const char *error)
 {
     log_error("store", event, "error=\"%s\"", error);
-    /* Not exit(): RocksDB's threads are still running, and the log already has everything. */
+    /* Use _exit(), because RocksDB's threads are still running. Nothing is lost: the Raft log has all changes. */
     _exit(1);
 }
 
 enum err database_error(const char *text)
 {
-    /* Never EDQUOT: see disk_quota.c. */
+    /* There is no need to test for EDQUOT, because disk_quota.c maps it to ENOSPC. */
     return strstr(text, strerror(ENOSPC)) != NULL ? ERR_NO_SPACE : ERR_IO;
 }
 
@@ -89,7 +91,7 @@ static bool get(const struct database *database, const rocksdb_readoptions_t *op
                 const void *key, size_t key_len, struct buffer *out)
 {
     char *error = NULL;
-    /* Pinned: the bytes are copied once, from the block cache into the caller's buffer. */
+    /* A pinned read copies the bytes only once, from the block cache into the caller's buffer. */
     rocksdb_pinnableslice_t *slice =
         rocksdb_get_pinned(database->db, options, key, key_len, &error);
 
@@ -125,7 +127,8 @@ bool database_get_persisted(const struct database *database, const void *key, si
     return get(database, database->persisted_options, key, key_len, out);
 }
 
-/* Classifies and frees the error of a write: the caller waits for space or for RocksDB, or the process ends. */
+/* Converts and frees RocksDB's error text after a write. Returns ERR_NO_SPACE for a full disk and ERR_BUSY for a write
+ * stall. Any other error ends the process. */
 static enum err classify_error(const char *event, char *error)
 {
     if (error == NULL) {
@@ -197,8 +200,8 @@ enum err database_flush(struct database *database, bool wait)
     rocksdb_flush(database->db, options, &error);
     rocksdb_flushoptions_destroy(options);
     enum err err = classify_error("flush_failed", error);
-    /* RocksDB reports success for a flush that finds the disk full during the recovery from an earlier failure
-     * (facebook/rocksdb#8046). */
+    /* Check that the flush really happened. RocksDB reports success if a flush finds the disk full while RocksDB is
+     * recovering from an earlier failure (facebook/rocksdb#8046). */
     return err == ERR_OK && wait && has_unflushed(database) ? ERR_NO_SPACE : err;
 }
 
@@ -230,10 +233,10 @@ struct database_cursor *database_cursor_open(const struct database *database, co
     cursor->db = database->db;
     cursor->rows = 0;
     cursor->options = rocksdb_readoptions_create();
-    /* Before RocksDB 8.7 the code for removed ranges drops the error of a read between two table files, and the scan
-     * skips rows. */
+    /* Ignore range deletions. Before RocksDB 8.7, the code that handles them loses a read error between two table
+     * files, so that a scan silently skips rows. */
     rocksdb_readoptions_set_ignore_range_deletions(cursor->options, 1);
-    /* With the bound RocksDB does not walk over deleted rows after the last one that we want. */
+    /* Set an upper bound, so that RocksDB does not step over deleted rows after the last row that we want. */
     size_t bound_len = bound_of_prefix(last, last_len, cursor->bound);
     if (bound_len != 0) {
         rocksdb_readoptions_set_iterate_upper_bound(cursor->options, cursor->bound, bound_len);
@@ -267,8 +270,9 @@ bool database_cursor_get(const struct database_cursor *cursor, struct omap_entry
     return true;
 }
 
-/* Continues from the same row with an iterator for long scans. Rows written since the first iterator was made are
- * also in the overlay, which takes precedence. */
+/* Continues from the same row with a new iterator that is tuned for long scans. The new iterator may see rows written
+ * since the first one was created. That is harmless, because these rows are also in the overlay, which takes
+ * precedence. */
 static void switch_to_long_scan(struct database_cursor *cursor)
 {
     rocksdb_iterator_t *before = cursor->iterator;
@@ -304,7 +308,8 @@ bool database_read_page(const struct database *database, const void *from, size_
     while (cursor->rows < PAGE_ROWS && rocksdb_iter_valid(cursor->iterator)) {
         database_cursor_next(cursor);
     }
-    rocksdb_iter_get_error(cursor->iterator, &error); /* the real read will hit the error again */
+    /* Discard any error: the real read will hit it again. */
+    rocksdb_iter_get_error(cursor->iterator, &error);
     rocksdb_free(error);
     database_cursor_close(cursor);
     return !only_checks || !no_wait_end();

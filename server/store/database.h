@@ -20,14 +20,14 @@
 struct database;
 struct database_cursor;
 
-/* Opens or makes the database in options->folder. `error` gets a sentence. Errors as store_open. */
+/* Opens or creates the database in options->folder. Fails like store_open, and then appends a sentence to `error`. */
 enum err database_open(const struct store_options *options, struct database **out,
                        struct buffer *error);
 
-/* Closes the database. Unflushed writes may be lost. NULL is fine. */
+/* Closes the database, which may be NULL. Unflushed writes may be lost. */
 void database_close(struct database *database);
 
-/* Any thread. Appends the value to *out; false if there is no such key. */
+/* Appends the value to *out. Returns false if there is no such key. Any thread may call this. */
 bool database_get(const struct database *database, const void *key, size_t key_len,
                   struct buffer *out);
 
@@ -35,37 +35,40 @@ bool database_get(const struct database *database, const void *key, size_t key_l
 bool database_get_cached(const struct database *database, const void *key, size_t key_len,
                          struct buffer *out, bool *out_found);
 
-/* Any thread. Loads the first rows with a prefix into memory, as many as one page of a listing has. With only_checks
- * it only checks that they are in memory, and returns false if they are not. */
+/* Loads one page of a directory listing into memory: the first rows from the key `from` on that share its first
+ * prefix_len bytes. With only_checks, it merely checks whether the rows are in memory, and returns false if they are
+ * not. Any thread may call this. */
 bool database_read_page(const struct database *database, const void *from, size_t from_len,
                         size_t prefix_len, bool only_checks);
 
-/* Any thread. Like database_get, but reads the durable state as of the last flush. */
+/* Like database_get, but reads the durable state as of the last flush. Any thread may call this. */
 bool database_get_persisted(const struct database *database, const void *key, size_t key_len,
                             struct buffer *out);
 
-/* Any thread. Writes the whole map as one batch, tombstones as deletes. Not durable before a flush:
- * the WAL is off. ERR_NO_SPACE: nothing was changed and no earlier write is lost; RocksDB checks for space every 5
- * s and then accepts writes again. Never close it on this error: its memtables hold unflushed data. ERR_BUSY:
- * nothing was changed, as RocksDB is behind with its flushes or compactions. */
+/* Writes the whole map as one batch, with tombstones as deletes. Any thread may call this. The batch is not durable
+ * before a flush, because the WAL is off. On ERR_NO_SPACE nothing was changed and no earlier write is lost. RocksDB
+ * then checks for space every 5 s and resumes by itself. Do not close the database after this error, because its
+ * memtables hold unflushed data. ERR_BUSY means that nothing was changed, because RocksDB is behind with its flushes or
+ * compactions. */
 enum err database_write(struct database *database, const struct omap *map);
 
-/* Any thread. Makes earlier writes durable. Without `wait` it only starts the flush in the background. ERR_NO_SPACE
- * as above. */
+/* Makes earlier writes durable. Without `wait`, it only starts the flush in the background. ERR_NO_SPACE means the same
+ * as for database_write. Any thread may call this. */
 enum err database_flush(struct database *database, bool wait);
 
-/* Any thread, while no other thread writes. Creates a database with all writes so far in the new folder, and syncs
- * the folder and its parent. ERR_NO_SPACE and ERR_IO leave no folder. ERR_EXISTS leaves the existing one. */
+/* Creates the folder with a database that has all writes so far, and syncs the folder and its parent. After
+ * ERR_NO_SPACE or ERR_IO the folder does not exist. After ERR_EXISTS the existing folder is untouched. Any thread may
+ * call this, as long as no other thread writes. */
 enum err database_checkpoint(struct database *database, const char *folder);
 
-/* Opens a cursor over the rows from `from` through those that begin with `last`. `from` must stay valid
- * until the cursor is closed. */
+/* Opens a cursor. It starts at the key `from`, and ends after the last key that has the prefix `last`. `from` must stay
+ * valid until the cursor is closed. */
 struct database_cursor *database_cursor_open(const struct database *database, const void *from,
                                              size_t from_len, const void *last, size_t last_len);
 void database_cursor_close(struct database_cursor *cursor);
 
-/* The row at the cursor, valid until the next step; false at the end. Beyond the end it may show
- * rows that do not begin with the prefix. */
+/* Returns the row at the cursor, or false at the end. The row is valid until the cursor moves. The cursor may also
+ * return rows beyond the prefix `last`, so the caller must check the key. */
 bool database_cursor_get(const struct database_cursor *cursor, struct omap_entry *out_row);
 void database_cursor_next(struct database_cursor *cursor);
 

@@ -4,9 +4,11 @@
  * Snapshots are read from it.
  *
  * We do not use RocksDB's checkpoint function: it waits for running purges, can miss their signal and then hangs
- * for ever (version 7.8). The steps are: flush, because there is no WAL; disable file deletions; copy the MANIFEST,
- * which only grows, so the copy names only complete files; link all files. When RocksDB opens the checkpoint, it
- * removes the files that the copy does not name.
+ * for ever (version 7.8). Our steps are:
+ *   1. Flush, because there is no WAL.
+ *   2. Disable file deletions.
+ *   3. Copy the MANIFEST. It is append-only, so the copy names only complete files.
+ *   4. Link all files. When RocksDB opens the checkpoint, it removes those that the copy does not name.
  *
  * The folder is renamed last, after all files and the folder are synced. So a reported checkpoint survives a power
  * loss.
@@ -78,7 +80,8 @@ static int copy_manifest(int from, int to)
     return copy_file(from, to, name);
 }
 
-/* A missing file was already being deleted when deletions were disabled; the copied MANIFEST does not name it. */
+/* Hard-links a table or blob file into the checkpoint. A missing file is ignored: it was already being deleted when
+ * deletions were disabled, so the copied MANIFEST does not name it. */
 static int link_table(void *arg, int folder_fd, const char *name)
 {
     const int *to_fd = arg;
@@ -103,8 +106,8 @@ static int fill(const struct database *database, const char *folder)
     return disk_close(from, disk_close(to, result));
 }
 
-/* RocksDB 9 dropped an argument of rocksdb_enable_file_deletions(): `force`, which was 0 here. Its C
- * header names no version, so the type of the function selects the wrapper. */
+/* RocksDB 9 dropped the argument `force` of rocksdb_enable_file_deletions(), for which we pass 0. RocksDB's C header
+ * has no version macro, so the wrapper is selected by the type of the function. */
 __attribute__((unused)) static void allow_deletions(void (*enable)(rocksdb_t *, char **),
                                                     rocksdb_t *db, char **error)
 {

@@ -25,30 +25,34 @@
 #include "server/store/database_internal.h"
 
 #define BLOCK_CACHE_BYTES_DEFAULT (16u * MIB)
-/* Large enough that the log usually triggers a flush first (STORE_FLUSH_LOG_BYTES): each flush adds a file to
- * search and to compact. */
+/* The write buffer is so large that the growth of the log (STORE_FLUSH_LOG_BYTES) usually triggers a flush first.
+ * Flushes should be rare, because each one adds a file that must be searched and compacted. */
 #define WRITE_BUFFER_BYTES_DEFAULT (32u * MIB)
 #define WRITE_BUFFER_BYTES_MIN     (64u * KIB) /* RocksDB's own minimum */
-#define WRITE_BUFFERS_MAX          3 /* one takes writes, one is flushed, one for bursts */
-#define ARENA_BLOCK_BYTES_MAX      (256u * KIB) /* RocksDB would take an eighth of the buffer */
-#define OPEN_FILES_MAX             256
-#define BLOOM_BITS_PER_KEY         10.0
-#define BLOB_BYTES_MIN             (4u * KIB)  /* larger values go to blob files */
-#define BLOB_CACHE_BYTES           (32u * MIB) /* large values that were read lately */
-#define BLOB_FILE_BYTES            (64u * MIB)
-#define MEMTABLE_BLOOM_PART        0.02       /* fraction of a write buffer */
-#define BLOB_GARBAGE_PART          0.5        /* a blob file with more garbage is rewritten */
-#define BACKGROUND_JOBS_MAX        2          /* one flush, one compaction */
-#define SYNC_STEP_BYTES            (1u * MIB) /* so that a flush does not stall other fsyncs for long */
-#define INFO_LOG_LEVEL_FATAL       4          /* InfoLogLevel of RocksDB */
-#define INFO_LOG_BYTES_MAX         (1u * MIB)
-#define INFO_LOG_FILES_MAX         2
+#define WRITE_BUFFERS_MAX          3 /* one being filled, one being flushed, one for bursts */
+/* RocksDB's default is an eighth of the write buffer */
+#define ARENA_BLOCK_BYTES_MAX (256u * KIB)
+#define OPEN_FILES_MAX        256
+#define BLOOM_BITS_PER_KEY    10.0
+#define BLOB_BYTES_MIN        (4u * KIB)  /* larger values go to blob files */
+#define BLOB_CACHE_BYTES      (32u * MIB) /* large values that were read lately */
+#define BLOB_FILE_BYTES       (64u * MIB)
+/* size of the memtable's Bloom filter, as a fraction of a write buffer */
+#define MEMTABLE_BLOOM_PART  0.02
+#define BLOB_GARBAGE_PART    0.5        /* a blob file with more garbage is rewritten */
+#define BACKGROUND_JOBS_MAX  2          /* one flush, one compaction */
+#define SYNC_STEP_BYTES      (1u * MIB) /* so that a flush does not stall other fsyncs for long */
+#define INFO_LOG_LEVEL_FATAL 4          /* InfoLogLevel of RocksDB */
+#define INFO_LOG_BYTES_MAX   (1u * MIB)
+#define INFO_LOG_FILES_MAX   2
 
-#define READ_TIER_PERSISTED 2 /* kPersistedTier: not the memtables */
+#define READ_TIER_PERSISTED 2 /* RocksDB's kPersistedTier, which skips the memtables */
 
-#define RESERVE_BYTES      (2u * MIB) /* a MANIFEST of some thousand table files */
+/* enough for a MANIFEST that lists a few thousand table files */
+#define RESERVE_BYTES      (2u * MIB)
 #define RESERVE_STEP_BYTES (64u * KIB)
-/* RocksDB is not opened with less free space: it aborts the process if its first log lines find the disk full. */
+/* Minimum free space for opening RocksDB. RocksDB aborts the process if it cannot write the first lines of its info
+ * log. */
 #define NEEDED_BYTES (128u * KIB)
 
 static void set_table_options(rocksdb_options_t *options, size_t cache_bytes)
@@ -61,8 +65,8 @@ static void set_table_options(rocksdb_options_t *options, size_t cache_bytes)
     rocksdb_block_based_options_set_format_version(table, 5);
     rocksdb_block_based_options_set_filter_policy(
         table, rocksdb_filterpolicy_create_bloom_full(BLOOM_BITS_PER_KEY));
-    /* Indexes and filters live in the cache too, in small parts: else they would grow in memory
-     * with the tree. */
+    /* Keep indexes and filters in the block cache, split into small partitions. Otherwise their memory would grow with
+     * the tree. */
     rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
     rocksdb_block_based_options_set_cache_index_and_filter_blocks_with_high_priority(table, 1);
     rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
@@ -77,7 +81,8 @@ static void set_table_options(rocksdb_options_t *options, size_t cache_bytes)
 static void set_memory_options(rocksdb_options_t *options, size_t buffer_bytes)
 {
     rocksdb_options_set_write_buffer_size(options, buffer_bytes);
-    /* A filter speeds up lookups of missing names, and every create makes one. */
+    /* Use a Bloom filter in the memtable. It speeds up lookups of missing names, and every create does such a
+     * lookup. */
     rocksdb_options_set_memtable_whole_key_filtering(options, 1);
     rocksdb_options_set_memtable_prefix_bloom_size_ratio(options, MEMTABLE_BLOOM_PART);
     rocksdb_options_set_max_write_buffer_number(options, WRITE_BUFFERS_MAX);
@@ -121,8 +126,9 @@ static void set_file_options(rocksdb_options_t *options)
     /* Both of these steps would make the start time depend on the number of files. */
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
     rocksdb_options_set_skip_checking_sst_file_sizes_on_db_open(options, 1);
-    /* Log only the header. Debian's library has assertions on. If a log line finds the disk full, an assertion aborts
-     * the process at the next line. Errors reach our own log anyway. */
+    /* Make RocksDB write only the header of its info log. Debian builds the library with assertions. If a log line
+     * cannot be written because the disk is full, the next line fails an assertion and aborts the process. Errors
+     * appear in our own log anyway. */
     rocksdb_options_set_info_log_level(options, INFO_LOG_LEVEL_FATAL);
     rocksdb_options_set_max_log_file_size(options, INFO_LOG_BYTES_MAX);
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES_MAX);
@@ -137,7 +143,8 @@ static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
         "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.1;"
         /* RocksDB would reserve megabytes for a new file, which could take all space left on a nearly full disk. */
         "allow_fallocate=false;"
-        /* Nothing reads the file OPTIONS. From RocksDB 8.8 on a start would fail without space for it. */
+        /* Ignore a failure to write the file OPTIONS, which nothing reads. Otherwise RocksDB 8.8 and later fail to
+         * start if there is no space for that file. */
         "fail_if_options_file_error=false";
     rocksdb_options_t *all = rocksdb_options_create();
     char *error = NULL;
@@ -170,7 +177,7 @@ static int find_table(void *arg, int folder_fd, const char *name)
     return database_file_is(name, ".sst") ? 1 : 0;
 }
 
-/* Returns only errors that store_open documents. */
+/* Maps an errno to one of the errors that store_open documents. */
 static enum err folder_error(int code)
 {
     enum err err = err_from_errno(code);
@@ -231,8 +238,8 @@ static enum err explain(const char *folder, const char *text, struct buffer *err
                                                                                    : err;
 }
 
-/* Allocates `bytes` for the file, or all free space. False if the disk is full. Other failures are left to RocksDB,
- * which hits them too and reports them. */
+/* Allocates `bytes` for the file, or as much as is free. Returns false if the disk is full. Other failures are ignored,
+ * because RocksDB will hit and report them too. */
 static bool take_space(const char *path, size_t bytes)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
@@ -245,8 +252,8 @@ static bool take_space(const char *path, size_t bytes)
     return disk_err(disk_close(fd, result)) != ERR_NO_SPACE;
 }
 
-/* Opens RocksDB for writing in the space of the reserve. Then reserves space for the next start, even after a failure.
- * *out_text gets RocksDB's error. */
+/* Deletes the reserve file and opens RocksDB for writing, so that RocksDB can use the freed space. Then recreates the
+ * reserve for the next start, even after a failure. Stores RocksDB's error text in *out_text. */
 static enum err open_with_reserve(struct database *database, const rocksdb_options_t *options,
                                   char **out_text, struct buffer *error)
 {

@@ -7,7 +7,8 @@
  * file I/O. So the functions below interpose those of the C library for the whole process: they map EDQUOT to
  * ENOSPC and retry interrupted calls.
  */
-#undef _FORTIFY_SOURCE /* its open() is inline and cannot be defined here */
+/* With _FORTIFY_SOURCE, open() is an inline function, so this file could not define it. */
+#undef _FORTIFY_SOURCE
 
 #include <dlfcn.h>
 #include <errno.h>
@@ -30,7 +31,8 @@ static void find(const char *name, void *out_function)
     memcpy(out_function, &symbol, sizeof(symbol));
 }
 
-/* Calls the C library's function. Each thread looks it up itself, so that no thread waits. */
+/* Calls the C library's function of this name. Each thread looks up the symbol for itself, so that no lock is
+ * needed. */
 #define PASS_ON(type, name, ...)                   \
     static _Thread_local __typeof__(&(name)) next; \
     ssize_t result = 0;                            \
@@ -50,7 +52,8 @@ int open(const char *file, int oflag, ...)
     va_list arguments;
     mode_t mode = 0;
 
-    /* Otherwise RocksDB would keep the table open without the filter that it could not read. */
+    /* Refuse to open files during a non-blocking read. Otherwise RocksDB would open a table file, fail to read its
+     * Bloom filter, and keep the table open without the filter. */
     if (no_wait_refuses()) {
         errno = EAGAIN;
         return -1;

@@ -149,7 +149,8 @@ static bool fetch_locked(struct fetch *fetch, const void *key, size_t key_len, s
         }
     }
     struct request *slot = find_state(fetch, FREE);
-    /* Reuse a finished slot, whose row may no longer be wanted. If it is, it will be requested again. */
+    /* If no slot is free, reuse a finished one. Its row may no longer be wanted; if it is, it will be requested
+     * again. */
     slot = slot != NULL ? slot : find_state(fetch, READ);
     if (slot != NULL) {
         slot->state = WANTED;

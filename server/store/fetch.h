@@ -12,12 +12,14 @@
 
 struct fetch;
 
-/* `wake` is called on any thread when a row has been read. The threads start at the first request. NULL: no memory. */
+/* `wake` is called, on any thread, when a row has been read. The worker threads start at the first request. Returns
+ * NULL if there is no memory. */
 struct fetch *fetch_new(const struct database *database, void (*wake)(void *arg), void *wake_arg);
 
-/* Waits for reads under way. NULL is fine. */
+/* Waits for running reads, and frees `fetch`, which may be NULL. */
 void fetch_free(struct fetch *fetch);
 
-/* Requests a row that is not in memory or, with a prefix_len, a page of rows (database_read_page). True: the row
- * has been read, or cannot be fetched; read it now, even if that blocks. False: ask again after `wake`. */
+/* Requests a row that is not in memory. If prefix_len is not 0, requests a page of rows instead (database_read_page).
+ * Returns true if the row has been fetched or cannot be fetched; the caller should then read it, even if that blocks.
+ * Returns false if the caller should ask again after `wake`. */
 bool fetch_row(struct fetch *fetch, const void *key, size_t key_len, size_t prefix_len);

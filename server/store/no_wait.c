@@ -5,7 +5,8 @@
  *
  * The pread() below interposes that of the C library for the whole process (RocksDB's C API has no hook for file I/O).
  */
-#undef _FORTIFY_SOURCE /* its pread() is inline and cannot be defined here */
+/* With _FORTIFY_SOURCE, pread() is an inline function, so this file could not define it. */
+#undef _FORTIFY_SOURCE
 
 #include "server/store/no_wait.h"
 

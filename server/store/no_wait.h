@@ -6,11 +6,12 @@
 
 #include <stdbool.h>
 
-/* From now on, pread() on this thread fails with EAGAIN unless the data is in the page cache. File systems that
- * cannot tell still block. */
+/* From now on, pread() on this thread fails with EAGAIN unless the data is in the page cache. On file systems that do
+ * not support such reads, pread() still blocks. */
 void no_wait_begin(void);
 
-/* Call before an operation that always blocks. True: skip the operation; it counts as a failed read. */
+/* Call before an operation that always blocks. If it returns true, skip the operation, which then counts as a failed
+ * read. */
 bool no_wait_refuses(void);
 
 /* Ends the non-blocking mode. True if a read failed because it would have blocked. */

@@ -16,12 +16,13 @@
 /* The active map is full at this size, so that it and one frozen map stay within OVERLAY_BYTES_MAX. */
 #define OVERLAY_HALF_BYTES (OVERLAY_BYTES_MAX / 2)
 
-/* One map being written, and a second for a checkpoint, which must not include later entries. */
+/* At most two maps are frozen: one that is being written to RocksDB, and one for a checkpoint. A checkpoint freezes the
+ * active map at once, because it must not include later entries. */
 #define OVERLAY_FROZEN_MAX 2u
 
 struct overlay {
     struct omap *active; /* owned */
-    /* Owned; oldest first, unused slots are NULL. Immutable until overlay_take_frozen. */
+    /* The frozen maps, oldest first; owned. Unused slots are NULL. A map is immutable until overlay_take_frozen. */
     struct omap *frozen[OVERLAY_FROZEN_MAX];
 };
 
@@ -34,18 +35,18 @@ struct overlay_cursor {
 /* ERR_MEMORY. */
 enum err overlay_init(struct overlay *overlay);
 
-/* Frees all maps. Fine for a zeroed struct. */
+/* Frees all maps. Accepts a zeroed struct. */
 void overlay_done(struct overlay *overlay);
 
 /* The newest entry of this key, perhaps a tombstone, or NULL if the overlay does not have the key. */
 const struct omap_entry *overlay_get(const struct overlay *overlay, const void *key,
                                      size_t key_len);
 
-/* The active map becomes the newest frozen one (there must be room) and a new one takes its place.
- * ERR_MEMORY changes nothing. */
+/* Freezes the active map and starts a new one. There must be a free slot for a frozen map. On ERR_MEMORY nothing is
+ * changed. */
 enum err overlay_freeze(struct overlay *overlay);
 
-/* Hands over the oldest frozen map, which is in RocksDB now, to be freed by the caller. */
+/* Removes the oldest frozen map, which must be in RocksDB by now, and returns it. The caller frees it. */
 struct omap *overlay_take_frozen(struct overlay *overlay);
 
 bool overlay_is_empty(const struct overlay *overlay);

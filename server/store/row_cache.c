@@ -11,7 +11,7 @@
 #include <string.h>
 #include <sys/mman.h>
 
-/* Compiled in: keys are short, and a call costs as much as their hash. */
+/* Inline xxHash: keys are short, so a function call would cost as much as the hash itself. */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
@@ -172,7 +172,7 @@ static bool split(struct row_cache *cache, struct page *page, uint64_t hash)
     size_t len = (size_t)1 << cache->depth;
     size_t bit = (size_t)1 << page->depth;
 
-    /* Rows with many equal hash bits would make the directory grow without limit. */
+    /* Limit the size of the directory. Otherwise rows whose hashes share many bits would make it grow without bound. */
     if (cache->pages_used == cache->pages_max || bit == cache->directory_len_max ||
         bit > DIRECTORY_PER_PAGE * cache->pages_used) {
         return false;
@@ -193,7 +193,7 @@ static bool split(struct row_cache *cache, struct page *page, uint64_t hash)
     return true;
 }
 
-/* The directory size. It is generous, because pages fill and split at different times. */
+/* Returns the length of the hash directory. It is generous, because pages fill and split at different times. */
 static size_t directory_len_for(size_t pages_max)
 {
     size_t len = DIRECTORY_PER_PAGE;

@@ -14,12 +14,14 @@
 
 #include "common/err.h"
 
-/* Key plus value; longer rows are not cached. A node's row includes its data up to DATA_INLINE_BYTES_MAX. */
+/* The largest row (key plus value) that is cached. The row of a node includes up to DATA_INLINE_BYTES_MAX of file
+ * data. */
 #define ROW_CACHE_ROW_BYTES 1276u
 
 /* Pages of rows. A page that is full is split in two, so that no call takes long (extendible hashing). */
 struct row_cache {
-    uint8_t *pages;    /* owned; address space for all pages, of which only used ones take memory */
+    /* Owned. Address space is reserved for all pages, but only the used pages take memory. */
+    uint8_t *pages;
     size_t pages_used; /* at least one */
     size_t pages_max;
     uint32_t *directory; /* maps the lowest `depth` bits of a hash to a page */
@@ -27,17 +29,18 @@ struct row_cache {
     unsigned depth;
 };
 
-/* Makes a smaller cache if bytes_max is not available. ERR_MEMORY: not even a small one fits. */
+/* Creates a smaller cache if bytes_max cannot be allocated. Fails with ERR_MEMORY if even a small one cannot. */
 enum err row_cache_init(struct row_cache *cache, size_t bytes_max);
 
-/* Fine for a zeroed struct. */
+/* Frees the cache. Accepts a zeroed struct. */
 void row_cache_done(struct row_cache *cache);
 
 /* The value, which is valid until the next call with this cache; NULL if the key is not cached. */
 const uint8_t *row_cache_get(struct row_cache *cache, const void *key, size_t key_len,
                              size_t *out_len);
 
-/* Caches the row and replaces an older one with this key. A row that is too long only removes the older one. */
+/* Caches the row, replacing any row with the same key. If the row is too long to be cached, the old row is still
+ * removed. */
 void row_cache_put(struct row_cache *cache, const void *key, size_t key_len, const void *value,
                    size_t value_len);
 

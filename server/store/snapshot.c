@@ -24,7 +24,8 @@ static struct path path_of(const char *folder, const char *name)
 {
     struct path path;
 
-    /* Any folder name that the configuration allows fits. A longer one is truncated to a path that does not exist. */
+    /* The buffer is large enough for any folder name that the configuration allows. A longer name is truncated to a
+     * path that does not exist. */
     (void)snprintf(path.text, sizeof(path.text), "%.600s/%.90s", folder, name);
     return path;
 }
@@ -46,7 +47,7 @@ void snapshot_done(struct snapshot *snapshot)
 
 bool snapshot_name_is_good(const char *name, size_t len)
 {
-    /* A key name has the same characters, and '@' too. */
+    /* Reuse the check for key names, which allows the same characters plus '@'. */
     return len < SNAPSHOT_NAME_BYTES && parse_is_key_name(name, len) && name[0] != '.' &&
            memchr(name, '@', len) == NULL;
 }
@@ -140,7 +141,7 @@ enum err snapshot_receive_end(const char *data, const struct snapshot *snapshot)
 
 /* ---- installing ---- */
 
-/* Step 2. Returns 0, or -1 with errno. */
+/* Does step 2 of an installation: renames store to store.old, and incoming to store. Returns 0, or -1 with errno. */
 static int swap(const char *data)
 {
     struct path store = path_of(data, "store");
@@ -178,6 +179,6 @@ enum err snapshot_install_end(const char *data)
     if (disk_remove_folder(path_of(data, "store.old").text) != 0) {
         return err_from_errno(errno);
     }
-    /* Remove the mark last: while it exists, the next start repeats this step. */
+    /* Remove incoming.complete last. As long as it exists, the next start repeats this step. */
     return disk_err(remove_mark(data));
 }

@@ -42,7 +42,7 @@ struct snapshot {
 
 void snapshot_done(struct snapshot *snapshot);
 
-/* Lists the files of a checkpoint; id, index and term are left as they are. ERR_IO, ERR_LIMIT,
+/* Lists the files of a checkpoint in *out, without changing its id, index and term. Can fail with ERR_IO, ERR_LIMIT or
  * ERR_MEMORY. */
 enum err snapshot_list(const char *folder, struct snapshot *out);
 
@@ -52,13 +52,15 @@ bool snapshot_name_is_good(const char *name, size_t len);
 /* Creates an empty DATA/incoming and removes incoming.complete. */
 enum err snapshot_receive_begin(const char *data);
 
-/* Call when all files of `snapshot` are written: checks their sizes, syncs them and creates incoming.complete.
- * ERR_CORRUPT: a size is wrong. */
+/* Call when all files of `snapshot` are written. Checks their sizes, syncs them and creates incoming.complete. Fails
+ * with ERR_CORRUPT if a size is wrong. */
 enum err snapshot_receive_end(const char *data, const struct snapshot *snapshot);
 
-/* At the start, before the store is opened: step 2. *out_installing: steps 3 and 4 are to follow.
- * Also removes the remains of a transfer interrupted before step 1. `error` gets one sentence. */
+/* Does step 2 of an installation, if a complete snapshot is waiting. Call at startup, before the store is opened. Sets
+ * *out_installing if steps 3 and 4 must follow. Also removes the remains of a transfer that was interrupted before step
+ * 1. On failure, `error` gets one sentence. */
 enum err snapshot_install(const char *data, bool *out_installing, struct buffer *error);
 
-/* At the start, when the log fits the store: step 4. */
+/* Does step 4 of an installation: removes incoming.complete and store.old. Call at startup, once the log matches the
+ * store. */
 enum err snapshot_install_end(const char *data);

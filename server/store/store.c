@@ -34,11 +34,11 @@
 #include "server/store/warm.h"
 
 #define UPDATES_IN_A_TURN 1024u  /* rows updated in the cache per turn */
-#define COLD_MS           10000u /* after a cold read, expect more for this long */
+#define COLD_MS           10000u /* how long more cold reads are expected after one */
 
 enum checkpoint_state {
     CHECKPOINT_NONE,
-    CHECKPOINT_WAITS, /* its map is frozen and not yet given to the thread */
+    CHECKPOINT_WAITS, /* the checkpoint's map is frozen but not yet submitted to the store thread */
     CHECKPOINT_RUNS,  /* the thread is making the checkpoint */
     CHECKPOINT_ENDED, /* the result has not been polled yet */
 };
@@ -157,7 +157,7 @@ static void put_or_die(struct store *store, const void *key, size_t key_len, con
     enum err err = omap_put(store->overlay.active, key, key_len, value, value_len);
 
     if (err != ERR_OK) {
-        /* The entry is half applied; the log has it whole. */
+        /* The entry is only half applied, so the process must stop. The log still has the whole entry. */
         store_die("apply_failed", err_text(err));
     }
 }
@@ -183,8 +183,8 @@ static void row_take(void *context, struct omap *rows)
 typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                     size_t value_len);
 
-/* Scans from `from` through the keys that begin with `last`. Merges the overlay with RocksDB; for a key in both, the
- * overlay wins. */
+/* Scans from the key `from` through the last key that has the prefix `last`. Merges the overlay with RocksDB. If a key
+ * is in both, the overlay takes precedence. */
 static void scan_range(const struct store *store, const void *from, size_t from_len,
                        const void *last, size_t last_len, row_fn *each, void *arg)
 {
@@ -285,8 +285,8 @@ static void begin_checkpoint(struct store *store)
     give(store, /* flush */ false, store->checkpoint_folder);
 }
 
-/* Updates the cached copies of rows that will leave the overlay; only some per call, to keep the turn short. Other
- * rows enter the cache when they are read. */
+/* Updates the cached copies of rows that are about to be dropped from the overlay. Each call handles a limited number
+ * of rows, so that it does not delay the event loop. Rows that are not cached yet are added only when they are read. */
 static void update_cache(struct store *store)
 {
     const struct omap_entry *row = store->to_update;
@@ -305,7 +305,7 @@ static void update_cache(struct store *store)
     }
 }
 
-/* Collects the thread's finished job. False if the thread gave up because the store is closing. */
+/* Collects the store thread's finished job. Returns false if the thread gave up because the store is closing. */
 static bool take_back(struct store *store)
 {
     struct store_result result = {.is_written = true};
@@ -421,12 +421,13 @@ bool store_checkpoint_poll(struct store *store, enum err *out_err)
 uint64_t store_deadline_ms(const struct store *store)
 {
     if (omap_count(store->overlay.active) == 0 || store_thread_is_busy(store->thread)) {
-        return UINT64_MAX; /* nothing to write, or `wake` will come */
+        /* Either there is nothing to write, or the store thread will call `wake` when it is done. */
+        return UINT64_MAX;
     }
     if (!store->has_log_bytes) {
         return UINT64_MAX; /* store_poll is not called before consensus has started */
     }
-    /* Rows that store_poll has not seen yet are no older than its last call. */
+    /* Rows that store_poll has not seen yet were written after its last call, so count their age from that call. */
     return (store->has_since ? store->since_ms : store->now_ms) + OVERLAY_FREEZE_MS;
 }
 
@@ -483,7 +484,8 @@ enum err store_open(const struct store_options *options, struct store **out, str
         store->read_only = options->read_only;
         store->wake = options->wake;
         store->wake_arg = options->wake_arg;
-        /* The threads inherit the mask: signals belong to the main thread. */
+        /* Block all signals while the threads are created. They inherit the mask, so only the main thread receives
+         * signals. */
         (void)sigfillset(&all);
         CHECK_OP(pthread_sigmask(SIG_SETMASK, &all, &before), ==, 0);
         err = start(store, options, error);
@@ -515,7 +517,7 @@ void store_close(struct store *store)
         is_written = take_back(store);
     }
     store_thread_close(store->thread);
-    /* No other thread writes now. */
+    /* The store thread has ended, so this thread may flush. */
     if (!store->read_only &&
         (!is_written || database_flush(store->database, /* wait */ true) != ERR_OK)) {
         log_warn("store", "closed_on_full_disk",

@@ -35,8 +35,8 @@
 #include "common/limits.h"
 #include "common/logging.h"
 
-/* Interval for renewing the disk statistics. Otherwise a replica that refuses writes for lack of space would never see
- * space again. */
+/* Interval for refreshing the disk statistics. Without this refresh, a replica that refuses writes for lack of space
+ * would never notice that space is free again. */
 #define DISK_SPACE_RENEW_S 1
 
 /* Retry interval on a full disk. RocksDB itself looks for space every 5 s. */
@@ -47,7 +47,7 @@
 
 /* Retry interval for a write that RocksDB stalls. */
 #define STALL_RETRY_MS 10
-/* After this many retries a stall is logged, and a close stops waiting for it. */
+/* After this many retries a write stall is logged, and store_close no longer waits for the stall to end. */
 #define STALL_RETRIES_LONG 1000
 
 enum job_state {
@@ -66,7 +66,7 @@ struct store_thread {
     bool busy;
     pthread_t thread;
     bool is_full; /* store thread only: the last attempt found no space */
-    /* store thread only: consecutive failures although space is free */
+    /* Number of consecutive failures while the disk had free space. Only the store thread uses this field. */
     unsigned retries_with_space;
 
     pthread_mutex_t lock;
@@ -74,8 +74,8 @@ struct store_thread {
     enum job_state state;
     struct store_job job;
     struct store_result result;
-    struct omap *garbage; /* owned; to be freed */
-    bool closing;         /* no wakes, no waiting for space */
+    struct omap *garbage; /* owned; a map that the store thread should free */
+    bool closing;         /* do not call `wake` and do not wait for disk space */
     bool ending;          /* the thread must end */
 };
 
@@ -130,7 +130,8 @@ static void wait_for_work(struct store_thread *thread)
     CHECK(code == 0 || code == ETIMEDOUT);
 }
 
-/* True if a file can really get ENOUGH_SPACE_BYTES: an exceeded quota can deny us free blocks. */
+/* True if ENOUGH_SPACE_BYTES can really be allocated. The count of free blocks is not enough, because a disk quota may
+ * deny them to us. */
 static bool has_space(const struct store_thread *thread)
 {
     int fd = openat(thread->folder_fd, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
@@ -140,7 +141,8 @@ static bool has_space(const struct store_thread *thread)
     return !is_full;
 }
 
-/* True if the step that ended with `err` should be retried. Waits first; false once a close has begun. */
+/* If the step that ended with `err` should be retried, waits and returns true. Returns false once the store is
+ * closing. */
 static bool try_again(struct store_thread *thread, enum err err)
 {
     struct timespec until = time_after(RETRY_MS);
@@ -177,7 +179,8 @@ static bool try_again(struct store_thread *thread, enum err err)
     return retries;
 }
 
-/* Writes the map as soon as RocksDB takes it. ERR_NO_SPACE; ERR_BUSY only after a close began. */
+/* Writes the map, and retries while RocksDB stalls. Can fail with ERR_NO_SPACE. Fails with ERR_BUSY only if the store
+ * is closing. */
 static enum err write_map(struct store_thread *thread, const struct omap *map)
 {
     static const struct timespec rest = {.tv_nsec = STALL_RETRY_MS * 1000000L};
@@ -201,10 +204,11 @@ static enum err write_map(struct store_thread *thread, const struct omap *map)
     return err;
 }
 
-/* Does the job. Called without the lock; the map stays as it is while the state is GIVEN. */
+/* Runs the job without holding the lock. That is safe because the map does not change while the state is JOB_GIVEN. */
 static struct store_result do_job(struct store_thread *thread, const struct store_job *job)
 {
-    /* Only a checkpoint waits for the flush. Otherwise later overlays are written to the next memtable meanwhile. */
+    /* Wait for the flush only if this is a checkpoint. Other flushes run in the background, while later overlays are
+     * written to the next memtable. */
     bool wait = job->checkpoint != NULL;
     struct store_result result = {.is_written = true};
     enum err err = ERR_OK;

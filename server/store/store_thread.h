@@ -17,17 +17,19 @@ struct store_thread;
 
 /* The steps of a job, in order. */
 struct store_job {
-    const struct omap *map; /* NULL: none; written as one batch; not to change until taken back */
-    bool flush;             /* begin a flush */
-    const char *checkpoint; /* NULL: none; flush all and make a checkpoint in this folder */
+    /* A map to write as one batch, or NULL. It must not change until store_thread_take_back returns the job. */
+    const struct omap *map;
+    bool flush; /* begin a flush */
+    /* If not NULL, flush everything and create a checkpoint in this folder. */
+    const char *checkpoint;
 };
 
 struct store_result {
-    bool is_written; /* false: nothing was written, because of a full disk or a stall at close */
+    bool is_written; /* false if a full disk or a stall prevented the write at close */
     enum err checkpoint_err;
 };
 
-/* Starts the thread on an open database, which must outlive it. ERR_MEMORY, ERR_IO. */
+/* Starts the thread on an open database, which must outlive the thread. Can fail with ERR_MEMORY or ERR_IO. */
 enum err store_thread_open(const struct store_options *options, struct database *database,
                            struct store_thread **out);
 
@@ -43,7 +45,7 @@ void store_thread_give(struct store_thread *thread, const struct store_job *job)
 /* True if a job was submitted and not yet taken back. */
 bool store_thread_is_busy(const struct store_thread *thread);
 
-/* True once for each job that is done. */
+/* Collects the result of a finished job. Returns true exactly once for each job. */
 bool store_thread_take_back(struct store_thread *thread, struct store_result *out);
 
 /* Waits until the submitted job is done. */
@@ -52,6 +54,6 @@ void store_thread_wait(struct store_thread *thread);
 /* Frees the map on the store thread: freeing many small rows takes milliseconds. */
 void store_thread_dispose(struct store_thread *thread, struct omap *map);
 
-/* Any thread: the latest total and free bytes of the file system. */
+/* Returns the last measured total and free bytes of the file system. Any thread may call this. */
 void store_thread_disk_space(const struct store_thread *thread, uint64_t *out_total,
                              uint64_t *out_free);

@@ -11,5 +11,5 @@ struct store_warm;
  * slower at first. */
 struct store_warm *store_warm_begin(const char *folder);
 
-/* Stops the thread and frees `warm`. NULL is fine. */
+/* Stops the thread and frees `warm`, which may be NULL. */
 void store_warm_end(struct store_warm *warm);
