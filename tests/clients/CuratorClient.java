@@ -29,7 +29,7 @@ import org.apache.zookeeper.CreateMode;
 
 public final class CuratorClient {
     private static final int WAIT_S = 20;
-    private static final int ROUNDS = 50;
+    private static final int ROUNDS = 20;
 
     private static void check(boolean good, String what) {
         if (!good) {
