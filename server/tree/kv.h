@@ -17,14 +17,15 @@
 
 struct kv {
     void *context;
-    /* Replaces the content of *out by the value; false (and out empty) if there is no such key. */
+    /* Replaces the content of *out with the value. Returns false and empties *out if there is no such key. */
     bool (*get)(void *context, const void *key, size_t key_len, struct buffer *out);
     /* Like `get`, but reads the state that would survive a crash now. */
     bool (*get_durable)(void *context, const void *key, size_t key_len, struct buffer *out);
-    /* True if rows were recently only on disk ("cold"), so that is_cached() is worth calling. NULL: never. */
+    /* Points to a flag that is true if some rows were recently only on disk ("cold"). Only then is is_cached() worth
+     * calling. NULL if rows are never cold. */
     const bool *has_cold_rows;
-    /* True if `get` needs no disk access. With a prefix_len, the test applies to the first part of `scan` instead. If
-     * false, the store starts fetching the rows and wakes the event loop when it has them. */
+    /* True if `get` needs no disk access for this key. If prefix_len is not 0, tests the start of a `scan` instead.
+     * When it returns false, the store starts fetching the rows, and wakes the event loop once it has them. */
     bool (*is_cached)(void *context, const void *key, size_t key_len, size_t prefix_len);
     void (*put)(void *context, const void *key, size_t key_len, const void *value,
                 size_t value_len);
@@ -38,8 +39,8 @@ struct kv {
                  bool (*each)(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                               size_t value_len),
                  void *arg);
-    /* Like `scan`, up to the key `last` of the same length as `from`. Use it if many tombstones may follow the range,
-     * because `scan` would have to skip them. NULL: removed rows cost nothing. */
+    /* Like `scan`, but stops at the key `last`, which has the same length as `from`. Use it if many tombstones may
+     * follow the range, because `scan` would have to skip them. NULL if the store has no tombstones. */
     void (*scan_to)(void *context, const void *from, const void *last, size_t len,
                     bool (*each)(void *arg, const uint8_t *key, size_t key_len,
                                  const uint8_t *value, size_t value_len),

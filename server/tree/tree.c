@@ -248,7 +248,7 @@ static enum err find_readable(struct tree *tree, const struct tree_address *at,
     enum err err = place_find(tree, at, who, place);
 
     if (err != ERR_OK || (place->node->attr.kind == NODE_SYMLINK && who->zookeeper_len == 0)) {
-        return err; /* a reachable symlink needs no read permission, except for ZooKeeper clients */
+        return err; /* only ZooKeeper clients need read permission on a symlink */
     }
     return access_check_node(tree, &place->node->attr, who, ACCESS_READ, ACL_READ);
 }
@@ -261,7 +261,7 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
     enum err err = find_readable(tree, at, who, place);
 
     const struct node_attr *attr = &place->node->attr;
-    /* A directory's data counts as a file inside it, so it needs search permission. */
+    /* A directory's data is treated like a file inside the directory, so reading it needs search permission. */
     if (err == ERR_OK && attr->kind == NODE_DIR && attr->data_bytes != 0 &&
         who->zookeeper_len != 0) {
         err = access_check_search(tree, attr, who);
@@ -355,7 +355,8 @@ enum err tree_children(struct tree *tree, const struct tree_address *at,
         return err;
     }
     *out_attr = place->node->attr;
-    CHECK(cookie == UINT64_MAX || at->zxid == 0); /* see tree_past_children */
+    /* past directories are listed by tree_past_children */
+    CHECK(cookie == UINT64_MAX || at->zxid == 0);
     *out_end = cookie == UINT64_MAX ||
                row_scan_children(tree, out_attr->ino, cookie + 1, child_found, &children);
     return ERR_OK;

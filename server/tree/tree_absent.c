@@ -13,7 +13,7 @@
 #define BLOCK_WORDS    8u /* one CPU cache line, which holds all bits of a name */
 #define BLOCKS         (1u << 15)
 #define BITS_OF_NAME   4u
-#define NAMES_MAX      (BLOCKS * BLOCK_WORDS * 8u) /* eight bits per name: one false positive in 40 */
+#define NAMES_MAX      (BLOCKS * BLOCK_WORDS * 8u) /* 8 bits per name give 1 false positive in 40 */
 #define DIRS           1024u
 #define MISSES_BUSY    32u /* misses that make a directory busy */
 #define NAMES_PER_MISS 64u /* names loaded per miss */
@@ -21,7 +21,7 @@
 struct absent_dir {
     uint64_t ino;
     uint64_t known;
-    /* counts up to MISSES_BUSY; a miss of another directory in this slot counts down */
+    /* Grows with each miss, up to MISSES_BUSY. A miss in another directory that maps to this slot decrements it. */
     uint32_t misses;
 };
 
@@ -124,13 +124,14 @@ void absent_missed(struct tree *tree, const struct row_key *key)
     } else if (dir->misses < MISSES_BUSY) {
         dir->misses++;
     } else if (absent->names >= NAMES_MAX) {
-        /* Clear the full filter, and pause loading long enough for a refill to pay off. */
+        /* The filter is full. Clear it and pause loading, so that the cost of refilling it is spread over many
+         * misses. */
         memset(absent, 0, sizeof(*absent));
         absent->pause = NAMES_MAX;
     } else if (get_be64(key->bytes + 9) >= dir->known && tree->draft == NULL &&
                tree->multi == NULL) {
-        /* Never load names during a transaction. The scan would miss the names that the transaction has removed, and a
-         * rollback would restore them. */
+        /* Names are never loaded during a transaction. The scan would miss the names that the transaction has removed,
+         * and those names return if it is rolled back. */
         load_names(tree, dir);
     }
 }

@@ -27,16 +27,17 @@ enum access {
 bool access_in_group(const struct tree_identity *who, uint32_t gid);
 bool access_is_owner(const struct node_attr *attr, const struct tree_identity *who);
 /* Checks that a ZooKeeper client has any of `perms` (enum acl_perm), or that another client has all of `wanted` (enum
- * access). ERR_ACCESS. */
+ * access). Fails with ERR_ACCESS if not. */
 enum err access_check_node(struct tree *tree, const struct node_attr *attr,
                            const struct tree_identity *who, unsigned wanted, uint32_t perms);
-/* Checks search permission on a node. ERR_ACCESS. */
+/* Checks search permission on a node. Fails with ERR_ACCESS if it is missing. */
 enum err access_check_search(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who);
 /* Checks only the mode and the POSIX ACL. */
 enum err access_check(struct tree *tree, const struct node_attr *attr,
                       const struct tree_identity *who, unsigned wanted);
-/* Checks that a name may be removed from `parent`. ERR_ACCESS, ERR_PERM (sticky directory). */
+/* Checks that a name may be removed from `parent`. Fails with ERR_ACCESS, or with ERR_PERM if a sticky directory
+ * forbids it. */
 enum err access_check_removal(struct tree *tree, const struct node_attr *parent,
                               const struct node_attr *node, const struct tree_identity *who);
 /* Checks search permission on all ancestors of `ino`, as a path lookup would. For a hard-linked file, one accessible
@@ -45,15 +46,16 @@ enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tr
 
 /* ---- tree_acl.c ---- */
 
-/* True if tree_guard_opens holds for every ZooKeeper client, at every feature level. */
+/* True if tree_guard_opens would return true for this node, for every ZooKeeper client and at every feature level. */
 bool acl_opens_to_all(const struct node_attr *attr);
-/* Checks that the node lets a ZooKeeper client reach its subtree. ERR_ACCESS. */
+/* Checks that a ZooKeeper client may access the descendants of this node. Fails with ERR_ACCESS if not. */
 enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
                           const struct tree_identity *who);
-/* Checks that a ZooKeeper client with DELETE permission on `parent` may remove this node. ERR_ACCESS. */
+/* Checks that a ZooKeeper client with DELETE permission on `parent` may remove this node. Fails with ERR_ACCESS if
+ * not. */
 enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
                            const struct node_attr *node, const struct tree_identity *who);
-/* Saves the ACL of a node that is being removed. `change` reports the removal and gets the position of the copy. */
+/* Saves a copy of the ACL of a node that is being removed, and records the copy's position in `change`. */
 void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_change *change);
 /* Sets the node's ACL, or removes it if `list` is empty. A node that is not native also gets the matching mode. Call
  * node_store next. */
@@ -69,36 +71,36 @@ enum xattr_view {
 /* Calls each() for the extended attributes visible in `view`, ascending by name. */
 void xattrs_each(struct tree *tree, const struct node_attr *attr, enum xattr_view view,
                  tree_xattr_fn *each, void *arg);
-/* Replaces *out with the value of an attribute. False: it does not exist. */
+/* Replaces *out with the value of an extended attribute. Returns false if the attribute does not exist. */
 bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name,
                struct buffer *out);
-/* Drops security.capability, because the node's content or owner has changed. Call node_store after this function, and
- * also after xattr_give_acl. */
+/* Drops the attribute security.capability, because the node's content or owner has changed. The caller must call
+ * node_store after this function, and likewise after xattr_give_acl. */
 void xattr_drop_capability(struct tree *tree, struct node_attr *attr);
-/* Gives a new node this valid POSIX ACL; its mode stays. */
+/* Sets the POSIX ACL of a new node without changing its mode. The ACL must be valid. */
 void xattr_give_acl(struct tree *tree, struct node_attr *attr, const uint8_t *acl, size_t len);
-/* Applies the directory's default ACL, if any, to a new node. A default ACL overrides the umask, so `umasked` holds the
- * permissions that the umask removed. */
+/* Applies the directory's default ACL, if any, to a new node. `umasked` holds the permission bits that the umask
+ * removed. They are needed because a default ACL overrides the umask. */
 void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t umasked,
                        struct node_attr *attr);
 /* True if a new node may be created with these extended attributes. ACLs are not accepted here. */
 bool xattrs_are_valid(Wire__XattrOp *const *ops, size_t count);
-/* Checks that the creator may set the attributes (ERR_PERM). xattrs_give sets them; call node_store next. */
+/* xattrs_check_new fails with ERR_PERM unless the creator may set these attributes. xattrs_give sets them; call
+ * node_store next. */
 enum err xattrs_check_new(const struct apply *apply, Wire__XattrOp *const *ops, size_t count);
 void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops, size_t count);
 
 /* ---- tree_inherit.c ---- */
 
-/* Call when `successor` replaces the file `old`, which may already be removed. `acl` is the ACL of `old` (empty: none).
- * If `old` belonged to a ZooKeeper application, `successor` inherits its properties. The caller must call
- * node_store. */
+/* Call when `successor` replaces the file `old`, which may already be removed. `acl` is the ACL of `old`, or empty. If
+ * `old` belonged to a ZooKeeper application, `successor` inherits its properties. The caller must call node_store. */
 void inherit_from(const struct apply *apply, struct node_attr *successor,
                   const struct node_attr *old, const uint8_t *acl, size_t len);
-/* Call when `successor` takes a free name. Acts like inherit_from if an application's node recently vacated that
- * name. */
+/* Call when `successor` takes a free name. Acts like inherit_from if a file of a ZooKeeper application was recently
+ * renamed away from that name. */
 void inherit_at_name(const struct apply *apply, struct node_attr *successor, uint64_t parent,
                      struct node_name name);
-/* Records that a rename takes this name from a node. */
+/* Records that a rename moves the node away from this name. */
 void inherit_note_vacated(const struct apply *apply, const struct node_attr *attr,
                           struct node_name name);
 /* Forgets the name that a node has vacated, for example because the node is being removed. */

@@ -66,8 +66,8 @@ bool tree_acl_grants(const uint8_t *list, size_t len, const struct tree_identity
 
 /* ---- modes ---- */
 
-/* True if the mode lets others search the node, or the node is a file. As in mounts, read permission on a PLAIN
- * directory implies search permission. */
+/* True if the mode gives search permission to "others", or if the node is a file. As in mounts, read permission on a
+ * PLAIN directory implies search permission. */
 static bool others_may_search(const struct node_attr *attr)
 {
     unsigned enters = attr->kind == NODE_PLAIN ? ACCESS_SEARCH | ACCESS_READ : ACCESS_SEARCH;
@@ -75,9 +75,9 @@ static bool others_may_search(const struct node_attr *attr)
     return (attr->mode & enters) != 0 || !node_may_have_children(attr);
 }
 
-/* Maps the mode bits for "others" to ACL permissions. Creating and deleting also need search permission. A sticky
- * directory never allows deleting, because a ZooKeeper client owns nothing (unlink(2)). A directory's data counts as a
- * file inside it. */
+/* Maps the mode bits for "others" to ACL permissions. Creating and deleting also need search permission. So does
+ * writing a directory's data, which is treated like a file inside the directory. A sticky directory never allows
+ * deleting, because a ZooKeeper client owns no nodes (unlink(2)). */
 static uint32_t perms_of_mode(const struct node_attr *attr)
 {
     bool writes = (attr->mode & ACCESS_WRITE) != 0;
@@ -92,7 +92,8 @@ static uint32_t perms_of_mode(const struct node_attr *attr)
     return perms;
 }
 
-/* ZooKeeper clients get extra permissions on the root, for their own nodes. acl_check_removal limits deletion. */
+/* Like perms_of_mode, but the root grants more, so that ZooKeeper clients can manage their own nodes in it.
+ * acl_check_removal restricts which nodes they may delete. */
 static uint32_t perms_of_node(const struct tree *tree, const struct node_attr *attr)
 {
     uint32_t more = ACL_CREATE | ACL_DELETE | ACL_WRITE;
@@ -226,7 +227,8 @@ static bool anyone_may_read(const uint8_t *list, size_t len)
 void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len)
 {
     struct row_key key = key_of(ACL_ROW, attr->ino);
-    /* An open ACL differs from no ACL only on a native node. */
+    /* An ACL that allows everything is stored only for a native node. On other nodes it has the same effect as no
+     * ACL. */
     bool differs = tree->feature_level >= FEATURE_GUARDS && attr->native && len != 0;
 
     if (differs || !acl_is_open(list, len)) {
@@ -240,8 +242,8 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
     if (!attr->native && !anyone_may_read(list, len)) {
         attr->mode &= ~MODE_OTHERS_READ;
     } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
-        attr->mode |=
-            MODE_OTHERS_READ; /* skipped if there is a POSIX ACL, which only users may widen */
+        /* This is skipped if the node has a POSIX ACL, which only users may loosen. */
+        attr->mode |= MODE_OTHERS_READ;
     }
 }
 

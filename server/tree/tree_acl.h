@@ -27,26 +27,26 @@ struct tree_identity;
 bool tree_acl_grants(const uint8_t *list, size_t len, const struct tree_identity *who,
                      uint32_t perms);
 /* Gets the ACL of a node, or the open ACL if it has none. Needs no permission on the node. Sets *out_of_mode if the
- * node has no ACL and its mode restricts ZooKeeper clients. Errors as tree_lookup. */
+ * node has no ACL and its mode restricts ZooKeeper clients. Fails like tree_lookup. */
 enum err tree_acl(struct tree *tree, const struct tree_address *at, const struct tree_identity *who,
                   struct node_attr *out_attr, struct buffer *out, bool *out_of_mode);
-/* Checks that a ZooKeeper client has any of `perms` on a node. ERR_ACCESS. */
+/* Checks that a ZooKeeper client has any of `perms` on a node. Fails with ERR_ACCESS if not. */
 enum err tree_acl_check(struct tree *tree, const struct node_attr *attr,
                         const struct tree_identity *who, uint32_t perms);
 
 /* A node, perhaps a removed one, with its ACL. */
 struct tree_guard {
     const struct node_attr *attr;
-    const uint8_t *acl; /* if attr->has_acl */
+    const uint8_t *acl; /* valid only if attr->has_acl is set */
     size_t acl_len;
 };
 
 /* True if the node grants a ZooKeeper client any of `perms`. */
 bool tree_guard_grants(const struct tree *tree, const struct tree_guard *guard,
                        const struct tree_identity *who, uint32_t perms);
-/* True if the node lets a ZooKeeper client reach its subtree. */
+/* True if a ZooKeeper client may access the descendants of this node. */
 bool tree_guard_opens(const struct tree *tree, const struct tree_guard *guard,
                       const struct tree_identity *who);
 
-/* True if a node's mode, not an ACL, refused the last read or entry. *out_ino is then that node. */
+/* True if the last read or entry was refused by a node's mode rather than by an ACL. Sets *out_ino to that node. */
 bool tree_refused_by_mode(const struct tree *tree, uint64_t *out_ino);

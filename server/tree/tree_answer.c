@@ -20,7 +20,8 @@
 #define PART_BYTES    11u
 #define SLOT_IN_ORDER 0u /* the only slot of an in-order session */
 
-/* A row is the format, the flags and these fields. The results of a transaction's parts follow, or the note. */
+/* The row of a saved answer holds a format byte, a flags byte and these fields. They are followed by the results of a
+ * transaction's parts, or by the note of a recursive removal. */
 static const struct row_field answer_fields[] = {
     ROW_FIELD(saved_answer, err, 2),
     ROW_FIELD(saved_answer, sequence, 8),
@@ -80,12 +81,12 @@ static void decode_parts(struct tree *tree, struct node_name bytes, struct saved
         *part = (struct tree_part){.has_attr = (from[0] & FLAG_HAS_NODE) != 0,
                                    .created = (from[0] & FLAG_CREATED) != 0};
         fields_decode(part_fields, from + 1, PART_BYTES - 1, part);
-        /* Only a removal leaves a successful part without a node. */
+        /* `removed` is not stored. A part was a removal if it succeeded and its result has an ino but no attributes. */
         part->removed = part->err == ERR_OK && part->ino != 0 && !part->has_attr;
     }
 }
 
-/* Decodes the answer in a slot, without its parts or note, and returns the row. NULL: the slot is empty. */
+/* Decodes the answer in a slot, without its parts or note, and returns the row. Returns NULL if the slot is empty. */
 static const struct buffer *decode(struct tree *tree, uint64_t session, uint64_t slot,
                                    struct saved_answer *out)
 {
@@ -250,7 +251,8 @@ static bool is_in_use(const struct tree *tree, const struct node_attr *attr, uin
            (tree->feature_level >= FEATURE_CANCELS && !is_as_made && !node_is_linked(attr));
 }
 
-/* Undoes a lock request, or a create or link whose name still exists and is not in use. */
+/* Undoes a lock request, a create or a link. A create or link is undone only if its name still exists and is not in
+ * use. */
 static bool undo(struct apply *apply, const struct saved_answer *saved)
 {
     struct tree *tree = apply->tree;

@@ -14,8 +14,8 @@
 #include "common/plant.h"
 #include "server/tree/tree_operation.h"
 
-/* After these checks, the operations see only numbers, lengths and addresses within their bounds. A malformed command
- * in the log must not stop a replica from starting: it is refused, never CHECKed. */
+/* True if all numbers, lengths and addresses in the command are within bounds, so that the operations can rely on them.
+ * A malformed command is refused rather than CHECKed, because a bad log entry must not keep a replica from starting. */
 static bool command_is_valid(const Wire__Command *command, uint32_t level)
 {
     if (command->op == NULL || !operation_is_valid(message_of_op(command->op)) ||
@@ -26,7 +26,7 @@ static bool command_is_valid(const Wire__Command *command, uint32_t level)
     if (!tree_op_has_session(command->op)) {
         return command->session == 0 && command->sequence == 0;
     }
-    /* A missing identity would read as zeros, which is root. */
+    /* The identity is required. If it were missing, it would read as uid 0, which is root. */
     return command->sequence != 0 && command->identity != NULL &&
            command->identity->n_groups <= GROUPS_MAX &&
            command->identity->writer.len <= WRITER_BYTES_MAX &&
@@ -34,8 +34,9 @@ static bool command_is_valid(const Wire__Command *command, uint32_t level)
            !(command->identity->trusted && command->identity->zookeeper.len != 0);
 }
 
-/* Unpacks a command and runs all checks that need only the feature level. ERR_MALFORMED. *out is set even after an
- * error if the command's session is known; otherwise it is NULL. Release it with wire_free. */
+/* Unpacks a command and runs all checks that need only the feature level. Fails with ERR_MALFORMED if the command is
+ * invalid. Even then *out is set if the command's session is known; otherwise it is NULL. Release *out with
+ * wire_free. */
 static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t feature_level,
                                Wire__Command **out)
 {
@@ -50,7 +51,8 @@ static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t featur
     if (err != ERR_OK) {
         return err;
     }
-    /* Behave like an older replica: it cannot unpack unknown fields, so it cannot tell the command's session either. */
+    /* Refuse unknown fields exactly as an older replica would. Such a replica cannot unpack the command, so it does not
+     * learn the session either. */
     if (!tree_command_is_known(bytes, len, feature_level)) {
         wire_free(message);
         return ERR_MALFORMED;
@@ -59,7 +61,8 @@ static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t featur
     return command_is_valid(*out, feature_level) ? ERR_OK : ERR_MALFORMED;
 }
 
-/* Checks the session and looks up the saved answer. ERR_SESSION_EXPIRED, ERR_SESSION_MOVED, ERR_ANSWER_LOST. */
+/* Checks the session and looks up the saved answer. Fails with ERR_SESSION_EXPIRED, ERR_SESSION_MOVED or
+ * ERR_ANSWER_LOST. */
 static enum err admit(struct tree *tree, const Wire__Command *command, struct saved_answer *saved,
                       bool *out_found)
 {
@@ -72,7 +75,7 @@ static enum err admit(struct tree *tree, const Wire__Command *command, struct sa
         return ERR_SESSION_MOVED;
     }
     if (command->sequence < command->answered_below) {
-        return ERR_ANSWER_LOST; /* the client has acknowledged the answer */
+        return ERR_ANSWER_LOST; /* the client has already acknowledged this answer */
     }
     saved->in_order = session.in_order;
     if (session.in_order) {
@@ -87,8 +90,8 @@ bool tree_waits(const struct tree *tree)
     return tree->patch != NULL || tree->multi != NULL;
 }
 
-/* Applies a session's command at most once. A malformed command uses up its sequence number too, because the next
- * command of an in-order session waits for it. */
+/* Applies a session's command at most once. Even a malformed command consumes its sequence number. Otherwise a
+ * ZooKeeper session would be stuck, because its commands are applied strictly in order. */
 static enum err apply_once(struct apply *apply, const Wire__Command *command, enum err decoded)
 {
     struct tree_result *out = apply->out;
@@ -164,7 +167,7 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
     out->epoch = command->epoch;
     out->sequence = command->sequence;
     apply.session = command->session;
-    /* A command has no sequence number exactly if it belongs to no session. */
+    /* Only commands that belong to a session have a sequence number. */
     if (command->sequence != 0 &&
         (out->err == ERR_OK || tree->feature_level >= FEATURE_ZOOKEEPER)) {
         apply.who = identity_from_wire(command->identity);
@@ -181,7 +184,7 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
     }
 }
 
-/* The state that every entry changes. It is restored while an entry waits for its next turn. */
+/* The state that every entry changes. The old values are restored while an entry waits for its next turn. */
 struct applied_state {
     uint64_t index;
     uint64_t term;
@@ -206,7 +209,8 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
     tree->term = entry->term;
-    /* From FEATURE_GUARDS on, the leader lets time go back only to correct a wrong clock. */
+    /* From FEATURE_GUARDS on, accept an earlier time too. The leader sets the time back only to correct a wrong
+     * clock. */
     if (entry->time_ns > tree->time_ns || tree->feature_level >= FEATURE_GUARDS) {
         tree->time_ns = entry->time_ns;
     }

@@ -157,7 +157,7 @@ static enum err raise_creates(struct apply *apply, struct node *node, uint64_t c
     return attr_commit(apply, node);
 }
 
-/* An ACL or creates_min cannot be combined with any other change. */
+/* True if the operation combines set_acl or creates_min with no other change. */
 static bool is_alone(const Wire__SetattrOp *op)
 {
     return !sets_rights(op) && !op->set_atime && !op->set_mtime && !op->of_data &&
@@ -180,8 +180,9 @@ bool setattr_is_valid(const void *message)
            (!op->set_mode || (op->mode & ~MODE_MASK) == 0) && !(op->of_data && sets_rights(op));
 }
 
-/* Drops the change of a field if somebody has set that field since the client read it. Also drops a change that alters
- * nothing, because even a chown to the same owner would clear set-user-ID, which another client may have set. */
+/* Removes from `op` each change of mode, owner or group that another client has set since this client read it. Also
+ * removes changes that would alter nothing. Even a chown to the same owner would clear set-user-ID, which another
+ * client may have set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
     const Wire__Rights *known = op->yields;
@@ -264,7 +265,8 @@ bool stamp_is_valid(const void *message)
            op->writer.len <= WRITER_BYTES_MAX;
 }
 
-/* Restores the remaining attributes, after the last change that built the node. The node's kind does not change. */
+/* Restores the remaining attributes of a node, once its import is otherwise complete. The node's kind does not
+ * change. */
 static void restore_all(struct node *node, const Wire__StampOp *op)
 {
     struct node_attr *attr = &node->attr;

@@ -125,7 +125,7 @@ bool key_is_valid(const void *message)
     if (op->remove) {
         return true;
     }
-    /* An admin key cannot have limits: its holder could create a key without them. */
+    /* An admin key cannot be restricted, because its holder could simply create an unrestricted key. */
     return op->secret.len == KEY_SECRET_BYTES &&
            path_check((const char *)op->path.data, op->path.len, NAME_BYTES_OLD) == ERR_OK &&
            !(op->admin && (op->read_only || op->no_root || op->path.len != 1));

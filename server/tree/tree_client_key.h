@@ -20,7 +20,7 @@ struct tree;
 struct tree_address;
 
 struct tree_client_key {
-    uint64_t id; /* zxid of the entry that added it: never used again */
+    uint64_t id; /* zxid of the entry that added the key; never reused */
     char name[KEY_NAME_BYTES_MAX + 1];
     uint8_t secret[KEY_SECRET_BYTES];
     int64_t added_ns;
@@ -28,10 +28,10 @@ struct tree_client_key {
     bool no_root; /* requests of root run as the user nobody */
     bool admin;   /* may manage members, keys, sessions and zxids */
     size_t path_len;
-    char path[PATH_BYTES_MAX + 1]; /* the key's directory; "/": unbound */
+    char path[PATH_BYTES_MAX + 1]; /* the key's directory, or "/" if it is not bound */
 };
 
-/* False: there is no such key (any more). */
+/* Look up a key by id or by name. Both functions return false if the key does not exist or was removed. */
 bool tree_client_key_get(struct tree *tree, uint64_t id, struct tree_client_key *out);
 bool tree_client_key_find(struct tree *tree, const char *name, struct tree_client_key *out);
 /* Calls each() for the keys with an id above `after`, ascending, until it returns false. each() must not call into the
@@ -39,9 +39,9 @@ bool tree_client_key_find(struct tree *tree, const char *name, struct tree_clien
 void tree_client_keys(struct tree *tree, uint64_t after,
                       bool (*each)(void *arg, const struct tree_client_key *key), void *arg);
 
-/* Checks that the key may read the node at this address; key 0 (none) always may. ERR_KEY_REMOVED; ERR_ACCESS: the path
- * is outside the key's directory; ERR_STALE: the ino is outside it or does not exist. The error does not reveal whether
- * an outside node exists. */
+/* Checks that the key may read the node at this address. Key 0 means no key and always passes. Fails with
+ * ERR_KEY_REMOVED if the key is gone, ERR_ACCESS if the path is outside the key's directory, and ERR_STALE if the ino
+ * is outside it or does not exist. The error does not reveal whether an outside node exists. */
 enum err tree_scope_check(struct tree *tree, uint64_t key, const struct tree_address *at);
 /* Like tree_scope_check, for all address fields of a message. */
 enum err tree_scope_check_all(struct tree *tree, uint64_t key, const ProtobufCMessage *message);
@@ -50,7 +50,7 @@ bool tree_scope_has(struct tree *tree, uint64_t key, uint64_t ino);
 /* True if `ino` is the key's directory. A client with the key must not see its ancestors. */
 bool tree_scope_is_top(struct tree *tree, uint64_t key, uint64_t ino);
 
-/* Limits the path of a change to the key's scope. A path at or below the key's directory stays as it is. The path of an
- * ancestor becomes the directory's path, which is valid until the next entry or the next call with another key. Returns
- * false if the change does not concern the key. */
+/* Limits the path of a change to the key's scope. A path at or below the key's directory is unchanged. The path of an
+ * ancestor is replaced with the path of the key's directory, which is valid until the next entry or the next call with
+ * another key. Returns false if the change does not concern the key. */
 bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_t *len);

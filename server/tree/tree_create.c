@@ -11,10 +11,11 @@
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_posix_acl.h"
 
-/* A sequence number of any size, with its closing NUL. */
+/* Buffer size for the largest sequence number as text, including the NUL. */
 #define SEQUENCE_TEXT_BYTES 24u
 
-/* Replaces *name with the full name, including the number of a sequential node, in the entry's result memory. */
+/* Appends the sequence number to *name if the node is sequential, and validates the name. Afterwards *name points into
+ * the memory for this entry's results. */
 static enum err make_name(const struct apply *apply, const Wire__CreateOp *op,
                           const struct node_attr *dir, struct node_name *name)
 {
@@ -77,8 +78,8 @@ static enum err check_staging(const struct apply *apply, const Wire__CreateOp *o
     return scope_check_operation(apply->tree, apply->who.key, MANAGES, &op->base);
 }
 
-/* Checks that the new node may be added to the session with which it would end. ERR_EPHEMERAL_CHILDREN,
- * ERR_EPHEMERALS_FULL. */
+/* Checks the restrictions on ephemeral nodes for a new node in `dir`. Fails with ERR_EPHEMERAL_CHILDREN if `dir` cannot
+ * have children, and with ERR_EPHEMERALS_FULL if the session has too many nodes. */
 static enum err check_session(const struct apply *apply, const Wire__CreateOp *op,
                               const struct node_attr *dir)
 {
@@ -97,7 +98,7 @@ static enum err check_session(const struct apply *apply, const Wire__CreateOp *o
 }
 
 /* Sets the session of a new node in `dir`, and the lifetime of its future children. A staging directory inherits
- * nothing, so that its contents have only their own lifetimes and ACLs. */
+ * nothing from `dir`, so its contents get only the lifetimes and ACLs that are set on them. */
 static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
                          const struct node_attr *dir, struct node_attr *attr)
 {
@@ -109,7 +110,8 @@ static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
     }
 }
 
-/* An import gives an ACL for each node that it creates, so its PLAIN nodes are not native. */
+/* True if the new node counts as native. PLAIN nodes of an import are not native. They are recognised by their ACL,
+ * which an import always supplies. */
 static bool is_native(const struct apply *apply, const Wire__CreateOp *op)
 {
     return op->kind != WIRE__KIND__KIND_PLAIN ||
@@ -147,7 +149,7 @@ static struct node_attr new_attr(const struct apply *apply, const Wire__CreateOp
     };
 
     set_lifetime(apply, op, dir, &attr);
-    if (op->content != NULL) { /* an unnamed file already has its group and times */
+    if (op->content != NULL) { /* an O_TMPFILE file already has its group and times */
         attr.mtime_ns = op->content->set_mtime ? op->content->mtime_ns : attr.mtime_ns;
         attr.atime_ns = op->content->set_atime ? op->content->atime_ns : attr.atime_ns;
     } else if ((dir->mode & MODE_SETGID) != 0) {
@@ -162,7 +164,7 @@ static struct node_attr new_attr(const struct apply *apply, const Wire__CreateOp
     return attr;
 }
 
-/* Writes the rows of a new node in `dir`, whose attributes, name and data are set. */
+/* Writes the rows of a new node in `dir`. The node's attributes, name and data must already be set. */
 static void insert(struct apply *apply, const struct node_attr *dir, struct node *node,
                    const Wire__CreateOp *op)
 {
@@ -182,7 +184,8 @@ static void insert(struct apply *apply, const struct node_attr *dir, struct node
     node_store_path(tree, node);
     ephemeral_added(tree, &node->attr);
     reapable_added(tree, &node->attr);
-    quota_charge(tree, node->attr.parent, 1, 0); /* the data was charged with the patch */
+    /* the data was already charged when it was written */
+    quota_charge(tree, node->attr.parent, 1, 0);
 }
 
 /* Finds the directory and the full name of a new node, and checks that the name is free. */
@@ -194,7 +197,8 @@ static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct 
     if (err == ERR_OK) {
         err = place_find_dir(apply, op->at, ACL_CREATE, at, out);
     }
-    /* A sequential node may have nothing before its number: then its path ends in a slash. */
+    /* The path "/" names the root, which exists. But a sequential create appends a number, so its path may end in a
+     * slash. */
     if (err == ERR_OK && op->at->path.len == 1 && !op->sequential) {
         err = ERR_EXISTS;
     }
@@ -211,16 +215,16 @@ static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct 
     if (at->has_node) {
         return ERR_EXISTS;
     }
-    /* A ZooKeeper client cannot create nodes in a mount's ephemeral directory. Such a node could not be the client's
-     * own ephemeral, and would show `ephemeralOwner` 0. */
+    /* A ZooKeeper client cannot create nodes in a mount's ephemeral directory. The new node would end with the mount's
+     * session, yet show `ephemeralOwner` 0. */
     if (apply->who.zookeeper_len != 0 && ephemeral_session(apply->tree, &at->parent->attr) != 0) {
         return ERR_EPHEMERAL_CHILDREN;
     }
     return access_check(apply->tree, &at->parent->attr, &apply->who, ACCESS_WRITE);
 }
 
-/* True if the node's session has ended and a later entry will remove the node (tree_session.c). A client that returns
- * with a new session may create the node again at once. */
+/* True if the node is left over from a session that has ended. A later entry would remove the node (tree_session.c),
+ * but a client that reconnects with a new session may create it again at once. */
 static bool is_left_over(struct tree *tree, const struct node_attr *attr)
 {
     struct tree_session session;
@@ -229,7 +233,7 @@ static bool is_left_over(struct tree *tree, const struct node_attr *attr)
            !tree_session_get(tree, attr->owner, &session);
 }
 
-/* Checks the session limit, the attributes and the quotas for a new node with `bytes` of data. */
+/* Checks the session's limit, the extended attributes and the quotas for a new node with `bytes` of data. */
 static enum err check_room(struct apply *apply, const Wire__CreateOp *op,
                            const struct node_attr *dir, struct node_name name, int64_t bytes)
 {
@@ -278,7 +282,8 @@ bool create_is_valid(const void *message)
            (op->stage == 0 || (op->data.len == 0 && has_plain_data(op))) && content_is_valid(op);
 }
 
-/* Removes the left-over node at tree->scratch.at, if the create will succeed without it. */
+/* Removes the node at tree->scratch.at, which is left over from an ended session. First checks that the create will
+ * then succeed. */
 static enum err remove_left_over(struct apply *apply, const Wire__CreateOp *op,
                                  struct node_name *whole, int64_t bytes)
 {
@@ -313,8 +318,8 @@ enum err tree_create(struct apply *apply, const void *message)
     }
     const struct stage stage = plan.stage;
     err = find_free(apply, op, at, &name);
-    /* A create with long data does not replace a left-over node. The data is written over several turns, and nothing
-     * may change before the write is complete. */
+    /* A create with long data does not replace a node that is left over from an ended session. The data is written over
+     * several turns, and nothing may change before the write is complete. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
         is_left_over(tree, &at->node->attr)) {
         err = remove_left_over(apply, op, &name, (int64_t)plan.bytes);
@@ -323,7 +328,7 @@ enum err tree_create(struct apply *apply, const void *message)
         err = zk_quota_count_all(tree, at->parent->attr.ino, name, text, &counts);
     }
     Wire__CreateOp counting;
-    if (counts) { /* the counts replace the given data, as in ZooKeeper */
+    if (counts) { /* As in ZooKeeper, a new zookeeper_stats gets the counts as its data. */
         counting = *op;
         counting.null_data = false;
         counting.content = NULL;

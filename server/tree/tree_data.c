@@ -48,7 +48,8 @@ static const uint8_t *chunk_load(struct tree *tree, const struct node *node, uin
         return node_inline_data(node);
     }
     (void)past_row_get(tree, &node->attr, key_of_chunk_at(node, at), &tree->scratch.large);
-    if (node->attr.past_zxid != 0) { /* an append saves no old chunk */
+    /* A chunk from the past may be too long, because appending to it saves no old version. */
+    if (node->attr.past_zxid != 0) {
         tree->scratch.large.len = MIN(tree->scratch.large.len, whole);
     }
     CHECK_OP(tree->scratch.large.len, <=, whole);
@@ -113,7 +114,8 @@ enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, 
 
 /* ---- removed nodes ---- */
 
-/* Calls drop() for the chunks from `first` to the end of data of this length. Returns the number of all chunks. */
+/* Calls drop() for each chunk from number `first` on, in data that is `bytes` long. Returns the total number of chunks
+ * of that data. */
 static size_t drop_chunks(struct tree *tree, uint64_t ino, uint32_t first, uint64_t bytes,
                           void (*drop)(struct tree *tree, struct row_key key))
 {
@@ -193,7 +195,7 @@ void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *
                           : UINT64_MAX;
 }
 
-/* Saves a chunk of the old data in the node's history, if it has one. */
+/* If the node has a history, saves a chunk of the old data there. */
 static void save_chunk(const struct data_patch *patch, uint64_t at)
 {
     const struct node_attr *attr = &patch->node->attr;
@@ -245,11 +247,12 @@ static bool must_change(const struct data_patch *patch, uint64_t at)
     uint64_t old_bytes = patch->node->attr.data_bytes;
 
     if (at == 0) {
-        /* Small data is always rewritten, as in the format without chunks. Replicas have equal digests only if they
-         * write the same rows. */
+        /* Always rewrite small data, as releases without chunks did. Replicas have equal digests only if they write the
+         * same rows. */
         return patch->bytes <= DATA_CHUNK_BYTES || patch->kept < DATA_CHUNK_BYTES;
     }
-    /* Truncated bytes must not reappear. */
+    /* A chunk that contains the truncation point must be rewritten. Otherwise its truncated bytes would reappear when
+     * the file grows. */
     return at < patch->kept && patch->kept < old_bytes &&
            patch->kept < at + chunk_bytes(old_bytes, at);
 }

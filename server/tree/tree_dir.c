@@ -9,8 +9,9 @@
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
 
-/* Entry times stand still for up to a second when a new leader's clock is slow (TIME_BACK_NS), so a directory's mtime
- * may run a little ahead of them. An mtime further ahead was set explicitly or comes from a wrong clock. */
+/* The furthest that a directory's mtime normally runs ahead of the entry time. It gets ahead because entry times stand
+ * still for up to a second when a new leader's clock is slow (TIME_BACK_NS). An mtime further ahead was set explicitly
+ * or comes from a wrong clock. */
 #define DIR_AHEAD_NS INT64_C(2000000000)
 
 void dir_time_moves(const struct apply *apply, struct node_attr *attr)
@@ -119,8 +120,9 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino)
     if (!place_load(tree, ino, at)) {
         return;
     }
-    /* Collect breadth-first, so that in reverse order each node comes before its parent. Skip the scan for childless
-     * nodes: the end of a session removes thousands of them, and the scans would dominate. */
+    /* Collect the subtree breadth-first and remove it in reverse order, so that children go before their parents. Nodes
+     * without children are not scanned. Closing a session removes thousands of them, and the scans would take most of
+     * the time. */
     const struct child top = {.ino = ino, .has_children = at->node->attr.children != 0};
     uint64_t names = at->node->attr.links;
     buffer_clear(list);
@@ -139,7 +141,7 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino)
     }
 }
 
-/* Checks that this kind of removal fits the node. */
+/* Checks the node's version, that the node is empty, and that its type suits the removal (unlink or rmdir). */
 static enum err check_remove(const Wire__RemoveOp *op, const struct node_attr *attr)
 {
     bool is_dir = node_shows_as_dir(attr);
@@ -177,7 +179,7 @@ static enum err find_removed_by_acl(const struct apply *apply, const Wire__Remov
     return err == ERR_ACCESS ? err : ERR_NO_NODE;
 }
 
-/* Finds the node to remove and its parent, for all other clients. */
+/* Like find_removed_by_acl, for clients other than ZooKeeper's. */
 static enum err find_removed(const struct apply *apply, const Wire__RemoveOp *op, struct place *at)
 {
     enum err err = place_find_wire(apply, op->at, at);
@@ -187,7 +189,7 @@ static enum err find_removed(const struct apply *apply, const Wire__RemoveOp *op
     }
     place_load_parent(apply->tree, at);
     if (!at->has_parent) {
-        return ERR_INVALID; /* the root stays */
+        return ERR_INVALID; /* the root cannot be removed */
     }
     return access_check_removal(apply->tree, &at->parent->attr, &at->node->attr, &apply->who);
 }

@@ -85,7 +85,7 @@ void ephemeral_count_name(struct tree *tree, const struct node_attr *attr, int m
     count(tree, owning_session(attr), more);
 }
 
-/* True if a node created in `dir` would have the same lifetime as `node`. */
+/* True if `node` has the lifetime that a new node in `dir` would get. */
 static bool has_lifetime_of(const struct tree *tree, const struct node_attr *dir,
                             const struct node_attr *node)
 {
@@ -103,8 +103,8 @@ enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
 {
     uint64_t session = owning_session(node);
     struct tree_session found;
-    /* The ephemeral nodes of a ZooKeeper session cannot have hard links. The end of such a session removes a fixed
-     * number of nodes per entry, and does not allow for links. */
+    /* The ephemeral nodes of a ZooKeeper session cannot have hard links. Closing such a session removes a fixed number
+     * of nodes per entry, which assumes one name per node. */
     bool is_in_order = session != 0 && tree_session_get(tree, session, &found) && found.in_order;
 
     if (ephemeral_session(tree, to) != 0 && to->owner != 0 && to->kind != NODE_DIR) {
@@ -157,7 +157,7 @@ enum err ephemeral_remove(struct apply *apply, uint64_t ino)
         return ERR_NO_NODE;
     }
     tree_dir_drop_all(apply, ino);
-    /* The node itself was removed last. */
+    /* tree_dir_drop_all removes the top node last, so `at` still describes it. */
     CHECK_OP(at->node->attr.ino, ==, ino);
     apply->out->ino = ino;
     apply->out->removed = true;
@@ -187,7 +187,7 @@ static bool gather_unowned(void *arg, const struct row *row)
     return true;
 }
 
-/* Assigns the unowned descendants of an owned directory to its session. */
+/* Sets `within` to the session for each descendant of the directory that has no owner, and counts those nodes. */
 static void count_below(struct tree *tree, uint64_t ino, uint64_t session)
 {
     struct buffer *inos = &tree->scratch.list;

@@ -10,8 +10,8 @@
 #define obstack_chunk_free  free
 
 #define CHANGES_MIN 16u
-/* The capacity that is kept between entries. It is enough for a transaction, because faulting in fresh pages would cost
- * more than applying the transaction. */
+/* The capacity of the change list that stays allocated between entries. It is large enough for a transaction, because
+ * faulting in fresh pages would cost more than applying the transaction. */
 #define CHANGES_KEPT MULTI_PARTS_MAX
 
 void tree_event_reserve(struct tree *tree, size_t count)
@@ -104,7 +104,7 @@ void tree_event_amend(struct tree *tree, const struct node *node, const struct n
     size_t at = tree->output.change_count;
     struct tree_change *change = NULL;
 
-    do { /* an update of a quota's counts may have been added since */
+    do { /* Search backwards: a change of quota counts may have been appended later. */
         CHECK(at > 0);
         change = &tree->output.changes[--at];
     } while (change->ino != node->attr.ino);

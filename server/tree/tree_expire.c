@@ -14,11 +14,11 @@
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_pin.h"
 
-#define TICKS       256u /* ticks within the time that a history keeps */
-#define BATCH_ROWS  512u /* rows that one entry removes, roughly */
-#define BATCH_PARTS 128u /* most journal rows in one batch */
+#define TICKS       256u /* number of ticks written per keep_ms of a history */
+#define BATCH_ROWS  512u /* approximate number of rows that one log entry removes */
+#define BATCH_PARTS 128u /* maximum number of journal rows in one batch */
 #define BATCH_BYTES (256u * KIB)
-/* a full history frees 1/64 of its limit, so that few entries have to free any */
+/* A full history frees an extra 1/64 of its size limit, so that most entries need not free anything. */
 #define SLACK_DIVISOR 64u
 
 /* ---- the journal ---- */
@@ -42,7 +42,7 @@ static bool gather(void *arg, const struct row *row)
     return ++batch->count < 2 || (batch->count < BATCH_PARTS && batch->rows.len < BATCH_BYTES);
 }
 
-/* Removes a row of the journal and the rows that it lists. Returns their number. */
+/* Removes a row of the journal and the rows that it lists. Returns the number of rows removed. */
 static size_t drop_part(struct tree *tree, struct history *history, struct journal_part *part)
 {
     struct row_key key = journal_key(history->state.ino, part->zxid, part->number);
@@ -112,7 +112,7 @@ static struct row_key tick_key(const struct history *history, uint64_t age_ms)
 }
 
 struct tick {
-    uint64_t age_ms; /* NO_TICK: there is none */
+    uint64_t age_ms; /* NO_TICK if no tick was found */
     uint64_t zxid;
 };
 
@@ -136,7 +136,7 @@ static bool needs_tick(const struct history *history, uint64_t age_ms)
            age_ms >= history->tick_ms + history->state.keep_ms / TICKS;
 }
 
-/* Removes the ticks that are old enough, and lets their entries expire. */
+/* Removes the ticks that are old enough, and marks the entries up to each such tick as expired. */
 static void expire_ticks(struct tree *tree, struct history *history, uint64_t age_ms)
 {
     for (size_t count = 0; count < TICKS && history->oldest_tick_ms != NO_TICK; count++) {

@@ -9,8 +9,8 @@
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_operation.h"
 
-/* Computes the lengths of a patch. ERR_FILE_TOO_BIG. A file that is already above the limit, because another replica
- * allowed more, may keep its length. */
+/* Computes the lengths in the plan. Fails with ERR_FILE_TOO_BIG if the file would exceed the limit. A file may already
+ * be longer, because another replica allowed more. Such a file may keep its length. */
 static enum err measure(struct write_plan *plan, uint64_t old_bytes)
 {
     const Wire__WriteOp *op = plan->op;
@@ -84,8 +84,8 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     attr->rights_set = 0;
     reapable_renew(apply->tree, attr);
     xattr_drop_capability(apply->tree, attr);
-    /* As in Linux's setattr_should_drop_sgid(), a writer outside the group clears set-group-ID even without group
-     * execute permission. Below FEATURE_FILES the bit stays in this case. */
+    /* As in Linux's setattr_should_drop_sgid(), a writer outside the file's group clears set-group-ID even if the group
+     * has no execute permission. Below FEATURE_FILES, the bit is cleared only if the group has that permission. */
     bool always_clears = apply->tree->feature_level >= FEATURE_FILES;
     if ((op->kill_suid_sgid || !apply->who.trusted) && attr->kind != NODE_DIR) {
         attr->mode &= ~MODE_SETUID;
@@ -107,7 +107,8 @@ static void do_patch(struct apply *apply, struct node *node, const struct write_
     int64_t growth = (int64_t)plan->bytes - (int64_t)attr->data_bytes;
     bool was_dir = node_shows_as_dir(attr);
 
-    /* A directory's data appears as a name in its listing, so the listing changes when the data appears or vanishes. */
+    /* Mounts show a directory's data as a file inside it. So the directory's mtime must advance when the data becomes
+     * empty or non-empty. */
     if (apply->tree->feature_level >= FEATURE_ZOOKEEPER && node_may_have_children(attr) &&
         (attr->data_bytes == 0) != (plan->bytes == 0)) {
         dir_time_moves(apply, attr);
@@ -136,7 +137,7 @@ void tree_file_replace(struct apply *apply, struct node *node, const struct buff
     do_patch(apply, node, &(struct write_plan){.op = &op, .bytes = bytes->len});
 }
 
-/* Null data must be empty. */
+/* True unless the write sets the data to null and also supplies data. */
 static bool null_is_valid(const Wire__WriteOp *op)
 {
     return !op->null_data || (op->truncate && op->truncate_bytes == 0 && op->n_ranges == 0 &&
@@ -152,8 +153,8 @@ bool write_is_valid(const void *message)
            (op->stage == 0) == (op->stage_parts == 0) && op->bytes_max <= FILE_BYTES_LIMIT;
 }
 
-/* True if the owner writes through a mount. The current mode does not matter then, because the kernel checked the mode
- * at open. Many files are created with a mode that lets nobody write. */
+/* True if the file's owner is writing through a mount. The kernel checked the mode at open, so the current mode does
+ * not matter. This case is common: many files are created with a mode that lets nobody write. */
 static bool is_opened_by_owner(const struct apply *apply, const Wire__WriteOp *op,
                                const struct node_attr *attr)
 {

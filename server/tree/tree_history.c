@@ -15,7 +15,7 @@
 #define SETTING_FORMAT    1u
 #define SETTING_ROW_BYTES 106u
 
-/* A 'C' row: the format, the state, and setting_fields. */
+/* A 'C' row holds a format byte, one of these states, and setting_fields. */
 enum setting_state {
     STATE_ON = 1,
     STATE_NONE = 2,
@@ -196,7 +196,7 @@ enum err history_find(struct tree *tree, const struct tree_address *at,
     while (err == ERR_OK && place->has_node) {
         size_t len = (size_t)(name.bytes - at->path) + name.len;
         if (history_has_setting(tree, place->node->attr.ino)) {
-            /* The enclosing history applies if it had another node at this path at that time. */
+            /* At the requested zxid, this path may have named another node. If so, the enclosing history applies. */
             if (*out != NULL && past_has_path(tree, *out, at, *out_dir_len, len)) {
                 break;
             }
@@ -208,7 +208,8 @@ enum err history_find(struct tree *tree, const struct tree_address *at,
         }
         err = place_step(tree, who, place, name);
     }
-    /* An error below the history's directory does not count: the caller checks the permissions of the past. */
+    /* Ignore an error below the history's directory. It concerns the current tree, and the caller checks the
+     * permissions as of the requested zxid. */
     if (*out != NULL && (*out)->state.is_on) {
         return ERR_OK;
     }
@@ -232,12 +233,12 @@ enum err tree_history_find(struct tree *tree, struct node_name path,
 /* The state of a walk below a directory. The walk skips subtrees that have a setting of their own. */
 struct walk {
     struct tree *tree;
-    uint64_t since_zxid;   /* since_zxid of the history above; UINT64_MAX: there is none */
+    uint64_t since_zxid;   /* since_zxid of the enclosing history, or UINT64_MAX */
     struct buffer changed; /* be64 inos of the nodes that changed after since_zxid */
-    struct omap *names;    /* be64(ino) -> be64: names of a hard-linked file not yet seen */
+    struct omap *names;    /* maps be64(ino) of a hard-linked file to be64(names not yet seen) */
 };
 
-/* Counts one name of a hard-linked file. The file leaves the map when all its names were seen. */
+/* Counts one name of a hard-linked file. Removes the file from the map once all its names have been seen. */
 static void count_name(struct omap *names, const struct node_attr *attr)
 {
     uint8_t ino[8];
@@ -269,9 +270,9 @@ static bool visit_node(void *arg, const struct node_attr *attr)
     return true;
 }
 
-/* Separates a subtree from `outer`, the history that applied to it so far (NULL: none). Hides the subtree's changed
- * nodes in `outer`. Such a node may have had a name outside the subtree, and `outer` would still show it there.
- * ERR_LIMIT, ERR_CROSS_HISTORY. */
+/* Separates a subtree from `outer`, the history that applied to it so far, which may be NULL. The subtree's changed
+ * nodes are hidden in `outer`, which could otherwise still show them under a former name outside the subtree. Fails
+ * with ERR_LIMIT if the subtree is too large, and with ERR_CROSS_HISTORY if a file also has a name outside it. */
 static enum err separate_subtree(struct tree *tree, uint64_t dir, const struct history *outer)
 {
     struct walk walk = {.tree = tree,
@@ -296,7 +297,8 @@ static enum err separate_subtree(struct tree *tree, uint64_t dir, const struct h
 
 /* ---- the operation ---- */
 
-/* Makes the current entry the oldest state. The rows of earlier entries expire in batches. */
+/* Discards the past, so that the history starts at the current entry. The rows of earlier entries are removed later, in
+ * batches. */
 static void forget(const struct apply *apply, struct history *history)
 {
     history->state.since_zxid = apply->zxid;
@@ -324,7 +326,7 @@ static void switch_to(const struct apply *apply, struct history *history, enum s
     history->is_removed = state == STATE_REMOVED;
 }
 
-/* Gives a directory a history, or excludes it. */
+/* Turns on the history of a directory, or excludes the directory from the history of its ancestors. */
 static enum err set(const struct apply *apply, const struct node_attr *attr,
                     const Wire__HistoryOp *op)
 {
@@ -356,7 +358,7 @@ static enum err set(const struct apply *apply, const struct node_attr *attr,
     return ERR_OK;
 }
 
-/* Removes the setting of a directory. ERR_LIMIT, ERR_CROSS_HISTORY: as for a new history. */
+/* Removes the setting of a directory, so that the enclosing history applies. Fails like separate_subtree. */
 static enum err inherit(const struct apply *apply, const struct node_attr *attr)
 {
     struct tree *tree = apply->tree;
@@ -367,7 +369,8 @@ static enum err inherit(const struct apply *apply, const struct node_attr *attr)
     }
     const struct history *outer = attr->ino != ROOT_INO ? history_of_dir(tree, attr->parent) : NULL;
     if (outer != NULL) {
-        /* An excluded subtree may share hard-linked files with another excluded subtree. */
+        /* An excluded subtree is about to join the enclosing history. Check that it shares no hard-linked file with
+         * another excluded subtree. */
         enum err err = history->state.is_on ? ERR_OK : separate_subtree(tree, attr->ino, NULL);
         if (err != ERR_OK) {
             return err;

@@ -10,28 +10,30 @@
 /* The history setting of a directory, and the state of its history. */
 struct tree_history {
     uint64_t ino;
-    bool is_on; /* false: no past is kept at and below the directory */
+    bool is_on; /* if false, the directory and its subtree are excluded from histories */
     uint64_t keep_ms;
     uint64_t bytes_max;
     uint64_t bytes;
-    uint64_t since_zxid; /* the oldest state that can be read */
+    uint64_t since_zxid; /* zxid of the oldest state that can be read */
     int64_t since_ns;
 };
 
 /* True if any directory keeps a history. */
 bool tree_has_histories(const struct tree *tree);
 
-/* Gets the history with the lowest ino that is at least `ino`. False: there is none. */
+/* Gets the first history whose directory has an ino of at least `ino`. Returns false if there is none. */
 bool tree_history_next(const struct tree *tree, uint64_t ino, struct tree_history *out);
 
-/* Finds the nearest directory with a setting at or above an absolute path, which need not exist. The first
- * *out_dir_len bytes of the path name that directory; 0: the root. ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG.
- * ERR_NO_HISTORY: out->ino is the directory that excludes the path, or UINT64_MAX. */
+/* Finds the nearest directory with a history setting at or above an absolute path, which need not exist. The first
+ * *out_dir_len bytes of the path name that directory; for the root that is 0 bytes. Fails with ERR_ACCESS,
+ * ERR_BAD_NAME, ERR_NAME_TOO_LONG or ERR_NO_HISTORY. After ERR_NO_HISTORY, out->ino is the directory that excludes the
+ * path, or UINT64_MAX. */
 enum err tree_history_find(struct tree *tree, struct node_name path,
                            const struct tree_identity *who, struct tree_history *out,
                            size_t *out_dir_len);
 
-/* Finds the zxid of the state at a time. ERR_HISTORY_EXPIRED. */
+/* Finds the zxid of the state that was current at time_ns. Fails with ERR_HISTORY_EXPIRED if the history does not reach
+ * back that far. */
 enum err tree_history_zxid_at(struct tree *tree, const struct tree_history *history,
                               int64_t time_ns, uint64_t *out);
 
@@ -61,26 +63,27 @@ struct tree_logged {
     bool rights;
 };
 
-/* A position in a history: before change number `skip` of the entry `zxid`, counted from 0. Older entries follow. */
+/* A position in a history, which is read from the newest entry to the oldest. The next change to read is number `skip`,
+ * counted from 0, of the entry `zxid`. */
 struct tree_log_cursor {
     uint64_t zxid;
     uint32_t skip;
 };
 
-/* Calls each() for the changes at and below a relative path, and for the renames of directories above it. Starts at the
- * cursor. Stops after a change for which each() returns false, or after a turn's share of work, and advances the
- * cursor. Returns true at the end. The change is valid during the call; each() may read the tree. Checks no
- * permissions. */
+/* Calls each() for the changes at and below a relative path, and for the renames of directories above that path. Starts
+ * at the cursor and advances it. Stops when each() returns false, or when the work limit of one turn is reached.
+ * Returns true at the end of the history. The change is valid during the call, and each() may read the tree.
+ * Permissions are not checked. */
 typedef bool tree_logged_fn(void *arg, const struct tree_logged *change);
 bool tree_history_log(struct tree *tree, const struct tree_history *history, struct node_name path,
                       struct tree_log_cursor *cursor, tree_logged_fn *each, void *arg);
 
 /* Returns the zxid of the newest change that tree_history_log lists for this path. If there is none, returns the zxid
- * at which the history started. If the path is deeper than the journal's index, the search may stop after a turn's
- * share of work. The result is then an upper bound. */
+ * at which the history started. For a path with more levels than the journal indexes, the search may stop early, to
+ * bound the work per turn. The result is then only an upper bound. */
 uint64_t tree_history_newest(struct tree *tree, const struct tree_history *history,
                              struct node_name path);
 
-/* For the leader: finds a history that needs an ExpireOp at this age of the ensemble. The search begins at `ino`
- * and wraps around. False: there is none. */
+/* Finds a history that needs an ExpireOp at this age of the ensemble. The leader calls this. The search begins at `ino`
+ * and wraps around. Returns false if there is none. */
 bool tree_history_due(struct tree *tree, uint64_t ino, uint64_t age_ms, uint64_t *out_ino);

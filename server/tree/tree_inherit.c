@@ -12,8 +12,8 @@
  */
 #include "server/tree/tree_internal.h"
 
-/* How long a new file at a vacated name inherits from the old file. An editor creates the new file at once, an
- * administrator soon after; a later file is unrelated. */
+/* For this long after a file is renamed away, a new file with its old name inherits from it. An editor creates the new
+ * file at once, and an administrator soon after. A file created later is unrelated. */
 #define INHERIT_NS (INT64_C(600) * 1000000000)
 
 /* ---- inheriting ---- */
@@ -45,15 +45,16 @@ void inherit_from(const struct apply *apply, struct node_attr *successor,
     }
     successor->native = old->native;
     if (old->kind == NODE_PLAIN && successor->kind == NODE_FILE && !node_is_linked(successor)) {
-        successor->kind = NODE_PLAIN; /* The application may create children under it. */
+        successor->kind = NODE_PLAIN; /* the application may want to create children under it */
         successor->face = FACE_AS_FILE;
     }
-    if (successor->version <=
-        old->version) { /* A conditional write with the old version must fail. */
+    /* A conditional write with the old version must fail. */
+    if (successor->version <= old->version) {
         successor->version = old->version + 1;
     }
     acl_store(apply->tree, successor, acl, len);
-    /* The successor keeps its mode, but a restrictive ACL must not let more users of mounts read it than before. */
+    /* Undo acl_store's change of the mode, with one exception. If the ACL is restrictive, group and others keep read
+     * permission only if they had it on the old file. */
     successor->mode = mode & (successor->mode | old->mode | ~MODE_OTHERS_READ);
 }
 

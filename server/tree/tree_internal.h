@@ -27,22 +27,22 @@ struct zxid_base {
     uint64_t added;
 };
 
-/* The start for scans of a set of locks. No row with the set's key prefix sorts before `from` (tree_lock_row.c). */
+/* The key at which scans of a lock set start. No row of the set sorts before `from` (tree_lock_row.c). */
 struct lock_front {
     struct row_key from;
-    size_t prefix_len; /* 0: nothing is known */
+    size_t prefix_len; /* length of the set's key prefix, or 0 if nothing is cached */
 };
 
-/* The progress of an ending session: its nodes below this ino have been removed. */
+/* The progress of removing an ending session's nodes. Those with an ino less than `ino` are already removed. */
 struct ending_cursor {
-    uint64_t session; /* 0: nothing is known */
+    uint64_t session; /* 0 if nothing is known */
     uint64_t ino;
 };
 
 struct tree {
     struct kv kv;
     struct absent *absent;                 /* owned */
-    struct tree_removal_hook removal_hook; /* all NULL: there is none */
+    struct tree_removal_hook removal_hook; /* all fields are NULL if no hook is set */
     uint64_t index;
     uint64_t term;
     int64_t time_ns;
@@ -54,17 +54,17 @@ struct tree {
     uint64_t lock_count;  /* held and waiting locks; counted at startup */
     uint64_t session_count;
     uint64_t zookeeper_session_count; /* sessions of ZooKeeper clients; counted at startup */
-    uint64_t ending_session;          /* any session that is ending; 0: none */
+    uint64_t ending_session;          /* one of the sessions that are ending, or 0 */
     struct ending_cursor ending_cursor;
     uint32_t feature_level;
-    bool has_vacated;            /* there may be 'B' rows */
-    uint64_t quotas[QUOTAS_MAX]; /* the inos with a 'Q' row, ascending */
+    bool has_vacated;            /* true if any 'B' rows may exist (tree_inherit.c) */
+    uint64_t quotas[QUOTAS_MAX]; /* inos of the directories with a quota, ascending */
     size_t quota_count;
     struct histories histories;
     struct tree_zk_quota zk_quota;
-    struct lock_front locks_held; /* for the most recently scanned sets */
+    struct lock_front locks_held; /* where scans of the most recently used lock set start */
     struct lock_front locks_waiting;
-    struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* content of the row 'M' 'z', ascending */
+    struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* copy of the 'M' 'z' row, ascending */
     size_t zxid_base_count;
 
     struct tree_scratch scratch;
@@ -77,9 +77,9 @@ struct tree {
     uint64_t refused_by;
 
     struct omap *draft;   /* rows of the transaction that is being applied, or NULL */
-    uint64_t draft_bytes; /* size of the long rows in `draft` */
-    uint64_t put_bytes;   /* total of all rows ever put: a measure of work */
-    /* State of an entry that continues in the next turn; else all NULL. */
+    uint64_t draft_bytes; /* total size of the long rows in `draft` */
+    uint64_t put_bytes;   /* bytes of all rows written so far, as a measure of work */
+    /* The state of an entry that continues in the next turn. All three are NULL if there is no such entry. */
     Wire__Command *command;
     struct patch *patch; /* the entry's write (tree_patch.c) */
     struct multi *multi; /* the entry's transaction (tree_multi.c) */
@@ -106,7 +106,7 @@ void tree_event_done(struct tree *tree);
 void tree_event_reserve(struct tree *tree, size_t count);
 /* A copy of the name for the results of this entry. */
 struct node_name tree_event_name(struct tree *tree, struct node_name name);
-/* Appends a change with the fields of the node; all other fields are zero. */
+/* Appends a change that describes the node. Fields that do not come from the node are zero. */
 struct tree_change *tree_event_add(struct apply *apply, enum change_kind kind,
                                    const struct node *node);
 /* Appends a change of data or attributes for each name of the node. */
@@ -119,7 +119,7 @@ enum err result_set_node(const struct apply *apply, const struct node_attr *attr
 
 /* ---- tree_absent.c ---- */
 
-/* Creates the negative lookup cache; release it with free(). NULL: no memory. */
+/* Creates the negative lookup cache, or returns NULL if out of memory. Release it with free(). */
 struct absent *absent_new(void);
 /* True if the child with this row key certainly does not exist. */
 bool absent_is(struct tree *tree, const struct row_key *key);
@@ -141,8 +141,8 @@ enum dir_step {
     DIR_REMOVED,
     DIR_REPLACED
 };
-/* Advances the directory's mtime, which make(1) and the kernel's readdir cache compare. Before FEATURE_GUARDS it
- * strictly increases. */
+/* Advances the directory's mtime, because make(1) and the kernel's readdir cache detect changes by it. Below
+ * FEATURE_GUARDS the mtime always increases; from then on, an mtime far in the future is reset. */
 void dir_time_moves(const struct apply *apply, struct node_attr *attr);
 /* Updates a directory's attributes after a name was added, removed, or given to another node. */
 void dir_changed(const struct apply *apply, struct node *dir, enum dir_step what, bool node_was_dir,
@@ -160,56 +160,58 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino);
 
 /* ---- tree_ephemeral.c ---- */
 
-/* Returns the session with whose end new nodes in this directory are removed; 0: they persist. */
+/* Returns the session that new nodes in this directory would belong to, or 0 if they would be persistent. */
 uint64_t ephemeral_session(const struct tree *tree, const struct node_attr *dir);
-/* Checks that the session (0: none) may have one more ephemeral node. ERR_EPHEMERALS_FULL. A ZooKeeper session has no
- * limit, because its nodes have no children and can be removed one by one. */
+/* Checks that the session may have one more ephemeral node, and fails with ERR_EPHEMERALS_FULL if not. Session 0 always
+ * passes. A ZooKeeper session has no limit, because its nodes have no children and can be removed one by one. */
 enum err ephemeral_check_room(struct tree *tree, uint64_t session);
 /* Updates rows and counts when a node with `owner` or `within` is created or removed. */
 void ephemeral_added(struct tree *tree, const struct node_attr *attr);
 void ephemeral_removed(struct tree *tree, const struct node_attr *attr);
-/* Checks that a node may move into `to`. ERR_CROSS_EPHEMERAL if the node or a descendant would then end with another
- * session. Only a node without owner and children may change its session. Also ERR_EPHEMERAL_CHILDREN,
- * ERR_EPHEMERALS_FULL. */
+/* Checks that a node may move into the directory `to`. Fails with ERR_CROSS_EPHEMERAL if the move would tie the node or
+ * a descendant to another session. Only a node with neither an owner nor children may change its session. May also fail
+ * with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */
 enum err ephemeral_check_move(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
 /* Updates node->attr.within and the counts for a move into `to`. Call node_store next. */
 void ephemeral_moved(struct tree *tree, struct node *node, const struct node_attr *to);
-/* Checks that a node may get another name in `to`. ERR_CROSS_EPHEMERAL if a node created in `to` would not have the
- * same lifetime as this node. Also ERR_EPHEMERAL_CHILDREN, ERR_EPHEMERALS_FULL. */
+/* Checks that a node may get another name in the directory `to`. Fails with ERR_CROSS_EPHEMERAL unless a new node in
+ * `to` would have the same lifetime. May also fail with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */
 enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
-/* Updates the session's count when a node gains a name (1), or loses a name other than its last (-1). */
+/* Updates the session's count of ephemeral nodes. `more` is 1 if the node gains a name, and -1 if it loses one of
+ * several names. */
 void ephemeral_count_name(struct tree *tree, const struct node_attr *attr, int more);
-/* Removes a node and its subtree, if the command's session owns it. ERR_NO_NODE. */
+/* Removes a node and its subtree. Fails with ERR_NO_NODE unless the node exists and the command's session owns it. */
 enum err ephemeral_remove(struct apply *apply, uint64_t ino);
 /* On the upgrade to FEATURE_ZOOKEEPER, counts the existing ephemeral nodes and sets their `within`. */
 void ephemerals_count(struct tree *tree);
 
 /* ---- tree_quota.c ---- */
 
-/* Loads tree->quotas. */
 void quotas_load(struct tree *tree);
-/* Checks that the quotas at and above `ino` allow this growth. ERR_QUOTA; never when both are <= 0. */
+/* Fails with ERR_QUOTA if this growth would exceed a quota at or above `ino`. Always passes if nothing grows. */
 enum err quota_check(struct tree *tree, uint64_t ino, int64_t nodes, int64_t bytes);
 /* Adds this usage, which may be negative, to all quotas at or above the directory `dir`. */
 void quota_charge(struct tree *tree, uint64_t dir, int64_t nodes, int64_t bytes);
 /* Charges the growth of a node's data by `bytes`. */
 void quota_charge_data(struct tree *tree, const struct node_attr *attr, int64_t bytes);
-/* Counts the subtree of a node: out->nodes excludes the node, out->bytes includes it. A hard-linked file counts once
- * per name, and its ino is appended to `linked` (may be NULL) each time. ERR_LIMIT: too many nodes for one entry. */
+/* Counts the subtree of a node. out->nodes excludes the node itself, but out->bytes includes its data. A hard-linked
+ * file counts once per name, and each time its ino is appended to `linked`, unless that is NULL. Fails with ERR_LIMIT
+ * if there are too many nodes to count in one entry. */
 enum err quota_count_below(struct tree *tree, const struct node_attr *attr, struct tree_quota *out,
                            struct buffer *linked);
 /* Removes a directory's quota, if it has one. */
 void quota_remove(struct tree *tree, uint64_t ino);
-/* Checks that a name may move between these directories, or that a file may have a name in each. ERR_CROSS_QUOTA. */
+/* Checks that a rename or link between these directories stays under the same quotas. Fails with ERR_CROSS_QUOTA if
+ * not. */
 enum err quota_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir);
 
 /* ---- tree_reap.c ---- */
 
 /* Raises the recorded age of the ensemble to at least `age_ms`, and returns the recorded age. */
 uint64_t age_raise(struct tree *tree, uint64_t age_ms);
-/* True if a log entry should record `age_ms` as the ensemble's age, because the recorded age is too far behind. */
+/* True if the recorded age of the ensemble lags so far behind `age_ms` that a log entry should update it. */
 bool age_is_due(struct tree *tree, uint64_t age_ms);
 /* Registers or unregisters a container or a node with a time to live. Ignores other nodes. */
 void reapable_added(struct tree *tree, const struct node_attr *attr);
@@ -223,16 +225,16 @@ void reapable_renew(struct tree *tree, const struct node_attr *attr);
 bool file_may_be_written(const struct node *node);
 /* Replaces the node's data with at most FILE_BYTES_MAX bytes, regardless of quotas. */
 void tree_file_replace(struct apply *apply, struct node *node, const struct buffer *bytes);
-/* Sets the ctime and the azxid of a node whose attributes the entry changes. */
+/* Sets the ctime and the azxid of a node to those of the current entry. Call this when its attributes change. */
 void attr_touch(const struct apply *apply, struct node_attr *attr);
 /* Stores a node with changed attributes and a new azxid, reports the change and sets the result. Returns ERR_OK. */
 enum err attr_commit(struct apply *apply, struct node *node);
-/* Records that these rights (RIGHTS_SET_*) of the node are being set. */
+/* Records in the node which of mode, owner and group are being set. `rights` is a sum of RIGHTS_SET_* bits. */
 void attr_note_rights(const struct tree *tree, struct node_attr *attr, unsigned rights);
 
 /* ---- tree_multi.c ---- */
 
-/* Forgets a transaction that waits for its next turn. */
+/* Discards a transaction that is suspended until the next turn. */
 void multi_drop(struct tree *tree);
 /* Runs `change` atomically: all its writes are kept, or none. */
 enum err multi_as_one(struct apply *apply,
@@ -245,7 +247,7 @@ struct tree_part *tree_parts_reserve(struct tree *tree, size_t count);
 
 /* Counts the ZooKeeper sessions and finds a session that is ending. */
 void sessions_load(struct tree *tree);
-/* Removes the contents of a staging directory until the entry has `changes_max` changes. Returns true if the directory
- * is empty now, and for every other kind of node. */
+/* Removes the contents of a staging directory, but stops when the entry has `changes_max` changes. Returns true if the
+ * directory is now empty, or if the node is not a staging directory. */
 bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max);
 void tree_state_store(struct tree *tree);

@@ -14,8 +14,9 @@
 
 #define JOURNAL_FORMAT 1u
 #define PART_RECORDS   64u
-#define INDEX_DEPTH    16u  /* levels of a path in the index; readers filter deeper paths */
-#define TURN_ENTRIES   256u /* entries that one call of tree_history_log examines */
+/* path levels that are indexed; readers filter deeper paths themselves */
+#define INDEX_DEPTH  16u
+#define TURN_ENTRIES 256u /* entries that one call of tree_history_log examines */
 
 enum part_offset {
     PART_TIME = 1,
@@ -24,7 +25,7 @@ enum part_offset {
     PART_WRITER = 18,
 };
 
-/* A 'c' record has the kind, the node's kind and the flags at these offsets, and then record_fields. */
+/* Offsets in a 'c' record. The kind of change, the kind of node and the flags are followed by record_fields. */
 enum record_offset {
     RECORD_KIND = 1,
     RECORD_NODE_KIND = 2,
@@ -108,7 +109,8 @@ static struct node_name path_below(struct tree *tree, uint64_t top, uint64_t dir
         CHECK(row_get(tree, key_of(PATH_ROW, dir), row));
         dir = path_row_decode(row, &name);
         CHECK(path_prepend(&path, name));
-        path.len = MIN(path.len, PATH_BYTES_MAX); /* renames can exceed the limit */
+        /* renames can make a path longer than the limit */
+        path.len = MIN(path.len, PATH_BYTES_MAX);
     }
     name = tree_event_name(tree, name_of(path.data, path.len));
     buffer_done(&path);
@@ -132,7 +134,8 @@ void journal_note(struct tree *tree, struct tree_change *change)
     }
 }
 
-/* Logs the rename of a node that no history covers, if a history covers the replaced or exchanged node. */
+/* Handles the rename of a node that has no history. The rename is still logged if the replaced or exchanged node has
+ * one. */
 static void note_displaced(struct tree *tree, struct tree_change *change)
 {
     const struct history *history = past_history_of(tree, &change->replaced_attr);
@@ -147,7 +150,8 @@ static void note_displaced(struct tree *tree, struct tree_change *change)
 void journal_note_target(struct tree *tree, struct tree_change *change)
 {
     if (!change->is_logged && change->attr.within == 0) {
-        journal_note(tree, change); /* the node may have left an ephemeral directory */
+        /* the node may have just been moved out of an ephemeral directory */
+        journal_note(tree, change);
     }
     if (!change->is_logged && (change->replaced || change->exchanged)) {
         note_displaced(tree, change);
@@ -186,7 +190,7 @@ struct writer {
     struct buffer row;
     uint32_t number;
     size_t records;
-    uint64_t bytes; /* size of the rows that this row lists */
+    uint64_t bytes; /* total size of the rows whose keys are in `row` */
 };
 
 static void append_text(struct buffer *row, const uint8_t *bytes, size_t len)
@@ -316,7 +320,7 @@ struct journal_part journal_part_of(const uint8_t *key, const uint8_t *value, si
     };
 }
 
-/* Takes the next change from part->records. False: there are no more. */
+/* Reads the next change from part->records. Returns false if there are no more. */
 static bool next_change(struct journal_part *part, struct tree_logged *out)
 {
     if (part->records.len == 0 || part->records.bytes[0] != 'c') {
@@ -397,8 +401,8 @@ static bool take_newer(void *arg, const struct row *row)
     return false;
 }
 
-/* Looks up one key of the index, and raises *newest to its newest entry that is not after `zxid`. Expired entries sort
- * last, so the scan stops before them. */
+/* Finds the newest entry at or before `zxid` under one key of the index, and raises *newest to its zxid. Expired
+ * entries sort last, so the scan stops before them. */
 static void index_seek(struct tree *tree, const struct tree_history *history, enum index_kind kind,
                        struct node_name path, uint64_t zxid, uint64_t *newest)
 {
@@ -441,7 +445,7 @@ struct reader {
     struct buffer row;
 };
 
-/* Reads the entry at the cursor. False: each() has stopped the reader. */
+/* Passes the changes of the entry at the cursor to each(). Returns false if each() stopped the scan. */
 static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log_cursor *cursor)
 {
     /* Changes come before keys, so change number n is in row n / PART_RECORDS of the entry. */

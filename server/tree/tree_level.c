@@ -21,8 +21,8 @@ enum wire_type {
 struct later_field {
     const ProtobufCMessageDescriptor *message;
     uint32_t level;
-    uint32_t field; /* this field number and all higher ones */
-    uint64_t value; /* if not 0: only this field, with this value or higher */
+    uint32_t field; /* the level applies to this field number and all higher ones */
+    uint64_t value; /* if not 0, the level applies only to values of `field` from this one up */
 };
 
 static const struct later_field later_fields[] = {
@@ -100,7 +100,7 @@ static bool skip(struct run *run, uint64_t len)
     return true;
 }
 
-/* Reads the next field. False at the end, or if the bytes are malformed. */
+/* Reads the next field. Returns false at the end, or if the bytes are malformed. */
 static bool take_field(struct run *run, struct field *out)
 {
     uint64_t value = 0;

@@ -80,7 +80,7 @@ static void add_link(struct tree *tree, uint64_t parent, struct node_name name)
     append(&tree->links.bytes, name.bytes, name.len);
 }
 
-/* The 'P' row of a name has all its information in the key. */
+/* Collects one name of a hard-linked file. The key of the 'P' row holds both the parent and the name. */
 static bool gather_name(void *arg, const struct row *row)
 {
     add_link(arg, row_second(row), row_name(row));
@@ -92,7 +92,7 @@ static bool gather_first(void *arg, const struct row *row)
     return !gather_name(arg, row);
 }
 
-/* The first name of a hard-linked file, from the directory `parent` on. */
+/* Returns the first name of a hard-linked file among the directories with an ino of at least `parent`. */
 static struct link_name first_name(struct tree *tree, uint64_t ino, uint64_t parent)
 {
     buffer_clear(&tree->links.names);
@@ -121,7 +121,8 @@ size_t link_names(struct tree *tree, const struct node *node)
         add_link(tree, node->attr.parent, node->name);
     }
     CHECK_OP(tree->links.names.len, ==, node->attr.links * sizeof(struct link_name));
-    for (size_t i = 0; i < node->attr.links; i++) { /* tree->links.bytes no longer moves */
+    /* set the pointers now that the buffer is final */
+    for (size_t i = 0; i < node->attr.links; i++) {
         struct link_name *link = (struct link_name *)(void *)tree->links.names.data + i;
         link->name.bytes = tree->links.bytes.data + at;
         at += link->name.len;
@@ -144,7 +145,8 @@ void tree_names(struct tree *tree, uint64_t ino, tree_name_fn *each, void *arg)
         return;
     }
     size_t count = link_names(tree, &node);
-    struct buffer names = tree->links.names; /* each() may ask for the names of other nodes */
+    /* take over the buffers, because each() may reuse tree->links */
+    struct buffer names = tree->links.names;
     struct buffer bytes = tree->links.bytes;
 
     tree->links.names = (struct buffer){0};
@@ -177,7 +179,7 @@ bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node 
         return false;
     }
     if (!node_is_linked(&out->attr)) {
-        /* Below FEATURE_LINKS, a file counts as the result of its create even after a rename. */
+        /* Below FEATURE_LINKS, a renamed file is still treated as having the name that it was created with. */
         bool is_first = tree->feature_level < FEATURE_LINKS || out->attr.moved == 0;
         return (out->attr.czxid == zxid && is_first) || out->attr.moved == zxid;
     }
@@ -193,7 +195,7 @@ bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node 
 
 /* ---- removing a name ---- */
 
-/* Moves a file back under its only remaining name. */
+/* Moves a file's row back from its 'F' key to the key of its only remaining name. */
 static void move_back(struct tree *tree, struct node *node)
 {
     uint64_t ino = node->attr.ino;
@@ -222,7 +224,7 @@ void link_drop(struct apply *apply, struct node *node)
         return;
     }
     struct node_name name =
-        tree_event_name(tree, node->name); /* copy the name: it is needed again */
+        tree_event_name(tree, node->name); /* a copy, to restore the name at the end */
     node_unlink(tree, node);
     ephemeral_count_name(tree, &node->attr, -1);
     node->attr.links--;
@@ -245,8 +247,8 @@ bool link_is_valid(const void *message)
     return address_is_valid(op->at) && address_is_valid(op->to);
 }
 
-/* Like Linux's fs.protected_hardlinks: users may not pin a file by a link unless they could have made such a file
- * themselves. */
+/* True if the user may create a hard link to the file. As with Linux's fs.protected_hardlinks, users may link only
+ * files that they could have created themselves. */
 static bool may_be_linked_by(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who)
 {
@@ -292,12 +294,13 @@ static enum err check(struct apply *apply, const struct place *from, const struc
     return err != ERR_OK ? err : zk_quota_check(apply, &usage);
 }
 
-/* Turns a PLAIN node into a FILE; else it could get children and be a directory with two parents. `native` is
- * unchanged, so ZooKeeper clients keep their access. */
+/* Turns a PLAIN node into a FILE before it is linked. Otherwise it could get children and become a directory with two
+ * parents. `native` is unchanged, so ZooKeeper clients keep their access. */
 static void become_file(struct tree *tree, struct node_attr *attr)
 {
     if (attr->kind == NODE_PLAIN) {
-        /* The cached path may end at this node, and removing a FILE would not clear the cache. */
+        /* The cached path may end at this node. Clear the cache now, because removing the node later as a FILE would
+         * not clear it. */
         path_cache_clear(tree);
         attr->kind = NODE_FILE;
         attr->face = FACE_BY_CONTENT;
@@ -325,11 +328,11 @@ enum err tree_link(struct apply *apply, const void *message)
     }
     struct node *node = from->node;
     if (to->parent->attr.ino == node->attr.ino) {
-        return ERR_NOT_DIR; /* a PLAIN node, which would be its own directory */
+        return ERR_NOT_DIR; /* a PLAIN node cannot be linked into itself */
     }
     become_file(tree, &node->attr);
     attr_touch(apply, &node->attr);
-    if (++node->attr.links == 2) { /* the first name becomes a link too */
+    if (++node->attr.links == 2) { /* turn the file's original name into a link as well */
         node_store_path(tree, node);
         row_put(tree, key_of(PATH_ROW, node->attr.ino), "", 0);
     }

@@ -14,13 +14,13 @@ struct apply;
 struct link_row {
     enum node_kind kind;
     uint64_t ino;
-    /* zxid of the entry that gave the file this name; 0: the file was created with this name */
+    /* The zxid of the entry that gave the file this name, or 0 if the file was created with it. */
     uint64_t moved;
 };
 
 /* Returns false if the 'N' row holds a whole node instead of a link. */
 bool link_row_decode(const uint8_t *row, size_t len, struct link_row *out);
-/* Replaces *row by the row of the file, and fills in its attributes under this name. */
+/* Replaces *row with the row of the linked file. Fills in *out with the file's attributes as seen through this link. */
 void link_load_attr(struct tree *tree, const struct link_row *link, uint64_t parent,
                     struct buffer *row, struct node_attr *out);
 /* Gets the attributes of a child from its 'N' row. */
@@ -44,11 +44,12 @@ struct link_name link_first_name(struct tree *tree, uint64_t ino);
 /* Lists the node's names for link_name_at and returns their number. */
 size_t link_names(struct tree *tree, const struct node *node);
 const struct link_name *link_name_at(const struct tree *tree, size_t i);
-/* Loads a node by a name that it has in this directory. False: there is no such node. */
+/* Loads a node by a name that it has in the directory `parent`. Returns false if there is no such node. */
 bool link_load_in(struct tree *tree, uint64_t ino, uint64_t parent, struct node *out);
-/* Loads a node by the name that the entry `zxid` created or gave it. Returns false if that name is gone or can no
- * longer be identified; *out may then be loaded by another name. */
+/* Loads a node by the name that it got in the entry `zxid`. Returns false if that name is gone or can no longer be
+ * identified. In that case *out may hold the node under another name. */
 bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node *out);
-/* Removes the name by which the node was loaded, and the node if that was its last name. Afterwards attr.links is the
- * number of names left. The other attributes are current, or the last ones of a removed node. */
+/* Removes the name by which the node was loaded. If that was the last name, also removes the node. Afterwards
+ * attr.links is the number of remaining names. The other attributes are up to date; a removed node keeps its last
+ * ones. */
 void link_drop(struct apply *apply, struct node *node);

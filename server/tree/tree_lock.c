@@ -65,7 +65,7 @@ void lock_list_read(struct tree *tree, struct lock_set set, enum lock_state stat
 struct search {
     const struct tree_lock *wanted;
     bool is_flock;
-    uint64_t tolerated; /* number of conflicts still tolerated (free slots) */
+    uint64_t tolerated; /* conflicting locks still allowed (free semaphore slots) */
     struct tree_lock found;
     bool is_found;
 };
@@ -82,7 +82,8 @@ static bool find_conflict(void *arg, const struct tree_lock *lock)
         }
         search->tolerated--;
     }
-    /* If one held flock is shared, all are. So the search for a shared flock can stop here. */
+    /* If one held flock is shared, all are. So a shared request conflicts with none of them, and the search can
+     * stop. */
     return !search->is_flock || lock->type == LOCK_WRITE || search->wanted->type == LOCK_WRITE;
 }
 
@@ -265,7 +266,7 @@ enum err tree_lock(struct apply *apply, const void *message)
         return cancel(apply, set, op->cancel);
     }
     if (wanted.type == LOCK_NONE) {
-        /* Release a semaphore whatever slot count it was acquired with. */
+        /* For a semaphore, `end` is the slot count. Unlock the whole range, so that any count matches. */
         wanted.end = set.space == LOCK_SLOTS ? UINT64_MAX : wanted.end;
         lock_place(apply->tree, set, wanted);
         lock_grant(apply, set);
@@ -278,7 +279,7 @@ enum err tree_lock(struct apply *apply, const void *message)
 
 /* ---- undo ---- */
 
-/* Stops at the lock with the same `asked` as *arg, and copies it there. */
+/* A lock_fn that stops at the lock whose `asked` equals that of *arg, and copies the lock to *arg. */
 static bool match_requested(void *arg, const struct tree_lock *lock)
 {
     struct tree_lock *found = arg;
@@ -343,7 +344,8 @@ bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only)
     struct of_session batch = {.waits_only = is_many || waits_only,
                                .count_max = is_many ? ENDING_LOCKS_MAX : SIZE_MAX};
 
-    /* If the locks need several batches, waiting requests go first; else the session would be granted its own lock. */
+    /* If the locks need several batches, remove the waiting requests first. Otherwise releasing a lock could grant it
+     * to the same session again. */
     lock_each_of_session(tree, session, gather_found, &batch);
     if (is_many && !waits_only && batch.found.len == 0) {
         batch.waits_only = false;
@@ -354,8 +356,8 @@ bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only)
     for (size_t i = 0; i < count; i++) {
         lock_remove(tree, found[i].set, found[i].state, &found[i].lock);
     }
-    /* Sort, so that each node's queue is examined once, however many owners the session had there. Below
-     * FEATURE_ZOOKEEPER the queue is examined once per run of locks on the same node. */
+    /* Sort by node, so that each node's queue is examined only once, even if several owners of the session had locks on
+     * it. Below FEATURE_ZOOKEEPER the list is not sorted, so a queue may be examined several times. */
     if (count > 1 && tree->feature_level >= FEATURE_ZOOKEEPER) {
         qsort(found, count, sizeof(*found), compare_sets);
     }
@@ -408,8 +410,8 @@ uint64_t tree_lock_fence(struct tree *tree, uint64_t ino)
     return newest;
 }
 
-/* A session's id is the zxid of its first entry, so a smaller fence belongs to an earlier session. Any lock of the
- * session is accepted, because changing a lock gives it a new zxid. */
+/* A session's id is the zxid of the entry that opened it, so a smaller fence must come from an earlier session. The
+ * fence is not compared with the lock's own zxid, because that changes whenever the lock is modified. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence)
 {
     for (enum lock_space space = LOCK_FLOCK; space <= LOCK_SLOTS; space++) {

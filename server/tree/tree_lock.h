@@ -19,7 +19,7 @@ enum lock_state {
     LOCK_WAITS = 'w',
 };
 
-/* A lock from the index of its session. Only the identifying fields of `lock` are set. */
+/* A lock as found in the per-session index. Only the fields of `lock` that identify it are set. */
 struct indexed_lock {
     struct lock_set set;
     enum lock_state state;
@@ -33,24 +33,24 @@ typedef bool indexed_lock_fn(void *arg, const struct indexed_lock *found);
 /* Visits held locks in order of (session, owner, start), or waiting requests in order of their tickets. */
 bool lock_each(struct tree *tree, struct lock_set set, enum lock_state state, lock_fn *each,
                void *arg);
-/* Visits the locks that one owner holds, by start. */
+/* Visits the locks that one owner holds, in order of their start offsets. */
 bool lock_each_of_owner(struct tree *tree, struct lock_set set, const struct tree_lock *owner,
                         lock_fn *each, void *arg);
-/* Visits the locks that any owner of a session holds. */
+/* Visits the locks that a session holds, for all its lock owners. */
 bool lock_each_of_holder(struct tree *tree, struct lock_set set, uint64_t session, lock_fn *each,
                          void *arg);
 /* Visits all held locks and waiting requests of a session, on all nodes. */
 void lock_each_of_session(struct tree *tree, uint64_t session, indexed_lock_fn *each, void *arg);
-/* Visits the ranges that one owner waits for, on all nodes. */
+/* Visits the byte-range requests that one owner has waiting, on all nodes. */
 void lock_each_range_wait(struct tree *tree, const struct tree_lock *owner, indexed_lock_fn *each,
                           void *arg);
-/* A lock_fn that stops at the first lock. With it, a visiting function returns true if there is no lock. */
+/* A lock_fn that stops at the first lock. Passing it to a visiting function tests whether there are no locks. */
 bool lock_stop(void *arg, const struct tree_lock *lock);
-/* True if the owner waits for a range on any node. */
+/* True if the lock owner is waiting for a byte-range lock on any node. */
 bool lock_owner_waits_for_range(struct tree *tree, const struct tree_lock *owner);
 /* True if the owner holds or waits for any lock. */
 bool lock_owner_is_known(struct tree *tree, const struct tree_lock *owner);
-/* Loads the lock with the same key as `which`. False: there is none. */
+/* Loads the lock with the same row key as `which`. Returns false if there is none. */
 bool lock_load(struct tree *tree, struct lock_set set, enum lock_state state,
                const struct tree_lock *which, struct tree_lock *out);
 void lock_store(struct tree *tree, struct lock_set set, enum lock_state state,
@@ -85,11 +85,11 @@ size_t lock_list_count(const struct buffer *list);
 const struct tree_lock *lock_list_at(const struct buffer *list, size_t i);
 /* Orders two struct tree_lock by session and owner, for qsort and bsearch. */
 int lock_compare_owners(const void *a, const void *b);
-/* Appends the first `max` of these locks. */
+/* Appends the first `max` locks of the set that are in this state to `list`. */
 void lock_list_read(struct tree *tree, struct lock_set set, enum lock_state state, size_t max,
                     struct buffer *list);
 
-/* Sets the owner's lock on this range to `wanted`; LOCK_NONE unlocks the range. */
+/* Sets the owner's lock on the range in `wanted` to wanted.type. LOCK_NONE unlocks the range. */
 void lock_place(struct tree *tree, struct lock_set set, struct tree_lock wanted);
 
 /* ---- tree_lock_spans.c ---- */
@@ -98,8 +98,8 @@ void lock_place(struct tree *tree, struct lock_set set, struct tree_lock wanted)
 struct lock_spans {
     const struct buffer *list; /* must not change */
     struct span_place *places; /* sorted by start */
-    uint32_t *place_of;        /* index in the list to index in `places` */
-    struct span_node *writes;  /* one tree of the write locks, one of all */
+    uint32_t *place_of;        /* maps an index in `list` to an index in `places` */
+    struct span_node *writes;  /* two trees: one of the write locks, and one of all locks */
     struct span_node *all;
     size_t leaves;
 };
@@ -109,7 +109,7 @@ void lock_spans_init(struct lock_spans *spans, const struct buffer *list);
 void lock_spans_done(struct lock_spans *spans);
 void lock_spans_add(struct lock_spans *spans, size_t i);
 void lock_spans_remove(struct lock_spans *spans, size_t i);
-/* Finds a lock that conflicts with `wanted` and has a zxid less than `below`. False: there is none. */
+/* Finds a lock that conflicts with `wanted` and has a zxid less than `below`. Returns false if there is none. */
 bool lock_spans_find(const struct lock_spans *spans, const struct tree_lock *wanted, uint64_t below,
                      size_t *out);
 
@@ -123,12 +123,11 @@ bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_
 
 /* ---- for the rest of the tree ---- */
 
-/* True if the session still holds a lock on the node and already existed when `fence` was granted. */
+/* True if the session still holds a lock on the node, and the session was opened before the entry `fence`. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence);
 /* Withdraws the waiting request or held lock that the command's session asked for in entry `zxid`. Returns false if the
- * lock is gone or has been changed since. Also returns false if the owner already held part of the range before that
- * entry. */
+ * lock is gone or has changed since, or if the owner already held part of the range before that entry. */
 bool tree_lock_undo(struct apply *apply, uint64_t ino, enum lock_space space, uint64_t zxid);
-/* Releases the locks of an ending session and grants them to waiters. Returns true if locks remain for a later
- * entry. */
+/* Releases the locks of an ending session, and grants the requests that waited for them. Returns true if some locks are
+ * left for a later entry to release. */
 bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only);

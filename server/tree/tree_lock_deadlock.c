@@ -8,8 +8,8 @@
  */
 #include "server/tree/tree_lock.h"
 
-#define OWNERS_MAX   1024u /* owners examined; beyond this, no deadlock is assumed */
-#define OWNERS_SLOTS 4096u /* a power of two */
+#define OWNERS_MAX   1024u /* after examining this many owners, assume that there is no deadlock */
+#define OWNERS_SLOTS 4096u /* size of the hash table; a power of two */
 
 /* The locks of a node. Visited locks are removed from the spans. */
 struct node_locks {
@@ -23,12 +23,12 @@ struct node_locks {
 
 struct deadlock {
     struct tree *tree;
-    const struct tree_lock *wanted; /* reaching its owner means a deadlock */
+    const struct tree_lock *wanted; /* there is a deadlock if the search reaches this owner */
     bool is_found;
     struct node_locks *nodes;
     size_t owner_count;
     struct tree_lock owners[OWNERS_MAX]; /* only session and owner are used */
-    uint16_t slots[OWNERS_SLOTS];        /* hash table: 1 + index in `owners`; 0: free */
+    uint16_t slots[OWNERS_SLOTS];        /* hash table of (index in `owners`) + 1; 0 is free */
 };
 
 static void read_all(struct tree *tree, struct lock_set set, enum lock_state state,

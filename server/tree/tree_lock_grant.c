@@ -9,10 +9,10 @@
  */
 #include "server/tree/tree_lock.h"
 
-#define FIRST_WAITS 2u /* requests read in the first round */
+#define FIRST_WAITS 2u /* number of waiting requests read in the first round */
 #define MORE_WAITS  4u /* growth factor per round */
 
-/* Grants a waiting request. `holds`: its owner already holds a lock of the set. */
+/* Grants a waiting request. `holds` is true if its owner already holds a lock of the set. */
 static void grant_one(struct apply *apply, struct lock_set set, struct tree_lock lock, bool holds)
 {
     struct tree_grant grant = {.session = lock.session, .ino = set.ino, .ticket = lock.zxid};
@@ -31,7 +31,8 @@ static void grant_one(struct apply *apply, struct lock_set set, struct tree_lock
 
 /* ---- flock and semaphores: all locks of the set are on the same bytes ---- */
 
-/* A summary of the held locks. For flock, counting stops at two, because two holders already imply shared locks. */
+/* A summary of the held locks. For flock, counting stops at two, because two holders already prove that the locks are
+ * shared. */
 struct holders {
     uint64_t count;
     uint64_t count_max;
@@ -57,8 +58,8 @@ static bool is_blocked(const struct holders *holders, struct lock_set set, bool 
     return others > 0 && (holders->type == LOCK_WRITE || wanted->type == LOCK_WRITE);
 }
 
-/* Grants the first `max` waiting requests, stopping at a blocked one, which blocks all later ones. Returns true if more
- * may be grantable. */
+/* Grants up to `max` waiting requests in queue order. Stops at the first blocked request, because it blocks all later
+ * ones. Returns true if more requests may be grantable. */
 static bool grant_in_order(struct apply *apply, struct lock_set set, size_t max,
                            struct buffer *waits)
 {
@@ -95,7 +96,7 @@ struct owner {
 /* The owners of the locks of a list. */
 struct owners {
     struct owner *owners;
-    uint32_t *of; /* index in the list to index in `owners` */
+    uint32_t *of; /* maps an index in the list to an index in `owners` */
 };
 
 struct owned {
@@ -134,14 +135,15 @@ static void note_held(struct owner *owner, const struct tree_lock *lock)
     owner->writes = owner->writes || lock->type == LOCK_WRITE;
 }
 
-/* Stops at a write lock that overlaps the range *arg. */
+/* A lock_fn that stops at a write lock overlapping the range *arg. */
 static bool visit_own_lock(void *arg, const struct tree_lock *held)
 {
     return held->type != LOCK_WRITE || !lock_overlaps(held, arg);
 }
 
-/* True if granting `wanted` may unblock an earlier request. There are two cases. The grant downgrades a write lock,
- * which admits readers. Or the owner gets its first lock, which lets its waiting requests skip the queue. */
+/* True if granting `wanted` may unblock an earlier request. That happens if the grant downgrades a write lock, so that
+ * readers can proceed. It also happens if the owner gets its first lock, because its waiting requests may then skip the
+ * queue. */
 static bool unblocks_others(struct tree *tree, struct lock_set set, struct tree_lock wanted,
                             const struct owner *owner)
 {
@@ -151,7 +153,8 @@ static bool unblocks_others(struct tree *tree, struct lock_set set, struct tree_
     return downgrades || (!owner->holds && owner->is_blocked);
 }
 
-/* True if one owner has a write lock on the whole file and waits for no range, so that no request can be granted. */
+/* True if no request can be granted, because one owner has a write lock on the whole file and has no waiting request
+ * itself. */
 static bool is_taken_whole(struct tree *tree, const struct buffer *held)
 {
     const struct tree_lock *only = lock_list_count(held) == 1 ? lock_list_at(held, 0) : NULL;
@@ -160,8 +163,9 @@ static bool is_taken_whole(struct tree *tree, const struct buffer *held)
            only->end == UINT64_MAX && !lock_owner_waits_for_range(tree, only);
 }
 
-/* The list has `held_count` held locks, then waiting requests in arrival order. Grants those that are not blocked.
- * Returns true if the caller must start over, because a skipped request may now be grantable. */
+/* Grants the waiting requests in `locks` that are not blocked. The list starts with `held_count` held locks, followed
+ * by the waiting requests in arrival order. Returns true if the caller must start over, because a skipped request may
+ * now be grantable. */
 static bool grant_of_list(struct apply *apply, struct lock_set set, const struct buffer *locks,
                           size_t held_count)
 {

@@ -14,7 +14,8 @@
 #define LOCK_FORMAT_SINCE 3u /* from FEATURE_CLIENTS on */
 #define LOCK_ROW_BYTES    62u
 
-/* A row is the format and these fields. The base format ends before `asked`, the next one before `since_ns`. */
+/* A lock's row holds a format byte and these fields. LOCK_FORMAT_BASE ends before `asked`, and LOCK_FORMAT_ASKED before
+ * `since_ns`. */
 static const struct row_field lock_fields[] = {
     ROW_FIELD(tree_lock, type, 1),     ROW_FIELD(tree_lock, session, 8),
     ROW_FIELD(tree_lock, owner, 8),    ROW_FIELD(tree_lock, start, 8),
@@ -51,7 +52,7 @@ static void decode(const uint8_t *row, size_t len, struct tree_lock *out)
     fields_decode(lock_fields, row + 1, len - 1, out);
 }
 
-/* The prefix of a set's 'L' rows in this state, followed by the first `count` numbers. */
+/* Builds the key prefix of a set's 'L' rows in this state, and appends the first `count` elements of `numbers`. */
 static struct row_key key_of_set(struct lock_set set, enum lock_state state,
                                  const uint64_t *numbers, size_t count)
 {
@@ -96,8 +97,9 @@ static struct row_key key_of_index(struct lock_set set, enum lock_state state,
 
 /* ---- the first row of a set ---- */
 
-/* A lock_front remembers the first live row of a set. Each handover of a lock leaves a tombstone. A scan from the
- * prefix would have to skip all of them, even for some time after the store has flushed them. */
+/* A lock_front remembers the first live row of a lock set, so that scans can start there. Each handover of a lock
+ * leaves a tombstone. A scan from the set's key prefix would have to skip all those tombstones, even for some time
+ * after the store has flushed them. */
 
 static struct lock_front *front_of(struct tree *tree, enum lock_state state)
 {
@@ -111,7 +113,7 @@ static bool front_is_of(const struct lock_front *front, const struct row_key *ke
 }
 
 struct visit {
-    struct lock_front *front; /* records the first row; NULL: done or not needed */
+    struct lock_front *front; /* where to record the first row found, or NULL */
     lock_fn *each;
     void *arg;
 };
@@ -141,7 +143,8 @@ bool lock_each(struct tree *tree, struct lock_set set, enum lock_state state, lo
         *front = (struct lock_front){.from = prefix, .prefix_len = prefix.len};
     }
     bool is_at_end = row_scan(tree, front->from, prefix.len, visit_lock, &visit);
-    if (visit.front != NULL) { /* The set is empty: the next stored row is the first. */
+    /* The set is empty, so scans can start at its end until a row is stored. */
+    if (visit.front != NULL) {
         front->from = key_of_set(set, state, &(uint64_t){UINT64_MAX}, 1);
     }
     return is_at_end;

@@ -21,7 +21,7 @@ struct span_place {
 
 struct span_node {
     uint64_t end;  /* highest end in the subtree */
-    uint64_t zxid; /* lowest zxid in the subtree; NO_ZXID: it is empty */
+    uint64_t zxid; /* lowest zxid in the subtree, or NO_ZXID if it is empty */
 };
 
 static int compare(const void *a, const void *b)
@@ -112,7 +112,7 @@ void lock_spans_remove(struct lock_spans *spans, size_t i)
     set_lock(spans, i, (struct span_node){.zxid = NO_ZXID});
 }
 
-/* The next node in order after the subtree of `i`; ROOT: there is none. */
+/* Returns the first tree node after the subtree of node `i`, or ROOT if there is none. */
 static size_t node_after(size_t i)
 {
     while (i % 2 != 0 && i != ROOT) {

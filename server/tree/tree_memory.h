@@ -17,13 +17,13 @@ struct tree_scratch {
     uint8_t key[PAST_KEY_BYTES_MAX]; /* a full key, including its name */
     struct buffer value;             /* value of a small row that was just read */
     struct buffer large;             /* value of a 'D' row that was just read */
-    struct buffer data;              /* window of a patch, or new attributes of a node */
+    struct buffer data;              /* the current window of a patch, or a node's new xattrs */
     struct buffer part;              /* one part of a staged write */
     struct buffer acl;               /* ACL of the node just checked */
     struct buffer list;              /* be64 inos of nodes to remove */
     struct place at;                 /* the node that a request addresses */
-    struct place to;    /* its second node: the target of a rename or link, the source of a copy */
-    struct node walker; /* the current node of a walk through the tree */
+    struct place to;                 /* second node: a rename or link target, or a copy source */
+    struct node walker;              /* the current node of a walk through the tree */
 };
 
 /* The memory that struct tree_result points into. It is filled while one entry is applied, and stays valid until the
@@ -48,18 +48,18 @@ struct link_memory {
     struct buffer row;   /* row of a hard-linked file that a scan has found */
 };
 
-/* Used only inside one call of tree_zk_quota.c. */
+/* Buffers whose content is used only during one call into tree_zk_quota.c. */
 struct zk_quota_memory {
     struct buffer names;   /* the components of a path */
     struct buffer charges; /* the quota charges of one change */
 };
 
-/* The most recently used client key and its directory (tree_scope.c). Each entry clears `id`. */
+/* Caches the most recently used client key and its directory (tree_scope.c). Each log entry invalidates the cache. */
 struct key_scope {
     uint64_t id; /* id of the key; 0: the cache is empty */
     bool exists;
     bool is_unbound; /* the key is bound to no directory */
     bool has_top;    /* the key's directory exists */
-    uint64_t top;    /* ino of that directory */
+    uint64_t top;    /* ino of the key's directory */
     struct tree_client_key key;
 };

@@ -7,8 +7,8 @@
  */
 #include "server/tree/tree_operation.h"
 
-/* The maximum number of changes in one entry. A part reports at most three, except for a hard-linked file, which gets
- * one per name. */
+/* The maximum number of changes in one entry. A part reports at most three changes, unless it changes a hard-linked
+ * file, which causes one change per name. */
 static size_t changes_max(const struct tree *tree)
 {
     return tree->feature_level >= FEATURE_POSIX ? 2u * MULTI_PARTS_LIMIT : 4u * MULTI_PARTS_MAX;
@@ -54,7 +54,7 @@ static void counters_restore(struct tree *tree, const struct counters *counters)
     tree->locks_held = (struct lock_front){.prefix_len = 0};
     tree->locks_waiting = (struct lock_front){.prefix_len = 0};
     if (tree->quota_count != counters->quota_count) {
-        quotas_load(tree); /* directories with quotas were removed; no part sets a quota */
+        quotas_load(tree); /* a part removed a directory with a quota; parts never add one */
     }
 }
 
@@ -89,16 +89,16 @@ enum err multi_as_one(struct apply *apply,
 /* The progress of a transaction. */
 struct progress {
     size_t tried;       /* number of parts tried */
-    struct stage stage; /* holds the first parts */
+    struct stage stage; /* holds the transaction's first parts, if it was split */
     uint32_t unpacked;  /* number of stage parts unpacked */
-    /* owned; the stage part unpacked last; NULL: continue with the operation's parts */
+    /* The most recently unpacked piece of the stage (owned), or NULL when the operation's own parts are next. */
     Wire__MultiOp *staged;
     size_t next; /* index of the next part in `staged` or in the operation */
 };
 
 /* A transaction that waits for its next turn. Its changes are reported when it ends. */
 struct multi {
-    struct counters counters; /* including the parts tried so far */
+    struct counters counters; /* the counters with the parts tried so far applied */
     struct omap *draft;       /* owned */
     struct progress progress;
 };
@@ -114,7 +114,8 @@ static void suspend(struct tree *tree, const struct counters *before,
     counters_restore(tree, before);
 }
 
-/* Begins the transaction, or resumes it from the previous turn. ERR_STAGE_LOST. */
+/* Begins the transaction, or resumes it from the previous turn. Fails with ERR_STAGE_LOST if its stage is missing or
+ * incomplete. */
 static enum err resume(const struct apply *apply, const Wire__MultiOp *op, struct progress *out)
 {
     struct tree *tree = apply->tree;
@@ -159,7 +160,7 @@ void multi_drop(struct tree *tree)
 
 /* ---- parts ---- */
 
-/* Unpacks the transaction parts in the next part of the stage. ERR_MALFORMED. */
+/* Unpacks the next piece of the stage, which holds some of the transaction's parts. May fail with ERR_MALFORMED. */
 static enum err unpack_staged(struct tree *tree, struct progress *progress)
 {
     const ProtobufCMessageDescriptor *type = &wire__multi_op__descriptor;
@@ -178,7 +179,7 @@ static enum err unpack_staged(struct tree *tree, struct progress *progress)
     return is_valid ? ERR_OK : ERR_MALFORMED;
 }
 
-/* Gets the next part. ERR_MALFORMED: there is none, or it is invalid. */
+/* Gets the next part. Fails with ERR_MALFORMED if there is none or it is invalid. */
 static enum err next_part(struct tree *tree, const Wire__MultiOp *op, struct progress *progress,
                           const Wire__Part **out, size_t *work)
 {
@@ -334,7 +335,8 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
     return result.err;
 }
 
-/* True if no part is left. A transaction that understates its part count must not be applied partially. */
+/* True if all parts have been applied. Parts are left over if the transaction understated its part count, and it must
+ * then fail as a whole. */
 static bool is_complete(const Wire__MultiOp *op, const struct progress *progress)
 {
     const Wire__MultiOp *last = progress->staged != NULL ? progress->staged : op;
@@ -366,7 +368,7 @@ enum err tree_multi(struct apply *apply, const void *message)
     size_t work = 0;
 
     if (err != ERR_OK) {
-        stage_drop(tree, &progress.stage); /* it may be incomplete */
+        stage_drop(tree, &progress.stage); /* the stage may exist with parts missing */
         return err;
     }
     while (progress.tried < count && err == ERR_OK) {

@@ -23,14 +23,14 @@
 #define ROW_FORMAT_WRITER 4u /* 3 is the format of a link (tree_link.c) */
 #define ROW_FORMAT_TIMED  5u /* with a writer and the time of writing */
 
-#define WRITER_HEAD_BYTES 9u /* the optional time and the length */
+#define WRITER_HEAD_BYTES 9u /* size of the optional time plus the length byte */
 
 enum row_flag {
     FLAG_XATTRS = 1,
-    FLAG_WITHIN = 2,       /* be64(session) follows */
+    FLAG_WITHIN = 2,       /* be64(session) is present */
     FLAGS_LIFETIME = 0x1c, /* an enum node_lifetime */
     FLAG_COUNTS = 32,
-    FLAG_MOVED = 64, /* be64(zxid) follows, after the field of FLAG_WITHIN */
+    FLAG_MOVED = 64, /* be64(zxid) is present, after the field of FLAG_WITHIN */
     FLAG_ACL = 128,
 };
 
@@ -59,20 +59,20 @@ enum row_offset {
     ROW_CREATES = 112,
     ROW_CHILDREN = 120, /* the lower seven bytes of this word */
     ROW_NEW_FILE = 120, /* one byte: rights_set and NEW_UNFINISHED */
-    ROW_SUBDIRS = 128,  /* if the node cannot have children: links - 1 */
+    ROW_SUBDIRS = 128,  /* holds links - 1 instead if the node cannot have children */
     ROW_OWNER = 136,
     ROW_HOLDER_LEN = 144,
     ROW_HOLDER = 145, /* in ROW_FORMAT only */
-    ROW_FLAGS = 145,  /* in the other formats, whose holder comes later */
-    ROW_EXTRA = 146,  /* the fields that the flags announce */
+    ROW_FLAGS = 145,  /* in all other formats; the holder then comes later */
+    ROW_EXTRA = 146,  /* optional fields, present if their flag is set */
 };
 
 /* A mode has 12 bits. The other bits of ROW_MODE are flags. */
 enum mode_more {
-    MORE_ORIGIN = 0x8000,  /* set if a PLAIN node is native, or another kind is not */
-    MORE_FACE = 0x6000,    /* an enum node_face */
-    MORE_STAGING = 0x2000, /* for a DIR, which has no face */
-    MORE_BINDS = 0x4000,   /* for a DIR: mode_binds_too */
+    MORE_ORIGIN = 0x8000,  /* `native` for a PLAIN node, `!native` for other kinds */
+    MORE_FACE = 0x6000,    /* mask of the bits that hold an enum node_face */
+    MORE_STAGING = 0x2000, /* node_attr.staging, for a DIR only */
+    MORE_BINDS = 0x4000,   /* node_attr.mode_binds_too, for a DIR only */
     MORE_NULL = 0x1000,    /* the data is null */
 };
 
@@ -112,7 +112,7 @@ static bool has_flags(const uint8_t *row)
     return row[ROW_VERSION_OF_FORMAT] != ROW_FORMAT;
 }
 
-/* The size of the flags byte and the fields that it announces. */
+/* Returns the size of the flags byte plus the optional fields that these flags select. */
 static size_t extra_bytes(uint8_t flags)
 {
     size_t numbers = ((flags & FLAG_WITHIN) != 0 ? 1 : 0) + ((flags & FLAG_MOVED) != 0 ? 1 : 0);
@@ -120,19 +120,20 @@ static size_t extra_bytes(uint8_t flags)
     return 1 + numbers * sizeof(uint64_t);
 }
 
-/* The `moved` that belongs in the node's row. A hard-linked file stores it in the row of each name instead. */
+/* Returns the value of `moved` to store in the node's row. That is 0 for a hard-linked file, which stores `moved` in
+ * the row of each name. */
 static uint64_t moved_of(const struct node_attr *attr)
 {
     return node_is_linked(attr) ? 0 : attr->moved;
 }
 
-/* The offset of the zxid that FLAG_MOVED announces. */
+/* Returns the offset of the zxid that is present if FLAG_MOVED is set. */
 static size_t moved_at(uint8_t flags)
 {
     return ROW_EXTRA + ((flags & FLAG_WITHIN) != 0 ? sizeof(uint64_t) : 0);
 }
 
-/* The offset of the writer, even if the row has none. */
+/* Returns the offset of the writer's name in the row, or the offset at which it would be inserted. */
 static size_t writer_at(const uint8_t *row)
 {
     return ROW_HOLDER + (has_flags(row) ? extra_bytes(row[ROW_FLAGS]) : 0);
@@ -144,7 +145,7 @@ static bool has_writer(const uint8_t *row)
            row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED;
 }
 
-/* The offset of the writer's length. */
+/* Returns the offset of the byte that holds the length of the writer's name. */
 static size_t writer_len_at(const uint8_t *row)
 {
     return writer_at(row) + (row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED ? sizeof(uint64_t) : 0);
@@ -359,7 +360,7 @@ uint64_t path_row_decode(const struct buffer *row, struct node_name *out_name)
     return get_be64(row->data);
 }
 
-/* Finds the first name of a node other than the root. False: there is no such node. */
+/* Finds the first name of a node other than the root. Returns false if there is no such node. */
 static bool find_name(struct tree *tree, uint64_t ino, struct link_name *out)
 {
     const struct buffer *row = row_read(tree, key_of(PATH_ROW, ino));
@@ -587,7 +588,7 @@ void node_set_writer(struct node *node, const uint8_t *writer, size_t len, int64
     if (len == 0 && have == 0) {
         return;
     }
-    /* The byte for the flags comes before the writer. */
+    /* If the row has no flags byte yet, insert one before the writer. */
     resize_at(row, at, have, (had_flags ? 0 : 1) + (len != 0 ? 1 + len : 0));
     if (!had_flags) {
         row->data[ROW_FLAGS] = 0;

@@ -16,7 +16,7 @@ struct node {
     struct buffer row;
 };
 
-/* The facts about a child that its 'N' row holds, even if the child is a hard link. */
+/* The facts about a child that every 'N' row provides, even the row of a hard link. */
 struct child {
     uint64_t ino;
     uint64_t parent;
@@ -50,11 +50,11 @@ struct child child_of(const struct row *row);
 /* Reads the parent and the name from the 'P' row of a node. The name points into the row. */
 uint64_t path_row_decode(const struct buffer *row, struct node_name *out_name);
 /* Calls each() for the nodes below `top`, breadth-first, and for a hard-linked file once per name. If each() returns
- * false, the walk skips the node and its subtree. Overwrites tree->scratch.list. ERR_LIMIT: the walk has stopped after
+ * false, the walk skips the node and its subtree. Overwrites tree->scratch.list. Stops and fails with ERR_LIMIT after
  * QUOTA_COUNT_MAX nodes. */
 enum err node_walk(struct tree *tree, uint64_t top,
                    bool (*each)(void *arg, const struct node_attr *attr), void *arg);
-/* The ino of the parent; false: no such node. The root's parent is itself. */
+/* Gets the ino of the node's parent. Returns false if there is no such node. The root is its own parent. */
 bool node_parent(struct tree *tree, uint64_t ino, uint64_t *out_parent);
 
 /* Initialises a new node without data. The caller sets its attributes and name. */
@@ -70,9 +70,10 @@ void node_remove(struct tree *tree, const struct node *node);
 /* The inline data, or the holder, in the node's row; valid until the node is loaded again. */
 const uint8_t *node_inline_data(const struct node *node);
 struct node_name node_holder(const struct node *node);
-/* The last writer of the data and the time; length 0: unknown. Valid until the node is loaded again. */
+/* Returns the name of the last writer of the data, which is empty if unknown, and sets the time of that write. The name
+ * is valid until the node is loaded again. */
 struct node_name node_writer(const struct node *node, int64_t *out_time_ns);
-/* Sets the writer in the row; `len` 0: none. The caller must call node_store. */
+/* Sets the name of the last writer in the row, or removes it if `len` is 0. The caller must call node_store. */
 void node_set_writer(struct node *node, const uint8_t *writer, size_t len, int64_t time_ns);
 /* Replaces the inline data in the row. The caller must call node_store. */
 void node_set_inline_data(struct node *node, const uint8_t *data, size_t len);
@@ -85,14 +86,14 @@ bool node_shows_as_dir(const struct node_attr *attr);
 
 /* ---- tree_data.c: the data of a node ---- */
 
-/* Appends data[offset, offset + len). The whole range must exist. ERR_MEMORY. */
+/* Appends data[offset, offset + len) to *out. The whole range must exist. May fail with ERR_MEMORY. */
 enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, size_t len,
                    struct buffer *out);
 /* Removes the data rows of a node that is being removed. */
 void data_remove(struct tree *tree, const struct node *node);
-/* Drops the data of removed nodes that an earlier run left behind. */
+/* Drops the data of removed nodes that was still kept when the previous process exited. */
 void removed_drop_all(struct tree *tree);
-/* Drops the data of a removed node that a history has held. Returns the number of its rows. */
+/* Drops the data that a history kept for a removed node. Returns the number of data rows. */
 size_t removed_release(struct tree *tree, uint64_t ino);
 
 /* ---- patches, in tree_data.c ---- */
@@ -112,18 +113,19 @@ struct data_patch {
     uint64_t kept;     /* length of the old data that is preserved */
     uint64_t bytes;    /* new length */
     uint64_t at;       /* offset of the window */
-    size_t len;        /* length of the window; 0: between two windows */
+    size_t len;        /* length of the window, or 0 between two windows */
     size_t touched;    /* number of chunks changed so far */
-    uint64_t saved_at; /* the history has the old chunks from `kept` up to here */
-    bool overwrites;   /* the old data is not simply the beginning of the new */
+    uint64_t saved_at; /* truncated chunks below this offset are already saved in the history */
+    bool overwrites;   /* the patch changes or truncates old data, rather than only appending */
     bool is_loaded[PATCH_CHUNKS];
 };
 
-/* `kept` must not exceed the old or the new length. Bytes that are neither kept nor written become zeros. */
+/* Starts a patch that preserves the first `kept` bytes and sets the length to `bytes`. `kept` must not exceed the old
+ * or the new length. Bytes that are neither preserved nor written become zeros. */
 void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *node, uint64_t kept,
                       uint64_t bytes);
-/* Saves the chunks that the patch truncates in the node's history, if it has one. Call it before the first window.
- * Returns false if chunks are left when patch->touched reaches touched_max. */
+/* If the node has a history, saves the chunks that the patch truncates there. Call this before the first window.
+ * Returns false if it stopped early because patch->touched reached touched_max. */
 bool data_patch_save(struct data_patch *patch, size_t touched_max);
 /* Stores the current window and moves to the next. Returns false at the end: attr.data_bytes is then the new length,
  * and the caller must call node_store. */

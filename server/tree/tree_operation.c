@@ -163,7 +163,7 @@ uint32_t operation_level(const ProtobufCMessageDescriptor *message)
     return row != NULL ? row->level : FEATURE_BASE;
 }
 
-/* Every member of the two unions is a pointer to a message. */
+/* All members of the unions in Op and Part are pointers to messages, so any member can be read in place of another. */
 const ProtobufCMessage *message_of_op(const Wire__Op *op)
 {
     return op->body_case != WIRE__OP__BODY__NOT_SET ? (const void *)op->create : NULL;
@@ -181,7 +181,7 @@ bool tree_op_has_session(const Wire__Op *op)
     return message != NULL && operation_row(message)->session == IN_SESSION;
 }
 
-/* Part `i` of a transaction, or for i = 0 the operation itself. NULL: there are no more. */
+/* Returns part `i` of a transaction. Any other operation counts as its own part 0. Returns NULL after the last part. */
 static const ProtobufCMessage *step_at(const Wire__Op *op, size_t i)
 {
     if (op->body_case == WIRE__OP__BODY_MULTI) {

@@ -13,14 +13,14 @@
 
 #include "server/tree/tree_internal.h"
 
-/* `message` is always of the type that the row names. */
+/* `message` always has the type that the operation's row in the table names. */
 typedef bool operation_check(const void *message);
-/* Fills in apply->out. ERR_OK, or an error that has changed nothing. */
+/* Applies an operation and fills in apply->out. If it returns an error, it has changed nothing. */
 typedef enum err operation_apply(struct apply *apply, const void *message);
 
 enum operation_session {
     IN_SESSION, /* commands have a session, a sequence number and an identity */
-    NO_SESSION, /* commands have none of these; they come from the leader or manage a session */
+    NO_SESSION, /* commands come from the leader or manage a session; they lack all three */
 };
 
 /* How an operation uses the nodes that it addresses. The client's key must allow that use (tree_scope.c). */
@@ -29,7 +29,8 @@ enum operation_scope {
     READS,
     LOCKS,
     CHANGES,
-    /* Changes nodes, but not the key's own directory. The issuer of the key controls its name and quota. */
+    /* Changes nodes below the key's directory, but not that directory itself. Only the issuer of the key controls the
+     * directory's name and quota. */
     CHANGES_BELOW,
     MANAGES, /* manages the ensemble, not nodes */
 };
@@ -37,17 +38,17 @@ enum operation_scope {
 struct operation {
     const char *name; /* field name in Op and Part of wire.proto */
     const ProtobufCMessageDescriptor *message;
-    uint32_t level; /* feature level that introduced it; for later fields see tree_level.c */
+    uint32_t level; /* feature level that added the operation; tree_level.c lists later fields */
     enum operation_session session;
     enum operation_scope scope;
-    operation_check *is_valid; /* all checks that do not need the tree; NULL: there are none */
+    operation_check *is_valid; /* runs the checks that do not need the tree; may be NULL */
     operation_apply *apply;
-    operation_check *grows; /* true if it uses more space; NULL: never */
-    const Wire__Address *(*new_name)(
-        const void *message); /* the name it gives a node; NULL: none */
+    operation_check *grows; /* true if the operation uses more space; NULL if it never does */
+    /* returns the name that the operation creates, or NULL */
+    const Wire__Address *(*new_name)(const void *message);
 };
 
-/* The message in an operation, or in a part of a transaction; NULL: there is none. */
+/* Returns the message in an operation or in a part of a transaction, or NULL if there is none. */
 const ProtobufCMessage *message_of_op(const Wire__Op *op);
 const ProtobufCMessage *message_of_part(const Wire__Part *part);
 /* The table row of a message, which must be an operation. */
@@ -82,7 +83,8 @@ void subtree_note_read(struct node_name note, struct tree_result *out);
 
 operation_check multi_is_valid, condition_is_valid;
 operation_apply tree_multi, tree_multi_check;
-/* Before FEATURE_POSIX a transaction has at most MULTI_PARTS_MAX parts, and its writes cannot use staged data. */
+/* True if the feature level allows this transaction. Below FEATURE_POSIX a transaction has at most MULTI_PARTS_MAX
+ * parts, and its writes cannot use staged data. */
 bool multi_is_of_level(const Wire__MultiOp *op, uint32_t level);
 
 /* ---- tree_lock.c, tree_quota.c, tree_reap.c ---- */
@@ -104,8 +106,8 @@ operation_apply tree_session_open, tree_session_attach, tree_session_close, tree
 
 /* ---- tree_scope.c ---- */
 
-/* Checks that the key (0: none) allows this use of the nodes that `message` addresses. ERR_KEY_REMOVED,
- * ERR_KEY_READ_ONLY, ERR_NOT_ADMIN, ERR_ACCESS, ERR_STALE. */
+/* Checks that the key allows this use of the nodes that `message` addresses. Key 0 means no key. Fails with
+ * ERR_KEY_REMOVED, ERR_KEY_READ_ONLY, ERR_NOT_ADMIN, ERR_ACCESS or ERR_STALE. */
 enum err scope_check_operation(struct tree *tree, uint64_t key, enum operation_scope what,
                                const ProtobufCMessage *message);
 
@@ -118,20 +120,21 @@ struct saved_answer {
     uint64_t ino;
     bool has_node;
     bool created;
-    bool in_order; /* the session keeps only this answer */
+    bool in_order; /* a ZooKeeper session, which saves only its last answer */
     bool removed;
     uint8_t lock_space; /* set for a lock request that was granted or queued; else 0 */
     size_t part_count;  /* parts of a transaction; else 0 */
-    /* a lookup fills in err, ino and created of each part; the memory is from tree_parts_reserve */
+    /* tree_answer_find fills in err, ino and created of each part. The memory comes from tree_parts_reserve. */
     struct tree_part *parts;
-    /* result of a recursive removal; after a lookup it is valid until the next entry */
+    /* The result of a recursive removal. After tree_answer_find it is valid until the next entry. */
     struct node_name note;
 };
 
-/* Looks up a saved answer and sets *out_found. ERR_ANSWER_LOST: the slot holds a newer answer. */
+/* Looks up a saved answer and sets *out_found. Fails with ERR_ANSWER_LOST if a newer answer has overwritten it. */
 enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence,
                           struct saved_answer *out, bool *out_found);
-/* Like tree_answer_find, for an in-order session. Also ERR_OUT_OF_ORDER: an earlier command is still missing. */
+/* Like tree_answer_find, for a ZooKeeper session, whose commands are applied in order. Also fails with ERR_OUT_OF_ORDER
+ * if an earlier command is still missing. */
 enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t sequence,
                                    struct saved_answer *out, bool *out_found);
 /* Restarts the sequence numbers of an in-order session. */

@@ -21,7 +21,7 @@
 
 /* ---- keys ---- */
 
-/* The bytes of an 'H' key, or of its key in histories.added. */
+/* Holds the key of an 'H' row, either as it is in the kv or as it is in histories.added. */
 struct past_key {
     size_t len;
     uint8_t bytes[8 + PAST_KEY_BYTES_MAX];
@@ -47,7 +47,8 @@ static struct row_key key_of_version(struct past_key *out, struct row_key row, u
     key_add(out, row.bytes, row.len);
     key_add(out, row.name.bytes, row.name.len);
     if (row.bytes[0] == DATA_ROW && row.len == NUMBER_PREFIX_BYTES) {
-        key_add(out, number, 4); /* chunk 0, whose key is a prefix of the others */
+        /* add the number 0, or this key would be a prefix of the other chunks' keys */
+        key_add(out, number, 4);
     }
     put_be64(number, zxid);
     key_add(out, number, sizeof(number));
@@ -56,7 +57,8 @@ static struct row_key key_of_version(struct past_key *out, struct row_key row, u
 
 /* ---- keeping ---- */
 
-/* True if the current entry has not yet added this row. Sets *out to the row's key in histories.added. */
+/* True if the current entry has not yet added this row to the history. Sets *out to the row's key in
+ * histories.added. */
 static bool is_new(const struct tree *tree, const struct history *history, struct row_key key,
                    struct past_key *out)
 {
@@ -100,7 +102,8 @@ void past_forget_added(struct tree *tree)
 
 struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
 {
-    /* Ephemeral nodes have no history, unless they were moved into an ephemeral directory and so have a past. */
+    /* Ephemeral nodes have no history. The exception is a node that was moved into an ephemeral directory, because it
+     * had a history before the move. */
     if (!tree_has_histories(tree) || attr->owner != 0 || (attr->within != 0 && attr->moved == 0)) {
         return NULL;
     }
@@ -108,8 +111,8 @@ struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
 }
 
 /* True if a directory's row changes only because an ephemeral child was added or removed. The history skips such
- * changes; else ephemeral lock nodes would fill it. Any other child would already have added a row to the history in
- * this entry. */
+ * changes, or ephemeral lock nodes would fill it. A change to a persistent child is recognised because it has already
+ * added a row to the history in this entry. */
 static bool is_about_ephemeral_child(const struct tree *tree, const struct node_attr *attr,
                                      struct row_key key, const struct buffer *old_row)
 {
@@ -190,8 +193,8 @@ static bool take_version(void *arg, const struct row *row)
     return false;
 }
 
-/* Replaces *out with the row as of `zxid`. Returns false and leaves *out unchanged if no later entry has kept the
- * row. */
+/* Replaces *out with the row as of `zxid`. Returns false and leaves *out unchanged if no later entry has saved an old
+ * version of the row. */
 static bool version_get(struct tree *tree, struct row_key key, uint64_t zxid, struct buffer *out)
 {
     struct past_key bytes;
@@ -278,12 +281,12 @@ bool past_has_path(struct tree *tree, const struct history *history, const struc
 
 /* ---- listing a directory ---- */
 
-/* A position in the names of a directory, either in the current rows or in the kept 'H' rows. */
+/* A position in the names of a directory, either among its current rows or among the old versions in its 'H' rows. */
 struct cursor {
-    size_t head_len; /* length of the key before the cookie */
-    size_t tail_len; /* length of the key after the name */
+    size_t head_len; /* number of key bytes that precede the cookie */
+    size_t tail_len; /* number of key bytes that follow the name */
     bool is_at_end;
-    struct past_key key; /* up to the end of the name */
+    struct past_key key; /* the current key, cut off after the name */
 };
 
 static bool take_name(void *arg, const struct row *row)
@@ -295,7 +298,7 @@ static bool take_name(void *arg, const struct row *row)
     return false;
 }
 
-/* Moves to the first name that is not below the cursor's key. */
+/* Moves the cursor to the first name at or after its key. */
 static void cursor_seek(struct tree *tree, struct cursor *cursor)
 {
     cursor->is_at_end = row_scan(tree, key_of_bytes(cursor->key.bytes, cursor->key.len),

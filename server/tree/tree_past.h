@@ -17,24 +17,26 @@
 /* The setting of a directory: its 'C' row. */
 struct history {
     struct tree_history state;
-    /* the setting has no effect, and is deleted when its journal is empty */
+    /* The setting no longer has an effect. It is deleted once its journal is empty. */
     bool is_removed;
     uint64_t start_zxid;     /* the entry that started the history */
-    uint64_t oldest_zxid;    /* the first entry in the journal; 0: the journal is empty */
+    uint64_t oldest_zxid;    /* first entry in the journal, or 0 if the journal is empty */
     uint64_t newest_zxid;    /* the last entry in the journal */
-    uint64_t due_zxid;       /* the entries up to here have expired */
+    uint64_t due_zxid;       /* entries up to this zxid have expired */
     uint64_t tick_zxid;      /* the entry of the newest tick (tree_expire.c) */
-    uint64_t tick_ms;        /* age of the ensemble at that tick */
-    uint64_t oldest_tick_ms; /* NO_TICK: there is none */
-    uint64_t drops_reports;  /* 1: the history has ended, and reports of hosts may be left */
+    uint64_t tick_ms;        /* ensemble age at the newest tick */
+    uint64_t oldest_tick_ms; /* ensemble age at the oldest tick, or NO_TICK */
+    /* 1 if the history has ended and its host reports are still to be removed */
+    uint64_t drops_reports;
 };
 
 struct histories {
     size_t count;
     size_t on_count;
-    /* The rows that the current entry has added to histories: be64(directory) key -> be64(bytes). NULL: none. */
+    /* The rows that the current entry has added to histories, or NULL. Maps be64(directory) plus the row's key to
+     * be64(size in bytes). */
     struct omap *added;
-    struct buffer row; /* valid within one function of these modules */
+    struct buffer row; /* scratch space, valid only within one function */
     /* ascending by ino; never changed inside a transaction */
     struct history settings[HISTORIES_MAX];
 };
@@ -42,20 +44,22 @@ struct histories {
 /* ---- tree_history.c ---- */
 
 void histories_load(struct tree *tree);
-/* The setting of this directory, even a removed one; NULL: there is none. */
+/* Returns the history setting of this directory, even if it is marked as removed, or NULL if there is none. */
 struct history *history_get(struct tree *tree, uint64_t ino);
-/* True if the node has a setting that is in effect. */
+/* True if the node has a history setting that is not marked as removed. */
 bool history_has_setting(struct tree *tree, uint64_t ino);
-/* The history that applies to the names in a directory; NULL: there is none. */
+/* Returns the history that applies to the names in a directory, or NULL if there is none. */
 struct history *history_of_dir(struct tree *tree, uint64_t dir);
 /* Writes the row of a setting. If the setting is marked as removed and its history has no rows left, deletes the
  * setting instead. That invalidates all pointers to settings. */
 void history_store(struct tree *tree, struct history *history);
-/* Checks that a name may move between these directories, or that a file may have a name in each. ERR_CROSS_HISTORY. */
+/* Checks that a rename or link between these directories stays within one history. Fails with ERR_CROSS_HISTORY if
+ * not. */
 enum err history_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir);
-/* Checks that a client may remove this node. ERR_HAS_HISTORY. */
+/* Checks that a client may remove this node. Fails with ERR_HAS_HISTORY if the node is a directory with its own
+ * history. */
 enum err history_check_removal(struct tree *tree, uint64_t ino);
-/* As tree_history_find; overwrites *place. */
+/* Like tree_history_find, but uses *place as scratch space. */
 enum err history_find(struct tree *tree, const struct tree_address *at,
                       const struct tree_identity *who, struct place *place, struct history **out,
                       size_t *out_dir_len);
@@ -64,31 +68,33 @@ void histories_end_entry(const struct apply *apply);
 
 /* ---- tree_past.c ---- */
 
-/* The history that keeps the rows of this node; NULL: there is none. */
+/* Returns the history that saves the old rows of this node, or NULL if there is none. */
 struct history *past_history_of(struct tree *tree, const struct node_attr *attr);
-/* Keeps a row of this node, if a history applies. Call it before every write of an N, R, F, D, X or A row. */
+/* Saves the current value of one of the node's rows in its history, if it has one. Call this before every write of an
+ * N, R, F, D, X or A row. */
 void past_keep(struct tree *tree, const struct node_attr *attr, struct row_key key);
 /* Calls past_keep and removes the row. */
 void past_remove(struct tree *tree, const struct node_attr *attr, struct row_key key);
-/* Hands the large data of a node that is being removed to its history. False: the node has no history, or no large
- * data. */
+/* Transfers the data chunks of a node that is being removed to its history. Returns false if the node has no history or
+ * no chunks. */
 bool past_keep_data(struct tree *tree, const struct node_attr *attr);
-/* Hides a node in all earlier states of a history. Call it when the history can no longer keep the node's rows. */
+/* Hides a node in all earlier states of a history. Call this when the history stops saving the node's old rows. */
 void past_hide(struct tree *tree, const struct history *history, uint64_t ino);
-/* Writes a row that expires with the current entry, unless the entry has written it already. */
+/* Writes a row that is dropped when the current entry expires from the history. Does nothing if the entry has already
+ * written the row. */
 void past_add(struct tree *tree, const struct history *history, struct row_key key,
               const void *value, size_t len);
-/* Forgets the rows that the current entry has added, at its end or after a rollback. */
+/* Clears histories.added. Call this at the end of an entry and after a rollback. */
 void past_forget_added(struct tree *tree);
 /* Like row_get, for a row of this node. If the node was read from the past, gets the row as of attr->past_zxid. */
 bool past_row_get(struct tree *tree, const struct node_attr *attr, struct row_key key,
                   struct buffer *out);
-/* Finds the history that covers an address, and loads its directory as of the address's zxid. Sets *out_dir_len like
- * tree_history_find. Also ERR_HISTORY_EXPIRED, ERR_HISTORY_FUTURE. */
+/* Finds the history that covers an address, and loads its directory as of the address's zxid. Sets *out_dir_len and
+ * fails like tree_history_find. May also fail with ERR_HISTORY_EXPIRED or ERR_HISTORY_FUTURE. */
 enum err past_enter(struct tree *tree, const struct tree_address *at,
                     const struct tree_identity *who, struct place *place, size_t *out_dir_len);
-/* True if the history shows a node as of the address's zxid. The first `len` bytes of the address's path name the node,
- * and the first dir_len bytes name the history's directory. */
+/* True if the history has a node at a prefix of at->path, as of at->zxid. The prefix has `len` bytes. The first dir_len
+ * bytes of the path name the history's directory. */
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,
                    size_t dir_len, size_t len);
 /* Like node_load_child, for a directory of the past. */
@@ -97,9 +103,9 @@ bool past_load_child(struct tree *tree, const struct node_attr *dir, struct node
 
 /* ---- tree_journal.c ---- */
 
-/* Notes the history and the path of a change, while its directory still exists. */
+/* Records the history and the path in a change. Call this while the node's directory still exists. */
 void journal_note(struct tree *tree, struct tree_change *change);
-/* Notes the new path of a rename that is complete. */
+/* Records the target path in the change of a rename. Call this after the node has moved. */
 void journal_note_target(struct tree *tree, struct tree_change *change);
 /* Writes the changes and the added rows of the current entry to the journal of a history. */
 void journal_write(const struct apply *apply, struct history *history);
@@ -117,12 +123,14 @@ struct journal_part {
 struct row_key journal_key(uint64_t dir, uint64_t zxid, uint32_t number);
 /* Decodes a row of a journal; the result points into `value`. */
 struct journal_part journal_part_of(const uint8_t *key, const uint8_t *value, size_t value_len);
-/* The key of a 'J' row of this kind, up to its first number. */
+/* Builds the start of a 'J' key: the history's directory, the kind of row, and the first number. */
 struct row_key key_of_journal(uint64_t dir, uint8_t kind, uint64_t number);
-/* Takes the next key of an added row from part->records. False: there are no more. */
+/* Reads the next key record from part->records. Such a record names a row that expires with the entry. Returns false if
+ * there are no more. */
 bool journal_next_key(struct journal_part *part, struct row_key *out);
 
 /* ---- tree_expire.c ---- */
 
-/* Drops a batch of the oldest entries that have expired or do not fit. The caller stores the setting. */
+/* Drops a batch of the oldest entries that have expired or exceed the size limit. The caller must call
+ * history_store. */
 void expire_batch(const struct apply *apply, struct history *history);

@@ -11,7 +11,8 @@
  */
 #include "server/tree/tree_internal.h"
 
-/* Work per turn: bytes of staged parts examined, or chunks written. Each takes about 10 ms. */
+/* Limits on the work of one turn: the bytes of staged parts to examine, and the chunks to write. Each amounts to about
+ * 10 ms. */
 #define TURN_PART_BYTES (4u * MIB)
 #define TURN_CHUNKS     PATCH_CHUNKS
 
@@ -20,8 +21,8 @@ struct patch {
     struct data_patch data;
     struct stage_part *parts; /* owned; the parts of the stage */
     uint32_t parts_known;
-    struct omap *rows; /* owned; the draft, between turns */
-    uint64_t digest;   /* including these rows */
+    struct omap *rows; /* owned; holds the draft between turns */
+    uint64_t digest;   /* the tree's digest with the draft applied */
 };
 
 /* Copies the source node's data for the current window. */
@@ -124,7 +125,8 @@ bool patch_do(struct tree *tree, struct node *node, const struct write_plan *pla
     bool is_little = plan->stage.part_count == 0 &&
                      plan->bytes + plan->saved <= TURN_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
 
-    if (is_little || tree->draft != NULL) { /* a transaction does not pause within a part */
+    /* a part of a transaction is always written in one turn */
+    if (is_little || tree->draft != NULL) {
         do_at_once(tree, node, plan);
         return true;
     }

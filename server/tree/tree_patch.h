@@ -12,25 +12,25 @@ struct apply;
 struct stage {
     uint64_t session;
     uint64_t id;
-    uint32_t part_count; /* 0: there is no such stage */
+    uint32_t part_count; /* 0 if the stage does not exist */
     uint32_t highest;    /* highest part number */
     uint64_t row_bytes;  /* size counted against STAGED_BYTES_MAX */
     uint64_t end;        /* offset after the last byte of all ranges */
     uint64_t append_bytes;
 };
 
-/* Finds the stage that an operation names and checks that it has `part_count` parts. Id 0 means no stage and gives a
- * zeroed *out. ERR_STAGE_LOST. */
+/* Finds the stage that an operation names. Id 0 means no stage and gives a zeroed *out. Fails with ERR_STAGE_LOST
+ * unless the stage has exactly the parts 0 to part_count - 1. */
 enum err stage_find(const struct apply *apply, uint64_t id, uint32_t part_count, struct stage *out);
-/* The offsets that a part writes to in a patch. */
+/* The ranges of file offsets that one part of a stage writes. */
 struct stage_part {
-    uint64_t from; /* [from, to) covers all its ranges */
+    uint64_t from; /* [from, to) covers all ranges of the part */
     uint64_t to;
     uint64_t append_at;
     uint64_t append_to;
 };
-/* Fills in `parts` from index `known` on, until about `bytes` bytes were read. The appended bytes of the first part go
- * to append_at. Returns the number of parts known now. */
+/* Fills in `parts`, starting at index `known`, and stops after reading about `bytes` bytes. append_at is the offset at
+ * which the first part appends. Returns the number of parts that are now filled in. */
 uint32_t stage_scan(struct tree *tree, const struct stage *stage, struct stage_part *parts,
                     uint32_t known, uint64_t append_at, size_t bytes);
 /* Writes the staged bytes that fall into the patch's window. `parts` must be complete. */
@@ -38,7 +38,6 @@ void stage_patch(const struct stage *stage, struct data_patch *patch,
                  const struct stage_part *parts);
 /* The appended bytes of one part; valid until the next part is loaded. */
 struct node_name stage_bytes(struct tree *tree, const struct stage *stage, uint32_t number);
-/* Removes the stage. */
 void stage_drop(struct tree *tree, const struct stage *stage);
 /* Removes all stages of a session. */
 void tree_stages_drop(struct tree *tree, uint64_t session);
@@ -48,14 +47,14 @@ struct write_plan {
     const Wire__WriteOp *op;
     struct stage stage;
     const struct node *from; /* node whose data is copied first; NULL: none */
-    uint64_t kept;           /* old data that is preserved */
-    uint64_t append_at;      /* after all writes except the append */
+    uint64_t kept;           /* length of the old data that is preserved */
+    uint64_t append_at;      /* length of the data just before the append */
     uint64_t bytes;          /* final length */
-    uint64_t saved;          /* truncated data that a history has to copy */
+    uint64_t saved;          /* number of truncated bytes that a history has to copy */
 };
 
-/* Plans a write to data of old_bytes: finds its stage and source and computes its lengths (tree_file.c).
- * ERR_STAGE_LOST, ERR_FILE_TOO_BIG, and the errors of reading the source. */
+/* Plans a write to a node that has old_bytes of data. Finds the stage and the source node, and computes the lengths
+ * (tree_file.c). Fails with ERR_STAGE_LOST, ERR_FILE_TOO_BIG, or an error from reading the source. */
 enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t old_bytes,
                          struct write_plan *out);
 /* Writes the node's new data, including the staged parts. The caller must then call node_store and stage_drop. Returns

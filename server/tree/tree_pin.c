@@ -214,7 +214,7 @@ enum err tree_rollout(struct apply *apply, const void *message)
     } else if (row_read(tree, key) != NULL) {
         row_remove(tree, key);
     } else {
-        return ERR_OK; /* No host needs to be woken. */
+        return ERR_OK; /* No pin has changed, so no host needs to be notified. */
     }
     if (err == ERR_OK) {
         apply->out->pin_path = tree_event_name(tree, name_from_wire(op->at->path));

@@ -8,7 +8,8 @@
 #include "server/tree/tree_history.h"
 #include "server/tree/tree_internal.h"
 
-/* A path of a report or pin. It moves with the directory that has the history. */
+/* The path that a report or pin refers to. It is relative to the history's directory, so it follows renames of that
+ * directory. */
 struct watched_path {
     uint64_t dir;          /* the directory with the history */
     struct node_name path; /* relative: empty, or with a slash before each name */
@@ -16,10 +17,10 @@ struct watched_path {
 
 struct pin {
     struct watched_path at;
-    uint64_t zxid; /* the other hosts stay at this state */
+    uint64_t zxid; /* hosts not matching `only` stay at this zxid */
     int64_t time_ns;
-    uint64_t key;          /* key of the client that set the patterns */
-    struct node_name only; /* patterns of the host names that may take new changes */
+    uint64_t key;          /* key of the client that set `only` */
+    struct node_name only; /* patterns of the host names that may load new changes */
 };
 
 /* All pins of the tree. Must start zeroed; the owner frees `rows`. */
@@ -30,19 +31,20 @@ struct pins {
 };
 
 void pins_load(struct tree *tree, struct pins *out);
-/* True if the host may take new changes. `host` ends with a NUL. */
+/* True if the pin lets this host load new changes. `host` is NUL-terminated. */
 bool pin_admits(const struct pin *pin, const char *host);
 /* Removes the pins of a history that has ended. */
 void pins_drop(struct tree *tree, uint64_t dir);
 
 /* Checks access to an absolute path, or to its nearest existing ancestor. `wanted` is ACCESS_READ or ACCESS_WRITE.
- * ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG. */
+ * Fails with ERR_ACCESS, ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
 enum err watched_path_check(struct tree *tree, struct node_name path,
                             const struct tree_identity *who, enum access wanted);
-/* Splits an absolute path after dir_len bytes, as returned by tree_history_find. The result points into `path`. */
+/* Makes an absolute path relative to the history's directory `dir`. dir_len comes from tree_history_find. The result
+ * points into `path`. */
 struct watched_path watched_path_in(uint64_t dir, struct node_name path, size_t dir_len);
-/* Finds the history of an operation's address, and checks access. out->path points into `at`. ERR_INVALID: the address
- * is not a path. ERR_NO_HISTORY, and the errors of watched_path_check. */
+/* Finds the history of an operation's address, and checks access. out->path points into `at`. Fails with ERR_INVALID if
+ * the address is not a path, with ERR_NO_HISTORY, or with an error of watched_path_check. */
 enum err watched_path_find(const struct apply *apply, const Wire__Address *at, enum access wanted,
                            struct watched_path *out);
 
@@ -50,8 +52,8 @@ enum err watched_path_find(const struct apply *apply, const Wire__Address *at, e
 
 #define REPORT_BATCH_MAX 128u
 
-/* A host's last ReportOp. The first four fields are the report's name, so a client cannot replace the report of another
- * key or user. */
+/* The last ReportOp of a host. The first four fields together are the report's name. They include the key and the user,
+ * so a client cannot replace a report that was sent with another key or by another user. */
 struct report {
     struct watched_path at;
     struct node_name host;
@@ -76,11 +78,11 @@ struct report_batch {
 
 /* Replaces the batch with the first count_max reports of sessions above `after`. */
 void reports_load(struct tree *tree, uint64_t after, size_t count_max, struct report_batch *out);
-/* Replaces the batch with the report that has the same name as `name`, or empties it. */
+/* Replaces the batch with the stored report whose name equals that of `name`. Empties the batch if there is none. */
 void reports_find(struct tree *tree, const struct report *name, struct report_batch *out);
 /* True if the report's session has ended. */
 bool report_is_away(struct tree *tree, const struct report *report);
-/* True if a host may report under this name. */
+/* True if `host` is a valid host name for a report. */
 bool report_host_is_valid(ProtobufCBinaryData host);
-/* Removes a batch of the reports of a history that has ended. Returns true if none are left. */
+/* Removes one batch of the reports that belong to an ended history. Returns true if none are left. */
 bool reports_drop(struct tree *tree, uint64_t dir);

@@ -37,7 +37,7 @@ size_t tree_short_name(struct node_name name, char out[static SHORT_NAME_BYTES_M
     return head + TAIL_BYTES;
 }
 
-/* Parses the cookie of a short name. False: `name` is not a short name. */
+/* Extracts the cookie from a short name. Returns false if `name` is not a short name. */
 static bool parse_cookie(const uint8_t *name, size_t len, uint64_t *out)
 {
     *out = 0;
@@ -74,7 +74,7 @@ static bool match_short_name(void *arg, const struct row *row)
     return false;
 }
 
-/* Loads the child that has this short name. False: none has. */
+/* Loads the child that has this short name. Returns false if there is none. */
 static bool load_by_short_name(struct tree *tree, uint64_t parent, struct node_name name,
                                struct node *out)
 {
@@ -213,7 +213,7 @@ void path_cache_note_stored(struct tree *tree, const struct node_attr *attr)
     }
 }
 
-/* True if the caller needs no permission check on these directories. */
+/* True if the caller needs no permission check on the ancestors of the cached directory. */
 static bool may_skip(const struct path_above *above, const struct tree_identity *who)
 {
     return who->trusted || (who->zookeeper_len != 0 && above->is_open);
@@ -241,7 +241,7 @@ static size_t start_from_cache(struct tree *tree, const struct tree_address *at,
     return len;
 }
 
-/* Caches the directory of the last name. Its path is the first `len` bytes. */
+/* Caches the parent directory of the resolved node. The first `len` bytes of at->path name that directory. */
 static void cache_path(struct tree *tree, const struct tree_address *at, size_t len,
                        struct path_above above, const struct place *place)
 {
@@ -270,7 +270,7 @@ static enum err resolve_path(struct tree *tree, const struct tree_address *at,
     bool is_open = passed == 0 || tree->path_cache.above.is_open;
     while (path_next_name(name_of(at->path, at->path_len), &offset, &name)) {
         if (!place->has_node) {
-            place->has_parent = false; /* a directory on the way is missing, not the last name */
+            place->has_parent = false; /* an ancestor is missing, not just the last name */
             return ERR_NO_NODE;
         }
         above = (struct path_above){.moved = place->moved, .is_open = is_open};
@@ -337,7 +337,7 @@ enum err place_resolve(struct tree *tree, const struct tree_address *at,
         at->path_len != 0 ? resolve_path(tree, at, who, out) : resolve_ino(tree, at, who, out);
     if (who->zookeeper_len != 0 &&
         (err == ERR_NOT_DIR || err == ERR_BAD_NAME || err == ERR_NAME_TOO_LONG)) {
-        err = ERR_NO_NODE; /* ZooKeeper treats an impossible path as missing */
+        err = ERR_NO_NODE; /* ZooKeeper reports an invalid path as a missing node */
     }
     return err;
 }
@@ -376,7 +376,7 @@ enum err place_find_dir(const struct apply *apply, const Wire__Address *at, uint
     if (at->path.len != 0) {
         const uint8_t *slash = memrchr(path, '/', at->path.len);
         if (slash == NULL || (slash == path + 1 && *path == '/')) {
-            return ERR_BAD_NAME; /* "name", or "//name", which is not a name in "/" */
+            return ERR_BAD_NAME; /* a relative path, or "//name" */
         }
         dir.path = path;
         dir.path_len = slash == path ? 1 : (size_t)(slash - path);

@@ -13,42 +13,43 @@ struct apply;
 struct place {
     struct node *parent;
     struct node *node;
-    bool has_parent; /* *parent is loaded; never for the root */
+    bool has_parent; /* *parent is loaded; always false for the root */
     bool has_node;
-    uint64_t moved;        /* found by path: the newest `moved` of the nodes on it */
-    bool is_short;         /* found by a short name, which a node created later may take over */
+    uint64_t moved;        /* after a lookup by path, the highest attr.moved along the path */
+    bool is_short;         /* found by its short name, which may later refer to another node */
     bool hides_native;     /* the root hides native nodes from this ZooKeeper client */
     struct node_name name; /* points into name_bytes */
     uint8_t name_bytes[NAME_BYTES_MAX];
     struct node slots[2];
 };
 
-/* The facts about the ancestors of a cached directory. */
+/* What the path cache knows about the ancestors of its directory. */
 struct path_above {
     uint64_t moved; /* as in struct place */
-    bool is_open;   /* every ZooKeeper client may pass all directories above it */
+    bool is_open;   /* every ZooKeeper client may traverse all the ancestors */
 };
 
 /* Caches the directory of the last resolved path, because the next path often passes through the same directory. */
 struct path_cache {
-    struct buffer path; /* empty: nothing is known */
-    uint64_t parent;    /* ino of the directory's parent */
+    struct buffer path; /* the directory's path, or empty if nothing is cached */
+    uint64_t parent;    /* ino of the cached directory's parent */
     struct path_above above;
 };
 
 /* Invalidates the path cache, because a node's path may have changed or vanished. */
 void path_cache_clear(struct tree *tree);
-/* Call for each stored node. The node may be on the cached path, and may now deny access to ZooKeeper clients. */
+/* Call whenever a node is stored. If the node is on the cached path, its new permissions may deny access to ZooKeeper
+ * clients. */
 void path_cache_note_stored(struct tree *tree, const struct node_attr *attr);
 
 void place_init(struct place *place);
-/* Starts a place at the node `ino`, without permission checks. False: there is no such node. */
+/* Loads the node `ino` into *out, without permission checks. Returns false if there is no such node. */
 bool place_load(struct tree *tree, uint64_t ino, struct place *out);
-/* Inserts a slash and a name at the start of a path. False: no memory. */
+/* Inserts a slash and a name at the start of a path. Returns false if out of memory. */
 bool path_prepend(struct buffer *path, struct node_name name);
-/* Like path_next. */
+/* Like path_next in common/path.h, for a struct node_name. */
 bool path_next_name(struct node_name path, size_t *offset, struct node_name *out);
-/* Resolves an address. A missing last name is no error: then has_node is false and has_parent is true. */
+/* Resolves an address. If only the last name is missing, this succeeds with has_node false and has_parent true. */
 enum err place_resolve(struct tree *tree, const struct tree_address *at,
                        const struct tree_identity *who, struct place *out);
 /* Like place_resolve, but returns ERR_NO_NODE if the node is missing. */
@@ -61,8 +62,8 @@ void place_load_parent(struct tree *tree, struct place *place);
 /* Descends from the current node to the child with this name, which may be missing. */
 enum err place_step(struct tree *tree, const struct tree_identity *who, struct place *place,
                     struct node_name name);
-/* Splits an address into a directory and a name in it, which is not yet checked, and finds the directory. A ZooKeeper
- * client needs `perms` on the directory. */
+/* Splits an address into a directory and a last name, and loads the directory. The name is not validated yet. A
+ * ZooKeeper client needs `perms` on the directory. */
 enum err place_find_dir(const struct apply *apply, const Wire__Address *at, uint32_t perms,
                         struct place *out, struct node_name *out_name);
 bool address_is_valid(const Wire__Address *at);

@@ -30,7 +30,7 @@ struct entry {
     uint32_t id;
 };
 
-/* The next entry; false at the end. */
+/* Reads the next ACL entry. Returns false at the end. */
 static bool next(const uint8_t *acl, size_t len, size_t *at, struct entry *out)
 {
     if (*at == 0) {
@@ -48,7 +48,8 @@ static bool next(const uint8_t *acl, size_t len, size_t *at, struct entry *out)
     return true;
 }
 
-/* The tags that may follow `tag`; 0 means the start. Named users and groups need a mask. */
+/* Returns the tags that may follow `tag`, or that may come first if `tag` is 0. An ACL with named users or groups must
+ * have a mask entry. */
 static unsigned tags_after(unsigned tag, bool has_users)
 {
     switch (tag) {
@@ -91,7 +92,8 @@ bool posix_acl_is_valid(const uint8_t *acl, size_t len)
     return le32toh(version) == ACL_VERSION && before == TAG_OTHER;
 }
 
-/* The shift of an entry's permissions in a mode. Not for named users and groups. */
+/* Returns the position of an ACL entry's permission bits within a mode. The tag must not be that of a named user or
+ * group. */
 static unsigned shift_of(uint16_t tag)
 {
     if (tag == TAG_OWNER) {
@@ -134,7 +136,8 @@ void posix_acl_show(uint8_t *acl, size_t len, uint32_t mode, bool read_searches)
     }
 }
 
-/* Any matching group may grant a request, but a single group must grant all of it. */
+/* As in acl(5), one of the user's groups must grant all of `wanted`. Permissions of different groups are not
+ * combined. */
 bool posix_acl_grants(const uint8_t *acl, size_t len, uint32_t gid, const struct tree_identity *who,
                       unsigned wanted)
 {

@@ -17,14 +17,14 @@
 /* True if the entries form a complete ACL in the required order. */
 bool posix_acl_is_valid(const uint8_t *acl, size_t len);
 
-/* The permission bits (0777) of a valid ACL. Sets *out_more if the bits cannot express the whole ACL. */
+/* Returns the permission bits (0777) of a valid ACL. Sets *out_more if the mode bits alone cannot express the ACL. */
 uint32_t posix_acl_mode(const uint8_t *acl, size_t len, bool *out_more);
 
-/* Updates a stored ACL from the node's current mode. With `read_searches`, read permission implies search permission.
- * Mounts show the directories of ZooKeeper clients that way. */
+/* Updates a stored ACL from the node's current mode. If `read_searches` is set, read permission implies search
+ * permission, as mounts show it for directories that ZooKeeper clients created. */
 void posix_acl_show(uint8_t *acl, size_t len, uint32_t mode, bool read_searches);
 
-/* True if an ACL, updated by posix_acl_show, grants `wanted` (a sum of enum access) to a user other than the owner. An
- * empty mask grants nothing to the entries that it covers. */
+/* True if the ACL grants `wanted` (a sum of enum access) to a user other than the owner. The ACL must have been updated
+ * by posix_acl_show. If the mask is empty, the entries that it limits grant nothing. */
 bool posix_acl_grants(const uint8_t *acl, size_t len, uint32_t gid, const struct tree_identity *who,
                       unsigned wanted);

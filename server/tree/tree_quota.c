@@ -98,7 +98,7 @@ void quota_remove(struct tree *tree, uint64_t ino)
 
 /* ---- the quotas above a node ---- */
 
-/* Moves *ino to the nearest directory with a quota at or above it. False: there is none. */
+/* Sets *ino to the nearest directory at or above it that has a quota. Returns false if there is none. */
 static bool climb(struct tree *tree, uint64_t *ino)
 {
     if (tree->quota_count == 0) {
@@ -224,8 +224,8 @@ static int compare_inos(const void *a, const void *b)
     return (*left > *right) - (*left < *right);
 }
 
-/* Corrects the counts so that a hard-linked file counts once. ERR_CROSS_QUOTA: a file has a name outside the
- * subtree. */
+/* Corrects the counts so that a hard-linked file counts once. Fails with ERR_CROSS_QUOTA if a file also has a name
+ * outside the subtree. */
 static enum err count_once(struct tree *tree, const struct buffer *linked, struct tree_quota *quota)
 {
     uint64_t *inos = (uint64_t *)(void *)linked->data;

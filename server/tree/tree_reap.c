@@ -17,8 +17,8 @@
 #include "server/tree/tree_operation.h"
 
 #define NS_PER_MS 1000000
-/* The age is logged at least this often while a node depends on it. A restart of all replicas loses the unlogged
- * time. */
+/* The ensemble's age is written to the log at least this often while any node depends on it. If all replicas restart,
+ * the time since the last such entry is lost. */
 #define AGE_RECORD_MS 600000u
 
 static bool is_reapable(const struct node_attr *attr)
@@ -42,7 +42,7 @@ void reapable_removed(struct tree *tree, const struct node_attr *attr)
 
 /* ---- the age ---- */
 
-/* Reads the age stored in a row. False: the row is missing or empty. */
+/* Reads the ensemble age stored in a row. Returns false if the row is missing or empty. */
 static bool get_age(struct tree *tree, struct row_key key, uint64_t *out_ms)
 {
     const struct buffer *row = row_read(tree, key);
@@ -94,7 +94,7 @@ enum due {
     DUE_REMOVE,
 };
 
-/* `now`: the age in ms from FEATURE_GUARDS on, else the date in ns. */
+/* `now` is the ensemble's age in ms. Below FEATURE_GUARDS it is the date in ns. */
 static enum due due_of(struct tree *tree, const struct node_attr *attr, int64_t now)
 {
     uint64_t start_ms = 0;
@@ -106,7 +106,8 @@ static enum due due_of(struct tree *tree, const struct node_attr *attr, int64_t 
         return attr->children == 0 && attr->creates != 0 ? DUE_REMOVE : DUE_NOT;
     }
     if (tree->feature_level < FEATURE_GUARDS) {
-        /* TTL_MS_MAX is far below 2^63 ns; mtime may be anything, so nothing is added to it. */
+        /* Subtract from `now` to avoid an overflow. The mtime can have any value, while TTL_MS_MAX is far below 2^63
+         * ns. */
         return attr->children == 0 && now - (int64_t)attr->ttl_ms * NS_PER_MS > attr->mtime_ns
                    ? DUE_REMOVE
                    : DUE_NOT;

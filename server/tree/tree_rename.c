@@ -20,7 +20,8 @@ static bool is_above(struct tree *tree, const struct node *node, uint64_t below)
     return below == node->attr.ino;
 }
 
-/* Moving a directory to another parent changes its "..", which needs write permission on it. */
+/* Moving a directory to another parent changes its ".." entry, so the caller needs write permission on the
+ * directory. */
 static enum err check_moved(const struct apply *apply, const struct node *node,
                             const struct node *to_parent)
 {
@@ -62,8 +63,8 @@ static enum err check_replace(const struct node_attr *node, const struct node_at
     return old->children != 0 || old->data_bytes != 0 ? ERR_NOT_EMPTY : ERR_OK;
 }
 
-/* Resolves source and target, each with its parent. If the parent is the same, both must share one struct; else the
- * second store would undo the first. */
+/* Resolves source and target, each with its parent. If they have the same parent, both point to one struct. With two
+ * copies, storing the second would undo the changes to the first. */
 static enum err find_both(struct apply *apply, const Wire__RenameOp *op)
 {
     struct tree *tree = apply->tree;
@@ -83,7 +84,7 @@ static enum err find_both(struct apply *apply, const Wire__RenameOp *op)
         place_load_parent(tree, to);
     }
     if (!from->has_parent || !to->has_parent) {
-        return ERR_INVALID; /* the root stays where it is */
+        return ERR_INVALID; /* the root cannot be renamed or replaced */
     }
     if (op->exchange && !to->has_node) {
         return ERR_NO_NODE;
@@ -208,7 +209,8 @@ static void put_at(const struct apply *apply, struct node *node, const struct no
     node_store_path(apply->tree, node);
 }
 
-/* Moves a node to a name that is free or that it takes over. `change` locates the ACL of the replaced node. */
+/* Moves a node to the target name, replacing any node that is there. `change` tells where the replaced node's ACL was
+ * saved. */
 static void move(struct apply *apply, struct place *from, struct place *to,
                  const struct tree_change *change)
 {
@@ -269,8 +271,8 @@ bool rename_is_valid(const void *message)
            !((op->no_replace || op->whiteout) && op->exchange);
 }
 
-/* renameat2(2), RENAME_WHITEOUT: a character device 0/0 tells overlayfs that the name is gone. `name` must point into
- * the memory for this entry's results. */
+/* Implements RENAME_WHITEOUT of renameat2(2). Creates a character device 0/0, which tells overlayfs that the name is
+ * gone. `name` must point into the memory for this entry's results. */
 static enum err leave_whiteout(struct apply *apply, const Wire__RenameOp *op, uint64_t dir,
                                struct node_name name)
 {
@@ -306,7 +308,7 @@ static enum err rename_node(struct apply *apply, const void *message)
     }
     if (to->has_node && to->node->attr.ino == from->node->attr.ino) {
         fill_in(apply, from, to);
-        return ERR_OK; /* rename(2): the same node, perhaps by two names: nothing to do */
+        return ERR_OK; /* both names refer to the same node, so rename(2) does nothing */
     }
     const struct zk_quota_change usage = usage_of(from, to, op->exchange);
     err = check(apply, op, &usage);

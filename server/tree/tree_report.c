@@ -30,10 +30,10 @@ static const struct row_field report_fields[] = {
     ROW_FIELD(report, at.path.len, 2), {0},
 };
 
-/* The row 'Y' 's': the number of reports, and the cursor that removes old ones. */
+/* The content of the 'Y' 's' row: the number of reports, and the position of the sweep that removes old reports. */
 struct sweep {
     uint64_t count;
-    uint64_t after; /* the cursor: a session */
+    uint64_t after; /* session id after which the sweep continues */
 };
 
 /* ---- rows ---- */
@@ -138,7 +138,7 @@ static void batch_finish(struct report_batch *batch)
     }
 }
 
-/* Replaces the batch with the report of a session. False: the session has none. */
+/* Replaces the batch with the report of a session. Returns false if the session has none. */
 static bool batch_get(struct tree *tree, uint64_t session, struct report_batch *out)
 {
     const struct buffer *row = row_read(tree, key_of_kind('r', session));
@@ -196,7 +196,8 @@ bool report_is_away(struct tree *tree, const struct report *report)
     return !tree_session_get(tree, report->session, &session);
 }
 
-/* True if the history of the report has ended, or if its session has ended and it is too old or there are too many. */
+/* True if the report should be removed. That is the case if its history has ended. A report whose session has ended is
+ * also removed when it is too old, or when there are too many reports. */
 static bool is_due(struct tree *tree, const struct report *report, const struct sweep *sweep,
                    uint64_t age_ms)
 {
@@ -266,7 +267,7 @@ bool report_is_valid(const void *message)
            op->output.len <= REPORT_OUTPUT_BYTES_MAX;
 }
 
-/* Gives the report's name to its session. Removes the earlier reports of that name and of that session. */
+/* Maps the report's name to its session. First removes any earlier report with that name or from that session. */
 static void assign_name(struct tree *tree, const struct report *report, struct sweep *sweep,
                         struct report_batch *batch)
 {

@@ -14,10 +14,10 @@
 #define obstack_chunk_alloc malloc
 #define obstack_chunk_free  free
 
-/* A page ends after this much work. A report or a node costs 1, which is one or two microseconds. */
+/* The maximum cost of one page. Examining a report or a node costs 1, which takes one or two microseconds. */
 #define PAGE_WORK_MAX   1500u
-#define WORK_GROUP      8u  /* finding the absolute path of a group */
-#define WORK_NEWEST     24u /* checking access to that path, and finding its newest change */
+#define WORK_GROUP      8u  /* cost of finding the absolute path of a group */
+#define WORK_NEWEST     24u /* cost of checking access to a path and finding its newest change */
 #define WORK_BYTES      64u /* copying or matching this many bytes costs 1 */
 #define GROUPS_PAGE_MAX (PINS_MAX + PAGE_WORK_MAX / WORK_GROUP + 1)
 
@@ -34,7 +34,7 @@ struct group {
     bool is_counted;
     bool is_readable;
     enum output_access output;
-    uint64_t since_zxid; /* of its history */
+    uint64_t since_zxid; /* since_zxid of the path's history */
     size_t pin_count;
     uint8_t pins[PINS_MAX]; /* indexes of the pins that apply to the path */
     Wire__Rollout rollout;
@@ -137,7 +137,8 @@ static bool walk_child(void *arg, const uint8_t *name, size_t name_len, uint64_t
     return walk->is_readable || same;
 }
 
-/* True if the reader may read all nodes below a readable path. False if they are too many to check. */
+/* True if the reader may read all nodes below `path`, which itself must be readable. Returns false if there are too
+ * many nodes to check. */
 static bool may_read_all(struct page *page, struct node_name path)
 {
     struct tree_address at = {.path = path.bytes, .path_len = path.len};
@@ -179,8 +180,8 @@ static bool shows_output(struct page *page, struct group *group, const struct re
 
 /* ---- groups ---- */
 
-/* Finds the history of a path. Returns false if that is no longer the history of `dir`, for example because a directory
- * in between now has its own setting. */
+/* Finds the history of a path. Returns false if the path no longer belongs to the history of `dir`. That happens, for
+ * example, when a directory between them gets its own setting. */
 static bool find_history(struct tree *tree, struct node_name path, uint64_t dir,
                          struct tree_history *out)
 {
@@ -189,8 +190,8 @@ static bool find_history(struct tree *tree, struct node_name path, uint64_t dir,
     return tree_history_find(tree, path, &trusted, out, &dir_len) == ERR_OK && out->ino == dir;
 }
 
-/* A pin applies to the paths below it in its history. It also applies to all paths above it, because a host that
- * reloads such a path would also load the pinned change. */
+/* Finds the pins that apply to the group's path. A pin applies to the paths below it in the same history. It also
+ * applies to all paths above it, because a host that reloads such a path would also load the pinned change. */
 static void find_pins(struct page *page, struct group *group)
 {
     for (size_t i = 0; i < page->pins.count; i++) {
@@ -205,7 +206,7 @@ static void find_pins(struct page *page, struct group *group)
     }
 }
 
-/* Describes the oldest pin of the group. */
+/* Copies the oldest pin that applies to the group into the group's answer. */
 static void show_pin(struct page *page, struct group *group)
 {
     static const char hidden[] = "-";
@@ -272,7 +273,7 @@ static struct group *group_of(struct page *page, const struct watched_path *at)
 
 /* ---- hosts ---- */
 
-/* The newest state of the group's path that the host may take; 0: any. */
+/* Returns the newest zxid of the group's path that the pins let this host load, or 0 if no pin restricts the host. */
 static uint64_t allowed_zxid(struct page *page, const struct group *group, struct node_name host)
 {
     char name[HOST_NAME_BYTES_MAX + 1];
@@ -298,7 +299,8 @@ static Wire__HostState state_of(struct page *page, const struct group *group,
         return WIRE__HOST_STATE__HOST_AWAY;
     }
     uint64_t allowed = allowed_zxid(page, group, report->host);
-    /* The history may have dropped a change that came after the pin. */
+    /* The host is pinned if there is a change that it may not load. If the pin is older than the history, such a change
+     * may have expired, so assume that there is one. */
     if (allowed != 0 && (allowed < group->rollout.zxid || allowed < group->since_zxid)) {
         return WIRE__HOST_STATE__HOST_PINNED;
     }
@@ -365,7 +367,7 @@ static void count_report(struct page *page, const struct report *report)
 
 /* ---- pages ---- */
 
-/* True if the path has a history, or a directory below it has one that the reader may read. */
+/* True if the requested path has a history, or if the reader may read a directory below it that has one. */
 static bool has_history(struct page *page)
 {
     struct tree_history history;
@@ -412,7 +414,7 @@ static enum err read_hosts(struct page *page)
     return ERR_OK;
 }
 
-/* Answers a host that asks which state it may take. */
+/* Answers a host that asks up to which zxid it may load changes. */
 static enum err read_host(struct page *page)
 {
     const struct tree_identity *who = &page->reader->who;

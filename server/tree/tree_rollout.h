@@ -13,9 +13,10 @@
 
 struct tree_rollout_reader {
     struct tree_identity who; /* includes the reader's key */
-    /* the key is bound to a directory: no names or output of other keys are shown */
+    /* The reader's key is bound to a directory, so host names and output sent with other keys are hidden. */
     bool is_bound;
-    /* Also counts the hosts of paths that the reader may not read. These rollouts have an empty path and no reports. */
+    /* If set, also count the hosts of paths that the reader may not read. Such rollouts are returned with an empty path
+     * and no reports. */
     bool counts_all;
 };
 
@@ -26,12 +27,12 @@ struct tree_rollout_page {
     size_t report_count;
     Wire__HostReport **reports;
     uint64_t allowed_zxid;
-    uint64_t next_cookie; /* 0: this is the last page */
+    uint64_t next_cookie; /* 0 on the last page */
 };
 
-/* Reads one page. After ERR_OK, free *out with tree_rollout_page_free. The page does not point into the tree.
- * ERR_NO_HISTORY: there is no history at, above or below the path. ERR_INVALID, ERR_ACCESS, ERR_BAD_NAME,
- * ERR_NAME_TOO_LONG, ERR_MEMORY. */
+/* Reads one page of the answer. After ERR_OK, free *out with tree_rollout_page_free. The page does not point into the
+ * tree. Fails with ERR_NO_HISTORY if there is no history at, above or below the path. May also fail with ERR_INVALID,
+ * ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG or ERR_MEMORY. */
 enum err tree_rollout_read(struct tree *tree, const Wire__RolloutRead *read,
                            const struct tree_rollout_reader *reader,
                            struct tree_rollout_page **out);

@@ -14,10 +14,10 @@
 
 #include "server/tree/tree_internal.h"
 
-/* Distinguishes a removal from writing an empty value. */
+/* Marks a removal in the digest, so that it differs from writing an empty value. */
 #define DIGEST_REMOVED 0x9e3779b97f4a7c15ULL
 
-#define COOKIE_MIN 16u /* smaller cookies are left to readers, for "." and the like */
+#define COOKIE_MIN 16u /* lower cookies are reserved for entries such as "." */
 #define NAME_AT    17u /* offset of the name in a key with two numbers */
 
 uint64_t digest_with(uint64_t digest, const void *bytes, size_t len)
@@ -103,7 +103,7 @@ uint8_t *fields_encode(const struct row_field *fields, const void *from, uint8_t
     for (; fields->bytes != 0; fields++) {
         size_t bytes = fields->bytes;
         const void *member = (const char *)from + fields->offset;
-        if (bytes == 8) { /* the usual case */
+        if (bytes == 8) {
             put_be64(to, *(const uint64_t *)member);
         } else if (bytes > 8) {
             memcpy(to, member, bytes);
@@ -131,7 +131,7 @@ void fields_decode(const struct row_field *fields, const uint8_t *from, size_t l
     for (size_t at = 0; fields->bytes != 0 && at < len; at += fields->bytes, fields++) {
         void *member = (char *)out + fields->offset;
         CHECK_OP(at + fields->bytes, <=, len);
-        if (fields->bytes == 8) { /* the usual case */
+        if (fields->bytes == 8) {
             *(uint64_t *)member = get_be64(from + at);
         } else if (fields->bytes > 8) {
             memcpy(member, from + at, fields->bytes);
@@ -160,7 +160,7 @@ void append_number(struct buffer *buffer, uint64_t number, size_t bytes)
 
 /* ---- one row ---- */
 
-/* The full key, including its name; valid until the next call. */
+/* Returns the key as one byte string, including its name. The result is valid until the next call. */
 static struct node_name full_key(struct tree *tree, const struct row_key *key)
 {
     if (key->name.len == 0) {
@@ -218,8 +218,8 @@ bool row_is_cached(struct tree *tree, struct row_key key, size_t prefix_len)
     return tree->kv.is_cached(tree->kv.context, row.bytes, row.len, prefix_len);
 }
 
-/* Counts a long row in draft_bytes, replacing its old value. Removals subtract nothing. The count must be equal on all
- * replicas, but each replica's removal hook may retain different rows. */
+/* Adds the size of a long row to draft_bytes, and subtracts the size of the value that it overwrites. Removing a row
+ * subtracts nothing. The total must be equal on all replicas, and their removal hooks may remove different rows. */
 static void count_draft(struct tree *tree, const struct node_name *row, size_t len)
 {
     const struct omap_entry *old = omap_get(tree->draft, row->bytes, row->len);
@@ -324,7 +324,7 @@ void row_make_local(struct tree *tree, struct row_key key)
 /* State of a scan that merges the draft into the rows of the kv. */
 struct merge {
     const struct omap *draft;
-    const struct omap_entry *next; /* next row of the draft; NULL: no more have the prefix */
+    const struct omap_entry *next; /* next row of the draft with the prefix, or NULL */
     const uint8_t *from;
     size_t prefix_len;
     row_fn *each;
@@ -363,7 +363,7 @@ static bool merge_row(void *arg, const uint8_t *key, size_t key_len, const uint8
     merge_draft(merge, key, key_len);
     if (merge->next != NULL && !merge->is_stopped &&
         omap_compare(merge->next->key, merge->next->key_len, key, key_len) == 0) {
-        return true; /* the draft's row replaces this one and comes next */
+        return true; /* skip this row; the draft's version of it is emitted next */
     }
     merge->is_stopped = merge->is_stopped || !merge->each(merge->arg, &row);
     return !merge->is_stopped;

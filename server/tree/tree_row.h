@@ -58,14 +58,15 @@
 
 #include "server/tree/tree.h"
 
-#define ROW_KEY_BYTES_MAX    (1u + 8u + 8u + NAME_BYTES_MAX)
-#define PAST_KEY_BYTES_MAX   (1u + ROW_KEY_BYTES_MAX + 8u) /* key of an 'H' row */
-#define ROW_HEAD_BYTES       72u                           /* a key without the name of a node */
+#define ROW_KEY_BYTES_MAX  (1u + 8u + 8u + NAME_BYTES_MAX)
+#define PAST_KEY_BYTES_MAX (1u + ROW_KEY_BYTES_MAX + 8u) /* key of an 'H' row */
+/* maximum size of a key without its name */
+#define ROW_HEAD_BYTES       72u
 #define NUMBER_PREFIX_BYTES  9u /* the kind of a row and the first number of its key */
 #define JOURNAL_PREFIX_BYTES 10u
 #define NONCE_BYTES          16u
 
-/* The first byte of a key that continues with a number. */
+/* The first byte of each key that continues with a number. */
 enum row_kind {
     ACL_ROW = 'A',
     VACATED_ROW = 'B',
@@ -140,7 +141,7 @@ struct row_key key_with_name(struct row_key key, struct node_name name);
 void key_append(struct row_key *key, uint64_t number, size_t bytes);
 /* The name in the key of an 'N' row, or of the 'P' row of a hard link. */
 struct node_name row_name(const struct row *row);
-/* The number before that name: the cookie of an 'N' row, the parent of a 'P' row. */
+/* The second number in the key: the cookie of an 'N' row, or the parent of a hard link's 'P' row. */
 uint64_t row_second(const struct row *row);
 
 /* ---- values ---- */
@@ -165,18 +166,19 @@ uint8_t *fields_encode(const struct row_field *fields, const void *from, uint8_t
  * may lack the last fields. */
 void fields_decode(const struct row_field *fields, const uint8_t *from, size_t len, void *out);
 
-/* These append to a buffer. They end the process if memory runs out, like all code that applies entries. */
+/* The next two functions append to a buffer. Like all code that applies entries, they end the process if memory runs
+ * out. */
 void append(struct buffer *buffer, const void *bytes, size_t len);
 void append_number(struct buffer *buffer, uint64_t number, size_t bytes); /* big-endian */
 
 /* ---- reading ---- */
 
 bool row_get(struct tree *tree, struct row_key key, struct buffer *out);
-/* Reads a small row into tree->scratch.value and returns that buffer. NULL: there is no such row. */
+/* Reads a small row into tree->scratch.value and returns that buffer. Returns NULL if there is no such row. */
 const struct buffer *row_read(struct tree *tree, struct row_key key);
-/* Reads a row that holds one be64, through tree->scratch.value. 0: there is no such row. */
+/* Reads a row that holds one be64, or returns 0 if there is no such row. Overwrites tree->scratch.value. */
 uint64_t row_number(struct tree *tree, struct row_key key);
-/* Reads a row that holds a be64 and more bytes, and replaces *out with those bytes. */
+/* Reads a row that row_put_numbered wrote. Sets *out_number to its be64 and replaces *out with the remaining bytes. */
 bool row_get_numbered(struct tree *tree, struct row_key key, uint64_t *out_number,
                       struct buffer *out);
 /* See kv.is_cached. */
@@ -190,8 +192,8 @@ void row_scan_to(struct tree *tree, struct row_key from, struct row_key last, si
                  row_fn *each, void *arg);
 /* Scans the 'N' rows of a directory, from this cookie on. */
 bool row_scan_children(struct tree *tree, uint64_t dir, uint64_t cookie, row_fn *each, void *arg);
-/* Scans the keys that differ from `from` only in its last number. Replaces *out with the first count_max of these
- * numbers, as be64. */
+/* Scans the keys that equal `from` except for their last number. Replaces *out with the first count_max of those last
+ * numbers, each as be64. */
 void row_scan_numbers(struct tree *tree, struct row_key from, size_t count_max, struct buffer *out);
 /* True if the key of any row begins with `prefix`. */
 bool row_has_prefix(struct tree *tree, struct row_key prefix);
@@ -203,7 +205,7 @@ void row_remove(struct tree *tree, struct row_key key);
 /* Removes all rows whose keys begin with `prefix`. The keys must have no names. Overwrites tree->scratch.list. */
 void row_remove_prefix(struct tree *tree, struct row_key prefix);
 void row_put_number(struct tree *tree, struct row_key key, uint64_t number);
-/* Writes a be64 and more bytes. Overwrites tree->scratch.value. */
+/* Writes a row that holds `number` as be64, followed by `bytes`. Overwrites tree->scratch.value. */
 void row_put_numbered(struct tree *tree, struct row_key key, uint64_t number,
                       struct node_name bytes);
 /* Like row_put_number, but a count of 0 has no row. */
@@ -213,7 +215,8 @@ void row_add_count(struct tree *tree, struct row_key key, int64_t more);
 /* Like row_put and row_remove, for rows local to this replica: they do not affect the digest. */
 void row_put_local(struct tree *tree, struct row_key key, const void *value, size_t len);
 void row_remove_local(struct tree *tree, struct row_key key);
-/* Updates the digest as if the row were removed, but keeps the row on this replica. */
+/* Turns a replicated row into a local one. The digest is updated as if the row were removed, but the row stays in the
+ * kv. */
 void row_make_local(struct tree *tree, struct row_key key);
 /* Returns the digest after these bytes were added. */
 uint64_t digest_with(uint64_t digest, const void *bytes, size_t len);

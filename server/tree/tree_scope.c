@@ -13,7 +13,7 @@
 
 /* ---- the directory of a key ---- */
 
-/* Resolves the key's path without permission checks. False: it does not exist. */
+/* Resolves the key's path without permission checks. Returns false if the path does not exist. */
 static bool find_top(struct tree *tree, const struct tree_client_key *key, uint64_t *out)
 {
     struct node_name name;
@@ -28,7 +28,7 @@ static bool find_top(struct tree *tree, const struct tree_client_key *key, uint6
     return true;
 }
 
-/* NULL: the client has no key. */
+/* Returns the scope of the key `id`, or NULL if the client has no key. */
 static const struct key_scope *scope_of(struct tree *tree, uint64_t id)
 {
     struct key_scope *scope = &tree->scope;
@@ -47,7 +47,7 @@ static const struct key_scope *scope_of(struct tree *tree, uint64_t id)
 
 /* ---- nodes ---- */
 
-/* True if the node is `top` or lies below it, by its first name. */
+/* True if the node is `top` or lies below it. For a hard-linked file, only the first name is considered. */
 static bool is_within(struct tree *tree, uint64_t ino, uint64_t top)
 {
     for (uint64_t steps = 0; ino != top; steps++) {
@@ -86,7 +86,7 @@ static bool path_is_inside(const struct key_scope *scope, const uint8_t *path, s
     return path_is_within(path, len, scope->key.path, scope->key.path_len);
 }
 
-/* With `is_below`, the key's directory itself is refused. */
+/* Checks that an address is within the key's scope. If `is_below` is set, the key's directory itself is refused. */
 static enum err check_address(struct tree *tree, const struct key_scope *scope,
                               const struct tree_address *at, bool is_below)
 {
@@ -121,7 +121,7 @@ static enum err check_addresses(struct tree *tree, const struct key_scope *scope
         const Wire__Address *wire =
             *(Wire__Address *const *)(const void *)((const char *)message + field->offset);
         if (wire == NULL && type == &wire__write_op__descriptor) {
-            continue; /* The write copies from no other node. */
+            continue; /* WriteOp.from is optional. */
         }
         const struct tree_address at =
             wire != NULL ? address_from_wire(wire) : (struct tree_address){.ino = ROOT_INO};
@@ -187,8 +187,8 @@ bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_
 
 /* ---- operations ---- */
 
-/* A session may always release its own locks and nodes, even outside the key's directory. Ending the session would
- * release them too. */
+/* True if the operation releases the session's own lock or node. That is allowed even outside the key's directory,
+ * because the client could achieve the same by ending the session. */
 static bool is_release(const ProtobufCMessage *message)
 {
     if (message->descriptor == &wire__lock_op__descriptor) {
@@ -199,7 +199,8 @@ static bool is_release(const ProtobufCMessage *message)
            ((const Wire__RemoveOp *)(const void *)message)->owned;
 }
 
-/* A recursive removal may empty the key's directory. It checks each node itself. */
+/* True for a recursive removal. It may address the key's directory in order to empty it, because tree_subtree.c refuses
+ * to remove that directory itself. */
 static bool is_recursive(const ProtobufCMessage *message)
 {
     return message->descriptor == &wire__remove_op__descriptor &&

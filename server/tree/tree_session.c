@@ -21,8 +21,8 @@
 #define SESSION_FORMAT_IN_ORDER_ENDING 3u
 #define SESSION_FORMAT_ENDING          4u
 
-/* A row is the format and session_fields. It ends before the key if the client has neither a key nor a name. The
- * client's host and program may follow, each after its length. */
+/* A session's row holds a format byte and session_fields. The last field, the key, is omitted if the client has neither
+ * a key nor a name. The client's host and program may follow, each preceded by its length. */
 #define SESSION_ROW_BYTES     61u
 #define SESSION_ROW_BYTES_KEY 69u
 #define SESSION_ROW_BYTES_MAX \
@@ -249,7 +249,8 @@ enum err tree_session_attach(struct apply *apply, const void *message)
         return ERR_KEY_REMOVED;
     }
     if (memcmp(session.nonce, op->nonce.data, NONCE_BYTES) == 0) {
-        apply->out->replayed = true; /* a retry: a new epoch would lock out its own sender */
+        /* a retry; a new epoch would lock out the client that sent it */
+        apply->out->replayed = true;
     } else {
         session.info.epoch++;
         session.info.timeout_ms =
@@ -271,7 +272,7 @@ enum err tree_session_attach(struct apply *apply, const void *message)
 }
 
 /* Removes as many of the session's nodes as fit into this entry. Returns true if more remain. The next entry resumes
- * where this one ended, because rescanning the tombstones would get slower each time. */
+ * where this one ended, so that it need not skip ever more tombstones. */
 static bool drop_ephemerals(struct apply *apply, const struct session_row *session)
 {
     struct tree *tree = apply->tree;
@@ -287,7 +288,7 @@ static bool drop_ephemerals(struct apply *apply, const struct session_row *sessi
                      has_max ? max + 1 : SIZE_MAX, &inos);
     bool is_more = has_max && inos.len / 8 > max;
     size_t bytes = PLANT(EPHEMERALS_STAY, 0, is_more ? 8 * batch : inos.len);
-    /* A directory is removed with its whole subtree, so check the number of changes each time. */
+    /* A directory is removed with its whole subtree, so check the batch limit again before each node. */
     while (i < bytes && !(in_batches && tree->output.change_count >= batch) &&
            staging_drop(apply, get_be64(inos.data + i), batch)) {
         /* The node may already have been removed with an ancestor. */
@@ -316,8 +317,8 @@ enum err tree_session_close(struct apply *apply, const void *message)
         return ERR_SESSION_MOVED;
     }
     bool is_more = drop_ephemerals(apply, &session);
-    /* Keep held locks until the nodes are gone, so that the next holder sees none of these nodes. Waiting requests are
-     * dropped now. */
+    /* Release held locks only after the session's nodes are gone, so that the next lock holder cannot see those nodes.
+     * Waiting requests are dropped now. */
     bool keeps_locks = is_more && tree->feature_level >= FEATURE_PARTS;
     if (session.is_ending) {
         is_more = tree_locks_drop(apply, op->session, keeps_locks) || is_more;
@@ -340,7 +341,7 @@ enum err tree_session_close(struct apply *apply, const void *message)
     tree->session_count--;
     tree->zookeeper_session_count -= session.info.in_order ? 1 : 0;
     if (tree->ending_session == session.info.id) {
-        sessions_load(tree); /* Another session may be ending. */
+        sessions_load(tree); /* Look for another session that is ending. */
     }
     return ERR_OK;
 }

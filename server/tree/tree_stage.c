@@ -147,8 +147,8 @@ static enum err add_part(struct apply *apply, const Wire__StageOp *op)
 
 /* ---- reading parts ---- */
 
-/* Loads a part into tree->scratch.part and returns the offsets that it writes to. Also writes the part to `patch`,
- * unless that is NULL. */
+/* Loads a part into tree->scratch.part and returns the range of file offsets that the part covers. If `patch` is not
+ * NULL, also writes the part's data to the patch. */
 static struct stage_part part_load(struct tree *tree, const struct stage *stage, uint32_t number,
                                    uint64_t append_at, struct data_patch *patch)
 {
@@ -217,7 +217,8 @@ static void remove_stage(struct tree *tree, const struct stage *stage)
         row_remove_prefix(tree, key);
         return;
     }
-    /* The stage is complete, so its keys are known. A scan would read all its data again. */
+    /* The stage is complete, so its keys are known. Remove them directly, because a scan would read all the data
+     * again. */
     row_remove(tree, key);
     for (uint32_t i = 0; i < stage->part_count; i++) {
         key = key_of_part(stage->session, stage->id, i);
@@ -233,7 +234,7 @@ void stage_drop(struct tree *tree, const struct stage *stage)
     }
 }
 
-/* The id of the session's next stage after `id`; 0: there is none. */
+/* Returns the id of the session's next stage after `id`, or 0 if there is none. */
 static uint64_t next_stage(struct tree *tree, uint64_t session, uint64_t id)
 {
     struct buffer *ids = &tree->scratch.value;

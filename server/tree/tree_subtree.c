@@ -36,7 +36,7 @@ struct removal {
     struct buffer children;
     struct buffer cursor; /* cursor of the previous batch */
     uint64_t nodes;
-    uint64_t work; /* the batch ends at REMOVE_NODES_MAX */
+    uint64_t work; /* cost so far; the batch ends when it reaches REMOVE_NODES_MAX */
 };
 
 static size_t depth_of(const struct removal *removal)
@@ -120,7 +120,7 @@ struct scan {
     uint64_t left;
 };
 
-/* Stops after a child that has children: the removal descends there. */
+/* Collects one child. Stops the scan after a child that has children, because the removal descends there next. */
 static bool gather(void *arg, const struct row *row)
 {
     struct scan *scan = arg;
@@ -133,7 +133,7 @@ static bool gather(void *arg, const struct row *row)
     return --scan->left > 0 && !child.has_children;
 }
 
-/* Collects at least one of the `count` children of the deepest directory. */
+/* Collects a batch of children of the deepest directory, at least one. The directory has `count` children. */
 static void scan_children(struct removal *removal, uint64_t count)
 {
     const struct level *level = deepest(removal);
@@ -223,7 +223,7 @@ static enum err remove_children(struct removal *removal, uint64_t count)
     return err;
 }
 
-/* Removes descendants of the top until it is empty, the batch is full or a node is refused. */
+/* Removes descendants of the top directory until that is empty, the batch is full, or a removal is refused. */
 static enum err empty_top(struct removal *removal)
 {
     enum err err = ERR_OK;
@@ -276,7 +276,8 @@ enum err subtree_remove(struct apply *apply, const Wire__Address *at)
     struct tree_address top = address_from_wire(at);
 
     if (apply->who.zookeeper_len != 0) {
-        return ERR_UNSUPPORTED; /* ZooKeeper has no such request, so ACLs are not checked here. */
+        /* ZooKeeper has no recursive delete, so this file checks no ACLs. */
+        return ERR_UNSUPPORTED;
     }
     cursor_load(&removal);
     enum err err = remove_batch(&removal, &top);
@@ -300,7 +301,7 @@ enum err subtree_remove(struct apply *apply, const Wire__Address *at)
 
 /* A node to remove after its children. */
 struct stacked {
-    struct child child; /* has_children: the children are not collected yet */
+    struct child child; /* has_children is set while children remain to be pushed */
     bool is_begun;      /* some children were collected */
 };
 
@@ -317,9 +318,9 @@ static bool push_child(void *arg, const struct row *row)
     return --pushing->left > 0;
 }
 
-/* Collects the first children of a directory. A row records where the last batch began, because rescanning the
- * tombstones would get slower each time. If that scan finds nothing, it restarts at the first child, because newer
- * children may sort before the recorded position. */
+/* Pushes up to count_max children of a directory onto the stack. The scan starts where the previous batch began, as
+ * recorded in the DROPPED_KEY row, so that it need not skip ever more tombstones. Newer children may sort before that
+ * position, so a scan that finds nothing is repeated from the first child. */
 static void push_children(struct tree *tree, uint64_t dir, size_t count_max)
 {
     struct buffer *list = &tree->scratch.list;

@@ -33,7 +33,7 @@ struct xattr {
     struct node_name value;
 };
 
-/* The next attribute of a row; false at its end. */
+/* Reads the next attribute of a row. Returns false at the end. */
 static bool next(const struct buffer *row, size_t *at, struct xattr *out)
 {
     if (*at >= row->len) {
@@ -48,7 +48,7 @@ static bool next(const struct buffer *row, size_t *at, struct xattr *out)
     return true;
 }
 
-/* Loads the node's row into tree->scratch.large, which is empty if there is none. */
+/* Loads the node's row of extended attributes into tree->scratch.large, or empties that buffer if there is no row. */
 static void load(struct tree *tree, const struct node_attr *attr)
 {
     if (!attr->has_xattrs) {
@@ -78,13 +78,14 @@ static bool is_acl(const struct xattr *xattr)
 static bool is_shown(const struct node_attr *attr, const struct xattr *xattr, enum xattr_view view)
 {
     if (is_named(xattr, POSIX_ACL_DEFAULT)) {
-        return node_shows_as_dir(attr); /* a PLAIN node keeps this ACL hidden while it is a file */
+        return node_shows_as_dir(attr); /* a PLAIN node shown as a file hides its default ACL */
     }
     return view == XATTRS_ALL || is_acl(xattr) ||
            (view == XATTRS_OPEN && !is_in_space(xattr, SPACE_TRUSTED));
 }
 
-/* Updates an access ACL in tree->scratch.large from the node's current mode. */
+/* If `xattr` is the access ACL, updates it in place from the node's current mode. The attribute must point into
+ * tree->scratch.large. */
 static void refresh(struct tree *tree, const struct node_attr *attr, const struct xattr *xattr)
 {
     if (is_named(xattr, POSIX_ACL_ACCESS)) {
@@ -243,8 +244,8 @@ void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t 
 
 /* ---- rules ---- */
 
-/* xattr(7): only files and directories have user attributes. For other kinds of node, the mode bits do not describe
- * access to stored data. */
+/* Checks permission to write a user attribute. Only files and directories can have such attributes, because the mode of
+ * other nodes does not describe access to stored data (xattr(7)). */
 static enum err check_user(const struct apply *apply, const struct node_attr *attr)
 {
     return attr->kind != NODE_FILE && !node_may_have_children(attr)
@@ -390,7 +391,8 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
         replace(tree, &node->attr, merge_given(tree, ops, count));
         return;
     }
-    /* Below FEATURE_LARGE each attribute is a separate row write, and the digest depends on that. */
+    /* Below FEATURE_LARGE, write the row once per attribute. The digest covers every write, so it must match that of
+     * older replicas. */
     for (size_t i = 0; i < count; i++) {
         const struct xattr new = xattr_of(ops[i]);
         replace(tree, &node->attr, merge(tree, &node->attr, &new, /* remove */ false).count);

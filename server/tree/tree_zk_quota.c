@@ -50,11 +50,11 @@ static void find_root(struct tree *tree)
     }
 }
 
-/* The ino of /zookeeper/quota; 0: there are no quotas. */
+/* Returns the ino of /zookeeper/quota, or 0 if there are no quotas. */
 static uint64_t root_of(struct tree *tree)
 {
     if (tree->feature_level < FEATURE_ZOOKEEPER) {
-        return 0; /* older replicas would not count */
+        return 0; /* older replicas do not maintain quota counts */
     }
     if (!tree->zk_quota.is_known) {
         find_root(tree);
@@ -79,7 +79,7 @@ static void push(struct tree *tree, struct node_name name)
     append_number(&tree->zk_quota_memory.names, name.len, 2);
 }
 
-/* Takes the name that was pushed last, which is valid until the next push. False: the stack is empty. */
+/* Pops the name that was pushed last. The name is valid until the next push. Returns false if the stack is empty. */
 static bool pop(struct tree *tree, struct node_name *out)
 {
     struct buffer *names = &tree->zk_quota_memory.names;
@@ -93,7 +93,8 @@ static bool pop(struct tree *tree, struct node_name *out)
     return true;
 }
 
-/* Pushes the names from the node `ino` up to, but excluding, `top`. False: the node is not below `top`. */
+/* Pushes the names on the path from the node `ino` up to, but excluding, `top`. Returns false if the node is not below
+ * `top`. */
 static bool push_path(struct tree *tree, uint64_t ino, uint64_t top)
 {
     for (uint64_t steps = 0; ino != top; steps++) {
@@ -111,8 +112,9 @@ static bool push_path(struct tree *tree, uint64_t ino, uint64_t top)
 
 /* ---- the quota of a place ---- */
 
-/* Returns the directory of the deepest quota that covers a place; 0: there is none. Sets *out_is_whole if the whole
- * path exists below /zookeeper/quota, so that there may be quotas below the place too. */
+/* Finds the deepest quota that covers `name` in `dir`. Returns the ino of the quota's directory, or 0 if there is none.
+ * Sets *out_is_whole if the whole path also exists below /zookeeper/quota. Only then can there be quotas further
+ * down. */
 static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, bool *out_is_whole)
 {
     struct node *node = &tree->scratch.walker;
@@ -122,7 +124,7 @@ static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, boo
 
     *out_is_whole = false;
     if (at == 0 || name.len == 0) {
-        return 0; /* the root, or an unused step */
+        return 0; /* no quotas, or no name: the root or an unused step */
     }
     buffer_clear(&tree->zk_quota_memory.names);
     push(tree, name);
@@ -193,8 +195,8 @@ static bool parse_pair(const char *text, size_t len, struct numbers *out)
     return true;
 }
 
-/* Loads the named node of a quota's directory into tree->scratch.walker and parses its numbers. False: the node is
- * missing or its text is invalid. */
+/* Loads the child `name` of a quota's directory into tree->scratch.walker and parses the numbers in its data. Returns
+ * false if the child is missing or its data is invalid. */
 static bool load(struct tree *tree, uint64_t quota, const struct node_name *name,
                  struct numbers *out)
 {
@@ -209,7 +211,7 @@ static bool load(struct tree *tree, uint64_t quota, const struct node_name *name
     const char *text = (const char *)node_inline_data(node);
     size_t len = (size_t)node->attr.data_bytes;
     for (size_t from = 0, at = 0; at <= len; at++) {
-        /* A newline comes from echo in a mount. */
+        /* Newlines are separators too, because `echo` in a mount appends one. */
         if (at == len || text[at] == ',' || text[at] == ';' || text[at] == '\n') {
             if (at > from && !parse_pair(text + from, at - from, out)) {
                 return false;
@@ -263,14 +265,14 @@ enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name na
     return err;
 }
 
-/* The sum of the steps for one quota. */
+/* The total change in usage of one quota. */
 struct charge {
     uint64_t quota;
     int64_t nodes;
     int64_t bytes;
 };
 
-/* Adds a step to the charge of its quota. Each quota has one charge. */
+/* Adds a step's usage to the charge for the quota that covers it. Creates that charge if needed. */
 static void add_step(struct tree *tree, const struct zk_quota_step *step)
 {
     struct buffer *charges = &tree->zk_quota_memory.charges;
@@ -290,7 +292,8 @@ static void add_step(struct tree *tree, const struct zk_quota_step *step)
     }
 }
 
-/* Sums up a change for each quota. Returns the number of charges, which are valid until the next call. */
+/* Totals the effect of a change on each quota. Points *out at one charge per affected quota and returns their number.
+ * The charges are valid until the next call. */
 static size_t sum_up(struct tree *tree, const struct zk_quota_change *change,
                      const struct charge **out)
 {
@@ -347,7 +350,7 @@ void zk_quota_charge(struct apply *apply, const struct zk_quota_change *change)
 
 /* ---- limits ---- */
 
-/* Checks one count against its limits. As in ZooKeeper, the soft limit applies only if there is no hard one. */
+/* Checks one count against its limits. As in ZooKeeper, the soft limit applies only if there is no hard limit. */
 static enum err check_limit(struct tree *tree, uint64_t limits_ino, bool is_bytes, int64_t soft,
                             int64_t hard, int64_t wanted)
 {

@@ -13,7 +13,7 @@
 /* Cached location of ZooKeeper's quotas. */
 struct tree_zk_quota {
     bool is_known;      /* the fields below are up to date */
-    uint64_t zookeeper; /* inos of /zookeeper and /zookeeper/quota; 0: missing */
+    uint64_t zookeeper; /* inos of /zookeeper and /zookeeper/quota, or 0 if missing */
     uint64_t quota;
     uint64_t root; /* equals `quota` if there may be quotas, else 0 */
 };
@@ -25,12 +25,12 @@ struct apply;
 /* Call when a name in the directory `dir` was added, removed or given to another node. */
 void zk_quota_names_changed(struct tree *tree, uint64_t dir);
 
-/* Sets *out_is if a new node at this place is a zookeeper_stats. If so, also writes its counts into `text`. ERR_LIMIT:
- * the counted path has more than QUOTA_COUNT_MAX nodes below it. */
+/* Sets *out_is if a new node `name` in `dir` would be a zookeeper_stats node. If so, also writes its counts into
+ * `text`. Fails with ERR_LIMIT if there are more than QUOTA_COUNT_MAX nodes to count. */
 enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name name, char *text,
                             bool *out_is);
 
-/* A change in the number of nodes and data bytes at one place. */
+/* A change in the number of nodes and data bytes at one name in a directory. */
 struct zk_quota_step {
     uint64_t dir;
     struct node_name name;
@@ -38,7 +38,7 @@ struct zk_quota_step {
     int64_t bytes;
 };
 
-/* A change of up to two places, or of the data of a node. Unused members are zero. */
+/* A change in quota usage, either at up to two paths or in the data of one node. Unused members are zero. */
 struct zk_quota_change {
     struct zk_quota_step at;
     struct zk_quota_step to;    /* the target of a rename */
@@ -46,15 +46,15 @@ struct zk_quota_change {
     int64_t growth;
 };
 
-/* Checks a change. ERR_QUOTA: it exceeds a hard limit and the command enforces limits. A removal is never refused. As
- * in ZooKeeper, any change of length, even a reduction, is refused if the count is still above a hard limit afterwards.
- * Records an exceeded limit in tree->output.over. */
+/* Checks a change against the quotas. Fails with ERR_QUOTA if it exceeds a hard limit and the command enforces limits.
+ * A removal is never refused. As in ZooKeeper, even a write that shrinks the data is refused if the count stays above a
+ * hard limit. Records an exceeded limit in tree->output.over. */
 enum err zk_quota_check(struct apply *apply, const struct zk_quota_change *change);
 
 /* Updates the counts for a change, after its rows were stored. */
 void zk_quota_charge(struct apply *apply, const struct zk_quota_change *change);
 
-/* Checks that a node may move to this place. A node with children may move only if no quota of its subtree changes,
- * because one entry cannot recount a subtree. ERR_CROSS_QUOTA. */
+/* Checks that a node may move to `to_name` in `to_dir`. Fails with ERR_CROSS_QUOTA if the node has children and the
+ * move could put any of them under another quota, because one entry cannot recount a subtree. */
 enum err zk_quota_check_move(struct tree *tree, const struct node *node, uint64_t to_dir,
                              struct node_name to_name);

@@ -17,13 +17,13 @@
 
 /* ---- names ---- */
 
-/* Decodes the code point at bytes[*at]. False: it is not valid UTF-8 in the shortest form. */
+/* Decodes the code point at bytes[*at]. Returns false if it is not valid UTF-8 in the shortest form. */
 static bool next_code_point(const uint8_t *bytes, size_t len, size_t *at, uint32_t *out)
 {
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
     uint8_t first = bytes[(*at)++];
     size_t count =
-        2u + (first >= 0xe0) + (first >= 0xf0); /* bytes of the sequence, unless it is ASCII */
+        2u + (first >= 0xe0) + (first >= 0xf0); /* length of the sequence, if it is not ASCII */
 
     *out = first;
     if (first < 0x80) {
@@ -66,11 +66,11 @@ struct initial_node {
     const char *path;
     struct buffer data;
     struct buffer acl;
-    uint64_t mzxid; /* the entry that set the node's data; 0: none */
+    uint64_t mzxid; /* zxid of the entry that set the node's data, or 0 */
 };
 
-/* Creates an initial node as ZooKeeper shows it: with czxid 0, and not counted in its parent's creates. Does nothing if
- * the name is taken or the create fails. */
+/* Creates one of the nodes that every ZooKeeper ensemble starts with. As in ZooKeeper, the node has czxid 0 and does
+ * not increase its parent's `creates`. Does nothing if the name is taken or the create fails. */
 static void make(const struct apply *apply, const struct initial_node *first)
 {
     struct place *at = &apply->tree->scratch.at;
@@ -183,7 +183,7 @@ enum err tree_config_set(struct apply *apply, const void *message)
 /* ---- zxids ---- */
 
 #define BASE_BYTES 16u
-#define EPOCH_BITS 32u /* the low bits of a ZooKeeper zxid count entries, the high bits leaders */
+#define EPOCH_BITS 32u /* a ZooKeeper zxid has a counter in these low bits and the epoch above */
 
 void zxid_bases_load(struct tree *tree)
 {

@@ -43,7 +43,7 @@ struct tree_result;
 struct zk;
 struct zk_options;
 
-/* Creates the state that all ZooKeeper clients of a replica share. Copies `options`. NULL: no memory. */
+/* Creates the state that all ZooKeeper clients of a replica share. Copies `options`. Returns NULL if out of memory. */
 struct zk *zk_new(const struct zk_options *options);
 void zk_free(struct zk *zk); /* accepts NULL; all clients must be closed */
 
@@ -53,34 +53,35 @@ void zk_free(struct zk *zk); /* accepts NULL; all clients must be closed */
 #define ZK_CONTINUES 0x40000000
 enum err zk_packet(struct replica *replica, struct client *client, const uint8_t *packet,
                    size_t len);
-/* True if the feature level allows a transaction to be split too. Each packet then holds whole parts. */
+/* True if the feature level allows a transaction to be split into several packets. Each packet then holds whole
+ * parts. */
 bool zk_takes_parts(const struct replica *replica);
-/* If a request exceeds ZK_PACKET_BYTES_MAX, its long data is cut out and arrives first, in pieces. In the rest of the
- * request, three be32 replace the data: ZK_CUT_MARK (not a length that a client can send), the number of the data, and
- * its length. */
+/* If a request exceeds ZK_PACKET_BYTES_MAX, its long data fields are cut out and delivered first, in pieces. In the
+ * rest of the request, three be32 replace each such field: ZK_CUT_MARK, the field's number and its length. No client
+ * can send ZK_CUT_MARK as a length. */
 #define ZK_CUT_MARK        0x80000000u
 #define ZK_CUT_FIELD_BYTES 12u
 #define ZK_CUT_BYTES_MIN   1024u /* shorter data is not cut out */
 #define ZK_PIECE_BYTES     (512u * KIB)
 
 struct zk_piece {
-    uint32_t data;   /* number of the data in the connection, from 1 */
-    uint32_t number; /* position of the piece, from 0; all but the last have ZK_PIECE_BYTES */
+    uint32_t data;   /* number of the long data field in this connection, from 1 */
+    uint32_t number; /* index of the piece, from 0; all but the last are ZK_PIECE_BYTES long */
     const uint8_t *bytes;
     size_t len;
 };
 
 /* Handles one piece. Returns the same errors as zk_packet. */
 enum err zk_piece(struct replica *replica, struct client *client, const struct zk_piece *piece);
-/* Answers a four-letter word, which a client sends instead of packets, and ends the connection. ERR_MALFORMED: unknown
- * word; ERR_MEMORY. */
+/* Answers a four-letter word, which a client sends instead of packets, and closes the connection. Fails with
+ * ERR_MALFORMED if the word is unknown, or with ERR_MEMORY. */
 enum err zk_word(struct replica *replica, struct client *client, const uint8_t name[static 4]);
-/* Appends the answer to a word, even if the configuration does not allow the word. ERR_NO_NODE: the word is unknown, or
- * its answer takes more than a turn. */
+/* Appends the answer to a four-letter word, even if the configuration does not allow the word. Fails with ERR_NO_NODE
+ * if the word is unknown or its answer takes more than a turn. */
 enum err zk_word_text(struct replica *replica, const char *name, struct buffer *out);
 /* The maximum packet size: ZooKeeper's jute.maxbuffer. */
 uint32_t zk_packet_bytes_max(const struct replica *replica);
-/* Counts a packet that was refused for exceeding that size. */
+/* Counts a packet that was refused for exceeding zk_packet_bytes_max. */
 void zk_too_large(struct replica *replica);
 
 /* Call after an entry is applied, before its changes are reported. */
@@ -94,10 +95,10 @@ void zk_event(struct replica *replica, const struct tree_result *result,
 /* Records the size of a command that this replica has applied as leader. */
 void zk_proposed(struct zk *zk, size_t bytes);
 
-/* Call once a turn. Disconnects clients after a long time without a leader, and continues answers that are being built
- * or waited for send buffer space. Returns true if more work is ready. */
+/* Call once a turn. Disconnects clients after a long time without a leader. Also continues answers that are being built
+ * or are waiting for send buffer space. Returns true if more work is ready. */
 bool zk_turn(struct replica *replica);
 
-/* True while applying entries must pause, for a few turns. Without the pause, a read of large data that keeps changing
- * would restart forever. */
+/* True while the replica must not apply log entries, which lasts a few turns. Without this pause, a read of large data
+ * that keeps changing would restart forever. */
 bool zk_blocks_apply(const struct zk *zk);

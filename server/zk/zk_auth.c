@@ -50,7 +50,7 @@ static enum err add_id(struct zk_client *zk, const char *scheme, const void *id,
     return is_known(&zk->ids, &line) ? ERR_OK : acl_append(&zk->ids, &line);
 }
 
-/* `address` is HOST:PORT or [HOST]:PORT; "unix" is this host. */
+/* `address` is HOST:PORT, [HOST]:PORT or "unix". A client on a unix socket gets the id 127.0.0.1. */
 enum err zk_auth_begin(struct zk_client *zk, const char *address)
 {
     const char *colon = strrchr(address, ':');
@@ -63,7 +63,7 @@ enum err zk_auth_begin(struct zk_client *zk, const char *address)
                                         : add_id(zk, "ip", address, len);
 }
 
-/* ZooKeeper's DigestAuthenticationProvider.generateDigest: USER:BASE64 of the whole proof. */
+/* Computes USER:BASE64(SHA1(proof)), like ZooKeeper's DigestAuthenticationProvider.generateDigest. */
 static enum err digest_of(const struct jute_bytes *proof, struct buffer *out)
 {
     const uint8_t *colon = proof->len != 0 ? memchr(proof->data, ':', proof->len) : NULL;
@@ -113,7 +113,7 @@ void zk_authenticate(struct replica *replica, struct client *client, const struc
     if (in.bad) {
         err = ERR_MALFORMED;
     } else if (is_text(&scheme, "ip")) {
-        err = ERR_OK; /* The address is already an id. */
+        err = ERR_OK; /* The client got its "ip" id when it connected. */
     } else if (is_text(&scheme, "digest") && !proof.is_null) {
         err = add_digest(&replica->zk->options, zk_of(client), &proof);
     }
@@ -164,7 +164,7 @@ void zk_sasl(struct replica *replica, struct client *client, const struct zk_cal
         return;
     }
     if (env->login_step == NULL) {
-        /* The answer has a null token, as in ZooKeeper. The client then informs its user. */
+        /* As in ZooKeeper, answer with a null token. The client then reports the failure to its user. */
         refusal_log("zk", "login_unknown", "client", address, "SASL is not set up",
                     "action=\"see zk_sasl_users\"");
     } else {
@@ -199,7 +199,7 @@ struct line {
     struct jute_bytes id;
 };
 
-/* Expands `auth` to the ids that the client has proven. Its address is not one of them. */
+/* Expands the scheme `auth` to the ids that the client has authenticated as. These do not include its IP address. */
 static enum err add_proved(struct buffer *out, uint32_t perms, const struct zk_client *zk)
 {
     enum err err = ERR_ACL_INVALID;
@@ -235,7 +235,7 @@ static enum err take_line(const struct line *line, const struct zk_client *zk, s
     acl.id_len = (uint16_t)line->id.len;
     if ((acl_is_scheme(&acl, "sasl") && !zk->knows_sasl) ||
         (acl_is_scheme(&acl, "x509") && !zk->knows_x509)) {
-        return ERR_ACL_INVALID; /* as in ZooKeeper: no client could prove this id */
+        return ERR_ACL_INVALID; /* as in ZooKeeper, since no client could authenticate as this id */
     }
     return acl_is_allowed(&acl) ? acl_append(out, &acl) : ERR_ACL_INVALID;
 }
@@ -257,7 +257,7 @@ static struct line read_line(struct jute_in *in)
     return line;
 }
 
-/* True if an earlier line equals `line`. ZooKeeper keeps only the first. */
+/* True if an earlier ACL entry equals `line`. ZooKeeper drops such duplicates. */
 static bool is_repeated(struct jute_in first, size_t before, const struct line *line)
 {
     for (size_t i = 0; i < before; i++) {

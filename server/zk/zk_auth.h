@@ -10,15 +10,15 @@
 struct zk_call;
 struct zk_client;
 
-/* Gives a new connection its first id, the IP address. ERR_MEMORY. */
+/* Gives a new connection its first id, the IP address. May fail with ERR_MEMORY. */
 enum err zk_auth_begin(struct zk_client *zk, const char *address);
-/* Adds a user who was authenticated by SASL or by a certificate. ERR_MEMORY, ERR_TOO_BIG. */
+/* Adds the id of a user who was authenticated by SASL or by a certificate. May fail with ERR_MEMORY or ERR_TOO_BIG. */
 enum err zk_auth_add_user(const struct zk_options *options, struct zk_client *zk,
                           const char *scheme, const char *user);
 /* Answers an auth request: adds the proven id to the client, or ends the connection. */
 void zk_authenticate(struct replica *replica, struct client *client, const struct zk_call *call);
 /* Answers one step of a SASL login. */
 void zk_sasl(struct replica *replica, struct client *client, const struct zk_call *call);
-/* Reads an ACL from `in` into its stored form, replacing `auth` with the client's ids. ERR_ACL_INVALID. Consumes the
- * whole vector even after an error. */
+/* Reads an ACL from `in` into its stored form, replacing the scheme `auth` with the client's ids. Fails with
+ * ERR_ACL_INVALID if the ACL is not acceptable. Consumes the whole vector even after an error. */
 enum err zk_acl_take(struct jute_in *in, const struct zk_client *zk, struct buffer *out);

@@ -19,8 +19,8 @@
 
 #define KEEP_BYTES (64u * KIB) /* buffer capacity kept for the next answer */
 
-/* A quick read lets later commands be proposed before it runs. So it cannot wait for the client to drain its send
- * queue, and the total size of such answers needs a limit. */
+/* The maximum total answer size of a client's quick reads. Later commands may be proposed before a quick read runs, so
+ * such a read cannot wait for the client to drain its send queue. */
 #define QUICK_BYTES_MAX (SEND_QUEUE_BYTES_MAX / 2)
 
 /* Approximate size of the deferred writes that are proposed in one turn: about 10 ms of work. */
@@ -144,8 +144,8 @@ static bool is_cached(struct replica *replica, int32_t type, const uint8_t *body
     return is_cached;
 }
 
-/* Like is_cached, but returns false without a check once ROWS_FETCHED_MAX stalled clients wait for the disk in this
- * turn. The store fetches no more rows at a time. */
+/* Like is_cached, but returns false without checking if ROWS_FETCHED_MAX stalled clients already wait for the disk in
+ * this turn. The store cannot fetch more rows than that at a time. */
 static bool is_cached_within_limit(struct replica *replica, int32_t type, const uint8_t *body,
                                    size_t len)
 {
@@ -161,8 +161,8 @@ static bool is_cached_within_limit(struct replica *replica, int32_t type, const 
     return false;
 }
 
-/* True if the read may run now. It waits if its client has many unread answers, if its rows are not in memory, or if it
- * is large and many clients ask for large answers at once. */
+/* True if the read may run now. A read waits while its client has many unread answers, or while its rows are not in
+ * memory. A large read also waits while many clients ask for large answers at once. */
 static bool can_read_now(struct replica *replica, struct client *client, int32_t type,
                          const uint8_t *body, size_t len)
 {
@@ -172,7 +172,7 @@ static bool can_read_now(struct replica *replica, struct client *client, int32_t
             !zk_is_large_read(replica, type, body, len));
 }
 
-/* Adds the client to the stalled clients, which each turn tries to resume, or removes it. */
+/* Adds the client to the list of stalled clients, or removes it. Each turn tries to resume the clients on that list. */
 static void set_stalled(struct zk *all, struct zk_client *zk, bool is_stalled)
 {
     if (is_stalled && !zk->is_stalled) {
@@ -195,7 +195,8 @@ static void classify_read(struct replica *replica, struct client *client, struct
     header->quick_bytes = header->is_quick ? bytes : 0;
 }
 
-/* Defers later writes, because the first call is a read that has to wait. */
+/* Makes the first call the barrier, so that later writes are deferred. Used when that call is a read that has to
+ * wait. */
 static void defer_writes(struct zk_client *zk, struct zk_call *call)
 {
     CHECK_OP(zk->proposed, ==, 0u);
@@ -241,8 +242,8 @@ static void answer_sync(struct replica *replica, struct client *client, const st
     zk_answer_send(replica, client, &out);
 }
 
-/* Refuses a change in a read-only session, which exists only without a leader. If the ensemble knows the session, it
- * ends by its timeout. Returns false if the call is not a change. */
+/* Refuses a change in a read-only session, which exists only while there is no leader. A closeSession only closes the
+ * connection; if the ensemble knows the session, it expires later. Returns false if the call is not a change. */
 static bool refuse_change(struct replica *replica, struct client *client,
                           const struct zk_call *call)
 {
@@ -315,9 +316,9 @@ static enum err propose(struct replica *replica, struct client *client, struct z
     return err;
 }
 
-/* True if the call is still a barrier. A read may have become a barrier only because many reads preceded it. Such a
- * read is checked again once the client has drained enough of its send queue. The first call stays a barrier, because
- * it is not waiting for a command. */
+/* True if the call is still a barrier. A read may have become a barrier only because too many reads were queued before
+ * it. Such a read is classified again once the client has drained enough of its send queue. The first call in the queue
+ * is never reclassified, because it is not waiting for a command. */
 static bool remains_barrier(struct replica *replica, struct client *client, struct zk_call *call)
 {
     struct zk_client *zk = zk_of(client);
@@ -331,7 +332,7 @@ static bool remains_barrier(struct replica *replica, struct client *client, stru
     return is_barrier(call);
 }
 
-/* Proposes early parts of a transaction. Only the last packet gets an answer. */
+/* Proposes the parts in a packet of a split transaction other than the last. Only the last packet gets an answer. */
 static enum err propose_parts(struct replica *replica, struct client *client, struct zk_call *call)
 {
     enum err err = zk_write(replica, client, call, call->body, call->len);
@@ -371,7 +372,7 @@ static void propose_deferred(struct replica *replica, struct client *client)
 
 /* ---- the queue ---- */
 
-/* Runs the queued calls. Starts none once the client's connection or session is ending. */
+/* Runs the queued calls. No call is started once the client's connection or session is ending. */
 static void run_calls(struct replica *replica, struct client *client)
 {
     struct zk_client *zk = zk_of(client);
@@ -402,8 +403,8 @@ void zk_applied_call(struct replica *replica, struct client *client, uint64_t nu
     struct zk_call *call = TAILQ_FIRST(&zk_of(client)->calls);
 
     (void)tell_me;
-    /* The command may not belong to the first call. Commands that stage long data have no call, and after the session
-     * has ended, refused commands may finish in any order. */
+    /* The applied command does not always belong to the first call. Commands that stage long data have no call. Also,
+     * refused commands may finish in any order once the session has ended. */
     if (call != NULL && call->state == CALL_PROPOSED && call->number == number) {
         if (result->err == ERR_ACCESS) {
             zk_log_refusal(replica, client);
@@ -431,7 +432,8 @@ static void synced(struct replica *replica, struct client *client, struct wait *
     run_calls(replica, client);
 }
 
-/* Accepts early parts of a transaction. They get no answer, and need a call only if they are deferred. */
+/* Accepts a packet of a split transaction other than the last. Such a packet gets no answer, so it needs a call only if
+ * it is deferred. */
 static enum err take_parts(struct replica *replica, struct client *client, struct zk_call *header,
                            const uint8_t *body, size_t len)
 {
@@ -455,8 +457,8 @@ static enum err take_write(struct replica *replica, struct client *client, struc
 
     zk->written_bytes =
         TAILQ_EMPTY(&zk->calls) || bytes > zk->written_bytes ? bytes : zk->written_bytes;
-    /* Count the long data of a deferred write to throttle the client: the tree can stage little more than one request
-     * of that size (STAGED_BYTES_MAX). */
+    /* Throttle the client by counting the long data of a deferred write as pending. The tree can stage little more than
+     * one request of the maximum size (STAGED_BYTES_MAX). */
     header->pending_bytes = is_deferred ? zk->pieces.bytes : 0;
     zk_pieces_assign(zk, header);
     header->state = is_deferred ? CALL_DEFERRED : CALL_PROPOSED;
@@ -491,7 +493,7 @@ enum err zk_take_ordered(struct replica *replica, struct client *client, struct 
         return take_write(replica, client, header, body, len);
     }
     if (header->continues && !is_read) {
-        return ERR_OK; /* The last packet will get the refusal. */
+        return ERR_OK; /* The request is refused when its last packet arrives. */
     }
     if (is_first && is_read && can_read_now(replica, client, header->type, body, len) &&
         read_now(replica, client, header, body, len)) {

@@ -218,8 +218,8 @@ static void refuse_session(struct replica *replica, struct client *client)
     client_end(replica, client, "no such session");
 }
 
-/* Opens a session that exists only on this connection. A client that already has a session keeps its id. Only a
- * majority knows whether that session is still alive, so the client learns that when it reconnects. */
+/* Opens a read-only session, which exists only on this connection. A client that already has a session keeps its id.
+ * Without a majority we cannot tell whether that session is still alive. The client finds out when it reconnects. */
 static void open_read_only(struct replica *replica, struct client *client, uint64_t session,
                            const struct jute_bytes *password)
 {
@@ -253,8 +253,8 @@ static enum err take_connect(struct replica *replica, struct client *client, con
                              size_t len)
 {
     struct jute_in in = jute_in(packet, len);
-    (void)jute_int(
-        &in); /* As in ZooKeeper, any protocol version and any trailing bytes are accepted. */
+    /* As in ZooKeeper, any protocol version and any trailing bytes are accepted. */
+    (void)jute_int(&in);
     int64_t zxid_seen = jute_long(&in);
     int32_t timeout_ms = jute_int(&in);
     uint64_t session = (uint64_t)jute_long(&in);
@@ -299,8 +299,8 @@ static enum err take_connect(struct replica *replica, struct client *client, con
 
 static void opened(struct replica *replica, struct client *client, const struct tree_result *result)
 {
-    if (result->err ==
-        ERR_LIMIT) { /* The client may retry; the answer "no session" would be final. */
+    if (result->err == ERR_LIMIT) {
+        /* Just disconnect, so that the client retries. It would take "no session" as final. */
         client_end(replica, client, "too many sessions");
         return;
     }
@@ -330,7 +330,8 @@ static enum err take_request(struct replica *replica, struct client *client, con
     }
     if (!zk_of(client)->is_read_only &&
         (client->phase != CLIENT_ATTACHED || client->session == 0)) {
-        /* A request before the session exists is an error. While the connection closes, requests are ignored. */
+        /* A request is an error if the session has not been opened yet. It is ignored if the connection is already
+         * closing. */
         return client->phase == CLIENT_ATTACHED ? ERR_OK : ERR_MALFORMED;
     }
     if (zk_category_of(header.type) != ZK_IS_UNKNOWN) {

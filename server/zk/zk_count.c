@@ -84,7 +84,7 @@ void zk_too_large(struct replica *replica)
 struct zk_address {
     UT_hash_handle hh;
     size_t count;
-    char text[]; /* the host's key and the address without its port */
+    char text[]; /* the id of the client key, and the address without its port */
 };
 
 static struct zk_address *address_add(struct zk *zk, const char *text, size_t len)

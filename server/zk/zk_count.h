@@ -47,7 +47,7 @@ void zk_count_sent(struct replica *replica, struct client *client, size_t bytes)
 /* Records the answer to a request that arrived at `arrived_ms`. */
 void zk_count_answer(struct replica *replica, struct client *client, int32_t xid, int32_t type,
                      uint64_t arrived_ms);
-/* Counts a new connection against its address; unix sockets are not counted. ERR_LIMIT: the address has too many
- * connections; ERR_MEMORY. */
+/* Counts a new connection against its address. Unix sockets are not counted. Fails with ERR_LIMIT if the address has
+ * too many connections, or with ERR_MEMORY. */
 enum err zk_address_take(struct zk *zk, struct client *client);
 void zk_address_release(struct zk *zk, struct zk_client *client);

@@ -42,7 +42,7 @@ static void drop(struct zk_dir_cache *dir_cache, struct zk_cached_dir *cached)
     free(cached);
 }
 
-/* NULL: no memory. */
+/* Adds an empty cache entry for the directory. Returns NULL if out of memory. */
 static struct zk_cached_dir *begin(struct replica *replica, const struct node_attr *dir)
 {
     struct zk_dir_cache *dir_cache = &replica->zk->dir_cache;
@@ -87,7 +87,8 @@ static bool load_name(void *arg, struct node_name name, uint64_t cookie)
     return page->err == ERR_OK;
 }
 
-/* Extrapolates the total size. Names are sorted by hash, so the loaded ones are a fair sample. */
+/* True if the complete list would be too large to cache. The size is extrapolated from the loaded names, which are a
+ * fair sample because names are sorted by hash. */
 static bool is_too_long(const struct zk_cached_dir *cached)
 {
     uint64_t count = cached->packed.count;
@@ -174,7 +175,7 @@ static void apply_step(struct zk_dir_cache *dir_cache, const struct zk_name_step
     uint64_t cookie = cached != NULL ? tree_cookie(step->name) : 0;
 
     if (cached == NULL || cookie > cached->cookie) {
-        return; /* Not cached, or loading will see the change. */
+        return; /* The directory is not cached, or loading has not reached this name yet. */
     }
     enum err err =
         step->is_added

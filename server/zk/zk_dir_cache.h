@@ -30,13 +30,14 @@ struct zk_dir_cache {
     struct zk_cached_dir *by_ino;
     struct zk_cached_dir_list complete; /* fully loaded; least recently used first */
     struct zk_cached_dir_list loading;  /* incomplete; the first is being loaded */
-    size_t memory; /* bytes of all parts, including those that only views still use */
+    size_t memory; /* bytes of all cached names, including old copies that views still use */
 };
 
 void zk_dir_cache_done(struct zk_dir_cache *dir_cache);
 
-/* Returns the cached names of the directory whose current attributes are `dir`. NULL: it is not cached, and the caller
- * must read the tree. An incomplete list is still loading. Starts loading only if `may_begin`. */
+/* Returns the cache entry of the directory whose current attributes are `dir`. The entry may still be loading. Returns
+ * NULL if the directory is not cached; the caller must then read the tree. Starts loading only if `may_begin` is
+ * set. */
 struct zk_cached_dir *zk_dir_cache_find(struct replica *replica, const struct node_attr *dir,
                                         bool may_begin);
 bool zk_cached_dir_is_complete(const struct zk_cached_dir *cached);

@@ -5,7 +5,7 @@
  */
 #include "server/zk/zk_event_access.h"
 
-/* A node on the path of an event. It has its state after the entry, or its last state if the entry removed it. */
+/* A node on the path of an event, as it is after the entry. If the entry removed the node, this is its last state. */
 struct ancestor {
     struct node_attr attr;
     struct buffer acl;
@@ -17,9 +17,9 @@ static bool removes(const struct tree_change *change, uint64_t ino)
            (change->replaced && change->replaced_attr.ino == ino);
 }
 
-/* Finds the change that removed a node; NULL: none. An entry may remove thousands of directories, level by level from
- * the deepest. So the search starts at two places. The next node is near the previous hit, and the ancestors are near
- * the end of the changes. */
+/* Finds the change that removed a node, or returns NULL. An entry may remove thousands of directories, deepest first.
+ * The wanted change is usually near the previous hit or, for an ancestor, near the end of the list. So the search
+ * proceeds from both positions. */
 static const struct tree_change *find_removal(const struct zk_event_node *subject, uint64_t ino)
 {
     const struct tree_change *changes = subject->result->changes;
@@ -74,8 +74,8 @@ static bool may_see(const struct zk_event_node *subject, const struct tree_ident
 
     is_allowed = is_allowed && tree_guard_grants(subject->tree, &guard, who, ACL_READ);
     while (is_allowed && ino != ROOT_INO) {
-        /* The parent of `top` is taken to be `dir`, but only once: a transaction may have moved `dir` below `top`,
-         * and the walk would then never end. */
+        /* Use `dir` as the parent of `top`, but only once. A transaction may have moved `dir` below `top`, and the walk
+         * would then never end. */
         bool is_top = ino == subject->top && !is_placed;
         is_placed = is_placed || is_top;
         ino = is_top ? subject->dir : node.attr.parent;

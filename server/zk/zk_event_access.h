@@ -6,13 +6,14 @@
 
 #include "server/zk/zk_internal.h"
 
-/* The node of an event. The caller gives its location, because the tree knows only the location after the entry. */
+/* The node that an event is about. The caller supplies the node's location in `top` and `dir`, because the entry may
+ * have moved the node since the event. */
 struct zk_event_node {
     struct tree *tree;
     const struct tree_result *result; /* result of the entry; describes the removed nodes */
     /* Index in result->changes where the last search ended; initially 0. */
     size_t *gone_at;
-    const struct node_attr *attr; /* after the entry; for a removed node, before it */
+    const struct node_attr *attr; /* state after the entry, or last state if it was removed */
     uint64_t top;                 /* the node or one of its ancestors */
     uint64_t dir;                 /* the directory that contains `top` */
     enum {

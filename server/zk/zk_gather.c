@@ -15,7 +15,8 @@
 #define PART_HEADER_BYTES 9u
 #define LENGTH_BYTES      4u
 #define DATA_BYTES_PAGE   (1u * MIB)
-#define DATA_ATTEMPTS_MAX 3u   /* then applying pauses for the read */
+/* after this many restarts, the read blocks log entries from being applied */
+#define DATA_ATTEMPTS_MAX 3u
 #define EPHEMERALS_PAGE   200u /* nodes per turn; each takes several lookups, perhaps on disk */
 #define DIR_COST          8u   /* finding a directory costs as much as reading this many names */
 
@@ -97,7 +98,7 @@ static bool next_part(struct jute_in *in, int32_t *out_type, struct jute_bytes *
         return false;
     }
     *out_path = jute_bytes(in);
-    (void)jute_bool(in); /* watch: ZooKeeper sets none here */
+    (void)jute_bool(in); /* the watch flag, which ZooKeeper ignores in a multiRead */
     return !in->bad;
 }
 
@@ -127,7 +128,7 @@ static enum err fail_part(struct zk_listing *listing, size_t before, enum err er
     return out.err;
 }
 
-/* Writes a getData part, in pages if the data is long. *out_end stays true if the part is complete. */
+/* Writes the result of a getData part, in pages if the data is long. Clears *out_end if the part needs another turn. */
 static enum err put_data_part(struct replica *replica, struct zk_listing *listing,
                               const struct jute_bytes *path, bool *out_end)
 {
@@ -279,8 +280,8 @@ static enum err gather_ephemerals(struct zk_listing *listing, bool *out_end)
 
 /* ---- getAllChildrenNumber ---- */
 
-/* An element of listing->dirs. For each level of the descent, that stack holds the non-empty subdirectories of one page
- * of names. */
+/* A directory on the stack listing->dirs. For each level of depth, the stack holds only the non-empty subdirectories
+ * found in one page of names. */
 struct dir {
     uint64_t ino;
     uint64_t cookie; /* cookie of the last name counted; UINT64_MAX: all are counted */
@@ -352,7 +353,7 @@ static enum err begin_count(struct zk_listing *listing)
         err = zk_check_acl(listing->replica, listing->client, &attr, ACL_READ);
     }
     if (err == ERR_OK && attr.ino == ROOT_INO) {
-        /* For the empty path, ZooKeeper counts the root itself too. */
+        /* The count excludes the root for the path "/", but includes it for the empty path, as in ZooKeeper. */
         listing->count = tree_node_count(listing->replica->tree) - (path.len != 0 ? 1 : 0);
     } else if (err == ERR_OK) {
         err = push_dir(listing, &attr);

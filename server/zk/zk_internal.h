@@ -42,29 +42,29 @@ enum zk_call_state {
     CALL_PROPOSED, /* its command is proposed */
     CALL_SYNCING,  /* waits for a read barrier */
     CALL_SYNCED,   /* has passed the barrier; waits for earlier calls */
-    CALL_LISTING,  /* zk_list.c is reading the answer */
-    CALL_RECONFIG, /* a membership change is in progress */
+    CALL_LISTING,  /* zk_list.c is producing the answer over several turns */
+    CALL_RECONFIG, /* the call is changing the membership */
 };
 
 /* A request that is not answered yet. */
 struct zk_call {
-    struct wait wait; /* for a sync; must be first: it is cast to the call */
+    struct wait wait; /* for a sync; must be first, because it is cast to zk_call */
     TAILQ_ENTRY(zk_call) link;
     int32_t xid;
     int32_t type;
     enum zk_call_state state;
-    bool continues; /* continues in the next call, which answers both (ZK_CONTINUES) */
-    bool
-        is_quick; /* a read that later writes do not wait for; it runs even if the send queue is full */
+    bool continues; /* the request continues in the next call, which answers both (ZK_CONTINUES) */
+    /* Later writes do not wait for this read. It runs even if the send queue is full. */
+    bool is_quick;
     size_t quick_bytes;   /* estimated answer size; 0 unless is_quick */
-    size_t names_bytes;   /* bytes that the names created by the call add to a listing */
-    uint32_t data_from;   /* the last long data field before those of this call */
-    uint32_t data_to;     /* the last long data field of this call */
-    size_t pending_bytes; /* for client_add_pending: the body and long data that waits with it */
+    size_t names_bytes;   /* growth of a listing by the names that the call creates */
+    uint32_t data_from;   /* this call's long data fields are numbered from data_from + 1 */
+    uint32_t data_to;     /* number of this call's last long data field */
+    size_t pending_bytes; /* size of the body and long data, as given to client_add_pending */
     uint64_t arrived_ms;
-    uint64_t begin_us;   /* for a read: from replica_read_begins */
+    uint64_t begin_us;   /* start time of a read, from replica_read_begins */
     uint64_t number;     /* sequence number of the command in the epoch */
-    struct buffer stats; /* for a proposed transaction: see struct zk_pieces */
+    struct buffer stats; /* for a proposed transaction: as zk_pieces.stats */
     size_t len;
     uint8_t body[]; /* the request without its header; empty if no longer needed */
 };
@@ -76,30 +76,30 @@ struct zk_client {
     struct client *client;
     bool has_connect_request; /* the client's ConnectRequest has arrived */
     bool knows_read_only;     /* the client expects the read-only flag in the answer */
-    bool is_read_only;        /* read-only session: there is no leader */
+    bool is_read_only;        /* the session is read-only, because there is no leader */
     bool is_ending;           /* the connection is closing */
     uint32_t timeout_ms;
     struct zk_calls calls;
-    struct zk_call *barrier; /* later writes are deferred; NULL: writes are proposed at once */
-    size_t proposed;         /* number of proposed calls */
-    size_t written_bytes;    /* upper bound for the size of a write in `calls` */
-    size_t quick_bytes;      /* sum over `calls` */
-    size_t names_bytes;      /* sum over `calls` */
+    struct zk_call *barrier; /* writes after this call are deferred; NULL if none are */
+    size_t proposed;         /* number of calls in the state CALL_PROPOSED */
+    size_t written_bytes;    /* no write in `calls` is larger than this */
+    size_t quick_bytes;      /* sum of quick_bytes over `calls` */
+    size_t names_bytes;      /* sum of names_bytes over `calls` */
     struct zk_pieces pieces; /* long data */
-    struct buffer ids;       /* encoded as an ACL; never empty */
+    struct buffer ids;       /* the client's authenticated ids, encoded as an ACL; never empty */
     bool knows_sasl;         /* this replica has SASL users */
     bool knows_x509;         /* this replica has certificates */
-    struct login *login;     /* NULL: none has begun */
+    struct login *login;     /* the SASL login, or NULL if none has begun */
     bool is_free_of_modes;   /* see struct tree_identity */
     struct zk_watcher watcher;
     struct zk_counts counts;
     struct zk_last last;
-    uint64_t arrived_ms;        /* arrival of the connection, then of its newest packet */
-    int64_t connected_ns;       /* time of connecting, by the wall clock */
-    struct zk_address *address; /* NULL: not counted */
-    struct zk_listing *listing; /* the long read of the first call, or NULL */
+    uint64_t arrived_ms;        /* when the newest packet arrived; at first, the connection */
+    int64_t connected_ns;       /* wall-clock time of connecting */
+    struct zk_address *address; /* its per-address counter, or NULL if it is not counted */
+    struct zk_listing *listing; /* the first call's multi-turn read, or NULL */
     struct zk_reconfig *reconfig;
-    bool is_stalled; /* in zk->stalled: waits for send buffer space */
+    bool is_stalled; /* the client is in zk->stalled, waiting for send buffer space */
     TAILQ_ENTRY(zk_client) in_stalled;
 };
 
@@ -117,9 +117,9 @@ struct zk {
     struct zk_sizes proposals; /* sizes of the commands applied as leader */
     uint64_t received_bytes;
     uint64_t sent_bytes;
-    uint64_t connect_requests; /* number of ConnectRequests */
-    uint64_t refused;          /* connections over the limit of their address */
-    uint64_t too_large;        /* packets refused for their size */
+    uint64_t connect_requests;
+    uint64_t refused;   /* connections refused by the limit per address */
+    uint64_t too_large; /* packets refused for their size */
     uint64_t auth_failed;
     struct zk_log_limit refusal_log;
     struct zk_log_limit quota_log;
@@ -134,13 +134,13 @@ struct zk {
     TAILQ_HEAD(, zk_report) reports;   /* least recently served first */
     TAILQ_HEAD(, zk_listing) listings; /* least recently served first */
     struct zk_listing *gathered;       /* the listing whose answer is being built, or NULL */
-    size_t sending_bytes;              /* size of the built answers that are being sent */
+    size_t sending_bytes;              /* total size of the gathered answers being sent */
     struct zk_dir_cache dir_cache;
     LIST_HEAD(, zk_reconfig) reconfigs;
     struct buffer answer;    /* answer to the current read */
-    uint64_t leaderless_ms;  /* start of the wait for a leader; 0: there is one */
+    uint64_t leaderless_ms;  /* when the leader was lost, or 0 if there is a leader */
     bool serves_read_only;   /* the leader is missing, and read-only sessions are accepted */
-    uint64_t leads_since_ms; /* 0: not the leader */
+    uint64_t leads_since_ms; /* when this replica became leader, or 0 if it is not the leader */
     struct buffer out;       /* the packet being built */
 };
 
@@ -153,7 +153,7 @@ static inline struct zk_client *zk_of(const struct client *client)
     return client->own;
 }
 
-/* Keeps the first error of several steps. */
+/* Stores `now` in *err, unless *err already holds an error. */
 static inline void zk_note(enum err *err, enum err now)
 {
     if (*err == ERR_OK) {
@@ -176,21 +176,22 @@ static inline bool zk_can_send(const struct replica *replica, const struct clien
 
 /* ---- zk_client.c ---- */
 
-/* Begins a packet with its length and ReplyHeader, whose last field is the code. zk_answer_begin uses zk->out as the
- * buffer. `zxid` is the value that the client sees. */
+/* Both functions begin a packet with its length and ReplyHeader, which ends with `code`. zk_answer_begin writes into
+ * zk->out. `zxid` is the value that the client sees. */
 struct jute_out zk_header_begin(struct buffer *buffer, int32_t xid, uint64_t zxid, int32_t code);
 struct jute_out zk_answer_begin(struct zk *zk, int32_t xid, uint64_t zxid, int32_t code);
-/* Writes the header that precedes each part of a multi or multiRead answer and also ends the answer. */
+/* Writes a MultiHeader. One precedes each part of a multi or multiRead answer, and another ends the answer. */
 void zk_put_multi_header(struct jute_out *out, int32_t type, bool is_end, int32_t code);
-/* Writes a failed part of such an answer. */
+/* Writes the result of a failed part in a multi or multiRead answer. */
 void zk_put_multi_error(struct jute_out *out, enum err err);
 /* Writes bytes without a length prefix. */
 void zk_put_raw(struct jute_out *out, const void *bytes, size_t len);
 
-/* Reads the header of a part from a request; *out_type is the part's type. False at the end or if it is malformed. */
+/* Reads the header of a part from a request. Returns false after the last part, or if the header is malformed. */
 bool zk_take_multi_header(struct jute_in *in, int32_t *out_type);
 #define ZK_HEADER_ZXID_AT 8u
-/* Sends the packet. Ends the connection if the packet is too large or ran out of memory. */
+/* Sends the packet. Closes the connection instead if the packet is too large, or if memory ran out while building
+ * it. */
 void zk_answer_send(struct replica *replica, struct client *client, struct jute_out *out);
 /* Sends an answer that has only a header. */
 void zk_answer_code(struct replica *replica, struct client *client, int32_t xid, uint64_t zxid,
@@ -200,14 +201,14 @@ uint64_t zk_applied(const struct replica *replica);
 void zk_put_stat(const struct tree *tree, struct jute_out *out, const struct node_attr *attr);
 struct tree_identity zk_identity(const struct zk_client *zk);
 
-/* Sets up `client` as a ZooKeeper client. ERR_MEMORY, ERR_LIMIT. */
+/* Sets up `client` as a ZooKeeper client. Fails with ERR_KEY_LIMITED, ERR_MEMORY or ERR_LIMIT. */
 enum err zk_client_begin(struct replica *replica, struct client *client);
 /* Sends the queued answers and closes the connection. No further call of the client starts. */
 void zk_client_end(struct replica *replica, struct client *client, const char *reason);
 
 /* ---- zk_calls.c ---- */
 
-/* Accepts a request, to be answered in order, and fills in the rest of `header`. ERR_MEMORY. */
+/* Queues a request to be answered in order, and fills in the rest of `header`. May fail with ERR_MEMORY. */
 enum err zk_take_ordered(struct replica *replica, struct client *client, struct zk_call *header,
                          const uint8_t *body, size_t len);
 /* Completes the client's first call, a long read or a reconfig, after its answer was sent. */
@@ -221,7 +222,7 @@ void zk_stalled_turn(struct replica *replica);
 
 /* ---- zk_report.c ---- */
 
-/* Call when a connection closes: it may own a report, or be the next in one. */
+/* Call when a connection closes. The client may have requested a report, or a report may be about to list it. */
 void zk_reports_closed(struct replica *replica, const struct zk_client *zk);
 /* Call once a turn. Returns true if more work is ready. */
 bool zk_reports_turn(struct replica *replica);
@@ -230,8 +231,8 @@ bool zk_reports_turn(struct replica *replica);
 
 /* True if the answer to this request may be much larger than a client's packet. */
 bool zk_is_large_read(const struct replica *replica, int32_t type, const uint8_t *body, size_t len);
-/* Estimates the answer size of a read that is queued after the client's calls. SIZE_MAX: the read may take more than a
- * turn. */
+/* Estimates the answer size of a read that is queued after the client's calls. Returns SIZE_MAX if the read may take
+ * more than a turn. */
 size_t zk_answer_bytes(const struct replica *replica, const struct client *client, int32_t type,
                        const uint8_t *body, size_t len);
 /* Reads the current tree and builds the answer in zk->answer. Returns false, with no effect, if the read takes more
@@ -240,7 +241,7 @@ bool zk_read(struct replica *replica, struct client *client, const struct zk_cal
              const uint8_t *body, size_t len, struct jute_out *out);
 /* The tree address of a non-null path. An empty path means the root, as in ZooKeeper. */
 struct tree_address zk_address_of(const struct jute_bytes *path);
-/* Looks up a node with the client's rights. ERR_MALFORMED: the path is null. */
+/* Looks up a node with the client's permissions. Fails with ERR_MALFORMED if the path is null. */
 enum err zk_look_up(struct replica *replica, const struct client *client,
                     const struct jute_bytes *path, struct node_attr *out);
 /* Like zk_look_up, and checks that the client may list the node. */
@@ -255,10 +256,11 @@ enum err zk_put_data(struct replica *replica, struct client *client, const struc
 
 /* ---- zk_list.c ---- */
 
-/* Starts a long read for `call`, the client's first call. Calls zk_first_answered at its end. ERR_MEMORY. */
+/* Starts a long read for `call`, the client's first call, and calls zk_first_answered later. May fail with
+ * ERR_MEMORY. */
 enum err zk_list_begin(struct replica *replica, struct client *client, struct zk_call *call);
 void zk_list_drop(struct zk *zk, struct zk_client *client);
-/* Queues the packet and returns true if a paged answer is being sent to the client. */
+/* If a paged answer is being sent to the client, queues the packet behind it and returns true. */
 bool zk_list_defer(struct zk_client *client, const struct buffer *packet);
 /* Updates the listings after an entry was applied. */
 void zk_listings_changed(struct replica *replica, const struct tree_result *result);
@@ -267,10 +269,11 @@ bool zk_listings_turn(struct replica *replica);
 
 /* ---- zk_reconfig.c ---- */
 
-/* Checks that ZooKeeper clients may change the membership. ERR_RECONFIG_DISABLED; ERR_UNSUPPORTED: the ensemble has
- * never had more than one member. */
+/* Checks that ZooKeeper clients may change the membership. Fails with ERR_RECONFIG_DISABLED if the option is off, or
+ * with ERR_UNSUPPORTED if the ensemble has never had more than one member. */
 enum err zk_reconfig_check(struct replica *replica);
-/* Starts the reconfig in `call`, the client's first call. Calls zk_first_answered at its end. ERR_MEMORY. */
+/* Starts the reconfig in `call`, the client's first call, and calls zk_first_answered later. May fail with
+ * ERR_MEMORY. */
 enum err zk_reconfig_begin(struct replica *replica, struct client *client, struct zk_call *call);
 void zk_reconfig_drop(struct zk_client *client);
 /* Callback of client_protocol: the leader has started or refused the change. */
@@ -280,7 +283,7 @@ void zk_reconfig_answered(struct replica *replica, struct client *client, uint64
 void zk_reconfigs_turn(struct replica *replica);
 
 /* ---- zk_log.c ---- */
-/* Logs on the leader that an entry exceeded a quota. The tree has already enforced hard limits. */
+/* On the leader, logs that an entry exceeded a quota. The tree has already enforced hard limits. */
 void zk_log_quota_excess(struct replica *replica, const struct tree_result *result);
 /* Logs the refusal of the current request if a file mode caused it. The client itself only sees NoAuth. */
 void zk_log_refusal(struct replica *replica, const struct client *client);

@@ -82,8 +82,8 @@ static enum err send_head(struct replica *replica, struct zk_listing *listing, s
     return ERR_OK;
 }
 
-/* Finds the size of the names, from the cache or by counting; sets *out_is_known once it is known. The path may lead to
- * a different directory in each turn. */
+/* Determines the total size of the directory's names, from the cache or by counting. Sets *out_is_known when done.
+ * `dir` may be a different directory in each turn, because the path is resolved again. */
 static enum err find_names(struct replica *replica, struct zk_listing *listing,
                            const struct node_attr *dir, size_t *out_bytes, bool *out_is_known)
 {
@@ -91,8 +91,8 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
     enum err err = ERR_OK;
 
     if (!listing->counts) {
-        /* Start loading a directory only once. If its list has left the cache while this listing waited, the list was
-         * too large or memory ran out. */
+        /* Ask the cache to load a directory only once. If the entry has disappeared while this listing waited, the
+         * directory was too large or memory ran out. */
         cached = zk_dir_cache_find(replica, dir, /* may_begin */ listing->awaited != dir->ino);
         listing->counts = cached == NULL;
         listing->awaited = dir->ino;
@@ -229,8 +229,8 @@ static void free_listing(struct zk *zk, struct zk_listing *listing)
     free(listing);
 }
 
-/* After the names, sends the end of the answer and then each deferred packet separately. ZooKeeper's C client overlooks
- * a second packet in the same TLS record (net/stream_write.c). */
+/* Sends the rest of the answer after the names, and then the deferred packets. Each packet is sent separately, because
+ * ZooKeeper's C client overlooks a second packet in the same TLS record (net/stream_write.c). */
 static void send_trailer(struct replica *replica, struct zk_listing *listing)
 {
     const struct buffer *trailer = &listing->trailer;
@@ -331,7 +331,7 @@ static bool can_continue(struct replica *replica, const struct zk_listing *listi
                        /* for_large */ needs_gathering(listing));
 }
 
-/* Picks the least recently served listing that can make progress. NULL: none. */
+/* Returns the least recently served listing that can make progress, or NULL if there is none. */
 static struct zk_listing *pick(struct replica *replica)
 {
     struct zk *zk = replica->zk;

@@ -15,34 +15,34 @@ struct zk_listing {
     struct client *client;
     struct zk_call *call; /* the client's first call; NULL in zk_gather_at_once */
     int32_t type;
-    struct jute_in request; /* the body of the request; for a multiRead, from the current part on */
+    struct jute_in request; /* the request body; for a multiRead, the parts still to answer */
     bool has_begun;
     struct buffer path;   /* holds the unescaped path */
-    struct buffer packet; /* the answer; if is_sending, the bytes to send next */
+    struct buffer packet; /* the answer, or the next bytes to send if is_sending */
     size_t left;          /* budget of this turn, in names, nodes or KiB of data */
     enum err err;
 
     struct zk_names names;        /* names read from the tree */
     struct zk_packed_view packed; /* names from the cache, if is_packed */
     bool is_packed;
-    uint64_t awaited;      /* directory whose names are being cached; 0: none */
-    bool counts;           /* the names cannot be cached and are counted */
-    bool is_sending;       /* sending the answer has begun */
-    size_t unsent;         /* bytes left up to the end of the names */
+    uint64_t awaited;      /* directory that this listing waits to have cached, or 0 */
+    bool counts;           /* the names could not be cached, so they are counted in the tree */
+    bool is_sending;       /* true once the answer has started to be sent */
+    size_t unsent;         /* bytes still to send until the last name is out */
     size_t sending_bytes;  /* size of a gathered answer that is being sent */
-    struct buffer trailer; /* sent after the names: the Stat and deferred packets */
+    struct buffer trailer; /* the Stat and any deferred packets, sent after the names */
 
-    size_t data_part_at;   /* multiRead: offset in `packet` of a part with long data */
+    size_t data_part_at;   /* multiRead: offset in `packet` of the part being read in pages */
     struct node_attr node; /* the node whose data is being read, as it was when the read began */
-    unsigned attempts;     /* attempts to read its data; 0: no data is being read */
+    unsigned attempts;     /* attempts to read the node's data, or 0 if none is being read */
     struct buffer dirs;    /* getAllChildrenNumber: stack of directories still to count */
     uint64_t after;        /* getEphemerals: the last node that was examined */
     uint64_t count;        /* descendants or ephemeral nodes found so far */
 };
 
-/* Adds one turn's share to the answer in listing->packet. Sets *out_end when the answer is complete. After ERR_TOO_BIG
- * or ERR_MEMORY the connection must end; other errors are answers for the client. */
+/* Adds one turn's worth of data to the answer in listing->packet. Sets *out_end when the answer is complete. After
+ * ERR_TOO_BIG or ERR_MEMORY the caller must close the connection. Other errors are sent to the client. */
 enum err zk_gather(struct zk_listing *listing, bool *out_end);
-/* Tries to append the whole answer to `out`, with the same errors. Sets *out_is_long if one turn was not enough. */
+/* Tries to append the whole answer to `out`. Sets *out_is_long if one turn was not enough. Fails like zk_gather. */
 enum err zk_gather_at_once(struct replica *replica, struct client *client, int32_t type,
                            const struct jute_in *request, struct jute_out *out, bool *out_is_long);

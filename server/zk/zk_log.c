@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Logs two conditions that an operator would not notice otherwise. Clients repeat such requests, so both log lines are
- * rate limited.
+ * Logs exceeded quotas and requests that a file mode refused, which an operator would not notice otherwise. Clients
+ * repeat such requests, so both log lines are rate limited.
  */
 #include <inttypes.h>
 
@@ -12,7 +12,8 @@
 #define QUOTA_PAUSE_MS   1000u /* minimum time between lines */
 #define REFUSAL_PAUSE_MS 10000u
 
-/* Returns false if the line must be suppressed. Else *out_left_out is the number of lines suppressed before it. */
+/* Returns false if the log line must be suppressed. Otherwise sets *out_left_out to the number of lines suppressed
+ * since the last one. */
 static bool is_due(struct zk_log_limit *limit, uint64_t now_ms, uint64_t pause_ms,
                    uint64_t *out_left_out)
 {

@@ -43,7 +43,7 @@ static size_t decode(const uint8_t *name, size_t len, uint8_t *to)
     return any && memchr(to, '/', count) == NULL && memchr(to, '\0', count) == NULL ? count : 0;
 }
 
-/* True if ZooKeeper forbids the name, or if it looks like the escaped form of a name that needs an escape. */
+/* True if ZooKeeper forbids the name. Also true if the name could be mistaken for the escaped form of another name. */
 static bool needs_escape(const uint8_t *name, size_t len)
 {
     uint8_t inner[NAME_BYTES_MAX];
@@ -65,7 +65,7 @@ static bool needs_escape(const uint8_t *name, size_t len)
     return false;
 }
 
-/* The length of the first character if it needs no escape; else 0. */
+/* Returns the length in bytes of the first character of `name`, or 0 if that character must be escaped. */
 static size_t allowed_at(const uint8_t *name, size_t len)
 {
     for (size_t count = 1; count <= 3 && count <= len; count++) {

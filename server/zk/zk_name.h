@@ -27,6 +27,6 @@ void zk_path_put(struct jute_out *out, const uint8_t *path, size_t len);
 /* The directory cookie of the node with this escaped name. */
 uint64_t zk_name_cookie(const uint8_t *name, size_t len);
 
-/* Unescapes a client's path. Returns `path` itself or bytes in `memory`, whose content it replaces. If memory runs out
- * it returns `path`, which names no node. */
+/* Unescapes a client's path. The result is either `path` itself or points into `memory`, which is overwritten. If
+ * memory runs out, returns the still escaped `path`, which names no node. */
 struct jute_bytes zk_path_unescaped(struct jute_bytes path, struct buffer *memory);

@@ -69,7 +69,8 @@ enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, 
 
     *left = page.left;
     if (err == ERR_NOT_DIR || (err == ERR_STALE && names->is_writing)) {
-        err = ERR_OK; /* A file has no names; a removed directory was emptied first. */
+        /* A file has no children. The names of a removed directory were already written. */
+        err = ERR_OK;
         *out_end = true;
     }
     err = names->out.err != ERR_OK ? names->out.err : err;

@@ -7,24 +7,26 @@
 #include "common/jute.h"
 #include "server/tree/tree.h"
 
-/* With only `ino` set, the read counts. At its end, `count` and `bytes` describe the directory at that moment. */
+/* A read of a directory's names. If only `ino` is initialised, the read just counts the names. When it ends, `count`
+ * and `bytes` describe the directory at that moment. */
 struct zk_names {
-    uint64_t ino;    /* the directory; UINT64_MAX: no read in progress */
+    uint64_t ino;    /* the directory, or UINT64_MAX if no read is in progress */
     uint64_t cookie; /* cookie of the last name that was read */
     uint64_t count;  /* counting: names read so far; writing: names still to write */
-    uint64_t bytes;  /* counting: their size in a packet */
+    uint64_t bytes;  /* counting: total size of the names in a packet */
     bool is_writing;
     struct tree_moment moment; /* writing: the point in time to list */
     struct jute_out out;
 };
 
-/* Starts writing exactly the directory's current names into `to`, in any order. The caller may empty `to` at
+/* Starts a read that writes the names that the directory has now into `to`, in any order. The caller may empty `to` at
  * any time. */
 void zk_names_write(struct zk_names *names, const struct tree *tree, const struct node_attr *dir,
                     struct buffer *to);
 
-/* Reads up to *left more names and subtracts them from *left. Sets *out_end when the read has ended. ERR_MEMORY,
- * ERR_TOO_BIG: a name did not fit into `to`; ERR_STALE: the directory was removed during a count. */
+/* Reads up to *left more names and decreases *left by their number. Sets *out_end when the read is complete. Fails with
+ * ERR_MEMORY or ERR_TOO_BIG if a name does not fit into the output buffer, and with ERR_STALE if the directory was
+ * removed during a count. */
 enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, bool *out_end);
 
 /* Must be called for every change while a read is in progress. */
@@ -35,8 +37,8 @@ struct zk_name_step {
     uint64_t dir;
     struct node_name name;
     bool is_added;
-    uint64_t ino;   /* if removed: the node */
-    uint64_t moved; /* if removed: when the node got the name (node_attr) */
+    uint64_t ino;   /* the node, if the name was removed */
+    uint64_t moved; /* the node's attr.moved, if the name was removed */
 };
 
 /* Lists the names that a change added and removed, in order. Returns the number of steps. */

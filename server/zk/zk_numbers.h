@@ -83,13 +83,13 @@ enum zk_xid {
 };
 
 enum zk_category {
-    ZK_IS_UNKNOWN, /* the connection ends */
+    ZK_IS_UNKNOWN, /* unknown type, which closes the connection */
     ZK_IS_READ,
     ZK_IS_WRITE,
     ZK_IS_CONTROL, /* sync, authentication, closeSession */
 };
 
-/* Both functions accept any number. */
+/* zk_category_of and zk_type_name accept any number, even an unknown type. */
 enum zk_category zk_category_of(int32_t type);
 /* ZooKeeper's short name of a request type; "NA" if it has none. */
 const char *zk_type_name(int32_t type);

@@ -38,7 +38,7 @@ static size_t memory_of(const struct part *part)
     return sizeof(*part) + part->names.capacity;
 }
 
-/* NULL: no memory. */
+/* Creates a part with a copy of `names`. Returns NULL if out of memory. */
 static struct part *part_new(size_t *memory, const uint8_t *names, size_t len)
 {
     struct part *part = calloc(1, sizeof(*part));
@@ -117,7 +117,7 @@ static size_t find_slot(const struct zk_packed *packed, uint64_t cookie)
     return low;
 }
 
-/* Returns the slot's part for writing, after copying it if it is shared. NULL: no memory. */
+/* Returns the slot's part for writing, after copying it if it is shared. Returns NULL if out of memory. */
 static struct part *writable_part(struct zk_packed *packed, size_t at)
 {
     struct slot *slot = slot_at(packed, at);
@@ -151,7 +151,8 @@ static uint64_t cookie_of(const struct jute_bytes *entry)
     return zk_name_cookie(entry->data + LENGTH_BYTES, entry->len - LENGTH_BYTES);
 }
 
-/* The cookie at which to split a part. 0: all names have the same cookie; a client can choose such names. */
+/* Returns the cookie at which to split a part, or 0 if all its names have the same cookie. A client can choose such
+ * names on purpose. */
 static uint64_t find_middle(const struct buffer *names)
 {
     uint64_t low = UINT64_MAX;
@@ -174,7 +175,7 @@ static enum err split(struct zk_packed *packed, size_t slot)
     enum err err = ERR_OK;
 
     if (middle == 0) {
-        return ERR_TOO_BIG; /* The part would grow without limit. */
+        return ERR_TOO_BIG; /* The part cannot be split, and must not grow without limit. */
     }
     for (size_t at = 0; at < names->len && err == ERR_OK;) {
         struct jute_bytes entry = take_entry(names, &at);
@@ -342,7 +343,7 @@ const struct buffer *zk_packed_next(struct zk_packed_view *view)
 
 void zk_packed_view_done(struct zk_packed_view *view)
 {
-    /* The part before `at` was returned last and is still referenced. */
+    /* Start at the part that was returned last, because the view still holds a reference to it. */
     for (size_t i = view->at != 0 ? view->at - 1 : 0; i * sizeof(struct part *) < view->parts.len;
          i++) {
         part_unref(view->memory, view_part(view, i));

@@ -12,9 +12,9 @@ struct zk_packed {
     struct buffer slots;  /* array of struct slot (zk_packed.c) */
     struct buffer wanted; /* scratch space for the name to remove */
     uint64_t highest;     /* highest cookie ever added */
-    uint64_t count;       /* number of names */
-    size_t bytes;         /* their size in an answer */
-    size_t *memory;       /* memory counter shared by all zk_packed */
+    uint64_t count;
+    size_t bytes;   /* total size of the names in an answer */
+    size_t *memory; /* memory counter shared by all zk_packed */
 };
 
 /* A snapshot of the names, in any order. */
@@ -28,13 +28,13 @@ struct zk_packed_view {
 void zk_packed_init(struct zk_packed *packed, size_t *memory);
 void zk_packed_done(struct zk_packed *packed);
 
-/* Adds a name that is absent, or removes a name that is present. Adding is cheaper in ascending cookie order. After
- * ERR_MEMORY or ERR_TOO_BIG the set is no longer correct. */
+/* zk_packed_add needs a name that is absent, and zk_packed_remove one that is present. Adding is cheaper in ascending
+ * cookie order. After ERR_MEMORY or ERR_TOO_BIG the set is no longer correct. */
 enum err zk_packed_add(struct zk_packed *packed, uint64_t cookie, const uint8_t *name, size_t len);
 enum err zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8_t *name,
                           size_t len);
 
-/* Takes a snapshot, which later changes do not affect. ERR_MEMORY. */
+/* Takes a snapshot, which later changes do not affect. May fail with ERR_MEMORY. */
 enum err zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_view *out);
 /* Returns the next chunk of names, valid until the next call; NULL at the end. */
 const struct buffer *zk_packed_next(struct zk_packed_view *view);

@@ -18,7 +18,7 @@
 #include "server/clients/command.h"
 #include "server/zk/zk_internal.h"
 
-/* The stage for the parts of a transaction has this number plus the client's current sequence number. */
+/* A split transaction uses the stage number PARTS_STAGE plus the client's current sequence number. */
 #define PARTS_STAGE ((uint64_t)1 << 32)
 
 static enum err propose_stage(struct replica *replica, struct client *client, Wire__StageOp *stage,
@@ -38,7 +38,7 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
     replica->zk->received_bytes += piece->len;
     client_touch(replica, client);
     if (client->phase != CLIENT_ATTACHED || client->session == 0) {
-        return ERR_OK; /* The rest of the request gets the error. */
+        return ERR_OK; /* The error is reported when the rest of the request arrives. */
     }
     CHECK_OP(piece->data, >, zk->pieces.assigned);
     zk->pieces.arrived = piece->data;
@@ -127,7 +127,7 @@ enum err zk_parts_take(struct replica *replica, struct client *client, const Wir
     stage.stage = parts->stage;
     stage.part = parts->packets++;
     if (parts->err != ERR_OK) {
-        return ERR_OK; /* The last packet will get the refusal. */
+        return ERR_OK; /* The transaction is refused when its last packet arrives. */
     }
     err = wire_pack(&op->multi->base, &packed);
     if (err == ERR_OK) {

@@ -74,7 +74,8 @@ static enum err read_exists(struct reading *reading, const struct jute_bytes *pa
         return ERR_INVALID;
     }
     enum err err = zk_look_up(reading->replica, reading->client, path, &attr);
-    if (err == ERR_OK && attr.has_acl) { /* File modes do not restrict stat(2). */
+    /* Check only the ACL: as with stat(2), the mode does not matter. */
+    if (err == ERR_OK && attr.has_acl) {
         err = zk_check_acl(reading->replica, reading->client, &attr, ACL_READ);
     }
     if (err == ERR_OK) {
@@ -199,7 +200,7 @@ static void put_line_count(struct jute_out *out, const struct buffer *acl)
     jute_put_int(out, count);
 }
 
-/* The length of USER in the id USER:HASH of a digest. For any other id, the whole length. */
+/* For a digest id USER:HASH, returns the length of USER. For any other id, returns the whole length. */
 static size_t user_len(const struct acl_line *line)
 {
     const uint8_t *colon = acl_is_scheme(line, "digest") && line->id_len != 0
@@ -209,7 +210,7 @@ static size_t user_len(const struct acl_line *line)
     return colon != NULL ? (size_t)(colon - line->id) : line->id_len;
 }
 
-/* Unless `shows_hashes`, a digest is shown as USER:x. */
+/* Writes an ACL. Unless `shows_hashes` is set, the id of a digest is shown as USER:x. */
 static void put_acl(struct jute_out *out, const struct buffer *acl, bool shows_hashes)
 {
     struct acl_line line;
@@ -281,8 +282,8 @@ static enum err add_watch(struct reading *reading)
                                   : WATCH_DATA_RECURSIVE | WATCH_CHILD_RECURSIVE);
 }
 
-/* Converts a Watcher.WatcherType to watch bits; 0: unknown type. `current` holds the client's current watches. Clients
- * before 3.9 have no types for persistent watches and use Children and Data for them. */
+/* Converts a Watcher.WatcherType to watch bits, or returns 0 for an unknown type. `current` holds the client's current
+ * watches. Clients before 3.9 have no types for persistent watches and use Children and Data instead. */
 static unsigned bits_of_type(int32_t type, unsigned current)
 {
     static const unsigned persistent = WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT;
@@ -335,8 +336,8 @@ enum watch_list {
     LISTS,
 };
 
-/* The event that a watch has missed since the client's `zxid`; 0: none. A node that was renamed
- * to the path counts as a different node, with new data and new children. */
+/* Returns the event that a watch has missed since the client's `zxid`, or 0 if none. A node that was renamed to the
+ * path counts as a different node, with new data and new children. */
 static enum zk_event missed(const struct reading *reading, const struct jute_bytes *path,
                             enum watch_list list, uint64_t zxid)
 {
@@ -379,8 +380,8 @@ static enum err set_watch(struct reading *reading, const struct jute_bytes *path
     return ERR_OK;
 }
 
-/* Restores watches after a reconnect. A watch that has missed an event fires instead. The whole packet is validated
- * before any event is sent. */
+/* Restores a client's watches after a reconnect. If a watch has missed an event, the event is sent instead. The whole
+ * packet is validated before any event is sent. */
 static enum err set_watches(struct reading *reading, size_t lists)
 {
     uint64_t zxid = (uint64_t)jute_long(&reading->in);

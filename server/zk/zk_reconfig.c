@@ -23,9 +23,9 @@
 #include "server/ensemble/quorum_text.h"
 #include "server/zk/zk_internal.h"
 
-#define WAIT_MS     5000u /* for transient obstacles, and for new participants to catch up */
+#define WAIT_MS     5000u /* time to wait out transient errors, and for new members to catch up */
 #define RETRY_MS    100u
-#define CHANGES_MAX (3u * MEMBERS_MAX) /* two per joining server, one per leaving */
+#define CHANGES_MAX (3u * MEMBERS_MAX) /* two changes per joining server, one per leaving server */
 
 /* A parsed reconfig request. */
 struct request {
@@ -33,7 +33,7 @@ struct request {
     bool is_whole; /* `joining` is the complete new membership */
     uint64_t leaving[MEMBERS_MAX];
     size_t leaving_count;
-    int64_t version; /* required version of the text, or ZK_ANY_VERSION */
+    int64_t version; /* required version of /zookeeper/config, or ZK_ANY_VERSION */
 };
 
 enum reconfig_state {
@@ -47,7 +47,7 @@ struct zk_reconfig {
     struct client *client;
     struct zk_call *call;
     enum reconfig_state state;
-    enum err err; /* why the last attempt failed; ERR_OK: no attempt yet */
+    enum err err; /* why the last attempt failed, or ERR_OK before the first attempt */
     uint64_t retry_ms;
     uint64_t deadline_ms;
     struct request request;
@@ -87,7 +87,7 @@ static enum err check_joining(const struct request *request, struct buffer *erro
     return ERR_OK;
 }
 
-/* Parses a request. ERR_MALFORMED; ERR_INVALID with a message in `error`; ERR_MEMORY. */
+/* Parses a request. Fails with ERR_MALFORMED, with ERR_MEMORY, or with ERR_INVALID and a message in `error`. */
 static enum err read_request(const struct zk_call *call, struct request *out, struct buffer *error)
 {
     struct jute_in in = jute_in(call->body, call->len);
@@ -185,21 +185,23 @@ static const char *check_server(const struct request *request, const struct quor
     return NULL;
 }
 
-/* `known` is the server in the current membership, or NULL. */
+/* Adds the changes for one joining server to the plan. `known` is that server in the current membership, or NULL. */
 static void plan_server(struct plan *plan, const struct quorum_server *known,
                         const struct quorum_server *wanted)
 {
     if (known == NULL) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_ADD, wanted);
     }
-    if (!wanted->voter) { /* Demote a learner too, so that it is not promoted later. */
+    /* Demote even a member that is still a learner, or it would be promoted later. */
+    if (!wanted->voter) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE, wanted);
     } else if (known != NULL && !known->voter) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_PROMOTE, wanted);
     }
 }
 
-/* Lists the changes that turn `now` into the requested members. ERR_INVALID with a message in `error`. */
+/* Lists the changes that turn `now` into the requested membership. Fails with ERR_INVALID and a message in `error` if
+ * the request cannot be fulfilled. */
 static enum err make_plan(const struct request *request, const struct quorum_servers *now,
                           struct plan *plan, struct buffer *error)
 {
@@ -216,7 +218,8 @@ static enum err make_plan(const struct request *request, const struct quorum_ser
         count += quorum_servers_find(now, wanted->id) == NULL ? 1 : 0;
         plan_server(plan, quorum_servers_find(now, wanted->id), wanted);
     }
-    /* Leaving servers still count: for a moment the ensemble has both the old and the new members. */
+    /* The count includes the leaving servers, because for a moment the ensemble has both the old and the new
+     * members. */
     if (count > MEMBERS_MAX) {
         (void)buffer_printf(error, "more than %u members", MEMBERS_MAX);
         return ERR_INVALID;
@@ -231,7 +234,7 @@ static enum err make_plan(const struct request *request, const struct quorum_ser
 
 /* ---- sending to the leader ---- */
 
-/* True if the error has changed nothing and a retry may soon succeed. */
+/* True if the failed attempt has changed nothing and a retry may soon succeed. */
 static bool is_transient(const struct zk_reconfig *reconfig, enum err err)
 {
     return err == ERR_MEMBERS_BUSY || err == ERR_NO_LEADER || err == ERR_NOT_LEADER ||
@@ -266,7 +269,8 @@ static void send_to_leader(struct replica *replica, struct zk_reconfig *reconfig
         }
         message.changes = plan.pointers;
         message.n_changes = plan.count;
-        reconfig->state = RECONFIG_SENT; /* Set first: the callback may run within the call. */
+        /* Set the state first, because member_requests_begin may invoke the callback before it returns. */
+        reconfig->state = RECONFIG_SENT;
         err = member_requests_begin(replica, reconfig->client, /* call */ 0, /* change */ NULL,
                                     &message);
     }
@@ -305,7 +309,7 @@ static enum err look_up(struct replica *replica, struct node_attr *out_attr)
     return tree_lookup(replica->tree, &at, &zk_trusted, out_attr, /* parent */ NULL);
 }
 
-/* Answers with the text and its stat, or an error. */
+/* Answers with the text and Stat of /zookeeper/config, or with an error. */
 static void end(struct replica *replica, struct zk_reconfig *reconfig, enum err err)
 {
     struct client *client = reconfig->client;
@@ -380,7 +384,7 @@ void zk_reconfig_drop(struct zk_client *client)
     }
 }
 
-/* Answers once this replica's text shows the change that the leader has begun, or after the timeout. */
+/* Answers the client once this replica's /zookeeper/config shows the change, or after the timeout. */
 static void answer_if_done(struct replica *replica, struct zk_reconfig *reconfig, bool is_late)
 {
     struct quorum_servers now;

@@ -11,9 +11,10 @@
 #include "server/zk/zk_words.h"
 
 #define PAGE_STEPS    1000u        /* most connections or watches in a turn */
-#define PAGE_BYTES    (128u * KIB) /* approximate limit of bytes in a turn */
+#define PAGE_BYTES    (128u * KIB) /* approximate maximum of bytes sent per turn */
 #define SESSIONS_PAGE 200u         /* sessions collected in one step */
-#define NODE_COST     4u           /* in steps: finding a path takes several lookups */
+/* steps charged per node; finding its path takes several lookups */
+#define NODE_COST 4u
 
 /* The phases of `dump`, in their order. */
 enum dump_phase {
@@ -26,7 +27,7 @@ enum dump_phase {
 
 /* A session or connection and its expiry time, in monotonic ms. */
 struct expiry {
-    uint64_t at_ms; /* the end of the tick in which it expires */
+    uint64_t at_ms; /* end of the ZooKeeper tick that contains the expiry time */
     uint64_t session;
     size_t address; /* for a connection: offset in dump.addresses */
 };
@@ -38,22 +39,22 @@ struct dump {
     struct buffer path; /* scratch space for the path of a node */
     size_t at;          /* index of the next expiry */
     size_t set_left;    /* expiries left in the current set */
-    uint64_t after;     /* WRITE_NODES: the session's last visited inode; 0: none */
+    uint64_t after;     /* WRITE_NODES: ino of the last node visited, or 0 */
     bool has_head;      /* WRITE_NODES: the session id has been written */
     size_t owners;      /* sessions with ephemeral nodes */
-    bool is_leading;    /* this replica led when the dump began */
+    bool is_leading;    /* this replica was the leader when the dump began */
 };
 
 struct zk_report {
     TAILQ_ENTRY(zk_report) link;
     struct replica *replica;
-    struct client *client; /* the client that asked */
+    struct client *client;
     enum zk_report_kind kind;
-    struct zk_text out;            /* the page being written */
-    size_t left;                   /* steps left in this turn; a line takes at least one */
-    struct zk_client *next;        /* the connection that comes next; NULL: none */
-    struct zk_watch_cursor cursor; /* iterator over the watches */
-    uint64_t group;                /* the last cursor.group whose heading was written */
+    struct zk_text out;     /* the page being written */
+    size_t left;            /* budget left in this turn; each line costs at least 1 */
+    struct zk_client *next; /* next connection to list, or NULL */
+    struct zk_watch_cursor cursor;
+    uint64_t group; /* the last cursor.group whose heading was written */
     struct dump dump;
 };
 
@@ -84,7 +85,7 @@ static void put_details(const struct zk_client *zk, struct zk_text *out)
              latency->count == 0 ? 0 : latency->total / latency->count, latency->max);
 }
 
-/* Writes the line of the next connection. Like the other steps, it returns false if nothing was left. */
+/* Writes the line for the next connection. Like all step functions, returns false if there is nothing left to write. */
 static bool step_connections(struct zk_report *report)
 {
     const struct zk_client *zk = next_connection(report);
@@ -133,7 +134,8 @@ static bool step_watches(struct zk_report *report)
     bool is_by_path = report->kind == REPORT_WCHP;
     struct zk_watched watch;
 
-    /* A new cursor iterates by path. For wchc, it must first move to a client. */
+    /* A new cursor iterates over all paths. wchc lists watches by client, so it must first move the cursor to a
+     * client. */
     if ((is_by_path || report->cursor.path == NULL) && zk_cursor_next(&report->cursor, &watch)) {
         put_watch(report, &watch);
         return true;
@@ -157,7 +159,7 @@ static struct expiry *expiry_at(const struct dump *dump, size_t at)
     return (struct expiry *)(void *)dump->expiries.data + at;
 }
 
-/* Sessions that expire in the same tick form one set. */
+/* Rounds a time up to the end of its ZooKeeper tick. `dump` lists the sessions that expire in one tick as a set. */
 static uint64_t end_of_tick(uint64_t ms)
 {
     return (ms / ZK_TICK_MS + 1) * ZK_TICK_MS;
@@ -173,7 +175,7 @@ static bool collect_session(void *arg, const struct tree_session *session)
     struct session_page *page = arg;
     struct zk_report *report = page->report;
     const struct session *known = sessions_find(report->replica->sessions, session->id);
-    /* A follower knows no expiry times and shows the timeouts instead. */
+    /* A follower does not know when sessions expire, so it shows their timeouts instead. */
     struct expiry expiry = {.at_ms = session->timeout_ms, .session = session->id};
 
     if (page->left == 0) {
@@ -226,7 +228,7 @@ static int compare_expiries(const void *a, const void *b)
     return (left->session > right->session) - (left->session < right->session);
 }
 
-/* The size of the set that begins at index `at`. */
+/* Returns the number of expiries in the set that begins at index `at`. */
 static size_t set_size(const struct dump *dump, size_t at)
 {
     size_t end = at;
@@ -252,7 +254,7 @@ static void begin_sets(struct zk_report *report, const char *title)
     ZK_PRINT(&report->out, "%s Sets (%zu)/(%zu):\n", title, sets, count_of(dump));
 }
 
-/* Returns the next expiry. If it starts a set, writes a heading with the date in Java's format. */
+/* Returns the next expiry. If that is the first of its set, writes a heading with the date in Java's format. */
 static const struct expiry *next_in_set(struct zk_report *report)
 {
     struct dump *dump = &report->dump;

@@ -205,7 +205,7 @@ static void count_data(struct zk_watches *watches, const struct zk_watch *watch,
     }
 }
 
-/* Sets the watch's bits. If they are 0, frees the watch but not its path. */
+/* Sets the watch's bits. If they are 0, frees the watch, but not its struct watched_path. */
 static void set_bits(struct zk_watches *watches, struct zk_watch *watch, unsigned bits)
 {
     bool is_for_data = (bits & WATCH_ANY_DATA) != 0;
@@ -334,7 +334,7 @@ struct watch_event {
     struct zk_event_node subject;
 };
 
-/* Sets the node of the event and its directory `dir`. */
+/* Sets the node that the event is about, and the directory that contains it. */
 static void set_node(struct watch_event *event, const struct node_attr *attr, uint64_t dir)
 {
     event->subject.attr = attr;
@@ -404,7 +404,7 @@ static void node_event(struct watch_event *event)
     }
 }
 
-/* Reports that the parent of event->path, whose attributes are `dir`, has different children. */
+/* Sends a "children changed" event for the parent of event->path. `dir` holds the parent's attributes. */
 static void children_event(const struct watch_event *event, const struct node_attr *dir)
 {
     struct watch_event changed = *event;
@@ -432,7 +432,7 @@ struct side {
     struct buffer paths; /* each as be16 length and bytes */
 };
 
-/* Collects the watched paths below both sides in one scan of all watched paths. */
+/* Collects the watched paths below the source and below the target of a rename, in one scan of all watched paths. */
 static enum err gather_below(const struct zk_watches *watches, struct side sides[static 2])
 {
     enum err err = ERR_OK;
@@ -451,8 +451,8 @@ static enum err gather_below(const struct zk_watches *watches, struct side sides
     return err;
 }
 
-/* Reports that a subtree was deleted or created (`event`); `attr` describes its top. Only watched paths below the top
- * get their own event. `now` is the current location of the subtree. */
+/* Sends `event` (deleted or created) for a subtree whose root has the attributes `attr`. A node below that root gets an
+ * event only if its own path is watched. `now` is the current location of the subtree. */
 static enum err subtree_event(const struct side *side, enum zk_event event,
                               const struct node_attr *attr, const struct watch_event *now)
 {
@@ -562,8 +562,8 @@ static enum err record_event(struct replica *replica, const struct tree_result *
     return ERR_OK;
 }
 
-/* Disconnects all watching clients when memory for events runs out. They reconnect and learn by setWatches which events
- * they missed. */
+/* Disconnects all clients that have watches. Called when there is no memory for an event. The clients then reconnect,
+ * and their setWatches reports the events that they missed. */
 static void disconnect_watchers(struct replica *replica)
 {
     struct zk_client *zk = NULL;

@@ -15,9 +15,9 @@ struct zk_watch;
 /* The watch state of one client. */
 struct zk_watcher {
     LIST_HEAD(, zk_watch) watches;
-    size_t data_watches;   /* number of data watches */
+    size_t data_watches;
     size_t watches_bytes;  /* counted against ZK_WATCHES_BYTES_MAX */
-    bool is_full;          /* reaching a limit has been logged */
+    bool is_full;          /* a warning about a watch limit has been logged */
     struct client *client; /* NULL: disconnected */
     uint64_t stamp;        /* number of the newest event that matched a watch of the client */
 };
@@ -43,8 +43,8 @@ enum zk_event {
 struct zk_watch_cursor {
     LIST_ENTRY(zk_watch_cursor) link;
     const struct watched_path *path; /* NULL when iterating over one client */
-    const struct zk_watch *watch;    /* the next one */
-    uint64_t group;                  /* grows with each new path or client */
+    const struct zk_watch *watch;    /* the next watch to return */
+    uint64_t group;                  /* incremented at each new path or client */
 };
 
 /* A watch, as the iterator returns it. */
@@ -65,25 +65,27 @@ struct zk_watch_sums {
 /* The watches of all clients. A zeroed struct is empty. */
 struct zk_watches {
     struct watched_path *paths;
-    struct zk_watch *pairs; /* by path and watcher */
+    struct zk_watch *pairs; /* hash table keyed by path and watcher */
     size_t recursive;       /* number of recursive watches */
     uint64_t count;         /* data watches plus child watches */
     struct zk_watch_sums sums;
     uint64_t stamp; /* number of the newest event */
-    size_t bytes;   /* the sum of all watches_bytes */
-    size_t gone_at; /* for the current entry; see struct zk_event_node */
+    size_t bytes;   /* sum of watches_bytes over all clients */
+    size_t gone_at; /* search position in the current entry; see struct zk_event_node */
     LIST_HEAD(, zk_watch_cursor) cursors;
 };
 
-/* Adds a watch. Ignores a path that is too long for any node, since it can have no events. ERR_MEMORY; ERR_LIMIT: the
- * client has reached ZK_WATCHES_BYTES_MAX, or all clients together ZK_WATCHES_ALL_BYTES_MAX. */
+/* Adds a watch. Ignores a path that is too long for any node, since it can have no events. Fails with ERR_LIMIT if the
+ * client has reached ZK_WATCHES_BYTES_MAX, or all clients together have reached ZK_WATCHES_ALL_BYTES_MAX. May also fail
+ * with ERR_MEMORY. */
 enum err zk_watch_add(struct replica *replica, struct client *client, const struct jute_bytes *path,
                       unsigned bits);
 /* Like zk_watch_add, for a watch that the client had before it reconnected, perhaps at another replica. Such a watch
- * must not be lost, so the limit for all clients together is doubled here; ERR_LIMIT beyond that. */
+ * must not be lost, so ERR_LIMIT is returned only at twice the usual limit for all clients together. */
 enum err zk_watch_restore(struct replica *replica, struct client *client,
                           const struct jute_bytes *path, unsigned bits);
-/* Clears `bits`, which may be 0, in the client's watch on the path `name`. Returns all bits that were set before. */
+/* Clears `bits`, which may be 0, in the client's watch on the path `name`. Returns the bits that the watch had
+ * before. */
 unsigned zk_watch_clear(struct replica *replica, struct client *client,
                         const struct jute_bytes *name, unsigned bits);
 /* Drops at most `max` watches of a disconnected client. Returns true if none is left. */

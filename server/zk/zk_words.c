@@ -23,7 +23,8 @@ static struct replica_host host_of(const struct replica *replica)
 
 /* ---- state of the replica ---- */
 
-/* A replica without a leader serves only in read-only mode, as in ZooKeeper. Monitoring relies on that. */
+/* True if the replica serves clients. As in ZooKeeper, a replica without a leader serves only in read-only mode.
+ * Monitoring tools rely on that. */
 static bool is_serving(const struct replica *replica)
 {
     return (replica->serving && replica->leader != 0) || replica->zk->serves_read_only;
@@ -118,7 +119,7 @@ static void put_row(struct zk_text *out, const char *key, uint64_t value)
     ZK_PRINT(out, "zk_%s\t%" PRIu64 "\n", key, value);
 }
 
-/* Writes the rows that only a leader has. Every active peer counts as synced. */
+/* Writes the statistics that only a leader reports. Every active peer counts as synced. */
 static void put_followers(const struct replica *replica, struct zk_text *out)
 {
     const struct raft_members *members = members_now(replica);
@@ -141,7 +142,7 @@ static void put_followers(const struct replica *replica, struct zk_text *out)
     put_row(out, "synced_non_voting_followers", 0);
     put_row(out, "synced_observers", learners - followers);
     put_row(out, "learners", learners);
-    put_row(out, "followers", learners); /* as it was called before 3.6 */
+    put_row(out, "followers", learners); /* the name of "learners" before 3.6 */
     put_row(out, "quorum_size", quorum);
     put_row(out, "pending_syncs", waits_count(replica));
     put_row(out, "leader_uptime", replica->now_ms - replica->zk->leads_since_ms);
@@ -211,7 +212,7 @@ static void word_mntr(struct replica *replica, struct zk_text *out)
 
 /* ---- conf, envi, dirs ---- */
 
-/* The port on which this replica listens for other replicas; 0: unknown. */
+/* Returns the port on which this replica listens for other replicas, or 0 if it is unknown. */
 static unsigned long peer_port(const struct replica *replica)
 {
     const struct raft_member *self = raft_members_find(members_now(replica), replica->identity.id);
@@ -220,8 +221,9 @@ static unsigned long peer_port(const struct replica *replica)
     return colon != NULL ? strtoul(colon + 1, NULL, 10) : 0;
 }
 
-/* Elections use the peer port too. initLimit and syncLimit are the election timeout in ticks: after that much silence a
- * follower looks for another leader. The members are listed as in /zookeeper/config. */
+/* Writes the ensemble's settings for `conf`. electionPort is the peer port, because elections use that port too.
+ * initLimit and syncLimit are the election timeout in ticks, after which a follower looks for another leader. The
+ * members are listed as in /zookeeper/config. */
 static void put_members(const struct replica *replica, struct zk_text *out)
 {
     unsigned limit = (replica->options.election_max_ms + ZK_TICK_MS - 1) / ZK_TICK_MS;
@@ -233,7 +235,7 @@ static void put_members(const struct replica *replica, struct zk_text *out)
              limit, limit, port, port, strcmp(mode_name(replica), "observer") == 0 ? 1 : 0);
 
     if (tree_config_text(replica->tree, &text) == 0) {
-        zk_note(&out->err, buffer_printf(&text, "version=0")); /* No leader has written it yet. */
+        zk_note(&out->err, buffer_printf(&text, "version=0")); /* no member list was set yet */
     }
     /* ZooKeeper's answer does not end with a newline either. */
     zk_note(&out->err, buffer_append(out->buffer, text.data, text.len));

@@ -6,7 +6,7 @@
 
 #include "server/zk/zk_internal.h"
 
-/* The text of an answer. It keeps the first error, so that a writer checks only once. */
+/* The text of an answer. `err` keeps the first error, so that the caller needs to check only once, at the end. */
 struct zk_text {
     struct buffer *buffer;
     enum err err;
@@ -26,7 +26,7 @@ enum zk_report_kind {
 
 /* Writes the statistics that `srvr` and `stat` share. */
 void zk_put_server(struct replica *replica, struct zk_text *out);
-/* Ends the connection after the whole answer to a word was sent. */
+/* Closes the connection once the whole answer to a four-letter word has been sent. */
 void zk_word_answered(struct replica *replica, struct client *client);
-/* Sends the first page, and the others in later turns; then the connection ends. ERR_MEMORY. */
+/* Sends the first page now and the others in later turns, then closes the connection. May fail with ERR_MEMORY. */
 enum err zk_report_begin(struct replica *replica, struct client *client, enum zk_report_kind kind);

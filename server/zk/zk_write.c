@@ -36,7 +36,7 @@ enum create_mode {
 struct part {
     Wire__Part wire;
     bool is_in_multi;
-    bool wants_stat;  /* a create2 in a multi */
+    bool wants_stat;  /* the part is a create2 in a multi, which returns a Stat */
     bool stores_null; /* the feature level allows null as the data of a node */
     Wire__Address at;
     struct buffer path; /* buffer for the unescaped path */
@@ -62,21 +62,22 @@ size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len)
     struct jute_in in = jute_in(body, len);
 
     if (type == ZK_MULTI) {
-        return len; /* Each part is longer than its name. */
+        return len; /* An upper bound, since each part contains its name. */
     }
     return zk_is_create(type) ? ZK_TEXT_BYTES_MIN + jute_bytes(&in).len + SEQUENCE_BYTES : 0;
 }
 
 /* ---- paths ---- */
 
-/* True if the path has a slash and no NUL. The tree checks the names of a create or a delete. */
+/* True if the path has a slash and no NUL. For a create or a delete, the tree validates the individual names later. */
 static bool has_parent(const struct jute_bytes *path)
 {
     return path->len != 0 && memrchr(path->data, '/', path->len) != NULL &&
            memchr(path->data, '\0', path->len) == NULL;
 }
 
-/* Follows PathUtils.validatePath. A path that is merely too long for this tree is valid, but names no node. */
+/* True if ZooKeeper's PathUtils.validatePath would accept the path. A path that is too long for this tree counts as
+ * valid, although no node can have it. */
 static bool is_valid(const struct jute_bytes *path)
 {
     const char *text = (const char *)path->data;
@@ -144,7 +145,8 @@ static enum err check_mode(int32_t mode, int64_t ttl_ms)
     return ttl_ms >= 0 ? ERR_INVALID : ERR_OK;
 }
 
-/* In a multi, the mode also determines the type of a create (MultiOperationRecord). */
+/* Returns the effective type of a create in a multi. As in ZooKeeper's MultiOperationRecord, it also depends on the
+ * mode. */
 static int32_t type_in_multi(int32_t type, int32_t mode)
 {
     if (type == ZK_CREATE_CONTAINER || mode == MODE_CONTAINER) {
@@ -169,9 +171,9 @@ static enum err take_create(struct jute_in *in, int32_t type, const struct zk_cl
     }
     enum err err = check_mode(mode, ttl_ms);
     if (part->is_in_multi && !is_with_ttl && err != ERR_OK) {
-        err = ERR_MALFORMED; /* fails the whole multi if this part is reached */
+        err = ERR_MALFORMED; /* if the multi gets this far, all of it fails */
     } else if (type == ZK_CREATE_TTL && !is_ttl(mode)) {
-        err = ERR_INVALID; /* ZooKeeper accepts this and crashes. */
+        err = ERR_INVALID; /* ZooKeeper itself accepts this and then crashes. */
     }
 
     if (err == ERR_OK && !has_parent(&path)) {
@@ -313,7 +315,8 @@ static enum err write_one(struct replica *replica, struct client *client, int32_
 
     if (type == ZK_RECONFIG) {
         err = zk_reconfig_check(replica);
-        /* If the check passes, reconfig became possible only after the request arrived. Refuse it as busy. */
+        /* The check failed when the request arrived, or we would not be here. If it passes now, refuse the request as
+         * busy. */
         refuse(&part, err != ERR_OK ? err : ERR_MEMBERS_BUSY);
     } else {
         take_part(in, type, zk_of(client), &part);
@@ -337,8 +340,8 @@ static void parts_free(struct part *parts, size_t count)
     free(parts);
 }
 
-/* Parses the parts of a multi, which may only be changes and checks. With `continues`, the end marker comes in a later
- * packet. ERR_MALFORMED, ERR_MEMORY. */
+/* Parses the parts of a multi, which may only be changes and checks. If `continues` is set, the end marker comes in a
+ * later packet. Fails with ERR_MALFORMED or ERR_MEMORY. */
 static enum err take_parts(struct jute_in *in, const struct zk_client *zk, bool stores_null,
                            bool continues, struct part **out_parts, size_t *out_count)
 {
@@ -366,7 +369,7 @@ static enum err take_parts(struct jute_in *in, const struct zk_client *zk, bool 
     return in->bad ? ERR_MALFORMED : ERR_OK;
 }
 
-/* Proposes the transaction, or a refusal in its place. ERR_MEMORY. */
+/* Proposes the transaction, or a RefusedOp in its place. May fail with ERR_MEMORY. */
 static enum err end_multi(struct replica *replica, struct client *client, Wire__Op *op,
                           enum err err)
 {

@@ -11,29 +11,29 @@
 struct zk_call;
 struct zk_client;
 
-/* Longer data is read over several turns. */
+/* Data longer than this is read over several turns. */
 #define ZK_DATA_TURN (2u * MIB)
 
 /* A transaction whose last packet has not arrived yet. */
 struct zk_parts {
     uint64_t stage;   /* the stage that holds the parts */
-    uint32_t packets; /* packets so far; 0: no transaction is arriving */
+    uint32_t packets; /* packets so far, or 0 if no transaction is arriving */
     uint32_t count;   /* number of parts so far */
-    enum err err;     /* the reason to refuse it, or ERR_OK */
+    enum err err;     /* the reason to refuse the transaction, or ERR_OK */
 };
 
 /* The long data of a connection. */
 struct zk_pieces {
     uint32_t arrived;   /* number of the newest long data field */
     uint32_t assigned;  /* number of the newest field assigned to a request */
-    size_t bytes;       /* size of the data after `assigned` */
-    size_t names_bytes; /* bytes that the arriving transaction's new names add to a listing */
+    size_t bytes;       /* size of the fields not yet assigned to a request */
+    size_t names_bytes; /* growth of a listing by the arriving transaction's new names */
     struct zk_parts parts;
     /* Byte N is 1 if part N of the arriving transaction is answered with a Stat. Trailing zeros are not stored. */
     struct buffer stats;
 };
 
-/* Data in a request: inline bytes, or the stage of the session that holds them. */
+/* A data field of a request. The data is either inline or in one of the session's stages. */
 struct zk_data {
     struct jute_bytes bytes;
     uint32_t stage; /* 0: none */
@@ -45,28 +45,30 @@ void zk_pieces_assign(struct zk_client *zk, struct zk_call *call);
 /* Drops the long data of a refused call. */
 void zk_pieces_drop(struct replica *replica, struct client *client, const struct zk_call *call);
 
-/* Marks part `number` (from 0) of the arriving transaction to be answered with a Stat. ERR_MEMORY. */
+/* Records that part `number` (from 0) of the arriving transaction is to be answered with a Stat. May fail with
+ * ERR_MEMORY. */
 enum err zk_parts_want_stat(struct zk_client *zk, size_t number);
 
-/* Stages a packet of a transaction other than the last. `op` holds the packet's parts; `err` is any error found in
- * them. ERR_MALFORMED: the feature level does not allow split transactions yet; ERR_MEMORY. */
+/* Stages a packet of a transaction other than the last. `op` holds the packet's parts, and `err` is any error found in
+ * them. Fails with ERR_MALFORMED if the feature level does not allow split transactions yet, or with ERR_MEMORY. */
 enum err zk_parts_take(struct replica *replica, struct client *client, const Wire__Op *op,
                        enum err err);
-/* Makes `op`, which holds the last parts, refer to the staged parts too. Returns the reason to refuse the transaction:
- * `err` or an earlier error. Call zk_parts_done after proposing it. */
+/* Attaches the staged parts of a transaction to `op`, which holds the last parts. Returns `err` or an earlier error if
+ * the transaction must be refused. Call zk_parts_done after proposing the transaction. */
 enum err zk_parts_attach(struct replica *replica, const struct client *client, const Wire__Op *op,
                          enum err err);
-/* Ends the transaction, and drops its stage if it was refused. ERR_MEMORY. */
+/* Ends the transaction, and drops its stage if the transaction was refused. May fail with ERR_MEMORY. */
 enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused);
 
-/* Proposes the next command of the client, or a refusal in its place; `is_checked` as in struct change. ERR_MEMORY. */
+/* Proposes the client's next command. If the command is rejected, proposes a RefusedOp instead. For `is_checked` see
+ * struct change. May fail with ERR_MEMORY. */
 enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_checked);
-/* Makes a command of a request and proposes it. If call->continues, it only stages the parts of the transaction, and
- * may return ERR_MALFORMED. ERR_MEMORY. */
+/* Turns a request into a command and proposes it. May fail with ERR_MEMORY. If call->continues is set, only stages the
+ * parts of the transaction, and may also fail with ERR_MALFORMED. */
 enum err zk_write(struct replica *replica, struct client *client, const struct zk_call *call,
                   const uint8_t *body, size_t len);
 bool zk_is_create(int32_t type);
-/* An upper bound on the bytes that the request's new names add to a directory listing. */
+/* Returns an upper bound on how many bytes a directory listing grows by the names that this request creates. */
 size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len);
 /* Builds the answer in zk->out. For a create, `call` must still have its body. */
 struct jute_out zk_write_answer(struct replica *replica, const struct zk_call *call,
