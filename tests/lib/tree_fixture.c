@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The fixture of the tests of the tree. It asks the tree through tree.h only, and counts the rows.
+ * The fixture of the tree's tests. It uses the tree through tree.h only, and compares the rows with a walk of the tree.
  */
 #include "tests/lib/tree_fixture.h"
 
 #include "common/version.h"
-#include "fs/client/request.h"
 #include "tests/lib/history_check.h"
 #include "tests/lib/kv_memory.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/test.h"
+
+static const struct tree_identity trusted = {.trusted = true};
 
 uint64_t fixture_random(uint64_t *state)
 {
@@ -24,7 +25,7 @@ static ProtobufCBinaryData text_bytes(const char *text)
     return wire_bytes(text, text != NULL ? strlen(text) : 0);
 }
 
-/* ---- life ---- */
+/* ---- creating and freeing ---- */
 
 struct tree_fixture *fixture_new(void)
 {
@@ -69,13 +70,6 @@ int fixture_setup(void **state)
     return 0;
 }
 
-int fixture_setup_zookeeper(void **state)
-{
-    assert_int_equal(fixture_setup(state), 0);
-    assert_int_equal(fixture_raise(*state, FEATURE_ZOOKEEPER), ERR_OK);
-    return 0;
-}
-
 int fixture_teardown(void **state)
 {
     fixture_recount(*state);
@@ -86,7 +80,6 @@ int fixture_teardown(void **state)
 /* ---- recount ---- */
 
 struct count {
-    struct tree_fixture *fixture;
     struct buffer inos;   /* nodes whose children are still to be counted */
     struct buffer linked; /* inos of files with several names, once for each name found */
     uint64_t names;
@@ -98,8 +91,8 @@ struct count {
     uint64_t with_acl;
     uint64_t ephemeral;
     uint64_t reapable;
-    struct buffer keepers; /* for each name that ends with a session: be64 of that session */
-    uint64_t children;     /* children of the directory being listed */
+    struct buffer sessions; /* for each name that ends with a session: be64 of that session */
+    uint64_t children;      /* children of the directory being listed */
     uint64_t subdirs;
 };
 
@@ -119,12 +112,12 @@ static bool is_first_name(struct count *count, const struct node_attr *attr)
     return is_first;
 }
 
-static void note_keeper(struct count *count, const struct node_attr *attr)
+static void note_session(struct count *count, const struct node_attr *attr)
 {
-    uint64_t keeper = attr->owner != 0 ? attr->owner : attr->within;
+    uint64_t session = attr->owner != 0 ? attr->owner : attr->within;
 
-    if (keeper != 0) {
-        assert_int_equal(buffer_append_be64(&count->keepers, keeper), ERR_OK);
+    if (session != 0) {
+        assert_int_equal(buffer_append_be64(&count->sessions, session), ERR_OK);
     }
 }
 
@@ -161,7 +154,7 @@ static bool count_child(void *arg, const uint8_t *name, size_t name_len, uint64_
     assert_true(cookie >= 16 && cookie <= INT64_MAX);
     count->children++;
     count->subdirs += attr->kind == NODE_DIR;
-    note_keeper(count, attr);
+    note_session(count, attr);
     if (is_first_name(count, attr)) {
         count_node(count, attr);
     }
@@ -178,22 +171,21 @@ static void count_rows(struct tree_fixture *fixture, uint64_t *rows)
         bool is_chunk = entry->key_len == 13 && entry->key[0] == 'D';
         bool is_count = entry->key_len == 9 && entry->key[0] == 'E';
         bool is_name = entry->key_len > 9 && entry->key[0] == 'P';
-        bool is_left = entry->key_len > 9 && entry->key[0] == 'B';
+        bool is_former = entry->key_len > 9 && entry->key[0] == 'B';
         assert_true(entry->key_len > 0);
-        rows[is_chunk ? 'd' : is_count ? 'e' : is_name ? 'p' : is_left ? 'b' : entry->key[0]]++;
+        rows[is_chunk ? 'd' : is_count ? 'e' : is_name ? 'p' : is_former ? 'b' : entry->key[0]]++;
         entry = omap_next(fixture->rows, entry);
     }
 }
 
 /* Only existing nodes have a former name. */
-static void check_left(struct tree_fixture *fixture)
+static void check_former_names(struct tree_fixture *fixture)
 {
     const struct omap_entry *entry = omap_seek(fixture->rows, "B", 1);
 
     for (; entry != NULL && entry->key[0] == 'B'; entry = omap_next(fixture->rows, entry)) {
         struct tree_address at = {
             .ino = get_be64(entry->key_len == 9 ? entry->key + 1 : entry->value)};
-        struct tree_identity trusted = {.trusted = true};
         struct node_attr attr;
         assert_int_equal(tree_lookup(fixture->tree, &at, &trusted, &attr, NULL), ERR_OK);
     }
@@ -241,21 +233,20 @@ static void check_ephemerals(struct tree_fixture *fixture, const struct count *c
         if (entry->key_len != 9) {
             continue;
         }
-        for (size_t i = 0; i < count->keepers.len; i += 8) {
-            found += get_be64(count->keepers.data + i) == session;
+        for (size_t i = 0; i < count->sessions.len; i += 8) {
+            found += get_be64(count->sessions.data + i) == session;
         }
         assert_true(found != 0);
         assert_int_equal(tree_session_ephemerals(fixture->tree, session), found);
         sum += found;
     }
-    assert_int_equal(sum, count->keepers.len / 8);
+    assert_int_equal(sum, count->sessions.len / 8);
     assert_int_equal(tree_owned_count(fixture->tree), count->ephemeral);
 }
 
 static void check_path(struct tree_fixture *fixture, const struct node_attr *attr)
 {
     struct buffer path = {0};
-    struct tree_identity trusted = {.trusted = true};
     struct node_attr found;
 
     assert_int_equal(tree_path(fixture->tree, attr->ino, &path), ERR_OK);
@@ -292,8 +283,7 @@ static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t 
 /* Every quota has the right counts for the nodes below its directory. */
 static void check_quota(struct tree_fixture *fixture, uint64_t ino)
 {
-    struct count count = {.fixture = fixture};
-    struct tree_identity trusted = {.trusted = true};
+    struct count count = {.nodes = 0};
     struct tree_quota quota;
     struct node_attr attr;
     bool end = false;
@@ -334,7 +324,6 @@ static bool count_session(void *arg, const struct tree_session *session)
 static uint64_t check_links(struct tree_fixture *fixture, const struct count *count)
 {
     const uint64_t *linked = (const void *)count->linked.data;
-    struct tree_identity trusted = {.trusted = true};
     size_t len = count->linked.len / 8;
     uint64_t files = 0;
 
@@ -356,8 +345,7 @@ static uint64_t check_links(struct tree_fixture *fixture, const struct count *co
 
 void fixture_recount(struct tree_fixture *fixture)
 {
-    struct count count = {.fixture = fixture};
-    struct tree_identity trusted = {.trusted = true};
+    struct count count = {.nodes = 0};
     struct tree_address root = {.ino = ROOT_INO};
     uint64_t rows[256] = {0};
     uint64_t sessions = 0;
@@ -397,14 +385,14 @@ void fixture_recount(struct tree_fixture *fixture)
     check_ephemerals(fixture, &count, rows['e']);
     assert_int_equal(rows['G'], count.reapable);
     check_quotas(fixture);
-    check_left(fixture);
+    check_former_names(fixture);
     assert_true(rows['b'] <= rows['B']);
     assert_int_equal(rows['S'], sessions);
     assert_int_equal(rows['O'], sessions);
     assert_true(rows['W'] <= sessions * SESSION_WINDOW);
     buffer_done(&count.inos);
     buffer_done(&count.linked);
-    buffer_done(&count.keepers);
+    buffer_done(&count.sessions);
 }
 
 /* ---- applying ---- */
@@ -421,7 +409,9 @@ enum err fixture_apply_bytes(struct tree_fixture *fixture, const uint8_t *bytes,
     };
     struct omap *before = history_rows_copy(fixture);
 
+    fixture->pauses = 0;
     while (!tree_apply(fixture->tree, &entry, &fixture->result)) {
+        fixture->pauses++;
         if (fixture->between_turns != NULL) {
             fixture->between_turns(fixture);
         }
@@ -517,21 +507,23 @@ enum err fixture_close(struct tree_fixture *fixture, uint64_t session, uint64_t 
 void fixture_become(struct tree_fixture *fixture, uint32_t uid, uint32_t gid)
 {
     fixture->identity.trusted = false;
+    fixture->identity.zookeeper = wire_bytes(NULL, 0);
     fixture->identity.uid = uid;
     fixture->identity.gid = gid;
 }
 
 void fixture_become_trusted(struct tree_fixture *fixture)
 {
+    fixture_become(fixture, 0, 0);
     fixture->identity.trusted = true;
-    fixture->identity.uid = 0;
-    fixture->identity.gid = 0;
 }
 
 struct tree_identity fixture_reader(const struct tree_fixture *fixture)
 {
     return (struct tree_identity){
         .trusted = fixture->identity.trusted,
+        .zookeeper = fixture->identity.zookeeper.data,
+        .zookeeper_len = fixture->identity.zookeeper.len,
         .uid = fixture->identity.uid,
         .gid = fixture->identity.gid,
         .group_count = fixture->identity.n_groups,
@@ -543,15 +535,10 @@ struct tree_identity fixture_reader(const struct tree_fixture *fixture)
 
 enum err fixture_create_with(struct tree_fixture *fixture, const char *path, Wire__CreateOp *op)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
+    Wire__CreateOp create = *op;
 
-    if (path != NULL) {
-        at.path = text_bytes(path);
-        op->at = &at;
-    }
-    enum err err = fixture_apply(fixture, OP(CREATE, create, op));
-    op->at = NULL;
-    return err;
+    create.at = AT(path);
+    return fixture_apply(fixture, OP(CREATE, create, &create));
 }
 
 enum err fixture_create(struct tree_fixture *fixture, const char *path, enum node_kind kind,
@@ -561,13 +548,6 @@ enum err fixture_create(struct tree_fixture *fixture, const char *path, enum nod
                                CREATE_OP(.kind = (Wire__Kind)kind,
                                          .mode = kind == NODE_DIR ? 0755 : 0644,
                                          .data = text_bytes(data)));
-}
-
-enum err fixture_create_ephemeral(struct tree_fixture *fixture, const char *path,
-                                  enum node_kind kind)
-{
-    return fixture_create_with(
-        fixture, path, CREATE_OP(.kind = (Wire__Kind)kind, .mode = 0755, .ephemeral = true));
 }
 
 enum err fixture_write_with(struct tree_fixture *fixture, const char *path, Wire__WriteOp *op)
@@ -590,20 +570,6 @@ enum err fixture_setattr(struct tree_fixture *fixture, const char *path, Wire__S
     return fixture_apply(fixture, OP(SETATTR, setattr, op));
 }
 
-enum err fixture_remove_subtree(struct tree_fixture *fixture, const char *path)
-{
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__RemoveOp op = WIRE__REMOVE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    at.path = text_bytes(path);
-    op.at = &at;
-    op.recursive = true;
-    any.body_case = WIRE__OP__BODY_REMOVE;
-    any.remove = &op;
-    return fixture_apply(fixture, &any);
-}
-
 enum err fixture_remove(struct tree_fixture *fixture, const char *path, Wire__RemoveWhat what)
 {
     return fixture_apply(fixture, REQUEST_REMOVE(AT(path), .what = what)->op);
@@ -623,43 +589,10 @@ enum err fixture_rename(struct tree_fixture *fixture, const char *from, const ch
     return fixture_apply(fixture, any);
 }
 
-enum err fixture_link(struct tree_fixture *fixture, const char *path, const char *to)
-{
-    return fixture_apply(fixture, REQUEST_LINK(AT(path), .to = AT(to))->op);
-}
-
-enum err fixture_stage(struct tree_fixture *fixture, uint64_t stage, uint32_t part,
-                       Wire__StageOp *op)
-{
-    op->stage = stage;
-    op->part = part;
-    return fixture_apply(fixture, OP(STAGE, stage, op));
-}
-
-enum err fixture_xattr(struct tree_fixture *fixture, const char *path, Wire__XattrOp *op)
-{
-    op->at = AT(path);
-    return fixture_apply(fixture, OP(XATTR, xattr, op));
-}
-
-enum err fixture_history(struct tree_fixture *fixture, const char *path, Wire__HistoryOp *op)
-{
-    op->at = AT_PATH(path, strlen(path));
-    return fixture_apply(fixture, WIRE(Op, op, .body_case = WIRE__OP__BODY_HISTORY, .history = op));
-}
-
 enum err fixture_expire(struct tree_fixture *fixture, uint64_t ino, uint64_t age_ms)
 {
-    Wire__Op *op = WIRE(Op, op, .body_case = WIRE__OP__BODY_EXPIRE,
-                        .expire = WIRE(ExpireOp, expire_op, .ino = ino, .age_ms = age_ms));
-
-    return fixture_apply_command(fixture, WIRE(Command, command, .op = op));
-}
-
-enum err fixture_quota(struct tree_fixture *fixture, const char *path, Wire__QuotaOp *op)
-{
-    op->at = AT(path);
-    return fixture_apply(fixture, OP(QUOTA, quota, op));
+    return apply_without_session(
+        fixture, OP(EXPIRE, expire, WIRE(ExpireOp, expire_op, .ino = ino, .age_ms = age_ms)));
 }
 
 /* ---- reading ---- */
@@ -672,17 +605,9 @@ enum err fixture_lookup(struct tree_fixture *fixture, const char *path, struct n
     return tree_lookup(fixture->tree, &at, &who, out, NULL);
 }
 
-bool fixture_exists(struct tree_fixture *fixture, const char *path)
-{
-    struct node_attr attr;
-
-    return fixture_lookup(fixture, path, &attr) == ERR_OK;
-}
-
 struct node_attr fixture_attr(struct tree_fixture *fixture, const char *path)
 {
     struct tree_address at = {.path = (const uint8_t *)path, .path_len = strlen(path)};
-    struct tree_identity trusted = {.trusted = true};
     struct node_attr attr;
 
     assert_int_equal(tree_lookup(fixture->tree, &at, &trusted, &attr, NULL), ERR_OK);
@@ -692,7 +617,6 @@ struct node_attr fixture_attr(struct tree_fixture *fixture, const char *path)
 void fixture_expect_data(struct tree_fixture *fixture, const char *path, const char *text)
 {
     struct tree_address at = {.path = (const uint8_t *)path, .path_len = strlen(path)};
-    struct tree_identity trusted = {.trusted = true};
     struct node_attr attr;
     struct buffer data = {0};
 

@@ -20,6 +20,7 @@ struct tree_fixture {
     Wire__Identity identity;
     bool enforces_limits;
     struct buffer packed; /* the last command */
+    unsigned pauses;      /* how often the last entry asked for another turn */
     /* If set, it is called between the turns of an entry that takes several. */
     void (*between_turns)(struct tree_fixture *fixture);
 };
@@ -28,8 +29,6 @@ struct tree_fixture {
  * Teardown counts everything again (fixture_recount). */
 int fixture_setup(void **state);
 int fixture_teardown(void **state);
-/* Like fixture_setup, at the feature level FEATURE_ZOOKEEPER. */
-int fixture_setup_zookeeper(void **state);
 
 struct tree_fixture *fixture_new(void);
 void fixture_free(struct tree_fixture *fixture);
@@ -63,29 +62,17 @@ void fixture_become(struct tree_fixture *fixture, uint32_t uid, uint32_t gid);
 void fixture_become_trusted(struct tree_fixture *fixture);
 struct tree_identity fixture_reader(const struct tree_fixture *fixture);
 
-/* The operations, by path. */
+/* These apply an operation to a path. The tests of the tree itself have more of them in tree_steps.h. */
 enum err fixture_create(struct tree_fixture *fixture, const char *path, enum node_kind kind,
                         const char *data);
 enum err fixture_create_with(struct tree_fixture *fixture, const char *path, Wire__CreateOp *op);
-enum err fixture_create_ephemeral(struct tree_fixture *fixture, const char *path,
-                                  enum node_kind kind);
 enum err fixture_write(struct tree_fixture *fixture, const char *path, const char *text);
 enum err fixture_write_with(struct tree_fixture *fixture, const char *path, Wire__WriteOp *op);
 enum err fixture_setattr(struct tree_fixture *fixture, const char *path, Wire__SetattrOp *op);
 enum err fixture_remove(struct tree_fixture *fixture, const char *path, Wire__RemoveWhat what);
 enum err fixture_remove_any(struct tree_fixture *fixture, const char *path);
-
-/* Applies one batch of a recursive removal. */
-enum err fixture_remove_subtree(struct tree_fixture *fixture, const char *path);
-
-enum err fixture_stage(struct tree_fixture *fixture, uint64_t stage, uint32_t part,
-                       Wire__StageOp *op);
-enum err fixture_xattr(struct tree_fixture *fixture, const char *path, Wire__XattrOp *op);
-
-enum err fixture_history(struct tree_fixture *fixture, const char *path, Wire__HistoryOp *op);
 /* Applies the leader's ExpireOp. */
 enum err fixture_expire(struct tree_fixture *fixture, uint64_t ino, uint64_t age_ms);
-enum err fixture_quota(struct tree_fixture *fixture, const char *path, Wire__QuotaOp *op);
 
 enum {
     FIXTURE_RENAME = 0,
@@ -93,11 +80,9 @@ enum {
     FIXTURE_EXCHANGE = 2
 };
 enum err fixture_rename(struct tree_fixture *fixture, const char *from, const char *to, int flags);
-enum err fixture_link(struct tree_fixture *fixture, const char *path, const char *to);
 
-/* These functions read with the current identity. */
+/* Looks a path up with the current identity. */
 enum err fixture_lookup(struct tree_fixture *fixture, const char *path, struct node_attr *out);
-bool fixture_exists(struct tree_fixture *fixture, const char *path);
 /* Returns the attributes of a node, which must exist. */
 struct node_attr fixture_attr(struct tree_fixture *fixture, const char *path);
 /* Fails the test unless the data is this text. */

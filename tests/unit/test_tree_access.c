@@ -1,11 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: the access that mode bits give to untrusted identities.
+ * Mode bits decide what untrusted users may do in the tree.
  */
-#include "common/version.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/test.h"
-#include "tests/lib/tree_fixture.h"
+#include "tests/lib/tree_steps.h"
 
 enum {
     ALICE = 1001,
@@ -13,279 +10,212 @@ enum {
     STAFF = 50
 };
 
-static void make(struct tree_fixture *fixture, const char *path, enum node_kind kind, uint32_t mode,
-                 uint32_t uid)
+TREE_FIXTURE(FEATURE_BASE, NULL);
+
+static void make_owned(const char *path, enum node_kind kind, uint32_t mode, uint32_t uid)
 {
-    Wire__CreateOp *create =
-        CREATE_OP(.kind = (Wire__Kind)kind, .mode = mode, .uid = uid, .gid = uid);
-    fixture_become_trusted(fixture);
-    assert_int_equal(fixture_create_with(fixture, path, create), ERR_OK);
+    become_trusted();
+    make_with(path, kind, .mode = mode, .uid = uid, .gid = uid);
 }
-
-static void alice(struct tree_fixture *fixture)
-{
-    fixture_become(fixture, ALICE, ALICE);
-}
-
-static void bob(struct tree_fixture *fixture)
-{
-    fixture_become(fixture, BOB, BOB);
-}
-
-static enum err read_data(struct tree_fixture *fixture, const char *path)
-{
-    struct tree_address at = {.path = (const uint8_t *)path, .path_len = strlen(path)};
-    struct tree_identity who = fixture_reader(fixture);
-    struct buffer data = {0};
-    struct node_attr attr;
-    enum err err = tree_read(fixture->tree, &at, &who, 0, 100, &attr, &data);
-
-    buffer_done(&data);
-    return err;
-}
-
-static bool take_none(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
-                      const struct node_attr *attr)
-{
-    (void)arg;
-    (void)name;
-    (void)name_len;
-    (void)cookie;
-    (void)same;
-    (void)attr;
-    return true;
-}
-
-static enum err list(struct tree_fixture *fixture, const char *path)
-{
-    struct tree_address at = {.path = (const uint8_t *)path, .path_len = strlen(path)};
-    struct tree_identity who = fixture_reader(fixture);
-    struct node_attr attr;
-    bool end = false;
-
-    return tree_children(fixture->tree, &at, &who, 0, take_none, NULL, &attr, &end);
-}
-
-FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
 
 TEST_F(a_new_node_belongs_to_its_creator_whatever_the_request_says)
 {
-    make(fixture, "/pub", NODE_DIR, 0777, 0);
-    alice(fixture);
-    Wire__CreateOp *create =
-        CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .mode = 0644, .uid = 0, .gid = 0);
-    assert_int_equal(fixture_create_with(fixture, "/pub/f", create), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/pub/f").uid, ALICE);
-    assert_int_equal(fixture_attr(fixture, "/pub/f").gid, ALICE);
+    make_owned("/pub", NODE_DIR, 0777, 0);
+    become_user(ALICE);
+    make_with("/pub/f", NODE_FILE, .mode = 0644, .uid = 0, .gid = 0);
+    expect_attr("/pub/f", .uid == ALICE, .gid == ALICE);
 }
 
-TEST_F(search_permission_is_needed_along_the_path)
+TEST_F(a_user_needs_search_permission_along_the_path)
 {
-    struct tree_address at;
-    struct tree_identity who;
-    struct node_attr attr;
+    make_owned("/priv", NODE_DIR, 0700, ALICE);
+    make_owned("/priv/sub", NODE_DIR, 0777, ALICE);
+    make_owned("/priv/sub/f", NODE_FILE, 0666, ALICE);
+    become_user(ALICE);
+    assert_ok(lookup("/priv/sub/f"));
 
-    make(fixture, "/priv", NODE_DIR, 0700, ALICE);
-    make(fixture, "/priv/sub", NODE_DIR, 0777, ALICE);
-    make(fixture, "/priv/sub/f", NODE_FILE, 0666, ALICE);
-    alice(fixture);
-    assert_int_equal(fixture_lookup(fixture, "/priv/sub/f", &attr), ERR_OK);
-    bob(fixture);
-    assert_int_equal(fixture_lookup(fixture, "/priv", &attr), ERR_OK);
-    assert_int_equal(fixture_lookup(fixture, "/priv/sub/f", &attr), ERR_ACCESS);
-    assert_int_equal(fixture_write(fixture, "/priv/sub/f", "x"), ERR_ACCESS);
-    assert_int_equal(fixture_create(fixture, "/priv/sub/g", NODE_FILE, NULL), ERR_ACCESS);
+    become_user(BOB);
+    assert_ok(lookup("/priv"));
+    assert_err(lookup("/priv/sub/f"), ERR_ACCESS);
+    assert_err(write_text("/priv/sub/f", "x"), ERR_ACCESS);
+    assert_err(create_node("/priv/sub/g", NODE_FILE, NULL), ERR_ACCESS);
     /* Inos are easy to guess, so they must not bypass a closed directory. */
-    who = fixture_reader(fixture);
-    at = (struct tree_address){.ino = fixture_attr(fixture, "/priv/sub/f").ino};
-    assert_int_equal(tree_lookup(fixture->tree, &at, &who, &attr, NULL), ERR_ACCESS);
-    at = (struct tree_address){
-        .ino = fixture_attr(fixture, "/priv/sub").ino, .name = (const uint8_t *)"f", .name_len = 1};
-    assert_int_equal(tree_lookup(fixture->tree, &at, &who, &attr, NULL), ERR_ACCESS);
+    assert_err(lookup_at(.ino = attr_of("/priv/sub/f").ino), ERR_ACCESS);
+    assert_err(lookup_at(BY_NAME(attr_of("/priv/sub").ino, "f")), ERR_ACCESS);
 }
 
-TEST_F(names_change_with_write_permission_on_the_directory)
+TEST_F(changing_a_name_needs_write_permission_on_the_directory)
 {
-    make(fixture, "/d", NODE_DIR, 0755, ALICE);
-    make(fixture, "/d/f", NODE_FILE, 0666, BOB);
-    bob(fixture);
-    assert_int_equal(fixture_create(fixture, "/d/g", NODE_FILE, NULL), ERR_ACCESS);
-    assert_int_equal(fixture_create(fixture, "/d/f", NODE_FILE, NULL), ERR_EXISTS);
-    assert_int_equal(fixture_remove(fixture, "/d/f", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_ACCESS);
-    assert_int_equal(fixture_rename(fixture, "/d/f", "/d/g", FIXTURE_RENAME), ERR_ACCESS);
-    alice(fixture);
-    assert_int_equal(fixture_create(fixture, "/d/g", NODE_FILE, NULL), ERR_OK);
-    assert_int_equal(fixture_rename(fixture, "/d/f", "/d/h", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(fixture_remove(fixture, "/d/h", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
+    make_owned("/d", NODE_DIR, 0755, ALICE);
+    make_owned("/d/f", NODE_FILE, 0666, BOB);
+    become_user(BOB);
+    assert_err(create_node("/d/g", NODE_FILE, NULL), ERR_ACCESS);
+    assert_err(create_node("/d/f", NODE_FILE, NULL), ERR_EXISTS);
+    assert_err(remove_node("/d/f"), ERR_ACCESS);
+    assert_err(rename_node("/d/f", "/d/g"), ERR_ACCESS);
+
+    become_user(ALICE);
+    make_file("/d/g", NULL);
+    assert_ok(rename_node("/d/f", "/d/h"));
+    assert_ok(remove_node("/d/h"));
 }
 
-TEST_F(sticky_directory_protects_the_nodes_of_others)
+TEST_F(a_sticky_directory_protects_the_nodes_of_other_users)
 {
-    make(fixture, "/tmp", NODE_DIR, 01777, 0);
-    make(fixture, "/tmp/a", NODE_FILE, 0666, ALICE);
-    make(fixture, "/tmp/b", NODE_FILE, 0666, BOB);
-    bob(fixture);
-    assert_int_equal(fixture_remove(fixture, "/tmp/a", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_PERM);
-    assert_int_equal(fixture_rename(fixture, "/tmp/a", "/tmp/c", FIXTURE_RENAME), ERR_PERM);
-    assert_int_equal(fixture_rename(fixture, "/tmp/b", "/tmp/a", FIXTURE_RENAME), ERR_PERM);
-    assert_int_equal(fixture_rename(fixture, "/tmp/b", "/tmp/a", FIXTURE_EXCHANGE), ERR_PERM);
-    assert_int_equal(fixture_rename(fixture, "/tmp/b", "/tmp/c", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(fixture_remove(fixture, "/tmp/c", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
+    make_owned("/tmp", NODE_DIR, 01777, 0);
+    make_owned("/tmp/a", NODE_FILE, 0666, ALICE);
+    make_owned("/tmp/b", NODE_FILE, 0666, BOB);
+    become_user(BOB);
+    assert_err(remove_node("/tmp/a"), ERR_PERM);
+    assert_err(rename_node("/tmp/a", "/tmp/c"), ERR_PERM);
+    assert_err(rename_node("/tmp/b", "/tmp/a"), ERR_PERM);
+    assert_err(exchange("/tmp/b", "/tmp/a"), ERR_PERM);
+    assert_ok(rename_node("/tmp/b", "/tmp/c"));
+    assert_ok(remove_node("/tmp/c"));
 }
 
 TEST_F(a_directory_of_another_user_cannot_be_moved_to_another_parent)
 {
-    make(fixture, "/x", NODE_DIR, 0777, 0);
-    make(fixture, "/y", NODE_DIR, 0777, 0);
-    make(fixture, "/x/d", NODE_DIR, 0755, ALICE);
-    bob(fixture);
-    assert_int_equal(fixture_rename(fixture, "/x/d", "/y/d", FIXTURE_RENAME), ERR_ACCESS);
-    assert_int_equal(fixture_rename(fixture, "/x/d", "/x/e", FIXTURE_RENAME), ERR_OK);
+    make_owned("/x", NODE_DIR, 0777, 0);
+    make_owned("/y", NODE_DIR, 0777, 0);
+    make_owned("/x/d", NODE_DIR, 0755, ALICE);
+    become_user(BOB);
+    assert_err(rename_node("/x/d", "/y/d"), ERR_ACCESS);
+    assert_ok(rename_node("/x/d", "/x/e"));
 }
 
-TEST_F(data_needs_read_and_write_permission)
+TEST_F(reading_and_writing_data_need_their_permissions)
 {
-    make(fixture, "/f", NODE_FILE, 0640, ALICE);
-    bob(fixture);
-    assert_int_equal(read_data(fixture, "/f"), ERR_ACCESS);
-    assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_ACCESS);
-    fixture_become(fixture, BOB, ALICE); /* in the group: may read */
-    assert_int_equal(read_data(fixture, "/f"), ERR_OK);
-    assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_ACCESS);
-    alice(fixture);
-    assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_OK);
+    make_owned("/f", NODE_FILE, 0640, ALICE);
+    become_user(BOB);
+    assert_err(read_node("/f"), ERR_ACCESS);
+    assert_err(write_text("/f", "x"), ERR_ACCESS);
+    fixture_become(tested, BOB, /* gid */ ALICE);
+    assert_ok(read_node("/f"));
+    assert_err(write_text("/f", "x"), ERR_ACCESS);
+    become_user(ALICE);
+    assert_ok(write_text("/f", "x"));
 }
 
 TEST_F(the_owner_is_checked_against_the_owner_bits_only)
 {
-    make(fixture, "/f", NODE_FILE, 0066, ALICE);
-    alice(fixture);
-    assert_int_equal(read_data(fixture, "/f"), ERR_ACCESS);
-    bob(fixture);
-    assert_int_equal(read_data(fixture, "/f"), ERR_OK);
+    make_owned("/f", NODE_FILE, 0066, ALICE);
+    become_user(ALICE);
+    assert_err(read_node("/f"), ERR_ACCESS);
+    become_user(BOB);
+    assert_ok(read_node("/f"));
 }
 
-/* git and `cp -p` make such files, and a mount writes their content after creating them. */
+/* git and `cp -p` create read-only files and write them afterwards. Only the writes of mounts set `keeps_face`. */
 TEST_F(an_owner_with_the_file_open_in_a_mount_writes_it_whatever_its_mode)
 {
-    const uint32_t levels[] = {FEATURE_POSIX - 1, FEATURE_POSIX};
-
-    for (size_t i = 0; i < 2; i++) {
-        const char *path = i == 0 ? "/old" : "/new";
-        Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-        write.keeps_face = true; /* as in the writes of mounts */
-        (void)fixture_raise(fixture, levels[i]);
-        make(fixture, path, NODE_FILE, 0444, ALICE);
-        alice(fixture);
-        assert_int_equal(fixture_write_with(fixture, path, &write), i == 0 ? ERR_ACCESS : ERR_OK);
-        write.keeps_face = false;
-        assert_int_equal(fixture_write_with(fixture, path, &write), ERR_ACCESS);
-        write.keeps_face = true;
-        bob(fixture);
-        assert_int_equal(fixture_write_with(fixture, path, &write), ERR_ACCESS);
+    for (uint32_t level = FEATURE_POSIX - 1; level <= FEATURE_POSIX; level++) {
+        start_tree(level);
+        make_owned("/f", NODE_FILE, 0444, ALICE);
+        become_user(ALICE);
+        assert_err(write_with("/f", .keeps_face = true),
+                   level < FEATURE_POSIX ? ERR_ACCESS : ERR_OK);
+        assert_err(write_with("/f", .keeps_face = false), ERR_ACCESS);
+        become_user(BOB);
+        assert_err(write_with("/f", .keeps_face = true), ERR_ACCESS);
     }
 }
 
-TEST_F(uid_zero_is_no_root_unless_trusted)
+TEST_F(an_untrusted_uid_zero_has_no_privileges)
 {
-    make(fixture, "/f", NODE_FILE, 0600, ALICE);
-    fixture_become(fixture, 0, 0);
-    assert_int_equal(read_data(fixture, "/f"), ERR_ACCESS);
-    assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_ACCESS);
-    assert_int_equal(fixture_create(fixture, "/dev", NODE_BLOCK_DEVICE, NULL), ERR_PERM);
+    make_owned("/f", NODE_FILE, 0600, ALICE);
+    become_user(0);
+    assert_err(read_node("/f"), ERR_ACCESS);
+    assert_err(write_text("/f", "x"), ERR_ACCESS);
+    assert_err(create_node("/dev", NODE_BLOCK_DEVICE, NULL), ERR_PERM);
+}
+
+/* The directory must be empty, because no function takes its children. */
+static enum err list(const char *path)
+{
+    bool end = false;
+
+    return tree_children(TREE, ADDRESS(BY_PATH(path)), current_reader(), 0, NULL, NULL,
+                         &last_read.attr, &end);
 }
 
 TEST_F(listing_needs_read_permission)
 {
-    make(fixture, "/d", NODE_DIR, 0711, ALICE);
-    bob(fixture);
-    assert_int_equal(list(fixture, "/d"), ERR_ACCESS);
-    alice(fixture);
-    assert_int_equal(list(fixture, "/d"), ERR_OK);
+    make_owned("/d", NODE_DIR, 0711, ALICE);
+    become_user(BOB);
+    assert_err(list("/d"), ERR_ACCESS);
+    become_user(ALICE);
+    assert_ok(list("/d"));
 }
 
-TEST_F(target_of_a_symlink_may_be_read_by_all)
+TEST_F(every_user_may_read_the_target_of_a_symlink)
 {
-    fixture_become_trusted(fixture);
-    assert_int_equal(fixture_create(fixture, "/l", NODE_SYMLINK, "target"), ERR_OK);
-    bob(fixture);
-    assert_int_equal(read_data(fixture, "/l"), ERR_OK);
+    make_node("/l", NODE_SYMLINK, "target");
+    become_user(BOB);
+    assert_ok(read_node("/l"));
 }
 
-TEST_F(chmod_and_chown_are_for_the_owner)
+TEST_F(only_the_owner_may_change_the_mode_and_the_group)
 {
-    uint32_t groups[] = {STAFF};
+    static uint32_t groups[] = {STAFF};
 
-    make(fixture, "/f", NODE_FILE, 0666, ALICE);
-    Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 0600);
-    Wire__SetattrOp *uid = SETATTR_OP(.set_uid = true, .uid = BOB);
-    Wire__SetattrOp *gid = SETATTR_OP(.set_gid = true, .gid = STAFF);
-    bob(fixture);
-    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_PERM);
-    alice(fixture);
-    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_OK);
-    assert_int_equal(fixture_setattr(fixture, "/f", uid), ERR_PERM);
-    assert_int_equal(fixture_setattr(fixture, "/f", gid), ERR_PERM);
-    fixture->identity.groups = groups;
-    fixture->identity.n_groups = 1;
-    assert_int_equal(fixture_setattr(fixture, "/f", gid), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/f").gid, STAFF);
-    fixture->identity.groups = NULL;
-    fixture->identity.n_groups = 0;
+    make_owned("/f", NODE_FILE, 0666, ALICE);
+    become_user(BOB);
+    assert_err(set_attr("/f", .set_mode = true, .mode = 0600), ERR_PERM);
+    become_user(ALICE);
+    change_mode("/f", 0600);
+    assert_err(set_attr("/f", .set_uid = true, .uid = BOB), ERR_PERM);
+    assert_err(set_attr("/f", .set_gid = true, .gid = STAFF), ERR_PERM);
+
+    tested->identity.groups = groups;
+    tested->identity.n_groups = 1;
+    assert_ok(set_attr("/f", .set_gid = true, .gid = STAFF));
+    expect_attr("/f", .gid == STAFF);
 }
 
-TEST_F(rights_that_yield_keep_the_changes_of_others)
+/* Sets the mode 0644 and this owner, as a mount does that last saw the owner 0 and `known_mode`. */
+static enum err set_delayed_rights(uint32_t uid, uint32_t known_mode)
 {
-    Wire__SetattrOp older = WIRE__SETATTR_OP__INIT;
-
-    assert_int_equal(fixture_raise(fixture, FEATURE_RIGHTS), ERR_OK);
-    make(fixture, "/f", NODE_FILE, 0640, 0);
-    Wire__Rights *known = WIRE(Rights, rights, .mode = 0640);
-    older.set_mode = older.set_uid = older.set_gid = true;
-    older.mode = 0644;
-    older.uid = 7;
-    older.yields = known;
-    Wire__SetattrOp *newer = SETATTR_OP(.set_mode = true, .mode = 04600);
-    assert_int_equal(fixture_setattr(fixture, "/f", newer), ERR_OK);
-    older.uid = 0;
-    assert_int_equal(fixture_setattr(fixture, "/f", &older), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/f").mode, 04600); /* The owner has not changed. */
-    older.uid = 7;
-    assert_int_equal(fixture_setattr(fixture, "/f", &older), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/f").mode, 0600);
-    assert_int_equal(fixture_attr(fixture, "/f").uid, 7);
-    known->mode = 0600;
-    older.uid = 8;
-    assert_int_equal(fixture_setattr(fixture, "/f", &older), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/f").mode, 0644);
-    assert_int_equal(fixture_attr(fixture, "/f").uid, 7);
+    return set_attr("/f", .set_mode = true, .set_uid = true, .set_gid = true, .mode = 0644,
+                    .uid = uid, .yields = WIRE(Rights, rights, .mode = known_mode));
 }
 
-TEST_F(setgid_is_only_set_by_members_of_the_group)
+TEST_F(a_delayed_change_of_mode_or_owner_yields_to_newer_changes)
 {
-    make(fixture, "/f", NODE_FILE, 0644, ALICE);
-    Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 06755);
-    fixture_become(fixture, ALICE, BOB);
-    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/f").mode, 04755);
-    alice(fixture);
-    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/f").mode, 06755);
-    /* A write clears both bits, whether it asks for that or not. */
-    assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/f").mode, 0755);
+    raise_level(FEATURE_RIGHTS);
+    make_owned("/f", NODE_FILE, 0640, 0);
+    change_mode("/f", 04600);
+    assert_ok(set_delayed_rights(0, 0640));
+    expect_attr("/f", .mode == 04600); /* The owner has not changed, so the setuid bit stays. */
+    assert_ok(set_delayed_rights(7, 0640));
+    expect_attr("/f", .mode == 0600, .uid == 7);
+    assert_ok(set_delayed_rights(8, 0600));
+    expect_attr("/f", .mode == 0644, .uid == 7);
 }
 
-TEST_F(writers_may_touch_but_not_set_times)
+TEST_F(only_members_of_the_group_set_the_setgid_bit)
 {
-    make(fixture, "/w", NODE_FILE, 0666, ALICE);
-    make(fixture, "/r", NODE_FILE, 0644, ALICE);
-    Wire__SetattrOp *now = SETATTR_OP(.set_mtime = true, .mtime_now = true);
-    Wire__SetattrOp *then = SETATTR_OP(.set_mtime = true, .mtime_ns = 1);
-    bob(fixture);
-    assert_int_equal(fixture_setattr(fixture, "/w", now), ERR_OK);
-    assert_int_equal(fixture_setattr(fixture, "/w", then), ERR_PERM);
-    assert_int_equal(fixture_setattr(fixture, "/r", now), ERR_ACCESS);
-    alice(fixture);
-    assert_int_equal(fixture_setattr(fixture, "/r", then), ERR_OK);
+    make_owned("/f", NODE_FILE, 0644, ALICE);
+    fixture_become(tested, ALICE, /* gid */ BOB);
+    change_mode("/f", 06755);
+    expect_attr("/f", .mode == 04755);
+    become_user(ALICE);
+    change_mode("/f", 06755);
+    expect_attr("/f", .mode == 06755);
+
+    /* A user's write clears both bits, whether it asks for that or not. */
+    assert_ok(write_text("/f", "x"));
+    expect_attr("/f", .mode == 0755);
+}
+
+TEST_F(a_user_with_write_permission_may_set_times_only_to_now)
+{
+    make_owned("/w", NODE_FILE, 0666, ALICE);
+    make_owned("/r", NODE_FILE, 0644, ALICE);
+    become_user(BOB);
+    assert_ok(set_attr("/w", .set_mtime = true, .mtime_now = true));
+    assert_err(set_attr("/w", .set_mtime = true, .mtime_ns = 1), ERR_PERM);
+    assert_err(set_attr("/r", .set_mtime = true, .mtime_now = true), ERR_ACCESS);
+    become_user(ALICE);
+    assert_ok(set_attr("/r", .set_mtime = true, .mtime_ns = 1));
 }

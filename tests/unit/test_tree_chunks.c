@@ -1,158 +1,93 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: data of several chunks, against a flat model. The random runs begin with
- * the seed that is given as an argument.
+ * The tree stores large data in chunks. The optional argument is the first seed of the random test.
  */
-#include <inttypes.h>
-
-#include "common/parse.h"
-#include "common/version.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/test.h"
-#include "tests/lib/tree_fixture.h"
+#include "tests/lib/tree_steps.h"
 
 #define MODEL_BYTES (10u * MIB) /* more than one window of a patch */
-#define RANDOM_RUNS 3u
-#define RANDOM_OPS  60u
-#define RANGES      6u
+#define CHUNK       ((uint64_t)DATA_CHUNK_BYTES)
+#define RANGES_MAX  6u
 
-static uint64_t first_seed = 1;
+#define write_large(...)       write_with("/f", .bytes_max = FILE_BYTES_LIMIT, __VA_ARGS__)
+#define write_at(offset, text) assert_ok(write_large(RANGES(RANGE(offset, wire_text(text)))))
+#define truncate_to(bytes)     assert_ok(write_large(.truncate = true, .truncate_bytes = (bytes)))
 
-/* The file as one run of bytes. `len` is its length, and all later bytes are zero. */
-struct model {
-    uint8_t *bytes;
-    uint64_t len;
-};
-
-static int setup(void **state)
+static void prepare(void)
 {
-    assert_int_equal(fixture_setup(state), 0);
-    struct tree_fixture *fixture = *state;
-    assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
-    assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, ""), ERR_OK);
-    return 0;
+    make_file("/f", "");
 }
 
-FIXTURE(struct tree_fixture, setup, fixture_teardown);
+TREE_FIXTURE(FEATURE_ZOOKEEPER, prepare);
 
-static enum err apply(struct tree_fixture *fixture, Wire__WriteOp *op)
+TEST_F(a_read_crosses_the_border_of_two_chunks)
 {
-    op->bytes_max = FILE_BYTES_LIMIT;
-    return fixture_write_with(fixture, "/f", op);
+    write_at(CHUNK - 3, "abcdef");
+    expect_data_at("/f", CHUNK - 4, "\0abcdef", 7);
+    expect_attr("/f", .data_bytes == CHUNK + 3);
+    assert_int_equal(tree_data_bytes(TREE), CHUNK + 3);
+    assert_int_equal(count_tree_rows("D"), 2);
 }
 
-static void truncate_to(struct tree_fixture *fixture, uint64_t bytes)
+TEST_F(data_of_the_maximum_length_is_stored_and_read)
 {
-    assert_int_equal(apply(fixture, WRITE_OP(.truncate = true, .truncate_bytes = bytes)), ERR_OK);
-}
+    truncate_to(FILE_BYTES_LIMIT);
+    assert_int_equal(count_tree_rows("D"), 1); /* Zeros take no chunks. */
+    write_at(FILE_BYTES_LIMIT - 3, "end");
+    expect_data_at("/f", FILE_BYTES_LIMIT - 4, "\0end", 4);
+    assert_int_equal(count_tree_rows("D"), 2);
 
-static void write_at(struct tree_fixture *fixture, uint64_t offset, const void *data, size_t len)
-{
-    Wire__Range range = WIRE__RANGE__INIT;
-    Wire__Range *ranges[] = {&range};
-
-    range.offset = offset;
-    range.data = wire_bytes(data, len);
-    assert_int_equal(apply(fixture, WRITE_OP(.ranges = ranges, .n_ranges = 1)), ERR_OK);
-}
-
-static void expect_at(struct tree_fixture *fixture, uint64_t offset, const void *data, size_t len)
-{
-    struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
-    struct tree_identity trusted = {.trusted = true};
-    struct buffer found = {0};
-    struct node_attr attr;
-
-    assert_int_equal(tree_read(fixture->tree, &at, &trusted, offset, len, &attr, &found), ERR_OK);
-    assert_int_equal(found.len, len);
-    assert_int_equal(memcmp(found.data, data, len), 0);
-    buffer_done(&found);
-}
-
-static size_t chunk_rows(struct tree_fixture *fixture)
-{
-    const struct omap_entry *entry = omap_seek(fixture->rows, "D", 1);
-    size_t count = 0;
-
-    for (; entry != NULL && entry->key[0] == 'D'; entry = omap_next(fixture->rows, entry)) {
-        count++;
-    }
-    return count;
-}
-
-TEST_F(a_part_is_read_across_chunks)
-{
-    write_at(fixture, DATA_CHUNK_BYTES - 3, "abcdef", 6);
-    expect_at(fixture, DATA_CHUNK_BYTES - 4, "\0abcdef", 7);
-    assert_int_equal(fixture_attr(fixture, "/f").data_bytes, DATA_CHUNK_BYTES + 3);
-    assert_int_equal(tree_data_bytes(fixture->tree), DATA_CHUNK_BYTES + 3);
-    assert_int_equal(chunk_rows(fixture), 2);
-}
-
-TEST_F(data_of_the_greatest_length_is_held_and_read)
-{
-    truncate_to(fixture, FILE_BYTES_LIMIT);
-    assert_int_equal(chunk_rows(fixture), 1); /* zeros take no chunks */
-    write_at(fixture, FILE_BYTES_LIMIT - 3, "end", 3);
-    expect_at(fixture, FILE_BYTES_LIMIT - 4, "\0end", 4);
-    assert_int_equal(chunk_rows(fixture), 2);
-    assert_int_equal(fixture_remove(fixture, "/f", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
-    assert_int_equal(chunk_rows(fixture), 0);
-    assert_int_equal(tree_data_bytes(fixture->tree), 0);
-    assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, ""), ERR_OK);
+    assert_ok(remove_node("/f"));
+    assert_int_equal(count_tree_rows("D"), 0);
+    assert_int_equal(tree_data_bytes(TREE), 0);
+    make_file("/f", "");
 }
 
 TEST_F(truncated_data_does_not_come_back)
 {
-    const uint64_t at = 2 * (uint64_t)DATA_CHUNK_BYTES + 10;
+    const uint64_t at = 2 * CHUNK + 10;
 
-    write_at(fixture, at, "0123456789", 10);
-    write_at(fixture, 5, "first", 5);
-    truncate_to(fixture, at + 4);
-    truncate_to(fixture, 3 * (uint64_t)DATA_CHUNK_BYTES);
-    expect_at(fixture, at, "0123\0\0\0\0\0\0", 10);
-    truncate_to(fixture, DATA_CHUNK_BYTES + 1);
-    truncate_to(fixture, 3 * (uint64_t)DATA_CHUNK_BYTES);
-    expect_at(fixture, at, "\0\0\0\0\0\0\0\0\0\0", 10);
-    truncate_to(fixture, 7);
-    truncate_to(fixture, 3 * (uint64_t)DATA_CHUNK_BYTES);
-    expect_at(fixture, 5, "fi\0\0\0", 5);
+    write_at(at, "0123456789");
+    write_at(5, "first");
+    truncate_to(at + 4);
+    truncate_to(3 * CHUNK);
+    expect_data_at("/f", at, "0123\0\0\0\0\0\0", 10);
+    truncate_to(CHUNK + 1);
+    truncate_to(3 * CHUNK);
+    expect_data_at("/f", at, "\0\0\0\0\0\0\0\0\0\0", 10);
+    truncate_to(7);
+    truncate_to(3 * CHUNK);
+    expect_data_at("/f", 5, "fi\0\0\0", 5);
 }
 
-/* Without the field, the old limit applies. */
+static enum err grow(uint64_t bytes, uint64_t bytes_max)
+{
+    return write_with("/f", .truncate = true, .truncate_bytes = bytes, .bytes_max = bytes_max);
+}
+
 TEST_F(a_patch_may_not_exceed_the_limit_of_its_replica)
 {
-    uint64_t rows = omap_count(fixture->rows);
+    uint64_t rows = omap_count(tested->rows);
 
-    Wire__WriteOp *op = WRITE_OP(.truncate = true, .truncate_bytes = (uint64_t)FILE_BYTES_MAX + 1);
-    assert_int_equal(fixture_write_with(fixture, "/f", op), ERR_FILE_TOO_BIG);
-    op->bytes_max = 3 * (uint64_t)FILE_BYTES_MAX;
-    op->truncate_bytes = op->bytes_max + 1;
-    assert_int_equal(fixture_write_with(fixture, "/f", op), ERR_FILE_TOO_BIG);
-    op->truncate_bytes = (uint64_t)FILE_BYTES_LIMIT + 1;
-    assert_int_equal(apply(fixture, op), ERR_FILE_TOO_BIG);
-    op->bytes_max = (uint64_t)FILE_BYTES_LIMIT + 1;
-    assert_int_equal(fixture_write_with(fixture, "/f", op), ERR_MALFORMED);
-    assert_int_equal(chunk_rows(fixture), 0);
-    assert_true(omap_count(fixture->rows) <= rows + 4); /* saved answers */
+    assert_err(grow(FILE_BYTES_MAX + 1, 0), ERR_FILE_TOO_BIG); /* 0 means the old limit. */
+    assert_err(grow(3 * FILE_BYTES_MAX + 1, 3 * FILE_BYTES_MAX), ERR_FILE_TOO_BIG);
+    assert_err(grow(FILE_BYTES_LIMIT + 1, FILE_BYTES_LIMIT), ERR_FILE_TOO_BIG);
+    assert_err(grow(FILE_BYTES_LIMIT + 1, FILE_BYTES_LIMIT + 1), ERR_MALFORMED);
+    assert_int_equal(count_tree_rows("D"), 0);
+    assert_true(omap_count(tested->rows) <= rows + 4); /* The new rows are saved answers. */
 }
 
-TEST_F(longer_data_may_be_changed_where_less_is_allowed)
+TEST_F(data_above_the_limit_may_change_but_not_grow)
 {
-    Wire__Range range = WIRE__RANGE__INIT;
-    Wire__Range *ranges[] = {&range};
-
-    truncate_to(fixture, 3 * (uint64_t)MIB);
-    range.offset = 3 * (uint64_t)MIB - 1;
-    range.data = wire_bytes("z", 1);
-    Wire__WriteOp *op = WRITE_OP(.ranges = ranges, .n_ranges = 1);
-    assert_int_equal(fixture_write_with(fixture, "/f", op), ERR_OK);
-    expect_at(fixture, range.offset, "z", 1);
-    range.offset++;
-    assert_int_equal(fixture_write_with(fixture, "/f", op), ERR_FILE_TOO_BIG);
+    truncate_to(3 * MIB);
+    assert_ok(write_with("/f", RANGES(RANGE(3 * MIB - 1, wire_text("z")))));
+    expect_data_at("/f", 3 * MIB - 1, "z", 1);
+    assert_err(write_with("/f", RANGES(RANGE(3 * MIB, wire_text("z")))), ERR_FILE_TOO_BIG);
 }
 
 /* ---- against a flat model ---- */
+
+static uint8_t model[MODEL_BYTES]; /* All bytes from model_len on are zero. */
+static uint64_t model_len;
 
 static uint64_t least(uint64_t a, uint64_t b)
 {
@@ -160,138 +95,97 @@ static uint64_t least(uint64_t a, uint64_t b)
 }
 
 /* Returns an offset, often near the end of a chunk or of the file. */
-static uint64_t random_offset(const struct model *model, uint64_t *random)
+static uint64_t random_offset(void)
 {
-    uint64_t choice = fixture_random(random) % 4;
-    uint64_t offset = fixture_random(random) % MODEL_BYTES;
+    uint64_t choice = random_below(4);
+    uint64_t offset = random_below(MODEL_BYTES);
 
     if (choice == 0) {
-        offset = offset / DATA_CHUNK_BYTES * DATA_CHUNK_BYTES;
-        offset -= least(offset, fixture_random(random) % 3);
+        offset = offset / CHUNK * CHUNK;
+        offset -= least(offset, random_below(3));
     } else if (choice == 1) {
-        offset = model->len - least(model->len, fixture_random(random) % 2000);
+        offset = model_len - least(model_len, random_below(2000));
     } else if (choice == 2) {
-        offset = fixture_random(random) % 3000;
+        offset = random_below(3000);
     }
-    return least(offset, MODEL_BYTES);
+    return offset;
 }
 
-static void model_truncate(struct model *model, uint64_t len)
+static void truncate_model(uint64_t len)
 {
-    if (len < model->len) {
-        memset(model->bytes + len, 0, model->len - len);
-    }
-    model->len = len;
+    memset(model + len, 0, model_len - least(model_len, len));
+    model_len = len;
 }
 
-static void model_write(struct model *model, uint64_t offset, const uint8_t *data, size_t len)
+/* Writes the same random bytes to the model and to `out`, and returns the latter. */
+static ProtobufCBinaryData write_model(uint64_t offset, size_t len, uint8_t *out)
 {
-    if (len != 0 && data != NULL) {
-        memcpy(model->bytes + offset, data, len);
-        model->len = offset + len > model->len ? offset + len : model->len;
-    }
-}
-
-static void fill(uint8_t *bytes, size_t len, uint64_t *random)
-{
-    uint64_t value = fixture_random(random);
+    uint64_t value = fixture_random(&random_state);
 
     for (size_t i = 0; i < len; i++) {
-        bytes[i] = (uint8_t)(value + i * 7);
+        out[i] = (uint8_t)(value + i * 7);
     }
+    memcpy(model + offset, out, len);
+    model_len = len != 0 && offset + len > model_len ? offset + len : model_len;
+    return wire_bytes(out, len);
 }
 
-/* Applies one random patch to the tree and to the model. */
-static void random_patch(struct tree_fixture *fixture, struct tree_fixture *other,
-                         struct model *model, uint8_t *scratch, uint64_t *random)
+/* Applies one random patch to the model and to both trees. */
+static void apply_random_patch(void)
 {
-    Wire__WriteOp op = WIRE__WRITE_OP__INIT;
-    Wire__Range ranges[RANGES];
-    Wire__Range *pointers[RANGES];
-    size_t room = FILE_BYTES_MAX;
+    static uint8_t bytes[FILE_BYTES_MAX];
+    Wire__Range ranges[RANGES_MAX];
+    Wire__Range *pointers[RANGES_MAX];
+    Wire__WriteOp *op =
+        WRITE_OP(.bytes_max = FILE_BYTES_LIMIT, .ranges = pointers, .truncate = one_in(3));
+    size_t used = 0;
 
-    if (fixture_random(random) % 3 == 0) {
-        op.truncate = true;
-        op.truncate_bytes = random_offset(model, random);
-        model_truncate(model, op.truncate_bytes);
+    if (op->truncate) {
+        op->truncate_bytes = random_offset();
+        truncate_model(op->truncate_bytes);
     }
-    op.n_ranges = fixture_random(random) % (RANGES + 1);
-    op.ranges = pointers;
-    for (size_t i = 0; i < op.n_ranges; i++) {
-        uint64_t offset = random_offset(model, random);
-        size_t most = fixture_random(random) % 4 == 0 ? room : least(room, 5000);
-        size_t len = (size_t)least(fixture_random(random) % (most + 1), MODEL_BYTES - offset);
-        fill(scratch, len, random);
-        wire__range__init(&ranges[i]);
-        ranges[i].offset = offset;
-        ranges[i].data = wire_bytes(scratch, len);
+    op->n_ranges = random_below(RANGES_MAX + 1);
+    for (size_t i = 0; i < op->n_ranges; i++) {
+        uint64_t offset = random_offset();
+        size_t most = least(sizeof(bytes) - used, one_in(4) ? UINT64_MAX : 5000);
+        size_t len = least(random_below(most + 1), MODEL_BYTES - offset);
+        ranges[i] = *RANGE(offset, write_model(offset, len, bytes + used));
         pointers[i] = &ranges[i];
-        model_write(model, offset, scratch, len);
-        scratch += len;
-        room -= len;
+        used += len;
     }
-    size_t append_len =
-        (size_t)least(least(fixture_random(random) % 3000, room), MODEL_BYTES - model->len);
-    fill(scratch, append_len, random);
-    op.append = wire_bytes(scratch, append_len);
-    model_write(model, model->len, scratch, append_len);
-    assert_int_equal(apply(fixture, &op), ERR_OK);
-    assert_int_equal(apply(other, &op), ERR_OK);
-    assert_true(tree_digest(fixture->tree) == tree_digest(other->tree));
-    assert_int_equal(fixture->result.attr.data_bytes, model->len);
+    size_t room = least(sizeof(bytes) - used, MODEL_BYTES - model_len);
+    op->append = write_model(model_len, least(random_below(3000), room), bytes + used);
+
+    assert_ok(fixture_write_with(tested, "/f", op));
+    assert_ok(fixture_write_with(other_tree, "/f", op));
+    assert_int_equal(tree_digest(TREE), tree_digest(other_tree->tree));
+    assert_int_equal(RESULT.attr.data_bytes, model_len);
 }
 
-static void check_model(struct tree_fixture *fixture, const struct model *model, uint64_t *random)
+TEST_F(random_patches_match_a_flat_file_and_two_replicas_agree)
 {
-    uint64_t from = fixture_random(random) % (model->len + 1);
-    uint64_t len = fixture_random(random) % (model->len - from + 1);
-
-    if (len != 0) {
-        expect_at(fixture, from, model->bytes + from, (size_t)len);
-    }
-}
-
-static void random_run(uint64_t seed)
-{
-    struct tree_fixture *fixture = NULL;
-    struct tree_fixture *other = NULL;
-    struct model model = {.bytes = calloc(1, MODEL_BYTES)};
-    uint8_t *scratch = malloc(FILE_BYTES_MAX);
-    uint64_t random = seed * 0x9e3779b97f4a7c15ULL + 1;
-
-    assert_int_equal(setup((void **)&fixture), 0);
-    assert_int_equal(setup((void **)&other), 0);
-    assert_true(model.bytes != NULL && scratch != NULL);
-    for (unsigned i = 0; i < RANDOM_OPS; i++) {
-        random_patch(fixture, other, &model, scratch, &random);
-        check_model(fixture, &model, &random);
-        if (i % 10 == 0) {
-            fixture_reopen(other);
+    for (uint64_t seed = first_seed; seed < first_seed + 3; seed++) {
+        print_message("# seed %llu\n", (unsigned long long)seed);
+        random_state = seed * 0x9e3779b97f4a7c15ULL + 1;
+        truncate_model(0);
+        for (size_t i = 0; i < 2; i++) {
+            start_tree(FEATURE_ZOOKEEPER);
+            prepare();
         }
-    }
-    if (model.len != 0) {
-        expect_at(fixture, 0, model.bytes, model.len);
-    }
-    fixture_recount(fixture);
-    free(scratch);
-    free(model.bytes);
-    fixture_free(other);
-    fixture_free(fixture);
-}
 
-TEST(random_patches_match_a_flat_file_and_two_replicas_agree)
-{
-    for (uint64_t seed = first_seed; seed < first_seed + RANDOM_RUNS; seed++) {
-        print_message("# seed %" PRIu64 "\n", seed);
-        random_run(seed);
+        for (size_t i = 0; i < 60; i++) {
+            apply_random_patch();
+            uint64_t from = random_below(model_len + 1);
+            expect_data_at("/f", from, model + from, random_below(model_len - from + 1));
+            if (i % 10 == 0) {
+                fixture_reopen(other_tree);
+            }
+        }
+        expect_data_at("/f", 0, model, model_len);
     }
 }
 
 int main(int argc, char **argv)
 {
-    if (argc > 1 && parse_u64(argv[1], 1, UINT32_MAX, &first_seed) != ERR_OK) {
-        (void)fprintf(stderr, "usage: %s [SEED]\n", argv[0]);
-        return 2;
-    }
-    return test_run_all(NULL, NULL);
+    return run_with_seed(argc, argv);
 }

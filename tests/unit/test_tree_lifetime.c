@@ -1,120 +1,85 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: lifetimes of directories, nodes that end with a session.
+ * A directory sets the lifetime of new nodes in it, and ephemeral nodes end with their session.
  */
 #include <errno.h>
 
-#include "common/version.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/test.h"
-#include "tests/lib/tree_fixture.h"
+#include "tests/lib/tree_steps.h"
 
-static enum err create(struct tree_fixture *fixture, const char *path, enum node_kind kind)
-{
-    return fixture_create(fixture, path, kind, NULL);
-}
+#define expect_ephemerals(session, count) \
+    assert_int_equal(tree_session_ephemerals(TREE, session), count)
+#define remove_owned(ino) apply(REQUEST_REMOVE(AT_INO(ino), .owned = true))
 
-static enum err set_lifetime(struct tree_fixture *fixture, const char *path, Wire__Lifetime life)
-{
-    return fixture_setattr(fixture, path, SETATTR_OP(.set_lifetime = true, .lifetime = life));
-}
+TREE_FIXTURE(FEATURE_ZOOKEEPER, NULL);
 
-static enum err remove_owned(struct tree_fixture *fixture, uint64_t ino)
-{
-    return fixture_apply(fixture, REQUEST_REMOVE(AT_INO(ino), .owned = true)->op);
-}
-
-static uint64_t count(struct tree_fixture *fixture)
-{
-    return tree_session_ephemerals(fixture->tree, fixture->session);
-}
-
-FIXTURE(struct tree_fixture, fixture_setup_zookeeper, fixture_teardown);
-
-/* ---- the policy ---- */
+/* ---- the lifetime of a directory ---- */
 
 TEST_F(a_lifetime_is_set_and_stays)
 {
-    uint64_t zxid = 0;
-
-    assert_int_equal(create(fixture, "/d", NODE_DIR), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/d").lifetime, LIFE_PERSISTENT);
-    assert_int_equal(set_lifetime(fixture, "/d", WIRE__LIFETIME__LIFETIME_GROUP), ERR_OK);
-    zxid = fixture->result.zxid;
-    assert_int_equal(fixture->result.changes[0].kind, CHANGE_ATTR);
-    assert_int_equal(fixture->result.changes[0].attr.lifetime, LIFE_GROUP);
-    fixture_reopen(fixture);
-    assert_int_equal(fixture_attr(fixture, "/d").lifetime, LIFE_GROUP);
-    assert_int_equal(fixture_attr(fixture, "/d").azxid, zxid);
-    assert_int_equal(fixture_attr(fixture, "/d").aversion, 0);
-    assert_int_equal(set_lifetime(fixture, "/d", WIRE__LIFETIME__LIFETIME_PERSISTENT), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/d").lifetime, LIFE_PERSISTENT);
+    make_dir("/d");
+    expect_attr("/d", .lifetime == LIFE_PERSISTENT);
+    assert_ok(set_lifetime("/d", LIFE_GROUP));
+    expect_result(.changes[0].kind == CHANGE_ATTR, .changes[0].attr.lifetime == LIFE_GROUP);
+    reopen();
+    expect_attr("/d", .lifetime == LIFE_GROUP, .azxid == last_zxid(), .aversion == 0);
+    assert_ok(set_lifetime("/d", LIFE_PERSISTENT));
+    expect_attr("/d", .lifetime == LIFE_PERSISTENT);
 }
 
-TEST_F(only_nodes_that_may_have_children_have_a_policy)
+TEST_F(a_lifetime_is_set_only_on_nodes_that_may_have_children)
 {
-    assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
-    assert_int_equal(create(fixture, "/p", NODE_PLAIN), ERR_OK);
-    assert_int_equal(set_lifetime(fixture, "/f", WIRE__LIFETIME__LIFETIME_FD), ERR_INVALID);
-    assert_int_equal(set_lifetime(fixture, "/p", WIRE__LIFETIME__LIFETIME_FD), ERR_OK);
-    assert_int_equal(set_lifetime(fixture, "/", WIRE__LIFETIME__LIFETIME_FD), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/").lifetime, LIFE_FD);
+    make_file("/f", NULL);
+    make_plain("/p", NULL);
+    assert_err(set_lifetime("/f", LIFE_FD), ERR_INVALID);
+    assert_ok(set_lifetime("/p", LIFE_FD));
+    assert_ok(set_lifetime("/", LIFE_FD));
+    expect_attr("/", .lifetime == LIFE_FD);
 }
 
 TEST_F(setting_a_lifetime_needs_the_right_to_chmod)
 {
-    Wire__CreateOp *op = CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0777, .uid = 7);
-    assert_int_equal(fixture_create_with(fixture, "/d", op), ERR_OK);
-    fixture_become(fixture, 8, 8);
-    assert_int_equal(set_lifetime(fixture, "/d", WIRE__LIFETIME__LIFETIME_FD), ERR_PERM);
-    fixture_become(fixture, 7, 7);
-    assert_int_equal(set_lifetime(fixture, "/d", WIRE__LIFETIME__LIFETIME_FD), ERR_OK);
+    make_with("/d", NODE_DIR, .mode = 0777, .uid = 7);
+    become_user(8);
+    assert_err(set_lifetime("/d", LIFE_FD), ERR_PERM);
+    become_user(7);
+    assert_ok(set_lifetime("/d", LIFE_FD));
 }
 
-TEST_F(directories_inherit_the_lifetime)
+TEST_F(directories_and_ephemeral_nodes_inherit_the_lifetime)
 {
-    assert_int_equal(create(fixture, "/d", NODE_DIR), ERR_OK);
-    assert_int_equal(set_lifetime(fixture, "/d", WIRE__LIFETIME__LIFETIME_PARENT), ERR_OK);
-    assert_int_equal(create(fixture, "/d/d", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/d/p", NODE_PLAIN), ERR_OK);
-    assert_int_equal(create(fixture, "/d/f", NODE_FILE), ERR_OK);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/d/e", NODE_FILE), ERR_OK);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/d/ed", NODE_DIR), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/d/d").lifetime, LIFE_PARENT);
-    assert_int_equal(fixture_attr(fixture, "/d/p").lifetime, LIFE_PARENT);
-    assert_int_equal(fixture_attr(fixture, "/d/f").lifetime, LIFE_PERSISTENT);
-    assert_int_equal(fixture_attr(fixture, "/d/e").lifetime, LIFE_PARENT);
-    assert_int_equal(fixture_attr(fixture, "/d/ed").lifetime, LIFE_PARENT);
-    assert_int_equal(fixture_attr(fixture, "/d/d").owner, 0);
+    make_dir("/d");
+    assert_ok(set_lifetime("/d", LIFE_PARENT));
+    make_dir("/d/d");
+    make_plain("/d/p", NULL);
+    make_file("/d/f", NULL);
+    make_ephemeral("/d/e", NODE_FILE);
+    make_ephemeral("/d/ed", NODE_DIR);
+
+    expect_attr("/d/d", .lifetime == LIFE_PARENT, .owner == 0);
+    expect_attr("/d/p", .lifetime == LIFE_PARENT);
+    expect_attr("/d/f", .lifetime == LIFE_PERSISTENT);
+    expect_attr("/d/e", .lifetime == LIFE_PARENT);
+    expect_attr("/d/ed", .lifetime == LIFE_PARENT);
 }
 
-/* A node's row can hold all of these at once, set in any order. */
-TEST_F(lifetime_attributes_data_and_session_lie_side_by_side)
+TEST_F(the_row_of_a_node_holds_lifetime_attributes_data_and_session_at_once)
 {
-    assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_DIR), ERR_OK);
-    Wire__CreateOp *op =
-        CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .mode = 0755, .data = wire_bytes("data", 4),
-                  .holder = wire_bytes("holder", 6));
-    assert_int_equal(fixture_create_with(fixture, "/p", op), ERR_OK);
-    Wire__XattrOp *xattr = XATTR_OP(.name = wire_bytes("user.a", 6), .value = wire_bytes("b", 1));
-    for (unsigned i = 0; i < 2; i++) {
-        bool away = i == 1;
-        Wire__Lifetime life =
-            away ? WIRE__LIFETIME__LIFETIME_PERSISTENT : WIRE__LIFETIME__LIFETIME_GROUP;
-        assert_int_equal(set_lifetime(fixture, "/p", life), ERR_OK);
-        fixture_expect_data(fixture, "/p", "data");
-        assert_int_equal(fixture_rename(fixture, "/p", "/e/p", FIXTURE_RENAME), ERR_OK);
-        fixture_expect_data(fixture, "/e/p", "data");
-        xattr->remove = away;
-        xattr->value.len = away ? 0 : 1;
-        assert_int_equal(fixture_xattr(fixture, "/e/p", xattr), ERR_OK);
-        fixture_expect_data(fixture, "/e/p", "data");
-        assert_int_equal(fixture_attr(fixture, "/e/p").within, fixture->session);
-        assert_int_equal(fixture_attr(fixture, "/e/p").lifetime, life);
-        assert_int_equal(fixture_attr(fixture, "/e/p").has_xattrs, !away);
-        assert_int_equal(fixture_rename(fixture, "/e/p", "/p", FIXTURE_RENAME), ERR_OK);
-        fixture_expect_data(fixture, "/p", "data");
-        assert_int_equal(fixture_attr(fixture, "/p").within, 0);
+    make_ephemeral("/e", NODE_DIR);
+    make_with("/p", NODE_PLAIN, .mode = 0755, .data = BYTES("data"), .holder = BYTES("holder"));
+
+    for (int clears = 0; clears < 2; clears++) {
+        enum node_lifetime lifetime = clears ? LIFE_PERSISTENT : LIFE_GROUP;
+        assert_ok(set_lifetime("/p", lifetime));
+        expect_data("/p", "data");
+        assert_ok(rename_node("/p", "/e/p"));
+        expect_data("/e/p", "data");
+        assert_ok(clears ? remove_xattr("/e/p", "user.a") : set_xattr("/e/p", "user.a", "b"));
+        expect_data("/e/p", "data");
+        expect_attr("/e/p", .within == tested->session, .lifetime == lifetime,
+                    .has_xattrs != clears);
+        assert_ok(rename_node("/e/p", "/p"));
+        expect_data("/p", "data");
+        expect_attr("/p", .within == 0);
     }
 }
 
@@ -122,216 +87,193 @@ TEST_F(lifetime_attributes_data_and_session_lie_side_by_side)
 
 TEST_F(nodes_made_in_an_ephemeral_directory_end_with_it)
 {
-    uint64_t first = fixture->session;
+    uint64_t first = tested->session;
 
-    assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/lock/e", NODE_FILE), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/lock/e").owner, 0);
-    assert_int_equal(fixture_attr(fixture, "/lock/e").within, first);
-    assert_int_equal(fixture_attr(fixture, "/lock/e").lifetime, LIFE_PERSISTENT);
-    fixture_open(fixture, 2);
-    assert_int_equal(create(fixture, "/lock/d", NODE_DIR), ERR_OK);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/lock/d/f", NODE_FILE), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/lock/d/f").within, first);
-    assert_int_equal(count(fixture), 0);
-    assert_int_equal(tree_session_ephemerals(fixture->tree, first), 4);
-    assert_int_equal(fixture_close(fixture, fixture->session, 1), ERR_OK);
-    assert_true(fixture_exists(fixture, "/lock/d/f"));
-    assert_int_equal(fixture_close(fixture, first, 1), ERR_OK);
-    assert_int_equal(fixture->result.change_count, 4);
-    assert_int_equal(tree_node_count(fixture->tree), 1);
+    make_ephemeral("/lock", NODE_DIR);
+    make_ephemeral("/lock/e", NODE_FILE);
+    expect_attr("/lock/e", .owner == 0, .within == first, .lifetime == LIFE_PERSISTENT);
+    open_session(2);
+    make_dir("/lock/d");
+    make_ephemeral("/lock/d/f", NODE_FILE);
+    expect_attr("/lock/d/f", .within == first);
+    expect_ephemerals(tested->session, 0);
+    expect_ephemerals(first, 4);
+
+    assert_ok(close_session(tested->session));
+    assert_ok(lookup("/lock/d/f"));
+    assert_ok(close_session(first));
+    assert_int_equal(RESULT.change_count, 4);
+    expect_node_count(1);
 }
 
 TEST_F(an_ephemeral_node_of_zookeeper_has_no_children)
 {
-    assert_int_equal(fixture_create_ephemeral(fixture, "/p", NODE_PLAIN), ERR_OK);
-    assert_int_equal(create(fixture, "/p/a", NODE_PLAIN), ERR_EPHEMERAL_CHILDREN);
-    assert_int_equal(create(fixture, "/a", NODE_PLAIN), ERR_OK);
-    assert_int_equal(fixture_rename(fixture, "/a", "/p/a", FIXTURE_RENAME), ERR_EPHEMERAL_CHILDREN);
+    make_ephemeral("/p", NODE_PLAIN);
+    assert_err(create_node("/p/a", NODE_PLAIN, NULL), ERR_EPHEMERAL_CHILDREN);
+    make_plain("/a", NULL);
+    assert_err(rename_node("/a", "/p/a"), ERR_EPHEMERAL_CHILDREN);
+
     /* Below an ephemeral directory, an ephemeral plain node may have children like any other node. */
-    assert_int_equal(fixture_create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/d/p", NODE_PLAIN), ERR_OK);
-    assert_int_equal(create(fixture, "/d/p/a", NODE_PLAIN), ERR_OK);
+    make_ephemeral("/d", NODE_DIR);
+    make_ephemeral("/d/p", NODE_PLAIN);
+    make_plain("/d/p/a", NULL);
 }
 
 TEST_F(a_renamed_node_keeps_its_owner)
 {
-    assert_int_equal(create(fixture, "/svc", NODE_DIR), ERR_OK);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/e/f", NODE_FILE), ERR_OK);
-    assert_int_equal(fixture_rename(fixture, "/e", "/svc/e", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/svc/e").owner, fixture->session);
-    assert_int_equal(fixture_attr(fixture, "/svc/e/f").within, fixture->session);
-    /* A move into another directory of the same session works too. */
-    assert_int_equal(fixture_create_ephemeral(fixture, "/e2", NODE_DIR), ERR_OK);
-    assert_int_equal(fixture_rename(fixture, "/svc/e", "/e2/e", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/e2/e").owner, fixture->session);
-    assert_int_equal(count(fixture), 3);
-    assert_int_equal(fixture_close(fixture, fixture->session, 1), ERR_OK);
-    assert_int_equal(tree_node_count(fixture->tree), 2);
+    make_dir("/svc");
+    make_ephemeral("/e", NODE_DIR);
+    make_file("/e/f", NULL);
+    assert_ok(rename_node("/e", "/svc/e"));
+    expect_attr("/svc/e", .owner == tested->session);
+    expect_attr("/svc/e/f", .within == tested->session);
+
+    make_ephemeral("/e2", NODE_DIR);
+    assert_ok(rename_node("/svc/e", "/e2/e"));
+    expect_attr("/e2/e", .owner == tested->session);
+    expect_ephemerals(tested->session, 3);
+    assert_ok(close_session(tested->session));
+    expect_node_count(2);
 }
 
 TEST_F(a_rename_changes_the_session_that_a_single_node_ends_with)
 {
-    uint64_t first = fixture->session;
+    uint64_t first = tested->session;
 
-    assert_int_equal(fixture_create_ephemeral(fixture, "/a", NODE_DIR), ERR_OK);
-    fixture_open(fixture, 2);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/b", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
-    assert_int_equal(fixture_rename(fixture, "/f", "/a/f", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(tree_session_ephemerals(fixture->tree, first), 2);
-    assert_int_equal(fixture_rename(fixture, "/a/f", "/b/f", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(tree_session_ephemerals(fixture->tree, first), 1);
-    assert_int_equal(count(fixture), 2);
-    assert_int_equal(create(fixture, "/g", NODE_FILE), ERR_OK);
-    assert_int_equal(fixture_rename(fixture, "/g", "/b/f", FIXTURE_EXCHANGE), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/b/f").within, fixture->session);
-    assert_int_equal(fixture_attr(fixture, "/g").within, 0);
-    assert_int_equal(fixture_rename(fixture, "/g", "/b/f", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(count(fixture), 2);
+    make_ephemeral("/a", NODE_DIR);
+    open_session(2);
+    make_ephemeral("/b", NODE_DIR);
+    make_file("/f", NULL);
+    assert_ok(rename_node("/f", "/a/f"));
+    expect_ephemerals(first, 2);
+    assert_ok(rename_node("/a/f", "/b/f"));
+    expect_ephemerals(first, 1);
+    expect_ephemerals(tested->session, 2);
+
+    make_file("/g", NULL);
+    assert_ok(exchange("/g", "/b/f"));
+    expect_attr("/b/f", .within == tested->session);
+    expect_attr("/g", .within == 0);
+    assert_ok(rename_node("/g", "/b/f"));
+    expect_ephemerals(tested->session, 2);
 }
 
-TEST_F(a_directory_in_use_cannot_move_to_another_session)
+TEST_F(a_directory_with_children_or_an_owner_cannot_move_to_another_session)
 {
-    assert_int_equal(fixture_create_ephemeral(fixture, "/a", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/a/d", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/a/d/f", NODE_FILE), ERR_OK);
-    assert_int_equal(create(fixture, "/d", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/d/f", NODE_FILE), ERR_OK);
-    assert_int_equal(fixture_rename(fixture, "/d", "/a/e", FIXTURE_RENAME), ERR_CROSS_EPHEMERAL);
-    assert_int_equal(fixture_rename(fixture, "/a/d", "/e", FIXTURE_RENAME), ERR_CROSS_EPHEMERAL);
-    assert_int_equal(fixture_rename(fixture, "/d", "/a/d", FIXTURE_EXCHANGE), ERR_CROSS_EPHEMERAL);
+    make_ephemeral("/a", NODE_DIR);
+    make_dir("/a/d");
+    make_file("/a/d/f", NULL);
+    make_dir("/d");
+    make_file("/d/f", NULL);
+    assert_err(rename_node("/d", "/a/e"), ERR_CROSS_EPHEMERAL);
+    assert_err(rename_node("/a/d", "/e"), ERR_CROSS_EPHEMERAL);
+    assert_err(exchange("/d", "/a/d"), ERR_CROSS_EPHEMERAL);
     assert_int_equal(err_errno(ERR_CROSS_EPHEMERAL), EXDEV);
-    assert_int_equal(fixture_rename(fixture, "/a/d", "/a/e", FIXTURE_RENAME), ERR_OK);
-    fixture_open(fixture, 2);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/b", NODE_DIR), ERR_OK);
-    assert_int_equal(fixture_rename(fixture, "/b", "/a/b", FIXTURE_RENAME), ERR_CROSS_EPHEMERAL);
-    assert_int_equal(fixture_rename(fixture, "/b", "/d/b", FIXTURE_RENAME), ERR_OK);
+    assert_ok(rename_node("/a/d", "/a/e"));
+
+    open_session(2);
+    make_ephemeral("/b", NODE_DIR);
+    assert_err(rename_node("/b", "/a/b"), ERR_CROSS_EPHEMERAL);
+    assert_ok(rename_node("/b", "/d/b"));
 }
 
-/* ---- the limit ---- */
-
-TEST_F(a_session_has_a_limit_of_nodes_that_end_with_it)
+TEST_F(the_number_of_nodes_that_end_with_a_session_is_limited)
 {
-    char path[32];
-
-    assert_int_equal(fixture_create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
+    make_ephemeral("/d", NODE_DIR);
+    make_file("/f", NULL);
     for (unsigned i = 2; i <= EPHEMERALS_PER_SESSION_MAX; i++) {
-        (void)snprintf(path, sizeof(path), i % 2 == 0 ? "/d/%u" : "/%u", i);
-        assert_int_equal(fixture_create_ephemeral(fixture, path, NODE_FILE), ERR_OK);
+        make_ephemeral(formatted(i % 2 == 0 ? "/d/%u" : "/%u", i), NODE_FILE);
     }
-    assert_int_equal(count(fixture), EPHEMERALS_PER_SESSION_MAX);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_FILE), ERR_EPHEMERALS_FULL);
-    assert_int_equal(create(fixture, "/d/e", NODE_FILE), ERR_EPHEMERALS_FULL);
-    assert_int_equal(fixture_rename(fixture, "/f", "/d/f", FIXTURE_RENAME), ERR_EPHEMERALS_FULL);
-    assert_int_equal(create(fixture, "/e", NODE_FILE), ERR_OK);
-    assert_int_equal(fixture_rename(fixture, "/d/2", "/2", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(create(fixture, "/d/e", NODE_FILE), ERR_OK);
-    assert_int_equal(fixture_close(fixture, fixture->session, 1), ERR_OK);
-    assert_int_equal(fixture->result.change_count, EPHEMERALS_PER_SESSION_MAX);
-    assert_int_equal(tree_node_count(fixture->tree), 4);
+    expect_ephemerals(tested->session, EPHEMERALS_PER_SESSION_MAX);
+    assert_err(create_with("/e", NODE_FILE, .ephemeral = true), ERR_EPHEMERALS_FULL);
+    assert_err(create_node("/d/e", NODE_FILE, NULL), ERR_EPHEMERALS_FULL);
+    assert_err(rename_node("/f", "/d/f"), ERR_EPHEMERALS_FULL);
+    make_file("/e", NULL);
+
+    assert_ok(rename_node("/d/2", "/2"));
+    make_file("/d/e", NULL);
+    assert_ok(close_session(tested->session));
+    assert_int_equal(RESULT.change_count, EPHEMERALS_PER_SESSION_MAX);
+    expect_node_count(4);
 }
 
-/* ---- owned removal ---- */
-
-TEST_F(an_owner_removes_its_directory_with_all_below)
+TEST_F(nodes_made_below_the_level_are_counted_when_it_is_raised)
 {
-    uint64_t ino = 0;
+    start_tree(FEATURE_BASE);
+    uint64_t first = tested->session;
+    make_ephemeral("/lock", NODE_DIR);
+    make_dir("/lock/d");
+    make_file("/lock/d/f", NULL);
+    open_session(2);
+    make_ephemeral("/lock/d/other", NODE_DIR);
+    make_file("/lock/d/other/f", NULL);
+    make_file("/f", NULL);
+    expect_ephemerals(tested->session, 0);
 
-    assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
-    ino = fixture->result.ino;
-    assert_int_equal(create(fixture, "/lock/d", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/lock/d/f", NODE_FILE), ERR_OK);
-    assert_int_equal(remove_owned(fixture, ino), ERR_OK);
-    assert_int_equal(fixture->result.change_count, 3);
-    assert_true(fixture->result.removed);
-    assert_int_equal(fixture->result.ino, ino);
-    assert_int_equal(fixture->result.parent_attr.ino, ROOT_INO);
-    assert_int_equal(fixture->result.parent_attr.children, 0);
-    assert_int_equal(tree_node_count(fixture->tree), 1);
-    assert_int_equal(count(fixture), 0);
-    assert_int_equal(remove_owned(fixture, ino), ERR_NO_NODE);
+    raise_level(FEATURE_ZOOKEEPER);
+    expect_ephemerals(first, 3);
+    expect_ephemerals(tested->session, 2);
+    expect_attr("/lock/d/f", .within == first);
+    expect_attr("/lock/d/other/f", .within == tested->session);
+    expect_attr("/f", .within == 0);
+    recount();
+
+    assert_ok(close_session(first));
+    expect_ephemerals(tested->session, 0);
+    expect_node_count(2);
+}
+
+/* ---- removal by the owner ---- */
+
+TEST_F(an_owner_removes_its_directory_with_everything_below_it)
+{
+    make_ephemeral("/lock", NODE_DIR);
+    uint64_t ino = RESULT.ino;
+    make_dir("/lock/d");
+    make_file("/lock/d/f", NULL);
+
+    assert_ok(remove_owned(ino));
+    expect_result(.change_count == 3, .removed, .ino == ino, .parent_attr.ino == ROOT_INO,
+                  .parent_attr.children == 0);
+    expect_node_count(1);
+    expect_ephemerals(tested->session, 0);
+    assert_err(remove_owned(ino), ERR_NO_NODE);
 }
 
 TEST_F(only_the_owner_may_make_an_owned_removal)
 {
-    uint64_t lock = 0;
-    uint64_t below = 0;
-
-    assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
-    lock = fixture->result.ino;
-    assert_int_equal(create(fixture, "/lock/f", NODE_FILE), ERR_OK);
-    below = fixture->result.ino;
-    assert_int_equal(remove_owned(fixture, below), ERR_NO_NODE);
-    assert_int_equal(remove_owned(fixture, ROOT_INO), ERR_NO_NODE);
-    fixture_open(fixture, 2);
-    assert_int_equal(remove_owned(fixture, lock), ERR_NO_NODE);
-    assert_true(fixture_exists(fixture, "/lock/f"));
+    make_ephemeral("/lock", NODE_DIR);
+    make_file("/lock/f", NULL);
+    assert_err(remove_owned(attr_of("/lock/f").ino), ERR_NO_NODE);
+    assert_err(remove_owned(ROOT_INO), ERR_NO_NODE);
+    open_session(2);
+    assert_err(remove_owned(attr_of("/lock").ino), ERR_NO_NODE);
+    assert_ok(lookup("/lock/f"));
 }
 
 TEST_F(an_owned_removal_names_nothing_but_the_ino)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_FILE), ERR_OK);
-    Wire__RemoveOp *remove = REMOVE_OP(.at = &at, .owned = true);
-    Wire__Op *op = OP(REMOVE, remove, remove);
-    at.path = wire_bytes("/e", 2);
-    assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
-    at.path = wire_bytes("", 0);
-    at.name = wire_bytes("e", 1);
-    assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
-    at.name = wire_bytes("", 0);
-    remove->if_version = true;
-    assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
-    assert_true(fixture_exists(fixture, "/e"));
+    make_ephemeral("/e", NODE_FILE);
+    assert_err(apply(REQUEST_REMOVE(AT("/e"), .owned = true)), ERR_MALFORMED);
+    assert_err(apply(REQUEST_REMOVE(AT_NAME(ROOT_INO, "e", 1), .owned = true)), ERR_MALFORMED);
+    assert_err(apply(REQUEST_REMOVE(AT_INO(ROOT_INO), .owned = true, .if_version = true)),
+               ERR_MALFORMED);
+    assert_ok(lookup("/e"));
 }
 
 TEST_F(a_removal_reports_the_removed_node_also_when_it_is_repeated)
 {
-    uint64_t ino = 0;
+    make_file("/f", NULL);
+    uint64_t ino = RESULT.ino;
+    assert_false(RESULT.removed);
 
-    assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
-    ino = fixture->result.ino;
-    assert_false(fixture->result.removed);
-    assert_int_equal(fixture_remove(fixture, "/f", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
-    assert_true(fixture->result.removed);
-    assert_int_equal(fixture->result.ino, ino);
-    fixture->sequence--;
-    assert_int_equal(fixture_remove(fixture, "/f", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
-    assert_true(fixture->result.replayed && fixture->result.removed);
-    assert_int_equal(fixture->result.ino, ino);
-    assert_int_equal(fixture_apply(fixture, REQUEST_CANCEL(fixture->sequence)->op), ERR_OK);
-    assert_true(fixture->result.removed);
-    assert_int_equal(fixture->result.ino, ino);
-    assert_int_equal(fixture_remove(fixture, "/f", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_NO_NODE);
-    assert_false(fixture->result.removed);
-}
-
-/* ---- the level ---- */
-
-TEST_WITH(nodes_made_below_the_level_are_counted_when_it_is_raised, fixture_setup, fixture_teardown)
-{
-    uint64_t first = fixture->session;
-
-    assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/lock/d", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/lock/d/f", NODE_FILE), ERR_OK);
-    fixture_open(fixture, 2);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/lock/d/other", NODE_DIR), ERR_OK);
-    assert_int_equal(create(fixture, "/lock/d/other/f", NODE_FILE), ERR_OK);
-    assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
-    assert_int_equal(count(fixture), 0);
-    assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
-    assert_int_equal(tree_session_ephemerals(fixture->tree, first), 3);
-    assert_int_equal(count(fixture), 2);
-    assert_int_equal(fixture_attr(fixture, "/lock/d/f").within, first);
-    assert_int_equal(fixture_attr(fixture, "/lock/d/other/f").within, fixture->session);
-    assert_int_equal(fixture_attr(fixture, "/f").within, 0);
-    fixture_recount(fixture);
-    assert_int_equal(fixture_close(fixture, first, 1), ERR_OK);
-    assert_int_equal(count(fixture), 0);
-    assert_int_equal(tree_node_count(fixture->tree), 2);
+    assert_ok(remove_node("/f"));
+    expect_result(.removed, .ino == ino);
+    tested->sequence--;
+    assert_ok(remove_node("/f"));
+    expect_result(.replayed, .removed, .ino == ino);
+    assert_ok(cancel(tested->sequence));
+    expect_result(.removed, .ino == ino);
+    assert_err(remove_node("/f"), ERR_NO_NODE);
+    assert_false(RESULT.removed);
 }

@@ -1,458 +1,324 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: files with several names.
+ * A file of the tree may have several names.
  */
-#include "common/limits.h"
-#include "common/version.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/test.h"
-#include "tests/lib/tree_fixture.h"
+#include "tests/lib/tree_steps.h"
 
-static int setup(void **state)
+TREE_FIXTURE(FEATURE_LINKS, NULL);
+
+TEST_F(all_names_share_data_and_attributes)
 {
-    (void)fixture_setup(state);
-    return fixture_raise(*state, FEATURE_LINKS) == ERR_OK ? 0 : -1;
-}
+    make_dir("/dir");
+    make_file("/a", "text");
+    assert_ok(link_node("/a", "/dir/b"));
+    expect_result(.attr.links == 2, .parent_attr.ino == attr_of("/dir").ino);
+    expect_attr("/a", .ino == attr_of("/dir/b").ino, .links == 2, .parent == ROOT_INO);
+    expect_attr("/dir", .children == 1);
 
-FIXTURE(struct tree_fixture, setup, fixture_teardown);
-
-static void make(struct tree_fixture *fixture, const char *path, enum node_kind kind)
-{
-    assert_int_equal(fixture_create(fixture, path, kind, kind == NODE_DIR ? NULL : "text"), ERR_OK);
-}
-
-static void link_to(struct tree_fixture *fixture, const char *path, const char *to)
-{
-    assert_int_equal(fixture_link(fixture, path, to), ERR_OK);
-}
-
-static size_t rows_of(const struct tree_fixture *fixture, char first)
-{
-    const struct omap_entry *entry = omap_seek(fixture->rows, &first, 1);
-    size_t count = 0;
-
-    for (; entry != NULL && entry->key[0] == (uint8_t)first;
-         entry = omap_next(fixture->rows, entry)) {
-        count++;
-    }
-    return count;
-}
-
-TEST_F(names_share_data_and_attributes)
-{
-    make(fixture, "/dir", NODE_DIR);
-    make(fixture, "/a", NODE_FILE);
-    link_to(fixture, "/a", "/dir/b");
-    assert_int_equal(fixture->result.attr.links, 2);
-    assert_int_equal(fixture->result.parent_attr.ino, fixture_attr(fixture, "/dir").ino);
-    assert_int_equal(fixture_attr(fixture, "/a").ino, fixture_attr(fixture, "/dir/b").ino);
-    assert_int_equal(fixture_attr(fixture, "/a").links, 2);
-    assert_int_equal(fixture_attr(fixture, "/a").parent, ROOT_INO);
-    assert_int_equal(fixture_attr(fixture, "/dir").children, 1);
-
-    assert_int_equal(fixture_write(fixture, "/dir/b", "other"), ERR_OK);
-    fixture_expect_data(fixture, "/a", "other");
-    Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0600);
-    assert_int_equal(fixture_setattr(fixture, "/a", chmod), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/dir/b").mode, 0600);
-    fixture_reopen(fixture);
-    assert_int_equal(fixture_attr(fixture, "/dir/b").mode, 0600);
+    assert_ok(write_text("/dir/b", "other"));
+    expect_data("/a", "other");
+    change_mode("/a", 0600);
+    expect_attr("/dir/b", .mode == 0600);
+    reopen();
+    expect_attr("/dir/b", .mode == 0600);
 }
 
 TEST_F(data_of_any_length_stays_with_the_file)
 {
     static const size_t lengths[] = {0, 1, DATA_INLINE_BYTES_MAX, DATA_INLINE_BYTES_MAX + 1, 5000};
-    char text[5001];
+    const char *text = NULL;
 
-    make(fixture, "/a", NODE_FILE);
-    link_to(fixture, "/a", "/b");
-    for (size_t i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++) {
-        memset(text, 'a' + (int)i, lengths[i]);
-        text[lengths[i]] = '\0';
-        assert_int_equal(fixture_write(fixture, i % 2 == 0 ? "/a" : "/b", text), ERR_OK);
-        fixture_expect_data(fixture, "/a", text);
-        fixture_expect_data(fixture, "/b", text);
+    make_file("/a", "text");
+    assert_ok(link_node("/a", "/b"));
+    for (size_t i = 0; i < COUNT(lengths); i++) {
+        text = repeated((char)('a' + i), lengths[i]);
+        assert_ok(write_text(i % 2 == 0 ? "/a" : "/b", text));
+        expect_data("/a", text);
+        expect_data("/b", text);
     }
-    assert_int_equal(fixture_remove(fixture, "/a", WIRE__REMOVE_WHAT__REMOVE_NOT_DIR), ERR_OK);
-    fixture_expect_data(fixture, "/b", text);
+    assert_ok(remove_file("/a"));
+    expect_data("/b", text);
 }
 
-TEST_F(a_file_with_one_name_has_the_rows_that_it_always_had)
+TEST_F(a_file_that_is_back_to_one_name_has_the_rows_of_an_ordinary_file)
 {
-    struct omap *rows = fixture->rows;
-    struct buffer key = {0};
-    struct buffer before = {0};
-    const struct omap_entry *row = NULL;
+    make_file("/a", "text");
+    assert_int_equal(count_tree_rows("F"), 0);
+    const struct omap_entry *row = omap_seek(tested->rows, "N", 1);
+    const size_t len = row->value_len;
+    const uint8_t format = row->value[0];
 
-    make(fixture, "/a", NODE_FILE);
-    assert_int_equal(rows_of(fixture, 'F'), 0);
-    row = omap_seek(rows, "N", 1);
-    assert_int_equal(buffer_append(&key, row->key, row->key_len), ERR_OK);
-    assert_int_equal(buffer_append(&before, row->value, row->value_len), ERR_OK);
-
-    link_to(fixture, "/a", "/b");
-    assert_int_equal(rows_of(fixture, 'F'), 1);
-    assert_int_equal(rows_of(fixture, 'P'), 3);
-    assert_int_equal(fixture_remove(fixture, "/b", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
-    assert_int_equal(rows_of(fixture, 'F'), 0);
-    assert_int_equal(rows_of(fixture, 'P'), 1);
-    row = omap_get(rows, key.data, key.len);
-    assert_non_null(row);
-    assert_int_equal(row->value_len, before.len); /* Only ctime and azxid differ. */
-    assert_int_equal(row->value[0], before.data[0]);
-    buffer_done(&key);
-    buffer_done(&before);
+    assert_ok(link_node("/a", "/b"));
+    assert_int_equal(count_tree_rows("F"), 1);
+    assert_int_equal(count_tree_rows("P"), 3);
+    assert_ok(remove_node("/b"));
+    assert_int_equal(count_tree_rows("F"), 0);
+    assert_int_equal(count_tree_rows("P"), 1);
+    assert_int_equal(count_tree_rows("N"), 1);
+    assert_ok(lookup("/a"));
+    row = omap_seek(tested->rows, "N", 1);
+    expect_fields(*row, .value_len == len, .value[0] == format);
 }
 
-TEST_F(removing_a_name_keeps_the_file_until_its_last_name)
+TEST_F(a_file_stays_until_its_last_name_is_removed)
 {
-    uint64_t ino = 0;
-    uint64_t nodes = 0;
+    make_file("/a", "text");
+    uint64_t ino = RESULT.ino;
+    assert_ok(link_node("/a", "/b"));
+    assert_ok(link_node("/b", "/c"));
+    expect_node_count(2);
 
-    make(fixture, "/a", NODE_FILE);
-    nodes = tree_node_count(fixture->tree);
-    ino = fixture_attr(fixture, "/a").ino;
-    link_to(fixture, "/a", "/b");
-    link_to(fixture, "/b", "/c");
-    assert_int_equal(tree_node_count(fixture->tree), nodes);
-
-    assert_int_equal(fixture_remove(fixture, "/a", WIRE__REMOVE_WHAT__REMOVE_NOT_DIR), ERR_OK);
-    assert_false(fixture->result.removed);
-    assert_int_equal(fixture->result.attr.links, 2);
-    assert_int_equal(fixture->result.change_count, 1);
-    assert_int_equal(fixture->result.changes[0].kind, CHANGE_REMOVED);
-    assert_int_equal(fixture->result.changes[0].attr.links, 2);
-    assert_int_equal(fixture->result.changes[0].attr.ctime_ns, fixture->now_ns - 1);
-    assert_int_equal(fixture->result.changes[0].name.bytes[0], 'a');
-    assert_int_equal(fixture_remove(fixture, "/c", WIRE__REMOVE_WHAT__REMOVE_NOT_DIR), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/b").links, 1);
-    fixture_expect_path(fixture, ino, "/b");
-    assert_int_equal(fixture_remove(fixture, "/b", WIRE__REMOVE_WHAT__REMOVE_NOT_DIR), ERR_OK);
-    assert_true(fixture->result.removed);
-    assert_int_equal(fixture->result.changes[0].attr.links, 0);
-    assert_int_equal(tree_node_count(fixture->tree), nodes - 1);
+    assert_ok(remove_file("/a"));
+    expect_result(.removed == false, .attr.links == 2, .change_count == 1);
+    expect_fields(RESULT.changes[0], .kind == CHANGE_REMOVED, .attr.links == 2,
+                  .attr.ctime_ns == tested->now_ns - 1, .name.bytes[0] == 'a');
+    assert_ok(remove_file("/c"));
+    expect_attr("/b", .links == 1);
+    expect_path(ino, "/b");
+    assert_ok(remove_file("/b"));
+    expect_result(.removed, .changes[0].attr.links == 0);
+    expect_node_count(1);
 }
 
 TEST_F(a_change_is_reported_under_every_name)
 {
-    const struct tree_change *changes = NULL;
+    make_dir("/dir");
+    uint64_t dir = RESULT.ino;
+    make_file("/a", "text");
+    assert_ok(link_node("/a", "/dir/b"));
+    expect_result(.change_count == 1, .changes[0].kind == CHANGE_CREATED,
+                  .changes[0].attr.links == 2);
 
-    make(fixture, "/dir", NODE_DIR);
-    make(fixture, "/a", NODE_FILE);
-    link_to(fixture, "/a", "/dir/b");
-    assert_int_equal(fixture->result.change_count, 1);
-    assert_int_equal(fixture->result.changes[0].kind, CHANGE_CREATED);
-    assert_int_equal(fixture->result.changes[0].attr.links, 2);
-
-    assert_int_equal(fixture_write(fixture, "/a", "more"), ERR_OK);
-    changes = fixture->result.changes;
-    assert_int_equal(fixture->result.change_count, 2);
-    for (size_t i = 0; i < 2; i++) {
-        assert_int_equal(changes[i].kind, CHANGE_DATA);
-        assert_true(changes[i].truncated);
-        assert_int_equal(changes[i].attr.parent, changes[i].parent);
-    }
-    assert_int_equal(changes[0].parent, ROOT_INO);
-    assert_int_equal(changes[0].name.bytes[0], 'a');
-    assert_int_equal(changes[1].parent, fixture_attr(fixture, "/dir").ino);
-    assert_int_equal(changes[1].name.bytes[0], 'b');
+    assert_ok(write_text("/a", "more"));
+    assert_int_equal(RESULT.change_count, 2);
+    expect_fields(RESULT.changes[0], .kind == CHANGE_DATA, .truncated, .parent == ROOT_INO,
+                  .attr.parent == ROOT_INO, .name.bytes[0] == 'a');
+    expect_fields(RESULT.changes[1], .kind == CHANGE_DATA, .truncated, .parent == dir,
+                  .attr.parent == dir, .name.bytes[0] == 'b');
 }
 
-TEST_F(names_move_and_are_replaced_like_others)
+TEST_F(each_name_is_renamed_and_replaced_on_its_own)
 {
-    uint64_t ino = 0;
+    make_dir("/dir");
+    make_file("/other", "text");
+    make_file("/a", "text");
+    uint64_t ino = RESULT.ino;
+    assert_ok(link_node("/a", "/b"));
 
-    make(fixture, "/dir", NODE_DIR);
-    make(fixture, "/a", NODE_FILE);
-    make(fixture, "/other", NODE_FILE);
-    ino = fixture_attr(fixture, "/a").ino;
-    link_to(fixture, "/a", "/b");
+    /* rename(2) between two names of one file does nothing. */
+    assert_ok(rename_node("/a", "/b"));
+    assert_int_equal(RESULT.change_count, 0);
+    assert_ok(exchange("/a", "/b"));
+    assert_err(fixture_rename(tested, "/a", "/b", FIXTURE_NO_REPLACE), ERR_EXISTS);
+    expect_attr("/a", .links == 2);
 
-    /* rename(2): between two names of a file nothing happens. */
-    assert_int_equal(fixture_rename(fixture, "/a", "/b", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(fixture->result.change_count, 0);
-    assert_int_equal(fixture_rename(fixture, "/a", "/b", FIXTURE_EXCHANGE), ERR_OK);
-    assert_int_equal(fixture_rename(fixture, "/a", "/b", FIXTURE_NO_REPLACE), ERR_EXISTS);
-    assert_int_equal(fixture_attr(fixture, "/a").links, 2);
+    assert_ok(rename_node("/b", "/dir/c"));
+    expect_attr("/dir/c", .ino == ino, .moved == RESULT.zxid);
+    expect_attr("/a", .moved == 0);
+    assert_ok(exchange("/dir/c", "/other"));
+    expect_attr("/other", .ino == ino);
+    recount();
 
-    assert_int_equal(fixture_rename(fixture, "/b", "/dir/c", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/dir/c").ino, ino);
-    assert_int_equal(fixture_attr(fixture, "/dir/c").moved, fixture->result.zxid);
-    assert_int_equal(fixture_attr(fixture, "/a").moved, 0);
-    assert_int_equal(fixture_rename(fixture, "/dir/c", "/other", FIXTURE_EXCHANGE), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/other").ino, ino);
-    fixture_recount(fixture);
-
-    /* A rename over one of the names leaves the other name. */
-    assert_int_equal(fixture_rename(fixture, "/dir/c", "/a", FIXTURE_RENAME), ERR_OK);
-    assert_true(fixture->result.changes[0].replaced);
-    assert_int_equal(fixture->result.changes[0].replaced_attr.links, 1);
-    assert_int_equal(fixture_attr(fixture, "/other").links, 1);
-    fixture_expect_data(fixture, "/other", "text");
+    assert_ok(rename_node("/dir/c", "/a"));
+    expect_result(.changes[0].replaced, .changes[0].replaced_attr.links == 1);
+    expect_attr("/other", .links == 1);
+    expect_data("/other", "text");
 }
 
 TEST_F(impossible_links_are_refused)
 {
-    char name[32];
+    make_dir("/dir");
+    make_file("/a", "text");
+    make_file("/b", "text");
+    make_plain("/plain", "data");
+    assert_err(link_node("/dir", "/more"), ERR_PERM);
+    assert_err(link_node("/", "/more"), ERR_PERM);
+    assert_err(link_node("/none", "/more"), ERR_NO_NODE);
+    assert_err(link_node("/a", "/none/more"), ERR_NO_NODE);
+    assert_err(link_node("/a", "/b/more"), ERR_NOT_DIR);
+    assert_err(link_node("/plain", "/plain/more"), ERR_NOT_DIR);
+    make_ephemeral("/ephemeral", NODE_PLAIN);
+    assert_err(link_node("/a", "/ephemeral/more"), ERR_EPHEMERAL_CHILDREN);
+    assert_err(link_node("/a", "/b"), ERR_EXISTS);
+    assert_err(link_node("/a", "/a"), ERR_EXISTS);
+    assert_err(link_node("/a", "/"), ERR_EXISTS);
 
-    make(fixture, "/dir", NODE_DIR);
-    make(fixture, "/a", NODE_FILE);
-    make(fixture, "/b", NODE_FILE);
-    assert_int_equal(fixture_link(fixture, "/dir", "/more"), ERR_PERM);
-    assert_int_equal(fixture_link(fixture, "/", "/more"), ERR_PERM);
-    assert_int_equal(fixture_link(fixture, "/none", "/more"), ERR_NO_NODE);
-    assert_int_equal(fixture_link(fixture, "/a", "/none/more"), ERR_NO_NODE);
-    assert_int_equal(fixture_link(fixture, "/a", "/b/more"), ERR_NOT_DIR);
-    assert_int_equal(fixture_create(fixture, "/plain", NODE_PLAIN, "data"), ERR_OK);
-    assert_int_equal(fixture_link(fixture, "/plain", "/plain/more"), ERR_NOT_DIR);
-    assert_int_equal(fixture_link(fixture, "/a", "/b"), ERR_EXISTS);
-    assert_int_equal(fixture_link(fixture, "/a", "/a"), ERR_EXISTS);
-    assert_int_equal(fixture_link(fixture, "/a", "/"), ERR_EXISTS);
     for (unsigned i = 1; i < FILE_NAMES_MAX; i++) {
-        (void)snprintf(name, sizeof(name), "/dir/%u", i);
-        link_to(fixture, "/a", name);
+        assert_ok(link_node("/a", formatted("/dir/%u", i)));
     }
-    assert_int_equal(fixture_link(fixture, "/a", "/more"), ERR_TOO_MANY_LINKS);
-    assert_int_equal(fixture_remove(fixture, "/dir/7", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
-    link_to(fixture, "/a", "/more");
+    assert_err(link_node("/a", "/more"), ERR_TOO_MANY_LINKS);
+    assert_ok(remove_node("/dir/7"));
+    assert_ok(link_node("/a", "/more"));
 }
 
-TEST(links_wait_for_their_level)
+TEST_F(a_link_needs_its_level)
 {
-    struct tree_fixture *fixture = fixture_new();
-
-    fixture_open(fixture, 1);
-    assert_int_equal(fixture_raise(fixture, FEATURE_LINKS - 1), ERR_OK);
-    make(fixture, "/a", NODE_FILE);
-    assert_int_equal(fixture_link(fixture, "/a", "/b"), ERR_MALFORMED);
-    assert_int_equal(fixture_lookup(fixture, "/b", &fixture->result.attr), ERR_NO_NODE);
-    fixture_free(fixture);
+    start_tree(FEATURE_LINKS - 1);
+    make_file("/a", "text");
+    assert_err(link_node("/a", "/b"), ERR_MALFORMED);
+    expect_missing("/b");
 }
 
 TEST_F(other_users_link_only_files_that_they_may_write)
 {
-    Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0777);
-    assert_int_equal(fixture_setattr(fixture, "/", chmod), ERR_OK);
-    make(fixture, "/a", NODE_FILE);
-    make(fixture, "/shut", NODE_DIR);
-    fixture_become(fixture, 7, 7);
-    assert_int_equal(fixture_link(fixture, "/a", "/b"), ERR_PERM);
-    assert_int_equal(fixture_link(fixture, "/a", "/shut/b"), ERR_ACCESS);
-    fixture_become_trusted(fixture);
-    chmod->mode = 0666;
-    assert_int_equal(fixture_setattr(fixture, "/a", chmod), ERR_OK);
-    fixture_become(fixture, 7, 7);
-    link_to(fixture, "/a", "/b");
-    fixture_become_trusted(fixture);
-    chmod->mode = 04666;
-    assert_int_equal(fixture_setattr(fixture, "/a", chmod), ERR_OK);
-    fixture_become(fixture, 7, 7);
-    assert_int_equal(fixture_link(fixture, "/a", "/c"), ERR_PERM);
-    fixture_become_trusted(fixture);
+    change_mode("/", 0777);
+    make_dir("/closed");
+    make_with("/readable", NODE_FILE, .mode = 0644);
+    make_with("/writable", NODE_FILE, .mode = 0666);
+    make_with("/setuid", NODE_FILE, .mode = 04666);
+
+    become_user(7);
+    assert_err(link_node("/readable", "/b"), ERR_PERM);
+    assert_err(link_node("/readable", "/closed/b"), ERR_ACCESS);
+    assert_ok(link_node("/writable", "/b"));
+    assert_err(link_node("/setuid", "/c"), ERR_PERM);
 }
 
-TEST_F(one_accessible_path_is_enough_to_reach_a_file_by_its_number)
+TEST_F(one_accessible_path_is_enough_to_reach_a_file_by_its_ino)
 {
-    struct tree_address at = {0};
-    struct tree_identity who;
-    struct node_attr attr;
+    make_with("/closed", NODE_DIR, .mode = 0700);
+    make_dir("/open");
+    make_file("/closed/a", "text");
+    become_user(7);
+    assert_err(lookup_at(.ino = attr_of("/closed/a").ino), ERR_ACCESS);
 
-    make(fixture, "/shut", NODE_DIR);
-    make(fixture, "/open", NODE_DIR);
-    make(fixture, "/shut/a", NODE_FILE);
-    Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0700);
-    assert_int_equal(fixture_setattr(fixture, "/shut", chmod), ERR_OK);
-    at.ino = fixture_attr(fixture, "/shut/a").ino;
-    fixture_become(fixture, 7, 7);
-    who = fixture_reader(fixture);
-    assert_int_equal(tree_lookup(fixture->tree, &at, &who, &attr, NULL), ERR_ACCESS);
-    fixture_become_trusted(fixture);
-    link_to(fixture, "/shut/a", "/open/a");
-    assert_int_equal(tree_lookup(fixture->tree, &at, &who, &attr, NULL), ERR_OK);
+    become_trusted();
+    assert_ok(link_node("/closed/a", "/open/a"));
+    become_user(7);
+    assert_ok(lookup_at(.ino = attr_of("/closed/a").ino));
 }
 
-TEST_F(a_plain_node_becomes_a_file)
+static void expect_open_to_clients(const char *path)
 {
-    struct tree_identity anyone = {0};
-    struct buffer ids = {0};
-    struct node_attr attr;
+    const struct node_attr attr = attr_of(path);
 
-    make(fixture, "/empty", NODE_DIR);
-    assert_int_equal(fixture_create(fixture, "/none", NODE_PLAIN, NULL), ERR_OK);
-    assert_int_equal(fixture_link(fixture, "/none", "/more"), ERR_PERM); /* shown as a directory */
-
-    fixture_open_in_order(fixture, 2);
-    fixture->identity.trusted = false;
-    assert_int_equal(acl_append(&ids, &acl_open), ERR_OK);
-    fixture->identity.zookeeper = wire_bytes(ids.data, ids.len);
-    make(fixture, "/plain", NODE_PLAIN);
-    anyone.zookeeper = ids.data;
-    anyone.zookeeper_len = ids.len;
-    fixture->identity.zookeeper = wire_bytes(NULL, 0);
-    fixture_open(fixture, 3);
-    fixture_become_trusted(fixture);
-
-    attr = fixture_attr(fixture, "/plain");
     assert_false(attr.native);
-    assert_int_equal(tree_acl_check(fixture->tree, &attr, &anyone, ACL_WRITE), ERR_OK);
-    link_to(fixture, "/plain", "/more");
-    attr = fixture_attr(fixture, "/plain");
-    assert_int_equal(attr.kind, NODE_FILE);
-    assert_false(attr.native);
-    assert_int_equal(tree_acl_check(fixture->tree, &attr, &anyone, ACL_WRITE), ERR_OK);
-    assert_int_equal(fixture_create(fixture, "/more/child", NODE_FILE, NULL), ERR_NOT_DIR);
-    buffer_done(&ids);
+    become_client_with(OPEN_ACL);
+    assert_ok(tree_acl_check(TREE, &attr, current_reader(), ACL_WRITE));
+    become_trusted();
 }
 
-static void set_quota(struct tree_fixture *fixture, const char *path, uint64_t bytes, enum err err)
+TEST_F(a_link_turns_a_plain_node_into_a_file)
 {
-    Wire__QuotaOp *op = QUOTA_OP(.set_bytes = true, .bytes_max = bytes);
-    assert_int_equal(fixture_quota(fixture, path, op), err);
+    make_plain("/empty", NULL);
+    assert_err(link_node("/empty", "/more"),
+               ERR_PERM); /* A mount shows this node as a directory. */
+    fixture_open_in_order(tested, 2);
+    become_client_with(OPEN_ACL);
+    make_plain("/plain", "text");
+    open_session(3);
+    expect_open_to_clients("/plain");
+
+    assert_ok(link_node("/plain", "/more"));
+    expect_attr("/plain", .kind == NODE_FILE);
+    expect_open_to_clients("/plain");
+    assert_err(create_node("/more/child", NODE_FILE, NULL), ERR_NOT_DIR);
 }
+
+#define limit_bytes(path, bytes) quota_with(path, .set_bytes = true, .bytes_max = (bytes))
 
 TEST_F(quotas_count_a_file_once)
 {
-    struct tree_quota quota;
+    make_dir("/q");
+    make_dir("/q/sub");
+    make_file("/q/a", "text");
+    assert_ok(limit_bytes("/q", 10));
+    assert_ok(link_node("/q/a", "/q/b"));
+    assert_ok(link_node("/q/a", "/q/sub/c"));
+    expect_fields(quota_above("/q"), .nodes == 2, .bytes == 4);
+    assert_ok(write_text("/q/b", "1234567890"));
+    assert_err(write_text("/q/sub/c", "1234567890+"), ERR_QUOTA);
 
-    make(fixture, "/q", NODE_DIR);
-    make(fixture, "/q/sub", NODE_DIR);
-    make(fixture, "/q/a", NODE_FILE);
-    set_quota(fixture, "/q", 10, ERR_OK);
-    link_to(fixture, "/q/a", "/q/b");
-    link_to(fixture, "/q/a", "/q/sub/c");
-    assert_true(tree_quota_get(fixture->tree, fixture_attr(fixture, "/q").ino, &quota));
-    assert_int_equal(quota.nodes, 2);
-    assert_int_equal(quota.bytes, 4);
-    assert_int_equal(fixture_write(fixture, "/q/b", "1234567890"), ERR_OK);
-    assert_int_equal(fixture_write(fixture, "/q/sub/c", "1234567890+"), ERR_QUOTA);
-    assert_int_equal(fixture_link(fixture, "/q/a", "/out"), ERR_CROSS_QUOTA);
+    /* All names of a file must lie in the same quota. */
+    assert_err(link_node("/q/a", "/out"), ERR_CROSS_QUOTA);
+    assert_err(limit_bytes("/q/sub", 10), ERR_CROSS_QUOTA);
 
-    /* one name of the file is below /q/sub, two are not */
-    set_quota(fixture, "/q/sub", 10, ERR_CROSS_QUOTA);
-    set_quota(fixture, "/q", 0, ERR_OK);
-    set_quota(fixture, "/", 10, ERR_OK);
-    assert_true(tree_quota_get(fixture->tree, ROOT_INO, &quota));
-    assert_int_equal(quota.bytes, 10);
-    assert_int_equal(quota.nodes, tree_node_count(fixture->tree) - 1);
-    assert_int_equal(fixture_remove(fixture, "/q/a", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
-    assert_true(tree_quota_get(fixture->tree, ROOT_INO, &quota));
-    assert_int_equal(quota.bytes, 10);
+    assert_ok(limit_bytes("/q", 0));
+    assert_ok(limit_bytes("/", 10));
+    expect_fields(quota_above("/"), .nodes == 3, .bytes == 10);
+    assert_ok(remove_node("/q/a"));
+    assert_int_equal(quota_above("/").bytes, 10);
 }
 
-TEST_F(no_name_outlives_its_file)
+TEST_F(all_names_of_a_file_end_with_the_same_session)
 {
-    uint64_t session = fixture->session;
+    make_file("/stays", "text");
+    make_dir("/locks");
+    assert_ok(set_lifetime("/locks", LIFE_SESSION));
+    make_ephemeral("/locks/tmp", NODE_FILE);
+    assert_ok(link_node("/locks/tmp", "/locks/lock"));
+    assert_int_equal(tree_session_ephemerals(TREE, tested->session), 2);
+    assert_err(link_node("/locks/tmp", "/lock"), ERR_CROSS_EPHEMERAL);
+    assert_err(link_node("/stays", "/locks/other"), ERR_CROSS_EPHEMERAL);
 
-    make(fixture, "/stays", NODE_FILE);
-    make(fixture, "/locks", NODE_DIR);
-    Wire__SetattrOp *setattr =
-        SETATTR_OP(.set_lifetime = true, .lifetime = WIRE__LIFETIME__LIFETIME_SESSION);
-    assert_int_equal(fixture_setattr(fixture, "/locks", setattr), ERR_OK);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/locks/tmp", NODE_FILE), ERR_OK);
-    link_to(fixture, "/locks/tmp", "/locks/lock");
-    assert_int_equal(tree_session_ephemerals(fixture->tree, session), 2);
-    assert_int_equal(fixture_link(fixture, "/locks/tmp", "/lock"), ERR_CROSS_EPHEMERAL);
-    assert_int_equal(fixture_link(fixture, "/stays", "/locks/other"), ERR_CROSS_EPHEMERAL);
+    make_ephemeral("/dir", NODE_DIR);
+    make_file("/dir/a", "text");
+    assert_ok(link_node("/dir/a", "/dir/b"));
+    assert_err(link_node("/dir/a", "/c"), ERR_CROSS_EPHEMERAL);
+    assert_err(link_node("/stays", "/dir/c"), ERR_CROSS_EPHEMERAL);
+    assert_int_equal(tree_session_ephemerals(TREE, tested->session), 5);
+    recount();
 
-    assert_int_equal(fixture_create_ephemeral(fixture, "/dir", NODE_DIR), ERR_OK);
-    make(fixture, "/dir/a", NODE_FILE);
-    link_to(fixture, "/dir/a", "/dir/b");
-    assert_int_equal(fixture_link(fixture, "/dir/a", "/c"), ERR_CROSS_EPHEMERAL);
-    assert_int_equal(fixture_link(fixture, "/stays", "/dir/c"), ERR_CROSS_EPHEMERAL);
-    assert_int_equal(tree_session_ephemerals(fixture->tree, session), 5);
-    fixture_recount(fixture);
-
-    assert_int_equal(fixture_close(fixture, session, fixture->epoch), ERR_OK);
-    fixture_open(fixture, 2);
-    assert_int_equal(fixture_attr(fixture, "/locks").children, 0);
-    assert_int_equal(fixture_attr(fixture, "/").children, 2);
+    assert_ok(close_session(tested->session));
+    expect_attr("/locks", .children == 0);
+    expect_attr("/", .children == 2);
 }
 
-TEST_F(an_ephemeral_directory_takes_only_its_names_along)
+TEST_F(an_ephemeral_directory_takes_only_its_own_names_along)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    assert_int_equal(fixture_create_ephemeral(fixture, "/one", NODE_DIR), ERR_OK);
-    assert_int_equal(fixture_create_ephemeral(fixture, "/two", NODE_DIR), ERR_OK);
-    make(fixture, "/one/a", NODE_FILE);
-    link_to(fixture, "/one/a", "/one/b");
-    link_to(fixture, "/one/a", "/two/a");
-    at.ino = fixture_attr(fixture, "/one").ino;
-    Wire__RemoveOp *remove = REMOVE_OP(.at = &at, .owned = true);
-    assert_int_equal(fixture_apply(fixture, OP(REMOVE, remove, remove)), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/two/a").links, 1);
-    fixture_expect_data(fixture, "/two/a", "text");
-}
-
-static enum err cancel(struct tree_fixture *fixture, uint64_t sequence)
-{
-    return fixture_apply(fixture, REQUEST_CANCEL(sequence)->op);
+    make_ephemeral("/one", NODE_DIR);
+    make_ephemeral("/two", NODE_DIR);
+    make_file("/one/a", "text");
+    assert_ok(link_node("/one/a", "/one/b"));
+    assert_ok(link_node("/one/a", "/two/a"));
+    assert_ok(apply(REQUEST_REMOVE(AT_INO(attr_of("/one").ino), .owned = true)));
+    expect_attr("/two/a", .links == 1);
+    expect_data("/two/a", "text");
 }
 
 /* Otherwise a lock file would stay although its creator was told that the link failed. */
 TEST_F(a_cancelled_link_is_removed_again)
 {
-    struct node_attr attr;
-
-    make(fixture, "/tmp", NODE_FILE);
-    link_to(fixture, "/tmp", "/lock");
-    assert_int_equal(cancel(fixture, fixture->sequence), ERR_CANCELED);
-    assert_int_equal(fixture_lookup(fixture, "/lock", &attr), ERR_NO_NODE);
-    assert_int_equal(fixture_attr(fixture, "/tmp").links, 1);
+    make_file("/tmp", "text");
+    assert_ok(link_node("/tmp", "/lock"));
+    assert_err(cancel(tested->sequence), ERR_CANCELED);
+    expect_missing("/lock");
+    expect_attr("/tmp", .links == 1);
 
     /* The link is also removed if the first name is gone by then. */
-    link_to(fixture, "/tmp", "/lock");
-    assert_int_equal(fixture_remove(fixture, "/tmp", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
-    assert_int_equal(cancel(fixture, fixture->sequence - 1), ERR_CANCELED);
-    assert_int_equal(fixture_lookup(fixture, "/lock", &attr), ERR_NO_NODE);
+    assert_ok(link_node("/tmp", "/lock"));
+    assert_ok(remove_node("/tmp"));
+    assert_err(cancel(tested->sequence - 1), ERR_CANCELED);
+    expect_missing("/lock");
 
-    /* Cancel a create whose file has got a second name. */
-    make(fixture, "/tmp", NODE_FILE);
-    link_to(fixture, "/tmp", "/lock");
-    assert_int_equal(cancel(fixture, fixture->sequence - 1), ERR_CANCELED);
-    assert_int_equal(fixture_lookup(fixture, "/tmp", &attr), ERR_NO_NODE);
-    assert_int_equal(fixture_attr(fixture, "/lock").links, 1);
+    /* A cancelled create removes only the first name. */
+    make_file("/tmp", "text");
+    assert_ok(link_node("/tmp", "/lock"));
+    assert_err(cancel(tested->sequence - 1), ERR_CANCELED);
+    expect_missing("/tmp");
+    expect_attr("/lock", .links == 1);
 }
 
 TEST_F(a_link_that_is_sent_again_gets_the_same_answer)
 {
-    make(fixture, "/dir", NODE_DIR);
-    make(fixture, "/tmp", NODE_FILE);
-    Wire__Op *any = REQUEST_LINK(AT("/tmp"), .to = AT("/dir/lock"))->op;
-    for (unsigned i = 0; i < 2; i++) {
-        assert_int_equal(fixture_apply_as(fixture, fixture->sequence + 1, any), ERR_OK);
-        assert_int_equal(fixture->result.replayed, i == 1);
-        assert_int_equal(fixture->result.attr.links, 2);
-        assert_int_equal(fixture->result.parent_attr.ino, fixture_attr(fixture, "/dir").ino);
-        assert_int_equal(fixture->result.name.len, 4);
-        assert_memory_equal(fixture->result.name.bytes, "lock", 4);
+    make_dir("/dir");
+    make_file("/tmp", "text");
+    for (size_t i = 0; i < 2; i++) {
+        assert_ok(apply_as(3, REQUEST_LINK(AT("/tmp"), .to = AT("/dir/lock"))));
+        expect_result(.replayed == (i == 1), .attr.links == 2,
+                      .parent_attr.ino == attr_of("/dir").ino);
+        expect_name(RESULT.name, "lock");
     }
-    fixture->sequence++;
 }
 
-/* Addresses nodes as mounts do, so the tree's cache of the newest path is not refreshed. */
-static enum err unlink_in(struct tree_fixture *fixture, uint64_t dir, const char *name)
+/* Mounts address nodes by directory and name, which does not refresh the tree's cache of the last path. */
+TEST_F(a_cached_path_through_a_plain_node_ends_when_that_node_becomes_a_file)
 {
-    return fixture_apply(fixture, REQUEST_REMOVE(AT_NAME(dir, name, strlen(name)))->op);
-}
-
-static enum err link_in(struct tree_fixture *fixture, uint64_t dir, const char *name,
-                        const char *new_name)
-{
-    return fixture_apply(fixture, REQUEST_LINK(AT_NAME(dir, name, strlen(name)),
-                                               .to = AT_NAME(dir, new_name, strlen(new_name)))
-                                      ->op);
-}
-
-TEST_F(a_path_through_a_plain_node_ends_where_that_became_a_file)
-{
-    struct node_attr attr;
-
-    make(fixture, "/dir", NODE_DIR);
-    make(fixture, "/dir/a", NODE_PLAIN);
-    uint64_t dir = fixture_attr(fixture, "/dir").ino;
-    assert_int_equal(fixture_lookup(fixture, "/dir/a/child", &attr), ERR_NO_NODE);
-    assert_int_equal(link_in(fixture, dir, "a", "b"), ERR_OK);
-    assert_int_equal(unlink_in(fixture, dir, "a"), ERR_OK);
-    assert_int_equal(fixture_lookup(fixture, "/dir/a/child", &attr), ERR_NO_NODE);
+    make_dir("/dir");
+    uint64_t dir = RESULT.ino;
+    make_plain("/dir/a", "text");
+    expect_missing("/dir/a/child");
+    assert_ok(apply(REQUEST_LINK(AT_NAME(dir, "a", 1), .to = AT_NAME(dir, "b", 1))));
+    assert_ok(apply(REQUEST_REMOVE(AT_NAME(dir, "a", 1))));
+    expect_missing("/dir/a/child");
 }

@@ -1,597 +1,431 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: several changes as one. The random run begins with the seed that is given as
- * an argument.
+ * A transaction applies all its parts as one change, or none of them. The optional argument is the seed of the random
+ * test.
  */
-#include "common/limits.h"
-#include "common/parse.h"
-#include "common/version.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/test.h"
-#include "tests/lib/tree_fixture.h"
+#include "tests/lib/tree_steps.h"
 
-#define PARTS_MAX   8u
-#define RANDOM_RUNS 4000u
+#define PART_WRITE(path, text) \
+    PART(WRITE, write, WRITE_OP(.at = AT(path), .truncate = true, .append = wire_text(text)))
+#define PART_WRITE_WITH(path, ...) \
+    PART(WRITE, write, WRITE_OP(.at = AT(path), .truncate = true, __VA_ARGS__))
+#define PART_VERSION(path, number) \
+    PART(CHECK, check,             \
+         WIRE(CheckOp, check_op, .at = AT(path), .if_version = true, .version = (number)))
+#define PART_SEQUENTIAL PART_CREATE("/d/n-", NODE_FILE, .sequential = true)
 
-static uint64_t first_seed = 1;
-
-/* A multi that is being made. */
-struct multi {
-    size_t count;
-    Wire__Part *pointers[PARTS_MAX];
-    struct {
-        Wire__Part part;
-        Wire__Address at;
-        Wire__Address to;
-        Wire__CreateOp create;
-        Wire__WriteOp write;
-        Wire__SetattrOp setattr;
-        Wire__RemoveOp remove;
-        Wire__RenameOp rename;
-        Wire__LinkOp link;
-        Wire__XattrOp xattr;
-        Wire__CheckOp check;
-    } parts[PARTS_MAX];
-};
-
-static int setup(void **state)
+static void prepare(void)
 {
-    assert_int_equal(fixture_setup(state), 0);
-    struct tree_fixture *fixture = *state;
-    assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
-    assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, ""), ERR_OK);
-    assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, "old"), ERR_OK);
-    return 0;
+    make_dir("/d");
+    make_file("/f", "old");
 }
 
-FIXTURE(struct tree_fixture, setup, fixture_teardown);
+TREE_FIXTURE(FEATURE_ZOOKEEPER, prepare);
 
-static Wire__Part *add(struct multi *multi, const char *path)
+static enum err err_of(size_t part)
 {
-    assert_true(multi->count < PARTS_MAX);
-    size_t i = multi->count++;
-    multi->pointers[i] = &multi->parts[i].part;
-    wire__part__init(&multi->parts[i].part);
-    wire__address__init(&multi->parts[i].at);
-    multi->parts[i].at.path = wire_bytes(path, strlen(path));
-    return &multi->parts[i].part;
-}
-
-static Wire__CreateOp *add_create(struct multi *multi, const char *path, enum node_kind kind)
-{
-    Wire__Part *part = add(multi, path);
-    Wire__CreateOp *op = &multi->parts[multi->count - 1].create;
-    wire__create_op__init(op);
-    op->at = &multi->parts[multi->count - 1].at;
-    op->kind = (Wire__Kind)kind;
-    op->mode = 0755;
-    part->body_case = WIRE__PART__BODY_CREATE;
-    part->create = op;
-    return op;
-}
-
-static Wire__WriteOp *add_write(struct multi *multi, const char *path, const char *text)
-{
-    Wire__Part *part = add(multi, path);
-    Wire__WriteOp *op = &multi->parts[multi->count - 1].write;
-    wire__write_op__init(op);
-    op->at = &multi->parts[multi->count - 1].at;
-    op->truncate = true;
-    op->append = wire_bytes(text, strlen(text));
-    part->body_case = WIRE__PART__BODY_WRITE;
-    part->write = op;
-    return op;
-}
-
-static void add_remove(struct multi *multi, const char *path)
-{
-    Wire__Part *part = add(multi, path);
-    Wire__RemoveOp *op = &multi->parts[multi->count - 1].remove;
-    wire__remove_op__init(op);
-    op->at = &multi->parts[multi->count - 1].at;
-    part->body_case = WIRE__PART__BODY_REMOVE;
-    part->remove = op;
-}
-
-static void add_rename(struct multi *multi, const char *from, const char *to, bool exchange)
-{
-    Wire__Part *part = add(multi, from);
-    Wire__RenameOp *op = &multi->parts[multi->count - 1].rename;
-    Wire__Address *address = &multi->parts[multi->count - 1].to;
-    wire__address__init(address);
-    address->path = wire_bytes(to, strlen(to));
-    wire__rename_op__init(op);
-    op->from = &multi->parts[multi->count - 1].at;
-    op->to = address;
-    op->exchange = exchange;
-    part->body_case = WIRE__PART__BODY_RENAME;
-    part->rename = op;
-}
-
-static void add_link(struct multi *multi, const char *path, const char *to)
-{
-    Wire__Part *part = add(multi, path);
-    Wire__LinkOp *op = &multi->parts[multi->count - 1].link;
-    Wire__Address *address = &multi->parts[multi->count - 1].to;
-    wire__address__init(address);
-    address->path = wire_bytes(to, strlen(to));
-    wire__link_op__init(op);
-    op->at = &multi->parts[multi->count - 1].at;
-    op->to = address;
-    part->body_case = WIRE__PART__BODY_LINK;
-    part->link = op;
-}
-
-static void add_chmod(struct multi *multi, const char *path, uint32_t mode)
-{
-    Wire__Part *part = add(multi, path);
-    Wire__SetattrOp *op = &multi->parts[multi->count - 1].setattr;
-    wire__setattr_op__init(op);
-    op->at = &multi->parts[multi->count - 1].at;
-    op->set_mode = true;
-    op->mode = mode;
-    part->body_case = WIRE__PART__BODY_SETATTR;
-    part->setattr = op;
-}
-
-static void add_xattr(struct multi *multi, const char *path, bool remove)
-{
-    Wire__Part *part = add(multi, path);
-    Wire__XattrOp *op = &multi->parts[multi->count - 1].xattr;
-    wire__xattr_op__init(op);
-    op->at = &multi->parts[multi->count - 1].at;
-    op->name = wire_bytes("user.a", 6);
-    op->remove = remove;
-    op->value = remove ? op->value : wire_bytes("v", 1);
-    part->body_case = WIRE__PART__BODY_XATTR;
-    part->xattr = op;
-}
-
-static void add_check(struct multi *multi, const char *path, bool if_version, uint32_t version)
-{
-    Wire__Part *part = add(multi, path);
-    Wire__CheckOp *op = &multi->parts[multi->count - 1].check;
-    wire__check_op__init(op);
-    op->at = &multi->parts[multi->count - 1].at;
-    op->if_version = if_version;
-    op->version = version;
-    part->body_case = WIRE__PART__BODY_CHECK;
-    part->check = op;
-}
-
-static enum err apply_as(struct tree_fixture *fixture, struct multi *multi, uint64_t sequence)
-{
-    Wire__Op *op = REQUEST_MULTI(multi->pointers, multi->count)->op;
-    return sequence == 0 ? fixture_apply(fixture, op) : fixture_apply_as(fixture, sequence, op);
-}
-
-static enum err apply(struct tree_fixture *fixture, struct multi *multi)
-{
-    return apply_as(fixture, multi, 0);
-}
-
-static enum err err_of(const struct tree_fixture *fixture, size_t part)
-{
-    assert_true(part < fixture->result.part_count);
-    return fixture->result.parts[part].err;
+    assert_true(part < RESULT.part_count);
+    return RESULT.parts[part].err;
 }
 
 TEST_F(all_parts_are_one_change)
 {
-    struct multi multi = {0};
-    uint64_t before = tree_applied_index(fixture->tree);
-
-    add_create(&multi, "/d/n-", NODE_FILE)->sequential = true;
-    add_write(&multi, "/f", "new");
-    add_create(&multi, "/d/sub", NODE_DIR);
-    add_create(&multi, "/d/sub/x", NODE_FILE);
-    add_rename(&multi, "/d/sub/x", "/d/y", false);
-    add_check(&multi, "/f", true, 1);
-    add_remove(&multi, "/d/sub");
-    assert_int_equal(apply(fixture, &multi), ERR_OK);
-    fixture_expect_data(fixture, "/f", "new");
-    assert_int_equal(fixture->result.zxid, before + 1);
-    assert_int_equal(fixture->result.part_count, 7);
-    assert_int_equal(fixture->result.change_count, 6);
+    assert_ok(apply(TRANSACTION(PART_SEQUENTIAL, PART_WRITE("/f", "new"),
+                                PART_CREATE("/d/sub", NODE_DIR), PART_CREATE("/d/sub/x", NODE_FILE),
+                                PART_RENAME("/d/sub/x", "/d/y", false), PART_VERSION("/f", 1),
+                                PART_REMOVE("/d/sub"))));
+    expect_data("/f", "new");
+    expect_result(.zxid == last_zxid(), .part_count == 7, .change_count == 6);
     for (size_t i = 0; i < 7; i++) {
-        assert_int_equal(err_of(fixture, i), ERR_OK);
+        assert_ok(err_of(i));
+        assert_true(i == 6 || RESULT.changes[i].zxid == last_zxid());
     }
-    for (size_t i = 0; i < 6; i++) {
-        assert_int_equal(fixture->result.changes[i].zxid, before + 1);
-    }
-    assert_memory_equal(fixture->result.parts[0].name.bytes, "n-0000000000", 12);
+    expect_name(RESULT.parts[0].name, "n-0000000000");
+
     /* Each part sees the earlier parts, and its result shows the node at that point. */
-    assert_int_equal(fixture->result.parts[1].attr.version, 1);
-    assert_int_equal(fixture->result.parts[3].attr.ino, fixture_attr(fixture, "/d/y").ino);
-    assert_int_equal(fixture_attr(fixture, "/d").children, 2);
+    expect_result(.parts[1].attr.version == 1, .parts[3].attr.ino == attr_of("/d/y").ino);
+    expect_attr("/d", .children == 2);
 }
 
 TEST_F(one_failing_part_undoes_all_parts)
 {
-    struct multi multi = {0};
-    uint64_t nodes = tree_node_count(fixture->tree);
-    uint64_t bytes = tree_data_bytes(fixture->tree);
-    struct node_attr before = fixture_attr(fixture, "/d");
-    struct node_attr after;
+    struct node_attr before = attr_of("/d");
 
-    add_create(&multi, "/d/n-", NODE_FILE)->sequential = true;
-    add_write(&multi, "/f", "longer than before");
-    add_check(&multi, "/f", true, 0);
-    add_remove(&multi, "/f");
-    assert_int_equal(apply(fixture, &multi), ERR_BAD_VERSION);
-    assert_int_equal(err_of(fixture, 0), ERR_ROLLED_BACK);
-    assert_int_equal(err_of(fixture, 1), ERR_ROLLED_BACK);
-    assert_int_equal(err_of(fixture, 2), ERR_BAD_VERSION);
-    assert_int_equal(err_of(fixture, 3), ERR_NOT_TRIED);
-    assert_int_equal(fixture->result.change_count, 0);
-    fixture_expect_data(fixture, "/f", "old");
-    after = fixture_attr(fixture, "/d");
+    assert_err(apply(TRANSACTION(PART_SEQUENTIAL, PART_WRITE("/f", "longer than before"),
+                                 PART_VERSION("/f", 0), PART_REMOVE("/f"))),
+               ERR_BAD_VERSION);
+    expect_result(.change_count == 0, .part_count == 4, .parts[0].err == ERR_ROLLED_BACK,
+                  .parts[1].err == ERR_ROLLED_BACK, .parts[2].err == ERR_BAD_VERSION,
+                  .parts[3].err == ERR_NOT_TRIED);
+    expect_data("/f", "old");
+    struct node_attr after = attr_of("/d");
     assert_memory_equal(&after, &before, sizeof(after));
-    assert_int_equal(tree_node_count(fixture->tree), nodes);
-    assert_int_equal(tree_data_bytes(fixture->tree), bytes);
-    /* The failed transaction has not even used up a sequential number. */
-    struct multi again = {0};
-    add_create(&again, "/d/n-", NODE_FILE)->sequential = true;
-    assert_int_equal(apply(fixture, &again), ERR_OK);
-    assert_memory_equal(fixture->result.parts[0].name.bytes, "n-0000000000", 12);
+    expect_node_count(3);
+    assert_int_equal(tree_data_bytes(TREE), strlen("old"));
+
+    /* The failed transaction has not even used up a sequence number. */
+    assert_ok(apply(TRANSACTION(PART_SEQUENTIAL)));
+    expect_name(RESULT.parts[0].name, "n-0000000000");
 }
 
-TEST_F(an_ephemeral_that_was_undone_is_not_remembered)
+TEST_F(an_ephemeral_node_that_was_undone_is_not_remembered)
 {
-    struct multi multi = {0};
-
-    add_create(&multi, "/e", NODE_FILE)->ephemeral = true;
-    add_check(&multi, "/none", false, 0);
-    assert_int_equal(apply(fixture, &multi), ERR_NO_NODE);
-    assert_null(omap_get(fixture->rows, "E", 1));
-    assert_int_equal(fixture_close(fixture, fixture->session, fixture->epoch), ERR_OK);
-    assert_int_equal(fixture->result.change_count, 0);
+    assert_err(
+        apply(TRANSACTION(PART_CREATE("/e", NODE_FILE, .ephemeral = true), PART_CHECK("/none"))),
+        ERR_NO_NODE);
+    assert_int_equal(count_tree_rows("E"), 0);
+    assert_ok(close_session(tested->session));
+    assert_int_equal(RESULT.change_count, 0);
 }
 
-TEST_F(the_answer_is_kept_whole)
+TEST_F(the_saved_answer_has_all_parts)
 {
-    struct multi multi = {0};
+    Wire__Request *request =
+        TRANSACTION(PART_SEQUENTIAL, PART_WRITE("/f", "new"), PART_REMOVE("/f"));
 
-    add_create(&multi, "/d/n-", NODE_FILE)->sequential = true;
-    add_write(&multi, "/f", "new");
-    add_remove(&multi, "/f");
-    assert_int_equal(apply(fixture, &multi), ERR_OK);
-    uint64_t sequence = fixture->sequence;
-    uint64_t zxid = fixture->result.zxid;
-    fixture_reopen(fixture);
-    assert_int_equal(apply_as(fixture, &multi, sequence), ERR_OK);
-    assert_true(fixture->result.replayed);
-    assert_int_equal(fixture->result.zxid, zxid);
-    assert_int_equal(fixture->result.part_count, 3);
-    assert_int_equal(fixture->result.parts[0].name.len, 12);
-    assert_memory_equal(fixture->result.parts[0].name.bytes, "n-0000000000", 12);
-    assert_true(fixture->result.parts[0].has_attr);
-    assert_false(fixture->result.parts[1].has_attr); /* The node is gone. */
-    assert_int_equal(fixture_attr(fixture, "/d").children, 1);
+    assert_ok(apply(request));
+    uint64_t zxid = RESULT.zxid;
+    reopen();
+    assert_ok(apply_as(tested->sequence, request));
+    expect_result(.replayed, .zxid == zxid, .part_count == 3, .parts[0].has_attr);
+    expect_name(RESULT.parts[0].name, "n-0000000000");
+    assert_false(RESULT.parts[1].has_attr); /* The node is gone. */
+    expect_attr("/d", .children == 1);
 }
 
-/* Checks that a part reports the removed node, in a first or a replayed answer. */
-static void expect_removed(const struct tree_fixture *fixture, size_t part, uint64_t ino)
+TEST_F(the_answer_of_a_failed_transaction_is_saved_too)
 {
-    assert_true(fixture->result.parts[part].removed);
-    assert_int_equal(fixture->result.parts[part].ino, ino);
+    Wire__Request *request = TRANSACTION(PART_WRITE("/f", "new"), PART_CHECK("/none"));
+
+    assert_err(apply(request), ERR_NO_NODE);
+    assert_err(apply_as(tested->sequence, request), ERR_NO_NODE);
+    expect_result(.replayed, .part_count == 2, .parts[0].err == ERR_ROLLED_BACK,
+                  .parts[1].err == ERR_NO_NODE);
 }
 
 TEST_F(a_part_that_removes_reports_the_removed_node)
 {
-    struct multi one = {0};
-    struct multi two = {0};
-    uint64_t ino = fixture_attr(fixture, "/f").ino;
+    Wire__Request *two = TRANSACTION(PART_CREATE("/d/x", NODE_FILE), PART_REMOVE("/f"));
+    Wire__Request *one = TRANSACTION(PART_REMOVE("/d/x"));
+    uint64_t ino = attr_of("/f").ino;
 
-    add_create(&two, "/d/x", NODE_FILE);
-    add_remove(&two, "/f");
-    add_remove(&one, "/d/x");
-    assert_int_equal(apply(fixture, &two), ERR_OK);
-    expect_removed(fixture, 1, ino);
-    assert_false(fixture->result.parts[0].removed);
-    assert_false(fixture->result.removed);
-    uint64_t sequence = fixture->sequence;
-    ino = fixture->result.parts[0].ino;
-    assert_int_equal(apply(fixture, &one), ERR_OK);
-    expect_removed(fixture, 0, ino);
+    assert_ok(apply(two));
+    expect_result(.parts[1].removed, .parts[1].ino == ino, .parts[0].removed == false,
+                  .removed == false);
+    ino = RESULT.parts[0].ino;
+
     /* A transaction of one part is also answered like the plain operation. */
-    assert_true(fixture->result.removed);
-    assert_int_equal(fixture->result.ino, ino);
-    assert_int_equal(apply_as(fixture, &one, fixture->sequence), ERR_OK);
-    expect_removed(fixture, 0, ino);
-    assert_true(fixture->result.replayed && fixture->result.removed);
-    assert_int_equal(apply_as(fixture, &two, sequence), ERR_OK);
-    assert_true(fixture->result.replayed && fixture->result.parts[1].removed);
-    assert_false(fixture->result.parts[0].removed || fixture->result.removed);
+    assert_ok(apply(one));
+    expect_result(.parts[0].removed, .parts[0].ino == ino, .removed, .ino == ino);
+    assert_ok(apply_as(tested->sequence, one));
+    expect_result(.replayed, .parts[0].removed, .parts[0].ino == ino, .removed);
+    assert_ok(apply_as(tested->sequence - 1, two));
+    expect_result(.replayed, .parts[1].removed, .parts[0].removed == false, .removed == false);
 }
 
-/* The removal lists a directory that was there, with names from before and from this transaction. */
 TEST_F(a_part_that_removes_a_whole_directory_sees_the_parts_before_it)
 {
-    struct multi multi = {0};
-    uint64_t nodes = tree_node_count(fixture->tree);
+    make_ephemeral("/e", NODE_DIR);
+    Wire__RemoveOp *remove_all = REMOVE_OP(.at = AT_INO(RESULT.ino), .owned = true);
+    make_file("/e/gone", "1");
+    make_file("/e/old", "2");
+    make_file("/e/written", "3");
 
-    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .ephemeral = true);
-    assert_int_equal(fixture_create_with(fixture, "/e", create), ERR_OK);
-    uint64_t ino = fixture->result.ino;
-    assert_int_equal(fixture_create(fixture, "/e/gone", NODE_FILE, "1"), ERR_OK);
-    assert_int_equal(fixture_create(fixture, "/e/old", NODE_FILE, "2"), ERR_OK);
-    assert_int_equal(fixture_create(fixture, "/e/written", NODE_FILE, "3"), ERR_OK);
-    add_remove(&multi, "/e/gone");
-    add_write(&multi, "/e/written", "4");
-    add_create(&multi, "/e/new", NODE_DIR);
-    add_create(&multi, "/e/new/below", NODE_FILE);
-    add_remove(&multi, "");
-    multi.parts[4].at.ino = ino;
-    multi.parts[4].remove.owned = true;
-    assert_int_equal(apply(fixture, &multi), ERR_OK);
-    assert_int_equal(fixture->result.change_count, 4 + 5);
-    assert_int_equal(tree_node_count(fixture->tree), nodes);
+    assert_ok(apply(TRANSACTION(
+        PART_REMOVE("/e/gone"), PART_WRITE("/e/written", "4"), PART_CREATE("/e/new", NODE_DIR),
+        PART_CREATE("/e/new/below", NODE_FILE), PART(REMOVE, remove, remove_all))));
+    assert_int_equal(RESULT.change_count, 4 + 5);
+    expect_node_count(3);
 }
 
-TEST_F(the_answer_of_one_that_failed_is_kept_too)
+TEST_F(a_cancel_undoes_a_single_create_and_no_other_transaction)
 {
-    struct multi multi = {0};
+    assert_ok(apply(TRANSACTION(PART_CREATE("/d/x", NODE_FILE))));
+    assert_err(cancel(tested->sequence), ERR_CANCELED);
+    expect_missing("/d/x");
 
-    add_write(&multi, "/f", "new");
-    add_check(&multi, "/none", false, 0);
-    assert_int_equal(apply(fixture, &multi), ERR_NO_NODE);
-    assert_int_equal(apply_as(fixture, &multi, fixture->sequence), ERR_NO_NODE);
-    assert_true(fixture->result.replayed);
-    assert_int_equal(err_of(fixture, 0), ERR_ROLLED_BACK);
-    assert_int_equal(err_of(fixture, 1), ERR_NO_NODE);
+    assert_ok(apply(TRANSACTION(PART_CREATE("/d/x", NODE_FILE), PART_WRITE("/d/x", "text"))));
+    assert_ok(cancel(tested->sequence));
+    assert_int_equal(RESULT.part_count, 2);
+    expect_data("/d/x", "text");
 }
 
-static enum err cancel(struct tree_fixture *fixture, uint64_t sequence)
+TEST_F(an_invalid_transaction_is_malformed)
 {
-    return fixture_apply(fixture, REQUEST_CANCEL(sequence)->op);
+    Wire__Request *staged = TRANSACTION(PART_WRITE_WITH("/f", .stage = 1, .stage_parts = 1));
+    Wire__Request *longer = TRANSACTION(PART_WRITE_WITH("/f", .bytes_max = FILE_BYTES_LIMIT));
+
+    assert_err(apply(REQUEST_MULTI(NULL, 0)), ERR_MALFORMED);
+    assert_err(apply(TRANSACTION(WIRE(Part, part, ))), ERR_MALFORMED);
+    assert_err(apply(staged), ERR_MALFORMED);
+    assert_err(apply(longer), ERR_MALFORMED);
+    raise_level(FEATURE_POSIX);
+    assert_err(apply(staged), ERR_STAGE_LOST);
+    assert_ok(apply(longer));
 }
 
-TEST_F(a_cancel_undoes_one_create_and_nothing_else)
+TEST_F(a_transaction_needs_its_level)
 {
-    struct multi one = {0};
-    struct multi two = {0};
-    struct node_attr attr;
-
-    add_create(&one, "/d/x", NODE_FILE);
-    assert_int_equal(apply(fixture, &one), ERR_OK);
-    assert_int_equal(cancel(fixture, fixture->sequence), ERR_CANCELED);
-    assert_int_equal(fixture_lookup(fixture, "/d/x", &attr), ERR_NO_NODE);
-    add_create(&two, "/d/x", NODE_FILE);
-    add_write(&two, "/d/x", "text");
-    assert_int_equal(apply(fixture, &two), ERR_OK);
-    assert_int_equal(cancel(fixture, fixture->sequence), ERR_OK);
-    assert_int_equal(fixture->result.part_count, 2);
-    fixture_expect_data(fixture, "/d/x", "text");
-}
-
-TEST_F(an_invalid_multi_is_malformed)
-{
-    struct multi none = {0};
-    struct multi staged = {0};
-    struct multi longer = {0};
-    struct multi empty = {0};
-    Wire__WriteOp *op = add_write(&staged, "/f", "new");
-
-    assert_int_equal(apply(fixture, &none), ERR_MALFORMED);
-    op->stage = 1;
-    op->stage_parts = 1;
-    assert_int_equal(apply(fixture, &staged), ERR_MALFORMED);
-    add_write(&longer, "/f", "new")->bytes_max = FILE_BYTES_LIMIT;
-    assert_int_equal(apply(fixture, &longer), ERR_MALFORMED);
-    (void)add(&empty, "/f");
-    assert_int_equal(apply(fixture, &empty), ERR_MALFORMED);
-    assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
-    assert_int_equal(apply(fixture, &staged), ERR_STAGE_LOST);
-    assert_int_equal(apply(fixture, &longer), ERR_OK);
-}
-
-TEST_WITH(a_multi_needs_its_level, fixture_setup, fixture_teardown)
-{
-    struct multi multi = {0};
-
-    add_check(&multi, "/", false, 0);
-    assert_int_equal(apply(fixture, &multi), ERR_MALFORMED);
+    start_tree(FEATURE_BASE);
+    assert_err(apply(TRANSACTION(PART_CHECK("/"))), ERR_MALFORMED);
 }
 
 TEST_F(each_part_is_checked_against_the_rights_of_the_caller)
 {
-    struct multi multi = {0};
-
-    fixture_become(fixture, 1000, 1000);
-    add_check(&multi, "/d", false, 0);
-    add_create(&multi, "/d/x", NODE_FILE);
-    assert_int_equal(apply(fixture, &multi), ERR_ACCESS);
-    fixture_become_trusted(fixture);
+    become_user(1000);
+    assert_err(apply(TRANSACTION(PART_CHECK("/d"), PART_CREATE("/d/x", NODE_FILE))), ERR_ACCESS);
 }
 
-/* ---- random ---- */
-
-static const char *random_path(uint64_t *random)
+TEST_F(a_link_can_be_a_part_from_its_level_on)
 {
-    static const char *const paths[] = {"/f", "/d", "/d/a", "/d/b", "/d/a/c", "/g", "/none/x"};
+    Wire__Request *request = TRANSACTION(PART_VERSION("/f", 0), PART_LINK("/f", "/d/g"));
 
-    return paths[fixture_random(random) % (sizeof(paths) / sizeof(paths[0]))];
+    assert_err(apply(request), ERR_MALFORMED);
+    raise_level(FEATURE_POSIX);
+    assert_ok(apply(request));
+    expect_data("/d/g", "old");
+    expect_attr("/f", .links == 2);
+
+    assert_err(apply(TRANSACTION(PART_LINK("/f", "/d/h"), PART_LINK("/f", "/d/g"))), ERR_EXISTS);
+    assert_err(err_of(0), ERR_ROLLED_BACK);
+    expect_attr("/f", .links == 2);
 }
 
-static const char *random_text(uint64_t *random)
+/* ---- large transactions ---- */
+
+/* Copies /f five times in one transaction, to `targets` different files. */
+static enum err copy_five_times(size_t targets)
 {
-    static char large[3 * DATA_INLINE_BYTES_MAX + 1];
-    static const char *const texts[] = {"", "a", "some text", large};
-
-    memset(large, 'x', sizeof(large) - 1);
-    return texts[fixture_random(random) % (sizeof(texts) / sizeof(texts[0]))];
-}
-
-static void add_random(struct multi *multi, uint64_t *random)
-{
-    const char *path = random_path(random);
-
-    switch (fixture_random(random) % 8) {
-    case 0:
-        add_create(multi, path, fixture_random(random) % 2 == 0 ? NODE_FILE : NODE_DIR);
-        break;
-    case 1:
-        add_create(multi, path, NODE_PLAIN)->ephemeral = fixture_random(random) % 2 == 0;
-        break;
-    case 2:
-        add_write(multi, path, random_text(random));
-        break;
-    case 3:
-        add_remove(multi, path);
-        break;
-    case 4:
-        add_rename(multi, path, random_path(random), fixture_random(random) % 2 == 0);
-        break;
-    case 5:
-        add_chmod(multi, path, (uint32_t)(fixture_random(random) % 01000));
-        break;
-    case 6:
-        add_xattr(multi, path, fixture_random(random) % 2 == 0);
-        break;
-    default:
-        add_check(multi, path, false, 0);
-        break;
+    for (size_t i = 0; i < 5; i++) {
+        const char *path = formatted("/d/%zu", i % targets);
+        add_part(PART_WRITE_WITH(path, .from = AT("/f"), .bytes_max = FILE_BYTES_LIMIT));
     }
+    return apply(added_parts());
+}
+
+TEST_F(the_data_that_one_transaction_writes_is_limited)
+{
+    raise_level(FEATURE_POSIX);
+    assert_ok(write_with("/f", .truncate = true, .truncate_bytes = FILE_BYTES_LIMIT,
+                         .bytes_max = FILE_BYTES_LIMIT));
+    make_numbered_files("/d/", 5);
+    assert_err(copy_five_times(5), ERR_LIMIT);
+    expect_data("/d/0", "text");
+    assert_ok(copy_five_times(1)); /* Writing the same file again counts only once. */
+    expect_attr("/d/0", .data_bytes == FILE_BYTES_LIMIT);
+}
+
+#define MANY        1200u
+#define STAGE       7u
+#define STAGE_PARTS 3u
+
+static void expect_nothing_yet(struct tree_fixture *fixture)
+{
+    expect_missing("/d/0");
+    assert_int_equal(tree_node_count(fixture->tree), 3);
+}
+
+/* Packs these parts of a transaction, and stores them as part `number` of the stage. */
+static void stage_parts(uint32_t number, Wire__Part **parts, size_t count)
+{
+    struct buffer packed = {0};
+
+    assert_ok(wire_pack(&REQUEST_MULTI(parts, count)->op->multi->base, &packed));
+    assert_ok(stage_with(STAGE, number, .append = wire_bytes(packed.data, packed.len)));
+    buffer_done(&packed);
+}
+
+/* Makes /d/0, /d/1 and so on, and removes `last`. A stage may hold all parts except the last one. */
+static enum err create_many(const char *last, bool is_staged)
+{
+    for (size_t i = 0; i < MANY; i++) {
+        add_part(PART_CREATE(formatted("/d/%zu", i), NODE_FILE));
+    }
+    add_part(PART_REMOVE(last));
+    Wire__Op *op = added_parts()->op;
+    Wire__Part **parts = op->multi->parts;
+    if (is_staged) {
+        for (uint32_t i = 0; i < STAGE_PARTS; i++) {
+            stage_parts(i, parts + i * (MANY / STAGE_PARTS), MANY / STAGE_PARTS);
+        }
+    }
+
+    tested->between_turns = expect_nothing_yet;
+    enum err err = fixture_apply(
+        tested, is_staged
+                    ? OP(MULTI, multi,
+                         WIRE(MultiOp, multi_op, .parts = parts + MANY, .n_parts = 1,
+                              .stage = STAGE, .stage_parts = STAGE_PARTS, .part_count = MANY + 1))
+                    : op);
+    assert_in_range(tested->pauses, 2, 3);
+    return err;
+}
+
+static void expect_all_or_nothing(bool is_staged)
+{
+    assert_err(create_many("/none", is_staged), ERR_NO_NODE);
+    expect_result(.part_count == MANY + 1, .parts[0].err == ERR_ROLLED_BACK,
+                  .parts[MANY].err == ERR_NO_NODE);
+    expect_nothing_yet(tested);
+    recount();
+
+    assert_ok(create_many("/f", is_staged));
+    assert_int_equal(RESULT.change_count, MANY + 1);
+    expect_node_count(2 + MANY);
+    for (size_t i = 0; i < MANY; i++) {
+        expect_attr(formatted("/d/%zu", i), .ino == RESULT.parts[i].ino);
+    }
+}
+
+TEST_F(a_large_transaction_takes_several_turns_and_is_seen_when_it_is_done)
+{
+    expect_all_or_nothing(/* is_staged */ false);
+}
+
+TEST_F(a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage)
+{
+    raise_level(FEATURE_LARGE);
+    expect_all_or_nothing(/* is_staged */ true);
+    assert_ok(stage_with(STAGE, 0, .append = wire_text("x"))); /* The stage is free again. */
+}
+
+#define apply_staged(...) \
+    apply(REQUEST_OP(MULTI, multi, WIRE(MultiOp, multi_op, .stage = STAGE, __VA_ARGS__)))
+
+TEST_F(a_stage_that_holds_no_parts_of_a_transaction_is_malformed)
+{
+    const ProtobufCBinaryData stages[] = {BYTES("x"), BYTES("\x10\x07\x18\x01") /* names a stage */,
+                                          BYTES("\x0a\x00")};
+    Wire__Part *part = PART_REMOVE("/f");
+
+    raise_level(FEATURE_LARGE);
+    assert_err(apply_staged(.parts = &part, .n_parts = 1, .stage_parts = 1, .part_count = 2),
+               ERR_STAGE_LOST);
+    for (size_t i = 0; i < COUNT(stages); i++) {
+        assert_ok(stage_with(STAGE, 0, .append = stages[i]));
+        assert_err(apply_staged(.parts = &part, .n_parts = 1, .stage_parts = 1, .part_count = 2),
+                   ERR_MALFORMED);
+        expect_data("/f", "old");
+    }
+}
+
+TEST_F(a_refused_transaction_drops_its_stage)
+{
+    Wire__Part *parts[] = {PART_REMOVE("/f"), PART_REMOVE("/f")};
+
+    raise_level(FEATURE_LARGE);
+    stage_parts(0, parts, 2);
+    assert_err(apply_staged(.stage_parts = 2, .part_count = 2), ERR_STAGE_LOST);
+    stage_parts(0, parts, 2);
+    assert_err(apply_staged(.stage_parts = 1, .part_count = 1), ERR_MALFORMED);
+    stage_parts(0, parts, 2);
+    expect_data("/f", "old");
+}
+
+/* ---- random transactions ---- */
+
+#define RANDOM_RUNS 4000u
+
+static const char *const paths[] = {"/f", "/d", "/d/a", "/d/b", "/d/a/c", "/g", "/none/x"};
+
+static void add_random_part(void)
+{
+    const char *texts[] = {"", "a", "some text", repeated('x', 3 * DATA_INLINE_BYTES_MAX)};
+    const char *text = one_of(texts);
+    const char *path = one_of(paths);
+    const char *other = one_of(paths);
+    uint32_t mode = (uint32_t)random_below(01000);
+    bool coin = one_in(2);
+    Wire__Part *parts[] = {
+        PART_CREATE(path, (coin ? NODE_FILE : NODE_DIR), .mode = 0755),
+        PART_CREATE(path, NODE_PLAIN, .mode = 0755, .ephemeral = coin),
+        PART_WRITE(path, text),
+        PART_REMOVE(path),
+        PART_RENAME(path, other, coin),
+        PART(SETATTR, setattr, SETATTR_OP(.at = AT(path), .set_mode = true, .mode = mode)),
+        PART(XATTR, xattr,
+             XATTR_OP(.at = AT(path), .name = wire_text("user.a"), .remove = coin,
+                      .value = wire_text(coin ? "" : "v"))),
+        PART_CHECK(path),
+    };
+
+    add_part(one_of(parts));
 }
 
 /* Concatenates all rows except the state and the saved answers. */
-static void gather_rows(const struct tree_fixture *fixture, struct buffer *out)
+static void gather_rows(struct buffer *out)
 {
-    const struct omap_entry *row = omap_seek(fixture->rows, NULL, 0);
-
     buffer_clear(out);
-    for (; row != NULL; row = omap_next(fixture->rows, row)) {
+    for (const struct omap_entry *row = omap_seek(tested->rows, NULL, 0); row != NULL;
+         row = omap_next(tested->rows, row)) {
         if (row->key[0] != 'M' && row->key[0] != 'W') {
-            assert_int_equal(buffer_append(out, row->key, row->key_len), ERR_OK);
-            assert_int_equal(buffer_append(out, row->value, row->value_len), ERR_OK);
+            assert_ok(buffer_append(out, row->key, row->key_len));
+            assert_ok(buffer_append(out, row->value, row->value_len));
         }
     }
 }
 
-/* Applies each part as a separate command, which must have the same effect as in the transaction. */
-static void apply_apart(struct tree_fixture *fixture, const struct multi *multi)
+static void expect_same_node(const char *path)
 {
-    for (size_t i = 0; i < multi->count; i++) {
-        struct multi one = {.count = 1};
-        one.pointers[0] = multi->pointers[i];
-        assert_int_equal(apply(fixture, &one), ERR_OK);
+    struct node_attr other;
+    enum err err = fixture_lookup(other_tree, path, &other);
+
+    assert_err(lookup(path), err);
+    if (err == ERR_OK) {
+        expect_attr(path, .ino == other.ino, .kind == other.kind, .mode == other.mode,
+                    .data_bytes == other.data_bytes, .version == other.version,
+                    .children == other.children, .has_xattrs == other.has_xattrs);
     }
 }
 
-static void expect_alike(struct tree_fixture *a, struct tree_fixture *b)
+static void expect_same_trees(void)
 {
-    static const char *const paths[] = {"/", "/f", "/d", "/d/a", "/d/b", "/d/a/c", "/g"};
-
-    assert_int_equal(tree_node_count(a->tree), tree_node_count(b->tree));
-    assert_int_equal(tree_data_bytes(a->tree), tree_data_bytes(b->tree));
-    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
-        struct node_attr of_a;
-        struct node_attr of_b;
-        enum err err = fixture_lookup(a, paths[i], &of_a);
-        assert_int_equal(fixture_lookup(b, paths[i], &of_b), err);
-        if (err == ERR_OK) {
-            assert_int_equal(of_a.ino, of_b.ino);
-            assert_int_equal(of_a.kind, of_b.kind);
-            assert_int_equal(of_a.mode, of_b.mode);
-            assert_int_equal(of_a.data_bytes, of_b.data_bytes);
-            assert_int_equal(of_a.version, of_b.version);
-            assert_int_equal(of_a.children, of_b.children);
-            assert_int_equal(of_a.has_xattrs, of_b.has_xattrs);
-        }
+    expect_node_count(tree_node_count(other_tree->tree));
+    assert_int_equal(tree_data_bytes(TREE), tree_data_bytes(other_tree->tree));
+    expect_same_node("/");
+    for (size_t i = 0; i < COUNT(paths); i++) {
+        expect_same_node(paths[i]);
     }
 }
 
-TEST_F(random_multis_do_all_or_nothing)
+/* The other tree gets each part of a successful transaction as a separate command. */
+TEST_F(random_transactions_do_all_or_nothing)
 {
-    void *other = NULL;
     struct buffer before = {0};
     struct buffer after = {0};
-    uint64_t random = first_seed * 2654435761u + 1;
     unsigned done = 0;
 
-    assert_int_equal(setup(&other), 0);
-    for (unsigned i = 0; i < RANDOM_RUNS; i++) {
-        struct multi multi = {0};
-        uint64_t count = 1 + fixture_random(&random) % 4;
-        while (multi.count < count) {
-            add_random(&multi, &random);
+    start_tree(FEATURE_ZOOKEEPER);
+    prepare();
+    random_state = first_seed * 2654435761u + 1;
+    for (unsigned run = 1; run <= RANDOM_RUNS; run++) {
+        size_t count = 1 + random_below(4);
+        for (size_t i = 0; i < count; i++) {
+            add_random_part();
         }
-        gather_rows(fixture, &before);
-        if (apply(fixture, &multi) == ERR_OK) {
+        Wire__Request *request = added_parts();
+        gather_rows(&before);
+        if (apply(request) == ERR_OK) {
             done++;
-            apply_apart(other, &multi);
+            for (size_t i = 0; i < count; i++) {
+                assert_ok(fixture_apply(other_tree, TRANSACTION(request->op->multi->parts[i])->op));
+            }
         } else {
-            gather_rows(fixture, &after);
+            gather_rows(&after);
             assert_int_equal(after.len, before.len);
             assert_memory_equal(after.data, before.data, before.len);
         }
-        if (i % 50 == 0) {
-            fixture_recount(fixture);
-            expect_alike(fixture, other);
+        if (run % 50 == 0) {
+            recount();
+            expect_same_trees();
         }
     }
     assert_true(done > RANDOM_RUNS / 20 && done < RANDOM_RUNS);
-    expect_alike(fixture, other);
-    assert_int_equal(fixture_teardown(&other), 0);
     buffer_done(&before);
     buffer_done(&after);
 }
 
-/* ---- more than a turn of the loop may do ---- */
-
-TEST_F(a_transaction_writes_no_more_than_memory_has_room_for)
-{
-    static const char *const paths[] = {"/d/1", "/d/2", "/d/3", "/d/4", "/d/5"};
-    struct multi multi = {0};
-
-    assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
-    Wire__WriteOp *write = WRITE_OP(.truncate = true, .truncate_bytes = FILE_BYTES_LIMIT,
-                                    .bytes_max = FILE_BYTES_LIMIT);
-    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
-    Wire__Address *big = AT("/f");
-    for (size_t i = 0; i < 5; i++) {
-        assert_int_equal(fixture_create(fixture, paths[i], NODE_FILE, ""), ERR_OK);
-        Wire__WriteOp *copy = add_write(&multi, paths[i], "");
-        copy->from = big;
-        copy->bytes_max = FILE_BYTES_LIMIT;
-    }
-    assert_int_equal(apply(fixture, &multi), ERR_LIMIT);
-    assert_int_equal(fixture_attr(fixture, "/d/1").data_bytes, 0);
-    /* Writing the same file again counts only once. */
-    for (size_t i = 0; i < 5; i++) {
-        multi.parts[i].at.path = wire_bytes(paths[0], strlen(paths[0]));
-    }
-    assert_int_equal(apply(fixture, &multi), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/d/1").data_bytes, FILE_BYTES_LIMIT);
-}
-
-TEST_F(a_link_is_a_part_too)
-{
-    struct multi multi = {0};
-
-    add_check(&multi, "/f", true, 0);
-    add_link(&multi, "/f", "/d/g");
-    /* links in transactions need FEATURE_POSIX */
-    assert_int_equal(apply(fixture, &multi), ERR_MALFORMED);
-    assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
-    assert_int_equal(apply(fixture, &multi), ERR_OK);
-    fixture_expect_data(fixture, "/d/g", "old");
-    assert_int_equal(fixture_attr(fixture, "/f").links, 2);
-
-    multi = (struct multi){0};
-    add_link(&multi, "/f", "/d/h");
-    add_link(&multi, "/f", "/d/g");
-    assert_int_equal(apply(fixture, &multi), ERR_EXISTS);
-    assert_int_equal(err_of(fixture, 0), ERR_ROLLED_BACK);
-    assert_int_equal(fixture_attr(fixture, "/f").links, 2);
-}
-
 int main(int argc, char **argv)
 {
-    if (argc > 1 && parse_u64(argv[1], 1, UINT64_MAX, &first_seed) != ERR_OK) {
-        (void)fprintf(stderr, "usage: %s [SEED]\n", argv[0]);
-        return 2;
-    }
-    return test_run_all(NULL, NULL);
+    return run_with_seed(argc, argv);
 }

@@ -1,166 +1,122 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: long names, and the short ones that stand for them.
+ * A name may be as long as a path. A short name stands for a long one where a mount cannot show it.
  */
-#include "common/acl.h"
-#include "common/limits.h"
-#include "common/version.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/test.h"
-#include "tests/lib/tree_fixture.h"
+#include "tests/lib/tree_steps.h"
 
-static int setup(void **state)
-{
-    (void)fixture_setup(state);
-    return fixture_raise(*state, FEATURE_POSIX) == ERR_OK ? 0 : -1;
-}
+TREE_FIXTURE(FEATURE_POSIX, NULL);
 
-FIXTURE(struct tree_fixture, setup, fixture_teardown);
-
-/* "/xxx...xN" with a name of this length, which ends in N. */
+/* Returns "/xxx...x" followed by `last`, with a name of this length. */
 static const char *long_path(size_t name_len, char last)
 {
-    static char paths[2][PATH_BYTES_MAX + 2];
-    static size_t turn;
-    char *path = paths[turn++ % 2];
+    char *path = repeated('x', 1 + name_len);
 
-    memset(path, 'x', name_len + 1);
     path[0] = '/';
     path[name_len] = last;
-    path[name_len + 1] = '\0';
     return path;
 }
 
-/* Returns the short name by which a mount with a lower name limit addresses the node. */
 static const char *short_path(const char *path)
 {
-    static char text[SHORT_NAME_BYTES_MAX + 2] = "/";
-    const struct node_name name = {.len = strlen(path + 1), .bytes = (const uint8_t *)path + 1};
+    char name[SHORT_NAME_BYTES_MAX + 1];
+    size_t len = tree_short_name(NAME(path + 1), name);
 
-    size_t len = tree_short_name(name, text + 1);
-
-    assert_int_equal(len, strlen(text + 1));
-    return text;
+    assert_int_equal(len, strlen(name));
+    return formatted("/%s", name);
 }
 
-TEST(names_fill_a_path_from_their_level_on)
+TEST_F(a_name_may_fill_a_path_from_its_level_on)
 {
-    struct tree_fixture *fixture = fixture_new();
-    struct node_attr attr;
+    const char *longest = long_path(NAME_BYTES_MAX, 'a');
 
-    fixture_open(fixture, 1);
-    assert_int_equal(fixture_raise(fixture, FEATURE_POSIX - 1), ERR_OK);
-    assert_int_equal(fixture_create(fixture, long_path(255, 'a'), NODE_FILE, ""), ERR_OK);
-    assert_int_equal(fixture_create(fixture, long_path(256, 'a'), NODE_FILE, ""),
-                     ERR_NAME_TOO_LONG);
-    assert_int_equal(fixture_lookup(fixture, long_path(256, 'a'), &attr), ERR_NAME_TOO_LONG);
-    assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
-    assert_int_equal(fixture_lookup(fixture, long_path(256, 'a'), &attr), ERR_NO_NODE);
-    assert_int_equal(fixture_create(fixture, long_path(NAME_BYTES_MAX, 'a'), NODE_FILE, "text"),
-                     ERR_OK);
-    assert_int_equal(fixture->result.name.len, NAME_BYTES_MAX);
-    assert_int_equal(fixture->result.changes[0].name.bytes[NAME_BYTES_MAX - 1], 'a');
-    fixture_expect_path(fixture, fixture->result.ino, long_path(NAME_BYTES_MAX, 'a'));
-    fixture_reopen(fixture);
-    fixture_expect_data(fixture, long_path(NAME_BYTES_MAX, 'a'), "text");
-    fixture_recount(fixture);
-    fixture_free(fixture);
+    start_tree(FEATURE_POSIX - 1);
+    make_file(long_path(255, 'a'), "");
+    assert_err(create_node(long_path(256, 'a'), NODE_FILE, ""), ERR_NAME_TOO_LONG);
+    assert_err(lookup(long_path(256, 'a')), ERR_NAME_TOO_LONG);
+
+    raise_level(FEATURE_POSIX);
+    expect_missing(long_path(256, 'a'));
+    make_file(longest, "text");
+    expect_result(.name.len == NAME_BYTES_MAX, .changes[0].name.bytes[NAME_BYTES_MAX - 1] == 'a');
+    expect_path(RESULT.ino, longest);
+    reopen();
+    expect_data(longest, "text");
 }
 
 TEST_F(a_sequence_number_counts_as_part_of_the_name)
 {
-    Wire__CreateOp *op = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .sequential = true);
-    assert_int_equal(fixture_create_with(fixture, long_path(NAME_BYTES_MAX - 9, 'a'), op),
-                     ERR_NAME_TOO_LONG);
-    assert_int_equal(fixture_create_with(fixture, long_path(NAME_BYTES_MAX - 10, 'a'), op), ERR_OK);
-    assert_memory_equal(fixture->result.name.bytes + NAME_BYTES_MAX - 11, "a0000000000", 11);
+    const char *too_long = long_path(NAME_BYTES_MAX - 9, 'a');
+    const char *longest = long_path(NAME_BYTES_MAX - 10, 'a');
+
+    assert_err(create_with(too_long, NODE_PLAIN, .sequential = true), ERR_NAME_TOO_LONG);
+    make_with(longest, NODE_PLAIN, .sequential = true);
+    expect_name(RESULT.name, formatted("%s0000000000", longest + 1));
 }
 
 TEST_F(all_operations_take_a_short_name)
 {
     const char *first = long_path(2000, 'a');
     const char *second = long_path(2000, 'b');
-    uint64_t ino = 0;
+    const char *short_first = short_path(first);
+    const char *short_second = short_path(second);
 
-    assert_int_equal(fixture_create(fixture, first, NODE_FILE, "a"), ERR_OK);
-    ino = fixture->result.ino;
-    assert_int_equal(fixture_create(fixture, second, NODE_FILE, "b"), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, short_path(first)).ino, ino);
-    assert_int_equal(fixture_write(fixture, short_path(first), "new"), ERR_OK);
-    fixture_expect_data(fixture, first, "new");
-    assert_int_equal(fixture_create(fixture, short_path(first), NODE_FILE, ""), ERR_EXISTS);
-    assert_int_equal(fixture_link(fixture, short_path(first), "/link"), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/link").ino, ino);
+    make_file(first, "a");
+    uint64_t ino = RESULT.ino;
+    make_file(second, "b");
+    expect_attr(short_first, .ino == ino);
+    assert_ok(write_text(short_first, "new"));
+    expect_data(first, "new");
+    assert_err(create_node(short_first, NODE_FILE, ""), ERR_EXISTS);
+    assert_ok(link_node(short_first, "/link"));
+    expect_attr("/link", .ino == ino);
 
-    assert_int_equal(fixture_rename(fixture, short_path(first), "/plain", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(fixture->result.changes[0].name.len, 2000);
-    assert_int_equal(fixture_rename(fixture, "/plain", short_path(second), FIXTURE_RENAME), ERR_OK);
-    fixture_expect_data(fixture, second, "new");
-    assert_int_equal(fixture_remove(fixture, short_path(second), WIRE__REMOVE_WHAT__REMOVE_ANY),
-                     ERR_OK);
-    assert_int_equal(fixture->result.changes[0].name.len, 2000);
-    assert_int_equal(fixture_remove(fixture, short_path(second), WIRE__REMOVE_WHAT__REMOVE_ANY),
-                     ERR_NO_NODE);
+    assert_ok(rename_node(short_first, "/plain"));
+    assert_int_equal(RESULT.changes[0].name.len, 2000);
+    assert_ok(rename_node("/plain", short_second));
+    expect_data(second, "new");
+    assert_ok(remove_node(short_second));
+    assert_int_equal(RESULT.changes[0].name.len, 2000);
+    assert_err(remove_node(short_second), ERR_NO_NODE);
 }
 
 TEST_F(a_short_name_keeps_characters_whole_and_means_one_node)
 {
     char path[1002] = "/";
-    const char *shown = NULL;
 
-    for (size_t i = 1; i + 3 <= sizeof(path) - 1; i += 3) {
+    for (size_t i = 1; i + 3 < sizeof(path); i += 3) {
         memcpy(path + i, "\xe2\x82\xac", 4);
     }
-    assert_int_equal(fixture_create(fixture, path, NODE_FILE, "euro"), ERR_OK);
-    shown = short_path(path);
+    make_file(path, "euro");
+    const char *shown = short_path(path);
     assert_true(strlen(shown + 1) <= SHORT_NAME_BYTES_MAX);
     assert_int_equal((strlen(shown + 1) - 17) % 3, 0);
-    fixture_expect_data(fixture, shown, "euro");
+    expect_data(shown, "euro");
     /* The same hash after another prefix is not a short name. */
-    char other[SHORT_NAME_BYTES_MAX + 2];
-    struct node_attr attr;
-    memcpy(other, shown, strlen(shown) + 1);
-    other[1] = 'x';
-    assert_int_equal(fixture_lookup(fixture, other, &attr), ERR_NO_NODE);
+    expect_missing(formatted("/x%s", shown + 2));
 }
 
-TEST_F(clients_of_zookeeper_know_long_names_only)
+TEST_F(zookeeper_clients_know_long_names_only)
 {
     const char *path = long_path(400, 'a');
-    struct buffer ids = {0};
-    struct node_attr attr;
 
-    assert_int_equal(fixture_create(fixture, path, NODE_PLAIN, "a"), ERR_OK);
-    assert_int_equal(acl_append(&ids, &acl_open), ERR_OK);
-    struct tree_address at = {.path = (const uint8_t *)path, .path_len = strlen(path)};
-    const struct tree_identity who = {
-        .uid = 65534, .gid = 65534, .zookeeper = ids.data, .zookeeper_len = ids.len};
-    assert_int_equal(tree_lookup(fixture->tree, &at, &who, &attr, NULL), ERR_OK);
-    at.path = (const uint8_t *)short_path(path);
-    at.path_len = strlen(short_path(path));
-    assert_int_equal(tree_lookup(fixture->tree, &at, &who, &attr, NULL), ERR_NO_NODE);
-    buffer_done(&ids);
+    make_plain(path, "a");
+    become_user(65534);
+    tested->identity.zookeeper = OPEN_ACL;
+    assert_ok(lookup(path));
+    expect_missing(short_path(path));
 }
 
-TEST_F(a_node_with_the_short_name_of_another_is_found_at_once)
+TEST_F(a_new_node_whose_name_is_the_short_name_of_another_takes_precedence_at_once)
 {
-    struct buffer ids = {0};
-    struct node_attr attr;
-    char below[PATH_BYTES_MAX + 1];
-
-    assert_int_equal(fixture_create(fixture, long_path(400, 'a'), NODE_DIR, ""), ERR_OK);
     const char *shown = short_path(long_path(400, 'a'));
-    (void)snprintf(below, sizeof(below), "%s/dir", shown);
-    assert_int_equal(fixture_create(fixture, below, NODE_DIR, ""), ERR_OK);
-    (void)snprintf(below, sizeof(below), "%s/dir/file", shown);
-    assert_int_equal(fixture_create(fixture, below, NODE_FILE, ""), ERR_OK);
-    assert_int_equal(fixture_lookup(fixture, below, &attr), ERR_OK);
+    const char *file = formatted("%s/dir/file", shown);
 
-    assert_int_equal(acl_append(&ids, &acl_open), ERR_OK);
-    fixture->identity.trusted = false;
-    fixture->identity.zookeeper = (ProtobufCBinaryData){.data = ids.data, .len = ids.len};
-    assert_int_equal(fixture_create(fixture, shown, NODE_PLAIN, ""), ERR_OK);
-    fixture_become_trusted(fixture);
-    assert_int_equal(fixture_lookup(fixture, below, &attr), ERR_NO_NODE);
-    buffer_done(&ids);
+    make_dir(long_path(400, 'a'));
+    make_dir(formatted("%s/dir", shown));
+    make_file(file, "");
+    assert_ok(lookup(file));
+    become_client_with(OPEN_ACL);
+    make_plain(shown, "");
+    become_trusted();
+    expect_missing(file);
 }

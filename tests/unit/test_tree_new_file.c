@@ -1,88 +1,120 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: a new file is unfinished until its first content, and remembers which of its rights were set.
+ * A new file either arrives whole, with content and attributes, or is unfinished until its first content arrives.
  */
-#include "common/version.h"
-#include "tests/lib/test.h"
-#include "tests/lib/tree_fixture.h"
+#include "tests/lib/tree_steps.h"
 
-static enum err make(struct tree_fixture *fixture, const char *path, Wire__Kind kind)
+#define NOWHERE WIRE(Address, address, )
+
+TREE_FIXTURE(FEATURE_POSIX, NULL);
+
+/* Creates a file with the data "text", as link(2) does for a file that was opened without a name. */
+static enum err create_whole(const char *path, const char *xattr_name)
 {
-    assert_int_equal(fixture_raise(fixture, FEATURE_NEW_FILES), ERR_OK);
-    return fixture_create_with(
-        fixture, path, WIRE(CreateOp, create_op, .kind = kind, .mode = 0600, .unfinished = true));
+    Wire__XattrOp *xattr =
+        XATTR_OP(.at = NOWHERE, .name = wire_text(xattr_name), .value = wire_text("v"));
+    Wire__WriteOp *content = WRITE_OP(.at = NOWHERE, .truncate = true, .append = wire_text("text"),
+                                      .set_mtime = true, .mtime_ns = 77);
+
+    return create_with(path, NODE_FILE, .mode = 0444, .uid = 1000, .gid = 1000, .content = content,
+                       .xattrs = &xattr, .n_xattrs = 1);
 }
 
-/* Applies the rights that the file's creator has set, which arrive with the content. */
-static void set_late(struct tree_fixture *fixture, bool none_set)
+TEST_F(a_file_gets_its_first_name_together_with_content_and_attributes)
 {
-    Wire__Rights *known = WIRE(Rights, rights, .mode = 0600, .none_set = none_set);
-    assert_int_equal(fixture_setattr(fixture, "/f",
-                                     WIRE(SetattrOp, setattr_op, .set_mode = true, .mode = 0644,
-                                          .set_gid = true, .gid = 7, .yields = known)),
-                     ERR_OK);
+    assert_ok(create_whole("/whole", "user.a"));
+    expect_result(.created, .has_parent_attr, .attr.data_bytes == 4);
+    expect_data("/whole", "text");
+    expect_attr("/whole", .mode == 0444, .gid == 1000, .mtime_ns == 77, .has_xattrs);
 }
 
-static void make_private_again(struct tree_fixture *fixture)
+TEST_F(staged_parts_can_be_the_first_content)
 {
-    fixture_become_trusted(fixture);
-    assert_int_equal(make(fixture, "/f", WIRE__KIND__KIND_FILE), ERR_OK);
-    assert_int_equal(
-        fixture_setattr(fixture, "/f", WIRE(SetattrOp, setattr_op, .set_mode = true, .mode = 0600)),
-        ERR_OK);
+    Wire__WriteOp *content = WRITE_OP(.at = NOWHERE, .stage = 7, .stage_parts = 2);
+
+    assert_ok(stage_with(7, 0, .append = wire_text("first ")));
+    assert_ok(stage_with(7, 1, .append = wire_text("second")));
+    make_with("/staged", NODE_FILE, .content = content);
+    expect_data("/staged", "first second");
+    assert_err(create_with("/again", NODE_FILE, .content = content), ERR_STAGE_LOST);
 }
 
-FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+TEST_F(a_file_that_cannot_be_made_whole_is_not_made)
+{
+    assert_err(create_whole("/whole", "other.a"), ERR_MALFORMED);
+    expect_result(.change_count == 0, .created == false, .has_attr == false);
+    expect_missing("/whole");
+
+    make_file("/f", "0123456789");
+    assert_err(create_whole("/f", "user.a"), ERR_EXISTS);
+    expect_data("/f", "0123456789");
+    become_user(1000);
+    assert_err(create_node("/mine", NODE_DIR, ""), ERR_ACCESS);
+}
+
+/* ---- unfinished files ---- */
+
+static enum err create_unfinished(enum node_kind kind)
+{
+    raise_level(FEATURE_NEW_FILES);
+    return create_with("/f", kind, .mode = 0600, .unfinished = true);
+}
+
+/* Makes the unfinished file /f, and sets its mode to the value that it already has. */
+static void make_and_chmod(void)
+{
+    assert_ok(create_unfinished(NODE_FILE));
+    change_mode("/f", 0600);
+}
+
+/* Applies the mode and group that the file's creator has set, which arrive with the content. */
+static enum err set_delayed_rights(bool none_set)
+{
+    return set_attr("/f", .set_mode = true, .mode = 0644, .set_gid = true, .gid = 7,
+                    .yields = WIRE(Rights, rights, .mode = 0600, .none_set = none_set));
+}
 
 TEST_F(the_first_content_finishes_a_file)
 {
-    make_private_again(fixture);
-    fixture_reopen(fixture);
-    assert_true(fixture_attr(fixture, "/f").unfinished);
-    assert_int_equal(fixture_attr(fixture, "/f").children, 0);
-    assert_int_equal(fixture_write(fixture, "/f", "text"), ERR_OK);
-    assert_false(fixture_attr(fixture, "/f").unfinished);
-    assert_int_equal(fixture_attr(fixture, "/f").rights_set, 0);
+    make_and_chmod();
+    reopen();
+    expect_attr("/f", .unfinished, .children == 0);
+    assert_ok(write_text("/f", "text"));
+    expect_attr("/f", .unfinished == false, .rights_set == 0);
 }
 
 TEST_F(finishing_changes_no_version_and_no_time)
 {
-    assert_int_equal(make(fixture, "/f", WIRE__KIND__KIND_FILE), ERR_OK);
-    const struct node_attr made = fixture_attr(fixture, "/f");
-    assert_int_equal(fixture_setattr(fixture, "/f", WIRE(SetattrOp, setattr_op, .finishes = true)),
-                     ERR_OK);
-    assert_true(fixture->result.changes[0].only_finished);
-    const struct node_attr finished = fixture_attr(fixture, "/f");
-    assert_false(finished.unfinished);
-    assert_int_equal(finished.version + finished.aversion, 0);
-    assert_int_equal(finished.ctime_ns, made.ctime_ns);
+    assert_ok(create_unfinished(NODE_FILE));
+    int64_t ctime_ns = attr_of("/f").ctime_ns;
+    assert_ok(set_attr("/f", .finishes = true));
+    assert_true(RESULT.changes[0].only_finished);
+    expect_attr("/f", .unfinished == false, .version == 0, .aversion == 0, .ctime_ns == ctime_ns);
 }
 
-TEST_F(only_an_empty_file_can_be_unfinished)
+TEST_F(a_directory_cannot_be_unfinished)
 {
-    assert_int_equal(make(fixture, "/d", WIRE__KIND__KIND_DIR), ERR_MALFORMED);
+    assert_err(create_unfinished(NODE_DIR), ERR_MALFORMED);
 }
 
-TEST_F(a_stranger_cannot_finish_a_file)
+TEST_F(another_user_cannot_finish_a_file)
 {
-    make_private_again(fixture);
-    fixture_become(fixture, 1000, 1000);
-    assert_int_equal(fixture_setattr(fixture, "/f", WIRE(SetattrOp, setattr_op, .finishes = true)),
-                     ERR_ACCESS);
+    make_and_chmod();
+    become_user(1000);
+    assert_err(set_attr("/f", .finishes = true), ERR_ACCESS);
 }
 
-TEST_F(a_mode_that_was_set_to_the_same_value_is_newer)
+TEST_F(a_chmod_to_the_same_mode_overrides_the_delayed_mode_of_the_creator)
 {
-    make_private_again(fixture);
-    set_late(fixture, true /* none_set */);
-    assert_int_equal(fixture_attr(fixture, "/f").mode, 0600);
-    assert_int_equal(fixture_attr(fixture, "/f").gid, 7);
+    make_and_chmod();
+    assert_ok(set_delayed_rights(/* none_set */ true));
+    expect_attr("/f", .mode == 0600, .gid == 7);
 }
 
 /* An older mount may have set the mode itself. */
-TEST_F(an_older_mount_has_its_rights_compared_by_value)
+TEST_F(the_delayed_mode_of_an_older_mount_yields_only_to_another_value)
 {
-    make_private_again(fixture);
-    set_late(fixture, false /* none_set */);
-    assert_int_equal(fixture_attr(fixture, "/f").mode, 0644);
+    make_and_chmod();
+    assert_ok(set_delayed_rights(/* none_set */ false));
+    expect_attr("/f", .mode == 0644);
 }

@@ -1,25 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Random operations below a history. The test describes the tree after every entry, and the past must show the same
- * later: names, data, permissions, attributes and links, also after expiry, restarts and copies from the past.
+ * Random operations run below a history. The test describes the tree after every entry, and the past must show the
+ * same later: names, data, permissions, attributes and links, also after expiry, restarts and copies from the past.
  * QUORUMFS_SEEDS sets the number of runs.
  */
 #include "common/parse.h"
-#include "common/version.h"
-#include "fs/client/request.h"
 #include "server/tree/tree_internal.h"
-#include "tests/lib/test.h"
-#include "tests/lib/tree_fixture.h"
+#include "tests/lib/tree_steps.h"
 
-#define SEEDS     12u
 #define STEPS     500u
 #define ENTRIES   (2u * STEPS + 8u)
 #define PATH_TEXT 64u
-#define PARTS     3u
 
-static const struct tree_identity trusted = {.trusted = true};
+TREE_FIXTURE(FEATURE_HISTORY, NULL);
 
-/* A node as a reader sees it; padding is zero. */
+/* A node as a reader sees it; the struct has no padding. */
 struct seen {
     uint64_t ino;
     uint64_t links;
@@ -31,26 +26,13 @@ struct seen {
     uint32_t is_dir;
 };
 
-struct run {
-    uint64_t random;
-    bool has_large; /* files of several chunks; they make a run slow */
-    struct tree_fixture *fixture;
+static struct run {
+    bool has_large;                      /* files of several chunks; they make a run slow */
     struct omap *states[ENTRIES];        /* path -> struct seen, by zxid */
     uint64_t hidden_before[4 * ENTRIES]; /* by ino: zxid of the newest border around the node */
     uint64_t age_ms;
     size_t compared;
-};
-
-static uint64_t below(struct run *run, uint64_t limit)
-{
-    return fixture_random(&run->random) % limit;
-}
-
-static struct tree_address address_of(const char *path, uint64_t zxid)
-{
-    return (struct tree_address){
-        .path = (const uint8_t *)path, .path_len = strlen(path), .zxid = zxid};
-}
+} run;
 
 /* ---- describing a state ---- */
 
@@ -62,20 +44,19 @@ static void digest_xattr(void *arg, const uint8_t *name, size_t name_len, const 
     *digest = digest_with(digest_with(*digest, name, name_len), value, value_len);
 }
 
-static struct seen look(struct tree *tree, const char *path, uint64_t zxid, struct node_attr *attr)
+static struct seen look(const struct tree_address *at, struct node_attr *attr)
 {
-    const struct tree_address at = address_of(path, zxid);
-    struct buffer bytes = {0};
+    struct buffer *bytes = &last_read.data;
     bool is_of_mode = false;
 
-    assert_int_equal(tree_read(tree, &at, &trusted, 0, UINT64_MAX, attr, &bytes), ERR_OK);
-    struct seen seen = {attr->ino,  attr->links, attr->mzxid, digest_with(0, bytes.data, bytes.len),
-                        attr->mode, attr->uid,   attr->gid,   node_shows_as_dir(attr)};
-    assert_int_equal(tree_xattrs(tree, &at, &trusted, digest_xattr, &seen.digest, attr, &bytes),
-                     ERR_OK);
-    assert_int_equal(tree_acl(tree, &at, &trusted, attr, &bytes, &is_of_mode), ERR_OK);
-    seen.digest = digest_with(seen.digest, bytes.data, bytes.len);
-    buffer_done(&bytes);
+    assert_ok(steps_read(at, 0, UINT64_MAX));
+    *attr = last_read.attr;
+    struct seen seen = {
+        attr->ino,  attr->links, attr->mzxid, digest_with(0, bytes->data, bytes->len),
+        attr->mode, attr->uid,   attr->gid,   node_shows_as_dir(attr)};
+    assert_ok(tree_xattrs(TREE, at, current_reader(), digest_xattr, &seen.digest, attr, bytes));
+    assert_ok(tree_acl(TREE, at, current_reader(), attr, bytes, &is_of_mode));
+    seen.digest = digest_with(seen.digest, bytes->data, bytes->len);
     return seen;
 }
 
@@ -85,47 +66,43 @@ static bool add_name(void *arg, const uint8_t *name, size_t name_len, uint64_t c
     (void)cookie;
     (void)same;
     (void)attr;
-    assert_int_equal(buffer_append(arg, name, name_len), ERR_OK);
+    assert_ok(buffer_append(arg, name, name_len));
     return true;
 }
 
-/* Describes a subtree; today's without the nodes that have no past. All names have one letter. */
-static void describe(struct tree *tree, char *path, uint64_t zxid, struct omap *out)
+/* Describes a subtree, whose names have one letter. With `zxid` 0 it leaves out the nodes that have no past. */
+static void describe(const char *path, uint64_t zxid, struct omap *out)
 {
-    size_t len = strlen(path);
-    const struct tree_address at = address_of(path, zxid);
+    const struct tree_address *at = ADDRESS(BY_PATH(path), .zxid = zxid);
     struct node_attr attr;
-    const struct seen seen = look(tree, path, zxid, &attr);
+    const struct seen seen = look(at, &attr);
     struct buffer names = {0};
     uint64_t cookie = 0;
     bool end = false;
 
     if (zxid == 0 && omap_count(out) != 0 &&
-        (attr.owner != 0 || attr.within != 0 || history_has_setting(tree, attr.ino))) {
+        (attr.owner != 0 || attr.within != 0 || history_has_setting(TREE, attr.ino))) {
         return;
     }
-    assert_int_equal(omap_put(out, path, len, &seen, sizeof(seen)), ERR_OK);
+    assert_ok(omap_put(out, path, strlen(path), &seen, sizeof(seen)));
     if (zxid != 0) {
-        assert_true(tree_past_children(tree, &attr, &cookie, add_name, &names));
+        assert_true(tree_past_children(TREE, &attr, &cookie, add_name, &names));
     } else if (attr.children != 0) {
-        assert_int_equal(tree_children(tree, &at, &trusted, 0, add_name, &names, &attr, &end),
-                         ERR_OK);
+        assert_ok(tree_children(TREE, at, current_reader(), 0, add_name, &names, &attr, &end));
     }
     for (size_t i = 0; i < names.len; i++) {
-        (void)snprintf(path + len, PATH_TEXT - len, "/%c", names.data[i]);
-        describe(tree, path, zxid, out);
+        char child[PATH_TEXT];
+        (void)snprintf(child, sizeof(child), "%s/%c", path, names.data[i]);
+        describe(child, zxid, out);
     }
-    path[len] = '\0';
     buffer_done(&names);
 }
 
-static struct omap *state_of(struct run *run, const char *top, uint64_t zxid)
+static struct omap *state_of(const char *path, uint64_t zxid)
 {
     struct omap *state = omap_new();
-    char path[PATH_TEXT];
 
-    (void)snprintf(path, sizeof(path), "%s", top);
-    describe(run->fixture->tree, path, zxid, state);
+    describe(path, zxid, state);
     return state;
 }
 
@@ -137,284 +114,231 @@ static uint64_t ino_of(const struct omap_entry *row)
     return seen.ino;
 }
 
-static struct tree_history top_history(struct run *run)
+static uint64_t oldest_zxid(void)
 {
     struct tree_history history;
 
-    assert_true(tree_history_next(run->fixture->tree, 0, &history));
-    return history;
+    assert_true(tree_history_next(TREE, 0, &history));
+    return history.since_zxid;
 }
 
 /* True if the node, or a directory above it, came to lie behind a border after that state. */
-static bool may_be_hidden(struct run *run, const struct omap_entry *row, uint64_t zxid)
+static bool may_be_hidden(const struct omap_entry *row, uint64_t zxid)
 {
     for (size_t len = row->key_len; len > 2; len -= 2) {
-        if (run->hidden_before[ino_of(omap_get(run->states[zxid], row->key, len))] > zxid) {
+        if (run.hidden_before[ino_of(omap_get(run.states[zxid], row->key, len))] > zxid) {
             return true;
         }
     }
     return false;
 }
 
-static void compare(struct run *run, uint64_t zxid)
+static void expect_past(uint64_t zxid)
 {
-    struct omap *past = state_of(run, "/h", zxid);
+    struct omap *past = state_of("/h", zxid);
     size_t found = 0;
 
-    for (const struct omap_entry *row = omap_seek(run->states[zxid], NULL, 0); row != NULL;
-         row = omap_next(run->states[zxid], row)) {
+    for (const struct omap_entry *row = omap_seek(run.states[zxid], NULL, 0); row != NULL;
+         row = omap_next(run.states[zxid], row)) {
         const struct omap_entry *then = omap_get(past, row->key, row->key_len);
         if (then != NULL ? memcmp(then->value, row->value, row->value_len) != 0
-                         : !may_be_hidden(run, row, zxid)) {
+                         : !may_be_hidden(row, zxid)) {
             fail_msg("%.*s at %llu %s", (int)row->key_len, row->key, (unsigned long long)zxid,
                      then != NULL ? "differs" : "is missing");
         }
         found += then != NULL;
     }
     assert_int_equal(omap_count(past), found);
-    run->compared += found;
+    run.compared += found;
     omap_free(past);
 }
 
 /* ---- random operations ---- */
 
-/* Memory for one operation. */
-struct scratch {
-    char paths[2][PATH_TEXT];
-    Wire__Address at[2];
-    uint8_t bytes[3000];
-    Wire__Range range;
-    Wire__Range *ranges[1];
-    union {
-        Wire__CreateOp create;
-        Wire__WriteOp write;
-        Wire__SetattrOp setattr;
-        Wire__XattrOp xattr;
-        Wire__RemoveOp remove;
-        Wire__RenameOp rename;
-        Wire__LinkOp link;
-    };
-    struct buffer acl;
-};
-
-/* "/h/a", "/h/c/b", ...: few names, so that they meet. Rarely the directory itself, or a name outside. */
-static Wire__Address *random_address(struct run *run, struct scratch *scratch, size_t i)
+/* Returns a path such as "/h/c/b", with few names so that they collide. Rarely it is /h itself, or lies outside. */
+static const char *random_path(void)
 {
-    char *path = scratch->paths[i];
-    size_t depth = below(run, 30) == 0 ? 0 : 1 + below(run, 3) * below(run, 3) / 2 + below(run, 2);
-    int len = snprintf(path, PATH_TEXT, "%s", depth != 0 && below(run, 20) == 0 ? "/o" : "/h");
+    size_t depth = one_in(30) ? 0 : 1 + random_below(3) * random_below(3) / 2 + random_below(2);
+    const char *path = depth != 0 && one_in(20) ? "/o" : "/h";
 
-    for (; depth > 0; depth--) {
-        len += snprintf(path + len, PATH_TEXT - (size_t)len, "/%c", 'a' + (int)below(run, 3));
+    for (size_t i = 0; i < depth; i++) {
+        path = formatted("%s/%c", path, 'a' + (int)random_below(3));
     }
-    scratch->at[i] = *AT_PATH(path, (size_t)len);
-    return &scratch->at[i];
+    return path;
 }
 
-static ProtobufCBinaryData random_bytes(struct run *run, struct scratch *scratch)
+static ProtobufCBinaryData random_data(void)
 {
-    size_t len = below(run, 3) == 0 ? below(run, sizeof(scratch->bytes)) : below(run, 20);
+    size_t len = one_in(3) ? random_below(3000) : random_below(20);
 
-    memset(scratch->bytes, (int)('a' + below(run, 26)), len);
-    return wire_bytes(scratch->bytes, len);
+    return wire_text(repeated((char)('a' + random_below(26)), len));
 }
 
-static uint64_t random_length(struct run *run)
+static uint64_t random_length(void)
 {
-    return below(run, run->has_large && below(run, 3) == 0 ? 4 * DATA_CHUNK_BYTES : 3000);
+    uint64_t limit = run.has_large && one_in(3) ? 4 * DATA_CHUNK_BYTES : 3000;
+
+    return random_below(limit);
 }
 
-static void random_write(struct run *run, struct scratch *scratch, Wire__Address *at)
+static uint64_t random_past_zxid(void)
 {
-    Wire__WriteOp *op = &scratch->write;
-    uint64_t since = top_history(run).since_zxid;
-
-    *op = *WIRE(WriteOp, write_op, .at = at, .bytes_max = FILE_BYTES_LIMIT,
-                .ranges = scratch->ranges);
-    op->truncate = below(run, 3) == 0;
-    op->truncate_bytes = op->truncate && below(run, 2) == 0 ? random_length(run) : 0;
-    scratch->range =
-        *WIRE(Range, range, .offset = random_length(run), .data = random_bytes(run, scratch));
-    scratch->ranges[0] = &scratch->range;
-    op->n_ranges = below(run, 2);
-    op->append = below(run, 2) == 0 ? scratch->range.data : wire_bytes(NULL, 0);
-    if (below(run, 5) == 0) {
-        op->from = random_address(run, scratch, 1);
-        op->from->zxid = since + below(run, tree_applied_index(run->fixture->tree) + 1 - since);
-    }
+    return oldest_zxid() + random_below(last_zxid() + 1 - oldest_zxid());
 }
 
-static void random_setattr(struct run *run, struct scratch *scratch, Wire__Address *at)
+static void add_random_write(const char *path, const char *source)
 {
-    const struct acl_line line = {1 + (uint32_t)below(run, 31), (const uint8_t *)"world",
-                                  (const uint8_t *)"anyone", 5, 6};
+    Wire__Range *range = RANGE(random_length(), wire_text(""));
+    Wire__WriteOp *op = WRITE_OP(.at = AT(path), .bytes_max = FILE_BYTES_LIMIT, .ranges = &range);
 
-    if (below(run, 3) != 0) {
-        scratch->setattr = *WIRE(SetattrOp, setattr_op, .at = at, .set_mode = below(run, 2) == 0,
-                                 .mode = (uint32_t)below(run, 01000), .set_uid = below(run, 2) == 0,
-                                 .uid = (uint32_t)below(run, 3), .set_mtime = true);
-        return;
-    }
-    buffer_clear(&scratch->acl);
-    assert_true(below(run, 3) == 0 || acl_append(&scratch->acl, &line) == ERR_OK);
-    scratch->setattr = *WIRE(SetattrOp, setattr_op, .at = at, .set_acl = true,
-                             .acl = wire_bytes(scratch->acl.data, scratch->acl.len));
+    range->data = random_data();
+    op->truncate = one_in(3);
+    op->truncate_bytes = op->truncate && one_in(2) ? random_length() : 0;
+    op->n_ranges = random_below(2);
+    op->append = one_in(2) ? range->data : wire_text("");
+    op->from = one_in(5) ? AT_PAST(source, strlen(source), random_past_zxid()) : NULL;
+    add_part(PART(WRITE, write, op));
 }
 
-/* The numbers of these kinds are the same in Op and in Part. */
-static Wire__Part random_part(struct run *run, struct scratch *scratch)
+static void add_random_setattr(const char *path)
 {
-    static const Wire__Part__BodyCase kinds[] = {
-        WIRE__PART__BODY_CREATE, WIRE__PART__BODY_CREATE,  WIRE__PART__BODY_CREATE,
-        WIRE__PART__BODY_WRITE,  WIRE__PART__BODY_WRITE,   WIRE__PART__BODY_WRITE,
-        WIRE__PART__BODY_XATTR,  WIRE__PART__BODY_SETATTR, WIRE__PART__BODY_REMOVE,
-        WIRE__PART__BODY_RENAME, WIRE__PART__BODY_RENAME,  WIRE__PART__BODY_LINK};
-    Wire__Part__BodyCase kind = kinds[below(run, sizeof(kinds) / sizeof(kinds[0]))];
-    Wire__Address *at = random_address(run, scratch, 0);
-    Wire__Address *to = random_address(run, scratch, 1);
-    bool coin = below(run, 3) == 0;
+    uint8_t acl[] = "\0\0\0\0" ANYONE;
+    Wire__SetattrOp *op = SETATTR_OP(.at = AT(path), .set_acl = one_in(3));
 
-    if (kind == WIRE__PART__BODY_CREATE) {
-        scratch->create =
-            *WIRE(CreateOp, create_op, .at = at, .kind = (Wire__Kind)(1 + below(run, 4)),
-                  .mode = 0755, .ephemeral = below(run, 8) == 0);
-        scratch->create.data = coin ? wire_bytes(NULL, 0) : random_bytes(run, scratch);
-    } else if (kind == WIRE__PART__BODY_WRITE) {
-        random_write(run, scratch, at);
-    } else if (kind == WIRE__PART__BODY_SETATTR) {
-        random_setattr(run, scratch, at);
-    } else if (kind == WIRE__PART__BODY_XATTR) {
-        scratch->xattr =
-            *WIRE(XattrOp, xattr_op, .at = at, .name = wire_bytes("user.x", 6), .remove = coin);
-        scratch->xattr.value = coin ? wire_bytes(NULL, 0) : random_bytes(run, scratch);
-    } else if (kind == WIRE__PART__BODY_REMOVE) {
-        scratch->remove = *WIRE(RemoveOp, remove_op, .at = at);
-    } else if (kind == WIRE__PART__BODY_RENAME) {
-        /* The directory with the history keeps its path. */
-        scratch->rename = *WIRE(RenameOp, rename_op, .from = at->path.len > 2 ? at : to, .to = to,
-                                .exchange = coin && to->path.len > 2);
+    if (op->set_acl) {
+        acl[3] = (uint8_t)(1 + random_below(31));
+        op->acl = one_in(3) ? NO_ACL : BYTES(acl);
     } else {
-        scratch->link = *WIRE(LinkOp, link_op, .at = at, .to = to);
+        op->set_mode = one_in(2);
+        op->mode = (uint32_t)random_below(01000);
+        op->set_uid = one_in(2);
+        op->uid = (uint32_t)random_below(3);
+        op->set_mtime = true;
     }
-    return *WIRE(Part, part, .body_case = kind, .create = &scratch->create);
+    add_part(PART(SETATTR, setattr, op));
 }
 
-static void step_change(struct run *run)
+static void add_random_part(void)
 {
-    static struct scratch scratch[PARTS];
-    Wire__Part parts[PARTS];
-    Wire__Part *pointers[PARTS];
-    size_t count = below(run, 3) == 0 ? 1 + below(run, PARTS) : 0;
+    const char *path = random_path();
+    const char *to = random_path();
+    uint64_t choice = random_below(12);
+    bool coin = one_in(3);
+    ProtobufCBinaryData data = coin ? wire_text("") : random_data();
 
-    for (size_t i = 0; i < PARTS; i++) {
-        parts[i] = random_part(run, &scratch[i]);
-        pointers[i] = &parts[i];
-    }
-    enum err err = fixture_apply(
-        run->fixture, count != 0 ? REQUEST_MULTI(pointers, count)->op
-                                 : WIRE(Op, op, .body_case = (Wire__Op__BodyCase)parts[0].body_case,
-                                        .create = parts[0].create));
-    assert_int_not_equal(err, ERR_MALFORMED);
-    for (size_t i = 0; i < PARTS; i++) {
-        buffer_done(&scratch[i].acl);
+    if (choice < 3) {
+        uint64_t kind = 1 + random_below(4);
+        add_part(PART_CREATE(path, kind, .mode = 0755, .ephemeral = one_in(8), .data = data));
+    } else if (choice < 6) {
+        add_random_write(path, to);
+    } else if (choice == 6) {
+        add_random_setattr(path);
+    } else if (choice == 7) {
+        add_part(PART(
+            XATTR, xattr,
+            XATTR_OP(.at = AT(path), .name = wire_text("user.x"), .remove = coin, .value = data)));
+    } else if (choice == 8) {
+        add_part(PART_REMOVE(path));
+    } else if (choice == 9) {
+        add_part(PART_LINK(path, to));
+    } else {
+        /* The directory with the history keeps its path. */
+        const char *from = strlen(path) > 2 ? path : to;
+        add_part(PART_RENAME(from, to, coin && strlen(to) > 2));
     }
 }
 
-/* Sets or removes a border below the directory. */
-static void step_border(struct run *run)
+/* Applies a transaction, or a single operation. Its kind has the same number in Op and in Part. */
+static void step_change(void)
 {
-    struct scratch scratch;
-    Wire__Address *at = random_address(run, &scratch, 0);
-    const char *path = scratch.paths[0];
-    struct node_attr attr;
+    bool is_single = !one_in(3);
+    size_t count = is_single ? 1 : 1 + random_below(3);
 
-    if (strlen(path) == 2 || fixture_lookup(run->fixture, path, &attr) != ERR_OK) {
+    for (size_t i = 0; i < count; i++) {
+        add_random_part();
+    }
+    Wire__Op *multi = added_parts()->op;
+    Wire__Part *first = multi->multi->parts[0];
+    Wire__Op *single =
+        WIRE(Op, op, .body_case = (Wire__Op__BodyCase)first->body_case, .create = first->create);
+    assert_int_not_equal(fixture_apply(tested, is_single ? single : multi), ERR_MALFORMED);
+}
+
+/* Sets or removes a border below /h. */
+static void step_border(void)
+{
+    const char *path = random_path();
+
+    if (strlen(path) == 2 || lookup(path) != ERR_OK) {
         return;
     }
-    struct omap *inside = state_of(run, path, 0);
-    if (fixture_history(run->fixture, path,
-                        WIRE(HistoryOp, history_op, .at = at,
-                             .action = (Wire__HistoryAction)below(run, 3))) == ERR_OK) {
+    struct omap *inside = state_of(path, 0);
+    if (history_with(path, .action = (Wire__HistoryAction)random_below(3)) == ERR_OK) {
         for (const struct omap_entry *row = omap_seek(inside, NULL, 0); row != NULL;
              row = omap_next(inside, row)) {
-            run->hidden_before[ino_of(row)] = tree_applied_index(run->fixture->tree);
+            run.hidden_before[ino_of(row)] = last_zxid();
         }
     }
     omap_free(inside);
 }
 
-static void step_expire(struct run *run)
+static void step(void)
 {
+    uint64_t choice = random_below(100);
     uint64_t ino = 0;
 
-    run->age_ms += below(run, 100);
-    if (tree_history_due(run->fixture->tree, below(run, 50), run->age_ms, &ino)) {
-        assert_int_equal(fixture_expire(run->fixture, ino, run->age_ms), ERR_OK);
-    }
-}
-
-static void step(struct run *run)
-{
-    struct tree_fixture *fixture = run->fixture;
-    uint64_t kind = below(run, 100);
-
-    if (kind < 3) {
-        step_border(run);
-    } else if (kind < 10) {
-        step_expire(run);
-    } else if (kind < 12) {
-        fixture_reopen(fixture);
-    } else if (kind < 13) {
-        assert_int_equal(fixture_close(fixture, fixture->session, fixture->epoch), ERR_OK);
-        run->states[tree_applied_index(fixture->tree)] = state_of(run, "/h", 0);
-        fixture_open(fixture, (uint8_t)below(run, 256));
-    } else {
-        step_change(run);
-    }
-}
-
-static void run_seed(struct run *run, uint64_t seed)
-{
-    *run = (struct run){
-        .random = seed * 0x9e3779b97f4a7c15U, .has_large = seed % 6 == 0, .fixture = fixture_new()};
-    fixture_open(run->fixture, 1);
-    assert_int_equal(fixture_raise(run->fixture, FEATURE_HISTORY), ERR_OK);
-    assert_int_equal(fixture_create(run->fixture, "/h", NODE_DIR, NULL), ERR_OK);
-    assert_int_equal(fixture_create(run->fixture, "/o", NODE_DIR, NULL), ERR_OK);
-    assert_int_equal(fixture_history(run->fixture, "/h",
-                                     WIRE(HistoryOp, history_op, .keep_ms = seed % 3 == 1 ? 500 : 0,
-                                          .bytes_max = seed % 3 == 2 ? 40 * KIB : 0)),
-                     ERR_OK);
-    for (unsigned i = 0; i < (run->has_large ? STEPS / 2 : STEPS); i++) {
-        uint64_t now = tree_applied_index(run->fixture->tree);
-        uint64_t since = top_history(run).since_zxid;
-        const struct tree_address before = address_of("/h", since - 1);
-        struct node_attr attr;
-        if (run->states[now] == NULL) {
-            run->states[now] = state_of(run, "/h", 0);
+    if (choice < 3) {
+        step_border();
+    } else if (choice < 10) {
+        run.age_ms += random_below(100);
+        if (tree_history_due(TREE, random_below(50), run.age_ms, &ino)) {
+            assert_ok(fixture_expire(tested, ino, run.age_ms));
         }
-        compare(run, i % 4 == 0 ? since : since + below(run, now + 1 - since));
-        assert_int_equal(tree_lookup(run->fixture->tree, &before, &trusted, &attr, NULL),
-                         ERR_HISTORY_EXPIRED);
-        step(run);
-    }
-    assert_true(run->compared > STEPS / 2);
-    fixture_recount(run->fixture);
-    fixture_free(run->fixture);
-    for (size_t i = 0; i < ENTRIES; i++) {
-        omap_free(run->states[i]);
+    } else if (choice < 12) {
+        reopen();
+    } else if (choice < 13) {
+        assert_ok(close_session(tested->session));
+        run.states[last_zxid()] = state_of("/h", 0);
+        open_session((uint8_t)random_below(256));
+    } else {
+        step_change();
     }
 }
 
-TEST(the_past_shows_the_tree_as_it_was)
+static void run_seed(uint64_t seed)
 {
-    static struct run run;
+    run = (struct run){.has_large = seed % 6 == 0};
+    random_state = seed * 0x9e3779b97f4a7c15U;
+    start_tree(FEATURE_HISTORY);
+    make_dir("/h");
+    make_dir("/o");
+    assert_ok(history_with("/h", .keep_ms = seed % 3 == 1 ? 500 : 0,
+                           .bytes_max = seed % 3 == 2 ? 40 * KIB : 0));
+
+    for (size_t i = 0; i < (run.has_large ? STEPS / 2 : STEPS); i++) {
+        if (run.states[last_zxid()] == NULL) {
+            run.states[last_zxid()] = state_of("/h", 0);
+        }
+        expect_past(i % 4 == 0 ? oldest_zxid() : random_past_zxid());
+        assert_err(tree_lookup(TREE, ADDRESS(BY_PATH("/h"), .zxid = oldest_zxid() - 1),
+                               current_reader(), &last_read.attr, NULL),
+                   ERR_HISTORY_EXPIRED);
+        step();
+    }
+    assert_true(run.compared > STEPS / 2);
+    for (size_t i = 0; i < ENTRIES; i++) {
+        omap_free(run.states[i]);
+    }
+}
+
+TEST_F(the_past_shows_the_tree_as_it_was)
+{
     const char *seeds = getenv("QUORUMFS_SEEDS");
-    uint64_t count = SEEDS;
+    uint64_t count = 12;
 
     assert_true(seeds == NULL || parse_u64(seeds, 1, UINT32_MAX, &count) == ERR_OK);
     for (uint64_t seed = 1; seed <= count; seed++) {
         print_message("seed %llu\n", (unsigned long long)seed);
-        run_seed(&run, seed);
+        run_seed(seed);
     }
 }

@@ -1,189 +1,331 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: dates that go back, and times to live that do not depend on them. All of this is
- * from FEATURE_GUARDS on.
+ * The leader removes empty containers and nodes whose time to live has ended. From FEATURE_GUARDS on, dates may go
+ * back, and a time to live is counted by the age of the ensemble.
  */
-#include "common/version.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/test.h"
-#include "tests/lib/tree_fixture.h"
+#include "tests/lib/tree_steps.h"
 
-#define S   INT64_C(1000000000)
-#define DAY (86400 * S)
+#define MS     INT64_C(1000000)
+#define SECOND (1000 * MS)
+#define DAY    (86400 * SECOND)
 
-static int setup(void **state)
+#define create_container(path)    create_with(path, NODE_DIR, .mode = 0755, .container = true)
+#define create_with_ttl(path, ms) create_with(path, NODE_PLAIN, .mode = 0755, .ttl_ms = (ms))
+#define REAP(list, ...) \
+    REQUEST_OP(REAP, reap, WIRE(ReapOp, reap_op, .inos = (list), .n_inos = __VA_ARGS__))
+
+TREE_FIXTURE(FEATURE_ZOOKEEPER, NULL);
+
+static uint64_t due[REAP_MAX];
+static size_t due_count;
+
+static void add_due(void *arg, uint64_t ino)
 {
-    struct tree_fixture *fixture = NULL;
-
-    (void)fixture_setup(state);
-    fixture = *state;
-    fixture->now_ns = 20000 * DAY;
-    return fixture_raise(fixture, FEATURE_GUARDS) == ERR_OK ? 0 : -1;
+    (void)arg;
+    assert_true(due_count < REAP_MAX);
+    due[due_count++] = ino;
 }
 
-FIXTURE(struct tree_fixture, setup, fixture_teardown);
+/* Searches for due nodes as the leader does, and returns their number. */
+static size_t find_due(int64_t now)
+{
+    due_count = 0;
+    assert_int_equal(tree_due(TREE, 0, REAP_MAX, now, add_due, NULL), 0);
+    return due_count;
+}
+
+/* True if the leader would name this node now. It must name no other. */
+static bool is_due(uint64_t ino)
+{
+    assert_true(find_due(tested->now_ns) == 0 || (due_count == 1 && due[0] == ino));
+    return due_count == 1;
+}
+
+/* Applies the leader's entry for this node. Returns the number of removed nodes. */
+static size_t reap(uint64_t ino)
+{
+    assert_ok(apply_as_leader(REAP(&ino, 1)));
+    return RESULT.change_count;
+}
+
+/* ---- containers, and times to live by the date ---- */
+
+TEST_F(a_container_is_removed_after_its_last_child)
+{
+    assert_ok(create_container("/c"));
+    uint64_t ino = RESULT.ino;
+    expect_result(.attr.container, .attr.owner == 0);
+    assert_false(is_due(ino)); /* The container has had no child yet. */
+    assert_int_equal(reap(ino), 0);
+    make_file("/c/a", NULL);
+    assert_false(is_due(ino));
+    assert_int_equal(reap(ino), 0);
+
+    assert_ok(remove_node("/c/a"));
+    reopen();
+    assert_true(is_due(ino));
+    assert_int_equal(reap(ino), 1);
+    expect_fields(RESULT.changes[0], .kind == CHANGE_REMOVED, .ino == ino,
+                  .parent_attr.children == 0);
+    expect_missing("/c");
+    assert_false(is_due(ino));
+    assert_int_equal(reap(ino), 0);
+}
+
+TEST_F(a_node_is_removed_when_its_time_to_live_has_passed)
+{
+    assert_ok(create_with_ttl("/t", 10));
+    uint64_t ino = RESULT.ino;
+    expect_result(.attr.ttl_ms == 10, .attr.container == false);
+
+    tested->now_ns = attr_of("/t").mtime_ns + 10 * MS;
+    assert_false(is_due(ino));
+    assert_int_equal(reap(ino), 0); /* Each entry advances the clock by 1 ns. */
+    assert_true(is_due(ino));
+    assert_int_equal(reap(ino), 1);
+    expect_node_count(1);
+}
+
+TEST_F(writing_and_children_prolong_the_life_of_a_node)
+{
+    assert_ok(create_with_ttl("/t", 10));
+    uint64_t ino = RESULT.ino;
+    tested->now_ns += 9 * MS;
+    assert_ok(write_text("/t", "alive"));
+    tested->now_ns += 9 * MS;
+    assert_false(is_due(ino));
+
+    make_plain("/t/a", NULL);
+    tested->now_ns += 9 * MS;
+    assert_false(is_due(ino));
+    assert_int_equal(reap(ino), 0);
+    assert_ok(remove_node("/t/a"));
+    assert_true(is_due(ino));
+}
+
+/* The leader may be wrong, or late. */
+TEST_F(a_reap_removes_only_the_named_nodes_that_are_due)
+{
+    make_dir("/a");
+    assert_ok(create_with_ttl("/t", 1));
+    uint64_t inos[] = {ROOT_INO, 4711, attr_of("/a").ino, attr_of("/t").ino};
+    tested->now_ns += 2 * MS;
+    assert_ok(apply_as_leader(REAP(inos, 4)));
+    expect_result(.change_count == 1, .changes[0].ino == inos[3]);
+}
+
+TEST_F(extreme_times_do_not_overflow)
+{
+    assert_ok(create_with_ttl("/t", TTL_MS_MAX));
+    assert_ok(set_attr("/t", .set_mtime = true, .of_data = true, .mtime_ns = INT64_MIN));
+    assert_true(is_due(attr_of("/t").ino));
+    assert_ok(set_attr("/t", .set_mtime = true, .of_data = true, .mtime_ns = INT64_MAX));
+    assert_false(is_due(attr_of("/t").ino));
+}
+
+TEST_F(a_search_for_due_nodes_continues_where_it_stopped)
+{
+    uint64_t after = 0;
+
+    for (size_t i = 0; i < 10; i++) {
+        assert_ok(create_with_ttl(formatted("/%zu", i), i % 2 == 0 ? 1 : 1000));
+    }
+    tested->now_ns += 2 * MS;
+    due_count = 0;
+    for (int call = 1; call <= 4; call++) {
+        after = tree_due(TREE, after, 3, tested->now_ns, add_due, NULL);
+        assert_int_equal(after == 0, call == 4);
+    }
+
+    assert_int_equal(due_count, 5);
+    for (size_t i = 0; i < 5; i++) {
+        expect_attr(formatted("/%zu", 2 * i), .ino == due[i]);
+    }
+    assert_ok(apply_as_leader(REAP(due, due_count)));
+    assert_int_equal(RESULT.change_count, 5);
+    assert_int_equal(find_due(tested->now_ns), 0);
+}
+
+TEST_F(a_node_has_at_most_one_reason_to_expire)
+{
+    assert_err(create_with("/a", NODE_DIR, .container = true, .ttl_ms = 1), ERR_MALFORMED);
+    assert_err(create_with("/a", NODE_DIR, .container = true, .ephemeral = true), ERR_MALFORMED);
+    assert_err(create_with("/a", NODE_DIR, .ephemeral = true, .ttl_ms = 1), ERR_MALFORMED);
+    assert_err(create_with("/a", NODE_DIR, .ttl_ms = TTL_MS_MAX + 1), ERR_MALFORMED);
+    make_with("/a", NODE_DIR, .ttl_ms = TTL_MS_MAX);
+    expect_attr("/a", .ttl_ms == TTL_MS_MAX);
+    assert_err(create_with("/b", NODE_FILE, .ttl_ms = TTL_MS_MAX), ERR_INVALID);
+}
+
+TEST_F(a_container_in_an_ephemeral_directory_is_removed_when_due_or_with_the_directory)
+{
+    make_ephemeral("/e", NODE_DIR);
+    assert_ok(create_container("/e/c"));
+    uint64_t ino = RESULT.ino;
+    make_file("/e/c/f", NULL);
+    assert_ok(remove_node("/e/c/f"));
+    expect_attr("/e/c", .within == tested->session);
+    assert_true(is_due(ino));
+    assert_int_equal(reap(ino), 1);
+
+    assert_ok(create_container("/e/c"));
+    assert_ok(close_session(tested->session));
+    expect_node_count(1);
+}
+
+TEST_F(a_reap_by_a_client_or_with_a_bad_count_is_malformed)
+{
+    uint64_t inos[REAP_MAX + 1] = {1};
+
+    assert_err(apply(REAP(inos, 1)), ERR_MALFORMED);
+    assert_err(apply_as_leader(REAP(inos, 0)), ERR_MALFORMED);
+    assert_err(apply_as_leader(REAP(inos, REAP_MAX + 1)), ERR_MALFORMED);
+    assert_ok(apply_as_leader(REAP(inos, REAP_MAX)));
+}
+
+TEST_F(containers_and_times_to_live_need_their_level)
+{
+    start_tree(FEATURE_BASE);
+    assert_err(create_container("/c"), ERR_MALFORMED);
+    assert_err(create_with_ttl("/t", 1), ERR_MALFORMED);
+    assert_err(apply_as_leader(REAP(&(uint64_t){1}, 1)), ERR_MALFORMED);
+    raise_level(FEATURE_ZOOKEEPER);
+    assert_ok(create_container("/c"));
+}
 
 /* ---- dates ---- */
 
+#define TODAY (20000 * DAY)
+
+static void allow_dates_to_go_back(void)
+{
+    tested->now_ns = TODAY;
+    raise_level(FEATURE_GUARDS);
+}
+
 TEST_F(dates_go_back_when_a_wrong_clock_is_corrected)
 {
-    int64_t right_ns = fixture->now_ns;
+    allow_dates_to_go_back();
+    tested->now_ns = TODAY + 2 * DAY;
+    make_file("/f", NULL);
+    expect_attr("/f", .mtime_ns == TODAY + 2 * DAY);
 
-    fixture->now_ns = right_ns + 2 * DAY;
-    assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, NULL), ERR_OK);
-    assert_true(fixture_attr(fixture, "/f").mtime_ns >= right_ns + 2 * DAY);
-    fixture->now_ns = right_ns;
-    assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_OK);
-    assert_true(fixture_attr(fixture, "/f").mtime_ns == right_ns);
-    assert_true(fixture_attr(fixture, "/f").ctime_ns == right_ns);
-    fixture_reopen(fixture);
-    assert_true(tree_applied_time_ns(fixture->tree) == right_ns);
+    tested->now_ns = TODAY;
+    assert_ok(write_text("/f", "x"));
+    expect_attr("/f", .mtime_ns == TODAY, .ctime_ns == TODAY);
+    reopen();
+    assert_int_equal(tree_applied_time_ns(TREE), TODAY);
 }
 
-/* Adds a name to the directory at `now_ns`, and returns the mtime of its children. */
-static int64_t names_time_after(struct tree_fixture *fixture, int64_t now_ns)
+/* Adds a name to /d at this date, and returns the directory's new mtime. */
+static int64_t add_name_at(int64_t now_ns)
 {
-    static unsigned number;
-    char path[32];
-
-    (void)snprintf(path, sizeof(path), "/d/%u", ++number);
-    fixture->now_ns = now_ns;
-    assert_int_equal(fixture_create(fixture, path, NODE_FILE, NULL), ERR_OK);
-    return fixture_attr(fixture, "/d").children_mtime_ns;
+    tested->now_ns = now_ns;
+    make_with("/d/", NODE_FILE, .sequential = true);
+    return attr_of("/d").children_mtime_ns;
 }
 
-TEST_F(time_of_a_directory_changes_with_each_change_and_stays_near_the_date)
+TEST_F(the_mtime_of_a_directory_changes_with_each_name_and_stays_near_the_date)
 {
-    static const int64_t set_ns[] = {30 * DAY, -30 * DAY, INT64_MAX, INT64_MIN, 3 * S};
-    int64_t now_ns = fixture->now_ns;
-    int64_t before_ns = 0;
+    static const int64_t set_ns[] = {TODAY + 30 * DAY, TODAY - 30 * DAY, INT64_MAX, INT64_MIN,
+                                     TODAY + 3 * SECOND};
 
-    assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
-    for (size_t i = 0; i < sizeof(set_ns) / sizeof(set_ns[0]); i++) {
-        bool is_end = set_ns[i] == INT64_MAX || set_ns[i] == INT64_MIN;
-        Wire__SetattrOp *setattr =
-            SETATTR_OP(.set_mtime = true, .mtime_ns = is_end ? set_ns[i] : now_ns + set_ns[i]);
-        assert_int_equal(fixture_setattr(fixture, "/d", setattr), ERR_OK);
-        assert_true(names_time_after(fixture, now_ns) == now_ns);
+    allow_dates_to_go_back();
+    make_dir("/d");
+    for (size_t i = 0; i < COUNT(set_ns); i++) {
+        assert_ok(set_attr("/d", .set_mtime = true, .mtime_ns = set_ns[i]));
+        assert_int_equal(add_name_at(TODAY), TODAY);
     }
-    /* The mtime advances while the date stands still, and when the date is corrected by a little or by much. */
-    before_ns = names_time_after(fixture, now_ns);
-    for (int i = 0; i < 10; i++) {
-        int64_t after_ns = names_time_after(fixture, i < 5 ? now_ns : now_ns - S / 2);
-        assert_true(after_ns == before_ns + 1);
-        before_ns = after_ns;
+
+    /* The mtime advances while the date stands still or goes back a little, but follows a large correction. */
+    for (int i = 1; i <= 11; i++) {
+        assert_int_equal(add_name_at(i <= 6 ? TODAY : TODAY - SECOND / 2), TODAY + i);
     }
-    assert_true(names_time_after(fixture, now_ns - DAY) == now_ns - DAY);
+    assert_int_equal(add_name_at(TODAY - DAY), TODAY - DAY);
 }
 
-TEST_WITH(before_that_level_dates_only_grow, fixture_setup, fixture_teardown)
+TEST_F(dates_only_grow_below_that_level)
 {
-    int64_t ahead_ns = 5 * DAY;
-
-    assert_int_equal(fixture_raise(fixture, FEATURE_GUARDS - 1), ERR_OK);
-    assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
-    assert_true(names_time_after(fixture, ahead_ns) == ahead_ns);
-    assert_true(names_time_after(fixture, DAY) == ahead_ns + 1);
-    assert_true(tree_applied_time_ns(fixture->tree) == ahead_ns);
+    raise_level(FEATURE_GUARDS - 1);
+    make_dir("/d");
+    assert_int_equal(add_name_at(5 * DAY), 5 * DAY);
+    assert_int_equal(add_name_at(DAY), 5 * DAY + 1);
+    assert_int_equal(tree_applied_time_ns(TREE), 5 * DAY);
 }
 
-/* ---- times to live ---- */
+/* ---- times to live by the age of the ensemble ---- */
 
-static void create_ttl(struct tree_fixture *fixture, const char *path, uint64_t ttl_ms)
+/* Does the leader's work at this age. Returns true if the leader had to write an entry. */
+static bool reaps_at(uint64_t age_ms)
 {
-    Wire__CreateOp *create =
-        CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .mode = 0755, .ttl_ms = ttl_ms);
-    assert_int_equal(fixture_create_with(fixture, path, create), ERR_OK);
-}
-
-struct found {
-    uint64_t inos[REAP_MAX];
-    size_t count;
-};
-
-static void note(void *arg, uint64_t ino)
-{
-    struct found *found = arg;
-
-    found->inos[found->count++] = ino;
-}
-
-/* The leader searches for expired nodes at this age of the ensemble. Returns true if it finds one. */
-static bool look_at(struct tree_fixture *fixture, uint64_t age_ms)
-{
-    struct found found = {.count = 0};
-
-    assert_int_equal(tree_due(fixture->tree, 0, REAP_MAX, (int64_t)age_ms, note, &found), 0);
-    if (found.count == 0) {
+    if (find_due((int64_t)age_ms) == 0) {
         return false;
     }
-    Wire__Command *command = WIRE(Command, command,
-                                  .op = OP(REAP, reap,
-                                           WIRE(ReapOp, reap_op, .inos = found.inos,
-                                                .n_inos = found.count, .age_ms = age_ms)));
-    assert_int_equal(fixture_apply_command(fixture, command), ERR_OK);
+    assert_ok(apply_as_leader(REAP(due, due_count, .age_ms = age_ms)));
     return true;
 }
 
-TEST_F(time_to_live_is_counted_by_age_whatever_the_date)
+TEST_F(a_time_to_live_is_counted_by_age_whatever_the_date)
 {
-    create_ttl(fixture, "/t", 1000);
-    fixture->now_ns += 2 * DAY;
-    assert_true(look_at(fixture, 500)); /* the time to live starts at this age */
-    assert_true(fixture_exists(fixture, "/t"));
-    fixture->now_ns -= 4 * DAY;
-    assert_false(look_at(fixture, 1500));
-    fixture_reopen(fixture);
-    assert_true(look_at(fixture, 1501));
-    assert_false(fixture_exists(fixture, "/t"));
-    assert_int_equal(tree_age_ms(fixture->tree), 1501);
+    allow_dates_to_go_back();
+    assert_ok(create_with_ttl("/t", 1000));
+    tested->now_ns += 2 * DAY;
+    assert_true(reaps_at(500)); /* The time to live starts at this age. */
+    assert_ok(lookup("/t"));
+
+    tested->now_ns -= 4 * DAY;
+    assert_false(reaps_at(1500));
+    reopen();
+    assert_true(reaps_at(1501));
+    expect_missing("/t");
+    assert_int_equal(tree_age_ms(TREE), 1501);
 }
 
 TEST_F(writing_and_touching_restart_the_time_to_live)
 {
-    create_ttl(fixture, "/t", 1000);
-    assert_true(look_at(fixture, 100));
-    assert_int_equal(fixture_write(fixture, "/t", "alive"), ERR_OK);
-    assert_true(look_at(fixture, 1000));
-    assert_false(look_at(fixture, 2000));
-    Wire__SetattrOp *setattr =
-        SETATTR_OP(.set_mtime = true, .of_data = true, .mtime_ns = INT64_MIN);
-    assert_int_equal(fixture_setattr(fixture, "/t", setattr), ERR_OK);
-    assert_true(look_at(fixture, 2000));
-    assert_false(look_at(fixture, 3000));
-    assert_int_equal(fixture_create(fixture, "/t/a", NODE_PLAIN, NULL), ERR_OK);
-    assert_false(look_at(fixture, 9000));
-    assert_int_equal(fixture_remove(fixture, "/t/a", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
-    assert_true(look_at(fixture, 9000));
-    assert_false(fixture_exists(fixture, "/t"));
+    allow_dates_to_go_back();
+    assert_ok(create_with_ttl("/t", 1000));
+    assert_true(reaps_at(100));
+    assert_ok(write_text("/t", "alive"));
+    assert_true(reaps_at(1000));
+    assert_false(reaps_at(2000));
+    assert_ok(set_attr("/t", .set_mtime = true, .of_data = true, .mtime_ns = INT64_MIN));
+    assert_true(reaps_at(2000));
+    assert_false(reaps_at(3000));
+
+    make_plain("/t/a", NULL);
+    assert_false(reaps_at(9000));
+    assert_ok(remove_node("/t/a"));
+    assert_true(reaps_at(9000));
+    expect_missing("/t");
 }
 
 TEST_F(the_age_never_falls_and_is_logged_while_a_node_depends_on_it)
 {
-    assert_false(look_at(fixture, 100000000)); /* no node depends on the age yet */
-    create_ttl(fixture, "/t", TTL_MS_MAX);
-    create_ttl(fixture, "/u", TTL_MS_MAX);
-    assert_true(look_at(fixture, 5000));
-    assert_false(look_at(fixture, 5000 + 600000));
-    assert_true(look_at(fixture, 5000 + 600001));
-    assert_int_equal(tree_age_ms(fixture->tree), 605001);
-    create_ttl(fixture, "/v", 1000);
-    assert_true(look_at(fixture, 1)); /* a leader with an older age */
-    assert_int_equal(tree_age_ms(fixture->tree), 605001);
-    assert_false(look_at(fixture, 606001));
-    assert_true(look_at(fixture, 606002));
-    assert_false(fixture_exists(fixture, "/v"));
+    allow_dates_to_go_back();
+    assert_false(reaps_at(100000000));
+    assert_ok(create_with_ttl("/t", TTL_MS_MAX));
+    assert_ok(create_with_ttl("/u", TTL_MS_MAX));
+    assert_true(reaps_at(5000));
+    assert_false(reaps_at(5000 + 600000));
+    assert_true(reaps_at(5000 + 600001));
+    assert_int_equal(tree_age_ms(TREE), 605001);
+
+    assert_ok(create_with_ttl("/v", 1000));
+    assert_true(reaps_at(1)); /* This leader's age is behind. */
+    assert_int_equal(tree_age_ms(TREE), 605001);
+    assert_false(reaps_at(606001));
+    assert_true(reaps_at(606002));
+    expect_missing("/v");
 }
 
-/* The node is created at the previous level, and is due by its date. */
-TEST_WITH(the_time_to_live_of_older_nodes_starts_with_the_level, fixture_setup, fixture_teardown)
+TEST_F(the_time_to_live_of_an_older_node_starts_again_with_the_level)
 {
-    assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
-    create_ttl(fixture, "/t", 1000);
-    fixture->now_ns += DAY;
-    assert_int_equal(fixture_raise(fixture, FEATURE_GUARDS), ERR_OK);
-    assert_true(look_at(fixture, 10));
-    assert_true(fixture_exists(fixture, "/t"));
-    assert_true(look_at(fixture, 1011));
-    assert_false(fixture_exists(fixture, "/t"));
+    assert_ok(create_with_ttl("/t", 1000));
+    tested->now_ns += DAY;
+    raise_level(FEATURE_GUARDS);
+    assert_true(reaps_at(10));
+    assert_ok(lookup("/t"));
+    assert_true(reaps_at(1011));
+    expect_missing("/t");
 }

@@ -1,235 +1,152 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree's features for ZooKeeper clients: sessions with ordered commands, ACLs, names, and the nodes
- * that clients expect.
+ * The tree gives ZooKeeper clients sessions with ordered commands, ACLs, their rules for names, and the nodes that
+ * they expect.
  */
-#include "common/version.h"
-#include "tests/lib/messages.h"
-#include "tests/lib/test.h"
-#include "tests/lib/tree_fixture.h"
+#include "tests/lib/tree_steps.h"
 
-/* The ids of a client, or an ACL, of one line. */
-static void line_of(struct buffer *out, uint32_t perms, const char *scheme, const char *id)
+#define CLIENT_IDS             \
+    BYTES("\0\0\0\0\2ip\0\x08" \
+          "10.1.2.3")
+/* This ACL lets the client's network write and change the ACL, but not read. */
+#define NO_READ_ACL              \
+    BYTES("\0\0\0\x12\2ip\0\x0a" \
+          "10.0.0.0/8")
+
+#define create_as(sequence, path) \
+    apply_as(sequence, REQUEST_CREATE(AT(path), .kind = WIRE__KIND__KIND_PLAIN, .mode = 0644))
+
+/* Opens a session of a ZooKeeper client, and uses it from now on. */
+static void connect_client(void)
 {
-    struct acl_line acl = {.perms = perms,
-                           .scheme = (const uint8_t *)scheme,
-                           .scheme_len = (uint8_t)strlen(scheme),
-                           .id = (const uint8_t *)id,
-                           .id_len = (uint16_t)strlen(id)};
-
-    assert_int_equal(acl_append(out, &acl), ERR_OK);
+    fixture_open_in_order(tested, 77);
+    become_client_with(CLIENT_IDS);
 }
 
-/* Opens a session of a ZooKeeper client, with these ids, and uses it from now on. */
-static void become_client(struct tree_fixture *fixture, struct buffer *ids, uint8_t seed)
-{
-    fixture_open_in_order(fixture, seed);
-    fixture->identity = (Wire__Identity)WIRE__IDENTITY__INIT;
-    fixture->identity.zookeeper = wire_bytes(ids->data, ids->len);
-}
-
-static void begin(struct tree_fixture *fixture, struct buffer *ids)
-{
-    assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
-    line_of(ids, 0, "ip", "10.1.2.3");
-    become_client(fixture, ids, 77);
-}
-
-static enum err create_as(struct tree_fixture *fixture, uint64_t sequence, const char *path)
-{
-    return fixture_apply_as(
-        fixture, sequence,
-        REQUEST_CREATE(AT(path), .kind = WIRE__KIND__KIND_PLAIN, .mode = 0644)->op);
-}
-
-static enum err set_acl(struct tree_fixture *fixture, const char *path, const struct buffer *acl)
-{
-    return fixture_setattr(fixture, path,
-                           SETATTR_OP(.set_acl = true, .acl = wire_bytes(acl->data, acl->len)));
-}
-
-FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
+TREE_FIXTURE(FEATURE_ZOOKEEPER, connect_client);
 
 TEST_F(the_standard_nodes_are_made_with_the_first_client)
 {
-    struct buffer ids = {0};
-    begin(fixture, &ids);
-    struct node_attr root = fixture_attr(fixture, "/");
-    struct node_attr config = fixture_attr(fixture, "/zookeeper/config");
-
-    assert_int_equal(root.children, 1);
-    assert_int_equal(root.creates, 0);
-    assert_int_equal((int32_t)root.cversion, -1);
-    assert_int_equal(config.czxid, 0);
-    assert_int_equal((int32_t)config.aversion, -1);
-    assert_true(config.has_acl);
-    assert_int_equal(fixture_attr(fixture, "/zookeeper/quota").has_acl, false);
-    assert_int_equal(create_as(fixture, 1, "/zookeeper/config/x"), ERR_ACCESS);
-    buffer_done(&ids);
+    expect_attr("/", .children == 1, .creates == 0, .cversion == (uint32_t)-1);
+    expect_attr("/zookeeper/config", .czxid == 0, .aversion == (uint32_t)-1, .has_acl);
+    expect_attr("/zookeeper/quota", .has_acl == false);
+    assert_err(create_as(1, "/zookeeper/config/x"), ERR_ACCESS);
 }
 
-TEST_F(the_standard_nodes_are_made_again_under_a_quota_of_them)
+TEST_F(the_standard_nodes_are_made_again_under_a_quota_on_them)
 {
-    struct buffer ids = {0};
-    begin(fixture, &ids);
-    const char *nodes[] = {"/zookeeper/quota/zookeeper",
-                           "/zookeeper/quota/zookeeper/zookeeper_limits",
-                           "/zookeeper/quota/zookeeper/zookeeper_stats"};
+    const char *stats = "/zookeeper/quota/zookeeper/zookeeper_stats";
 
-    for (size_t i = 0; i < sizeof(nodes) / sizeof(nodes[0]); i++) {
-        assert_int_equal(fixture_create(fixture, nodes[i], NODE_PLAIN, ""), ERR_OK);
-    }
-    assert_int_equal(fixture_write(fixture, nodes[2], "count=7,bytes=00"), ERR_OK);
-    assert_int_equal(fixture_remove(fixture, "/zookeeper/config", WIRE__REMOVE_WHAT__REMOVE_ANY),
-                     ERR_OK);
-    become_client(fixture, &ids, 78);
-    assert_int_equal(fixture_attr(fixture, "/zookeeper/config").czxid, 0);
-    assert_int_equal(fixture->result.changes[0].attr.czxid, 0);
-    fixture_expect_data(fixture, nodes[2], "count=7,bytes=0");
-    buffer_done(&ids);
+    make_plain("/zookeeper/quota/zookeeper", "");
+    make_plain("/zookeeper/quota/zookeeper/zookeeper_limits", "");
+    make_plain(stats, "");
+    assert_ok(write_text(stats, "count=7,bytes=00"));
+    assert_ok(remove_node("/zookeeper/config"));
+
+    fixture_open_in_order(tested, 78);
+    expect_attr("/zookeeper/config", .czxid == 0);
+    assert_int_equal(RESULT.changes[0].attr.czxid, 0);
+    expect_data(stats, "count=7,bytes=0");
 }
 
 TEST_F(a_command_that_comes_too_early_changes_nothing)
 {
-    struct buffer ids = {0};
-    begin(fixture, &ids);
-    struct node_attr attr;
-
-    assert_int_equal(create_as(fixture, 2, "/b"), ERR_OUT_OF_ORDER);
-    assert_int_equal(fixture_lookup(fixture, "/b", &attr), ERR_NO_NODE);
-    assert_int_equal(create_as(fixture, 1, "/a"), ERR_OK);
-    assert_int_equal(create_as(fixture, 2, "/b"), ERR_OK);
-    buffer_done(&ids);
+    assert_err(create_as(2, "/b"), ERR_OUT_OF_ORDER);
+    expect_missing("/b");
+    assert_ok(create_as(1, "/a"));
+    assert_ok(create_as(2, "/b"));
 }
 
-TEST_F(a_repeated_command_is_ignored)
+TEST_F(only_the_answer_to_the_last_command_is_saved)
 {
-    struct buffer ids = {0};
-    begin(fixture, &ids);
-
-    assert_int_equal(create_as(fixture, 1, "/a"), ERR_OK);
-    assert_int_equal(create_as(fixture, 2, "/b"), ERR_OK);
-    assert_int_equal(create_as(fixture, 2, "/b"), ERR_OK);
-    assert_true(fixture->result.replayed);
-    assert_int_equal(create_as(fixture, 1, "/a"), ERR_ANSWER_LOST);
-    buffer_done(&ids);
+    assert_ok(create_as(1, "/a"));
+    assert_ok(create_as(2, "/b"));
+    assert_ok(create_as(2, "/b"));
+    assert_true(RESULT.replayed);
+    assert_err(create_as(1, "/a"), ERR_ANSWER_LOST);
 }
 
-TEST_F(numbers_begin_anew_with_each_attachment)
+TEST_F(sequence_numbers_start_again_with_each_attach)
 {
-    struct buffer ids = {0};
-    begin(fixture, &ids);
-
-    assert_int_equal(create_as(fixture, 1, "/a"), ERR_OK);
-    assert_int_equal(fixture_attach(fixture, fixture->session, 77, 78), ERR_OK);
-    fixture->epoch = fixture->result.epoch;
-    assert_int_equal(create_as(fixture, 2, "/c"), ERR_OUT_OF_ORDER);
-    assert_int_equal(create_as(fixture, 1, "/b"), ERR_OK);
-    buffer_done(&ids);
+    assert_ok(create_as(1, "/a"));
+    assert_ok(fixture_attach(tested, tested->session, 77, 78));
+    tested->epoch = RESULT.epoch;
+    assert_err(create_as(2, "/c"), ERR_OUT_OF_ORDER);
+    assert_ok(create_as(1, "/b"));
 }
 
-TEST_F(an_acl_binds_clients_and_follows_into_the_mode)
+TEST_F(an_acl_restricts_clients_and_shows_in_the_mode)
 {
-    struct buffer ids = {0};
-    struct buffer acl = {0};
-    begin(fixture, &ids);
-    struct buffer found = {0};
-    struct node_attr attr;
-    struct tree_identity who = {.zookeeper = ids.data, .zookeeper_len = ids.len};
-    struct tree_address at = {.path = (const uint8_t *)"/a", .path_len = 2};
+    struct buffer *acl = &last_read.data;
     bool is_of_mode = false;
 
-    assert_int_equal(create_as(fixture, ++fixture->sequence, "/a"), ERR_OK);
-    line_of(&acl, ACL_WRITE | ACL_ADMIN, "ip", "10.0.0.0/8");
-    assert_int_equal(set_acl(fixture, "/a", &acl), ERR_OK);
-    assert_int_equal(fixture->result.attr.mode, 0600);
-    assert_int_equal(fixture->result.attr.aversion, 1);
-    assert_int_equal(tree_read(fixture->tree, &at, &who, 0, 1, &attr, &found), ERR_ACCESS);
-    assert_int_equal(fixture_write(fixture, "/a", "x"), ERR_OK);
-    assert_int_equal(tree_acl(fixture->tree, &at, &who, &attr, &found, &is_of_mode), ERR_OK);
-    assert_int_equal(found.len, acl.len);
-    assert_memory_equal(found.data, acl.data, acl.len);
+    make_plain("/a", NULL);
+    assert_ok(set_zk_acl("/a", NO_READ_ACL));
+    expect_result(.attr.mode == 0600, .attr.aversion == 1);
+    assert_err(read_node("/a"), ERR_ACCESS);
+    assert_ok(write_text("/a", "x"));
+    assert_ok(tree_acl(TREE, ADDRESS(BY_PATH("/a")), current_reader(), &last_read.attr, acl,
+                       &is_of_mode));
+    assert_int_equal(acl->len, NO_READ_ACL.len);
+    assert_memory_equal(acl->data, NO_READ_ACL.data, acl->len);
+
     /* An ACL that grants everything to everybody is stored as no ACL. */
-    buffer_clear(&acl);
-    line_of(&acl, ACL_ALL, "world", "anyone");
-    assert_int_equal(set_acl(fixture, "/a", &acl), ERR_OK);
-    assert_false(fixture->result.attr.has_acl);
-    assert_int_equal(fixture->result.attr.mode, 0644);
-    buffer_done(&found);
-    buffer_done(&acl);
-    buffer_done(&ids);
+    assert_ok(set_zk_acl("/a", OPEN_ACL));
+    expect_result(.attr.has_acl == false, .attr.mode == 0644);
 }
 
 /* A mount may follow any symlink that it can reach; to ZooKeeper clients a symlink is a node with data. */
-TEST_F(the_acl_of_a_link_binds_its_readers)
+TEST_F(the_acl_of_a_symlink_restricts_clients_only)
 {
-    struct buffer ids = {0};
-    struct buffer acl = {0};
-    begin(fixture, &ids);
-    struct buffer found = {0};
-    struct node_attr attr;
-    struct tree_identity who = {.zookeeper = ids.data, .zookeeper_len = ids.len};
-    struct tree_identity mount = {.uid = 4711};
-    struct tree_address at = {.path = (const uint8_t *)"/link", .path_len = 5};
-    Wire__Identity client = fixture->identity;
-
-    fixture->identity = (Wire__Identity)WIRE__IDENTITY__INIT;
-    fixture_become_trusted(fixture);
-    assert_int_equal(fixture_create(fixture, "/link", NODE_SYMLINK, "to"), ERR_OK);
-    fixture->identity = client;
-    assert_int_equal(tree_read(fixture->tree, &at, &who, 0, 9, &attr, &found), ERR_OK);
-    line_of(&acl, ACL_WRITE | ACL_ADMIN, "ip", "10.0.0.0/8");
-    assert_int_equal(set_acl(fixture, "/link", &acl), ERR_OK);
-    assert_int_equal(tree_read(fixture->tree, &at, &who, 0, 9, &attr, &found), ERR_ACCESS);
-    assert_int_equal(tree_read(fixture->tree, &at, &mount, 0, 9, &attr, &found), ERR_OK);
-    buffer_done(&found);
-    buffer_done(&acl);
-    buffer_done(&ids);
+    become_trusted();
+    make_node("/link", NODE_SYMLINK, "to");
+    become_client_with(CLIENT_IDS);
+    assert_ok(read_node("/link"));
+    assert_ok(set_zk_acl("/link", NO_READ_ACL));
+    assert_err(read_node("/link"), ERR_ACCESS);
+    become_user(4711);
+    assert_ok(read_node("/link"));
 }
 
 TEST_F(a_change_reports_the_acl_of_a_removed_node)
 {
-    struct buffer ids = {0};
-    struct buffer acl = {0};
-    begin(fixture, &ids);
-    const struct tree_change *change = NULL;
-
-    assert_int_equal(create_as(fixture, ++fixture->sequence, "/a"), ERR_OK);
-    line_of(&acl, ACL_READ, "ip", "10.1.2.3");
-    assert_int_equal(set_acl(fixture, "/a", &acl), ERR_OK);
-    assert_int_equal(fixture_remove(fixture, "/a", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
-    assert_int_equal(fixture->result.change_count, 1);
-    change = &fixture->result.changes[0];
-    assert_int_equal(change->acl_len, acl.len);
-    assert_memory_equal(fixture->result.acls + change->acl_at, acl.data, acl.len);
-    buffer_done(&acl);
-    buffer_done(&ids);
+    make_plain("/a", NULL);
+    assert_ok(set_zk_acl("/a", NO_READ_ACL));
+    assert_ok(remove_node("/a"));
+    expect_result(.change_count == 1, .changes[0].acl_len == NO_READ_ACL.len);
+    assert_memory_equal(RESULT.acls + RESULT.changes[0].acl_at, NO_READ_ACL.data, NO_READ_ACL.len);
 }
 
-TEST(users_of_sasl_are_named_as_kerberos_does)
+static struct acl_line line_of(const char *scheme, const char *id)
 {
-    static const struct {
-        const char *user;
-        bool is_one;
-    } cases[] = {
-        {"bob", true},    {"kafka/host@REALM", true}, {"kafka@REALM", true}, {"", true},
-        {"a@b@c", false}, {"a/b/c@REALM", false},     {"a@b/c", false},      {"a/b/c", true},
-    };
-
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        struct acl_line line = {.scheme = (const uint8_t *)"sasl",
-                                .scheme_len = 4,
-                                .id = (const uint8_t *)cases[i].user,
-                                .id_len = (uint16_t)strlen(cases[i].user)};
-        assert_int_equal(acl_is_allowed(&line), cases[i].is_one);
-    }
+    return (struct acl_line){ACL_READ, (const uint8_t *)scheme, (const uint8_t *)id,
+                             (uint8_t)strlen(scheme), (uint16_t)strlen(id)};
 }
 
-TEST(networks_are_matched_bit_by_bit)
+static bool is_valid_id(const char *scheme, const char *id)
+{
+    struct acl_line line = line_of(scheme, id);
+
+    return acl_is_allowed(&line);
+}
+
+TEST(sasl_users_are_named_as_in_kerberos)
+{
+    assert_true(is_valid_id("sasl", "bob"));
+    assert_true(is_valid_id("sasl", "kafka/host@REALM"));
+    assert_true(is_valid_id("sasl", "kafka@REALM"));
+    assert_true(is_valid_id("sasl", ""));
+    assert_true(is_valid_id("sasl", "a/b/c"));
+    assert_false(is_valid_id("sasl", "a@b@c"));
+    assert_false(is_valid_id("sasl", "a/b/c@REALM"));
+    assert_false(is_valid_id("sasl", "a@b/c"));
+}
+
+TEST_F(networks_are_matched_bit_by_bit)
 {
     static const struct {
         const char *network;
-        bool is_one;
+        bool is_valid;
         bool has_client;
     } cases[] = {
         {"10.1.2.3", true, true},     {"10.1.2.4", true, false},     {"10.1.2.0/24", true, true},
@@ -239,197 +156,136 @@ TEST(networks_are_matched_bit_by_bit)
         {"10.1.2.3/008", true, true},
     };
 
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        const char *network = cases[i].network;
-        struct buffer ids = {0};
+    for (size_t i = 0; i < COUNT(cases); i++) {
+        struct acl_line line = line_of("ip", cases[i].network);
         struct buffer acl = {0};
-        line_of(&ids, 0, "ip", "10.1.2.3");
-        line_of(&acl, ACL_READ, "ip", network);
-        struct tree_identity who = {.zookeeper = ids.data, .zookeeper_len = ids.len};
-        struct acl_line line = {.perms = ACL_READ,
-                                .scheme = (const uint8_t *)"ip",
-                                .scheme_len = 2,
-                                .id = (const uint8_t *)network,
-                                .id_len = (uint16_t)strlen(network)};
-        assert_int_equal(acl_is_allowed(&line), cases[i].is_one);
-        assert_int_equal(tree_acl_grants(acl.data, acl.len, &who, ACL_READ), cases[i].has_client);
+        assert_ok(acl_append(&acl, &line));
+        if (acl_is_allowed(&line) != cases[i].is_valid ||
+            tree_acl_grants(acl.data, acl.len, current_reader(), ACL_READ) != cases[i].has_client) {
+            fail_msg("network \"%s\"", cases[i].network);
+        }
         buffer_done(&acl);
-        buffer_done(&ids);
     }
 }
 
-static enum err open_session(struct tree_fixture *fixture, uint32_t number, bool in_order)
+TEST_F(a_client_may_have_more_ephemeral_nodes_than_one_entry_removes)
 {
-    uint8_t nonce[16] = {0};
-
-    put_be32(nonce, number);
-    Wire__Op *op =
-        OP(SESSION_OPEN, session_open,
-           WIRE(SessionOpenOp, session_open_op, .password = wire_bytes(nonce, PASSWORD_BYTES),
-                .nonce = wire_bytes(nonce, sizeof(nonce)), .in_order = in_order));
-    return fixture_apply_command(fixture, WIRE(Command, command, .op = op));
-}
-
-TEST_F(a_client_may_have_more_ephemerals_than_go_in_one_entry)
-{
-    const unsigned nodes = EPHEMERALS_PER_SESSION_MAX + 1;
+    uint64_t client = tested->session;
+    uint64_t others = tree_node_count(TREE);
     struct tree_session session;
-    char path[32];
 
-    assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
-    fixture_open_in_order(fixture, 77);
-    uint64_t client = fixture->session;
-    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .ephemeral = true);
-    for (unsigned i = 0; i < nodes; i++) {
-        (void)snprintf(path, sizeof(path), "/%u", i);
-        assert_int_equal(fixture_create_with(fixture, path, create), ERR_OK);
+    become_trusted();
+    for (size_t i = 0; i < EPHEMERALS_PER_SESSION_MAX + 1; i++) {
+        make_with(formatted("/%zu", i), NODE_PLAIN, .ephemeral = true);
     }
-    uint64_t others = tree_node_count(fixture->tree) - nodes;
-    assert_false(tree_session_ending(fixture->tree, &session));
-    assert_int_equal(fixture_close(fixture, client, 1), ERR_OK);
-    assert_true(fixture->result.session_closed);
-    assert_int_equal(fixture->result.change_count, ENDING_NODES_OLD);
+    assert_false(tree_session_ending(TREE, &session));
+    assert_ok(close_session(client));
+    expect_result(.session_closed, .change_count == ENDING_NODES_OLD);
 
     /* For its client the session has already ended. */
-    assert_false(tree_session_get(fixture->tree, client, &session));
-    assert_int_equal(fixture_create_with(fixture, "/x", create), ERR_SESSION_EXPIRED);
-    assert_int_equal(fixture_attach(fixture, client, 77, 1), ERR_SESSION_EXPIRED);
-    fixture_reopen(fixture);
-    assert_true(tree_session_ending(fixture->tree, &session));
-    assert_int_equal(session.id, client);
-    while (tree_session_ending(fixture->tree, &session)) {
-        assert_int_equal(fixture_close(fixture, client, session.epoch), ERR_OK);
-        assert_false(fixture->result.session_closed);
-        assert_in_range(fixture->result.change_count, 1, ENDING_NODES_OLD);
+    assert_false(tree_session_get(TREE, client, &session));
+    assert_err(create_with("/x", NODE_PLAIN, .ephemeral = true), ERR_SESSION_EXPIRED);
+    assert_err(fixture_attach(tested, client, 77, 1), ERR_SESSION_EXPIRED);
+
+    reopen();
+    while (tree_session_ending(TREE, &session)) {
+        assert_int_equal(session.id, client);
+        assert_ok(fixture_close(tested, client, session.epoch));
+        expect_result(.session_closed == false, .change_count >= 1,
+                      .change_count <= ENDING_NODES_OLD);
     }
-    assert_int_equal(tree_node_count(fixture->tree), others);
-    assert_int_equal(fixture_close(fixture, client, 1), ERR_SESSION_EXPIRED);
+    expect_node_count(others);
+    assert_err(close_session(client), ERR_SESSION_EXPIRED);
 }
 
 /* A client that connects and leaves again and again leaves sessions behind until they time out. */
-TEST_F(mounts_have_sessions_left_when_clients_have_used_theirs)
+TEST_F(mounts_can_open_sessions_when_clients_have_reached_their_limit)
 {
-    assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
+    start_tree(FEATURE_ZOOKEEPER);
     for (uint32_t i = 1; i <= ZK_SESSIONS_MAX; i++) {
-        assert_int_equal(open_session(fixture, i, true), ERR_OK);
+        assert_ok(open_numbered_session(i, /* in_order */ true));
     }
-    assert_int_equal(open_session(fixture, ZK_SESSIONS_MAX + 1, true), ERR_LIMIT);
-    assert_int_equal(open_session(fixture, ZK_SESSIONS_MAX + 2, false), ERR_OK);
-    fixture_reopen(fixture);
-    assert_int_equal(tree_zookeeper_sessions(fixture->tree), ZK_SESSIONS_MAX);
-    assert_int_equal(open_session(fixture, ZK_SESSIONS_MAX + 3, true), ERR_LIMIT);
-    /* a repeated open of an existing session */
-    assert_int_equal(open_session(fixture, 1, true), ERR_OK);
-    assert_int_equal(fixture_close(fixture, fixture->result.session, 1), ERR_OK);
-    assert_int_equal(open_session(fixture, ZK_SESSIONS_MAX + 3, true), ERR_OK);
+    assert_err(open_numbered_session(ZK_SESSIONS_MAX + 1, true), ERR_LIMIT);
+    assert_ok(open_numbered_session(ZK_SESSIONS_MAX + 2, false));
+    reopen();
+    assert_int_equal(tree_zookeeper_sessions(TREE), ZK_SESSIONS_MAX);
+    assert_err(open_numbered_session(ZK_SESSIONS_MAX + 3, true), ERR_LIMIT);
+
+    assert_ok(open_numbered_session(1, true)); /* This repeats the open of an existing session. */
+    assert_ok(close_session(RESULT.session));
+    assert_ok(open_numbered_session(ZK_SESSIONS_MAX + 3, true));
 }
 
 /* Such nodes would end with the mount's session instead of their own, and would not show as ephemerals. */
-TEST_F(nothing_is_made_in_the_ephemeral_directory_of_a_mount)
+TEST_F(a_client_makes_nothing_in_the_ephemeral_directory_of_a_mount)
 {
-    struct buffer ids = {0};
-
-    assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
-    Wire__CreateOp *create =
-        CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0777, .ephemeral = true);
-    assert_int_equal(fixture_create_with(fixture, "/e", create), ERR_OK);
-    assert_int_equal(fixture_create(fixture, "/e/d", NODE_DIR, NULL), ERR_OK);
-    line_of(&ids, 0, "ip", "10.1.2.3");
-    become_client(fixture, &ids, 77);
-    create->kind = WIRE__KIND__KIND_PLAIN;
-    assert_int_equal(fixture_create_with(fixture, "/e/lock", create), ERR_EPHEMERAL_CHILDREN);
-    assert_int_equal(fixture_create_with(fixture, "/e/d/lock", create), ERR_EPHEMERAL_CHILDREN);
-    create->ephemeral = false;
-    assert_int_equal(fixture_create_with(fixture, "/e/d/node", create), ERR_EPHEMERAL_CHILDREN);
-    assert_int_equal(fixture_create_with(fixture, "/node", create), ERR_OK);
-    fixture_become_trusted(fixture);
-    buffer_done(&ids);
+    start_tree(FEATURE_ZOOKEEPER);
+    make_with("/e", NODE_DIR, .mode = 0777, .ephemeral = true);
+    make_dir("/e/d");
+    connect_client();
+    assert_err(create_with("/e/lock", NODE_PLAIN, .ephemeral = true), ERR_EPHEMERAL_CHILDREN);
+    assert_err(create_with("/e/d/lock", NODE_PLAIN, .ephemeral = true), ERR_EPHEMERAL_CHILDREN);
+    assert_err(create_with("/e/d/node", NODE_PLAIN), ERR_EPHEMERAL_CHILDREN);
+    make_plain("/node", NULL);
 }
 
-TEST(names_are_those_that_zookeeper_allows)
+static bool is_valid_name(const char *name)
 {
-    static const struct {
-        const char *name;
-        bool is_valid;
-    } cases[] = {
-        {"a", true},
-        {"c\xc3\xa9", true},
-        {"\xee\xbf\xbf", false}, /* U+EFFF: private use */
-        {"\xef\xbf\xaf", true},  /* U+FFEF */
-        {"\xef\xbf\xb5", false}, /* U+FFF5 */
-        {"a\x01", false},
-        {"a\x7f", false},
-        {"a\xc2\x85", false},        /* U+0085 */
-        {"\xf0\x9f\x98\x80", false}, /* two units of UTF-16 */
-        {"\xc3", false},
-        {"\x80", false},
-        {"\xc0\xaf", false}, /* an overlong encoding */
-        {"\xff", false},
-    };
-
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        assert_int_equal(
-            tree_zookeeper_name_is_valid((const uint8_t *)cases[i].name, strlen(cases[i].name)),
-            cases[i].is_valid);
-    }
+    return tree_zookeeper_name_is_valid((const uint8_t *)name, strlen(name));
 }
 
-static bool is_null(struct tree_fixture *fixture, const char *path)
+TEST(valid_names_are_those_that_zookeeper_allows)
 {
-    return fixture_attr(fixture, path).null_data;
+    assert_true(is_valid_name("a"));
+    assert_true(is_valid_name("c\xc3\xa9"));
+    assert_true(is_valid_name("\xef\xbf\xaf"));  /* U+FFEF */
+    assert_false(is_valid_name("\xee\xbf\xbf")); /* U+EFFF: private use */
+    assert_false(is_valid_name("\xef\xbf\xb5")); /* U+FFF5 */
+    assert_false(is_valid_name("a\x01"));
+    assert_false(is_valid_name("a\x7f"));
+    assert_false(is_valid_name("a\xc2\x85"));        /* U+0085 */
+    assert_false(is_valid_name("\xf0\x9f\x98\x80")); /* two units of UTF-16 */
+    assert_false(is_valid_name("\xc3"));
+    assert_false(is_valid_name("\x80"));
+    assert_false(is_valid_name("\xc0\xaf")); /* an overlong encoding */
+    assert_false(is_valid_name("\xff"));
 }
 
-TEST_F(null_is_kept_until_the_next_write)
+TEST_F(null_data_is_kept_until_the_next_write)
 {
-    assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
-    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .null_data = true);
-    assert_int_equal(fixture_create_with(fixture, "/a", create), ERR_OK);
-    fixture_reopen(fixture);
-    assert_true(is_null(fixture, "/a"));
-    assert_int_equal(fixture_rename(fixture, "/a", "/b", 0), ERR_OK);
-    assert_true(is_null(fixture, "/b"));
-    assert_int_equal(fixture_write(fixture, "/b", ""), ERR_OK);
-    assert_false(is_null(fixture, "/b"));
-    Wire__WriteOp *write = WRITE_OP(.truncate = true, .null_data = true);
-    assert_int_equal(fixture_write_with(fixture, "/b", write), ERR_OK);
-    assert_true(is_null(fixture, "/b"));
-    write->append = wire_bytes("x", 1);
-    assert_int_equal(fixture_write_with(fixture, "/b", write), ERR_MALFORMED);
-    create->data = wire_bytes("x", 1);
-    assert_int_equal(fixture_create_with(fixture, "/c", create), ERR_MALFORMED);
+    start_tree(FEATURE_POSIX);
+    make_with("/a", NODE_PLAIN, .null_data = true);
+    reopen();
+    expect_attr("/a", .null_data);
+    assert_ok(rename_node("/a", "/b"));
+    expect_attr("/b", .null_data);
+    assert_ok(write_text("/b", ""));
+    expect_attr("/b", .null_data == false);
+    assert_ok(write_with("/b", .truncate = true, .null_data = true));
+    expect_attr("/b", .null_data);
+
+    assert_err(write_with("/b", .truncate = true, .null_data = true, .append = wire_text("x")),
+               ERR_MALFORMED);
+    assert_err(create_with("/c", NODE_PLAIN, .null_data = true, .data = wire_text("x")),
+               ERR_MALFORMED);
 }
 
-/* A quota writes its counts whatever a client has left there. */
-TEST_F(counts_replace_null)
+TEST_F(the_counts_of_a_quota_replace_null_data)
 {
     const char *stats = "/zookeeper/quota/a/zookeeper_stats";
-    struct buffer ids = {0};
 
-    assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
-    line_of(&ids, 0, "ip", "10.1.2.3");
-    become_client(fixture, &ids, 77);
-    assert_int_equal(fixture_create(fixture, "/a", NODE_PLAIN, ""), ERR_OK);
-    assert_int_equal(fixture_create(fixture, "/zookeeper/quota/a", NODE_PLAIN, ""), ERR_OK);
-    assert_int_equal(fixture_create(fixture, stats, NODE_PLAIN, ""), ERR_OK);
-    Wire__WriteOp *write = WRITE_OP(.truncate = true, .null_data = true);
-    assert_int_equal(fixture_write_with(fixture, stats, write), ERR_OK);
-    assert_int_equal(fixture_create(fixture, "/a/b", NODE_PLAIN, "12"), ERR_OK);
-    buffer_done(&ids);
+    raise_level(FEATURE_POSIX);
+    make_plain("/a", "");
+    make_plain("/zookeeper/quota/a", "");
+    make_plain(stats, "");
+    assert_ok(write_with(stats, .truncate = true, .null_data = true));
+    make_plain("/a/b", "12");
 }
 
-TEST_F(these_features_need_their_level)
+TEST_F(ordered_sessions_and_the_ids_of_clients_need_their_level)
 {
-    uint8_t random[PASSWORD_BYTES] = {1};
-
-    assert_true(tree_feature_level(fixture->tree) < FEATURE_ZOOKEEPER);
-    Wire__Op *op =
-        OP(SESSION_OPEN, session_open,
-           WIRE(SessionOpenOp, session_open_op, .password = wire_bytes(random, sizeof(random)),
-                .nonce = wire_bytes(random, sizeof(random)), .in_order = true));
-    assert_int_equal(fixture_apply_command(fixture, WIRE(Command, command, .op = op)),
-                     ERR_MALFORMED);
-    fixture->identity.trusted = false;
-    fixture->identity.zookeeper = wire_bytes("\0\0\0\0\0\0\0", 7);
-    assert_int_equal(fixture_create(fixture, "/a", NODE_FILE, "x"), ERR_MALFORMED);
-    fixture_become_trusted(fixture);
+    start_tree(FEATURE_BASE);
+    assert_err(open_numbered_session(1, /* in_order */ true), ERR_MALFORMED);
+    become_client_with(BYTES("\0\0\0\0\0\0\0"));
+    assert_err(create_node("/a", NODE_FILE, "x"), ERR_MALFORMED);
 }
