@@ -2,11 +2,13 @@
  *
  * Handles the loss of acknowledged data from this replica's disk (docs/consensus.md, "Damaged and old disks").
  *
- *     lost              others vote                               the only voter
- *     entries           votes only for replicas that have them    continues without them
- *     term and vote     does not start                            continues: its vote was always for itself
+ * If log entries were lost, the replica votes only for candidates that have those entries. If it is the only voter, it
+ * continues without them.
  *
- * A replica that may have lost a change of the members does not count as the only voter.
+ * If the term and the vote were lost, the replica does not start. If it is the only voter, it continues, because it has
+ * always voted for itself.
+ *
+ * A replica that may have lost a membership change is not treated as the only voter.
  */
 #include <inttypes.h>
 
@@ -14,7 +16,8 @@
 #include "server/ensemble/members.h"
 #include "server/replica_internal.h"
 
-/* A snapshot may have replaced the lost entries since the log was opened. */
+/* True if the log still ends before the last entry that was lost. This can be false despite a loss, because a snapshot
+ * may have replaced the lost entries since the log was opened. */
 static bool lacks_entries(const struct log_state *state)
 {
     return state->last_term != state->lost_term ? state->last_term < state->lost_term
@@ -27,7 +30,8 @@ enum err losses_check(const struct replica *replica, const struct log_state *sta
     bool is_alone = newest_members_is_alone(newest, state, &replica->identity);
 
     if (state->vote_is_lost && !is_alone) {
-        return ERR_CORRUPT; /* The host has already refused this case with a message. */
+        /* server/host has already refused to start in this case, with an error message. */
+        return ERR_CORRUPT;
     }
     if (state->vote_is_lost) {
         log_error("replica", "vote_lost",
@@ -65,7 +69,8 @@ bool losses_end_older_copy(const struct replica *replica, const struct replica_h
     struct raft_status status;
 
     replica_raft_status(replica, &status);
-    /* No change of the members is committed without the only voter, so its log has all such changes. */
+    /* A membership change cannot be committed without the only voter, so its log should contain every such change. A
+     * peer with a newer member list therefore proves that this log is an old copy. */
     if (replica->raft == NULL || status.lacks_entries ||
         hello->members_index <= status.members_index ||
         !newest_members_is_only_voter(members_now(replica), &replica->identity)) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Notifies clients of an applied entry: its changes go to recent_changes.h and to all watchers, then its answer goes to
- * the client that asked. A transaction may have 65,536 changes, and a change 50,000 watchers, so this may take
- * several turns.
+ * Notifies clients of an applied entry. First its changes are recorded (recent_changes.h) and sent to all watchers.
+ * Then the answer is sent to the requesting client. This may take several turns, because a transaction may have 65,536
+ * changes, and a change may have 50,000 watchers.
  *
  * Invariant: until all notifications are sent, client requests wait (replica_is_notifying) and no other code reads
  * the tree for a client. So no client sees the effect of an entry before its notification.
@@ -90,8 +90,8 @@ size_t notify_continue(struct replica *replica)
         return work;
     }
     notify_end(replica, notifier->index);
-    /* Grants follow the changes, so that the new holder of a dead session's lock knows that the session's nodes are
-     * gone. */
+    /* Lock grants are sent after the changes, so that the new holder of a dead session's lock already knows that the
+     * session's nodes are gone. */
     native_grants(replica, result);
     leases_follow(replica, result);
     commands_applied(replica, result);

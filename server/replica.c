@@ -38,12 +38,15 @@
 #include "server/replica_internal.h"
 #include "server/zk/zk.h"
 
-#define TURN_WORK_MAX   1000u      /* entries plus changes per turn; one entry may overshoot */
-#define WORK_BYTES      (4u * KIB) /* entry bytes per unit of work */
-#define TURN_STEPS_MAX  64u        /* rounds of effects in one turn */
-#define LEADERLESS_MS   100u       /* most elections end sooner, unnoticed by clients */
-#define STALL_MS        250u       /* a turn this late means that the process was stalled */
-#define FORMING_MS      500u       /* turn interval until the ensemble has formed */
+/* Limit on the entries plus changes applied per turn. A single large entry may exceed it. */
+#define TURN_WORK_MAX  1000u
+#define WORK_BYTES     (4u * KIB) /* entry bytes per unit of work */
+#define TURN_STEPS_MAX 64u        /* limit on the rounds of Raft effects in one turn */
+/* Delay before clients are told that there is no leader. Most elections end sooner. */
+#define LEADERLESS_MS 100u
+/* A turn that is this much late indicates that the process was stalled. */
+#define STALL_MS        250u
+#define FORMING_MS      500u /* turn interval until the ensemble has formed */
 #define FETCH_COUNT_MAX APPEND_ENTRIES_MAX
 
 /* ---- events of the environment ---- */
@@ -189,7 +192,7 @@ static void apply_committed(struct replica *replica)
             replica->env.store_poll(replica->env.context, replica->now_ms,
                                     replica->loop->log_bytes);
             if (replica->env.store_is_full(replica->env.context)) {
-                break; /* The store's wake-up brings the next turn. */
+                break; /* The store wakes the loop when it has room again. */
             }
         }
         struct raft_entry *entry = raft_entry_at(replica->raft, replica->applied_index + 1);
@@ -208,7 +211,7 @@ static void apply_committed(struct replica *replica)
 
 /* ---- effects ---- */
 
-/* Measures one entry at a time: reading the clock for every entry would cost too much. */
+/* Measures the commit latency of one entry at a time, because reading the clock for every entry would cost too much. */
 static void sample_commit(struct replica *replica, const struct raft_effects *effects)
 {
     struct replica_loop *own = replica->loop;
@@ -268,7 +271,7 @@ static void fetch(struct replica *replica, const struct raft_fetch *wanted)
                                     FETCH_COUNT_MAX, entries, &count);
     }
     if (err != ERR_OK) {
-        count = 0; /* The core learns that they are not available. */
+        count = 0; /* A count of 0 tells the core that the entries are not available. */
         log_warn("replica", "fetch_failed", "peer=%" PRIu64 " index=%" PRIu64 " err=%s",
                  wanted->peer, wanted->index, err_name(err));
     }
@@ -310,7 +313,7 @@ static bool effects_any(const struct replica *replica, const struct raft_effects
            effects->apply_index > replica->loop->apply_index;
 }
 
-/* One round of the core's effects. */
+/* Executes one round of the Raft core's effects. */
 static void effects_round(struct replica *replica)
 {
     const struct raft_effects *effects = raft_effects(replica->raft);
@@ -323,7 +326,7 @@ static void effects_round(struct replica *replica)
         message.clock_ns = replica->loop->clock_ns;
         replica->env.peer_send_raft(replica->env.context, &message);
     }
-    /* The other replicas start their work before we save and apply. */
+    /* Send the messages now, so that the other replicas can work while we save and apply. */
     if (replica->env.peer_flush != NULL) {
         replica->env.peer_flush(replica->env.context);
     }
@@ -376,7 +379,7 @@ void replica_follow_role(struct replica *replica)
     replica->leader_ready = ready;
 }
 
-/* The replica begins to serve when it has applied a commit index that the leader confirmed. */
+/* Starts serving clients once the replica has applied everything up to a commit index that the leader has confirmed. */
 static void follow_serving(struct replica *replica)
 {
     if (replica->serving || members_has_left(replica)) {
@@ -396,7 +399,7 @@ static void follow_serving(struct replica *replica)
     }
 }
 
-/* Also detects a stall of this process, which must neither start an election nor expire sessions. */
+/* Also detects that this process was stalled. A stall must neither start an election nor expire sessions. */
 void replica_time(struct replica *replica, uint64_t now_ms)
 {
     uint64_t late = now_ms > replica->loop->deadline_ms ? now_ms - replica->loop->deadline_ms : 0;
@@ -435,7 +438,7 @@ void replica_follow_members(struct replica *replica)
     }
 }
 
-/* Tells clients that there is no leader, when that is due. Returns the time at which it will be due. */
+/* Notifies clients that there is no leader, if the notice is due. Returns the time at which it will be due. */
 static uint64_t announce_leaderless(struct replica *replica)
 {
     struct replica_loop *loop = replica->loop;
@@ -477,7 +480,7 @@ static uint64_t run_steps(struct replica *replica)
                proposals_any_new(replica->proposals);
     }
 
-    /* These run once. */
+    /* Unlike the steps in the loop above, the following steps run only once per turn. */
     if (upkeep_turn(replica)) {
         clients_end(replica, "the disk is full");
     }

@@ -20,19 +20,21 @@ struct notifier {
     size_t sent;    /* changes notified so far */
 };
 
-/* The state that only these files use. */
+/* The state that only the files in this folder use. */
 struct replica_loop {
     uint64_t deadline_ms;      /* returned by the last turn */
     int64_t clock_ns;          /* the wall clock of this machine */
-    uint64_t apply_index;      /* apply up to here when the store has room */
+    uint64_t apply_index;      /* the index to apply up to, as soon as the store has room */
     size_t work_left;          /* work that this turn may still do (TURN_WORK_MAX) */
-    uint64_t log_bytes;        /* running total of the applied entries' bytes */
+    uint64_t log_bytes;        /* total size of all entries applied so far */
     uint64_t serving_asked_ms; /* when the read index was requested; 0: not yet */
-    uint64_t serving_index;    /* UINT64_MAX: not known yet */
-    bool has_left;             /* this replica was removed and has closed its clients */
-    uint64_t leaderless_ms;    /* when to tell clients that there is no leader; 0: not due */
-    uint64_t sample_index;     /* the entry whose commit latency is being measured; 0: none */
-    uint64_t sample_us;        /* when that entry was appended */
+    /* serving starts once this index is applied; UINT64_MAX if unknown */
+    uint64_t serving_index;
+    bool has_left; /* this replica was removed and has closed its clients */
+    /* When to notify clients that there is no leader, or 0 if no such notice is pending. */
+    uint64_t leaderless_ms;
+    uint64_t sample_index; /* the entry whose commit latency is being measured; 0: none */
+    uint64_t sample_us;    /* when that entry was appended */
     struct notifier notifier;
 };
 
@@ -45,14 +47,14 @@ void replica_follow_members(struct replica *replica);
 
 /* ---- losses.c ---- */
 
-/* Decides and logs what this replica may do if the log has lost entries or the vote. Sets start->lost_index.
- * ERR_CORRUPT: the replica must not start. */
+/* Decides and logs what this replica may do if its log has lost entries or its vote. Sets start->lost_index. Fails with
+ * ERR_CORRUPT if the replica must not start. */
 enum err losses_check(const struct replica *replica, const struct log_state *state,
                       const struct newest_members *newest, struct raft_start *start);
 /* Logs a loss of entries that the leader has reported. */
 void losses_log_reported(const struct replica *replica, const struct raft_effects *effects);
-/* Stops this replica permanently if it acts as the only voter although a peer of its ensemble has newer members. Such a
- * replica may have written entries that no other replica has. Returns true if it was stopped. */
+/* Stops this replica permanently if it acts as the only voter although a peer of its ensemble has a newer member list.
+ * Such a replica may have written entries that no other replica has. Returns true if the replica was stopped. */
 bool losses_end_older_copy(const struct replica *replica, const struct replica_hello *hello);
 
 /* ---- notify.c ---- */

@@ -35,7 +35,7 @@ static enum err default_acl_read(struct replica *replica, const char *text)
     return err;
 }
 
-/* Creates the modules that need nothing but memory. False: no memory. */
+/* Creates the modules that need nothing but memory. Returns false if out of memory. */
 static bool make_modules(struct replica *replica)
 {
     const struct replica_options *options = &replica->options;
@@ -53,7 +53,7 @@ static bool make_modules(struct replica *replica)
            (replica->zk = zk_new(&options->zookeeper)) != NULL;
 }
 
-/* Creates the tree and the modules that depend on it. False: no memory. */
+/* Creates the tree and the modules that depend on it. Returns false if out of memory. */
 static bool make_modules_of_tree(struct replica *replica, const struct kv *kv)
 {
     replica->tree = tree_new(kv);
@@ -118,7 +118,7 @@ void replica_free(struct replica *replica)
 
 /* ---- start ---- */
 
-/* Enters a session that the tree has at the start into the session table. */
+/* Adds a session that is found in the tree at startup to the session table. */
 static bool session_found(void *arg, const struct tree_session *session)
 {
     return leases_take_session(arg, session) == ERR_OK;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handles the messages of other replicas and dispatches each to the module that it concerns.
+ * Receives the messages of other replicas and dispatches each to the responsible module.
  *
- * Invariant: a replica's answers count only if the members list its incarnation.
+ * Invariant: a peer's answers are used only if its current incarnation is in the member list.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -69,8 +69,8 @@ static enum err refuse(struct peer *peer, uint64_t id, const char *why, const ch
     return ERR_STRANGER;
 }
 
-/* True if another incarnation of this id is still connected. A replica with an empty folder may replace a member that
- * lost its data, but not a running member. Otherwise a replica with a copied configuration would replace it. */
+/* True if another incarnation with this id is still connected. A replica with an empty folder may replace a member that
+ * lost its data. It must not replace a running member, which could happen if a configuration file was copied. */
 static bool is_id_in_use(const struct replica *replica, const struct peer *peer,
                          const struct replica_hello *hello)
 {
@@ -132,7 +132,7 @@ void replica_peer_connected(struct replica *replica, uint64_t id)
         reports_heard(replica, peer);
     }
     if (replica->role == RAFT_LEADER) {
-        /* The core then resends the messages of the old connection. */
+        /* Report the old connection as closed, so that the core resends the messages that were sent on it. */
         replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = id});
     } else if (id == replica->leader) {
         proposals_offer_again(replica); /* Messages on the old connection may be lost. */
@@ -147,12 +147,13 @@ void replica_peer_closed(struct replica *replica, uint64_t id)
     struct peer *peer = peers_find(replica->peers, id);
 
     if (peer != NULL) {
-        peer->version[0] = '\0'; /* The peer may return with a release that reports nothing. */
+        /* The peer may reconnect with an older release that sends no reports. */
+        peer->version[0] = '\0';
     }
     replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = id});
 }
 
-/* True if the message counts towards a majority. */
+/* True if the message can contribute to a majority. */
 static bool is_counted(enum raft_message_type type)
 {
     switch (type) {
@@ -170,7 +171,7 @@ static bool is_counted(enum raft_message_type type)
     case RAFT_MSG_TRANSFER:
         return false;
     }
-    return true; /* the core refuses it */
+    return true; /* an unknown type, which the core refuses */
 }
 
 enum err replica_peer_raft(struct replica *replica, const struct raft_message *message)
@@ -181,7 +182,8 @@ enum err replica_peer_raft(struct replica *replica, const struct raft_message *m
     }
     reports_heard(replica, peer);
     if (replica->raft == NULL || (is_counted(message->type) && !members_is_member(replica, peer))) {
-        /* We have not formed, or the peer's new incarnation is not a member yet. Raft will resend. */
+        /* Drop the message, because this replica has not joined an ensemble yet or the peer's new incarnation is not a
+         * member yet. Raft will resend it. */
         return ERR_OK;
     }
     peer->empty = false;

@@ -27,7 +27,7 @@ struct login; /* the multi-step authentication of a ZooKeeper client */
 struct login_answer {
     const char *token; /* for the client; valid until the next step */
     size_t len;
-    char user[256];   /* "": another step is needed */
+    char user[256];   /* the authenticated user; empty if another step is needed */
     char reason[256]; /* why it was refused */
 };
 
@@ -35,7 +35,7 @@ struct login_answer {
 struct replica_identity {
     uint64_t id;
     uint64_t incarnation;
-    bool formed; /* false: the fields below are not set, the folder is empty */
+    bool formed; /* If false, the data folder is empty and the fields below are not set. */
     uint8_t ensemble[ENSEMBLE_ID_BYTES];
     struct raft_members founders; /* the members of log entry 1 */
     int64_t founded_ns;           /* time of log entry 1 */
@@ -46,7 +46,7 @@ struct replica_hello {
     uint64_t id;
     uint64_t incarnation;
     uint8_t ensemble[ENSEMBLE_ID_BYTES];
-    size_t ensemble_len; /* ENSEMBLE_ID_BYTES, or 0: the sender's data folder is empty */
+    size_t ensemble_len; /* ENSEMBLE_ID_BYTES, or 0 if the sender's data folder is empty */
     /* index of the newest configuration that the sender knows to be committed; 0: none */
     uint64_t members_index;
     uint32_t feature_level; /* the highest level that the sender supports */
@@ -86,28 +86,30 @@ struct save_state {
 
 #define PEER_HAS_OTHER_KEY "it has a different key" /* a result of peer_trouble */
 
-/* The callbacks of the environment. None calls back into the replica. */
+/* The callbacks of the environment. No callback calls into the replica. */
 struct replica_env {
     void *context;
-    /* Sends a message to another replica. Drops it if the connection is down; Raft and resends cope with that. */
+    /* Sends a message to another replica. The message is dropped if the connection is down. Raft and the other senders
+     * recover by resending. */
     void (*peer_send_raft)(void *context, const struct raft_message *message);
     void (*peer_send)(void *context, uint64_t replica, const Wire__PeerMessage *message);
-    /* Sends the messages queued for other replicas now instead of at the end of the turn. NULL: none are queued. */
+    /* Sends the messages queued for other replicas now instead of at the end of the turn. This callback is NULL if the
+     * environment does not queue messages. */
     void (*peer_flush)(void *context);
     bool (*peer_is_connected)(void *context, uint64_t replica);
-    /* Returns why the connection to the replica is down, as plain text (text_plain); "": it is up, or the reason is
-     * unknown. Valid until the next event. May be NULL. */
+    /* Returns the reason why the connection to the replica is down, as plain text (text_plain). Returns "" if the
+     * connection is up or the reason is unknown. The text is valid until the next event. This callback may be NULL. */
     const char *(*peer_trouble)(void *context, uint64_t replica);
     /* True if fewer than FORWARD_UNSENT_BYTES_MAX bytes to the replica are unsent. */
     bool (*peer_has_room)(void *context, uint64_t replica);
-    /* Packs a message at once and sends it to a client. Above SEND_QUEUE_BYTES_MAX the environment closes the
-     * connection and calls client_closed in a later turn. */
+    /* Packs a message at once and sends it to a client. If the send queue exceeds SEND_QUEUE_BYTES_MAX, the environment
+     * closes the connection and calls client_closed in a later turn. */
     void (*client_send)(void *context, struct client_conn *conn, const Wire__ToClient *message);
     /* Like client_send, for a ZooKeeper client: sends the bytes unchanged. */
     void (*client_send_bytes)(void *context, struct client_conn *conn, const void *bytes,
                               size_t len);
-    /* True if few bytes to the client are unsent. With `for_large`, the unsent large answers of all clients must also
-     * be few. */
+    /* True if the client's send queue is short. If `for_large` is set, the unsent large answers of all clients must
+     * also be within their limit. */
     bool (*client_has_room)(void *context, struct client_conn *conn, bool for_large);
     /* Closes the connection after sending the queued data. `reason` goes into the log line. */
     void (*client_close)(void *context, struct client_conn *conn, const char *reason);
@@ -118,31 +120,34 @@ struct replica_env {
     enum err (*log_read)(void *context, uint64_t index, size_t bytes_max, size_t count_max,
                          struct raft_entry **out, size_t *out_count);
     enum err (*log_term)(void *context, uint64_t index, uint64_t *out_term);
-    /* log_index_of_bytes and log_thread_compact. Compaction spares the entries that a running snapshot needs. */
+    /* These correspond to log_index_of_bytes and log_thread_compact. Compaction keeps the entries that a running
+     * snapshot transfer needs. */
     uint64_t (*log_index_of_bytes)(void *context, uint64_t bytes);
     void (*log_compact)(void *context, uint64_t index);
     /* The store (store_is_full, store_poll, store_disk_space). */
     bool (*store_is_full)(void *context);
     void (*store_poll)(void *context, uint64_t now_ms, uint64_t log_bytes);
     void (*disk_space)(void *context, uint64_t *out_total, uint64_t *out_free);
-    /* The ensemble has formed: append log entry 1 (term 1, type MEMBERS, identity->founders,
-     * founded_ns) durably, then make `identity` durable, then call replica_start in a later turn. */
+    /* Called when the ensemble has formed. The environment must durably append log entry 1 (term 1, type MEMBERS,
+     * identity->founders, founded_ns), then make `identity` durable, then call replica_start in a later turn. */
     void (*formed)(void *context, const struct replica_identity *identity);
     /* Sets the replicas to dial. The list may include this replica. */
     void (*members)(void *context, const struct raft_members *members);
-    /* Sends the peer a snapshot; replica_snapshot_ended reports the end. No effect while one is being sent. */
+    /* Starts sending a snapshot to the peer. The environment calls replica_snapshot_ended when the transfer is over.
+     * Does nothing while a snapshot is already being sent. */
     void (*snapshot_wanted)(void *context, uint64_t replica);
     /* Fills the zeroed *out with the facts that the four-letter words report. */
     void (*host)(void *context, struct replica_host *out);
     /* Saves a snapshot to a file for an admin. Returns ERR_BUSY if another save is running, or the error that ended
-     * this one. NULL: not supported. */
+     * this save. This callback is NULL if saving is not supported. */
     enum err (*save)(void *context, const Wire__Save *wanted, struct save_state *out);
     /* Writes `count` random bytes. */
     void (*random)(void *context, void *to, size_t count);
-    /* CLOCK_MONOTONIC in microseconds, only for struct stats. NULL: the time of the turn is used. */
+    /* Returns CLOCK_MONOTONIC in microseconds, for statistics only. If this callback is NULL, the time of the current
+     * turn is used. */
     uint64_t (*clock_us)(void *context);
-    /* Processes one SASL token of a client; *login is NULL at the first step. ERR_ACCESS: refused; ERR_MEMORY.
-     * NULL: SASL is not set up. */
+    /* Processes one SASL token of a client. *login is NULL at the first step. Fails with ERR_ACCESS if the login is
+     * refused, or with ERR_MEMORY. This callback is NULL if SASL is not configured. */
     enum err (*login_step)(void *context, struct login **login, const void *token, size_t len,
                            struct login_answer *out);
     void (*login_free)(void *context, struct login *login);
@@ -153,9 +158,9 @@ struct replica_env {
     void (*fail)(void *context, enum err err, const char *what);
 };
 
-/* The options for ZooKeeper clients. All zeros: ZooKeeper's defaults. */
+/* The options for ZooKeeper clients. A zeroed struct selects ZooKeeper's defaults. */
 struct zk_options {
-    uint32_t timeout_ms_min;   /* shortest session timeout; 0: 4 s */
+    uint32_t timeout_ms_min;   /* shortest session timeout; 0 means 4 s */
     uint32_t timeout_ms_max;   /* 0: 40 s */
     uint32_t packet_bytes_max; /* jute.maxbuffer; 0: ZK_PACKET_BYTES_MAX */
     /* Concurrent ZooKeeper clients per address; 0: no limit. */
@@ -165,12 +170,16 @@ struct zk_options {
     char super_digest[ZK_SUPER_DIGEST_BYTES_MAX + 1]; /* user:BASE64 of the superuser; "": none */
     /* A superuser authenticated by SASL or a certificate: SCHEME:NAME. */
     char super_user[ZK_SUPER_DIGEST_BYTES_MAX + 1];
-    bool reconfig_enabled; /* clients that may write /zookeeper/config may change the members */
-    /* The ACL that ZooKeeper clients see on nodes of other clients, as text; "": open to all. */
+    /* allows clients with write access to /zookeeper/config to change the members */
+    bool reconfig_enabled;
+    /* The ACL, as text, that ZooKeeper clients see on nodes created by native clients. If empty, such nodes are open to
+     * all. */
     char default_acl[ZK_DEFAULT_ACL_BYTES_MAX + 1];
     bool has_certificates; /* clients can authenticate with a certificate */
-    bool enforce_quota;    /* quotas below /zookeeper/quota warn and refuse, else they only count */
-    bool read_only;        /* without a leader, clients that ask for read-only mode may read */
+    /* If false, the quotas below /zookeeper/quota only count usage, and neither warn nor refuse. */
+    bool enforce_quota;
+    /* clients that request read-only mode may read while there is no leader */
+    bool read_only;
 };
 
 struct replica_options {
@@ -180,11 +189,13 @@ struct replica_options {
     uint32_t heartbeat_ms;
     uint32_t election_min_ms;
     uint32_t election_max_ms;
-    uint64_t log_keep_bytes; /* log kept for members that fall behind */
+    uint64_t log_keep_bytes; /* how much log is retained for members that fall behind */
     uint32_t feature_level;  /* the highest level that this replica advertises */
-    uint64_t file_bytes_max; /* the largest file that its clients may write; 0: FILE_BYTES_MAX */
-    uint32_t reap_ms;        /* interval of the leader's search for expired nodes; 0: never */
-    bool join;               /* wait to join an ensemble; do not create one */
+    /* The largest file that this replica's clients may write. 0 means FILE_BYTES_MAX. */
+    uint64_t file_bytes_max;
+    /* interval between the leader's searches for expired nodes; 0 disables them */
+    uint32_t reap_ms;
+    bool join; /* wait to join an ensemble; do not create one */
     /* The advertised host:port for clients; "": no TCP. */
     char clients_at[ADDRESS_BYTES_MAX + 1];
     struct zk_options zookeeper;

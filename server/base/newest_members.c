@@ -50,7 +50,7 @@ enum err newest_members_find(struct tree *tree, const struct raft_members *found
     enum err err =
         tree_members_get(tree, &index, &bytes) ? take(out, index, bytes.data, bytes.len) : ERR_OK;
     buffer_done(&bytes);
-    out->before.count = 0; /* Applied entries are never truncated. */
+    out->before.count = 0; /* No fallback is needed, because applied entries are never truncated. */
     if (err != ERR_OK) {
         return err;
     }

@@ -10,7 +10,8 @@
 struct newest_members {
     struct raft_members members;
     uint64_t index; /* index of the entry that holds the members */
-    /* the previous members, restored if that entry is truncated; count 0: it is committed */
+    /* The previous members, which apply again if the entry at `index` is truncated. Empty if that entry is
+     * committed. */
     struct raft_members before;
     uint64_t before_index;
 };
@@ -19,14 +20,14 @@ struct newest_members {
 typedef enum err log_read_fn(void *context, uint64_t index, size_t bytes_max, size_t count_max,
                              struct raft_entry **out, size_t *out_count);
 
-/* The newest members in the log up to `last_index`, else in the tree, else the founders. Errors of `read`;
- * ERR_MALFORMED. */
+/* Finds the newest member list. Looks in the log up to `last_index`, then in the tree, and falls back to `founders`.
+ * Fails with ERR_MALFORMED or with an error of `read`. */
 enum err newest_members_find(struct tree *tree, const struct raft_members *founders,
                              uint64_t last_index, log_read_fn *read, void *context,
                              struct newest_members *out);
 
-/* True if this folder belongs to the only voter, so that no other replica relies on its votes and
- * acknowledgements. False if the log has lost an entry that may have added voters. */
+/* True if this data folder belongs to the only voter. In that case no other replica relies on its votes and
+ * acknowledgements. Returns false if the log has lost an entry that may have added voters. */
 bool newest_members_is_alone(const struct newest_members *newest, const struct log_state *state,
                              const struct replica_identity *identity);
 

@@ -73,7 +73,7 @@ enum err replica_propose(const struct replica *replica, const void *bytes, size_
 
 enum err replica_propose_entry(const struct replica *replica, struct raft_entry *entry)
 {
-    /* An entry that has an index is shared with the log and must not change. */
+    /* An entry that already has an index is shared with the log and must not change, so propose a copy. */
     if (entry->index != 0) {
         return replica_propose(replica, entry->data, entry->len);
     }

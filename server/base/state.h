@@ -15,25 +15,25 @@
 
 /* server/ensemble/member_changes.c */
 struct member_changes {
-    uint64_t due_ms; /* time of the next check for a due change */
+    uint64_t due_ms; /* when to check next whether a membership change is due */
 };
 
 /* server/ensemble/members.c */
 struct members {
     uint64_t index;     /* the members entry that the peers were built from */
-    bool peers_changed; /* since env.members was last called */
+    bool peers_changed; /* the peers have changed since the last call of env.members */
     bool has_left;
 };
 
 /* server/ensemble/reap.c */
 struct reaper {
     uint64_t expire_ms;     /* time of the next check of the histories */
-    uint64_t expire_ino;    /* that check begins at this ino, so that every history is checked */
+    uint64_t expire_ino;    /* the next check starts at this ino, so that no history is skipped */
     uint64_t expire_age_ms; /* age in the proposed ExpireOp; 0: none is pending */
     uint64_t due_ms;        /* time of the next part of a search */
     uint64_t after;         /* the search continues after this ino */
     uint64_t age_ms;        /* the ensemble's age as last read from the tree */
-    uint64_t age_seen_ms;   /* when that value was first seen; 0: not yet */
+    uint64_t age_seen_ms;   /* when age_ms was first read with this value, or 0 */
 };
 
 /* server/ensemble/reconfig.c */
@@ -47,7 +47,7 @@ struct upkeep {
     uint64_t compact_due_ms;
     bool low_space;         /* the local disk is nearly full */
     bool refuses_growth;    /* this leader's disk is low, and no replica with space can lead */
-    uint64_t slow_ms;       /* time of the last handover for a slow disk; 0: never */
+    uint64_t slow_ms;       /* when leadership was last handed over because of a slow disk, or 0 */
     uint64_t leader_commit; /* the commit index at the last check */
     uint64_t stuck_index;   /* the applied index, unchanged since stuck_ms */
     uint64_t stuck_ms;
@@ -110,7 +110,8 @@ struct replica {
 
     struct zk *zk;             /* server/zk */
     struct buffer default_acl; /* zk_default_acl of the configuration */
-    /* default_acl is explicitly open: file modes do not restrict our ZooKeeper clients */
+    /* True if default_acl is explicitly open to all. File modes then do not restrict this replica's ZooKeeper
+     * clients. */
     bool is_free_of_modes;
 
     struct replica_loop *loop; /* server/replica_internal.h */
@@ -127,21 +128,21 @@ void replica_read_ends(struct replica *replica, unsigned kind, uint64_t begin_us
 
 /* ---- access to the consensus core ---- */
 
-/* An entry's time may be earlier than the previous entry's only by this much or more. A smaller step back is replaced
- * by the previous entry's time (raft_event). */
+/* The smallest step back in time that is allowed between two consecutive entries. If the clock has gone back by less,
+ * the new entry gets the time of the previous entry (raft_event). */
 #define TIME_BACK_NS INT64_C(1000000000)
 
 /* The purpose of a read index request, stored in the top byte of its context. */
 enum read_purpose {
-    READ_FOR_SERVING = 1, /* once, to serve after the start */
+    READ_FOR_SERVING = 1, /* requested once after the start, before serving clients */
     READ_FOR_CLIENT = 2,  /* a SyncRead; the rest of the context is the number of the wait */
-    READ_FOR_TOUCH = 3,   /* the rest is the number of the touch round */
+    READ_FOR_TOUCH = 3,   /* the rest of the context is the number of the touch round */
 };
 /* A read index is requested again after this time, because the request or its answer may be lost. */
 #define READ_AGAIN_MS      500u
 #define READ_PURPOSE_SHIFT 56u
 
-/* Hands one event to the core with the time of this turn; ERR_MEMORY ends the process. */
+/* Passes one event to the Raft core, with the time of this turn. If the core runs out of memory, the process exits. */
 enum err replica_step(const struct replica *replica, struct raft_event *event);
 /* Like replica_step, for an event that the core cannot refuse or whose refusal needs no reaction. Does nothing before
  * replica_start. */
@@ -149,7 +150,7 @@ void replica_signal(const struct replica *replica, struct raft_event event);
 /* Asks the core for a read index. */
 enum err replica_ask_read_index(const struct replica *replica, enum read_purpose purpose,
                                 uint64_t number);
-/* Packs a command into a new log entry, with one reference for the caller. ERR_TOO_BIG, ERR_MEMORY. */
+/* Packs a command into a new log entry, with one reference for the caller. Fails with ERR_TOO_BIG or ERR_MEMORY. */
 enum err replica_pack(const Wire__Command *command, struct raft_entry **out);
 /* Appends a packed command to the log if this is the leader. */
 enum err replica_propose(const struct replica *replica, const void *bytes, size_t len);

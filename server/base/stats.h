@@ -8,22 +8,24 @@
 
 #include "common/histogram.h"
 
-#define STATS_OPERATIONS 32u              /* more than the highest number in Op of wire.proto */
-#define STATS_READS      32u              /* more than the highest number in Request */
+/* greater than the highest field number in Op (wire.proto) */
+#define STATS_OPERATIONS 32u
+#define STATS_READS      32u              /* greater than the highest field number in Request */
 #define STATS_SLOW       16u              /* slow changes that are remembered */
 #define STATS_SLOW_US    UINT64_C(100000) /* a change that takes this long is slow */
 #define STATS_LARGE      8u               /* large directories that are remembered */
-#define STATS_LARGE_MIN  1000u            /* children of a large directory */
+#define STATS_LARGE_MIN  1000u            /* minimum number of children of a large directory */
 
 /* A change that was slow. */
 struct stats_slow {
     uint64_t at_ms;      /* monotonic; 0: none */
-    uint64_t us;         /* from its arrival to its answer */
-    uint64_t offered_us; /* part of `us` until a leader had the change */
-    uint64_t agreed_us;  /* next part, until this replica knew that a majority had it on disk */
-    uint64_t ino;        /* the changed node */
-    uint32_t operation;  /* field number in Op of wire.proto */
-    char client[128];    /* the client's address */
+    uint64_t us;         /* time from the request's arrival to its answer */
+    uint64_t offered_us; /* the part of `us` before the change reached a leader */
+    /* the next part of `us`, until this replica knew that a majority had saved the change */
+    uint64_t agreed_us;
+    uint64_t ino;       /* the changed node */
+    uint32_t operation; /* field number of the operation in message Op (wire.proto) */
+    char client[128];   /* the client's address */
 };
 
 /* A directory that has many children. */
@@ -33,21 +35,24 @@ struct stats_large {
 };
 
 struct stats {
-    struct histogram sync;                        /* write and fdatasync of each log group */
-    struct histogram commit;                      /* on a leader: from the append to a majority */
-    struct histogram apply;                       /* applying each group of committed entries */
-    struct histogram operation[STATS_OPERATIONS]; /* changes of our clients, by number in Op */
-    uint64_t reads;                               /* requests that change nothing */
-    struct histogram read[STATS_READS];           /* samples 1 read in 16, by number in Request */
-    /* when applying the newest group of committed entries began */
+    struct histogram sync; /* write and fdatasync of each log group */
+    /* on a leader, the time from an append until a majority has saved it */
+    struct histogram commit;
+    struct histogram apply; /* applying each group of committed entries */
+    /* latency of our clients' changes, indexed by field number in Op */
+    struct histogram operation[STATS_OPERATIONS];
+    uint64_t reads; /* requests that change nothing */
+    /* latency of 1 read in 16, indexed by field number in Request */
+    struct histogram read[STATS_READS];
+    /* when this replica began to apply the newest group of committed entries */
     uint64_t apply_begin_us;
-    struct stats_slow slow[STATS_SLOW]; /* a ring: the next one goes to slow_next */
+    struct stats_slow slow[STATS_SLOW]; /* a ring buffer; slow_next is the next slot */
     uint32_t slow_next;
-    /* the largest directories that have changed; children 0: unused */
+    /* The largest directories among those that have changed. A slot with 0 children is unused. */
     struct stats_large large[STATS_LARGE];
 };
 
-/* Returns the i-th newest slow change, from 0. Its at_ms is 0 if there were fewer. */
+/* Returns the i-th newest slow change, counting from 0. If there is no such change, at_ms in the result is 0. */
 static inline const struct stats_slow *stats_slow(const struct stats *stats, uint32_t i)
 {
     return &stats->slow[(stats->slow_next - 1 - i) % STATS_SLOW];

@@ -23,24 +23,26 @@ struct tree_result;
 struct client_protocol {
     /* If true, reading from a client pauses until its session is open. */
     bool needs_session;
-    /* The open or attach was applied or refused. If it was refused, client->session is 0. */
+    /* Called when a request to open or attach to a session was applied or refused. After a refusal, client->session is
+     * 0. */
     void (*opened)(struct replica *replica, struct client *client,
                    const struct tree_result *result);
-    /* The command `call` was applied. The client's own close is the last command reported. If `tell_me` is true, the
-     * client has received the changes as events. */
+    /* Called when the command `call` was applied. No command is reported after the client's own close. If `tell_me` is
+     * true, the client has received the changes as events. */
     void (*applied)(struct replica *replica, struct client *client, uint64_t call,
                     const struct tree_result *result, bool tell_me);
-    /* The leader has confirmed that the client was alive at the ping with this number. NULL: the protocol has no
-     * numbered pings. */
+    /* Called when the leader has confirmed that the client was alive at the ping with this number. The callback is NULL
+     * if the protocol does not number its pings. */
     void (*confirmed)(struct replica *replica, struct client *client, uint64_t ping);
-    /* The membership change that the client requested has begun (ERR_OK) or was refused. */
+    /* Called when the membership change that the client requested has begun (ERR_OK) or was refused. */
     void (*members_answered)(struct replica *replica, struct client *client, uint64_t call,
                              enum err err);
-    /* The connection has closed. Frees client->own and ends the client's waits. */
+    /* Called when the connection has closed. The callback frees client->own and cancels the client's waits. */
     void (*closed)(struct replica *replica, struct client *client);
 };
 
-/* Connections move: CONNECTED -(first message)-> GREETED -(open, applied)-> ATTACHED. */
+/* A connection starts as CONNECTED. It becomes GREETED with its first message, and ATTACHED when its request to open a
+ * session is applied. */
 enum client_phase {
     CLIENT_CONNECTED,
     CLIENT_GREETED,
@@ -61,7 +63,8 @@ struct client {
     uint64_t reads;          /* number of reads requested */
     uint64_t session;        /* 0: none */
     uint64_t epoch;          /* the epoch in which the client attached to the session */
-    /* number of the epoch's newest command, if the protocol does not number commands */
+    /* Number of the client's newest command in this epoch. Used only if the protocol does not number commands
+     * itself. */
     uint64_t sequence;
     uint64_t ping;  /* number of the newest ping; 0: none yet */
     size_t waiting; /* pending requests, waits and commands */
@@ -81,27 +84,28 @@ struct clients {
     uint64_t sessions_full_due_ms; /* earliest time for the next warning about too many sessions */
 };
 
-struct clients *clients_new(void); /* NULL: no memory */
+struct clients *clients_new(void); /* Returns NULL if out of memory. */
 /* Also frees all remaining clients. */
 void clients_free(struct replica *replica);
 
 /* ---- for the network layer ---- */
 
-/* Fills in the origin, except the address, of a client that has authenticated with the key `name`. False: no such
- * key. */
+/* Fills in the origin, except the address, of a client that has authenticated with the key `name`. Returns false if
+ * there is no such key. */
 bool client_origin_of_key(struct replica *replica, const char *name, struct client_origin *out);
 
-/* Gets the secret that a client must know to authenticate with the key `name`. Returns the key's id; 0: no such key. */
+/* Gets the secret that a client must know to authenticate with the key `name`. Returns the key's id, or 0 if there is
+ * no such key. */
 uint64_t client_secret_of_key(struct replica *replica, const char *name,
                               uint8_t secret[KEY_SECRET_BYTES]);
 
-/* NULL: no memory or CONNECTIONS_MAX. */
+/* Returns NULL if out of memory or if CONNECTIONS_MAX is reached. */
 struct client *client_opened(struct replica *replica, struct client_conn *conn,
                              const struct client_origin *origin);
 /* The connection has closed, for any reason. Frees `client`. */
 void client_closed(struct replica *replica, struct client *client);
-/* True if this client, or all writers together, have too much pending. The caller then stops reading until
- * replica_env.client_resume. */
+/* True if this client, or all writing clients together, have too much work pending. The caller must then stop reading
+ * from the client until replica_env.client_resume is called. */
 bool client_is_full(struct replica *replica, struct client *client);
 
 /* ---- for the protocols ---- */
@@ -110,7 +114,7 @@ bool client_is_full(struct replica *replica, struct client *client);
 void client_add_pending(struct client *client, size_t bytes);
 /* Undoes client_add_pending. `client` may be NULL if it has disconnected. */
 void client_remove_pending(struct replica *replica, struct client *client, size_t bytes);
-/* Marks the client's session as alive. Any message counts. */
+/* Marks the client's session as alive. Any message from the client is a sign of life. */
 void client_touch(struct replica *replica, struct client *client);
 /* Sends the bytes to a ZooKeeper client at once. Handlers reply through zk_client.c instead. */
 void client_send_bytes(struct replica *replica, struct client *client, const void *bytes,

@@ -46,14 +46,15 @@ uint64_t command_file_bytes_max(const struct replica *replica)
 {
     uint64_t bytes = replica->options.file_bytes_max;
     uint64_t packet_bytes = replica->options.zookeeper.packet_bytes_max;
-    /* Mounts must be able to write the nodes that ZooKeeper clients made. */
+    /* The limit is at least the ZooKeeper packet size, because mounts must be able to write the nodes that ZooKeeper
+     * clients created. */
     bytes = packet_bytes > bytes ? packet_bytes : bytes;
     bool is_more = bytes > FILE_BYTES_MAX && tree_feature_level(replica->tree) >= FEATURE_FILES;
     return is_more ? bytes : FILE_BYTES_MAX;
 }
 
-/* Mounts use these names for virtual files. A node with such a name would be unreachable there, and would keep its
- * directory from being removed. */
+/* True for the names that mounts use for virtual files. A node with such a name would be unreachable in a mount, and
+ * would prevent the removal of its directory. */
 static bool is_reserved(const Wire__Address *at)
 {
     static const char *const names[] = {".znode-data", ".quorumfs"};
@@ -98,9 +99,9 @@ static uint64_t bytes_of_write(struct replica *replica, const Wire__WriteOp *op)
     return bytes < touched ? bytes : touched;
 }
 
-/* True if a transaction is too large to hold in memory as a whole. From FEATURE_POSIX on, the tree limits its size,
- * identically on all replicas. At lower levels the admitting replica must do so: 4,096 small patches could take 4
- * GiB. */
+/* True if a transaction is too large to hold in memory as a whole. From FEATURE_POSIX on, the tree limits the size of
+ * transactions, identically on all replicas. At lower feature levels the replica that receives the request must check
+ * the size, because 4,096 small patches could need 4 GiB. */
 static bool is_too_large_for_memory(struct replica *replica, const Wire__Op *op)
 {
     uint64_t bytes = 0;
@@ -122,7 +123,8 @@ enum err command_check_op(struct replica *replica, const Wire__Op *op)
     if (tree_op_makes_name(op, is_reserved)) {
         return ERR_BAD_NAME;
     }
-    /* From FEATURE_LARGE on, transactions use stages too, and the tree validates the write. */
+    /* Refuse staged data if large files are not configured. From FEATURE_LARGE on this check is skipped, because
+     * transactions use stages too, and the tree validates the final write. */
     if (level >= FEATURE_FILES && level < FEATURE_LARGE && op->body_case == WIRE__OP__BODY_STAGE &&
         !op->stage->drop && command_file_bytes_max(replica) <= FILE_BYTES_MAX) {
         return ERR_FILE_TOO_BIG;
@@ -135,7 +137,7 @@ enum err command_check_op(struct replica *replica, const Wire__Op *op)
 
 /* ---- proposing ---- */
 
-/* Adds the packed proposal to the table and counts it against its client. */
+/* Adds the packed proposal to the table and charges it to its client's limits. */
 static enum err add(struct replica *replica, const struct proposal *proposal)
 {
     const struct raft_entry *entry = proposal->entry;
@@ -333,7 +335,8 @@ static void session_opened(struct replica *replica, struct client *client,
         client->session = result->session;
         client->epoch = result->epoch;
         client->sequence = 0;
-        /* A new epoch has disconnected the session's previous client, but a resent open or attach keeps the epoch. */
+        /* Disconnect the session's previous client, if there still is one. Normally the new epoch has already done so,
+         * but a resent open or attach keeps the epoch. */
         if (session->client != NULL && session->client != client) {
             session->client->session = 0;
             client_end(replica, session->client, "session attached again");
@@ -358,13 +361,13 @@ static void complete(struct replica *replica, const struct proposal_key *key,
     uint64_t call = proposal->call;
     bool tell_me = proposal->tell_me;
     size_t bytes = proposal->entry->len;
-    /* A command that was resent in an old epoch may have the same sequence number. Only the client's own epoch
-     * counts. */
+    /* Ignore a result from another epoch than the client's. A command from an old epoch may have been resent with the
+     * same sequence number. */
     if (key->kind == PROPOSAL_COMMAND && client->epoch != result->epoch) {
         return;
     }
     if (result->err == ERR_OUT_OF_ORDER) {
-        return; /* The proposal is offered again, after the missing one. */
+        return; /* An earlier command is missing. This proposal will be offered again after it. */
     }
     record_latency(replica, proposal, result);
     proposals_remove(replica->proposals, proposal);

@@ -24,20 +24,23 @@ struct session_limits {
     uint32_t default_ms; /* used if the client requests no timeout */
 };
 
-/* Returns the timeout to grant for the wanted one; 0 asks for the default. */
+/* Returns the session timeout to grant to a client that requests `wanted_ms`. A request of 0 selects the default. */
 uint32_t session_clamp(uint32_t wanted_ms, const struct session_limits *limits);
 
 struct session_request {
     uint64_t session;             /* 0: open a new session */
     ProtobufCBinaryData password; /* the existing session's password; PASSWORD_BYTES */
-    /* NONCE_BYTES that identify this request if the client repeats it on another connection. Empty: it never does. */
+    /* NONCE_BYTES that identify this request if the client repeats it on another connection. Empty if the client never
+     * repeats it. */
     ProtobufCBinaryData nonce;
-    uint32_t timeout_ms; /* clamped; 0: the existing session keeps its timeout */
-    bool is_zookeeper;   /* replicas number the commands, which are applied in that order */
+    /* The timeout, already clamped. If 0, an existing session keeps its timeout. */
+    uint32_t timeout_ms;
+    /* If true, the replicas assign the commands' sequence numbers, and the commands are applied in that order. */
+    bool is_zookeeper;
 };
 
-/* Proposes the open or attach; client_protocol.opened reports the outcome. ERR_LIMIT: too many sessions.
- * ERR_UNSUPPORTED, ERR_MEMORY. */
+/* Proposes to open a session or to attach to one. client_protocol.opened reports the outcome. Fails with ERR_LIMIT if
+ * there are too many sessions, or with ERR_UNSUPPORTED or ERR_MEMORY. */
 enum err session_begin(struct replica *replica, struct client *client,
                        const struct session_request *request);
 
@@ -50,25 +53,25 @@ struct change {
     uint64_t call;           /* identifies the request in the reply */
     bool tell_me;            /* the client wants the events of its change */
     bool is_checked;         /* command_check_op has already checked the changes being staged */
-    /* the requesting program on the client's host; empty: the client itself */
+    /* The requesting program on the client's host. Empty if the client acts for itself. */
     ProtobufCBinaryData program;
     uint32_t program_uid;
 };
 
-/* The largest data size that a client may give a node. */
+/* Returns the maximum size of the data that a client may write to a node. */
 uint64_t command_file_bytes_max(const struct replica *replica);
-/* Checks the names and size of the operation, and the free disk space. ERR_BAD_NAME, ERR_FILE_TOO_BIG, ERR_LIMIT,
- * ERR_DISK_LOW. */
+/* Checks the names and size of the operation, and the free disk space. Fails with ERR_BAD_NAME, ERR_FILE_TOO_BIG,
+ * ERR_LIMIT or ERR_DISK_LOW. */
 enum err command_check_op(struct replica *replica, const Wire__Op *op);
 
-/* Proposes the change; client_protocol.applied reports the outcome. Nothing was proposed on an error: ERR_BAD_NAME,
- * ERR_FILE_TOO_BIG, ERR_LIMIT, ERR_DISK_LOW, ERR_UNSUPPORTED, ERR_MEMORY. */
+/* Proposes the change. client_protocol.applied reports the outcome. Fails with ERR_BAD_NAME, ERR_FILE_TOO_BIG,
+ * ERR_LIMIT, ERR_DISK_LOW, ERR_UNSUPPORTED or ERR_MEMORY, and then proposes nothing. */
 enum err command_change(struct replica *replica, struct client *client,
                         const struct change *change);
-/* Closes the client's session, and its connection once the close is applied. */
+/* Closes the client's session. The connection is closed once that command is applied. */
 enum err command_close(struct replica *replica, struct client *client, uint64_t call);
 /* Closes another client's session at the given epoch. If that client attaches again before the close is applied, the
- * outcome is ERR_SESSION_MOVED. ERR_BUSY: the same kill is already pending on this replica. */
+ * outcome is ERR_SESSION_MOVED. Fails with ERR_BUSY if the same kill is already pending on this replica. */
 enum err command_kill(struct replica *replica, struct client *client, uint64_t call,
                       uint64_t session, uint64_t epoch);
 

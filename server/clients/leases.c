@@ -14,14 +14,16 @@
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
 
-#define TOUCH_MS           100u  /* touches are gathered for this long */
-#define EXPIRE_MS          100u  /* interval between deadline checks */
-#define ENDING_AGAIN_MS    1000u /* retry interval: a leader change may lose one part of a close */
-#define ENDING_PAUSE_MS    5u    /* pause between the parts of a close, to let other commands in */
+#define TOUCH_MS  100u /* interval at which active sessions are reported to the leader */
+#define EXPIRE_MS 100u /* interval between deadline checks */
+/* retry interval for one part of a close, which a leader change may lose */
+#define ENDING_AGAIN_MS    1000u
+#define ENDING_PAUSE_MS    5u /* pause between the parts of a close, to let other commands in */
 #define TOUCH_SESSIONS_MAX 8192u
 #define TOUCH_ROUNDS_MAX   256u
 
-/* A touch that the leader has received. It waits for a quorum round to confirm it. */
+/* A touch, which is a replica's list of active sessions, that the leader has received. It is confirmed after a quorum
+ * round. */
 struct touch_round {
     uint64_t replica; /* the sender; 0: free */
     uint64_t batch;
@@ -57,7 +59,7 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
 /* ---- touches ---- */
 
 /* The leader does not confirm a session whose close may already be in the log, because a confirmed session must live
- * for its whole timeout. The leader knows all such sessions. It applies the closes of earlier leaders before
+ * for its whole timeout. The leader can recognize every such session: it applies the closes of earlier leaders before
  * leader_ready is set, and it marks each session that it proposes to close. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch)
 {
@@ -73,11 +75,12 @@ void leases_take_touch(const struct replica *replica, uint64_t from, const Wire_
         if (!sessions_extend(replica->sessions, touch->sessions[i], replica->now_ms) &&
             buffer_append(&round->except, &touch->sessions[i], sizeof touch->sessions[i]) !=
                 ERR_OK) {
-            round->replica = 0; /* The next touch confirms these sessions. */
+            /* Abandon the round. The sessions are confirmed with the next touch. */
+            round->replica = 0;
             return;
         }
     }
-    /* If the core refuses, the next touch confirms the sessions. */
+    /* If the core refuses the request, the sessions are confirmed with the next touch. */
     (void)replica_ask_read_index(replica, READ_FOR_TOUCH, number);
 }
 
@@ -108,8 +111,8 @@ void leases_confirmed(struct replica *replica, uint64_t number, enum err err)
     if (round->replica == replica->identity.id) {
         leases_take_touched(replica, &touched);
     } else if (touched.n_except == 0 || tree_feature_level(replica->tree) >= FEATURE_ZOOKEEPER) {
-        /* Below FEATURE_ZOOKEEPER a replica may ignore `except`, so an answer with exceptions is not sent. The next
-         * touch then confirms the live sessions. */
+        /* Below FEATURE_ZOOKEEPER a replica may ignore `except`, so an answer that lists exceptions is not sent. The
+         * live sessions are then confirmed with the next touch. */
         replica->env.peer_send(replica->env.context, round->replica,
                                WIRE_TO_PEER(TOUCHED, .touched = &touched));
     }
@@ -148,7 +151,8 @@ static enum err propose_close(struct replica *replica, uint64_t session, uint64_
     return replica_propose_op(replica, WIRE_OP(SESSION_CLOSE, .session_close = close));
 }
 
-/* Leader: proposes to close the session. The entry has no effect if the epoch has changed by then. */
+/* Proposes to close the session. Runs on the leader. The proposal has no effect if the session's epoch changes before
+ * it is applied. */
 static bool expire(void *arg, struct session *session)
 {
     struct replica *replica = arg;
@@ -178,7 +182,7 @@ static void continue_closing(struct replica *replica)
     if (replica->leader_ready && replica->now_ms >= replica->leases->ending_due_ms &&
         tree_session_ending(replica->tree, &ending)) {
         replica->leases->ending_due_ms = replica->now_ms + ENDING_AGAIN_MS;
-        /* If refused, retried at ending_due_ms. */
+        /* If the proposal is refused, it is retried at ending_due_ms. */
         (void)propose_close(replica, ending.id, ending.epoch);
     }
 }
@@ -214,7 +218,8 @@ void leases_follow(struct replica *replica, const struct tree_result *result)
     if (old != NULL && (result->session_closed || old->epoch != result->epoch)) {
         session->client = NULL;
         old->session = 0;
-        /* commands_applied answers the client's own close, and also ends the connection. */
+        /* If the client itself requested the close, keep its connection for now. commands_applied sends the answer and
+         * then closes the connection. */
         struct proposal_key key = {
             .kind = PROPOSAL_CLOSE, .a = result->session, .b = result->epoch};
         if (proposals_find(replica->proposals, &key) == NULL) {

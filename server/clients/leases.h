@@ -8,18 +8,19 @@
 
 struct leases;
 
-struct leases *leases_new(void); /* NULL: no memory */
+struct leases *leases_new(void); /* Returns NULL if out of memory. */
 void leases_free(struct leases *leases);
 
-/* Leader: the replica `from` has heard from these sessions. Starts a quorum round that confirms the touch. */
+/* Handles a touch on the leader. The touch lists the sessions that were active on the replica `from`. Starts a quorum
+ * round to confirm them. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch);
 /* Handles the end of the quorum round `number`. */
 void leases_confirmed(struct replica *replica, uint64_t number, enum err err);
-/* The leader has confirmed sessions of this replica. Notifies their clients. */
+/* Handles the leader's confirmation of this replica's sessions, and notifies their clients. */
 void leases_take_touched(struct replica *replica, const Wire__Touched *touched);
 /* Updates the session table after an entry was applied. */
 void leases_follow(struct replica *replica, const struct tree_result *result);
-/* Copies the current state of a session from the tree to the session table. ERR_MEMORY ends the process. */
+/* Copies the current state of a session from the tree to the session table. If memory runs out, the process exits. */
 enum err leases_take_session(struct replica *replica, const struct tree_session *from);
-/* Returns the time at which to call it again. */
+/* Does the periodic work on sessions. Returns the time at which the next call is due. */
 uint64_t leases_turn(struct replica *replica);

@@ -6,16 +6,16 @@
 
 #include "server/base/state.h"
 
-/* Asks the leader for `change` or `reconfig` on behalf of a client; the other must be NULL.
- * client_protocol.members_answered reports the outcome, possibly before this call returns. ERR_NO_LEADER, ERR_LIMIT:
- * nothing was sent. */
+/* Sends `change` or `reconfig` to the leader on behalf of a client. Exactly one of the two must not be NULL.
+ * client_protocol.members_answered reports the outcome, possibly before this call returns. Fails with ERR_NO_LEADER or
+ * ERR_LIMIT, and then sends nothing. */
 enum err member_requests_begin(struct replica *replica, struct client *client, uint64_t call,
                                Wire__MembersChange *change, Wire__Reconfig *reconfig);
 void member_requests_client_closed(struct replica *replica, const struct client *client);
 /* Times out the requests that the leader has not answered. */
 void member_requests_turn(struct replica *replica);
 
-/* Handles a request from another replica, which believes that this replica is the leader. ERR_MALFORMED. */
+/* Handles a request from another replica that believes this replica to be the leader. Fails with ERR_MALFORMED. */
 enum err member_requests_take(struct replica *replica, uint64_t from, const Wire__MembersAsk *ask);
 /* Handles the leader's reply. */
 void member_requests_answered(struct replica *replica, const Wire__MembersTold *reply);

@@ -31,9 +31,10 @@ struct proposals {
     size_t bytes;
     uint64_t scanned_ms; /* time of the last scan for overdue proposals */
     uint64_t last_offer;
-    uint64_t round;           /* differs after each restart */
-    uint64_t paused_until_ms; /* the leader had no room: offer nothing before this time */
-    bool any_new;             /* proposals were added since the last turn */
+    uint64_t round; /* number of the current round of offers; differs after each restart */
+    /* No offers are made before this time, because the leader had no room. */
+    uint64_t paused_until_ms;
+    bool any_new; /* proposals were added since the last turn */
 };
 
 /* ---- the table ---- */
@@ -54,7 +55,7 @@ struct proposal *proposals_find(struct proposals *proposals, const struct propos
     return proposal;
 }
 
-/* Takes the proposal from its client and releases its command. It keeps its place in the table. */
+/* Detaches the proposal from its client and releases its command. The proposal keeps its position in the table. */
 static void release(struct proposals *proposals, struct proposal *proposal)
 {
     LIST_REMOVE(proposal, in_client);
@@ -79,7 +80,7 @@ void proposals_free(struct proposals *proposals)
     free(proposals);
 }
 
-/* Adds an empty row at the end of the table. NULL: no memory. */
+/* Adds an empty row at the end of the table. Returns NULL if out of memory. */
 static struct proposal *row_new(struct proposals *proposals, const struct proposal_key *key)
 {
     struct proposal *row = calloc(1, sizeof *row);
@@ -104,7 +105,8 @@ enum err proposals_add(struct proposals *proposals, const struct proposal *propo
 
     if (row != NULL) {
         release(proposals, row);
-        proposals->unsent_from = proposals->all; /* the replaced row may be anywhere */
+        /* The replaced row may be anywhere in the table, so the next turn must scan from the start. */
+        proposals->unsent_from = proposals->all;
     } else if ((row = row_new(proposals, &proposal->key)) == NULL) {
         return ERR_MEMORY;
     }
@@ -178,8 +180,9 @@ bool proposals_any_new(const struct proposals *proposals)
 
 /* ---- on the leader ---- */
 
-/* Commands must stay in order. If a new lock request were applied before the preceding unlock, the lock would end up
- * without a holder. Reordered commands of a ZooKeeper client would wait for OFFER_AGAIN_MS. */
+/* After one refusal, all later commands of the round are refused too, because commands must stay in order. If a new
+ * lock request were applied before the preceding unlock, the lock would end up without a holder. Reordered commands of
+ * a ZooKeeper client would be delayed by OFFER_AGAIN_MS. */
 enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
                                 const Wire__Forward *forward)
 {

@@ -38,8 +38,8 @@ struct proposal {
     struct proposal_key key;
     struct client *client;
     uint64_t call;            /* identifies the request in the reply */
-    bool tell_me;             /* the client wants the events too */
-    uint64_t sent_ms;         /* when last offered to a leader; 0: not offered */
+    bool tell_me;             /* the client wants the events of its own change */
+    uint64_t sent_ms;         /* when it was last offered to a leader; 0 if it is not offered */
     uint64_t offer;           /* number of that offer; offers are numbered consecutively */
     uint64_t since_us;        /* arrival time (replica_clock_us) */
     uint32_t operation;       /* field number in Op */
@@ -48,13 +48,13 @@ struct proposal {
     UT_hash_handle hh;
 };
 
-/* `seed` must differ after each restart. NULL: no memory. */
+/* `seed` must differ after each restart. Returns NULL if out of memory. */
 struct proposals *proposals_new(uint64_t seed);
 /* Call after all clients are dropped. */
 void proposals_free(struct proposals *proposals);
 
-/* Copies `proposal` and takes a reference to its entry. If the client has resent a command, the copy replaces the
- * proposal with the same key and keeps its position. ERR_MEMORY: nothing has changed. */
+/* Copies `proposal` into the table and takes a reference to its entry. If the client has resent a command, the copy
+ * replaces the proposal with the same key and keeps its position. Fails with ERR_MEMORY, and then changes nothing. */
 enum err proposals_add(struct proposals *proposals, const struct proposal *proposal);
 /* NULL: none. */
 struct proposal *proposals_find(struct proposals *proposals, const struct proposal_key *key);
@@ -65,11 +65,12 @@ void proposals_remove(struct proposals *proposals, struct proposal *proposal);
 /* Removes all proposals of a disconnected client. Calls no callback. */
 void proposals_drop_client(struct proposals *proposals, struct client *client);
 
-/* Marks the proposals whose latest offer number is >= `offer` to be offered again, in order. */
+/* Marks proposals so that they are offered again, in order. This applies to each proposal whose latest offer has the
+ * number `offer` or higher. */
 void proposals_unsend(struct proposals *proposals, uint64_t offer);
 
-/* Calls each(), in order of admission, for the proposals not offered in the last `again_ms`, until it returns false.
- * Marks the accepted proposals as offered now. */
+/* Calls each() for the proposals that were not offered in the last `again_ms`, in order of arrival. Stops when each()
+ * returns false. The proposals that each() accepts are marked as offered at `now_ms`. */
 void proposals_offer(struct proposals *proposals, uint64_t now_ms, uint64_t again_ms,
                      bool (*each)(void *arg, const struct proposal *proposal), void *arg);
 
@@ -82,13 +83,14 @@ bool proposals_any_new(const struct proposals *proposals);
 
 /* Offers all proposals again, because earlier offers to a leader may be lost. */
 void proposals_offer_again(const struct replica *replica);
-/* Offers the pending proposals to the leader. Returns the time at which to call it again; UINT64_MAX: no deadline. */
+/* Offers the pending proposals to the leader. Returns the time at which the next call is due, or UINT64_MAX if there is
+ * no deadline. */
 uint64_t proposals_turn(struct replica *replica);
 /* Handles the leader's refusal of one offer and all later ones. */
 void proposals_take_refusal(const struct replica *replica, uint64_t from,
                             const Wire__ForwardRefused *refused);
 
-/* Proposes the commands that a follower forwarded. Once one is refused, all later ones are refused too, including
- * those in flight, until the follower offers that command again. ERR_MALFORMED. */
+/* Proposes the commands that a follower has forwarded. After one command is refused, all later commands are refused
+ * too, including those in flight, until the follower offers the refused command again. Fails with ERR_MALFORMED. */
 enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
                                 const Wire__Forward *forward);

@@ -26,7 +26,7 @@
 /* A slot of the path cache. */
 struct cached_path {
     uint64_t ino;
-    uint8_t *path; /* owned; NULL: free. "" is the root */
+    uint8_t *path; /* Owned. NULL marks a free slot, and "" is the root. */
     size_t len;
     bool truncated;
 };
@@ -225,8 +225,8 @@ static const struct tree_change *removal_of(const struct entry *entry, size_t fr
     return NULL;
 }
 
-/* Looks up the path of an uncached directory in the tree. The names of directories that this entry removed come from
- * its changes. */
+/* Looks up the path of an uncached directory in the tree. Directories that this log entry has removed are no longer in
+ * the tree, so their names are taken from the entry's changes. */
 static enum err path_from_tree(const struct entry *entry, size_t from, uint64_t ino,
                                struct buffer *out)
 {
@@ -247,7 +247,8 @@ static enum err path_from_tree(const struct entry *entry, size_t from, uint64_t 
         }
     }
     if (err == ERR_OK && at == ROOT_INO) {
-        buffer_clear(out); /* The next component brings its own "/". */
+        /* Drop the root's "/", because the next component is appended with its own. */
+        buffer_clear(out);
     }
     if (err == ERR_OK && below.len > 0) {
         err = buffer_append(out, below.data, below.len);
@@ -256,7 +257,7 @@ static enum err path_from_tree(const struct entry *entry, size_t from, uint64_t 
     return err;
 }
 
-/* Sets *out to the path of `name` in the directory `ino`. Cuts a path that is too long for a record, and then sets
+/* Sets *out to the path of `name` in the directory `ino`. If the path is too long for a record, truncates it and sets
  * *out_truncated. */
 static enum err path_make(const struct entry *entry, size_t change, uint64_t ino,
                           struct node_name name, struct buffer *out, bool *out_truncated)
@@ -356,7 +357,8 @@ static enum err add_one(const struct entry *entry, size_t number)
         memcpy(record->bytes + path->len, to_path->data, to_path->len);
     }
     put(recent, record);
-    /* Cache a new directory: files are likely to be created in it next, and a lookup visits every ancestor. */
+    /* Cache the path of a new directory. Files are likely to be created in it next, and a path lookup would visit every
+     * ancestor. */
     if (change->kind == CHANGE_CREATED && change->attr.kind == NODE_DIR && !truncated) {
         cache_put(recent, change->ino, path);
     }

@@ -32,14 +32,14 @@ struct change_record {
     uint16_t path_len;
     uint16_t to_path_len; /* 0 unless renamed */
     bool exchanged;
-    bool is_pin;     /* no node has changed: the pin of the path was set or removed */
-    bool truncated;  /* a path was longer than PATH_BYTES_MAX and was cut */
+    bool is_pin;     /* the path was pinned or unpinned; no node has changed */
+    bool truncated;  /* a path was longer than PATH_BYTES_MAX and was truncated */
     uint8_t bytes[]; /* path, then to_path */
 };
 
 struct recent_changes;
 
-/* Creates a list that begins after the entry `zxid`. NULL: no memory. */
+/* Creates a list that begins after the entry `zxid`. Returns NULL if out of memory. */
 struct recent_changes *recent_changes_new(uint64_t zxid, size_t changes_max, size_t bytes_max);
 void recent_changes_free(struct recent_changes *recent);
 
@@ -51,7 +51,7 @@ void recent_changes_add(struct recent_changes *recent, struct tree *tree,
 /* Adds the record of an entry that has set or removed the pin of a path. */
 void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct node_name path);
 
-/* The record of the change that was added last. NULL: memory ran out for this change or an earlier one. */
+/* Returns the record of the most recently added change, or NULL if memory ran out for that change or an earlier one. */
 const struct change_record *recent_changes_newest(const struct recent_changes *recent);
 
 /* The position at which the list begins. Earlier changes are unknown. */

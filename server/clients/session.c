@@ -30,7 +30,7 @@ struct batch {
 struct sessions {
     struct session *all;
     size_t touched_count;
-    struct session *next; /* where the next batch begins; NULL: with the first */
+    struct session *next; /* where the next batch begins; NULL means the first session */
     uint64_t last_batch;
     struct batch batch[BATCHES_MAX];
 };
@@ -134,7 +134,7 @@ size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
     size_t wanted = sessions->touched_count < max ? sessions->touched_count : max;
     struct touched *touched = calloc(wanted, sizeof *touched);
     if (touched == NULL) {
-        return 0; /* The sessions stay touched: the next turn tries again. */
+        return 0; /* The sessions stay marked as touched, so the next turn tries again. */
     }
     uint64_t number = ++sessions->last_batch;
     struct batch *batch = &sessions->batch[number % BATCHES_MAX];
@@ -154,8 +154,8 @@ size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
         session = session->hh.next;
     }
     CHECK_OP(count, ==, wanted);
-    /* The next batch continues here. Busy sessions are touched again at once, so if every batch began with the first
-     * session, the later ones would expire. */
+    /* The next batch starts at this session. Busy sessions are touched again at once, so if every batch started at the
+     * head of the table, the sessions near its end would expire. */
     sessions->next = session;
     *batch = (struct batch){.number = number, .count = count, .touched = touched};
     *out_batch = number;
@@ -174,7 +174,7 @@ void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct s
     for (size_t i = 0; i < batch->count; i++) {
         struct touched *touched = &batch->touched[i];
         if (left_out < except.count && except.ids[left_out] == touched->id) {
-            touched->id = 0; /* marks the session as left out */
+            touched->id = 0; /* marks the session as not confirmed */
             left_out++;
         }
     }

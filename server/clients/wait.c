@@ -2,13 +2,13 @@
  *
  * Queues the waits of clients, requests read indexes from Raft, and calls the protocol back when a wait is over.
  *
- * Clients can queue hundreds of thousands of waits. So no wait is ever searched for, and a turn visits only the
+ * Clients can queue hundreds of thousands of waits. So the code never searches for a wait, and a turn visits only the
  * waits that may be over:
- *   1. One read index serves all waits that arrived before it was requested. They are queued in order of arrival.
- *   2. Waits that know their zxid are sorted by it.
- *   3. Only the first few waits for rows on disk (`cold`) are visited, because the store fetches only a few rows at a
- *      time. Each fetched row triggers another turn.
- *   4. Only the first wait of a client with a full send queue (`blocked`) is visited.
+ *   1. One read index serves all waits that arrived before it was requested. These are queued in order of arrival.
+ *   2. Waits whose zxid is known are sorted by zxid.
+ *   3. Of the waits that need rows from disk (`cold`), only the first few are visited, because the store fetches only a
+ *      few rows at a time. Each fetched row triggers another turn.
+ *   4. If a client's send queue is full (`blocked`), only its first wait is visited.
  */
 #include "server/clients/wait.h"
 
@@ -26,9 +26,9 @@ struct waits {
     struct wait_tree applying;
     struct wait_list cold;
     TAILQ_HEAD(, client) blocked; /* clients with waits in WAIT_BLOCKED */
-    size_t count;                 /* sync waits, in any place */
+    size_t count;                 /* number of wait_for_ensemble waits, in any state */
     uint64_t last;                /* the last wait number assigned */
-    uint64_t asked;               /* the newest wait number with a read index request; 0: none */
+    uint64_t asked;               /* newest wait for which a read index was requested, or 0 */
     uint64_t asked_ms;
 };
 
@@ -123,8 +123,8 @@ void wait_drop(struct replica *replica, struct wait *wait)
     }
 }
 
-/* Completes a wait whose entry is applied. Returns false if an obstacle (wait.h) delays the reply; the wait is then
- * queued until the obstacle is gone. */
+/* Completes a wait whose entry is applied. If an obstacle (wait.h) delays the reply, queues the wait until the obstacle
+ * is gone and returns false. */
 static bool end(struct replica *replica, struct wait *wait)
 {
     struct client *client = wait->client;

@@ -16,11 +16,9 @@
 struct client;
 struct replica;
 
-/*     wait_for_ensemble --> ASKS --the read index has come--+
- *                                                           v
- *     wait_for_zxid -----------------------------------> APPLIES --applied--> check() --WAIT_READY--> over()
- *                                                                             ^   |
- *                                           COLD or BLOCKED, checked again  --+   +--else--> there */
+/* The states of a wait. wait_for_ensemble starts in WAIT_ASKS, and moves to WAIT_APPLIES when the read index arrives.
+ * wait_for_zxid starts in WAIT_APPLIES. Once the awaited entry is applied, check() is called. If it returns WAIT_READY,
+ * over() is called. Otherwise the wait moves to WAIT_COLD or WAIT_BLOCKED and is checked again later. */
 enum wait_place {
     WAIT_NOWHERE,
     WAIT_ASKS,
@@ -54,13 +52,13 @@ TAILQ_HEAD(wait_list, wait);
 
 struct waits;
 
-struct waits *waits_new(void);        /* NULL: no memory */
+struct waits *waits_new(void);        /* Returns NULL if out of memory. */
 void waits_free(struct waits *waits); /* accepts NULL; all clients must be closed */
 
 /* Calls over() in a turn in which the entry `zxid` is applied. The wait counts as pending for the client. */
 void wait_for_zxid(struct replica *replica, struct client *client, uint64_t zxid,
                    struct wait *wait);
-/* Like wait_for_zxid, for everything that is committed now on any replica. */
+/* Like wait_for_zxid, but waits for all entries that are committed now on any replica. */
 void wait_for_ensemble(struct replica *replica, struct client *client, struct wait *wait);
 /* Cancels the wait because its client has disconnected. Does nothing if it is not waiting. */
 void wait_drop(struct replica *replica, struct wait *wait);
@@ -69,7 +67,7 @@ void wait_drop(struct replica *replica, struct wait *wait);
 void waits_confirmed(struct replica *replica, uint64_t number, uint64_t index, enum err err);
 /* The number of pending wait_for_ensemble calls. */
 size_t waits_count(const struct replica *replica);
-/* Call once per round. Completes the waits whose entry is applied. */
+/* Call in each round of a turn's steps. Completes the waits whose entry is applied. */
 void waits_turn(struct replica *replica);
 /* Call once per turn. Retries the waits that had an obstacle. */
 void waits_recheck(struct replica *replica);

@@ -37,8 +37,8 @@ static bool is_writer_stored(const struct tree *tree, const Wire__Op *op)
            (changes_data(op) || (tree_has_histories(tree) && changes_node(op)));
 }
 
-/* Appends `word` with '?' for characters that could end the line or move a terminal's cursor. The host must not
- * contain a space either, because a space ends that field. */
+/* Appends `word`, and replaces characters that could end the line or move a terminal's cursor with '?'. In a host name,
+ * spaces are replaced too, because a space ends the host field. */
 static size_t add_word(char *text, size_t len, const void *word, size_t word_len,
                        char first_allowed)
 {
@@ -51,7 +51,7 @@ static size_t add_word(char *text, size_t len, const void *word, size_t word_len
     return len + word_len;
 }
 
-/* Appends a decimal number. printf would take longer than building the rest of the text. */
+/* Appends a decimal number. printf is avoided because it would take longer than building all the rest of the text. */
 static size_t add_number(char *text, size_t len, uint32_t number)
 {
     char digits[10];
@@ -116,7 +116,7 @@ size_t writer_mark(uint64_t key, char *text, size_t len)
 ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *stored)
 {
     static const char hidden[] = "- - -";
-    /* The first zero byte separates the text from the key. The text has no zero bytes, but the key may. */
+    /* The first zero byte separates the text from the key id. The text contains no zero bytes, but the key id may. */
     const uint8_t *mark = stored->len == 0 ? NULL : memchr(stored->data, '\0', stored->len);
     size_t len = mark == NULL ? stored->len : (size_t)(mark - stored->data);
     bool has_key = mark != NULL && stored->len == len + KEY_MARK_BYTES;

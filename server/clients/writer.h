@@ -13,15 +13,15 @@
 #include "server/clients/client.h"
 #include "server/clients/command.h"
 
-/* Builds in `text` the description of the writer who makes this change. The result is empty if the tree would not store
- * it. Names that clients supply are sanitized to one line of text. */
+/* Builds in `text` the description of the client that makes this change. The result is empty if the tree would not
+ * store it. Names supplied by clients are sanitized to one line of text. */
 ProtobufCBinaryData writer_of(const struct replica *replica, const struct client *client,
                               const struct change *change, char text[static WRITER_BYTES_MAX]);
 
 #define KEY_MARK_BYTES 9u
 
-/* Appends the key of a client (0: none) to the text, which must have room for KEY_MARK_BYTES more; returns the new
- * length. */
+/* Appends a client's key id (0 if it has no key) to the text, and returns the new length. The text must have room for
+ * KEY_MARK_BYTES more bytes. */
 size_t writer_mark(uint64_t key, char *text, size_t len);
 
 /* Returns the part of the stored text `stored` that `asker` may see. Points into `stored` or to a constant. */

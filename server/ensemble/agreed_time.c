@@ -12,7 +12,8 @@
 
 #define NS_PER_MS    INT64_C(1000000)
 #define TOLERANCE_NS (CLOCK_TOLERANCE_MS * NS_PER_MS)
-#define HEARD_MS     3000u /* a reading is valid this long: many heartbeats */
+/* A clock reading stays valid for this long, which spans many heartbeats. */
+#define HEARD_MS 3000u
 
 static int64_t distance(int64_t a, int64_t b)
 {
@@ -24,7 +25,7 @@ static int64_t distance(int64_t a, int64_t b)
     return difference;
 }
 
-/* If the table is full, a new replica takes the place of the one that was silent longest. */
+/* If the table is full, a new replica replaces the replica that has been silent longest. */
 void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, uint64_t now_ms)
 {
     struct clock_report *report = &time->report[0];
@@ -67,7 +68,7 @@ static bool has_majority(const struct agreed_time *time, const struct raft_membe
     return agreeing > raft_members_voters(members) / 2;
 }
 
-/* Returns a clock that agrees with a majority, preferably the local one; NULL: none. */
+/* Returns a clock that agrees with a majority, preferably the local clock. Returns NULL if there is none. */
 static const struct clock_report *agreed(const struct agreed_time *time,
                                          const struct raft_members *members, uint64_t self,
                                          uint64_t now_ms)
@@ -84,8 +85,8 @@ static const struct clock_report *agreed(const struct agreed_time *time,
     return found;
 }
 
-/* Guesses the time without a majority. A clock that shows a time before the last entry's is wrong. Of the remaining
- * clocks the earliest is the best guess, because wrong clocks are usually ahead. */
+/* Guesses the time when no majority agrees. A clock that is behind the time of the last entry must be wrong. Among the
+ * other clocks the earliest is the best guess, because wrong clocks are usually ahead. */
 static int64_t guess(const struct agreed_time *time, uint64_t now_ms, int64_t last_ns)
 {
     int64_t last_offset_ns = last_ns - (int64_t)now_ms * NS_PER_MS;
@@ -104,7 +105,7 @@ static int64_t guess(const struct agreed_time *time, uint64_t now_ms, int64_t la
 static void log_clock_state(struct agreed_time *time, const struct raft_members *members,
                             uint64_t now_ms, bool has_agreed)
 {
-    /* Older releases do not send their clocks. Log nothing unless a majority has been heard. */
+    /* Log nothing unless a majority has reported its clocks, because older releases do not report them. */
     if (!has_majority(time, members, now_ms, 0, INT64_MAX)) {
         return;
     }
@@ -136,7 +137,7 @@ int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *mem
 {
     const struct clock_report *report = agreed(time, members, self, now_ms);
 
-    /* Another replica's reading is delayed by the network, so ignore small differences. */
+    /* A clock reading from another replica is delayed by the network, so small differences from it are ignored. */
     if (report != NULL && (report->id == self || !time->is_known ||
                            distance(report->offset_ns, time->offset_ns) > TIME_BACK_NS)) {
         time->offset_ns = report->offset_ns;

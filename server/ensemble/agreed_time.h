@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The wall-clock time for log entries. It follows a majority of the voters, so that one wrong clock, even the
- * leader's, changes no file time. Replicas send their clocks with every Raft message and in their reports.
+ * Computes the wall-clock time for log entries. This time follows the clocks of a majority of the voters, so a single
+ * wrong clock cannot affect file times, even if it is the leader's clock. Replicas send their clock readings with every
+ * Raft message and in their reports.
  */
 #pragma once
 
@@ -11,7 +12,7 @@
 
 #include "server/raft/raft.h"
 
-/* Clocks within this distance agree: many machines are seconds apart, which does no harm. */
+/* Two clocks agree if they differ by at most this much. Many machines' clocks are seconds apart, which does no harm. */
 #define CLOCK_TOLERANCE_MS 10000
 
 struct clock_report {
@@ -21,25 +22,26 @@ struct clock_report {
     bool is_wrong; /* the clock is wrong, and this has been logged */
 };
 
-/* All zeros: nothing was heard yet. */
+/* A zeroed struct is the initial state, in which no clock has been reported. */
 struct agreed_time {
     struct clock_report report[MEMBERS_MAX];
     size_t report_count;
     int64_t offset_ns;    /* the agreed time minus our monotonic clock */
-    bool is_known;        /* a majority has agreed since the start */
-    bool has_no_majority; /* no majority agrees, and that has been logged */
+    bool is_known;        /* a majority has agreed at least once since the start */
+    bool has_no_majority; /* no majority of the clocks agrees, and this has been logged */
 };
 
 /* Records that the clock of a replica, which may be this one, shows `clock_ns` at monotonic time `now_ms`. */
 void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, uint64_t now_ms);
 
-/* Returns the agreed time. That is the local clock if a majority of the voters' clocks is close to it, or else another
- * clock with such a majority. Without a majority, the last agreed time advances by the monotonic clock. If no majority
- * has agreed since the start, it is the earliest clock not before `last_ns`, the time of the last entry. A leader logs
- * which clocks are wrong. */
+/* Returns the agreed time. This is the local clock if it is close to the clocks of a majority of the voters. Otherwise
+ * it is another clock that has such a majority. Without a majority, the last agreed time is advanced by the monotonic
+ * clock. If no majority has agreed since the start, the result is the earliest clock that is not behind `last_ns`, the
+ * time of the last entry. A leader logs which clocks are wrong. */
 int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *members, uint64_t self,
                         uint64_t now_ms, int64_t last_ns, bool leads);
 
-/* Sets how far the clock of replica `id` is ahead of the agreed time. False if it has not sent its clock recently. */
+/* Sets *out_ms to how far the clock of replica `id` is ahead of the agreed time. Returns false if the replica has not
+ * sent its clock recently. */
 bool agreed_time_ahead(const struct agreed_time *time, uint64_t id, uint64_t now_ms,
                        int64_t *out_ms);

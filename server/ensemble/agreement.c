@@ -30,7 +30,7 @@ static struct digest_note *note_at(struct digest_note *notes, uint64_t index)
     return &notes[index / DIGEST_EVERY % DIGEST_NOTES];
 }
 
-/* Returns a voter's digest at the index; NULL if it was not received or is forgotten. */
+/* Returns a voter's digest at the index, or NULL if the digest was not received or is no longer stored. */
 static const struct digest_note *digest_from(const struct replica *replica, uint64_t id,
                                              uint64_t index)
 {
@@ -119,7 +119,8 @@ void agreement_met(const struct replica *replica, struct peer *peer,
         peer->alarm = PEER_AGREES;
     }
     peer->feature_level = hello->feature_level;
-    agreement_check(replica); /* The peer's level may be the last one missing. */
+    /* With this peer's level, the levels of all members may now be known. */
+    agreement_check(replica);
 }
 
 void agreement_check(const struct replica *replica)

@@ -18,13 +18,13 @@ void agreement_met(const struct replica *replica, struct peer *peer,
                    const struct replica_hello *hello);
 /* Call after each applied entry. */
 void agreement_applied(const struct replica *replica);
-/* Handles the digests that a peer has sent. ERR_MALFORMED. */
+/* Handles the digests that a peer has sent. Fails with ERR_MALFORMED. */
 enum err agreement_take_digests(const struct replica *replica, struct peer *from,
                                 const Wire__StateDigests *digests);
 /* True if this program supports the tree's feature level. Logs an error otherwise. */
 bool agreement_knows_level(const struct replica *replica);
-/* The highest level that all members support; 0 if not all have reported theirs. */
+/* Returns the highest feature level that all members support, or 0 if some member has not reported its level. */
 uint32_t agreement_common_level(const struct replica *replica);
-/* Makes the next turn check levels and digests, even if that is not due. */
+/* Makes the next turn check the feature levels and digests, even if the check is not due yet. */
 void agreement_check(const struct replica *replica);
 void agreement_turn(const struct replica *replica);

@@ -6,8 +6,9 @@
 
 #include "server/base/state.h"
 
-/* Handles the Form that tells an empty replica its ensemble, and ignores a repeated one. ERR_MALFORMED; ERR_STRANGER:
- * this replica is not a member. */
+/* Handles a Form message, which tells an empty replica which ensemble it belongs to. A repeated Form is ignored. Fails
+ * with ERR_MALFORMED, or with ERR_STRANGER if this replica is not a member. */
 enum err forming_join(struct replica *replica, const Wire__Form *form);
-/* Founds the ensemble if this replica may. Once the ensemble exists, sends a Form to the members that are empty. */
+/* Founds the ensemble if this replica is allowed to. Once the ensemble exists, sends a Form message to each member
+ * whose data folder is empty. */
 void forming_turn(struct replica *replica);

@@ -18,7 +18,8 @@
 #include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
 
-/* A disk is a risk with less than a tenth free, within these bounds. */
+/* A disk is reported as a risk if less than 1/DISK_PART of it is free. That threshold is clamped to the range from
+ * DISK_BYTES_MIN to DISK_BYTES_MAX. */
 #define DISK_PART      10u
 #define DISK_BYTES_MIN (UINT64_C(32) * MIB)
 #define DISK_BYTES_MAX (UINT64_C(1024) * MIB)
@@ -49,8 +50,8 @@ static const char *trouble_of(const struct replica *replica, uint64_t id)
     return env->peer_trouble != NULL ? env->peer_trouble(env->context, id) : "";
 }
 
-/* A member is unreachable if this replica or the leader cannot reach it: such a member would not help if another one
- * failed. */
+/* A member is reported as unreachable if either this replica or the leader cannot reach it. Such a member would not
+ * help to form a majority if another member failed. */
 static void check_connection(const struct replica *replica, const struct peer *peer,
                              const struct progress *progress, struct health_member *out)
 {
@@ -117,7 +118,7 @@ static void check_members(const struct replica *replica, struct health *health)
 
     health->spare_voters = -(int)(raft_members_voters(members) / 2 + 1);
     if (members_has_left(replica)) {
-        return; /* A removed replica gets no news of the members. */
+        return; /* A removed replica receives no information about the members. */
     }
     health->member_count = members->count;
     for (size_t i = 0; i < members->count; i++) {
@@ -177,7 +178,7 @@ static void say_risk(const struct replica *replica, const struct health_member *
     }
 }
 
-/* Returns the last reason that it added; NULL: no member has this risk. */
+/* Adds the reasons for one kind of risk. Returns the last reason added, or NULL if no member has this risk. */
 static struct health_reason *add_reasons(const struct replica *replica, enum health_risk risk,
                                          struct health *health)
 {
@@ -249,7 +250,7 @@ static void say_forming(const struct replica *replica, struct health *health)
     }
 }
 
-/* True if a majority is missing only because some voters use a different key. */
+/* True if the ensemble lacks a majority only because some voters use a different key. */
 static bool is_locked_out(const struct replica *replica, const struct health *health)
 {
     int strangers = 0;
@@ -274,7 +275,7 @@ static bool lacks_entries(const struct replica *replica, const struct health_mem
     return member->version != NULL && peer != NULL && peer->lacks_entries;
 }
 
-/* Names the voters in `is_named` as "member 1" or "members 1, 3". Returns their number. */
+/* Writes the voters selected by `is_named` as "member 1" or "members 1, 3". Returns how many there are. */
 static size_t say_voters(const struct health *health, const bool is_named[MEMBERS_MAX], char *text)
 {
     char ids[HEALTH_TEXT_BYTES] = "";
@@ -289,7 +290,8 @@ static size_t say_voters(const struct health *health, const bool is_named[MEMBER
     return count;
 }
 
-/* A voter that has lost entries votes only for a replica that has them. */
+/* Explains why no leader is elected. One possible cause is a voter that has lost entries, because it votes only for a
+ * replica that has those entries. */
 static void say_election(const struct replica *replica, struct health *health)
 {
     char *text = health->refusal;

@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The health of the ensemble as this replica sees it (docs/operations.md, "Health"). The page, quorumctl, the metrics,
- * /ready and the log all show this one verdict. Thread of the loop.
+ * The health of the ensemble as this replica sees it (docs/operations.md, "Health"). The status page, quorumctl, the
+ * metrics, /ready and the log all show the result of this one evaluation. Event loop thread only.
  */
 #pragma once
 
 #include "server/base/state.h"
 
-#define HEALTH_TEXT_BYTES    400u  /* one sentence; longer ones are cut */
+#define HEALTH_TEXT_BYTES    400u  /* buffer for one sentence; longer ones are truncated */
 #define HEALTH_SUMMARY_BYTES 1500u /* all sentences together */
 
 enum health_state {
     HEALTH_WORKS,
-    HEALTH_AT_RISK,    /* the ensemble takes changes, but a member has a risk */
+    HEALTH_AT_RISK,    /* the ensemble accepts changes, but a member is at risk */
     HEALTH_NO_CHANGES, /* this replica refuses changes: `refusal` says why */
 };
 #define HEALTH_STATES 3u
 
-/* The troubles of a member. */
+/* The problems that a member can have. */
 enum health_risk {
     RISK_UNREACHABLE,
-    RISK_BEHIND, /* does not save the leader's entries in time, or does not vote yet */
+    RISK_BEHIND, /* the member is late in saving the leader's entries, or does not vote yet */
     RISK_DISK,
     RISK_CLOCK,
 };
@@ -33,8 +33,9 @@ struct health_member {
     bool is_voter;
     bool is_self;
     bool has[HEALTH_RISKS];
-    int64_t unreachable_since_s; /* since 1970; 0: it is reachable */
-    /* NULL: the member reports neither version nor disk, because it is unreachable or of an older release. */
+    int64_t unreachable_since_s; /* Unix time; 0 if the member is reachable */
+    /* NULL if the member reports neither its version nor its disk space, because it is unreachable or runs an older
+     * release. */
     const char *version;
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
@@ -54,8 +55,9 @@ struct health_reason {
 struct health {
     enum health_state state;
     char summary[HEALTH_SUMMARY_BYTES]; /* "at risk: member 1 is unreachable since ..." */
-    char refusal[HEALTH_TEXT_BYTES];    /* "": this replica takes changes */
-    int spare_voters; /* voters that may still fail; negative: no working majority */
+    /* why this replica refuses changes; empty if it accepts them */
+    char refusal[HEALTH_TEXT_BYTES];
+    int spare_voters; /* how many more voters may fail; negative if there is no majority */
     size_t member_count;
     struct health_member member[MEMBERS_MAX];
     size_t reason_count;

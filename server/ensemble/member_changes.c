@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leader changes the members, on request of an operator or a ZooKeeper client, or on its own
+ * The leader changes the members, at the request of an operator or a ZooKeeper client, or on its own
  * (docs/consensus.md, "Members").
  *
- * The steps of a new replica, or of one whose folder was wiped:
+ * A new replica is added as a learner whose incarnation is unknown. When its hello arrives, it becomes a joining
+ * learner. When it has caught up, it becomes a voter. A voter whose data folder was wiped is first demoted to a
+ * learner, and then takes the same steps.
  *
- *     voter, wiped --(demoted)--+
- *                               v
- *     added: learner, incarnation not known --(its hello)--> learner, joining --(caught up)--> voter
- *
- * Each arrow is one change, made by the leader of that moment. The demotion happens only if the old incarnation is
- * silent. If both incarnations run, an operator has given one id to two processes.
+ * Each step is one membership change, made by whichever replica is the leader at that time. The demotion happens only
+ * if the old incarnation is silent. If both incarnations are running, an operator has given one id to two processes.
  *
  * Invariant: a new id must be higher than all earlier ones, so no id is used twice.
  */
@@ -29,7 +27,7 @@
 #include "server/ensemble/upkeep.h"
 
 #define CHECK_MS   100u  /* interval of the leader's check for a due change */
-#define CAUGHT_UP  1000u /* entries that a new voter may lack */
+#define CAUGHT_UP  1000u /* a learner may become a voter if it lacks at most this many entries */
 #define HOST_BYTES 256u
 
 /* ---- requested changes ---- */
@@ -84,7 +82,7 @@ static enum err add(struct raft_members *members, uint64_t id, const ProtobufCBi
     if (err == ERR_INVALID) {
         return err;
     }
-    /* This is a retry after a lost answer. */
+    /* The member has been added already. The request is a retry after a lost answer. */
     if (known != NULL && (known->voter || known->joining) &&
         strcasecmp(known->address, member.address) == 0) {
         return ERR_OK;
@@ -146,7 +144,8 @@ static enum err edit(const Wire__MembersChange *wanted, struct raft_members *mem
     return ERR_OK;
 }
 
-/* True if replica `id` would hand leadership on at once: its disk is low and some other voter's is not. */
+/* True if replica `id`, once leader, would immediately hand over leadership again. That happens if its disk is nearly
+ * full and another voter's disk is not. */
 static bool would_hand_over_again(const struct replica *replica, uint64_t id)
 {
     return upkeep_is_low(replica, id) &&
@@ -189,7 +188,8 @@ static const struct raft_peer_status *status_of(const struct raft_status *status
     return NULL;
 }
 
-/* True if a majority of the new voters is connected. Without one the change would stop the ensemble. */
+/* True if a majority of the new voters is connected. Without such a majority, the membership change would stop the
+ * ensemble. */
 static bool has_quorum(const struct replica *replica, const struct raft_status *status,
                        const struct raft_members *members)
 {
@@ -246,8 +246,8 @@ static enum err execute_parts(const struct replica *replica, Wire__MembersChange
     return err;
 }
 
-/* True if the id was removed for good: the committed members lack it, and it is not above their last_id. No id is
- * used twice. */
+/* True if the member with this id was permanently removed. That is the case if the committed member list lacks the id
+ * although the id is at most last_id. Ids are never reused. */
 static bool was_removed(const struct replica *replica, uint64_t id)
 {
     uint64_t index = 0;
@@ -280,21 +280,22 @@ enum err member_changes_execute(const struct replica *replica, Wire__MembersChan
     }
     if (change->action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE &&
         was_removed(replica, change->id)) {
-        return ERR_OK; /* The operator did not get the answer, and asks again. */
+        return ERR_OK; /* The request is a retry after a lost answer. */
     }
     return execute_parts(replica, &change, 1);
 }
 
 /* ---- changes by the leader itself ---- */
 
-/* Takes a member's next step towards voter, if one is due. True if `member` was changed. */
+/* Advances a joining member one step towards becoming a voter, if a step is due. Returns true if `member` was
+ * changed. */
 static bool step(const struct replica *replica, const struct raft_status *status,
                  struct raft_member *member)
 {
     const struct peer *peer = peers_find(replica->peers, member->id);
     const struct raft_peer_status *known = status_of(status, member->id);
-    /* The peer's folder need not be empty any more: an earlier leader may have failed before its change of the members
-     * was committed. */
+    /* Do not require the peer's folder to be empty. An earlier leader may have started to fill it, and then failed
+     * before its membership change was committed. */
     bool is_other = peer != NULL && peer->known && peer->incarnation != member->incarnation &&
                     replica_is_connected(replica, member->id);
 

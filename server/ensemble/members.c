@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides which replicas may talk to this one and which it dials, and detects its removal (docs/consensus.md,
- * "Members"). member_changes.c changes the members.
+ * Decides which replicas may connect to this replica and which replicas it dials. Also detects that this replica was
+ * removed (docs/consensus.md, "Members"). Membership changes are made in member_changes.c.
  *
  * Invariants:
- *   1. A vote or an acknowledgement counts only for the incarnation listed in the members. Answers from another
- *      incarnation never reach the core. Requests from a leader or candidate always do, because a lagging replica does
- *      not know the current members and would never catch up if it refused such requests.
+ *   1. A vote or an acknowledgement is valid only from the incarnation in the member list. Answers from another
+ *      incarnation never reach the core. Requests from a leader or candidate always reach it, because a lagging replica
+ *      does not know the current members and would never catch up if it refused such requests.
  *   2. A removed replica keeps voting, and leads if it must, until it knows that its removal is committed. Until then
- *      the others may need its vote. It usually learns of the commit from a hello, because no replica sends it anything
- *      else.
+ *      the others may need its vote. It usually learns of the commit from a hello, because the others send it no other
+ *      messages.
  */
 #include "server/ensemble/members.h"
 
@@ -153,11 +153,11 @@ static void leave(struct replica *replica, uint64_t index)
     }
     log_warn("replica", "removed", "index=%" PRIu64 " action=\"stops serving clients\"", index);
     replica->members.has_left = true;
-    replica->members.peers_changed = true; /* Nobody is dialed any more. */
+    replica->members.peers_changed = true; /* This replica no longer dials any peer. */
 }
 
-/* True if the local log has committed members without this replica. No id is used twice, so an id up to last_id was
- * once a member's. */
+/* True if the committed member list in the local log no longer includes this replica. Ids are never reused, so a
+ * replica whose id is at most last_id must have been a member before. */
 static bool is_left_out(const struct replica *replica, const struct raft_status *status)
 {
     const struct raft_members *members = members_now(replica);
@@ -181,7 +181,7 @@ void members_take_hello(struct replica *replica, const struct replica_hello *hel
             return;
         }
     }
-    /* Both lists are committed and the peer's is newer, so the removal is final. */
+    /* Both member lists are committed and the peer's list is newer, so this replica has been removed permanently. */
     leave(replica, hello->members_index);
 }
 
@@ -202,6 +202,7 @@ void members_turn(struct replica *replica)
         members_follow(replica, status.members_index);
     }
     if (status.role != RAFT_LEADER && is_left_out(replica, &status)) {
-        leave(replica, status.members_index); /* A removed leader hands over first. */
+        /* A removed leader gets here only after it has handed over leadership. */
+        leave(replica, status.members_index);
     }
 }

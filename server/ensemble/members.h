@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The members of the ensemble, and the peers derived from them: the other replicas that this one talks to.
+ * Tracks the members of the ensemble and derives the peers from them. The peers are the other replicas that this
+ * replica communicates with.
  */
 #pragma once
 
@@ -14,14 +15,14 @@ struct digest_note {
 #define DIGEST_EVERY 1024u /* entries between two digests */
 #define DIGEST_NOTES 64u   /* digests remembered per replica */
 
-/* The alarms logged about a peer's digests, by rising severity. Each is logged once. */
+/* The alarms about a peer's digests, in order of increasing severity. Each alarm is logged once. */
 enum peer_alarm {
     PEER_AGREES,   /* no alarm */
-    PEER_DIFFERS,  /* differs from ours, and neither has a majority */
-    PEER_DIVERGED, /* differs from ours, which has a majority */
+    PEER_DIFFERS,  /* the peer's digest differs from ours, and neither has a majority */
+    PEER_DIVERGED, /* the peer's digest differs from ours, and ours has a majority */
 };
 
-/* An index at which the leader's log ended a moment ago. A follower, or the commit index, should reach it soon. */
+/* A recent last index of the leader's log. A follower, or the commit index, is expected to reach this index soon. */
 struct goal {
     uint64_t index;
     uint64_t rounds; /* report rounds that have passed without reaching it */
@@ -39,17 +40,18 @@ struct peer {
     bool refused;                        /* the peer was refused, which is logged once */
     uint32_t feature_level;              /* the highest level that it supports */
     char clients[ADDRESS_BYTES_MAX + 1]; /* its address for clients; "": no TCP */
-    /* members.c: set only for a guest (members_invite), else 0. */
+    /* members.c: these are set only for a guest (see members_invite), and are zero otherwise. */
     uint64_t members_index;
     char address[ADDRESS_BYTES_MAX + 1];
     /* forming.c */
     uint64_t form_again_ms; /* if `empty`: when to send the next Form */
     /* upkeep.c */
     uint64_t low_space_ms; /* when it last reported a low disk; 0: not low */
-    bool refuses_growth;   /* it leads and refuses writes that need space */
+    bool refuses_growth;   /* the peer is the leader and refuses writes that need space */
     /* reports.c */
-    uint64_t heard_ms;           /* its last sign of life, or when it became a peer */
-    char version[VERSION_BYTES]; /* "": it has reported neither version nor disk */
+    uint64_t heard_ms; /* time of its last sign of life, or when it became a peer */
+    /* empty if the peer has reported neither its version nor its disk space */
+    char version[VERSION_BYTES];
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
     bool lacks_entries; /* see raft_status */
@@ -58,7 +60,7 @@ struct peer {
     enum peer_alarm alarm;
     struct digest_note digests[DIGEST_NOTES];
     /* proposal.c */
-    /* the peer must resend its commands of this round from refused_first on; 0: none */
+    /* The peer must resend its commands of this round, starting at refused_first. 0 if no command was refused. */
     uint64_t refused_round;
     uint64_t refused_first;
 };
@@ -68,28 +70,29 @@ struct peers {
     struct peer peer[MEMBERS_MAX];
 };
 
-/* NULL: no such peer. */
+/* Returns NULL if there is no such peer. */
 struct peer *peers_find(struct peers *peers, uint64_t id);
 /* Sends the message to all peers. */
 void peers_send(const struct replica *replica, const Wire__PeerMessage *message);
 
-/* The current members: those of the core, or the founders before the core runs. */
+/* Returns the current members from the Raft core, or the founding members if the core is not running yet. */
 const struct raft_members *members_now(const struct replica *replica);
-/* The newest members known to be committed. *out_index is the index of their entry; it shows which of two replicas
- * has newer members. */
+/* Returns the newest member list that is known to be committed. *out_index is the index of its log entry. Comparing
+ * these indexes shows which of two replicas has the newer list. */
 const struct raft_members *members_committed(const struct replica *replica, uint64_t *out_index);
-/* True if the members list this peer's id and incarnation, so that its answers count. */
+/* True if the member list contains this peer's id and incarnation. Only then are its answers used. */
 bool members_is_member(const struct replica *replica, const struct peer *peer);
 /* True if this replica was permanently removed from the ensemble and no longer serves. */
 bool members_has_left(const struct replica *replica);
 
-/* Adds a guest: a replica that is not a member as far as we know, but knows newer members. We dial it so that we
- * can answer it, until we know those members too. NULL: it is a stranger, or there is no room. */
+/* Adds a peer as a "guest". A guest is a replica that is not in our member list but has a newer list. We dial it so
+ * that we can answer it, until we have the newer list too. Returns NULL if the replica does not qualify or there is no
+ * room. */
 struct peer *members_invite(struct replica *replica, const struct replica_hello *hello);
 /* Checks whether a peer's hello shows that this replica was removed. */
 void members_take_hello(struct replica *replica, const struct replica_hello *hello);
 
 /* Rebuilds the peers from the members of entry `index`, and tells the environment which replicas to dial. */
 void members_follow(struct replica *replica, uint64_t index);
-/* Follows changes of the core's members, and detects the removal of this replica. */
+/* Reacts to membership changes in the Raft core, and detects the removal of this replica. */
 void members_turn(struct replica *replica);

@@ -55,8 +55,8 @@ static bool is_one_of(uint8_t c, const char *set)
     return c != '\0' && strchr(set, c) != NULL;
 }
 
-/* Copies the next piece to `out` as a string, without the blanks around it. A piece that does not fit is cut. False:
- * there is no further piece. */
+/* Copies the next piece to `out` as a string, without the blanks around it. A piece that does not fit is truncated.
+ * Returns false if there is no further piece. */
 static bool next_piece(struct pieces *pieces, char *out, size_t out_bytes, bool *out_fits)
 {
     if (pieces->at >= pieces->len) {
@@ -126,7 +126,7 @@ static enum err take_server(const char *text, struct quorum_server *out, struct 
     return ERR_OK;
 }
 
-/* PORT or HOST:PORT. */
+/* Parses the client address, which is PORT or HOST:PORT. */
 static enum err take_clients(const char *text, struct quorum_server *out, struct buffer *error)
 {
     uint64_t port = 0;
@@ -141,7 +141,7 @@ static enum err take_clients(const char *text, struct quorum_server *out, struct
                : bad(error, text, "the client address must be PORT or HOST:PORT");
 }
 
-/* Parses one line and modifies it. */
+/* Parses one line. The line is modified in place. */
 static enum err take_line(char *line, struct quorum_server *out, struct buffer *error)
 {
     char *equals = strchr(line, '=');

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The members of an ensemble as ZooKeeper writes them, in /zookeeper/config and in the requests of
- * its clients to change them: a line each,
+ * ZooKeeper's text format for the members of an ensemble, as used in /zookeeper/config and in reconfig requests. Each
+ * member has one line:
  *
  *     server.ID=HOST:PORT:PORT:ROLE;HOST:PORT
  *
- * with the ports for replicas and for elections, the role (participant or observer) and, after the semicolon, the
- * address for clients. Our replicas use one port for both purposes, so the second port is written as 0 and ignored
- * when read. (ZooKeeper's own reader, which its clients share, refuses a line in which the two are the same.) Pure;
- * any thread.
+ * The line holds the port for replicas, the port for elections, the role (participant or observer) and, after the
+ * semicolon, the address for clients. Our replicas use one port for both purposes, so the election port is written as 0
+ * and ignored when read. (ZooKeeper's parser, which its clients also use, refuses a line with two equal ports.) The
+ * functions are pure and may be called on any thread.
  */
 #pragma once
 
@@ -29,21 +29,21 @@ struct quorum_server {
 
 struct quorum_servers {
     size_t count;
-    /* in the order of the text; ids and addresses differ */
+    /* The servers in the order of the text. Their ids and addresses are unique. */
     struct quorum_server server[MEMBERS_MAX];
 };
 
 const struct quorum_server *quorum_servers_find(const struct quorum_servers *servers, uint64_t id);
 
-/* Appends the line. ERR_MEMORY, ERR_TOO_BIG. */
+/* Appends the line for one server. Fails with ERR_MEMORY or ERR_TOO_BIG. */
 enum err quorum_text_put(struct buffer *out, const struct quorum_server *server);
 
-/* Parses lines that end with a newline or a comma, and skips a line `version=...`. ERR_INVALID, with a sentence in
- * `error`: a malformed line, an invalid id, address or port, a duplicate id or address, or more than MEMBERS_MAX
- * servers. ERR_MEMORY. */
+/* Parses lines that end with a newline or a comma, and skips a line `version=...`. Fails with ERR_INVALID and a
+ * sentence in `error` if a line is malformed, if an id, address or port is invalid, if an id or address occurs twice,
+ * or if there are more than MEMBERS_MAX servers. May also fail with ERR_MEMORY. */
 enum err quorum_text_read(const uint8_t *text, size_t len, struct quorum_servers *out,
                           struct buffer *error);
 
-/* Reads ids with commas between them into `out`, which has room for MEMBERS_MAX. Errors as above. */
+/* Parses comma-separated ids into `out`, which has room for MEMBERS_MAX ids. Fails like quorum_text_read. */
 enum err quorum_text_read_ids(const uint8_t *text, size_t len, uint64_t *out, size_t *out_count,
                               struct buffer *error);

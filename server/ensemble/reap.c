@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The leader searches for empty containers and for nodes whose time to live has ended, and proposes their removal. The
- * tree checks each node again when it applies the operation. The leader also lets the old changes of histories expire.
+ * tree checks each node again when it applies the operation. The leader also proposes to drop the expired changes from
+ * histories.
  */
 #include "server/ensemble/reap.h"
 
@@ -24,7 +25,8 @@ static void note(void *arg, uint64_t ino)
     found->inos[found->count++] = ino;
 }
 
-/* The age of the ensemble: the tree's value plus the local time since that value was first seen. */
+/* Returns the age of the ensemble. That is the age stored in the tree, plus the local time that has passed since this
+ * replica first read that value. */
 static uint64_t age_now(struct replica *replica)
 {
     struct reaper *reaper = &replica->reaper;
@@ -42,8 +44,8 @@ static int64_t date_now(const struct replica *replica)
     return replica->time_ns > applied_ns ? replica->time_ns : applied_ns;
 }
 
-/* Proposes one ExpireOp at a time. The next follows after EXPIRE_MS, or as soon as the tree's age shows that the
- * previous one was applied. */
+/* Proposes one ExpireOp at a time. The next one is proposed after EXPIRE_MS, or as soon as the tree's age shows that
+ * the previous one was applied. */
 static void expire_histories(struct replica *replica)
 {
     struct reaper *reaper = &replica->reaper;
@@ -63,7 +65,8 @@ static void expire_histories(struct replica *replica)
         !tree_history_due(replica->tree, reaper->expire_ino, expire.age_ms, &expire.ino)) {
         return;
     }
-    expire.age_ms += expire.age_ms == reaper->age_ms ? 1 : 0; /* the tree's age must change */
+    /* The age must differ from the tree's, because its change shows that the operation was applied. */
+    expire.age_ms += expire.age_ms == reaper->age_ms ? 1 : 0;
     if (replica_propose_op(replica, WIRE_OP(EXPIRE, .expire = &expire)) == ERR_OK) {
         reaper->expire_ino = expire.ino + 1;
         reaper->expire_age_ms = expire.age_ms;
@@ -84,7 +87,7 @@ static void reap_nodes(struct replica *replica)
     }
     struct found found = {.count = 0};
     int64_t now = by_age ? (int64_t)age_ms : date_now(replica);
-    /* One part finds at most as many nodes as one operation may name. */
+    /* The search runs in parts. Each part finds at most REAP_MAX nodes, the limit for one ReapOp. */
     uint64_t last = tree_due(replica->tree, reaper->after, REAP_MAX, now, note, &found);
     Wire__ReapOp *reap =
         WIRE(ReapOp, reap_op, .age_ms = age_ms, .n_inos = found.count, .inos = found.inos);

@@ -11,9 +11,9 @@
 #include "common/version.h"
 #include "server/ensemble/members.h"
 
-#define CHECK_MS 100u /* check interval; a change of members is checked at once */
+#define CHECK_MS 100u /* check interval; a membership change triggers a check at once */
 
-/* Reads and parses the text in the tree. */
+/* Reads and parses the member list that is published in the tree (/zookeeper/config). */
 static enum err read_published(const struct replica *replica, struct buffer *text,
                                struct quorum_servers *out_servers, uint64_t *out_version)
 {
@@ -33,7 +33,8 @@ static enum err read_published(const struct replica *replica, struct buffer *tex
     return err;
 }
 
-/* Returns a member's client address: the one it announced or, if it is away, the one in the tree. */
+/* Returns the client address that a member has announced. If the member is not connected, returns the address published
+ * in the tree. */
 static const char *clients_of(const struct replica *replica, const struct raft_member *member,
                               const struct quorum_servers *published)
 {
@@ -58,8 +59,8 @@ static bool is_loopback(const char *clients)
            parse_is_loopback(host);
 }
 
-/* Publishes loopback addresses only if there are no others: a remote client would look for those replicas on its
- * own host. */
+/* Removes the loopback addresses, unless there are no other addresses. A remote client would otherwise look for those
+ * replicas on its own host. */
 static void forget_loopback(struct quorum_servers *servers)
 {
     bool has_other = false;
@@ -105,7 +106,8 @@ enum err reconfig_servers(const struct replica *replica, const struct raft_membe
     return err;
 }
 
-/* Appends the expected text to `wanted` and compares it with the tree's. ERR_MEMBERS_BUSY: a change is under way. */
+/* Appends the expected config text to `wanted` and compares it with the text in the tree. Fails with ERR_MEMBERS_BUSY
+ * while a membership change is in progress. */
 static enum err compare(const struct replica *replica, struct buffer *wanted, bool *out_same,
                         uint64_t *out_version)
 {

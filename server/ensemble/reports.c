@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends and receives the reports of replicas. Older releases read only the two flags about space in a report, and
- * send one only when their disk is low.
+ * Sends and receives the status reports that replicas exchange. Older releases read only the two disk space flags of a
+ * report, and send a report only when their disk is nearly full.
  *
  * Invariant: delays are counted in rounds, not in time, so a leader that was paused does not report its followers as
  * late.
@@ -15,9 +15,10 @@
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/upkeep.h"
 
-#define ROUND_MS    1000u
-#define SILENT_MS   3000u /* a peer that should send messages is unreachable after this silence */
-#define LATE_ROUNDS 5u    /* an entry missing for this many rounds is late */
+#define ROUND_MS 1000u
+/* A peer that is expected to send messages is unreachable if it is silent for this long. */
+#define SILENT_MS   3000u
+#define LATE_ROUNDS 5u /* a member is late if it lacks an entry for this many rounds */
 
 /* ---- rounds ---- */
 
@@ -66,8 +67,8 @@ static void take_round(const struct replica *replica)
     }
 }
 
-/* Followers of older releases send each other no messages, nor do replicas before the ensemble has formed. Such a peer
- * counts as alive while it is connected. */
+/* Treats a peer that is not expected to send messages as alive while it is connected. Followers of older releases send
+ * each other no messages, and neither do replicas before the ensemble has formed. */
 static void reset_silence(const struct replica *replica, struct peer *peer)
 {
     bool should_send = peer->version[0] != '\0' || peer->id == replica->leader ||
@@ -97,7 +98,7 @@ static struct progress progress_of(const struct replica *replica, const struct r
     };
 }
 
-/* Returns how many members `out` has. */
+/* Fills `out` with the progress of the members, and returns their number. */
 static size_t list_progress(const struct replica *replica, struct progress out[MEMBERS_MAX])
 {
     const struct reports *reports = replica->reports;

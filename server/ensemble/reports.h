@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replicas report to each other once a second: version, disk and clock, and from the leader the progress of each
- * member. health.h judges the reports. Thread of the loop.
+ * Replicas send each other a report once a second, with their version, disk space and clock. The leader's report also
+ * contains the progress of each member. health.h evaluates the reports. Event loop thread only.
  */
 #pragma once
 
 #include "server/ensemble/members.h"
 
-/* The reachability of one replica as another sees it. */
+/* Whether one replica is unreachable from another replica, and since when. */
 struct absence {
     bool is_absent;
-    int64_t since_ms; /* monotonic; negative if it began before this machine started */
+    /* When the absence began, in monotonic time. Negative if that was before this machine booted. */
+    int64_t since_ms;
 };
 
 /* The leader's view of one member. */
 struct progress {
     uint64_t id;
-    bool has_lag;         /* false: the member has not answered this leader */
+    bool has_lag;         /* false if the member has not answered this leader yet */
     uint64_t lag_entries; /* entries of the leader's log that the member lacks */
     bool is_behind;       /* the member lacks an entry that is some seconds old */
     struct absence absence;
@@ -26,7 +27,7 @@ struct reports {
     uint64_t round_due_ms;
     bool is_due;
     uint64_t term;      /* the term to which the goals and the leader's report below belong */
-    struct goal commit; /* on the leader: the goal for the commit index */
+    struct goal commit; /* on the leader, the index that the commit index should reach */
     /* On a follower: the leader's last report. */
     bool commits_hang;
     size_t progress_count;
@@ -35,17 +36,17 @@ struct reports {
 
 /* Sends the report when it is due. `clock_ns` is the clock of this machine. */
 void reports_turn(const struct replica *replica, int64_t clock_ns);
-/* The next turn sends a report. */
+/* Makes the next turn send a report. */
 void reports_send_soon(const struct replica *replica);
-/* Records a sign of life of the peer. It counts only while this replica can answer. */
+/* Records a sign of life from the peer. It is ignored while this replica cannot send to the peer. */
 void reports_heard(const struct replica *replica, struct peer *peer);
-/* ERR_MALFORMED: the report has too many members. */
+/* Handles a peer's report. Fails with ERR_MALFORMED if the report lists too many members. */
 enum err reports_take(const struct replica *replica, struct peer *from, const Wire__Report *report);
 
 /* Returns the peer's reachability as this replica sees it. */
 struct absence reports_absence(const struct replica *replica, const struct peer *peer);
-/* Returns the leader's view of a member. Only `id` is set if there is no leader, or the leader is of a release that
- * reports nothing. */
+/* Returns the leader's view of a member. Only `id` is set if there is no leader, or if the leader runs an older release
+ * that sends no reports. */
 struct progress reports_progress(const struct replica *replica, uint64_t id);
-/* True if the leader has had an entry for some seconds that no majority has saved. */
+/* True if an entry has been in the leader's log for some seconds without being saved by a majority. */
 bool reports_commits_hang(const struct replica *replica);

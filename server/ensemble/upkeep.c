@@ -14,11 +14,14 @@
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
 
-#define COMPACT_MS            1000u  /* interval of the compaction check */
-#define SLOW_SYNC_MS          500u   /* a leader whose disk takes longer than this hands over */
-#define SLOW_AGAIN_MS         10000u /* minimum interval between such handovers */
-#define STUCK_MS              2000u /* clients must move if a full disk blocks applying this long */
-#define SPACE_REPORT_VALID_MS 5000u /* a peer's space report is valid this long */
+#define COMPACT_MS 1000u /* interval of the compaction check */
+/* A leader hands over leadership if a sync takes longer than this. */
+#define SLOW_SYNC_MS  500u
+#define SLOW_AGAIN_MS 10000u /* minimum interval between such handovers */
+/* Clients are disconnected if a full disk prevents applying entries for this long. */
+#define STUCK_MS 2000u
+/* How long a peer's report about its disk space stays valid. */
+#define SPACE_REPORT_VALID_MS 5000u
 
 /* ---- the length of the log ---- */
 
@@ -30,7 +33,7 @@ static void compact(struct replica *replica)
     uint64_t durable =
         PLANT(COMPACT_UNFLUSHED, replica->applied_index, tree_durable_index(replica->tree));
 
-    /* While its notifications are sent, an entry may be durable but not yet count as applied (server/notify.c). */
+    /* An entry may be durable but not yet count as applied while its notifications are being sent (server/notify.c). */
     durable = durable < replica->applied_index ? durable : replica->applied_index;
     replica->env.log_compact(replica->env.context, index <= durable ? index : durable + 1);
 }
@@ -59,7 +62,8 @@ bool upkeep_refuses_growth(const struct replica *replica)
     return leader != NULL && leader->refuses_growth && upkeep_is_low(replica, leader->id);
 }
 
-/* A leader without space hands over, or refuses growing writes if no voter can take over. */
+/* A leader whose disk is nearly full hands over leadership. If no voter can take over, it refuses writes that grow the
+ * tree. */
 static void react_to_low_disk(struct replica *replica)
 {
     struct upkeep *upkeep = &replica->upkeep;
@@ -81,7 +85,8 @@ static void react_to_low_disk(struct replica *replica)
     }
 }
 
-/* True if a full disk has kept committed entries from being applied for STUCK_MS. Clients would wait for ever. */
+/* True if a full disk has prevented committed entries from being applied for STUCK_MS. Clients that stayed on this
+ * replica would wait forever. */
 static bool is_stuck(struct replica *replica)
 {
     struct upkeep *upkeep = &replica->upkeep;

@@ -7,11 +7,12 @@
 
 #include "server/base/state.h"
 
-/* Reacts to the log's report of a compaction, of low disk space or of a slow sync. */
+/* Reacts when the log reports a compaction, low disk space or a slow sync. */
 void upkeep_log_saved(struct replica *replica, const struct log_saved *saved);
-/* True if the disk of replica `id` is low. For a peer, only a recent report counts. */
+/* True if the disk of replica `id` is nearly full. For a peer, only a recent report is considered. */
 bool upkeep_is_low(const struct replica *replica, uint64_t id);
-/* True if writes that grow the tree are refused now: the leader's disk is low, and no replica with space can lead. */
+/* True if writes that grow the tree are currently refused. That happens when the leader's disk is nearly full and no
+ * replica with free space can take over. */
 bool upkeep_refuses_growth(const struct replica *replica);
 /* Compacts the log when that is due. Returns true if the disk is full and committed entries have waited so long that
  * clients must move to another replica. */
@@ -19,11 +20,12 @@ bool upkeep_turn(struct replica *replica);
 
 /* ---- handing leadership over ---- */
 
-/* Returns the active voter of `members` that has the longest log. With `has_space`, only voters whose disk is
- * not low count. 0: none. */
+/* Returns the active voter of `members` that has the longest log, or 0 if there is none. If `has_space` is true, voters
+ * whose disk is nearly full are skipped. */
 uint64_t handover_successor(const struct replica *replica, const struct raft_members *members,
                             bool has_space);
-/* Returns the successor with disk space, or else a successor without. 0: there is none. */
+/* Returns a successor that has disk space if there is one, or else any successor. Returns 0 if there is no
+ * successor. */
 uint64_t handover_choice(const struct replica *replica, const struct raft_members *members);
-/* Hands leadership to the result of handover_choice, if there is one. */
+/* Transfers leadership to the replica that handover_choice returns, if there is one. */
 void handover(const struct replica *replica, const struct raft_members *members);

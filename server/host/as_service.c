@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks a configuration against the restrictions of packaging/systemd/quorumd.service, then as the service's user.
- * Files that the unit will chown to that user (owner.h) only have to be reachable.
+ * Checks that a configuration will work for the systemd service. Its paths are first checked against the restrictions
+ * in packaging/systemd/quorumd.service, and then accessed as the service's user. Files that the unit will chown to that
+ * user (owner.h) only have to be reachable.
  */
 #include "server/host/as_service.h"
 
@@ -27,7 +28,7 @@ struct need {
     bool is_written;
     bool is_missing_data;
     int access;          /* for access(2) */
-    char path[PATH_MAX]; /* the value or its folder */
+    char path[PATH_MAX]; /* the path to check, which is `value` or its folder */
     char real[PATH_MAX]; /* with symlinks resolved */
 };
 
@@ -96,7 +97,8 @@ static void list_needs(const struct config *config, const char *config_path, str
     if (config->socket[0] != '\0' && !is_below(folder, RUNTIME_FOLDER) &&
         !is_below(folder, "/var" RUNTIME_FOLDER) && !is_below(folder, config->data)) {
         if (access(folder, F_OK) != 0) {
-            folder_of(folder, folder); /* The replica makes one missing folder. */
+            /* The replica creates a missing folder itself, so check its parent. */
+            folder_of(folder, folder);
         }
         add_written(out, "socket", config->socket, folder, W_OK | X_OK);
     }
@@ -213,7 +215,7 @@ enum err as_service_check(const struct config *config, const char *config_path,
         strcmp(real, folder) != 0) {
         return ERR_OK;
     }
-    /* Relative paths of the service start at the root. */
+    /* The service resolves relative paths from the root directory. */
     const char *slash = strrchr(config_path, '/');
     (void)snprintf(path, sizeof path, SERVICE_FOLDER "/%s",
                    slash != NULL ? slash + 1 : config_path);

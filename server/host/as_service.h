@@ -7,7 +7,8 @@
 
 #include "server/host/config.h"
 
-/* Does nothing unless root checks a file in the service's folder. May switch the process to the service's user.
- * ERR_ACCESS: `error` gets the problem and its remedy. ERR_PERM: the process cannot become that user. */
+/* Does nothing unless root is checking a configuration file in the service's folder. May switch the process to the
+ * service's user. Fails with ERR_ACCESS, and puts the problem and its remedy into `error`. Fails with ERR_PERM if the
+ * process cannot become that user. */
 enum err as_service_check(const struct config *config, const char *config_path,
                           struct buffer *error);

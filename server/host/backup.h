@@ -28,10 +28,11 @@ struct backup_work {
     atomic_bool *stop; /* another thread sets this to abort with ERR_CANCELED */
 };
 
-/* Writes the file durably. An error leaves no file: ERR_NO_SPACE, ERR_IO, ERR_EXISTS, ERR_CANCELED. Any thread. */
+/* Writes the file durably. Fails with ERR_NO_SPACE, ERR_IO, ERR_EXISTS or ERR_CANCELED, and then leaves no file behind.
+ * May be called on any thread. */
 enum err backup_write(const struct backup_work *work);
 
-/* Puts all rows of the file into an empty store, in key order. On an error, `error` gets a sentence and the rows
- * already put are useless: ERR_CORRUPT, ERR_UNSUPPORTED (from a newer release), ERR_IO. */
+/* Loads all rows of the file into an empty store, in key order. Fails with ERR_CORRUPT, ERR_IO, or ERR_UNSUPPORTED if
+ * the file is from a newer release. On failure, `error` gets a sentence and the rows already loaded are useless. */
 enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(void *arg), void *arg,
                      struct buffer *error);

@@ -59,7 +59,7 @@ static enum err read_head(const struct reading *reading)
     return refuse(reading, ERR_CORRUPT, "its header is damaged");
 }
 
-/* Reads one row into `to`. False: the end of the rows, or an error in *out_err. */
+/* Reads one row into `to`. Returns false at the end of the rows or on an error, which is stored in *out_err. */
 static bool read_row(const struct reading *reading, const struct kv *to, uint64_t count,
                      enum err *out_err)
 {
@@ -73,7 +73,8 @@ static bool read_row(const struct reading *reading, const struct kv *to, uint64_
     size_t key_len = get_be32(head);
     size_t value_len = get_be32(head + 4);
     if (key_len == 0) {
-        /* zlib verifies the checksum only on a read past the last byte, and reports an error if it is missing. */
+        /* Read past the last byte, because zlib verifies the checksum only then. It also reports an error if the
+         * checksum is missing. */
         int code = Z_OK;
         bool is_whole = value_len == 0 && read_bytes(reading, end, sizeof(end)) &&
                         get_be64(end) == count && gzread(reading->file, end, 1) == 0 &&

@@ -22,7 +22,7 @@
 #include "common/version.h"
 #include "server/host/config_keys.h"
 
-/* The retained log has at least this many segments, because compaction removes only whole ones. */
+/* The retained log has at least this many segments, because compaction removes only whole segments. */
 #define KEPT_SEGMENTS 4u
 
 struct reading {
@@ -30,7 +30,7 @@ struct reading {
     struct ini text;
     struct config *config;
     struct buffer *error; /* the error message, without file and line */
-    int error_line;       /* 0: the error belongs to no line */
+    int error_line;       /* 0 if the error concerns no particular line */
     bool in_members;      /* the current section is [members] */
     bool seen[CONFIG_KEYS];
 };
@@ -65,8 +65,8 @@ void config_default(struct config *config)
 
 /* ---- lines ---- */
 
-/* Older releases took the whole value, with quotes and comment, as the path. If that path exists, it is still used
- * instead of the parsed value. */
+/* Older releases used the whole value as the path, including quotes and a trailing comment. If a file with that literal
+ * path exists, it is still preferred to the parsed value. */
 static const char *value_of(const struct ini_line *line, const struct config_key *key)
 {
     bool is_old = key->is_literal && line->literal[0] != '\0' &&
@@ -80,7 +80,7 @@ static const char *value_of(const struct ini_line *line, const struct config_key
     return is_old ? line->literal : line->value;
 }
 
-/* The index of a key in config_keys; CONFIG_KEYS: unknown name. */
+/* Returns the index of a key in config_keys, or CONFIG_KEYS if the name is unknown. */
 static size_t key_find(const char *name)
 {
     size_t i = 0;
@@ -174,8 +174,8 @@ static enum err read_key(struct reading *reading, const struct key_file *file, i
     return ERR_OK;
 }
 
-/* Warns of invisible bytes that an editor may have added on one host only. Every byte of the file is part of the
- * key. */
+/* Warns if the key file has invisible bytes, which an editor may have added on only one host. They matter because every
+ * byte of the file is part of the key. */
 static void warn_of_editors(const struct key_file *file)
 {
     const char *what = NULL;

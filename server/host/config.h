@@ -2,7 +2,7 @@
  *
  * The configuration of a replica: an INI file, checked as a whole before anything starts. quorumd(8) describes the
  * keys, and common/ini.h the syntax. Keys, sections and keywords are case-insensitive. Relative paths start at the
- * working directory. Thread: any.
+ * working directory. Any thread.
  */
 #pragma once
 
@@ -32,15 +32,16 @@ struct config {
     char data[CONFIG_PATH_BYTES];
     struct config_address listen[LISTEN_MAX];
     size_t listen_count;
-    /* host "": derived from `listen`; port 0: the port of `listen` */
+    /* An empty host is derived from `listen`. Port 0 means the port of `listen`. */
     struct config_address advertise;
     bool plain_everywhere;             /* unencrypted clients may connect from other hosts too */
     char socket[CONFIG_PATH_BYTES];    /* "": none */
-    struct config_address peer_listen; /* host "": a single replica without peers */
+    struct config_address peer_listen; /* the host is empty for a single replica without peers */
     struct config_address http;        /* host "": none */
-    bool http_is_default;              /* the key is not set, so a port in use is no error */
-    char key_file[CONFIG_PATH_BYTES];  /* "": none */
-    uint8_t key[KEY_BYTES_MAX];        /* content of key_file */
+    /* `http` was not configured, so it is not an error if its port is in use. */
+    bool http_is_default;
+    char key_file[CONFIG_PATH_BYTES]; /* "": none */
+    uint8_t key[KEY_BYTES_MAX];       /* content of key_file */
     size_t key_len;
     char old_key_file[CONFIG_PATH_BYTES]; /* also accepted during a key rotation; "": none */
     uint8_t old_key[KEY_BYTES_MAX];
@@ -49,11 +50,14 @@ struct config {
     uint32_t heartbeat_ms;
     uint32_t election_min_ms;
     uint32_t election_max_ms;
-    uint32_t feature_level;      /* the highest level to use; a lower one delays an upgrade */
-    uint64_t file_bytes_max;     /* data of a node, FILE_BYTES_MAX to FILE_BYTES_LIMIT */
-    uint64_t cache_bytes_max;    /* 0: a fraction of the memory */
-    uint32_t container_check_ms; /* interval at which a leader reaps nodes */
-    uint64_t log_keep_bytes;     /* log retained for replicas that fall behind */
+    /* the highest feature level to use; lower it to delay an upgrade */
+    uint32_t feature_level;
+    /* limit on a node's data, between FILE_BYTES_MAX and FILE_BYTES_LIMIT */
+    uint64_t file_bytes_max;
+    uint64_t cache_bytes_max; /* 0 selects a fraction of the available memory */
+    /* interval at which the leader removes empty containers and expired nodes */
+    uint32_t container_check_ms;
+    uint64_t log_keep_bytes; /* log retained for replicas that fall behind */
     struct zk_options zookeeper;
     char tls_cert[CONFIG_PATH_BYTES]; /* for clients with certificates; "": none */
     char tls_key[CONFIG_PATH_BYTES];
@@ -69,20 +73,20 @@ struct config {
 /* The built-in default: one replica, id 1, data in ./quorum-data, 127.0.0.1:2181, the socket in the data folder. */
 void config_default(struct config *config);
 
-/* Reads the file on top of the defaults; the socket then defaults to /run/quorumfs/quorumd.sock. Returns ERR_CONFIG
- * for an unknown section or key, a duplicate key or address, a bad value, a missing id or data, an id not among the
- * members, or a key file that is unreadable, open to others or of a wrong length. `error` then gets one sentence
- * that names the file, the line (if any), the key and the value. */
+/* Reads the file on top of the defaults. With a file, the default socket is /run/quorumfs/quorumd.sock. Fails with
+ * ERR_CONFIG for an unknown section or key, a duplicate key or address, a bad value, a missing `id` or `data`, or an id
+ * that is not among the members. It also fails that way if a key file is unreadable, accessible to others, or has a
+ * wrong length. `error` then gets one sentence that names the file, the line (if any), the key and the value. */
 enum err config_read(const char *path, struct config *config, struct buffer *error);
 
-/* Rereads the file while the replica runs. Updates the settings in `config` that can change at run time: the log level,
- * the peer keys and the certificate files. Logs the other changed keys. False: the file is invalid, the reason is
- * logged, and nothing has changed. */
+/* Rereads the file while the replica is running. Updates the settings in `config` that can change at run time, which
+ * are the log level, the peer keys and the certificate files. Changes to other keys are only logged. If the file is
+ * invalid, logs the reason, changes nothing and returns false. */
 bool config_reload(const char *path, struct config *config);
 
-/* Writes the host:port advertised to clients: `advertise`, else the first `listen` address that other hosts can
- * reach, else the first one. A wildcard address is replaced by this replica's host under [members]. "": the replica
- * takes no TCP clients, or the text does not fit. */
+/* Writes the host:port that is advertised to clients. That is `advertise` if set, else the first `listen` address that
+ * other hosts can reach, else the first `listen` address. A wildcard address is replaced by this replica's host under
+ * [members]. Writes "" if the replica accepts no TCP clients or the text does not fit. */
 void config_clients_at(const struct config *config, char *out, size_t out_bytes);
 
 #define CONFIG_PORTS_MAX (LISTEN_MAX + 2u)

@@ -22,7 +22,7 @@
 #define ID_MAX           65535u
 #define TIMER_MS_MAX     60000u
 #define DAY_MS           86400000u
-#define LOG_KEEP_MIB_MIN 16u /* four segments that hold more than one group each */
+#define LOG_KEEP_MIB_MIN 16u /* enough for four segments, each larger than one group of entries */
 #define LOG_KEEP_MIB_MAX 1048576u
 #define HOST_BYTES_MAX   240u /* so that [HOST]:PORT fits into ADDRESS_BYTES_MAX */
 #define SOCKET_BYTES_MAX (sizeof(((struct sockaddr_un *)0)->sun_path) - 1)
@@ -111,7 +111,7 @@ static const char *parse_host_port(const char *value, uint16_t default_port,
 {
     struct config_address address = {.port = 0};
 
-    /* Refuse the host name "unix": with its port it would look like the address of a unix socket. */
+    /* Refuse the host name "unix", because "unix:PORT" would look like the address of a unix socket. */
     if (parse_address(value, default_port, address.host, HOST_BYTES_MAX + 1, &address.port) !=
             ERR_OK ||
         address.host[0] == '/' || strcmp(address.host, "unix") == 0) {
@@ -232,7 +232,7 @@ static const char *take_super_user(struct setting *setting)
     return has_scheme && value[5] != '\0' ? take_text(setting) : "must be sasl:USER or x509:NAME";
 }
 
-/* Validates the ACL but stores it as text: a replica without ZooKeeper clients never uses it. */
+/* Validates the ACL, but stores it as text, because a replica without ZooKeeper clients never uses it. */
 static const char *take_default_acl(struct setting *setting)
 {
     struct buffer list = {0};

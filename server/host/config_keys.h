@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The keys of the configuration file, and how each value is parsed. Thread: any.
+ * The keys of the configuration file, and how each value is parsed. Any thread.
  */
 #pragma once
 
@@ -16,23 +16,24 @@ struct config_key {
     size_t bytes;
     uint64_t min; /* range of a numeric value */
     uint64_t max;
-    bool is_live;     /* a reload changes the setting; other keys need a restart */
+    bool is_live;     /* a reload applies this key; other keys need a restart */
     bool is_repeated; /* the key may appear more than once */
-    /* Older releases took quotes, and a # after a space, as part of this path. */
+    /* True for a path in which older releases treated quotes and a trailing # comment as part of the path. */
     bool is_literal;
 };
 
 #define CONFIG_KEYS 37u
 extern const struct config_key config_keys[CONFIG_KEYS];
 
-/* Both functions return NULL, or the reason why the value is invalid. `why` may hold that text. */
+/* Both functions return NULL on success, or else a text that explains why the value is invalid. They may use `why` as
+ * the buffer for that text. */
 #define CONFIG_WHY_BYTES 80u
 const char *config_take(const struct config_key *key, const char *value, struct config *config,
                         char why[static CONFIG_WHY_BYTES]);
 /* Parses a line of the section [members], whose key is the id. */
 const char *config_take_member(const char *name, const char *value, struct config *config);
 
-/* The address of a member that config_take_member has made. */
+/* Returns the address of a member that was parsed by config_take_member. */
 struct config_address config_address_of(const struct raft_member *member);
 
 /* True if the host is a wildcard address. */

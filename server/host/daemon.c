@@ -44,7 +44,7 @@ struct daemon {
     int lock_fd;
     uv_loop_t loop;
     uv_prepare_t prepare;
-    uv_idle_t idle; /* active: another turn is due at once */
+    uv_idle_t idle; /* active while another turn is due at once */
     uv_timer_t timer;
     uv_async_t woken; /* signaled by the log thread and the store thread */
     uv_signal_t on_term;
@@ -254,7 +254,8 @@ static void env_formed(void *context, const struct replica_identity *identity)
 
 /* ---- snapshots ---- */
 
-/* All files of a snapshot are in the data folder. Restarts the replica, which installs them. */
+/* Called when all files of a snapshot are in the data folder. Restarts the replica, which installs the files at
+ * startup. */
 static void snapshot_complete(void *arg)
 {
     struct daemon *daemon = arg;
@@ -276,7 +277,7 @@ static void on_woken(uv_async_t *async)
     (void)async; /* only wakes the loop */
 }
 
-/* Reports the log's progress even if there is none, so that the replica notices a hung disk. */
+/* Reports the log's state to the replica even if nothing new was saved, so that the replica notices a hung disk. */
 static void poll_log(struct daemon *daemon, uint64_t now_ms)
 {
     struct log_saved saved;
@@ -586,7 +587,8 @@ static enum err open_all(struct daemon *daemon, struct buffer *error)
     const struct config *config = daemon->config;
     enum err err = open_loop(daemon);
 
-    /* Take the lock before the sockets, which may be in the data folder. Start threads only after that succeeded. */
+    /* Take the lock before opening the sockets, which may be in the data folder. Threads are started only after both
+     * have succeeded. */
     if (err == ERR_OK) {
         err = identity_lock(config->data, &daemon->lock_fd, error);
     }
@@ -617,7 +619,8 @@ static enum err open_all(struct daemon *daemon, struct buffer *error)
     return err == ERR_OK && config->http.host[0] != '\0' ? open_http(daemon) : err;
 }
 
-/* Sets up the signals, and raises the descriptor limit for CONNECTIONS_MAX and the files of the store. */
+/* Sets up the signals. Raises the descriptor limit to make room for CONNECTIONS_MAX connections and the store's
+ * files. */
 static void prepare_process(void)
 {
     struct rlimit files = {0};
@@ -657,7 +660,8 @@ static void run(struct daemon *daemon)
     uint64_t watchdog_us = 0;
 
     if (sd_watchdog_enabled(0, &watchdog_us) > 0) {
-        daemon->watchdog_ms = watchdog_us / 4000 + 1; /* there is at least one turn per second */
+        /* The watchdog is notified from the loop, which runs at least one turn per second. */
+        daemon->watchdog_ms = watchdog_us / 4000 + 1;
     }
     uv_prepare_start(&daemon->prepare, turn);
     uv_signal_start(&daemon->on_term, on_signal, SIGTERM);
@@ -678,7 +682,7 @@ static void run(struct daemon *daemon)
 
 enum err daemon_run(const char *path, struct config *config, struct buffer *error)
 {
-    /* On failure, process exit cleans up threads and files; nothing is left half written. */
+    /* If the start fails, the exit of the process cleans up threads and files. Nothing is left half written. */
     static struct daemon daemon;
 
     prepare_process();

@@ -7,7 +7,7 @@
 
 #include "server/host/config.h"
 
-/* Runs until SIGTERM or SIGINT; a leader first transfers leadership. A fatal error exits the process with status 1.
- * If the start fails, `error` gets one sentence and the process must exit. `path` is the configuration file, reread on
- * SIGHUP; NULL: none. */
+/* Runs the replica until SIGTERM or SIGINT. A leader transfers leadership before it stops. A fatal error exits the
+ * process with status 1. If the start fails, `error` gets one sentence and the process must exit. `path` is the
+ * configuration file, which is reread on SIGHUP. It is NULL if there is no such file. */
 enum err daemon_run(const char *path, struct config *config, struct buffer *error);

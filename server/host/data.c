@@ -136,9 +136,9 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
     return data_check_vote(data, error);
 }
 
-/* Resets the log to start after a snapshot. Its old entries are in the snapshot, or conflict with it and were never
- * committed. Returns ERR_CORRUPT if the log starts after the snapshot's last entry, because such a log has acknowledged
- * entries that the snapshot lacks. snapshots_compactable prevents this case. */
+/* Resets the log so that it starts after a snapshot. The old entries are either in the snapshot, or conflict with it
+ * and were never committed. Fails with ERR_CORRUPT if the log starts after the snapshot's last entry, because the
+ * replica has then acknowledged entries that the snapshot lacks. snapshots_compactable prevents this case. */
 static enum err restart_log(struct data *data, uint64_t index, uint64_t term)
 {
     struct log_state *state = &data->log_state;
@@ -154,8 +154,8 @@ static enum err restart_log(struct data *data, uint64_t index, uint64_t term)
     return err;
 }
 
-/* Keeps the log if it holds the last entry of the installed snapshot; otherwise resets it to start there. The term and
- * the vote are always kept. An unreadable log is left as it is. */
+/* Keeps the log if it holds the last entry of the installed snapshot. Otherwise resets the log so that it starts at
+ * that entry. The term and the vote are always kept. An unreadable log is left as it is. */
 enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct buffer *error)
 {
     uint64_t term_in_log = 0;
@@ -211,7 +211,7 @@ enum err data_append_members(struct log *log, const struct raft_members *members
 
 enum err data_form(struct data *data, const struct replica_identity *identity, struct buffer *error)
 {
-    /* An interrupted attempt to form may have left an entry. */
+    /* An interrupted attempt to form the ensemble may have left an entry in the log. */
     enum err err = data->log_state.last_index != 0
                        ? log_truncate(data->log, data->log_state.first_index)
                        : ERR_OK;

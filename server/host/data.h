@@ -54,9 +54,9 @@ enum err data_append_members(struct log *log, const struct raft_members *members
                              uint64_t term, int64_t time_ns);
 /* Finds the newest members in the open log or, if it has none, in the tree. */
 enum err data_find_members(const struct data *data, struct tree *tree, struct newest_members *out);
-/* ERR_CORRUPT: the ensemble has formed, but the open log is empty. */
+/* Fails with ERR_CORRUPT if the ensemble has formed but the open log is empty. */
 enum err data_check_log(const struct data *data, struct buffer *error);
-/* ERR_CORRUPT: the open log has lost the replica's vote, and another replica may rely on that vote. */
+/* Fails with ERR_CORRUPT if the open log has lost the replica's vote and another replica may rely on that vote. */
 enum err data_check_vote(const struct data *data, struct buffer *error);
 /* Returns ERR_CORRUPT, and explains that the log does not match a tree with this applied index. */
 enum err data_explain_mismatch(const struct data *data, uint64_t applied, struct buffer *error);

@@ -6,8 +6,8 @@
 
 #include "server/host/data.h"
 
-/* Recovery rewrites the end of the log. Here new files are /dev/null, and the others are
- * read-only. */
+/* Opens a file so that the log's recovery, which rewrites the end of the log, cannot change anything. Files to be
+ * created or truncated are replaced by /dev/null, and all others are opened read-only. */
 static int pretend_open(void *context, const char *path, int flags, mode_t mode)
 {
     bool is_written = (flags & (O_CREAT | O_TRUNC)) != 0;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Errors with a sentence for the operator. Functions that can stop a start write that sentence to `error`.
+ * Helpers for errors that come with an explanation for the operator. A function whose failure can prevent the replica
+ * from starting writes this explanation, one sentence, to its parameter `error`.
  */
 #pragma once
 

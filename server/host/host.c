@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Collects from the kernel the host information that the four-letter words report.
+ * Queries the kernel for the host information that ZooKeeper's four-letter words report.
  */
 #include "server/host/host.h"
 
@@ -41,8 +41,8 @@ static uint64_t folder_bytes(const char *path)
     return bytes;
 }
 
-/* Counts the open descriptors. Since Linux 6.2 the size of the folder gives the count; listing tens of thousands
- * would block the loop. */
+/* Counts the open descriptors. Since Linux 6.2, the size of /proc/self/fd is that count. The size is preferred because
+ * listing tens of thousands of descriptors would block the loop. */
 static uint64_t count_open_files(void)
 {
     DIR *folder = opendir("/proc/self/fd");

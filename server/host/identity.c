@@ -69,7 +69,7 @@ static enum err make_folder(const char *path, struct buffer *error)
     return mkdir(path, 0700) == 0 || errno == EEXIST ? ERR_OK : failed(error, "make", path, errno);
 }
 
-/* Also writes to the lock file, to detect an unwritable folder now. */
+/* Takes the lock. Also writes to the lock file, so that an unwritable folder is detected early. */
 static enum err take_lock(int fd, const char *path, struct buffer *error)
 {
     char pid[32];
@@ -203,7 +203,7 @@ enum err identity_note_diverged(const char *data, uint64_t index, struct buffer 
         index);
     enum err written = write_file(data_path(data, "diverged").text, &text, error);
     buffer_done(&text);
-    /* On a full disk the file may be empty, but only its name matters. */
+    /* On a full disk the file may stay empty. That is harmless, because only its existence matters. */
     enum err err = sync_folder(data, error);
     return written != ERR_OK && written != ERR_NO_SPACE ? written : err;
 }
@@ -232,7 +232,7 @@ enum err identity_clear_diverged(const char *data, struct buffer *error)
 
 /* ---- reading ---- */
 
-/* Decodes hexadecimal digits. False: they are missing, invalid or too many. */
+/* Decodes hexadecimal digits. Returns false if they are missing or invalid, or if there are too many. */
 static bool parse_hex(const char *digits, uint8_t *to, size_t bytes_max, size_t *out_len)
 {
     size_t len = digits != NULL ? strlen(digits) : 0;
@@ -337,7 +337,7 @@ static enum err read_identity(int fd, const char *path, struct replica_identity 
     return ERR_OK;
 }
 
-/* Refuses a subfolder that is not empty or not readable; a missing one is fine. */
+/* Fails if the subfolder contains files or cannot be read. A missing subfolder is accepted. */
 static enum err refuse_files(const char *data, const char *name, struct buffer *error)
 {
     const struct data_path path = data_path(data, name);
@@ -361,7 +361,7 @@ static enum err refuse_files(const char *data, const char *name, struct buffer *
     return any ? ERR_CORRUPT : ERR_OK;
 }
 
-/* Splits `data` into its parent folder, with "." appended, and its name. */
+/* Splits the path `data` into parent folder and last component. For example, "a/b" becomes "a/." and "b". */
 static void split(const char *data, char parent[DATA_PATH_BYTES], char name[DATA_PATH_BYTES])
 {
     size_t end = strlen(data);
@@ -386,8 +386,9 @@ static bool has_comment(const char *entry, const char *name)
     return blanks > 0 && entry[len + blanks] == '#';
 }
 
-/* Older releases took a comment after `data = FOLDER` as part of the name. When such a comment is removed, the
- * replica must not start with an empty folder beside the old one. */
+/* Refuses to start with an empty folder if a folder with the same name plus a comment exists. Older releases treated a
+ * comment after `data = FOLDER` as part of the name, so the data would be in that other folder after the operator
+ * removes the comment. */
 static enum err refuse_commented_name(const char *data, struct buffer *error)
 {
     char folder[DATA_PATH_BYTES];

@@ -9,7 +9,7 @@
  *     DATA/store/      server/store
  *
  * The identity file is written to a temporary file, synced, renamed, and its folder synced. A folder with a log or a
- * store but without an identity is refused, because a new identity would forget a vote. Thread: any.
+ * store but without an identity is refused, because a new identity would forget a vote. Any thread.
  */
 #pragma once
 
@@ -31,9 +31,10 @@ struct data_path data_path(const char *data, const char *name);
 /* True if DATA/name exists. */
 bool data_has(const char *data, const char *name);
 
-/* Creates the folder (0700, not its parents) and DATA/log if missing, takes the lock, and checks that it can write.
- * The caller keeps *out_lock_fd open for the life of the process. ERR_BUSY: another replica uses the folder; ERR_IO,
- * ERR_NO_SPACE, ...; `error` gets one sentence with the path. */
+/* Creates the data folder (mode 0700, without its parents) and DATA/log if they are missing. Then takes the lock and
+ * checks that the folder is writable. The caller keeps *out_lock_fd open for the life of the process. Fails with
+ * ERR_BUSY if another replica uses the folder, or with an I/O error such as ERR_IO or ERR_NO_SPACE. On failure, `error`
+ * gets one sentence with the path. */
 enum err identity_lock(const char *data, int *out_lock_fd, struct buffer *error);
 
 /* Records the replica's TCP ports in the lock file, for identity_inspect. */
@@ -48,18 +49,20 @@ struct identity_found {
     struct replica_identity identity;
 };
 
-/* Makes the checks of identity_lock and identity_open without changing anything. A folder in use is no error. */
+/* Makes the checks of identity_lock and identity_open without changing anything. It is not an error if the folder is in
+ * use. */
 enum err identity_inspect(const char *data, uint64_t id, struct identity_found *out,
                           struct buffer *error);
 
-/* Reads DATA/identity. If there is none, durably creates one that is not formed, with `id` and `incarnation` (a
- * random number from the caller). ERR_CONFIG: the file has another id; ERR_CORRUPT; the errors of identity_lock. */
+/* Reads DATA/identity. If the file does not exist, durably creates an identity with `id` and `incarnation` (a random
+ * number from the caller) that belongs to no ensemble yet. Fails with ERR_CONFIG if the file has another id, with
+ * ERR_CORRUPT, or with an error of identity_lock. */
 enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,
                        struct replica_identity *out, struct buffer *error);
 
 /* Durably records that the tree in the folder differs from that of a majority of the voters at entry `index`. */
 enum err identity_note_diverged(const char *data, uint64_t index, struct buffer *error);
-/* ERR_CORRUPT, with a sentence in `error`, if a divergence was recorded. */
+/* Fails with ERR_CORRUPT and a sentence in `error` if a divergence was recorded. */
 enum err identity_refuse_diverged(const char *data, struct buffer *error);
 /* Removes the record of a divergence. */
 enum err identity_clear_diverged(const char *data, struct buffer *error);

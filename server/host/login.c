@@ -230,7 +230,7 @@ static bool name_of(const struct login *login, char *to, size_t to_bytes)
     return len > 0 && (size_t)len < to_bytes;
 }
 
-/* NULL: no memory. */
+/* Returns NULL if out of memory. */
 static struct login *login_new(bool is_kerberos)
 {
     const sasl_security_properties_t no_layer = {.maxbufsize = 0,
@@ -332,7 +332,8 @@ static bool is_own_realm(const char *text, size_t len)
            memcmp(text + 1, service.realm, realm_len) == 0;
 }
 
-/* A client may only ask to be authorized as itself. The Java client appends its realm, which libsasl2 omits. */
+/* A client may ask to be authorized only as itself. The Java client appends its realm to the requested name, while
+ * libsasl2 omits it from the authenticated name. */
 /* NOLINTNEXTLINE(readability-function-size): libsasl2 wants these parameters */
 static int on_authorize(sasl_conn_t *sasl, void *context, const char *wanted, unsigned wanted_len,
                         const char *proved, unsigned proved_len, const char *realm,

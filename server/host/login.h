@@ -13,11 +13,11 @@
 /* True if a SASL mechanism is configured. */
 bool login_is_wanted(const struct config *config);
 
-/* Reads the files. Call once per process, because libsasl2 has global state; `config` must stay valid until exit.
- * ERR_CONFIG: `error` gets a sentence; ERR_MEMORY. */
+/* Reads the SASL files. Call once per process, because libsasl2 has global state. `config` must stay valid until exit.
+ * Fails with ERR_MEMORY, or with ERR_CONFIG and a sentence in `error`. */
 enum err login_begin(const struct config *config, struct buffer *error);
 
-/* The functions of struct replica_env. */
+/* These implement the callbacks of the same names in struct replica_env. */
 enum err login_step(void *context, struct login **login, const void *token, size_t len,
                     struct login_answer *out);
 void login_free(void *context, struct login *login);

@@ -53,8 +53,8 @@ struct arguments {
     bool check;
     bool join;
     bool recover_alone;
-    const char *restore; /* NULL: not given */
-    const char *give_to; /* NULL: not given */
+    const char *restore; /* NULL if the option was not given */
+    const char *give_to; /* NULL if the option was not given */
     bool yes;
 };
 
@@ -150,7 +150,7 @@ static enum err check(const struct config *config, const char *path, struct buff
     return err;
 }
 
-/* Runs the requested task. `text` gets its output. ERR_CONFIG also stands for wrong usage. */
+/* Runs the requested task, and puts its output into `text`. Wrong usage is reported as ERR_CONFIG too. */
 static enum err run(const struct arguments *arguments, struct buffer *text, struct buffer *error)
 {
     static struct config config; /* too large for the stack of a small machine */

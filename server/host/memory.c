@@ -2,8 +2,8 @@
  *
  * Finds the memory limit of this process.
  *
- * A cgroup is bound by its own limits and by those of all its ancestors. In a container, the cgroup's path may be the
- * one that the host sees. Then only the folders of its topmost ancestors exist in the container.
+ * A cgroup is subject to its own limits and to those of all its ancestors. A process in a container may be given its
+ * cgroup's path as the host sees it. In that case only the topmost folders of that path exist in the container.
  */
 #include "server/host/memory.h"
 
@@ -17,8 +17,8 @@
 
 #define LINE_BYTES (PATH_MAX + 128)
 
-/* Reads the limit in a cgroup's file; UINT64_MAX: the file is missing or says "max". `mount` is the folder of the
- * cgroup's hierarchy. */
+/* Reads the limit from a cgroup's file. Returns UINT64_MAX if the file is missing or says "max". `mount` is the folder
+ * where the cgroup's hierarchy is mounted. */
 static uint64_t read_limit(const char *root, const char *mount, const char *group, const char *name)
 {
     char path[3 * LINE_BYTES];
@@ -52,8 +52,8 @@ static bool has_memory(const char *names)
     return strstr(all, ",memory,") != NULL;
 }
 
-/* The lowest limit of the cgroup and its ancestors. Truncates `group`. `names` lists the controllers of the
- * hierarchy; "": cgroup v2. */
+/* Returns the lowest memory limit of the cgroup and its ancestors. Modifies `group`. `names` lists the controllers of
+ * the hierarchy, and is empty for cgroup v2. */
 static uint64_t limit_of_group(const char *root, const char *names, char *group)
 {
     static const char old[] = "memory.limit_in_bytes";
@@ -66,7 +66,8 @@ static uint64_t limit_of_group(const char *root, const char *names, char *group)
             limit = lower(limit, read_limit(root, "", group, "memory.max"));
             limit = lower(limit, read_limit(root, "", group, "memory.high"));
         } else {
-            /* A shared hierarchy is mounted under its joined names. Single names are symlinks, which may be missing. */
+            /* A hierarchy with several controllers is mounted under their combined names. The single names are only
+             * symlinks to it, and may be missing. */
             limit = lower(limit, read_limit(root, names, group, old));
             limit = lower(limit, read_limit(root, "memory", group, old));
         }
@@ -85,7 +86,7 @@ uint64_t memory_limit(const char *root)
     if (groups == NULL) {
         return limit;
     }
-    /* ID:CONTROLLERS:PATH; version 2 has the ID 0 and no names. */
+    /* Each line is ID:CONTROLLERS:PATH. For cgroup v2, the ID is 0 and CONTROLLERS is empty. */
     while (fgets(line, sizeof(line), groups) != NULL) {
         char *names = strchr(line, ':');
         char *group = names != NULL ? strchr(names + 1, ':') : NULL;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Chowns files to the service's user. Follows no symlink: the data folder belongs to a user that root does not
- * trust.
+ * Chowns files to the service's user. Symlinks are never followed, because the data folder belongs to a user that root
+ * does not trust.
  */
 #include "server/host/owner.h"
 
@@ -24,7 +24,7 @@
 #define FOLDERS_OPEN_MAX 16
 #define PACKAGE_DATA     "/var/lib/quorumfs"
 
-/* The entries that a replica makes in its data folder. Any other may belong to another program. */
+/* The names that a replica creates in its data folder. Any other entry may belong to another program. */
 static const char *const replica_names[] = {
     "identity", "identity.new",      "lock",       "log",    "diverged", "store", "store.old",
     "incoming", "incoming.complete", "checkpoint", "saving", "saved"};
@@ -36,7 +36,7 @@ static struct {
     dev_t device; /* device of the path where the walk began */
 } walk;
 
-/* Chowns `name`; `path` is for the message. */
+/* Chowns `name`. `path` is used only in the error message. */
 static bool chown_one(const char *path, const char *name, const struct stat *found)
 {
     if (found->st_uid == walk.user->pw_uid ||
@@ -53,18 +53,18 @@ static int chown_entry(const char *path, const struct stat *found, int kind, str
     if (place->level == 0) {
         walk.device = found->st_dev;
     }
-    /* Skip other filesystems, but compare folders only. FTW_MOUNT would skip too much, because on overlayfs a file has
-     * another device than its folder. */
+    /* Skip other filesystems, but compare the devices of folders only. FTW_MOUNT would skip too much, because on
+     * overlayfs a file's device differs from its folder's. */
     if (kind == FTW_D && found->st_dev != walk.device) {
         return FTW_SKIP_SUBTREE;
     }
-    /* Use the name relative to the current folder: the running replica could swap a folder of the
-     * path for a symlink. */
+    /* Use the name relative to the current folder, because the running replica could replace a folder in the full path
+     * with a symlink. */
     return chown_one(path, path + place->base, found) ? FTW_CONTINUE : FTW_STOP;
 }
 
-/* True for an entry that an unused data folder would not have. A new disk has lost+found, and a failed start leaves
- * the lock and the log folder. */
+/* True for a directory entry that an unused data folder would not have. A new disk has lost+found, and a failed start
+ * leaves the lock file and the log folder behind. */
 static bool is_foreign(const struct dirent *entry)
 {
     static const char *const names[] = {".", "..", "lost+found", "lock", "log"};
@@ -113,8 +113,8 @@ static enum err chown_tree(const char *path)
     return ERR_IO;
 }
 
-/* Refuses while a replica of another user runs. A replica from `make install` runs as root without capabilities, so it
- * would lose access to its files and exit. */
+/* Fails if a replica is running as another user. A replica installed by `make install` runs as root without
+ * capabilities, so after the chown it would lose access to its files and exit. */
 static enum err refuse_running(const struct config *config)
 {
     struct identity_found found;
@@ -122,7 +122,7 @@ static enum err refuse_running(const struct config *config)
     struct stat process;
     char path[32];
 
-    /* A damaged folder is no error here: the start reports it. */
+    /* Errors are ignored here, because the replica reports a damaged folder when it starts. */
     (void)identity_inspect(config->data, config->id, &found, &ignored);
     buffer_done(&ignored);
     (void)snprintf(path, sizeof(path), "/proc/%" PRIu64, found.pid);
@@ -135,8 +135,8 @@ static enum err refuse_running(const struct config *config)
                    config->data, found.pid, walk.user->pw_name);
 }
 
-/* A missing folder may be on a disk that is not mounted. With a new folder in its place, the replica would assume that
- * it has lost its disk, or would form an empty ensemble. */
+/* Refuses a data folder that does not exist, because it may be on a disk that is not mounted. If a new folder were
+ * created in its place, the replica would assume that it has lost its disk, or would form an empty ensemble. */
 static enum err refuse_missing(const char *data)
 {
     char parent[PATH_MAX];

@@ -13,7 +13,8 @@
 #include "server/host/identity.h"
 #include "server/net/listener.h"
 
-#define TRIES 3u /* another program may have the spare port on the second address */
+/* A collision is tested this many times, because another program may be using the test port on the second address. */
+#define TRIES 3u
 
 /* ---- overlapping addresses ----
  * The kernel decides whether two addresses overlap: both are bound to one spare port. That covers names, wildcards and
@@ -39,7 +40,8 @@ static int bind_to(const char *host, const char *port, bool *out_is_used)
     return fd;
 }
 
-/* True if the hosts cannot share a port. False if an address cannot be bound at all: the later listen reports that. */
+/* True if the two hosts cannot listen on the same port. Returns false if an address cannot be bound at all, because the
+ * later attempt to listen reports that error. */
 static bool collide(const char *host, const char *other_host)
 {
     struct sockaddr_storage bound;
@@ -110,7 +112,8 @@ static enum err open_port(struct ports *ports, uv_loop_t *loop, enum port_kind k
     return err;
 }
 
-/* A failure is no error if the HTTP port is only the default: another program may have it. */
+/* Opens the HTTP port. If the port was not configured explicitly, a failure is ignored, because another program may be
+ * using the default port. */
 static enum err open_http(struct ports *ports, uv_loop_t *loop, const struct config *config,
                           struct buffer *error)
 {
@@ -125,7 +128,7 @@ static enum err open_http(struct ports *ports, uv_loop_t *loop, const struct con
     return err;
 }
 
-/* Records the ports for --check, which must tell them from the ports of other programs. */
+/* Records the ports for --check, which must distinguish them from the ports of other programs. */
 static void note_ports(const struct ports *opened, const struct config *config, int lock_fd)
 {
     uint16_t ports[PORTS_MAX];

@@ -26,8 +26,8 @@ struct ports {
     } port[PORTS_MAX];
 };
 
-/* ERR_BUSY, with a sentence in `error`: two of the replica's addresses overlap, such as the same port on 127.0.0.1
- * and on 0.0.0.0. Also works while a replica is listening on these ports. Blocks while names are resolved. */
+/* Fails with ERR_BUSY and a sentence in `error` if two of the replica's addresses overlap, such as the same port on
+ * 127.0.0.1 and on 0.0.0.0. Works even while a replica is listening on these ports. Blocks while names are resolved. */
 enum err ports_check_overlap(const struct config *config, struct buffer *error);
 /* Binds all configured addresses, and records the TCP ports in the lock file. Accepts no connection yet. On failure,
  * `error` gets one sentence, and the sockets already opened stay open. */

@@ -24,7 +24,8 @@
 
 /* ---- addresses ---- */
 
-/* True if the replica running on the data folder has this port. Older releases did not record their ports. */
+/* True if the replica running on the data folder listens on this port. Older releases did not record their ports, so
+ * for them every port matches. */
 static bool has_port(const struct identity_found *found, uint16_t port)
 {
     char text[16];
@@ -76,7 +77,7 @@ static enum err try_addresses(const struct config *config, const struct identity
     return err;
 }
 
-/* Resolves the names of the other members. ERR_NO_NODE. */
+/* Resolves the host names of the other members. Fails with ERR_NO_NODE if a name cannot be resolved. */
 static enum err resolve_members(const struct config *config, struct buffer *error)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -100,8 +101,9 @@ static enum err resolve_members(const struct config *config, struct buffer *erro
     return ERR_OK;
 }
 
-/* An unresolvable member would make a first start wait forever. Later it is only a warning: the log defines the
- * members, and a host that has left the DNS must not make a reload fail. */
+/* Resolves the members' host names. At the first start a failure is an error, because the replica would wait forever
+ * for that member. At later starts it is only a warning, because the log defines the members by then, and a host that
+ * was removed from the DNS must not make a reload fail. */
 static enum err try_members(const struct config *config, const struct identity_found *found,
                             struct buffer *error)
 {
@@ -151,7 +153,8 @@ static enum err check_tree(const struct config *config, const struct data *data,
     return ERR_OK;
 }
 
-/* Skips the check if there is no store, which a start would create, or if a pending snapshot will replace it. */
+/* Checks the store. The check is skipped if there is no store yet, since a start would create one, or if a pending
+ * snapshot will replace the store. */
 static enum err try_store(const struct config *config, struct data *data, struct buffer *error)
 {
     if (!data_has(data->folder, "store") || data_has(data->folder, "incoming.complete")) {

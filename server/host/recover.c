@@ -68,8 +68,8 @@ static enum err new_ensemble(struct survivor *survivor, struct buffer *error)
     return identity_save(survivor->data.folder, identity, error);
 }
 
-/* Opens a damaged log read-only, as it will be after truncation, so that nothing is changed before all checks have
- * passed. */
+/* Opens the log. A damaged log is opened read-only and appears as it will after truncation, so that nothing is changed
+ * before all checks have passed. */
 static enum err open_log(struct survivor *survivor, bool yes, struct buffer *error)
 {
     struct data *data = &survivor->data;
@@ -98,7 +98,7 @@ static enum err open_tree(struct survivor *survivor, struct buffer *error)
     return survivor->tree != NULL ? ERR_OK : ERR_MEMORY;
 }
 
-/* A truncated log may end before the applied index of the intact tree. The log is then reset to start there. */
+/* Resets the log to start at the tree's applied index, if the truncation has made the log end before that index. */
 static enum err align_truncated_log(struct survivor *survivor)
 {
     struct log_state *state = &survivor->data.log_state;
@@ -168,7 +168,8 @@ static enum err find_members(struct survivor *survivor, struct buffer *error)
     return err;
 }
 
-/* Finds this replica among the members. NULL: it was removed, or the member with its id had another data folder. */
+/* Finds this replica among the members. Returns NULL if it was removed, or if the member with its id had another data
+ * folder. */
 static const struct raft_member *find_self(const struct survivor *survivor)
 {
     const struct raft_member *self =
@@ -247,7 +248,7 @@ static void describe_consequences(struct buffer *text, const struct survivor *su
 
 /* ---- the recovery ---- */
 
-/* The membership with this replica as the only voter. Used ids stay reserved. */
+/* Returns a member list with this replica as the only voter. Ids that were used before stay reserved. */
 static struct raft_members members_alone(const struct survivor *survivor)
 {
     const struct replica_identity *identity = &survivor->data.identity;
@@ -284,7 +285,7 @@ static enum err append_members(struct survivor *survivor)
 }
 
 /* Saves the new ensemble id and then truncates the damaged log. The old ensemble relies on the lost entries, so the
- * truncated log must never be used under its id. */
+ * truncated log must never be used under the old ensemble's id. */
 static enum err truncate_log(struct survivor *survivor, struct buffer *error)
 {
     enum err err = new_ensemble(survivor, error);
@@ -320,12 +321,13 @@ static enum err form_ensemble(struct survivor *survivor, struct buffer *text, st
     return identity_clear_diverged(survivor->data.folder, error);
 }
 
-/* Describes the survivor, and recovers it if that is needed and confirmed. */
+/* Describes the surviving replica. Recovers it if recovery is needed and the operator has confirmed it with `yes`. */
 static enum err decide(struct survivor *survivor, bool yes, enum recover_result *out,
                        struct buffer *text, struct buffer *error)
 {
     const struct data *data = &survivor->data;
-    /* A diverged single voter is an older copy from a larger ensemble, and has to leave that ensemble. */
+    /* If the only voter is marked as diverged, its data is an old copy from an ensemble that has grown since. It needs
+     * recovery in order to leave that ensemble. */
     bool is_alone = newest_members_is_alone(&survivor->newest, &data->log_state, &data->identity) &&
                     !data_has(data->folder, "diverged");
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Builds a data folder from a snapshot. backup_read loads the rows; recover_alone makes the new ensemble.
+ * Builds a data folder from a snapshot. backup_read loads the rows, and recover_alone creates the new ensemble.
  *
- * Invariant: the identity is written after the store and the log, so a half-built folder is no replica.
+ * Invariant: the identity file is written after the store and the log, so a half-built folder is never mistaken for a
+ * replica.
  */
 #include "server/host/restore.h"
 
@@ -27,7 +28,7 @@ struct restored {
     int64_t time_ns;
 };
 
-/* Blocks while the store is full: rows arrive faster than the disk can write them. */
+/* Blocks while the store is full. This is needed because rows arrive faster than the disk can write them. */
 static void make_room(void *arg)
 {
     struct store *store = arg;

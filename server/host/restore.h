@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumd --restore FILE: loads the tree of a snapshot (backup.h) into an empty data folder, and makes the replica a
- * new ensemble of one. Works offline.
+ * Implements `quorumd --restore FILE`, which loads the tree of a snapshot (backup.h) into an empty data folder. The
+ * replica becomes the only member of a new ensemble. Works offline.
  */
 #pragma once
 
 #include "server/host/config.h"
 
-/* `text` describes the result. ERR_EXISTS: the folder holds a replica. The errors of backup_read leave nothing in
- * the folder. `error` has one sentence. */
+/* Builds a data folder from the snapshot at `path`, and describes the result in `text`. Fails with ERR_EXISTS if the
+ * folder already holds a replica. If backup_read fails, nothing is left in the folder. On failure, `error` gets one
+ * sentence. */
 enum err restore(const struct config *config, const char *path, struct buffer *text,
                  struct buffer *error);

@@ -23,7 +23,7 @@
 #include "server/store/snapshot.h"
 
 #define ABANDONED_MS 30000u /* a client that has not polled for this long is gone */
-/* The timeout instead of ABANDONED_MS while another client waits. Clients poll ten times a second. */
+/* This timeout replaces ABANDONED_MS while another client is waiting. Clients poll ten times a second. */
 #define SILENT_MS 1000u
 
 enum saver_state {
@@ -94,7 +94,7 @@ static enum err start(struct saver *saver)
     return err;
 }
 
-/* Restarts the save after the discarded step has ended. */
+/* Restarts the save after the running step of the abandoned save has ended. */
 static void restart(struct saver *saver)
 {
     discard(saver);
@@ -113,7 +113,8 @@ static void write_file(uv_work_t *work)
                                        .stop = &saver->stop};
 
     saver->err = backup_write(&wanted);
-    /* Remove the checkpoint on this thread: it may hold the last links to files, and deleting those is slow. */
+    /* Remove the checkpoint on this worker thread. The checkpoint may hold the last hard links to some files, and
+     * deleting such files is slow. */
     (void)disk_remove_folder(saver->checkpoint);
 }
 

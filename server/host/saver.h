@@ -16,16 +16,17 @@
 
 struct saver;
 
-/* Also removes the leftovers of an earlier process. `data` is the data folder. NULL: no memory. */
+/* Creates the saver, and removes the files that an earlier process left behind. `data` is the data folder. Returns NULL
+ * if out of memory. */
 struct saver *saver_new(uv_loop_t *loop, struct store *store, const char *data);
 
 /* Handles a client's Save request (struct replica_env). */
 enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_state *out);
 
-/* Reports that a checkpoint ended with `err`. False: it was not the saver's checkpoint. */
+/* Reports that a checkpoint has ended with `err`. Returns false if the saver did not start this checkpoint. */
 bool saver_checkpointed(struct saver *saver, enum err err);
 void saver_turn(struct saver *saver, uint64_t now_ms);
 
-/* Asks the writing thread to stop. The loop must run until it has. */
+/* Asks the writing thread to stop. The loop must keep running until the thread has stopped. */
 void saver_stop(struct saver *saver);
 void saver_free(struct saver *saver);

@@ -28,7 +28,7 @@ struct snapshots {
     struct snapshot_sender *sender;
     struct snapshot_receiver *receiver;
     struct saver *saver;
-    uint64_t pinned; /* UINT64_MAX: nothing is pinned */
+    uint64_t pinned; /* log entries above this index are kept; UINT64_MAX if none are */
     bool started;
 };
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Snapshots of a running replica: connects the sending and the receiving side (net/) to the store, the replica and
- * the peers. Event loop thread only.
+ * Manages the snapshots of a running replica. It connects the snapshot sender and receiver (net/) to the store, the
+ * replica and the peers. Event loop thread only.
  */
 #pragma once
 
@@ -16,8 +16,8 @@
 
 struct snapshots;
 
-/* `data` is the data folder. `complete` is called once, when a snapshot there is ready to be installed by a restart.
- * The arguments must outlive the result. NULL: no memory. */
+/* `data` is the data folder. `complete` is called once, when a received snapshot is ready to be installed by a restart.
+ * The arguments must outlive the result. Returns NULL if out of memory. */
 struct snapshots *snapshots_new(const char *data, void (*complete)(void *arg), void *arg);
 
 /* The callbacks for peer_conns_new. */

@@ -67,7 +67,7 @@ enum err metric_of_path(struct buffer *out, const char *name, const json_t *path
     struct buffer labels = {0};
     enum err err = buffer_printf(&labels, "path=\"");
 
-    /* json_of_name has escaped the line ends. */
+    /* Newlines need no escaping here, because json_of_name has already escaped them. */
     for (const char *at = json_is_string(path) ? json_string_value(path) : "(other)";
          *at != '\0' && err == ERR_OK; at++) {
         const char escaped[] = {'\\', *at};

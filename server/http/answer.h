@@ -19,7 +19,7 @@ struct question {
     const struct time_series *series;
     const struct rollout_survey *survey;
     const char *rest; /* the path after the name of the page */
-    /* Returns a query parameter of the URL; NULL: not present. */
+    /* Returns a query parameter of the URL, or NULL if it is absent. */
     const char *(*argument)(const struct question *question, const char *name);
     void *connection;
 };
@@ -32,8 +32,8 @@ struct answer {
 
 typedef enum err answer_fn(const struct question *question, struct answer *answer);
 
-answer_fn answer_health;    /* status.c: this replica answers reads */
-answer_fn answer_ready;     /* status.c: this replica accepts changes too */
+answer_fn answer_health;    /* status.c: checks that this replica answers reads */
+answer_fn answer_ready;     /* status.c: checks that this replica also accepts changes */
 answer_fn answer_metrics;   /* metrics.c: for Prometheus */
 answer_fn answer_commands;  /* commands.c: the commands of ZooKeeper's AdminServer */
 answer_fn answer_status;    /* status.c: the data of the status page */
@@ -42,19 +42,21 @@ answer_fn answer_histories; /* histories.c: the last changes of directories */
 answer_fn answer_page;      /* page.c: the status page */
 answer_fn answer_script;    /* page.c: its script */
 
-/* Makes `json` the body, and releases it. ERR_MEMORY, also if `json` is NULL. */
+/* Makes `json` the body of the answer, and releases `json`. Fails with ERR_MEMORY if memory runs out or `json` is
+ * NULL. */
 enum err answer_json(struct answer *answer, json_t *json);
-/* A name or path as a JSON string, with \xNN for bytes that are not text (common/text.h). NULL: no memory. */
+/* Returns a name or path as a JSON string, with \xNN for bytes that are not text (common/text.h). Returns NULL if out
+ * of memory. */
 json_t *json_of_name(const void *bytes, size_t len);
 
 /* The identity of an HTTP request: an unauthenticated client. */
 struct tree_identity anonymous(void);
-/* The path of a node; json_null if an anonymous client cannot reach it, or it is gone. */
+/* Returns the path of a node, or json_null if the node no longer exists or an anonymous client cannot reach it. */
 json_t *json_of_path(struct replica *replica, uint64_t ino);
-/* Appends a metric with the label `path`, and `state` unless it is NULL. If `path` is not a JSON string, the path is
- * hidden and its label is "(other)". ERR_MEMORY. */
+/* Appends a metric with the label `path`, and with the label `state` unless that is NULL. If `path` is not a JSON
+ * string, the path is hidden and the label's value is "(other)". Fails with ERR_MEMORY. */
 enum err metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
                         uint64_t value);
 
-/* Appends the metrics of the directories with a history (histories.c). ERR_MEMORY. */
+/* Appends the metrics of the directories that have a history (histories.c). Fails with ERR_MEMORY. */
 enum err histories_metrics(struct replica *replica, struct buffer *out);

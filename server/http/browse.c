@@ -45,7 +45,7 @@ static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     return true;
 }
 
-/* The length without a final character that is cut in the middle. */
+/* Returns `len` without the last UTF-8 character if that character is incomplete. */
 static size_t whole_characters(const uint8_t *data, size_t len)
 {
     size_t tail = 1; /* bytes of the last character */
@@ -55,11 +55,13 @@ static size_t whole_characters(const uint8_t *data, size_t len)
     }
     uint8_t first = len != 0 ? data[len - tail] : 0;
     size_t needed =
-        1u + (first >= 0xC0) + (first >= 0xE0) + (first >= 0xF0); /* by the rules of UTF-8 */
+        /* length of the UTF-8 character */
+        1u + (first >= 0xC0) + (first >= 0xE0) + (first >= 0xF0);
     return needed > tail ? len - tail : len;
 }
 
-/* The first DATA_SHOWN bytes of the data; null if they are not UTF-8, or an anonymous client may not read them. */
+/* Returns the first DATA_SHOWN bytes of the data, or JSON null if they are not UTF-8 or an anonymous client may not
+ * read them. */
 static json_t *data_json(struct replica *replica, const struct tree_address *at, size_t *out_shown)
 {
     const struct tree_identity who = anonymous();

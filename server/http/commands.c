@@ -47,7 +47,7 @@ static json_t *value_of(const char *text)
     return json_of_name(text, strlen(text));
 }
 
-/* The output of a four-letter word as a C string, owned by `memory`; "" on an error. */
+/* Returns the output of a four-letter word as a C string that `memory` owns, or "" on an error. */
 static char *text_of(struct replica *replica, const char *word, struct buffer *memory)
 {
     static char none[1];
@@ -114,7 +114,7 @@ static json_t *sizes_of(const json_t *monitor)
                      json_object_get(monitor, "max_client_response_size"));
 }
 
-/* The figures of the command `monitor`, under other names. */
+/* Adds the server statistics. They are the figures of the command `monitor`, partly under other names. */
 static void put_stats(struct replica *replica, json_t *to)
 {
     static const char *const same[] = {

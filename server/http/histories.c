@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The directories with a history: /histories?after=COOKIE lists them with their last changes, and the metrics have
- * their sizes. A change is shown only if an anonymous client could list its directory at the time of the change, and is
- * not denied access to that directory now.
+ * Reports on the directories that have a history. /histories?after=COOKIE lists them with their latest changes, and the
+ * metrics show their sizes. A change is shown only if an anonymous client could list its directory at the time of the
+ * change, and is not denied access to that directory now.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -14,12 +14,15 @@
 
 #define CHANGES_SHOWN    8u  /* changes shown per history */
 #define CHANGES_EXAMINED 16u /* changes examined per history, including hidden ones */
-#define REPLY_WORK_MAX   48u /* histories and changes that one reply examines, roughly */
+/* approximate limit on the histories and changes examined for one reply */
+#define REPLY_WORK_MAX 48u
 
 /* The last changes of one history. */
 struct listing {
     struct tree *tree;
-    struct buffer path; /* the directory's path, empty for the root; then the path of a change */
+    /* The first dir_len bytes are the directory's path, which is empty for the root. The relative path of a change
+     * follows. */
+    struct buffer path;
     size_t dir_len;
     size_t examined;
     json_t *changes;
@@ -37,14 +40,14 @@ static enum err check_listable(struct tree *tree, const uint8_t *path, size_t le
                          &is_end);
 }
 
-/* Gets the path of a directory. False: an anonymous client may not list it. */
+/* Gets the path of a directory. Returns false if an anonymous client may not list the directory. */
 static bool find_public_path(struct tree *tree, uint64_t ino, struct buffer *out)
 {
     return tree_path(tree, ino, out) == ERR_OK &&
            check_listable(tree, out->data, out->len, 0) == ERR_OK;
 }
 
-/* The absolute path of a change; NULL: it is hidden. */
+/* Returns the absolute path of a change, or NULL if the path is hidden. */
 static json_t *path_json(struct listing *listing, struct node_name below, uint64_t zxid)
 {
     struct buffer *path = &listing->path;

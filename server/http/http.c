@@ -19,10 +19,12 @@
 #include "server/http/time_series.h"
 
 #define CONNECTIONS_HTTP_MAX 64u
-#define CONNECTIONS_EVICTED  64u /* evicted connections, which the next run of the library closes */
-#define CONNECTION_SECONDS   10u /* idle timeout */
-#define CONNECTION_BYTES     32768u
-#define RUN_NS               UINT64_C(10000000) /* after this time, a run of the library refuses slow pages */
+/* extra slots for evicted connections that the library has not closed yet */
+#define CONNECTIONS_EVICTED 64u
+#define CONNECTION_SECONDS  10u /* idle timeout */
+#define CONNECTION_BYTES    32768u
+/* Once a run of the library has taken this long, requests for slow pages are refused. */
+#define RUN_NS UINT64_C(10000000)
 
 struct http_client {
     int fd;             /* -1: unused, or evicted */
@@ -138,7 +140,7 @@ static const char *argument(const struct question *question, const char *name)
     return MHD_lookup_connection_value(question->connection, MHD_GET_ARGUMENT_KIND, name);
 }
 
-/* The part of `path` after the name of the page; NULL: the path belongs to another page. */
+/* Returns the part of `path` after the name of the page, or NULL if the path belongs to another page. */
 static const char *rest_of(const struct page *page, const char *path)
 {
     size_t len = strlen(page->path);
@@ -238,7 +240,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     }
     if (find_answer(http, &question, method, path, &answer) != ERR_OK) {
         buffer_done(&answer.body);
-        return MHD_NO; /* No memory: the connection ends. */
+        return MHD_NO; /* Out of memory, so close the connection. */
     }
     return send_answer(connection, &answer);
 }
@@ -304,7 +306,8 @@ void http_accept(void *arg, int fd)
     }
     /* The library closes the descriptor, also on failure. */
     (void)MHD_add_connection(http->daemon, fd, (struct sockaddr *)&address, len);
-    /* Run once for all connections accepted in this turn: each run may take RUN_NS. */
+    /* Use the timer to run the library only once for all connections accepted in this turn, because each run may take
+     * up to RUN_NS. */
     uv_timer_start(&http->timer, on_timer, 1, 0);
 }
 

@@ -19,7 +19,7 @@ struct http_names {
     const char *name[HTTP_NAMES_MAX]; /* host names accepted in the Host header; NULL: unused */
 };
 
-/* The names are copied. NULL: no memory. */
+/* The names are copied. Returns NULL if out of memory. */
 struct http *http_new(uv_loop_t *loop, struct replica *replica, const struct http_names *names);
 /* Takes ownership of the descriptor of a connection (ports_start). */
 void http_accept(void *arg, int fd);
@@ -27,6 +27,6 @@ void http_accept(void *arg, int fd);
 void http_close(struct http *http);
 void http_free(struct http *http);
 
-/* True if a Host header names an IP address, localhost, or one of `names`. This prevents DNS rebinding, by which a
- * foreign web page could read ours. */
+/* True if a Host header names an IP address, localhost, or one of `names`. This check prevents DNS rebinding, with
+ * which a foreign web page could read our pages. */
 bool http_host_is_known(const struct http_names *names, const char *host);

@@ -16,7 +16,7 @@
 #include "server/http/rollout_survey.h"
 #include "server/native/native.h"
 
-/* The text of the metrics. It keeps the first error, so that only the end needs a check. */
+/* The text of the metrics. The first error is remembered in `err`, so the caller has to check only once, at the end. */
 struct output {
     struct buffer *text;
     enum err err;

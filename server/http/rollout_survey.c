@@ -12,9 +12,10 @@
 #include "server/http/answer.h"
 #include "server/tree/tree_rollout.h"
 
-#define PAGE_PAUSE_MS       5u
-#define SURVEY_PAUSE_MS     1000u
-#define PAUSE_PER_PAGE_MS   200u /* keeps the surveys below 1 % of a processor */
+#define PAGE_PAUSE_MS   5u
+#define SURVEY_PAUSE_MS 1000u
+/* pause after a survey for each page read; limits surveys to 1 % of a CPU */
+#define PAUSE_PER_PAGE_MS   200u
 #define PATHS_SHOWN         200u
 #define PATH_BYTES_SHOWN    256u
 #define REFUSALS_SHOWN      50u
@@ -28,7 +29,7 @@ static json_int_t number_of(const json_t *object, const char *key)
     return json_integer_value(json_object_get(object, key));
 }
 
-/* Returns the row of a path, which the survey owns. NULL: no memory. */
+/* Returns the row for a path, or NULL if out of memory. The survey owns the row. */
 static json_t *row_of(json_t *rows, ProtobufCBinaryData path)
 {
     json_t *name = json_of_name(path.data, path.len <= PATH_BYTES_SHOWN ? path.len : 0);
@@ -71,7 +72,7 @@ static void add_rollout(json_t *row, const Wire__Rollout *rollout)
     }
 }
 
-/* The lines of the output, each escaped; null if it is hidden. */
+/* Returns the escaped lines of the output, or JSON null if the output is hidden. */
 static json_t *output_json(const Wire__HostReport *report)
 {
     const ProtobufCBinaryData output = report->output;

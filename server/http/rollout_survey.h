@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state of all rollouts, for the status page and the metrics. Counting thousands of hosts takes longer than a
- * request may, so a background count (a "survey") reads one page per turn. Event loop thread only.
+ * Collects the state of all rollouts for the status page and the metrics. Counting thousands of hosts would take too
+ * long for one HTTP request, so a background task (a "survey") reads one page per turn. Event loop thread only.
  */
 #pragma once
 
@@ -27,7 +27,7 @@ struct rollout_survey {
 uint64_t rollout_survey_step(struct rollout_survey *survey, struct replica *replica);
 void rollout_survey_done(struct rollout_survey *survey);
 
-/* The rows, as a new array. */
+/* Returns the rows of the survey as a new JSON array. */
 json_t *rollout_survey_json(const struct rollout_survey *survey);
-/* Appends the metrics of hosts and pins. ERR_MEMORY. */
+/* Appends the metrics of hosts and pins. Fails with ERR_MEMORY. */
 enum err rollout_survey_metrics(const struct rollout_survey *survey, struct buffer *out);

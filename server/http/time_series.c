@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Records the rates and latencies since the previous step in a ring.
+ * Records rates and latencies in a ring buffer. Each step covers the time since the previous step.
  */
 #include "server/http/time_series.h"
 

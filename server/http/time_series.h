@@ -22,7 +22,7 @@ struct time_series_step {
 };
 
 struct time_series {
-    /* a ring; the next slot is count % TIME_SERIES_STEPS */
+    /* A ring buffer. The next slot is count % TIME_SERIES_STEPS. */
     struct time_series_step step[TIME_SERIES_STEPS];
     size_t count;             /* steps recorded so far */
     struct histogram changes; /* totals as of the last step */

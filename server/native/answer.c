@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The parts that all answers to native clients share, the promises that they grant, and the answers to writes.
+ * Builds answers to native clients. This file fills in the fields that all answers share, grants cache promises, and
+ * sends the answers to writes.
  *
- * Invariant: an answer reflects one state of the tree, the applied one, and is sent after the events of all entries
- * up to that state.
+ * Invariant: an answer reflects the tree at the applied index. It is sent after the events of all entries up to that
+ * index.
  */
 #include <stdlib.h>
 
@@ -27,7 +28,8 @@ Wire__Attr *attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
     out->ctime_ns = attr->ctime_ns;
     out->birth_ns = attr->birth_ns;
     out->czxid = attr->czxid;
-    /* Mounts validate cached data by mzxid. A zookeeper_stats node changes without a new mzxid, so send azxid. */
+    /* Mounts validate cached data by mzxid. A zookeeper_stats node changes without getting a new mzxid, so its azxid is
+     * sent in that field instead. */
     out->mzxid = attr->counts ? attr->azxid : attr->mzxid;
     out->pzxid = attr->pzxid;
     out->azxid = attr->azxid;
@@ -106,7 +108,7 @@ struct parts {
     } rows[];
 };
 
-/* NULL: no memory. */
+/* Returns NULL if out of memory. */
 static struct parts *parts_to_wire(const struct tree_result *result)
 {
     size_t count = result->part_count;
@@ -138,8 +140,8 @@ void answer_write(struct replica *replica, struct client *client, uint64_t call,
         .removed_nodes = result->removed_nodes, .removed_ino = result->removed ? result->ino : 0);
     Wire__Attr attrs[4];
 
-    /* A client that asked for events does not cache from the answer, so it gets no promises. A transaction is the
-     * exception: the client may have to watch the nodes that it created. */
+    /* A client that asked for events does not cache the answer, so it gets no promises. A transaction is an exception,
+     * because the client may have to watch the nodes that it created. */
     answer->grant = tell_me && result->part_count == 0 ? 0 : answer_grants(client);
     if (result->has_attr) {
         answer->attr = answer_node(replica, client, answer, &result->attr, &attrs[0]);

@@ -24,8 +24,8 @@ struct complete_change {
     };
 };
 
-/* Completes a write. A write in a transaction (`is_part`) never gets keeps_face, because no kernel has checked it.
- * Below FEATURE_POSIX it gets no size limit of its own either. */
+/* Fills in the fields of a write. A write in a transaction (`is_part`) never gets the flag keeps_face, because no
+ * kernel has checked the node's type for it. Below FEATURE_POSIX such a write gets no size limit of its own either. */
 static Wire__WriteOp complete_write(const struct op_context *context, const Wire__WriteOp *asked,
                                     bool is_part)
 {
@@ -40,8 +40,8 @@ static Wire__WriteOp complete_write(const struct op_context *context, const Wire
     return write;
 }
 
-/* Appends the client's key to the holder text. The key decides who may see the holder, so the client must not choose
- * it. */
+/* Appends the client's key id to the text that describes a lock's holder. That id determines who may see the text, so
+ * the client must not be able to choose it. */
 static ProtobufCBinaryData complete_holder(const struct op_context *context,
                                            const ProtobufCBinaryData *asked,
                                            char text[static HOLDER_BYTES_MAX])
@@ -75,7 +75,7 @@ static void complete_create(const struct op_context *context, bool is_part,
         create->content = &change->content;
     }
     if (context->level < FEATURE_POSIX) {
-        create->null_data = false; /* other replicas may not understand these yet */
+        create->null_data = false; /* Other replicas may not understand these fields yet. */
         create->umasked = 0;
     }
 }
@@ -117,7 +117,8 @@ static enum err complete_parts(const struct op_context *context, struct complete
     const Wire__MultiOp *asked = complete_op->op.multi;
 
     if (asked->stage != 0) {
-        return ERR_UNSUPPORTED; /* Staged parts arrived as raw bytes and were never completed. */
+        /* Staged parts arrived earlier as raw bytes, so their fields were never filled in. */
+        return ERR_UNSUPPORTED;
     }
     complete_op->pointers = calloc(asked->n_parts + 1, sizeof(Wire__Part *));
     if (complete_op->pointers == NULL) {

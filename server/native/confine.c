@@ -21,7 +21,8 @@ static bool is_inside(struct replica *replica, const struct client *client, uint
     return tree_scope_has(replica->tree, client->origin.key, ino);
 }
 
-/* Copies the attributes, as the client may see them, to `room`. NULL: the client may not see the node. */
+/* Copies the attributes to `room`, in the form that the client may see. Returns NULL if the client may not see the
+ * node. */
 static Wire__Attr *visible_attr(struct replica *replica, const struct client *client,
                                 const Wire__Attr *attr, Wire__Attr *room)
 {
@@ -38,7 +39,8 @@ static Wire__Attr *visible_attr(struct replica *replica, const struct client *cl
 
 /* ---- answers ---- */
 
-/* Like visible_attr, for an answer. Also drops the promise that the answer granted on a hidden node. */
+/* Like visible_attr, but for an answer. If the node is hidden, also drops the promise that the answer has granted on
+ * it. */
 static Wire__Attr *answer_attr(struct replica *replica, const struct client *client,
                                const Wire__Attr *attr, Wire__Attr *room)
 {
@@ -51,7 +53,8 @@ static Wire__Attr *answer_attr(struct replica *replica, const struct client *cli
     return own;
 }
 
-/* A quota on an ancestor limits the client too. The client learns how much is left, but not how much others use. */
+/* Rewrites a quota that is set above the client's directory. Such a quota limits the client too, so the client learns
+ * how much is left, but not how much others use. */
 static void hide_quota(struct replica *replica, const struct client *client, Wire__Quota *quota)
 {
     if (is_inside(replica, client, quota->ino)) {
@@ -88,7 +91,8 @@ static void hide_counts(Wire__Status *status)
     status->promises = 0;
 }
 
-/* Hides a path outside the directory: a file may have hard links there. Names without a leading slash are no paths. */
+/* Clears answer->name if it is a path outside the client's directory, which can happen for a file with hard links. A
+ * name without a leading slash is not a path, and is kept. */
 static void hide_path(struct replica *replica, const struct client *client, Wire__Answer *answer)
 {
     const uint8_t *path = answer->name.data;
@@ -100,7 +104,8 @@ static void hide_path(struct replica *replica, const struct client *client, Wire
     }
 }
 
-/* Modifies the lists that `whole` points to, which the caller no longer needs. */
+/* Sends the answer without the parts that the client may not see. The lists that `whole` points to are modified in
+ * place, since the caller no longer needs them. */
 static void send_answer(struct replica *replica, struct client *client, const Wire__Answer *whole)
 {
     Wire__Answer answer = *whole;
@@ -109,7 +114,8 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
     Wire__Attr to_parent_attr;
     Wire__Attr replaced_attr;
 
-    /* A node from a history was found by a path inside, so the client may see it even if it is outside now. */
+    /* A node from a history was looked up by a path inside the client's directory, so the client may see it even if it
+     * has since moved outside. */
     answer.attr = whole->past ? whole->attr : answer_attr(replica, client, whole->attr, &attr);
     answer.parent_attr = answer_attr(replica, client, whole->parent_attr, &parent_attr);
     answer.to_parent_attr = answer_attr(replica, client, whole->to_parent_attr, &to_parent_attr);
@@ -118,7 +124,8 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
         answer.name = wire_bytes(NULL, 0);
     }
     if (answer.attr == NULL || answer.attr->parent == ROOT_INO) {
-        answer.whole_name = wire_bytes(NULL, 0); /* may name a directory outside */
+        /* It could be the name of a directory outside the client's scope. */
+        answer.whole_name = wire_bytes(NULL, 0);
     }
     hide_path(replica, client, &answer);
     for (size_t i = 0; i < answer.n_parts; i++) {
@@ -157,8 +164,8 @@ static void revoke_if_outside(struct replica *replica, struct client *client, ui
         WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REVOKED, .zxid = zxid, .ino = ino));
 }
 
-/* Adjusts the event for a file that has lost a name inside. If all its remaining links are outside, the event reports
- * the file as removed. */
+/* Adjusts the event for a file that has lost a link inside the client's directory. If all remaining links are outside
+ * that directory, the event reports the file as removed. */
 static void hide_outside_links(struct replica *replica, const struct client *client,
                                Wire__Event *event, Wire__Attr *room)
 {
@@ -206,8 +213,8 @@ static void send_moved(struct replica *replica, struct client *client, Wire__Eve
     }
 }
 
-/* Reports a rename of which only one name is inside. The client sees the old node at that name (if any) removed, and
- * the new node (if any) created. */
+/* Reports a rename of which only one name is inside the client's directory. The client gets a removal event for the
+ * node that had this name, if any, and a creation event for the node that has it now, if any. */
 static void send_half_rename(struct replica *replica, struct client *client,
                              const Wire__Event *event, bool is_from_inside)
 {
@@ -229,8 +236,8 @@ static void send_half_rename(struct replica *replica, struct client *client,
     }
 }
 
-/* True if the client may see the names in this directory. With `may_be_gone`, a removed directory counts as inside:
- * it was inside when the client learned of it. */
+/* True if the client may see the names in this directory. If `may_be_gone` is set, a removed directory is accepted too,
+ * because it was inside the client's scope when the client looked it up. */
 static bool is_dir_inside(struct replica *replica, const struct client *client, uint64_t dir,
                           bool may_be_gone)
 {
@@ -242,7 +249,8 @@ static bool is_dir_inside(struct replica *replica, const struct client *client, 
            (may_be_gone && tree_lookup(replica->tree, &at, &trusted, &attr, NULL) == ERR_STALE);
 }
 
-/* A file with a name inside has gained or lost a link outside. Sends its new attributes, but not that name. */
+/* Sends the new attributes of a file that has gained or lost a hard link outside the client's directory. The name of
+ * that link is not sent. */
 static void send_linked(struct replica *replica, struct client *client, uint64_t zxid,
                         const Wire__Attr *attr)
 {
@@ -255,8 +263,8 @@ static void send_linked(struct replica *replica, struct client *client, uint64_t
     }
 }
 
-/* True if the event's name is inside. A file with several links gets an event for each link, so the link's directory is
- * checked and not the file. */
+/* True if the event's name is inside the client's directory. For a node that still has links, the check uses the link's
+ * parent and not the node, because a file with several links gets one event for each link. */
 static bool is_name_inside(struct replica *replica, const struct client *client,
                            const Wire__Event *event)
 {
@@ -290,7 +298,8 @@ static void send_change(struct replica *replica, struct client *client, const Wi
         send_linked(replica, client, event->zxid, event->left_attr);
         revoke_if_outside(replica, client, event->zxid, event->left_attr->ino);
     }
-    /* A node replaced inside needs no revocation: the client was told that it is gone. */
+    /* If the rename replaced a node inside the client's directory, that node's promise need not be revoked. The client
+     * has already been told that the node is gone. */
     bool is_replaced_inside = is_to_inside && !event->exchanged;
     const uint64_t inos[] = {event->ino, event->parent, event->to_parent,
                              is_replaced_inside ? ROOT_INO : event->replaced_ino};
@@ -306,7 +315,8 @@ void confined_send(struct replica *replica, struct client *client, const Wire__T
     } else if (message->body_case != WIRE__TO_CLIENT__BODY_EVENT ||
                message->event->kind == WIRE__EVENT_KIND__EVENT_REVOKED ||
                message->event->kind == WIRE__EVENT_KIND__EVENT_LOCK_GRANTED) {
-        short_names_send(replica, client, message); /* concerns only this client */
+        /* These messages concern only this client, so they need no filtering. */
+        short_names_send(replica, client, message);
     } else if (message->event->kind == WIRE__EVENT_KIND__EVENT_RESYNC) {
         Wire__Event event = *message->event;
         Wire__Attr attr;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fulfils promises (docs/consensus.md, "Promises"): turns the changes of the tree into events for the clients that hold
- * one. The events of an entry precede its answer. Also handles the promises that clients release, or reclaim after they
- * move to another replica. Answers grant the promises (answer.c).
+ * Sends each change of the tree as an event to the clients that hold a cache promise on the changed node
+ * (docs/consensus.md, "Promises"). The events of an entry are sent before its answer. This file also handles clients
+ * that release promises, or reclaim them after moving to another replica. Promises are granted in answer.c.
  */
 #include "common/plant.h"
 #include "server/base/state.h"
@@ -93,7 +93,8 @@ void native_grants(struct replica *replica, const struct tree_result *result)
         const struct tree_grant *granted = &result->grants[i];
         const struct session *session = sessions_find(replica->sessions, granted->session);
         if (session == NULL || session->client == NULL) {
-            continue; /* The client is on another replica, or asks when it reconnects. */
+            /* The client is connected to another replica, or will ask for the lock's state when it reconnects. */
+            continue;
         }
         native_send_event(replica, session->client,
                           WIRE(Event, event, .zxid = replica->applied_index,
@@ -119,8 +120,8 @@ struct naming {
     const struct node_attr *attr;
 };
 
-/* Sends an event for one link of a file. The client knows the file by one name, but its programs may watch the
- * directories of the others. */
+/* Sends an event for one hard link of a file. The client knows the file by one name, but its programs may watch the
+ * directories that hold the other links. */
 static void add_event_at_name(void *arg, uint64_t parent, struct node_name name, uint64_t moved)
 {
     const struct naming *naming = arg;

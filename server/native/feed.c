@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The change streams that clients watch: handles Watch, WatchMore and Unwatch, and sends WatchChanges.
+ * The change streams that clients watch. This file handles Watch, WatchMore and Unwatch, and sends WatchChanges.
  *
- * A stream is only a position in recent_changes.h, so a slow reader costs no memory. If that list drops
- * changes that a reader has not seen, the reader is told of a gap.
+ * A stream is only a position in the list of recent changes (recent_changes.h), so a slow reader costs no memory. If
+ * that list drops changes that a reader has not seen, the reader is notified of a gap.
  *
- * The streams of hosts that reload (Watch.rollouts) are "paced": they share a rate limit. Each message to one of them
- * causes reads and a report, and thousands at once would make all other clients wait.
+ * Streams with Watch.rollouts, which hosts use to reload their services, are "paced", which means that they share a
+ * rate limit. Each message on such a stream makes the host send reads and a report, and thousands of hosts doing so at
+ * once would make all other clients wait.
  *
  * Invariants:
  *   1. All matching changes before `at` have been reported, either as changes or as a gap.
@@ -44,13 +45,14 @@ struct feed {
     struct client *client;
     uint64_t watch; /* the stream's number, chosen by the client */
     bool recursive;
-    bool rollouts; /* as in Watch */
+    bool rollouts; /* copy of Watch.rollouts */
     bool wanted;   /* a WatchMore has arrived */
     struct change_position at;
     uint64_t sent_zxid;
     uint64_t sent_ms;
     size_t path_len;
-    uint8_t path[]; /* "" for the root, so that a slash always follows it in the paths below */
+    /* The root is stored as "", so that every path below `path` continues with a slash. */
+    uint8_t path[];
 };
 
 struct feeds {
@@ -62,7 +64,7 @@ struct feeds {
     uint64_t paced_zxid; /* the applied index when paced_left was last reset */
     uint64_t paced_ms;   /* when paced_left was last reset */
     uint64_t credit;
-    uint64_t credit_ms; /* the time up to which credit was given */
+    uint64_t credit_ms; /* the time up to which credit has been added */
     size_t work;        /* budget left in this turn */
     /* The message being built. */
     Wire__Change change[BATCH_MAX];
@@ -118,8 +120,8 @@ static void drop(struct replica *replica, struct feed *feed)
     free(feed);
 }
 
-/* Adds the stream's number and position to the message, and sends it. A message without changes or a gap reports only
- * progress. */
+/* Adds the stream's number and position to the message, and sends it. A message that has neither changes nor a gap
+ * reports only progress. */
 static void send_message(struct replica *replica, struct feed *feed, Wire__WatchChanges *changes)
 {
     changes->watch = feed->watch;
@@ -252,8 +254,8 @@ static bool may_list(struct replica *replica, const struct client *client, uint6
                          &attr, &end) == ERR_OK;
 }
 
-/* True if the client may see this name in the directory `dir`. For a client whose key is bound to a directory, *path is
- * set to that directory if it names one of its ancestors. */
+/* True if the client may see `path`, a name in the directory `dir`. If the client's key is bound to a directory and
+ * `path` is an ancestor of that directory, *path is replaced by the bound directory's path. */
 static bool may_see(struct replica *replica, const struct client *client, uint64_t dir,
                     ProtobufCBinaryData *path)
 {
@@ -321,8 +323,8 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     feeds->change_count -= is_match ? 0 : 1;
 }
 
-/* Adds a pin that applies to the stream's path. The pinned path stays hidden: the client may not be allowed to see
- * it. */
+/* Adds a record about a pin that applies to the stream's path. The stream's own path is sent instead of the pinned
+ * path, which the client may not be allowed to see. */
 static void batch_add_pin(struct feeds *feeds, const struct feed *feed,
                           const struct change_record *record)
 {
@@ -369,7 +371,7 @@ static void gather(struct replica *replica, struct feed *feed)
     }
 }
 
-/* Returns true if it has sent a message. */
+/* Serves one stream. Returns true if a message was sent. */
 static bool feed_turn(struct replica *replica, struct feed *feed, uint64_t progress_ms)
 {
     if (!feed->wanted) {
@@ -425,7 +427,7 @@ static void paced_turn(struct replica *replica)
     while (feeds->paced_left > 0 && feeds->credit >= MESSAGE_CREDIT && feeds->work > 0) {
         feeds->credit -=
             feed_turn(replica, rotate(&feeds->paced), progress_ms) ? MESSAGE_CREDIT : 1;
-        /* A stream that has used up the work budget needs another visit. */
+        /* If the work budget ran out, this stream may have more to send, so all streams are visited again. */
         feeds->paced_left = feeds->work > 0 ? feeds->paced_left - 1 : feeds->paced_count;
     }
 }

@@ -14,15 +14,16 @@ struct client;
 struct feeds;
 struct replica;
 
-/* NULL: no memory. */
+/* Returns NULL if out of memory. */
 struct feeds *feeds_new(void);
 void feeds_free(struct feeds *feeds); /* accepts NULL; all clients must be closed */
-/* Starts a stream. ERR_MALFORMED: its number is in use. Other errors are sent to the client. */
+/* Starts a stream. Fails with ERR_MALFORMED if the stream's number is in use. Other errors are sent to the client. */
 enum err feeds_watch(struct replica *replica, struct client *client, const Wire__Watch *watch);
 void feeds_more(const struct client *client, uint64_t watch);
 void feeds_unwatch(struct replica *replica, struct client *client, uint64_t watch);
 void feeds_client_closed(struct replica *replica, struct client *client);
-/* Sends pending changes. True: work remains for the next turn. */
+/* Sends pending changes. Returns true if work remains for the next turn. */
 bool feeds_turn(struct replica *replica);
-/* The time at which streams that wait for their pace need the next turn; UINT64_MAX: none wait. */
+/* Returns the time at which the rate limit allows the waiting streams to continue, or UINT64_MAX if no stream is
+ * waiting. */
 uint64_t feeds_deadline_ms(const struct replica *replica);

@@ -18,8 +18,9 @@
 #include "server/native/feed.h"
 
 #define PROTOCOL_VERSION 1u
-#define PINGS_IN_MS      2u /* the replica asks all its clients together for this many pings per ms */
-#define CONFIRMED_PARTS  4u /* confirmations sent to a client per session timeout */
+/* ping rate per ms that the replica requests from all its clients together */
+#define PINGS_IN_MS     2u
+#define CONFIRMED_PARTS 4u /* confirmations sent to a client per session timeout */
 
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message)
 {
@@ -120,8 +121,8 @@ static void send_pong(struct replica *replica, struct client *client)
     native_send(replica, client, WIRE_TO_CLIENT(PONG, .pong = pong));
 }
 
-/* Normally the next Pong reports the confirmation. Sends a Pong at once if the client's lease would otherwise come too
- * close to expiry. */
+/* Normally the confirmation is sent with the next Pong. If the client's lease would be too close to expiry by then,
+ * this function sends a Pong at once. */
 static void ping_confirmed(struct replica *replica, struct client *client, uint64_t ping)
 {
     struct native_client *native = native_of(client);
@@ -161,8 +162,9 @@ static void send_opened(struct replica *replica, struct client *client, enum err
         opened.password = wire_bytes(result->password, PASSWORD_BYTES);
         opened.epoch = result->epoch;
         opened.timeout_ms = result->timeout_ms;
-        /* Use the applied entry, not the one that opened the session, which may be older: if the client resends its
-         * open after a restart, a copy of the data folder may contain the older entry too. */
+        /* Report the newest applied entry, not the entry that opened the session. If the client resends its request
+         * after a restart, the opening entry may be so old that a copy of the data folder contains it too, and a
+         * restore from that copy would go unnoticed. */
         opened.zxid = replica->applied_index;
         opened.mark = restored_mark(replica);
         opened.restored = restored;

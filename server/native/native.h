@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The native protocol of mounts and quorumctl (common/wire.proto): declarations that its files share. native.c
- * dispatches each message: requests to request.c, change streams to feed.c. answer.c and the handlers of read.h build
- * the answers, and event.c sends the changes of other clients. Event loop thread only.
+ * Declarations shared by the files that implement the native protocol of mounts and quorumctl (common/wire.proto).
+ * native.c dispatches each message. It passes requests to request.c and messages about change streams to feed.c.
+ * answer.c and the handlers of read.h build the answers. event.c notifies a client of the changes that other clients
+ * make. Event loop thread only.
  */
 #pragma once
 
@@ -13,7 +14,7 @@ struct node_attr;
 struct tree_change;
 
 struct native_client {
-    bool hello_waits;   /* ClientHello arrived before this replica serves */
+    bool hello_waits;   /* the ClientHello is waiting until this replica starts to serve */
     bool is_leaderless; /* the client was last told that there is no leader */
     bool promises;      /* the client caches answers, so it is sent events */
     bool knows_faces;   /* false for an older mount, which derives a node's type from its content */
@@ -48,24 +49,24 @@ enum err native_message(struct replica *replica, struct client *client,
 /* Sends a message through the output filters: confined_send if the client's key is bound, then short_names_send. */
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message);
 void native_send_event(struct replica *replica, struct client *client, Wire__Event *event);
-/* Filters a message to a client whose key is bound to a directory, and sends the rest, if any. */
+/* Filters a message for a client whose key is bound to a directory, and sends whatever the client may see. */
 void confined_send(struct replica *replica, struct client *client, const Wire__ToClient *message);
 /* Sends a message with all overlong names shortened. Modifies the names in the message's lists in place. */
 void short_names_send(struct replica *replica, struct client *client,
                       const Wire__ToClient *message);
 /* Call when this replica starts to serve. Welcomes the clients that were waiting. */
 void native_serving(struct replica *replica);
-/* Call when a leader is found or lost. Notifies all clients that have not been told yet, so that they need not poll
- * during an election. */
+/* Call when a leader is found or lost. Notifies all clients that have not yet been told of the new state, so that they
+ * need not poll during an election. */
 void native_leader_changed(struct replica *replica);
 
 /* ---- request.c ---- */
 
-/* Answers a request, at once or later. ERR_MALFORMED: the request is invalid and gets no answer. */
+/* Answers a request, at once or later. Fails with ERR_MALFORMED if the request is invalid, and then sends no answer. */
 enum err native_request(struct replica *replica, struct client *client,
                         const Wire__ToReplica *message);
-/* The identity to use for a request. Only a trusted connection may act for another user, and some keys may not act for
- * root. */
+/* Returns the identity to use for a request. Only a trusted connection may act for another user, and some keys may not
+ * act as root. */
 Wire__Identity request_identity(const struct client *client, const Wire__Identity *claimed);
 void native_waits_drop(struct replica *replica, struct native_client *native);
 
@@ -78,12 +79,13 @@ Wire__Attr *answer_node(struct replica *replica, struct client *client, const Wi
                         const struct node_attr *attr, Wire__Attr *out);
 /* Fills in the fields that all answers share, and sends the Answer. */
 void answer_send(struct replica *replica, struct client *client, Wire__Answer *answer);
-/* Sends the Answer of a write. `tell_me`: the client asked for the events of its own write. The Answer then grants
- * no promises, unless the write is a transaction. */
+/* Sends the Answer to a write. `tell_me` is true if the client asked for the events of its own write. In that case the
+ * Answer grants no cache promises, unless the write is a transaction. */
 void answer_write(struct replica *replica, struct client *client, uint64_t call,
                   const struct tree_result *result, bool tell_me);
 void answer_error(struct replica *replica, struct client *client, uint64_t call, enum err err);
-/* Starts the grants of one answer and returns their number; 0: this client gets no promises. */
+/* Starts granting promises for one answer. Returns the grant number that they share, or 0 if this client gets no
+ * promises. */
 uint64_t answer_grants(struct client *client);
 /* Grants a promise on `ino` under the number of the answer being built. */
 void answer_grant(struct replica *replica, struct client *client, uint64_t ino);
@@ -96,27 +98,28 @@ void status_members_answer(struct replica *replica, struct client *client, uint6
 
 /* ---- event.c ---- */
 
-/* Returns the "maker": the session that needs no events for this entry, because its own kernel made the changes and
- * the answer confirms them. 0: none. */
+/* Returns the "maker" of this entry, or 0 if it has none. The maker is the session whose own kernel made the changes.
+ * It needs no events for the entry, because the answer confirms the changes. */
 uint64_t native_maker(struct replica *replica, const struct tree_result *result);
-/* Sends the change to all clients that hold a promise on it, except the maker. */
+/* Sends the change to all clients that hold a promise on the changed node, except the session `maker`. */
 void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker);
 /* Notifies the waiting clients to which the entry has granted a lock. */
 void native_grants(struct replica *replica, const struct tree_result *result);
-/* The client has dropped nodes from its cache. Removes their promises, unless those were granted again since. */
+/* Removes the promises on nodes that the client has dropped from its cache. Promises that were granted again in the
+ * meantime are kept. */
 void promises_forget(struct replica *replica, struct client *client, const Wire__Forget *forget);
-/* After a reconnect, renews the promises on the client's cached nodes, and sends the state of the changed ones.
- * ERR_MALFORMED. */
+/* Renews the promises on the nodes that a reconnected client has cached, and sends the state of the nodes that have
+ * changed. Fails with ERR_MALFORMED. */
 enum err promises_reclaim(struct replica *replica, struct client *client,
                           const Wire__Reclaim *reclaim);
 
 /* ---- restored.c ---- */
 
-/* The mark of the newest applied entry. Returns 0 if the tree already holds the next entry, whose events are not all
- * sent yet. Clients ignore the mark 0. */
+/* Returns the mark (see restored.c) of the newest applied entry. Returns 0 if the tree has already applied the next
+ * entry but its events are not all sent yet. Clients ignore a mark of 0. */
 uint64_t restored_mark(const struct replica *replica);
 
-/* True if the entry that a client knows by this mark is missing here. Call just after applying an entry that this
- * client requested. All entries that the client knew before are then committed and have a lower index. An entry that is
- * no longer in the log is assumed to match. */
+/* True if this replica lacks the entry `zxid` with the mark that the client remembers. Call just after applying an
+ * entry that this client requested. At that point, all entries that the client has seen before are committed and have a
+ * lower index. An entry that is no longer in the log is assumed to match. */
 bool restored_lacks(const struct replica *replica, uint64_t zxid, uint64_t mark);

@@ -112,8 +112,8 @@ static enum err read_data(struct read *read)
     struct node_attr attr;
     struct buffer data = {0};
 
-    /* A mount's kernel has checked the mode at open, so the file's owner may go on reading even if the mode has changed
-     * since. */
+    /* The file's owner may continue to read through a mount even if the mode has changed since the open. The mount's
+     * kernel checked the mode when the file was opened. */
     bool is_opened =
         !read->who.trusted && native_of(read->client)->promises && read->at.path_len == 0;
     if (is_opened && tree_lookup(read->tree, &read->at, &read->who, &attr, NULL) == ERR_OK) {
@@ -199,7 +199,8 @@ static enum err check_nodes(const struct read *read)
                                 (const void *)read->request->lookup);
 }
 
-/* A removed node is in no directory any more. A client that holds a promise on it may go on reading it. */
+/* Like check_nodes, but lets a client that holds a promise on a removed node continue to read it. check_nodes would
+ * refuse, because a removed node is in no directory. */
 static enum err check_data(const struct read *read)
 {
     enum err err = check_nodes(read);
@@ -210,14 +211,14 @@ static enum err check_data(const struct read *read)
     return is_known ? ERR_OK : err;
 }
 
-/* Like check_nodes, but refuses an address in a past state. The node that had the path at that time may have moved to a
- * directory that the client cannot access. */
+/* Like check_nodes, but refuses a request for a past state. The node that had the path in the past may since have moved
+ * to a directory that the client cannot access. */
 static enum err check_present(const struct read *read)
 {
     return read->at.zxid != 0 ? ERR_INVALID : check_nodes(read);
 }
 
-/* A session may ask about its own locks, wherever the node is now. */
+/* Like check_nodes, but a session may query its own locks even if the node has left its key's scope. */
 static enum err check_lock(const struct read *read)
 {
     const struct tree_address at = {.ino = read->request->lock->ino};
@@ -245,11 +246,11 @@ static enum err check_admin(const struct read *read)
 
 /* ---- dispatch ---- */
 
-/* A row for each request other than an operation. confine.c filters the answers. */
+/* This table has one row for each kind of request other than an operation. confine.c filters the answers. */
 static const struct read_kind {
     enum err (*handle)(struct read *read);
     enum err (*check)(const struct read *read); /* runs before the handler */
-    bool grants; /* the answer grants promises, unless the node is read from a history */
+    bool grants; /* The answer grants cache promises, unless the node is read from a history. */
 } kinds[] = {
     [WIRE__REQUEST__BODY_LOOKUP] = {read_lookup, check_nodes, true},
     [WIRE__REQUEST__BODY_DATA] = {read_data, check_data, true},
@@ -272,7 +273,7 @@ static const struct read_kind {
     [WIRE__REQUEST__BODY_SAVE] = {admin_save, check_admin, false},
 };
 
-/* Returns the address of the node that the request reads. It is empty if there is none. */
+/* Returns the address of the node that the request reads, or an empty address if the request reads no node. */
 static struct tree_address address_of(const Wire__Request *request)
 {
     const Wire__Address *at = NULL;

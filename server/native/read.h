@@ -7,7 +7,7 @@
 #include "server/base/state.h"
 #include "server/native/native.h"
 
-/* A request other than an operation, while it is being answered. */
+/* The state of a read while it is being answered. A read is any request other than an operation. */
 struct read {
     struct replica *replica;
     struct tree *tree;
@@ -16,7 +16,7 @@ struct read {
     struct tree_address at; /* the node that the request names, if any */
     struct tree_identity who;
     Wire__Answer
-        answer; /* begins with call, zxid and, for a read that grants promises, grant and past */
+        answer; /* preset with call and zxid, and with grant and past if the read grants promises */
     Wire__Attr attr;   /* room for answer.attr */
     Wire__Quota quota; /* room for answer.quota */
 };
@@ -26,17 +26,17 @@ void answer_read(struct replica *replica, struct client *client, const Wire__Req
 /* True if the read would not block on the disk (tree_cached.h). */
 bool answer_is_cached(struct replica *replica, const Wire__Request *request);
 
-/* request_identity for a read; points into `claimed`. */
+/* Like request_identity, but for a read. The result points into `claimed`. */
 struct tree_identity read_identity(const struct client *client, const Wire__Identity *claimed);
-/* Sets answer.attr, and grants a promise on the node if the read grants any. */
+/* Sets answer.attr. If this kind of read grants promises, also grants one on the node. */
 void read_set_node(struct read *read, const struct node_attr *attr);
 /* Sets answer.quota if a quota applies to the node. */
 void read_set_quota(struct read *read, uint64_t ino);
 /* Sends the answer with `outcome` in its field `err`. Returns ERR_OK, for the handler to return. */
 enum err read_send(struct read *read, enum err outcome);
 
-/* The handlers. ERR_OK: the handler has sent the answer, or the answer follows later. After any other result,
- * answer_read sends an answer that has only this error. */
+/* The read handlers. A handler returns ERR_OK if it has sent the answer or the answer will follow later. If it returns
+ * an error, answer_read sends an answer that contains only that error. */
 
 /* read_lists.c */
 enum err read_xattrs(struct read *read);

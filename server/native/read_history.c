@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Answers the reads of a history: its setting, the state at a time, and its log.
+ * Answers requests that read a directory's history. They ask for its setting, its state at a given time, or its log.
  */
 #include <obstack.h>
 #include <stdlib.h>
@@ -19,7 +19,7 @@
 /* The history that applies to the path of a request. */
 struct found {
     struct tree_history history;
-    struct node_name dir;   /* its directory; empty: the root */
+    struct node_name dir;   /* the history's directory; empty for the root */
     struct node_name below; /* the rest of the path */
     Wire__History wire;
 };
@@ -117,8 +117,8 @@ static bool could_list(struct page *page, ProtobufCBinaryData path, uint64_t zxi
                          /* past the last child */ UINT64_MAX, NULL, NULL, &attr, &end) == ERR_OK;
 }
 
-/* True if the client could list the directory of this name, before or after the change. A client whose key is bound to
- * a directory gets the path of that directory in place of an ancestor's. */
+/* True if the client could list the parent directory of `path` before or after the change. If the client's key is bound
+ * to a directory and `path` is an ancestor of that directory, *path is replaced by the bound directory's path. */
 static bool may_see(struct page *page, ProtobufCBinaryData *path, uint64_t zxid)
 {
     const uint8_t *bytes = path->data;

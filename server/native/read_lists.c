@@ -13,7 +13,8 @@
 #define CHILDREN_BYTES_DEFAULT (64u * KIB)
 #define ENTRY_OVERHEAD         160u /* approximate size of an Entry without its name */
 
-/* A list being collected. `bytes` moves as it grows, so the rows get their pointers into it only at the end. */
+/* A list being collected. The buffer `bytes` is reallocated as it grows, so the rows get their pointers into it only at
+ * the end. */
 struct list {
     struct buffer rows;
     struct buffer bytes; /* the names and values of all rows, concatenated */
@@ -74,7 +75,7 @@ enum err read_xattrs(struct read *read)
     struct node_attr attr;
     bool is_of_mode = false;
 
-    /* The ACL applies to ZooKeeper clients, so use their free_of_modes setting to read it. */
+    /* The ACL is meant for ZooKeeper clients, so read it with the free_of_modes setting that applies to them. */
     read->who.free_of_modes = read->replica->is_free_of_modes;
     enum err err = tree_xattrs(read->tree, &read->at, &read->who, xattr_add, &list, &attr, &holder);
     err = err == ERR_OK ? list.err : err;
@@ -86,8 +87,8 @@ enum err read_xattrs(struct read *read)
                            : tree_path(read->tree, attr.ino, &path);
     }
     if (err == ERR_OK) {
-        /* Ignore a failure to read the writer. The kernel needs the POSIX ACLs even if the user may not read the
-         * node. */
+        /* A failure to read the writer must not fail the request, because the kernel needs the POSIX ACLs even if the
+         * user may not read the node. */
         if (tree_writer(read->tree, &read->at, &read->who, &writer, &answer->written_ns) ==
             ERR_OK) {
             answer->writer = writer_shown(read->client, &writer);

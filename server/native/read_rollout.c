@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Answers a RolloutRead with a page of tree_rollout.h. The answer grants no promises.
+ * Answers a RolloutRead with one page of the rollout state (tree_rollout.h). The answer grants no cache promises.
  */
 #include "server/native/read.h"
 #include "server/tree/tree_rollout.h"

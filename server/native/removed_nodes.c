@@ -21,7 +21,7 @@ struct removed_node {
     uint64_t ino;
     uint64_t until_ms;
     struct node_attr attr;
-    bool is_small;  /* the data is in `data`; otherwise the tree holds it */
+    bool is_small;  /* true if the data is in `data`, false if it is still in the tree */
     uint8_t data[]; /* attr.data_bytes if is_small, else empty */
 };
 
@@ -52,7 +52,7 @@ static void entry_free(struct removed_nodes *removed, struct removed_node *entry
     free(entry);
 }
 
-/* The tree calls this for a node that it removes. True: the node is kept. */
+/* The tree calls this for each node that it removes. Returns true if the node is kept. */
 static bool take(void *context, const struct node_attr *attr, const uint8_t *small_data)
 {
     struct removed_nodes *removed = context;
@@ -124,7 +124,9 @@ void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms)
 {
     removed->now_ms = now_ms;
     if (tree_waits(removed->tree)) {
-        return; /* An entry is half applied: the nodes it removes still exist, so a drop would not free them. */
+        /* Wait while an entry is half applied. The nodes that it removes still exist, so dropping them now would not
+         * free them. */
+        return;
     }
     for (unsigned i = 0; i < DROPPED_MAX && removed->entries != NULL; i++) {
         struct removed_node *oldest = removed->entries;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps removed nodes for mounts whose programs still use them: an open in progress, a bind mount. Each is kept for
- * REMOVED_NODES_KEEP_MS, long enough for a mount to copy its data. This is not replicated state: a replica keeps only
- * nodes on which its own clients hold a promise, and a restart loses them. Event loop thread only.
+ * Keeps removed nodes readable for mounts that still use them, for example for an open in progress or a bind mount.
+ * Each node is kept for REMOVED_NODES_KEEP_MS, long enough for a mount to copy its data. This state is not replicated.
+ * A replica keeps only nodes on which its own clients hold a promise, and loses them at a restart. Event loop thread
+ * only.
  */
 #pragma once
 
@@ -14,18 +15,19 @@
 
 struct removed_nodes;
 
-/* Registers with the tree to receive the removed nodes that have promises. Both arguments must outlive the result.
- * NULL: no memory. */
+/* Creates the table and registers it with the tree, so that it receives removed nodes on which clients hold promises.
+ * Both arguments must outlive the result. Returns NULL if out of memory. */
 struct removed_nodes *removed_nodes_new(struct tree *tree, const struct watches *watches);
 void removed_nodes_free(struct removed_nodes *removed);
 
-/* The attributes of the node at its removal; NULL: it is not kept. Valid until the tree changes or removed_nodes_expire
- * runs. */
+/* Returns the attributes that the node had at its removal, or NULL if the node is not kept. The result is valid until
+ * the tree changes or removed_nodes_expire runs. */
 const struct node_attr *removed_nodes_find(const struct removed_nodes *removed, uint64_t ino);
-/* Appends data[offset, offset + len) of a kept node. The range must lie within the data. ERR_MEMORY. */
+/* Appends data[offset, offset + len) of a removed node that is still kept. The range must be within the data. Fails
+ * with ERR_MEMORY. */
 enum err removed_nodes_read(const struct removed_nodes *removed, uint64_t ino, uint64_t offset,
                             size_t len, struct buffer *out);
 
-/* Advances the time to `now_ms`; call between two entries. Drops the nodes kept for REMOVED_NODES_KEEP_MS, and the
- * oldest nodes while the total exceeds REMOVED_NODES_BYTES_MAX. */
+/* Advances the time to `now_ms`. Must be called between the applying of two entries. Drops the nodes that have been
+ * kept for REMOVED_NODES_KEEP_MS. Also drops the oldest nodes while the total size exceeds REMOVED_NODES_BYTES_MAX. */
 void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms);

@@ -12,15 +12,17 @@
 
 /* ---- reads that wait ---- */
 
-/* A read waits this long for other threads to fetch its rows from disk; then it reads them itself. */
+/* A read waits this long for other threads to fetch its rows from disk. After that, the event loop reads the rows
+ * itself. */
 #define COLD_WAIT_MS_MAX 10000u
 
 struct native_wait {
     struct wait wait; /* must be first: callbacks cast from it */
     LIST_ENTRY(native_wait) link;
-    Wire__ToReplica *message;   /* owned */
-    uint64_t begin_us;          /* result of replica_read_begins */
-    uint64_t fetch_deadline_ms; /* after this time, read even from disk; 0: not set yet */
+    Wire__ToReplica *message; /* owned */
+    uint64_t begin_us;        /* result of replica_read_begins */
+    /* After this time the read stops waiting for prefetched rows, and reads from disk. 0 if not set yet. */
+    uint64_t fetch_deadline_ms;
 };
 
 static void wait_free(struct native_wait *wait)
@@ -110,7 +112,8 @@ static const struct buffer *default_acl(const struct replica *replica)
     return has_one ? &replica->default_acl : &none;
 }
 
-/* Maps root's user and group to nobody, for a host that may not act as root. Its users are subject to the modes. */
+/* Maps root's uid and gid to nobody. This is used for a host that may not act as root, so that file modes apply to all
+ * its users. */
 static Wire__Identity without_root(const Wire__Identity *claimed)
 {
     Wire__Identity identity = *WIRE(Identity, identity, .uid = UID_NOBODY, .gid = UID_NOBODY);

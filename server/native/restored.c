@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Detects that the ensemble was restored from an older copy while clients kept running. Such clients know entries that
- * the ensemble no longer has. Indexes and terms cannot show this, because both are reused. So a client remembers the
- * "mark" of the newest entry that it knows: a hash of its index, term and time.
+ * Detects that the ensemble was restored from an older copy while clients kept running. Such clients have seen entries
+ * that the ensemble no longer has. Indexes and terms cannot reveal this, because both are reused after a restore. So a
+ * client remembers the "mark" of the newest entry that it has seen, a hash of that entry's index, term and time.
  */
 #include <xxhash.h>
 

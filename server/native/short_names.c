@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The last output filter for all native clients. It shortens the names that are too long for a client: a mount is
- * limited by its kernel, and older programs to 255 bytes. The client may use the short names (tree_short_name) in its
- * requests.
+ * Shortens the names that are too long for a client. This is the last output filter for all native clients. A mount's
+ * limit comes from its kernel, and older programs accept only 255 bytes. The client may use the short names
+ * (tree_short_name) in its requests.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -133,7 +133,7 @@ void short_names_send(struct replica *replica, struct client *client, const Wire
         SLIST_REMOVE_HEAD(&texts.made, link);
         free(text);
     }
-    if (texts.err != ERR_OK) { /* The client was sent a name that is too long for it. */
+    if (texts.err != ERR_OK) { /* A name could not be shortened, and was sent too long. */
         client_end(replica, client, "out of memory for names");
     }
 }

@@ -17,7 +17,7 @@
 
 /* ---- status and health ---- */
 
-/* `message` points into the other fields. */
+/* The health in wire format. `message` contains pointers into the other fields. */
 struct wire_health {
     struct health health;
     Wire__Health message;
@@ -27,7 +27,8 @@ struct wire_health {
     Wire__HealthReason *reason_pointers[MEMBERS_MAX * HEALTH_RISKS];
 };
 
-/* A client whose key is bound to a directory gets the state, but nothing about the members. */
+/* Converts the health to wire format. A client whose key is bound to a directory gets the overall state, but nothing
+ * about the members. */
 static void health_to_wire(const struct replica *replica, const struct client *client,
                            struct wire_health *out)
 {
@@ -203,7 +204,8 @@ static void fill_in(struct replica *replica, Wire__Session *row, const struct cl
         row->is_here = true;
         row->address = wire_text(client->origin.address);
         row->reads = client->reads;
-        name = &client->name; /* known even if the session predates stored names */
+        /* A connected client's name is known even if its session was opened before the tree stored names. */
+        name = &client->name;
     }
     row->host = wire_text(name->host);
     row->program = wire_text(name->program);
@@ -228,9 +230,9 @@ enum err read_sessions(struct read *read)
     return err;
 }
 
-/* The session's client notices at once, because it loses its connection. An unreachable client assumes that it holds
- * its locks until its lease ends, although others already hold them. A fence (the zxid of a lock) tells the two holders
- * apart. */
+/* The killed session's client normally notices at once, because it loses its connection. An unreachable client,
+ * however, believes that it holds its locks until its lease ends, although other clients may already hold them. A fence
+ * (the zxid of a lock) distinguishes the old holder from the new one. */
 enum err admin_kill_session(struct read *read)
 {
     const struct session *session =

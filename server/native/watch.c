@@ -17,7 +17,8 @@
 #include "common/plant.h"
 #include "common/table.h"
 
-/* A tree ordered by watcher, because thousands of mounts may cache the same node. */
+/* The promises on one node. They form a search tree ordered by watcher, because thousands of mounts may cache the same
+ * node. */
 RB_HEAD(promise_tree, promise);
 
 struct watched {
@@ -69,7 +70,7 @@ static struct watched *watched_find(const struct watches *watches, uint64_t ino)
     return node;
 }
 
-/* Adds a node without promises to the table. NULL: no memory. */
+/* Adds a node that has no promises yet to the table. Returns NULL if out of memory. */
 static struct watched *watched_add(struct watches *watches, uint64_t ino)
 {
     struct watched *node = calloc(1, sizeof *node);
@@ -85,7 +86,7 @@ static struct watched *watched_add(struct watches *watches, uint64_t ino)
     return node;
 }
 
-/* NULL: the watcher has no promise on the node, or `node` is NULL. */
+/* Returns NULL if the watcher has no promise on the node, or if `node` is NULL. */
 static struct promise *promise_find(struct watched *node, const struct watcher *watcher)
 {
     struct watcher same = {.number = watcher->number};

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Promises (callbacks): records which connection has cached which node, and is therefore sent every change of it. A
- * promise on a directory covers its names, including names that do not exist. Grants are numbered, so a FORGET cannot
- * cancel a promise that was granted again while the FORGET was in flight (docs/consensus.md, "Promises"). Event loop
- * thread only.
+ * The table of cache promises (callbacks). A promise records that a connection has cached a node, and must therefore be
+ * sent every change of that node. A promise on a directory covers its names, including names that do not exist. Grants
+ * are numbered, so a FORGET cannot cancel a promise that was granted again while the FORGET was in flight
+ * (docs/consensus.md, "Promises"). Event loop thread only.
  */
 #pragma once
 
@@ -21,24 +21,25 @@ struct watcher {
     TAILQ_HEAD(promise_list, promise) by_age; /* the oldest grant first */
     size_t count;
     uint64_t last_grant;
-    uint64_t number; /* identifies this watcher; 0: it never had a promise */
+    uint64_t number; /* identifies this watcher; 0 until its first promise */
     uint64_t stamp;  /* stamp of the last watch_each that visited this watcher */
     void *owner;
 };
 
-struct watches *watches_new(void); /* NULL: no memory */
+struct watches *watches_new(void); /* Returns NULL if out of memory. */
 void watches_free(struct watches *watches);
 
-/* Grants `watcher` a promise on `ino` under the number `grant`, which must not decrease. At
- * PROMISES_PER_SESSION_MAX, drops the oldest promise and sets *out_revoked to its node, and the caller must tell the
- * client; otherwise *out_revoked is UINT64_MAX. ERR_MEMORY: nothing is promised. */
+/* Grants `watcher` a promise on `ino` with the grant number `grant`. Grant numbers must not decrease. If the watcher
+ * already has PROMISES_PER_SESSION_MAX promises, its oldest promise is dropped, *out_revoked is set to that node, and
+ * the caller must notify the client. Otherwise *out_revoked is UINT64_MAX. Fails with ERR_MEMORY, and then grants
+ * nothing. */
 enum err watch_grant(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant,
                      uint64_t *out_revoked);
 
-/* Drops a promise, unless it has a newer grant than `grant`. */
+/* Drops a promise, unless it was granted again with a number higher than `grant`. */
 void watch_forget(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant);
 
-/* True if any watcher (watch_is_promised) or this watcher (watch_has) holds a promise on the node. */
+/* watch_is_promised is true if any watcher holds a promise on the node. watch_has is true if this watcher does. */
 bool watch_is_promised(const struct watches *watches, uint64_t ino);
 bool watch_has(const struct watches *watches, const struct watcher *watcher, uint64_t ino);
 

@@ -3,11 +3,11 @@
  * Connects the streams of clients to the replica.
  *
  * Invariants:
- *   1. conn->client is not NULL from the accept until client_closed, which is called once, and never from within a
- *      call into the replica.
- *   2. Only the last event of its stream frees the struct.
- *   3. A connection that has sent no message yet never causes a new one to be refused, because its protocol and limits
- *      are unknown. At the connection limit, the oldest such connection is closed.
+ *   1. conn->client is not NULL from the accept until client_closed. client_closed is called once, and never from
+ *      within a call into the replica.
+ *   2. A struct client_conn is freed only by the last callback of its stream.
+ *   3. At the connection limit, the oldest connection that has not sent a message yet is closed to make room. Such a
+ *      connection never causes a new one to be refused, because its protocol and limits are unknown.
  */
 #include "server/net/client_conn.h"
 
@@ -28,12 +28,14 @@
 #include "server/net/set_watches.h"
 #include "server/zk/zk.h"
 
-#define SILENT_MS       10000u     /* a connection that has sent nothing is closed after this */
-#define END_MS          2000u      /* time for a closing connection to drain its output */
-#define STALLED_MS      30000u     /* a client that reads nothing for this long is closed */
-#define LEFT_MS         10000u     /* time to close a session whose client has already left */
-#define PLAIN_BYTES_MAX 1024u      /* read at most this from a client refused as unencrypted */
-#define LARGE_BYTES     (1u * MIB) /* larger output is always a requested reply */
+#define SILENT_MS  10000u /* a connection that has sent nothing is closed after this */
+#define END_MS     2000u  /* how long a closing connection may take to send its output */
+#define STALLED_MS 30000u /* a client that reads nothing for this long is closed */
+#define LEFT_MS    10000u /* time allowed to close the session of a disconnected client */
+/* limit on the bytes read from a client that is refused as unencrypted */
+#define PLAIN_BYTES_MAX 1024u
+/* a message above this size is always a reply that the client requested */
+#define LARGE_BYTES (1u * MIB)
 
 enum protocol {
     PROTOCOL_UNKNOWN, /* nothing received yet */
@@ -112,7 +114,8 @@ static void refuse_too_large(struct client_conn *conn)
 {
     unsigned max = zk_packet_bytes_max(conn->conns->replica);
 
-    /* A packet within `max` was refused because its fields other than long data exceed ZK_PACKET_BYTES_MAX. */
+    /* Log the limit that was exceeded. If the packet is within `max`, it was refused because its fields other than long
+     * data exceed ZK_PACKET_BYTES_MAX. */
     refusal_log("net", "client_refused", "client", conn->origin.address, "a packet is too large",
                 "bytes=%u bytes_max=%u action=closed", (unsigned)conn->too_large,
                 conn->too_large > max ? max : ZK_PACKET_BYTES_MAX);
@@ -204,7 +207,7 @@ static enum frame_state cut_packet(struct client_conn *conn, const uint8_t *byte
     if (conn->set_watches.left != 0) {
         return set_watches_cut(&conn->set_watches, bytes, len, out);
     }
-    /* The first packet of a connection has no type. */
+    /* The first packet of a connection has no type field, so it is never treated as a SetWatches. */
     if (!conn->is_silent && has_head && set_watches_is_next(bytes)) {
         return set_watches_begin(&conn->set_watches, bytes, len, out);
     }
@@ -299,8 +302,8 @@ static void on_frame(void *arg, const struct frame *frame)
     if (err != ERR_OK) {
         refuse(conn, err_text(err));
     } else if (conn->protocol == PROTOCOL_WORD || client_is_full(replica, conn->client)) {
-        /* After a word, stop reading so that EOF goes unnoticed: many tools close their side at once, and the reply
-         * may take several turns. */
+        /* Stop reading after a four-letter word, so that an EOF does not close the connection. Many tools close their
+         * side at once, and the reply may take several turns. */
         stream_pause(conn->stream);
     }
 }
@@ -426,8 +429,8 @@ static bool take_subject(struct client_conn *conn)
     return err == ERR_OK;
 }
 
-/* Both sides have proved a key, or the client has presented a certificate. That identity now replaces the
- * credentials from the kernel. */
+/* Called when both sides have proved that they have a key, or the client has presented a certificate. This
+ * authenticated identity replaces the credentials that the kernel reported. */
 static void on_secured(void *arg, const char *key_name)
 {
     struct client_conn *conn = arg;

@@ -15,8 +15,8 @@
 
 struct client_conns;
 
-/* `plain_everywhere`: clients on other hosts need no encryption. NULL: no memory. The pointer arguments must outlive
- * the result. */
+/* If `plain_everywhere` is true, clients on other hosts need no encryption. The pointer arguments must outlive the
+ * result. Returns NULL if out of memory. */
 struct client_conns *client_conns_new(struct stream_hub *hub, struct replica *replica,
                                       bool plain_everywhere,
                                       const struct tls_certificates *certificates);

@@ -12,8 +12,9 @@
 
 #include "common/wire.h"
 
-#define PEER_VERSION     1u /* the lowest supported version */
-#define PEER_VERSION_TLS 2u /* TLS follows the proofs; there is one proof per key */
+#define PEER_VERSION 1u /* the lowest supported version */
+/* the version with TLS after the key proofs, and with one proof per key */
+#define PEER_VERSION_TLS 2u
 #define NONCE_BYTES      32u
 #define PROOF_BYTES      32u
 
@@ -29,7 +30,8 @@ enum err handshake_begin(struct handshake *handshake, const struct replica_hello
     uint64_t members[MEMBERS_MAX];
     uint8_t nonce[NONCE_BYTES];
 
-    memcpy(members, own->member, sizeof(members)); /* protobuf-c takes no const */
+    /* copied because protobuf-c needs a non-const array */
+    memcpy(members, own->member, sizeof(members));
     if (RAND_bytes(nonce, sizeof(nonce)) != 1) {
         return ERR_IO;
     }
@@ -76,8 +78,8 @@ static enum err prove(const struct handshake *handshake, const struct handshake_
     return err;
 }
 
-/* Appends a frame with one proof for each of our keys, the newest first. A replica of an older release accepts only one
- * proof, and knows the older key. */
+/* Appends a frame with one proof for each of our keys, the newest first. A peer of an older release, which does not
+ * encrypt, accepts only one proof. It gets only the proof for the older key, since that is the key it has. */
 static enum err append_proofs(const struct handshake *handshake, const struct handshake_self *self,
                               struct buffer *out)
 {
@@ -135,8 +137,8 @@ static enum err take_hello(struct handshake *handshake, const struct handshake_s
     return err == ERR_OK ? append_proofs(handshake, self, out) : err;
 }
 
-/* Chooses among the keys that both sides know the one that is newest for the dialer. Both sides search in the dialer's
- * order, so they agree. */
+/* Chooses the key. Among the keys that both sides have, it is the one that is newest for the dialer. Both sides search
+ * in the dialer's order, so they choose the same key. */
 static enum err take_proofs(struct handshake *handshake, const struct handshake_self *self,
                             const Wire__PeerProof *proof)
 {

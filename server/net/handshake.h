@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The first two messages of a connection between replicas, the same in both directions: a hello (identity and
- * nonce), then the proof of the shared key:
+ * The handshake between replicas. Each side sends two messages. The first is a hello with the sender's identity and a
+ * nonce. The second proves that the sender has the shared key:
  *
  *     HMAC-SHA256(key, role byte of the sender, hello of the dialer, hello of the acceptor)
  *
- * with the hellos in packed form. The nonces prevent replay, and the role byte prevents reflection. The proofs cover
- * both hellos, so an intermediary cannot alter them, for example to turn off encryption. If both sides encrypt, TLS
- * follows, with a secret derived in the same way from a role byte of its own.
+ * The hellos are hashed in packed form. The nonces prevent replay, and the role byte prevents reflection. The proofs
+ * cover both hellos, so an intermediary cannot alter them, for example to turn off encryption. If both sides encrypt,
+ * TLS follows. Its secret is derived in the same way, with a different role byte.
  *
- * A replica may know a second, older key, so that the key can be rotated host by host. It sends a proof for each
- * key, and both sides use the dialer's newest key that they share. Not thread safe.
+ * A replica may have a second, older key, so that the key can be rotated host by host. It sends a proof for each key.
+ * Among the keys that both sides have, they use the one that is newest for the dialer. Not thread safe.
  */
 #pragma once
 
@@ -51,15 +51,17 @@ struct handshake {
 
 void handshake_done(struct handshake *handshake);
 
-/* Appends the frame of our hello; is_bulk: a connection for a snapshot. ERR_MEMORY. */
+/* Appends a frame with our hello. `is_bulk` is true for a connection that transfers a snapshot. Fails with
+ * ERR_MEMORY. */
 enum err handshake_begin(struct handshake *handshake, const struct replica_hello *own,
                          bool is_dialer, bool is_bulk, struct buffer *out);
 
-/* Handles a frame from the peer. In reply to its hello, appends our proof to `out`. *out_done: the peer has proved
- * the key. ERR_MALFORMED, ERR_PROTOCOL_VERSION, ERR_STRANGER (wrong proof), ERR_MEMORY. */
+/* Handles a frame from the peer. In reply to the peer's hello, appends our proof to `out`. Sets *out_done once the peer
+ * has proved that it has the key. Fails with ERR_STRANGER if the proof is wrong, or with ERR_MALFORMED,
+ * ERR_PROTOCOL_VERSION or ERR_MEMORY. */
 enum err handshake_take(struct handshake *handshake, const struct handshake_self *self,
                         const struct frame *frame, struct buffer *out, bool *out_done);
 
-/* The key for TLS on this connection, after the proofs. ERR_MEMORY. */
+/* Derives the TLS key for this connection. Call after both sides have proved the shared key. Fails with ERR_MEMORY. */
 enum err handshake_tls_key(const struct handshake *handshake, const struct handshake_self *self,
                            struct tls_psk *out);

@@ -19,10 +19,11 @@
 #define PART_HEADER     9u
 #define IDS             8u /* bytes of xid and type, with which each packet begins */
 #define TYPE_AT         4u
-/* Shorter data stays in its transaction's packet: writing it separately costs more. */
+/* Data shorter than this stays in its transaction's packet, because writing it separately would cost more. */
 #define CUT_BYTES_MIN (64u * KIB)
 
-/* The fields of a request type that may have long data, or appear in a multi with such types. NULL: other type. */
+/* Returns the field description for a request type that may carry long data, or may appear in a multi beside such a
+ * type. Returns NULL for other types. */
 static const char *fields_of(uint32_t type)
 {
     static const char *const fields[] = {
@@ -96,7 +97,7 @@ static enum frame_state wait_for(const struct cutting *cutting, size_t len)
     return cutting->len - request->seen < len ? FRAME_PARTIAL : FRAME_WHOLE;
 }
 
-/* Copies `len` bytes to the rest. Fails at once, without waiting for them, if they would not fit. */
+/* Copies `len` bytes to request->rest. If they would not fit, fails at once without waiting for them to arrive. */
 static enum frame_state copy(const struct cutting *cutting, size_t len)
 {
     struct large_request *request = cutting->request;
@@ -139,7 +140,7 @@ static enum frame_state take_data(const struct cutting *cutting)
     if (state != FRAME_WHOLE || len < bytes_min || len == UINT32_MAX) {
         return state == FRAME_WHOLE ? take_text(cutting) : state;
     }
-    /* Further fields always follow the data of a request. */
+    /* The data must not reach the end of the request, because further fields always follow it. */
     if (len >= request->left - request->seen - 4 ||
         buffer_append_be32(&request->rest, ZK_CUT_MARK) != ERR_OK ||
         buffer_append_be32(&request->rest, request->data + 1) != ERR_OK ||
@@ -165,7 +166,8 @@ static enum frame_state take_acl(const struct cutting *cutting)
     return state;
 }
 
-/* Parses the header of a part and selects that part's fields. The final header has none. */
+/* Parses the header of one part of a multi, and selects the fields to parse for that part. The final header is followed
+ * by no fields. */
 static enum frame_state take_header(const struct cutting *cutting)
 {
     struct large_request *request = cutting->request;
@@ -212,7 +214,7 @@ static enum frame_state take_field(const struct cutting *cutting)
 
 /* ---- pieces, and the rest ---- */
 
-/* Yields `bytes` as a frame that consumes the parsed input and `extra` more bytes. */
+/* Returns `bytes` in *out as a frame. The frame consumes the parsed input and `extra` more bytes. */
 static void yield(struct large_request *request, const uint8_t *bytes, size_t len, size_t extra,
                   struct frame *out)
 {

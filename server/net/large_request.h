@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Splits a ZooKeeper request that does not fit in one log entry: a create, a set or a transaction with long data.
- * The data is passed on in pieces as it arrives, so that neither memory use nor the length of a loop turn grows with
- * it. The remaining fields (the "rest") follow as a packet that refers to the pieces. The rest of a long transaction
- * is split too, into packets of whole parts; the type of all but the last has ZK_CONTINUES. Pure.
+ * Splits a ZooKeeper request that does not fit in one log entry. Such a request is a create, a set or a transaction
+ * with long data. The data is passed on in pieces as it arrives, so that a long request needs neither much memory nor a
+ * long turn of the event loop. The remaining fields (the "rest") follow as a packet that refers to the pieces. The rest
+ * of a long transaction is split too, into packets that hold whole parts. All of these packets but the last have
+ * ZK_CONTINUES in their type. Pure.
  */
 #pragma once
 
@@ -20,18 +21,19 @@
 
 struct large_request {
     uint32_t bytes;     /* length of the whole packet */
-    size_t left;        /* bytes not passed on yet; 0: no request in progress */
+    size_t left;        /* bytes not yet passed on; 0 if no request is in progress */
     size_t seen;        /* how many of the `left` bytes are already parsed into `rest` */
     struct buffer rest; /* xid, type, and all fields but long data */
     const char *fields; /* the fields still to parse (see large_request.c) */
     size_t acl_fields;  /* ACL fields to parse before `fields` */
     bool is_multi;
-    bool is_in_packets; /* the rest is split into packets too */
+    bool is_in_packets; /* `rest` is also split, into several packets */
     bool is_rest_sent;  /* the content of `rest` has been passed on */
-    bool is_piece;      /* the last frame was a piece of data, not a packet of the rest */
-    uint32_t data;      /* number of the connection's newest long data field */
-    uint32_t pieces;    /* pieces of that field passed on so far */
-    size_t data_left;   /* bytes of that field still to pass on */
+    /* the last frame was a piece of long data, not a packet built from `rest` */
+    bool is_piece;
+    uint32_t data;    /* number of the connection's newest long data field */
+    uint32_t pieces;  /* pieces of that field passed on so far */
+    size_t data_left; /* bytes of that field still to pass on */
 };
 
 /* True if the packet has a type that can be split. `bytes` holds LARGE_REQUEST_HEAD_BYTES. */
@@ -40,11 +42,13 @@ bool large_request_is_next(const uint8_t *bytes);
 /* True if the packet is a transaction long enough to be split into packets. */
 bool large_request_is_long(const uint8_t *bytes);
 
-/* Starts a request. Then pass its bytes, from the first on, to large_request_cut until request->left is 0. */
+/* Starts a request. The caller then passes all its bytes, from the first, to large_request_cut until request->left is
+ * 0. */
 void large_request_begin(struct large_request *request, const uint8_t *bytes, bool is_in_packets);
 
-/* Yields the next piece (ZK_PIECE_BYTES long, except the last) or the next packet of the rest. FRAME_MALFORMED also
- * if that packet exceeds ZK_PACKET_BYTES_MAX. *out is valid until the next call. */
+/* Returns the next frame in *out. It is either a piece of long data (ZK_PIECE_BYTES long, except for the last piece) or
+ * a packet with the remaining fields. A packet that exceeds ZK_PACKET_BYTES_MAX is reported as FRAME_MALFORMED too.
+ * *out is valid until the next call. */
 enum frame_state large_request_cut(struct large_request *request, const uint8_t *bytes, size_t len,
                                    struct frame *out);
 

@@ -2,8 +2,8 @@
  *
  * Listening sockets.
  *
- * This module calls accept itself. libuv stops accepting for good if one connection is not taken, and spins when no
- * descriptor is available.
+ * This module calls accept itself instead of using libuv for it. libuv permanently stops accepting if the application
+ * leaves one connection unaccepted, and it spins when no descriptor is available.
  */
 #include "server/net/listener.h"
 
@@ -22,15 +22,16 @@
 #include "common/disk.h"
 #include "common/logging.h"
 
-#define BACKLOG              4096 /* the Linux maximum: all mounts of a dead replica connect at once */
-#define WHAT_BYTES           300u /* for an address in a message */
+/* The Linux maximum. When a replica dies, all its mounts connect to the others at once. */
+#define BACKLOG              4096
+#define WHAT_BYTES           300u /* buffer size for an address in an error message */
 #define PAUSE_MS             100u
-#define ACCEPTS_PER_TURN_MAX 64u /* then the loop does other work */
+#define ACCEPTS_PER_TURN_MAX 64u /* after this many accepts, the loop does other work */
 
 struct listener {
     int fd;
     uv_poll_t poll;
-    uv_timer_t pause;  /* active: accept ran out of descriptors or memory */
+    uv_timer_t pause;  /* delays the next accept after descriptors or memory ran out */
     bool is_failing;   /* suppresses further warnings until an accept succeeds */
     size_t open_count; /* handles that are not closed yet */
     void (*ready)(void *arg, int fd);
@@ -220,7 +221,8 @@ enum err listener_open_tcp(uv_loop_t *loop, const char *host, uint16_t port, str
 
 /* ---- unix ---- */
 
-/* Probes an existing socket file. Returns 0 if nothing listens, so that it may be replaced; else an errno. */
+/* Probes an existing socket file. Returns 0 if no process listens on it, so that it may be replaced. Otherwise returns
+ * an errno value. */
 static int is_taken(const struct sockaddr_un *address, long *out_pid)
 {
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -241,7 +243,7 @@ static int is_taken(const struct sockaddr_un *address, long *out_pid)
     return disk_close(fd, result);
 }
 
-/* Returns 0 if a socket may be created at the path; else an errno. */
+/* Returns 0 if a socket may be created at the path, or else an errno value. */
 static int check_path(const struct sockaddr_un *address, long *out_pid)
 {
     struct stat attr = {0};
@@ -252,7 +254,7 @@ static int check_path(const struct sockaddr_un *address, long *out_pid)
     return S_ISSOCK(attr.st_mode) ? is_taken(address, out_pid) : EEXIST;
 }
 
-/* Truncates a path to its folder. False: the folder is the working directory or the root. */
+/* Truncates a path to its folder. Returns false if that folder is the working directory or the root. */
 static bool to_folder(char *path)
 {
     char *slash = strrchr(path, '/');
@@ -264,7 +266,7 @@ static bool to_folder(char *path)
     return true;
 }
 
-/* A bound and listening descriptor, or -1 with errno. */
+/* Returns a bound and listening descriptor, or -1 with errno set. */
 static int bind_unix(const struct sockaddr_un *address)
 {
     long pid = 0;
@@ -289,8 +291,8 @@ static int bind_unix(const struct sockaddr_un *address)
     return fd;
 }
 
-/* Returns 0 if a file could be created in the folder of `path`; else an errno. The folder may be missing if its
- * parent exists. */
+/* Returns 0 if a file could be created in the folder of `path`, or else an errno value. The folder may be missing if
+ * its parent exists. */
 static int try_folder_of(const char *path)
 {
     char folder[sizeof(((struct sockaddr_un *)0)->sun_path)];

@@ -12,18 +12,18 @@
 
 struct listener;
 
-/* Binds and listens, but reports no connection before listener_start. `host` is an address or a name. ERR_BUSY: in
- * use; ERR_IO; `error` gets one sentence. */
+/* Binds and listens, but reports no connection before listener_start. `host` is an address or a name. Fails with
+ * ERR_BUSY if the port is in use, or with ERR_IO. On failure, `error` gets one sentence. */
 enum err listener_open_tcp(uv_loop_t *loop, const char *host, uint16_t port, struct listener **out,
                            struct buffer *error);
 
-/* Like listener_open_tcp, for a unix socket that all local users may use (mode 0666). Replaces a stale socket file;
- * a live one gives ERR_BUSY. Creates the socket's folder if its parent exists. */
+/* Like listener_open_tcp, but for a unix socket that all local users may use (mode 0666). Replaces a stale socket file,
+ * and fails with ERR_BUSY if the socket is in use. Creates the socket's folder if the parent of that folder exists. */
 enum err listener_open_unix(uv_loop_t *loop, const char *path, struct listener **out,
                             struct buffer *error);
 
-/* Check whether the open would fail, without changing anything. ERR_BUSY: a process listens there; for a unix
- * socket, *out_pid is its pid. */
+/* These check whether opening the socket would fail, without changing anything. They fail with ERR_BUSY if a process is
+ * listening on the address. For a unix socket, *out_pid is then the pid of that process. */
 enum err listener_try_tcp(const char *host, uint16_t port, struct buffer *error);
 enum err listener_try_unix(const char *path, long *out_pid, struct buffer *error);
 

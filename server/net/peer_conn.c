@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Connects the streams to and from other replicas to this replica.
+ * Manages the connections with other replicas, and passes their messages to this replica.
  *
  * Invariants:
- *   1. No message reaches the replica before the peer has proved the key and the replica has accepted its hello.
+ *   1. No message reaches the replica before the peer has proved that it has the key and its hello was accepted.
  *   2. Each peer has at most one dialed connection and at most one authenticated accepted connection.
- *   3. Only the last event of its stream frees the struct.
- *   4. A bulk connection carries only snapshots. Their offer and end messages use the regular connections.
+ *   3. A struct peer_conn is freed only by the last callback of its stream.
+ *   4. A bulk connection carries only snapshot data. The messages that offer and end a snapshot use the regular
+ *      connections.
  */
 #include "server/net/peer_conn.h"
 
@@ -41,12 +42,13 @@ struct peer_conn {
     LIST_ENTRY(peer_conn) link;
     struct peer_conns *conns;
     struct stream *stream;
-    struct dialed *dialed; /* NULL: accepted, or given up */
+    /* NULL if the connection was accepted, or if we stopped dialing its peer */
+    struct dialed *dialed;
     struct handshake handshake;
     struct tls_server tls; /* for an accepted connection */
     char address[128];
-    uint64_t limit_ms; /* handshake deadline; 0: done */
-    uint64_t id;       /* 0: not known yet */
+    uint64_t limit_ms; /* handshake deadline; 0 after the handshake */
+    uint64_t id;       /* the peer's id; 0 if not known yet */
     bool is_plain;     /* refused because it does not encrypt */
     bool is_bulk;
     struct dialed *bulk_to; /* the target of a bulk connection that we dialed; else NULL */
@@ -62,7 +64,7 @@ struct dialed {
     uint64_t next_ms;
     uint64_t pause_ms;
     bool is_refused;   /* the peer refused us, and we logged it; cleared when it dials us */
-    size_t attempt;    /* selects among the addresses of the host name */
+    size_t attempt;    /* attempt counter; selects one of the host name's addresses */
     char trouble[160]; /* why the last attempt failed */
 };
 
@@ -87,7 +89,8 @@ static struct dialed *find_dialed(struct peer_conns *conns, uint64_t id)
     return NULL;
 }
 
-/* A refused replica redials endlessly, so those events are logged at debug level. */
+/* Returns the log level for connection events. They are logged only at debug level if the peer has refused us, because
+ * we redial it endlessly. */
 static enum log_level level_of(const struct dialed *dialed)
 {
     return dialed->is_refused ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO;
@@ -106,8 +109,8 @@ static void send_frame(struct stream *stream, const Wire__PeerMessage *message, 
 
 /* ---- closing ---- */
 
-/* Records why a dial failed. The side that first detects a wrong key closes the connection, perhaps before it has
- * sent its own proof. So a close in mid-handshake does not overwrite "wrong key". */
+/* Records why a dial failed. A close during the handshake does not overwrite the reason "wrong key". The side that
+ * first detects a wrong key closes the connection, possibly before it has sent its own proof. */
 static void note_trouble(const struct peer_conn *conn, const char *reason)
 {
     struct dialed *dialed = conn->dialed;
@@ -212,7 +215,7 @@ static void on_connected(void *arg)
     struct peer_conn *conn = arg;
     const unsigned int silent_ms = PEER_SILENT_MS;
 
-    /* Without this timeout, a connection across a partition would be retried only after minutes. */
+    /* Without this timeout, a connection broken by a network partition would be redialed only after minutes. */
     (void)setsockopt(stream_fd(conn->stream), IPPROTO_TCP, TCP_USER_TIMEOUT, &silent_ms,
                      sizeof(silent_ms));
     send_hello(conn);
@@ -233,7 +236,8 @@ static void replace_older(struct peer_conn *conn)
     }
 }
 
-/* Refuses a peer. If the peer dialed us, sends it the reason for its log. This replica has already logged it once. */
+/* Refuses a peer. If the peer dialed us, sends it the reason so that it can log it. This replica has already logged the
+ * reason once. */
 static void refuse_peer(struct peer_conn *conn, const char *why)
 {
     Wire__PeerRefused *refused = WIRE(PeerRefused, peer_refused, .reason = wire_text(why));
@@ -300,7 +304,8 @@ static bool find_tls_key(void *arg, const char *name, struct tls_psk *out)
            handshake_tls_key(&conn->handshake, conn->conns->self, out) == ERR_OK;
 }
 
-/* Both sides have proved the key: start TLS. Old releases without TLS are accepted until all members are upgraded. */
+/* Starts TLS after both sides have proved that they have the key. Old releases without TLS are accepted until all
+ * members are upgraded. */
 static void proved(struct peer_conn *conn)
 {
     struct tls_psk key;
@@ -311,7 +316,8 @@ static void proved(struct peer_conn *conn)
         } else if (is_dialer(conn)) {
             refuse(conn, NOT_ENCRYPTED);
         } else {
-            /* Close only at the deadline: the peer believes it is connected, and would redial at once. */
+            /* Keep the connection open until the handshake deadline. The peer believes that it is connected, and would
+             * redial at once after a close. */
             conn->is_plain = true;
             stream_pause(conn->stream);
         }
@@ -444,7 +450,7 @@ static void on_frame(void *arg, const struct frame *frame)
     }
 }
 
-/* The stream of an open connection to a peer; NULL: there is none. */
+/* Returns the stream of the open connection to a peer, or NULL if there is none. */
 static struct stream *stream_to(struct peer_conns *conns, uint64_t id)
 {
     struct dialed *dialed = find_dialed(conns, id);
@@ -559,7 +565,7 @@ void peer_conns_accept(void *arg, int fd)
     drop_strangers(conns);
 }
 
-/* Opens a connection to the replica. NULL: no memory. */
+/* Opens a connection to the replica. Returns NULL if out of memory. */
 static struct peer_conn *dial(struct peer_conns *conns, const struct dialed *to)
 {
     const struct stream_target target = {
@@ -683,7 +689,7 @@ static void drop_dialed(struct peer_conns *conns, struct dialed *dialed)
     *dialed = (struct dialed){.id = 0};
 }
 
-/* Closes the connections from a removed member. It then redials and learns of its removal from our hello. */
+/* Closes the connections from a removed member. That member then redials, and learns of its removal from our hello. */
 static void drop_accepted(struct peer_conns *conns, uint64_t id)
 {
     struct peer_conn *conn = NULL;
@@ -704,7 +710,8 @@ static void keep_dialed(struct peer_conns *conns, const struct raft_member *memb
     uint16_t port = 0;
 
     if (parse_address(member->address, 0, host, sizeof(host), &port) != ERR_OK) {
-        return; /* addresses were validated on input; only this replica may have none */
+        /* Not expected, because addresses are validated on input and only this replica may lack an address. */
+        return;
     }
     if (dialed != NULL && (dialed->port != port || strcmp(dialed->host, host) != 0)) {
         drop_dialed(conns, dialed);

@@ -17,11 +17,12 @@
 #include "common/wire.h"
 #include "server/raft/raft.h"
 
-/* Appends one frame. ERR_MEMORY; ERR_TOO_BIG cannot happen within APPEND_BYTES_MAX. */
+/* Appends one frame. Fails with ERR_MEMORY. ERR_TOO_BIG is impossible for a message that respects APPEND_BYTES_MAX. */
 enum err peer_wire_pack(const struct raft_message *message, struct buffer *out);
 
-/* Builds the message of a frame from its body `raft` and its raw bytes. Allocates the entries, with one reference
- * each, and their array; peer_wire_free frees both. ERR_MALFORMED, ERR_MEMORY (then there is nothing to free). */
+/* Builds a Raft message from a frame's body `raft` and its raw bytes. Allocates the entries, with one reference each,
+ * and an array for them. peer_wire_free frees both. Fails with ERR_MALFORMED or ERR_MEMORY, and then leaves nothing to
+ * free. */
 enum err peer_wire_unpack(const Wire__Raft *raft, const uint8_t *raw, size_t raw_len,
                           struct raft_message *out);
 void peer_wire_free(struct raft_message *message);

@@ -57,7 +57,7 @@ static enum err open_list(struct cutting *cutting)
     return buffer_append_be32(&cutting->request->part, 0);
 }
 
-/* Starts a part. The lists before the current one are empty in it. */
+/* Starts a new part. In this part, the lists that precede the current list are empty. */
 static enum err begin_part(struct cutting *cutting)
 {
     struct set_watches *request = cutting->request;
@@ -70,7 +70,7 @@ static enum err begin_part(struct cutting *cutting)
     return err;
 }
 
-/* Finishes a part. The lists after the current one are empty in it. */
+/* Finishes a part. In this part, the lists that follow the current list are empty. */
 static enum err end_part(struct cutting *cutting, bool is_last)
 {
     struct set_watches *request = cutting->request;
@@ -84,7 +84,7 @@ static enum err end_part(struct cutting *cutting, bool is_last)
     return err;
 }
 
-/* Peeks at the next be32. FRAME_WHOLE: it has arrived. */
+/* Peeks at the next be32. Returns FRAME_WHOLE if it has arrived. */
 static enum frame_state peek(const struct cutting *cutting, uint32_t *out)
 {
     size_t here = cutting->len - cutting->at;

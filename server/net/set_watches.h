@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Splits the SetWatches request with which a reconnecting ZooKeeper client restores its watches. The C client puts
- * all of them into one packet of any length. This module passes it on in packets of bounded length as it arrives, so
- * that neither memory use nor the length of a loop turn grows with it. Pure.
+ * Splits the SetWatches request with which a reconnecting ZooKeeper client restores its watches. The C client puts all
+ * its watches into one packet of unlimited length. This module forwards the request in packets of bounded length while
+ * it arrives, so that a long request needs neither much memory nor a long turn of the event loop. Pure.
  */
 #pragma once
 
@@ -14,14 +14,15 @@
 #include "common/frame.h"
 #include "common/limits.h"
 
-#define SET_WATCHES_PART_BYTES (8u * KIB) /* approximate; a longer path gets a part of its own */
+/* Approximate size of a part. A path longer than this gets a part of its own. */
+#define SET_WATCHES_PART_BYTES (8u * KIB)
 
 struct set_watches {
-    size_t left; /* bytes of the request not cut yet; 0: no request in progress */
+    size_t left; /* bytes of the request not yet passed on; 0 if no request is in progress */
     uint8_t head[16];
     unsigned lists; /* number of lists in the request */
     unsigned list;  /* number of lists begun */
-    size_t paths;   /* paths still to come in the current list */
+    size_t paths;   /* paths not yet read in the current list */
     struct buffer part;
 };
 

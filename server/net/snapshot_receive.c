@@ -23,8 +23,9 @@
 #include "common/logging.h"
 #include "server/store/snapshot.h"
 
-#define DIAL_AGAIN_MS    500u   /* delay before redialing a lost connection */
-#define SENDER_SILENT_MS 30000u /* after this silence, wait for another offer */
+#define DIAL_AGAIN_MS 500u /* delay before redialing a lost connection */
+/* If the sender is silent this long, the receiver waits for another offer. */
+#define SENDER_SILENT_MS 30000u
 #define PATH_BYTES       700u
 
 struct snapshot_receiver {
@@ -39,7 +40,7 @@ struct snapshot_receiver {
     bool is_open; /* the connection's handshake is done */
     uint64_t dial_ms;
     uint64_t heard_ms;
-    uint32_t file; /* index of the current file; file_count: all are complete */
+    uint32_t file; /* index of the current file; equals file_count when all are complete */
     uint64_t offset;
     uv_file fd; /* descriptor of `file`; -1: not open */
     bool is_busy;
@@ -82,7 +83,8 @@ static void reset(struct snapshot_receiver *receiver)
     receiver->from = 0;
 }
 
-/* Tells the sender that the transfer is over. `installed`: this replica has, or will have, the snapshot's content. */
+/* Tells the sender that the transfer is over. `installed` is true if this replica has, or will have, the snapshot's
+ * content. */
 static void send_end(struct snapshot_receiver *receiver, uint64_t to, uint64_t snapshot,
                      bool installed)
 {
@@ -120,8 +122,9 @@ static void on_removed(uv_work_t *work, int status)
     reset(receiver);
 }
 
-/* Removes the files on the thread pool, because that is slow. Also removes the marker that a failed sync may have
- * left; otherwise a later start would install the snapshot although the log has dropped the entries that follow it. */
+/* Removes the received files. This is slow, so it runs on the thread pool. The marker file that a failed sync may have
+ * left is removed too. Otherwise a later start would install the snapshot although the log no longer has the entries
+ * that follow it. */
 static void discard(struct snapshot_receiver *receiver)
 {
     close_conn(receiver);
@@ -166,7 +169,7 @@ static void on_synced(uv_work_t *work, int status)
 
 /* ---- chunks ---- */
 
-/* Skips the complete files, creating empty ones on the way, and opens the next file. */
+/* Opens the next file that still needs data. Empty files are created and skipped. */
 static enum err advance(struct snapshot_receiver *receiver)
 {
     for (; receiver->file < receiver->snapshot.file_count; receiver->file++) {
@@ -354,7 +357,7 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
 enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t from,
                                  const Wire__SnapshotOffer *offer, uint64_t applied)
 {
-    /* Switch to another sender if the current one is unreachable: it may have died. */
+    /* Switch to another sender if the current sender is unreachable, because it may have died. */
     bool is_other = receiver->from != from && !receiver->is_open;
     bool is_newer = receiver->from == 0 || is_other || offer->index > receiver->snapshot.index;
 

@@ -18,13 +18,14 @@
 
 struct snapshot_receiver;
 
-/* `complete` is called once, when a snapshot is ready to install. NULL: no memory. */
+/* `complete` is called once, when a snapshot is ready to install. Returns NULL if out of memory. */
 struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_conns *peers,
                                                 const char *data, void (*complete)(void *arg),
                                                 void *arg);
 
-/* Handles an offer. `applied` is this replica's applied index; a snapshot that is not newer is declined, and the
- * sender is told. ERR_MALFORMED: file names or counts that no checkpoint can have. */
+/* Handles a snapshot offer. `applied` is this replica's applied index. If the snapshot is not newer than `applied`, the
+ * sender is notified that the offer is declined. Fails with ERR_MALFORMED if the offer has file names or counts that
+ * are impossible for a checkpoint. */
 enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t from,
                                  const Wire__SnapshotOffer *offer, uint64_t applied);
 
@@ -32,8 +33,9 @@ enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t fr
  * leader's log. */
 void snapshot_receiver_turn(struct snapshot_receiver *receiver, uint64_t applied, uint64_t now_ms);
 
-/* The last entry of the snapshot that is being fetched or is ready to install; UINT64_MAX: none. Entries above it
- * must stay in the log: this replica may have acknowledged them, and needs them again after the snapshot. */
+/* Returns the index of the last entry in the snapshot that is being fetched or is ready to install, or UINT64_MAX if
+ * there is no such snapshot. Later entries must stay in the log, because this replica may have acknowledged them and
+ * needs them after installing the snapshot. */
 uint64_t snapshot_receiver_index(const struct snapshot_receiver *receiver);
 
 /* ---- struct bulk_events ---- */

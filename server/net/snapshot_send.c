@@ -3,10 +3,10 @@
  * The sending side of snapshots. The files come from a checkpoint of the store.
  *
  * Invariants:
- *   1. While a receiver is served, the checkpoint stays and the log after it is pinned. Otherwise the receiver would
- *      need another snapshot as soon as it has this one.
- *   2. Each connection has at most one read in progress, so a receiver cannot make us hold more than one chunk beyond
- *      its stream's buffer.
+ *   1. During a transfer, the checkpoint is kept and the log entries after it are not compacted. Otherwise the receiver
+ *      would need another snapshot as soon as it has this one.
+ *   2. Each connection has at most one read in progress, so a receiver cannot make us hold more than one chunk in
+ *      addition to its stream's buffer.
  */
 #include "server/net/snapshot_send.h"
 
@@ -26,7 +26,8 @@
 #include "server/store/snapshot.h"
 
 #define RECEIVER_SILENT_MS 30000u /* timeout for a receiver that does not read */
-/* Delay before an offer is repeated. The offer may have been lost, or the receiver was not ready. */
+/* Delay before an offer is repeated. Offers are repeated because one may be lost, or arrive when the receiver is not
+ * ready. */
 #define OFFER_AGAIN_MS 500u
 #define PATH_BYTES     700u
 #define READS_MAX      4u /* queued reads per connection */
@@ -44,7 +45,7 @@ struct reader {
     LIST_ENTRY(reader) link;
     struct snapshot_sender *sender;
     uint64_t replica;       /* the receiver */
-    struct peer_conn *conn; /* NULL: closed; the reader is freed once it is not busy */
+    struct peer_conn *conn; /* NULL after the close; the reader is freed once it is not busy */
     Wire__SnapshotRead wanted[READS_MAX];
     size_t wanted_count;
     bool is_busy; /* reading, or waiting because of the rate limit */
@@ -52,7 +53,7 @@ struct reader {
     uv_timer_t timer;
     uv_file fd;
     uint32_t fd_file; /* index of the open file; UINT32_MAX: none */
-    uint64_t due_ms;  /* earliest time for the next chunk */
+    uint64_t due_ms;  /* earliest time at which the next chunk may be sent */
     uint8_t *bytes;   /* buffer of SNAPSHOT_CHUNK_BYTES */
 };
 
@@ -166,7 +167,8 @@ static void checkpoint_failed(struct snapshot_sender *sender, enum err err)
             end_receiver(sender, &sender->receiver[i], 0);
         }
     }
-    drop_snapshot(sender); /* the last receiver may have ended during the checkpoint */
+    /* Needed if the last receiver ended while the checkpoint was being made. */
+    drop_snapshot(sender);
 }
 
 static void take_checkpoint(struct snapshot_sender *sender)
@@ -209,7 +211,7 @@ void snapshot_sender_wanted(struct snapshot_sender *sender, uint64_t replica)
     if (sender->snapshot.id != 0) {
         offer(sender, receiver);
     } else if (!sender->checkpointing && !sender->removing) {
-        start_removing(sender); /* leftovers of an earlier process */
+        start_removing(sender); /* First remove any files that an earlier process left behind. */
     }
 }
 
@@ -231,7 +233,8 @@ void snapshot_sender_checkpointed(struct snapshot_sender *sender, enum err err)
              sender->snapshot.file_count);
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
         struct receiver *receiver = &sender->receiver[i];
-        receiver->heard_ms = clock_monotonic_ms(); /* its timeout begins with the offer */
+        /* The receiver's timeout starts with the offer. */
+        receiver->heard_ms = clock_monotonic_ms();
         if (receiver->replica != 0 && receiver->offered_ms == 0) {
             offer(sender, receiver);
         }
@@ -391,11 +394,11 @@ static void serve(struct reader *reader)
     }
     if (snapshot->id == 0 || wanted->snapshot != snapshot->id ||
         wanted->file >= snapshot->file_count) {
-        fail(reader, ERR_NO_NODE); /* the checkpoint has gone meanwhile */
+        fail(reader, ERR_NO_NODE); /* the checkpoint has been removed meanwhile */
         return;
     }
-    /* Read only up to the offered size, because the receiver checks the byte count. The checkpoint may link a table
-     * that a compaction is still writing. */
+    /* Read only up to the size stated in the offer, because the receiver checks the byte count. The file may be longer,
+     * since the checkpoint may hold a hard link to a table file that a compaction is still writing. */
     uint64_t bytes = snapshot->files[wanted->file].bytes;
     uint64_t left = wanted->offset < bytes ? bytes - wanted->offset : 0;
     uv_buf_t room =
@@ -469,9 +472,11 @@ void snapshot_sender_closed(struct snapshot_sender *sender, struct peer_conn *co
     struct reader *reader = find_reader(sender, conn);
     struct receiver *receiver = reader != NULL ? find_receiver(sender, reader->replica) : NULL;
 
-    /* A receiver that waits for a checkpoint has no offer to repeat: the connection belonged to an older snapshot. */
+    /* If there is no snapshot, the receiver is waiting for a checkpoint and the closed connection belonged to an older
+     * snapshot. In that case there is no offer to repeat. */
     if (receiver != NULL && sender->snapshot.id != 0) {
-        receiver->reads = false; /* the receiver may have restarted and forgotten the offer */
+        /* Repeat the offer, because the receiver may have restarted and lost it. */
+        receiver->reads = false;
         receiver->offered_ms = clock_monotonic_ms();
     }
     if (reader != NULL) {

@@ -23,14 +23,14 @@ struct snapshot_sender_env {
      * calls snapshot_sender_checkpointed when it is done. */
     enum err (*checkpoint)(void *context, const char *folder, uint64_t *out_index,
                            uint64_t *out_term);
-    /* Keeps the entries above `index` in the log; UINT64_MAX releases them. */
+    /* Keeps the entries above `index` in the log. An index of UINT64_MAX allows them to be compacted again. */
     void (*pin)(void *context, uint64_t index);
-    /* A receiver has installed the snapshot at `index`, or has given up (0). */
+    /* Called when a receiver has installed the snapshot at `index`. `index` is 0 if the receiver has given up. */
     void (*ended)(void *context, uint64_t replica, uint64_t index);
     uint64_t (*random)(void *context);
 };
 
-/* `data` is the data folder. bytes_per_s limits each reader. NULL: no memory. */
+/* `data` is the data folder. `bytes_per_s` is the rate limit for each reader. Returns NULL if out of memory. */
 struct snapshot_sender *snapshot_sender_new(uv_loop_t *loop, struct peer_conns *peers,
                                             const char *data, uint64_t bytes_per_s,
                                             const struct snapshot_sender_env *env);
