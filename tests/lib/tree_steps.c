@@ -7,7 +7,6 @@
 struct tree_fixture *tested;
 struct tree_fixture *other_tree;
 struct steps_found last_read;
-uint64_t first_seed = 1;
 uint64_t random_state;
 
 /* ---- trees ---- */
@@ -185,13 +184,4 @@ const char *random_tree_path(const char *letters, size_t depth_max)
         path[2 * i + 1] = letters[random_below(strlen(letters))];
     }
     return path;
-}
-
-int run_with_seed(int argc, char **argv)
-{
-    if (argc > 1 && parse_u64(argv[1], 1, UINT32_MAX, &first_seed) != ERR_OK) {
-        (void)fprintf(stderr, "usage: %s [SEED]\n", argv[0]);
-        return 2;
-    }
-    return test_run_all(NULL, NULL);
 }

@@ -208,9 +208,7 @@ size_t count_tree_rows(const char *prefix);
 /* Returns `count` times this letter. The string stays valid during the next 15 calls of it or random_tree_path. */
 char *repeated(char letter, size_t count);
 
-extern uint64_t first_seed;   /* 1, or the argument of a program whose `main` calls run_with_seed */
 extern uint64_t random_state; /* A test sets it to a value other than 0. */
-int run_with_seed(int argc, char **argv);
 
 #define random_below(limit) (fixture_random(&random_state) % (limit))
 #define one_in(count)       (random_below(count) == 0)

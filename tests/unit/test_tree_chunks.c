@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The tree stores large data in chunks. The optional argument is the first seed of the random test.
+ * The tree stores large data in chunks.
  */
 #include "tests/lib/tree_steps.h"
 
@@ -164,6 +164,8 @@ static void apply_random_patch(void)
 
 TEST_F(random_patches_match_a_flat_file_and_two_replicas_agree)
 {
+    const uint64_t first_seed = test_seed(1);
+
     for (uint64_t seed = first_seed; seed < first_seed + 3; seed++) {
         print_message("# seed %llu\n", (unsigned long long)seed);
         random_state = seed * 0x9e3779b97f4a7c15ULL + 1;
@@ -183,9 +185,4 @@ TEST_F(random_patches_match_a_flat_file_and_two_replicas_agree)
         }
         expect_data_at("/f", 0, model, model_len);
     }
-}
-
-int main(int argc, char **argv)
-{
-    return run_with_seed(argc, argv);
 }

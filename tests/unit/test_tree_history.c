@@ -162,7 +162,7 @@ TEST_F(a_past_state_is_guarded_by_the_permissions_that_it_had)
 /* Prints a letter (create, write, xattr, delete, rename, permissions) and the paths. Each page has one change. */
 static bool add_change(void *arg, const struct tree_logged *change)
 {
-    const char letter = change->rights ? 'p' : " cwxdr"[change->kind];
+    const int letter = change->rights ? 'p' : " cwxdr"[change->kind];
     const struct node_name from = change->path;
     const struct node_name to = change->to_path;
 

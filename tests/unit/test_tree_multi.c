@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A transaction applies all its parts as one change, or none of them. The optional argument is the seed of the random
- * test.
+ * A transaction applies all its parts as one change, or none of them.
  */
 #include "tests/lib/tree_steps.h"
 
@@ -397,7 +396,7 @@ TEST_F(random_transactions_do_all_or_nothing)
 
     start_tree(FEATURE_ZOOKEEPER);
     prepare();
-    random_state = first_seed * 2654435761u + 1;
+    random_state = (uint64_t)test_seed(1) * 2654435761u + 1;
     for (unsigned run = 1; run <= RANDOM_RUNS; run++) {
         size_t count = 1 + random_below(4);
         for (size_t i = 0; i < count; i++) {
@@ -423,9 +422,4 @@ TEST_F(random_transactions_do_all_or_nothing)
     assert_true(done > RANDOM_RUNS / 20 && done < RANDOM_RUNS);
     buffer_done(&before);
     buffer_done(&after);
-}
-
-int main(int argc, char **argv)
-{
-    return run_with_seed(argc, argv);
 }

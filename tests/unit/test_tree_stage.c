@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A large write is sent in parts, which stay invisible in a stage until its last entry. The optional argument is the
- * first seed of the random test.
+ * A large write is sent in parts, which stay invisible in a stage until its last entry.
  */
 #include "tests/lib/tree_steps.h"
 
@@ -244,6 +243,8 @@ static void stage_random_part(uint32_t part)
 
 TEST_F(random_parts_make_the_same_file_as_a_flat_model)
 {
+    const uint64_t first_seed = test_seed(1);
+
     for (uint64_t seed = first_seed; seed < first_seed + 8; seed++) {
         print_message("# seed %llu\n", (unsigned long long)seed);
         random_state = seed * 0x9e3779b97f4a7c15ULL + 1;
@@ -263,9 +264,4 @@ TEST_F(random_parts_make_the_same_file_as_a_flat_model)
         expect_data_at("/f", model_len, appended.data, appended.len);
         buffer_done(&appended);
     }
-}
-
-int main(int argc, char **argv)
-{
-    return run_with_seed(argc, argv);
 }

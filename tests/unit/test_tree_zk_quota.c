@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The tree keeps ZooKeeper's quotas. tests/clients/differential.bats compares them with ZooKeeper's own; this file has
- * the cases that ZooKeeper lacks or does not survive. The optional argument is the seed of the random test.
+ * the cases that ZooKeeper lacks or does not survive.
  */
 #include "tests/lib/tree_steps.h"
 
@@ -300,8 +300,7 @@ static void expect_same_counts_again(const char *stats)
 
 TEST_F(the_counts_after_random_commands_equal_a_recount)
 {
-    print_message("seed %llu\n", (unsigned long long)first_seed);
-    random_state = first_seed;
+    random_state = (uint64_t)test_seed(0) + 1;
     set_limits("/a", "countHardLimit=4,byteHardLimit=30");
     make_plain(QUOTAS "/b", "");
     set_limits("/b/a", "count=9,bytes=9");
@@ -317,9 +316,4 @@ TEST_F(the_counts_after_random_commands_equal_a_recount)
             recount();
         }
     }
-}
-
-int main(int argc, char **argv)
-{
-    return run_with_seed(argc, argv);
 }
