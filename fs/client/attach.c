@@ -23,9 +23,10 @@
 #include "fs/client/jitter.h"
 
 #define NONCE_BYTES   16u
-#define DOUBLINGS_MAX 3u /* failures double a timeout at most this often */
+#define DOUBLINGS_MAX 3u /* maximum number of times that failures double a timeout */
 #define SLOW_PONGS    4u /* a pong may take this many times as long as recent pongs */
-/* After this many pong limits the client leaves a replica even if no other one answers. */
+/* If a pong is this many times later than pong_limit_ms allows, the client disconnects from the replica even if no
+ * other replica answers. */
 #define OVERDUE_PONGS_MAX 4u
 
 static void phase_set(struct client *client, enum phase phase)
@@ -43,7 +44,8 @@ static void phase_set(struct client *client, enum phase phase)
     CHECK((phase == PHASE_IDLE) == (client->link == NULL));
 }
 
-/* Limits `ms` to this fraction of the session timeout, once that is known. */
+/* Limits `ms` to the session timeout divided by `divisor`. Returns `ms` unchanged while the session timeout is
+ * unknown. */
 static uint64_t within_timeout(const struct client *client, uint64_t ms, uint32_t divisor)
 {
     return client->timeout_ms == 0 ? ms : MIN(ms, client->timeout_ms / divisor);
@@ -51,9 +53,10 @@ static uint64_t within_timeout(const struct client *client, uint64_t ms, uint32_
 
 /* ---- sending ---- */
 
-/* Scales a timeout. It grows with the ping interval that the replica requests under load, and doubles with each failure
- * until a connection has lasted for good_ms. A replica is slow when thousands connect at once. If all gave up early
- * and retried, none would get in, and the load would move from one replica to the next. */
+/* Scales a timeout. The timeout grows in proportion to the ping interval that the replica requests under load. It also
+ * doubles with each failure, until a connection has lasted for good_ms. The reason is that a replica is slow when
+ * thousands of clients connect at once. If they all gave up early and retried, none would get in, and the load would
+ * only move from one replica to the next. */
 static uint64_t scaled_ms(const struct client *client, uint64_t ms)
 {
     uint64_t loaded_ms = ms * client->asked_ping_ms / client->timers.ping_ms;
@@ -61,8 +64,8 @@ static uint64_t scaled_ms(const struct client *client, uint64_t ms)
     return MAX(loaded_ms, ms << MIN(client->failures, DOUBLINGS_MAX));
 }
 
-/* How long a pong may take. The limit grows when the replica gets slow: leaving it would only slow
- * down the others. */
+/* Returns how long a pong may take. The limit grows when the replica is slow, because moving to another replica would
+ * only slow that one down too. */
 static uint64_t pong_limit_ms(const struct client *client)
 {
     uint64_t limit_ms = scaled_ms(client, client->timers.pong_limit_ms);
@@ -101,7 +104,8 @@ static uint64_t ping_interval_ms(const struct client *client)
     return interval > 0 ? interval : 1;
 }
 
-/* No ping is due while one is unanswered: a second would only add work for the replica. */
+/* Returns when the next ping is due. No ping is due while one is unanswered, because a second ping would only add work
+ * for the replica. */
 static uint64_t ping_due_ms(const struct client *client)
 {
     return client->silent_since_ms != 0 ? UINT64_MAX
@@ -120,8 +124,8 @@ static void send_ping(struct client *client, uint64_t now_ms)
 
 /* ---- disconnecting and connecting ---- */
 
-/* The first round over the servers has no pause, so that a dead server costs no time. Later pauses
- * have random jitter, so that clients do not all retry at the same moment. */
+/* Returns the pause before the next connection attempt. There is no pause until every server was tried once, so that a
+ * dead server costs no time. Later pauses have random jitter, so that clients do not all retry at the same moment. */
 static uint64_t backoff_ms(const struct client *client)
 {
     size_t count = client->servers.count;
@@ -137,7 +141,7 @@ static uint64_t backoff_ms(const struct client *client)
     return wait - jitter_below(wait / 2 + 1);
 }
 
-/* Records since when reads may be stale. */
+/* Records the current time as the start of possibly stale reads, unless a start is already recorded. */
 static void note_stale(struct client *client)
 {
     if (client->stale_since_ms == 0) {
@@ -268,12 +272,14 @@ static void set_leader(struct client *client, uint64_t leader)
     note_stale(client);
     if (client->leaderless_ms == 0) {
         client->leaderless_ms = now_ms;
-        /* An unattached client probes other replicas sooner, but not before an election can finish. */
+        /* A client whose session is not attached starts probing other replicas sooner. It still waits long enough for
+         * an election to finish. */
         uint32_t wait_ms =
             client->phase == PHASE_OPENED ? client->timers.probe_after_ms : client->timers.probe_ms;
         client->probe_next_ms = now_ms + scaled_ms(client, wait_ms);
     }
-    /* A client whose session was attached before can read from this replica. Its writes wait. */
+    /* A client that already has a session can read from this replica before the session is attached here. Its writes
+     * wait for the attach. */
     if (client->session != 0 && client->phase != PHASE_OPENED && client->state != CLIENT_READY) {
         client_notify_state(client, CLIENT_READY);
     }
@@ -348,7 +354,8 @@ static bool opened_is_valid(const struct client *client, const Wire__Opened *ope
            (is_new ? opened->password.len == PASSWORD_BYTES : opened->session == client->session);
 }
 
-/* Records the mark (the identifying hash) of the entry `zxid`. Mark 0: the replica does not support marks. */
+/* Records the mark of the log entry `zxid`, which is a hash that identifies the entry. A replica that does not support
+ * marks sends 0. */
 static void note_mark(struct client *client, uint64_t zxid, uint64_t mark)
 {
     if (mark != 0 && zxid >= client->marked_zxid) {
@@ -357,8 +364,8 @@ static void note_mark(struct client *client, uint64_t zxid, uint64_t mark)
     }
 }
 
-/* The ensemble was restored from an older copy. Entries that we have seen are lost, and new
- * entries get their numbers. */
+/* Handles the news that the ensemble was restored from an older copy. Some log entries that this client has seen are
+ * lost, and new entries will reuse their zxids. */
 static void state_restored(struct client *client, const Wire__Opened *opened)
 {
     log_error("client", "ensemble_restored",
@@ -369,7 +376,7 @@ static void state_restored(struct client *client, const Wire__Opened *opened)
     client->marked_zxid = 0;
     client->is_restored = client->options.promises;
     if (client->is_restored) {
-        calls_expired(client); /* including writes that waited for a session */
+        calls_expired(client); /* This also ends the writes that were waiting for a session. */
     }
     watches_restored(client);
 }
@@ -405,8 +412,8 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     if (client->phase != PHASE_OPENING) {
         attach_leave(client, "unexpected answer to a session request", LEAVE_FOR_NEXT);
     } else if (err == ERR_SESSION_EXPIRED || err == ERR_BAD_PASSWORD) {
-        /* Our password is right, so a bad password means that the session id now belongs to another
-         * client. */
+        /* Our password is correct. If the ensemble rejects it, our session has expired and its id now belongs to
+         * another client. */
         attach_expired(client);
     } else if (err == ERR_NO_LEADER) {
         phase_set(client, PHASE_WELCOMED);
@@ -427,8 +434,8 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     }
 }
 
-/* Extends the lease after a quorum has confirmed a ping. Returns false if the lease had already ended: only an
- * attach can renew it then. */
+/* Extends the lease after a quorum has confirmed a ping. Returns false if the lease had already ended. Only a new
+ * attach can renew an ended lease. */
 static bool lease_renew(struct client *client, uint64_t confirmed_ping)
 {
     if (confirmed_ping <= client->confirmed_ping || client->phase != PHASE_OPENED) {
@@ -449,7 +456,8 @@ static bool lease_renew(struct client *client, uint64_t confirmed_ping)
 
 static void on_pong(struct client *client, const Wire__Pong *pong)
 {
-    /* A replica also sends a pong when the leader changes. That pong names the newest ping, or 0 if there was none. */
+    /* A replica also sends an unrequested pong when the leader changes. Such a pong carries the number of the newest
+     * ping, or 0 if there was none. */
     if (pong->ping > client->last_ping || pong->confirmed_ping > client->last_ping) {
         attach_leave(client, "malformed pong", LEAVE_FOR_NEXT);
         return;
@@ -466,7 +474,8 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
     }
     client->status.replica_zxid = pong->applied_zxid;
     if (client->phase == PHASE_OPENED) {
-        /* Until the attach has checked the replica, the replica may have a different history. */
+        /* Record the mark only after the attach. Until the attach has checked the replica, its log may differ from the
+         * log that this client has seen. */
         note_mark(client, pong->applied_zxid, pong->mark);
     }
     if (pong->file_bytes_max != 0) { /* An older replica does not send it. */
@@ -555,7 +564,8 @@ void attach_message(struct client *client, Wire__ToClient *message)
 
 /* ---- time ---- */
 
-/* Returns when a silent replica becomes suspect. If it is suspect already, returns when the client leaves it. */
+/* Returns the time at which a silent replica becomes suspect. If the replica is already suspect, returns the time at
+ * which the client disconnects from it. */
 static uint64_t silence_due_ms(const struct client *client)
 {
     uint64_t limit_ms = pong_limit_ms(client);
@@ -567,8 +577,9 @@ static uint64_t silence_due_ms(const struct client *client)
     return client->silent_since_ms + limit_ms;
 }
 
-/* Marks the replica as suspect after a late pong. All replicas may be overloaded, so the client stays until another one
- * answers (probe.c) or a longer limit passes. False: the limit has passed or no probe is possible; leave now. */
+/* Marks the replica as suspect because its pong is late. All replicas may be overloaded, so the client stays connected
+ * until another replica answers (probe.c) or a longer time limit expires. Returns false if the client must disconnect
+ * now, because that limit has expired or no other replica can be probed. */
 static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
 {
     uint64_t spread_ms = pong_limit_ms(client);

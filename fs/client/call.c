@@ -14,7 +14,8 @@
 #include "common/version.h"
 #include "fs/client/client_internal.h"
 
-#define CALLS_MAX       16384u      /* calls that have not ended; above: ERR_LIMIT */
+/* limit on unfinished calls; further calls fail with ERR_LIMIT */
+#define CALLS_MAX       16384u
 #define CALLS_BYTES_MAX (64u * MIB) /* total request size of unfinished calls */
 
 /* ---- table ---- */
@@ -138,7 +139,7 @@ static enum err downgrade_op(Wire__Op *op)
         return ERR_OK;
     }
     if (op->body_case == WIRE__OP__BODY_CREATE) {
-        /* Dropping these fields hardly changes the result. */
+        /* An old replica does not know these fields. Dropping them hardly changes the result. */
         op->create->umasked = 0;
         op->create->null_data = false;
     } else if (op->body_case == WIRE__OP__BODY_WRITE) {
@@ -153,7 +154,8 @@ static enum err downgrade_op(Wire__Op *op)
     return has_new_fields(&op->create->base) ? ERR_OLD_REPLICAS : ERR_OK;
 }
 
-/* Downgrades a request for the current replica. ERR_OLD_REPLICAS if that is impossible. */
+/* Converts a request to the feature level of the connected replica. Fails with ERR_OLD_REPLICAS if that is
+ * impossible. */
 static enum err downgrade(const struct client *client, Wire__Request *request)
 {
     bool is_op = request->body_case == WIRE__REQUEST__BODY_OP;
@@ -173,7 +175,8 @@ static uint64_t answered_below(const struct client *client)
     return client->sent_writes != NULL ? client->sent_writes->sequence : client->next_sequence;
 }
 
-/* True if the session has a free slot for the next write. Each write in flight reserves one for its cancel. */
+/* True if the session's window of unanswered writes has a free slot for the next write. Each write in flight reserves a
+ * second slot, for the request that may cancel it. */
 static bool call_window_is_open(const struct client *client)
 {
     bool is_cancel = client->waiting_writes != NULL && client->waiting_writes->target != NULL;
@@ -191,8 +194,9 @@ static bool may_send(const struct client *client, bool write)
     if (write) {
         return client->phase == PHASE_OPENED && client->leader != 0 && call_window_is_open(client);
     }
-    /* Reads wait for the attach, because they get no promise before it. Without a leader the attach
-     * can take for ever, so reads then go out without a promise. */
+    /* Reads wait until the session is attached, because only then does the replica promise to report changes of the
+     * nodes read. Without a leader the attach may never finish, so in that case reads are sent anyway and get no
+     * promise. */
     return !client->options.session || client->phase == PHASE_OPENED || client->leader == 0;
 }
 
@@ -206,7 +210,7 @@ enum err call_pack(struct client *client, struct call *call, Wire__Request *requ
     return wire_frame(&TO_REPLICA(REQUEST, request, request)->base, NULL, 0, &call->frame);
 }
 
-/* Repacks the call's frame for the current replica. ERR_MEMORY, ERR_OLD_REPLICAS: the frame is
+/* Serializes the call's request again for the connected replica. On ERR_MEMORY or ERR_OLD_REPLICAS, the frame is
  * unchanged. */
 static enum err call_repack(struct client *client, struct call *call)
 {
@@ -238,8 +242,8 @@ static enum err call_repack(struct client *client, struct call *call)
     return err;
 }
 
-/* Numbers a waiting call and moves it to its list of sent calls. ERR_OLD_REPLICAS: the call has
- * ended with this error. ERR_MEMORY: the call keeps waiting. */
+/* Moves a waiting call to the list of sent calls, and gives it a sequence number if it is a write. On ERR_OLD_REPLICAS
+ * the call has been ended with that error. On ERR_MEMORY the call is still waiting. */
 static enum err call_number(struct client *client, struct call *call)
 {
     struct call **list = call_list(client, call);
@@ -263,7 +267,8 @@ static enum err call_number(struct client *client, struct call *call)
     return ERR_OK;
 }
 
-/* Sends the calls of a waiting list. Returns false if memory ran out: the remaining calls keep waiting. */
+/* Sends the calls of a waiting list. Returns false if memory runs out, in which case the remaining calls stay in the
+ * list. */
 static bool send_waiting(struct client *client, struct call **list)
 {
     enum err err = ERR_OK;
@@ -289,7 +294,8 @@ void calls_resend(struct client *client)
 {
     struct call *call = NULL;
 
-    /* After a move to an older replica, downgrade the sent writes. Cancel those that cannot be downgraded. */
+    /* The client may have moved to an older replica. Convert the sent writes to that replica's feature level, and
+     * cancel the writes that cannot be converted. */
     DL_FOREACH(client->sent_writes, call)
     {
         if (client->replica_level < FEATURE_LEVEL_MAX && call->cancel == NULL &&
@@ -297,11 +303,12 @@ void calls_resend(struct client *client)
             giveup_write(client, call, ERR_OLD_REPLICAS);
         }
     }
-    /* Number the waiting cancels first. A write with a sent cancel is not resent below, so it may never be applied. */
+    /* Move the waiting cancel requests to the sent writes first. The loop below does not resend a write whose cancel is
+     * sent, which gives the cancel a chance to prevent the write. */
     while (client->waiting_writes != NULL && client->waiting_writes->target != NULL &&
            call_window_is_open(client) && call_number(client, client->waiting_writes) == ERR_OK) {
     }
-    /* Resend even if this fills the link: new writes must come after these. */
+    /* Resend these writes even if the link becomes full, because they must precede any new write. */
     DL_FOREACH(client->sent_writes, call)
     {
         if (call->cancel == NULL || call->cancel->state != CALL_SENT) {
@@ -342,7 +349,8 @@ struct call *call_new(struct client *client, bool write, const struct call_optio
     return call;
 }
 
-/* Returns the error with which client_call refuses the request, or ERR_OK. May downgrade the request. */
+/* Checks whether client_call may accept the request. Returns ERR_OK, or the error to refuse it with. May convert the
+ * request for an older replica. */
 static enum err call_admit(const struct client *client, Wire__Request *request)
 {
     if (client->closing) {
@@ -357,7 +365,8 @@ static enum err call_admit(const struct client *client, Wire__Request *request)
     return downgrade(client, request);
 }
 
-/* Returns the error with which an admitted call ends in the next turn without being sent, or ERR_OK. */
+/* Checks whether an accepted call must fail without being sent. Returns the error, which the call gets in the next turn
+ * of the loop, or ERR_OK. */
 static enum err call_early_error(const struct client *client, bool write, uint32_t timeout_ms)
 {
     if (write && client->is_restored) {
@@ -426,7 +435,8 @@ void calls_answer(struct client *client, Wire__Answer *answer)
     if (client->phase != PHASE_OPENED) {
         answer->grant = 0;
     }
-    /* Some errors concern the session or the replica rather than this call, which is then sent again. */
+    /* Some errors concern the session or the replica rather than this call. After such an error the call is sent
+     * again. */
     bool lacks_leader = err == ERR_NO_LEADER || err == ERR_NOT_LEADER;
     if (err == ERR_NOT_READY || (call->write && lacks_leader)) {
         attach_leave(client, err_text(err), LEAVE_FOR_NEXT);

@@ -10,9 +10,9 @@
 #define TRY_AGAIN_MS 100u /* pause after a failed allocation */
 
 enum call_state {
-    CALL_WAITING, /* unsent, no sequence; in waiting_reads or waiting_writes */
+    CALL_WAITING, /* not sent and not numbered yet; in waiting_reads or waiting_writes */
     CALL_SENT,    /* in sent_reads or sent_writes, and in the table */
-    CALL_ENDING,  /* in `ending`, end_err is set; done is called in the next turn */
+    CALL_ENDING,  /* in the list `ending`, with end_err set; `done` is called in the next turn */
 };
 
 /* One request. */
@@ -22,15 +22,17 @@ struct call {
     struct call *bucket_next;
     uint64_t id;
     uint64_t sequence;    /* writes only: assigned at the first send */
-    uint64_t deadline_ms; /* of the loop's clock; UINT64_MAX: none */
+    uint64_t deadline_ms; /* by the loop's clock; UINT64_MAX means no deadline */
     enum call_state state;
-    enum err give_up; /* the caller's error if the write's cancel succeeds; ERR_OK: not given up */
-    struct call *cancel; /* the cancel of this write, once the write is given up */
-    struct call *target; /* cancels only: the write to be canceled */
+    /* The error that the caller gets if this write is canceled successfully. ERR_OK until the write is given up. */
+    enum err give_up;
+    struct call *cancel; /* the request that cancels this write, once the write is given up */
+    struct call *target; /* if this call is a cancel request: the write to be canceled */
     enum err end_err;
     bool write;
-    struct buffer frame;    /* the ToReplica as it was or will be sent */
-    client_answer_fn *done; /* NULL: a cancel, or a write whose caller was told ERR_TIMEOUT */
+    struct buffer frame; /* the ToReplica as it was or will be sent */
+    /* NULL for a cancel request, and for a write whose caller already got ERR_TIMEOUT */
+    client_answer_fn *done;
     void *arg;
 };
 
@@ -38,19 +40,19 @@ struct call {
 
 /* Matches an answer to its call. */
 void calls_answer(struct client *client, Wire__Answer *answer);
-/* Sends waiting calls as long as the link takes them. */
+/* Sends waiting calls until the link is full. */
 void calls_send(struct client *client);
 /* Call after an attach. Resends the unanswered writes in order, with their original sequence numbers. */
 void calls_resend(struct client *client);
 /* Requeues the sent reads after a disconnect. */
 void calls_detached(struct client *client);
-/* Ends all writes with ERR_SESSION_EXPIRED; numbering starts anew. */
+/* Ends all writes with ERR_SESSION_EXPIRED, and resets the sequence numbers. */
 void calls_expired(struct client *client);
 void calls_end_all(struct client *client, enum err err);
-/* Calls `done` of all calls that were in `ending` at the start. */
+/* Calls `done` for each call that is in the list `ending` when this function starts. */
 void calls_deliver(struct client *client);
 
-/* Creates a waiting call that is in no list or table yet. NULL: no memory. */
+/* Creates a call in the state CALL_WAITING, without adding it to any list or table. Returns NULL if memory runs out. */
 struct call *call_new(struct client *client, bool write, const struct call_options *options);
 
 /* Add a call to the table by its id, or remove it. Both update call_count and call_bytes. */
@@ -66,10 +68,11 @@ void call_end(struct client *client, struct call *call, enum err err);
 void call_finish(struct client *client, struct call *call, enum err err,
                  const Wire__Answer *answer);
 
-/* Schedules the next check of the deadlines for at_ms or earlier. */
+/* Makes sure that the deadlines of the calls are checked again no later than at_ms. */
 void call_wake(struct client *client, uint64_t at_ms);
 
-/* Packs the request into call->frame with the call's current numbers. ERR_MEMORY, ERR_TOO_BIG: no frame. */
+/* Serializes the request into call->frame, with the call's current numbers. On ERR_MEMORY or ERR_TOO_BIG, the call has
+ * no frame. */
 enum err call_pack(struct client *client, struct call *call, Wire__Request *request);
 
 /* ---- giveup.c ---- */
@@ -77,12 +80,14 @@ enum err call_pack(struct client *client, struct call *call, Wire__Request *requ
 /* Handles the calls whose deadline has passed. */
 void calls_expire(struct client *client, uint64_t now_ms);
 
-/* Cancels a sent write. It ends with the error `why` unless it was already applied. */
+/* Cancels a write that was already sent. The write fails with the error `why`, unless the ensemble has already applied
+ * it. */
 void giveup_write(struct client *client, struct call *call, enum err why);
 
-/* Handles the answer of a cancel: ends the cancel and its write. */
+/* Handles the answer to a cancel request. Ends both that request and the write that it was meant to cancel. */
 void giveup_canceled(struct client *client, struct call *cancel, enum err err,
                      const Wire__Answer *answer);
 
-/* True if the write's own answer may end it. False if the write must wait for the answer to its cancel. */
+/* Called when the answer to a write arrives. Returns true if that answer may end the call, and false if the call must
+ * wait for the answer to its cancel request. */
 bool giveup_may_end(struct client *client, struct call *call, enum err err);

@@ -58,7 +58,8 @@ static void on_idle(uv_idle_t *idle)
     (void)idle; /* An active idle handle keeps the loop from waiting. */
 }
 
-/* True when the session is closed, needs no close, or took too long to close. */
+/* True if client_close need not wait any longer: the session is closed, there is none to close, or the time limit has
+ * passed. */
 static bool close_is_over(const struct client *client)
 {
     return client->ending == NULL &&
@@ -172,8 +173,8 @@ void client_handle_closed(struct client *client)
     }
 }
 
-/* libuv writes without MSG_NOSIGNAL, so a replica that closes the connection would kill this
- * process. A handler that the program has installed is kept. */
+/* Ignores SIGPIPE, unless the program has installed a handler. libuv writes without MSG_NOSIGNAL, so the signal would
+ * kill this process when a replica closes the connection. */
 static void ignore_sigpipe(void)
 {
     struct sigaction action;
@@ -257,7 +258,8 @@ void client_close(struct client *client, void (*done)(void *arg), void *arg)
     client->close_ms = uv_now(client->loop) + client->timers.close_ms;
     calls_end_all(client, ERR_CLOSED);
     if (client->phase == PHASE_OPENED && client->leader != 0) {
-        /* The request has no sequence number: it is not a command within the session. */
+        /* This request needs no sequence number, because closing a session is not one of the session's numbered
+         * writes. */
         Wire__Request *request = REQUEST_SESSION_CLOSE(client->session, .epoch = client->epoch);
         client->close_call = request->call = ++client->last_call;
         link_send(client->link, TO_REPLICA(REQUEST, request, request));

@@ -43,32 +43,34 @@ struct client_key {
 struct client_options {
     /* "unix:/path,host:port,...", tried round-robin in this order. A mount reorders them (servers_spread). */
     const char *servers;
-    const char *program; /* for the replica's status */
-    /* this host's name in that status; NULL: the host name. Must outlive the client */
+    const char *program; /* program name, shown in the replica's status */
+    /* The host name shown in the replica's status, or NULL for the system's host name. The string must outlive the
+     * client. */
     const char *host;
-    /* pre-shared key for encryption and mutual authentication, or NULL. Copied */
+    /* Pre-shared key for encryption and mutual authentication, or NULL. The client copies the key. */
     const struct tls_psk *key;
-    bool session;        /* false: reads only */
+    bool session;        /* if false, the client opens no session and can only read */
     bool promises;       /* for mounts: receive pushed changes and discover the other replicas */
-    uint32_t timeout_ms; /* session timeout; 0: default */
-    /* Not NULL: attach to this session of a process that has ended, instead of opening one. The
-     * session can be closed, but not used for writes, because the numbers of its writes are
-     * unknown. CLIENT_LOST: it has expired. Copied. */
+    uint32_t timeout_ms; /* session timeout; 0 selects the default */
+    /* If not NULL, the client attaches to this session instead of opening a new one. The session must belong to a
+     * process that has ended. The client can close the session but cannot write in it, because the sequence numbers of
+     * the earlier writes are unknown. If the session has expired, the client reports CLIENT_LOST. The key is copied. */
     const struct client_key *resume;
     /* newest zxid that an earlier client saw; this client reads no older state */
     uint64_t zxid_seen;
-    /* Each callback may be NULL. `event` delivers the changes in commit order; the event is valid during the callback.
-     * `state` is called when enum client_state or the replica changes. After a reconnect a mount must reclaim its
-     * promises (client_reclaim). */
+    /* Each callback may be NULL. `event` delivers the changes in commit order, and its argument is valid only during
+     * the callback. `state` is called when the client's state changes or the client moves to another replica. After a
+     * reconnect, a mount must call client_reclaim for the nodes that it has cached. */
     void (*event)(void *arg, const Wire__Event *event);
     void (*state)(void *arg, enum client_state state);
-    /* A replica is running but not serving, and reports why. Valid during the callback. */
+    /* Called when a replica is running but not serving. `health` gives the reason and is valid only during the
+     * callback. */
     void (*health)(void *arg, const Wire__Health *health);
     void *arg;
 };
 
-/* ERR_INVALID (bad `servers`; `error` gets a message), ERR_MEMORY. Connecting starts when the loop
- * runs. */
+/* Creates a client, which starts connecting when the loop runs. Fails with ERR_MEMORY, or with ERR_INVALID and a
+ * message in `error` if options->servers is malformed. */
 enum err client_new(uv_loop_t *loop, const struct client_options *options, struct client **out,
                     struct buffer *error);
 
@@ -76,28 +78,31 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
  * the client and calls `done`. */
 void client_close(struct client *client, void (*done)(void *arg), void *arg);
 
-/* Is called exactly once for each call. err: ERR_OK or the precise cause, from the replica or from here:
- *   ERR_NO_LEADER  no leader for the whole deadline and certainly not applied (never sent, or the
- *                  cancel that followed it was applied first)
- *   ERR_TIMEOUT    the outcome is unknown, because the cancel got no answer in time either
- *   ERR_CANCELED   client_cancel, certainly not applied
- *   ERR_SESSION_EXPIRED (also for writes after a restore, until client_reclaim has ended), ERR_CLOSED
- * answer: NULL unless err came with an answer; valid during the callback. */
+/* Called exactly once for each call. `err` is ERR_OK, an error from the replica, or one of these errors of the client:
+ *   ERR_NO_LEADER        There was no leader until the deadline. The write was certainly not applied, because it was
+ *                        never sent or its cancel was applied first.
+ *   ERR_TIMEOUT          The outcome is unknown, because the cancel got no answer in time either.
+ *   ERR_CANCELED         client_cancel was called, and the write was certainly not applied.
+ *   ERR_SESSION_EXPIRED  The session has expired. Writes also get this error after the ensemble was restored from an
+ *                        older copy, until client_reclaim has finished.
+ *   ERR_CLOSED           The client is being closed.
+ * `answer` is NULL unless `err` came with an answer. It is valid only during the callback. */
 typedef void client_answer_fn(void *arg, enum err err, const Wire__Answer *answer);
 
 struct call_options {
-    uint32_t timeout_ms; /* 0: wait for ever */
+    uint32_t timeout_ms; /* 0 means no time limit */
     client_answer_fn *done;
     void *arg;
 };
 
-/* Sends a request, and fills in its `call`, `sequence`, `answered_below` and `zxid_seen`. The request is packed at
- * once, so the caller's pointers are not kept. Writes need a session. Returns a handle that is valid until `done`, or
- * NULL (ERR_MEMORY, ERR_LIMIT, ERR_OLD_REPLICAS in *out_err; done is not called).
+/* Sends a request, after filling in its `call`, `sequence`, `answered_below` and `zxid_seen`. The request is serialized
+ * at once, so the client keeps no pointer into it. Writes need a session. Returns a handle that is valid until `done`
+ * is called. On failure, returns NULL, sets *out_err to ERR_MEMORY, ERR_LIMIT or ERR_OLD_REPLICAS, and never calls
+ * `done`.
  *
- * Calls wait in order while there is no replica. Writes also wait while the window of unanswered writes is full. Once a
- * write has failed with ERR_NO_LEADER, further writes fail at once until a leader is seen (Pong, Welcome), except those
- * with timeout_ms 0. */
+ * While no replica is connected, calls wait in order. Writes also wait while too many writes are unanswered. After a
+ * write has failed with ERR_NO_LEADER, further writes fail at once until a Pong or Welcome names a leader. Writes with
+ * a timeout_ms of 0 wait instead. */
 struct call *client_call(struct client *client, Wire__Request *request,
                          const struct call_options *options, enum err *out_err);
 
@@ -106,12 +111,14 @@ struct call *client_call(struct client *client, Wire__Request *request,
  * answer. */
 void client_cancel(struct client *client, struct call *call);
 
-/* Tells the replica that the kernel dropped nodes. Batched: sent at the end of the loop turn. */
+/* Tells the replica that the kernel has dropped a node from its cache. These notices are sent together at the end of
+ * the loop turn. */
 void client_forget(struct client *client, uint64_t ino, uint64_t grant);
 
-/* Reclaims promises after a reconnect, given as (ino, newest known zxid) pairs. `done` is called
- * when the replica has answered all of them, after its RESYNC events. ERR_CLOSED: the connection
- * broke again; reclaim again after the next state callback. */
+/* Asks the replica to renew its promises (to report changes of cached nodes) after a reconnect. Each promise is a pair
+ * of an inode number and the newest zxid known for it. `done` is called when the replica has answered for all promises,
+ * and after the resulting RESYNC events. If `done` gets ERR_CLOSED, the connection broke again, and the caller must
+ * reclaim again after the next state callback. */
 struct client_promise {
     uint64_t ino;
     uint64_t zxid;
@@ -124,35 +131,37 @@ struct client_status {
     uint64_t session;
     uint64_t epoch;
     uint64_t replica;
-    uint64_t leader;       /* 0: the replica knows none */
-    uint64_t zxid_seen;    /* newest state that was answered or pushed */
+    uint64_t leader;       /* 0 if the replica knows no leader */
+    uint64_t zxid_seen;    /* newest zxid seen in any answer or event */
     uint64_t replica_zxid; /* the replica's applied index, from its last Pong */
-    uint64_t calls;        /* requests to the replica, heartbeats not counted */
+    uint64_t calls;        /* number of requests to the replica, excluding heartbeats */
     uint64_t reconnects;
-    /* How often the ensemble was restored from an older copy. Everything cached before may be
-     * wrong. */
+    /* Number of times that the ensemble was restored from an older copy. When this number changes, everything cached so
+     * far may be wrong. */
     uint64_t restores;
     uint64_t file_bytes_max;
     bool quotas;             /* the newest answer says that there are quotas */
     bool histories;          /* the newest answer says that there are histories */
     bool lease_valid;        /* no other session can have our locks at this moment */
-    uint64_t lease_until_ms; /* CLOCK_BOOTTIME; 0: no session */
-    /* The granted session timeout. The session outlasts the lease by at least a quarter of it. */
+    uint64_t lease_until_ms; /* end of the lease (CLOCK_BOOTTIME); 0 without a session */
+    /* The session timeout that the ensemble has granted. After the lease ends, the session lasts for at least a quarter
+     * of this timeout. */
     uint32_t timeout_ms;
-    uint64_t stale_since_ms; /* CLOCK_BOOTTIME; 0: connected and a leader is known */
-    const char *server;      /* the address in use, "" if none; valid until the next turn */
+    /* Since when (CLOCK_BOOTTIME) reads may be stale. 0 while the client is connected and a leader is known. */
+    uint64_t stale_since_ms;
+    const char *server; /* the address in use, "" if none; valid until the next turn */
     bool trusted;
     bool read_only;   /* the key may only read */
     bool no_root;     /* the key may not act as root: requests must set Request.identity */
-    const char *root; /* the directory to which the key is confined; "/": the whole tree */
+    const char *root; /* directory to which the key is confined; "/" if it is not confined */
 };
 void client_status(const struct client *client, struct client_status *out);
 
-/* The newest state that was answered or pushed. */
+/* Returns the newest zxid that this client has seen in any answer or event. */
 uint64_t client_zxid_seen(const struct client *client);
 
-/* Appends why each server is unusable: "db1: connection refused; db2: unknown host". For a client
- * that is not connected. */
+/* Appends the reason why each server is unusable, as in "db1: connection refused; db2: unknown host". Meant for a
+ * client that is not connected. */
 void client_explain(const struct client *client, struct buffer *out);
 
 /* Gets the session's key, with which another process can close the session if this one cannot. */

@@ -20,22 +20,22 @@
 #define CALL_BUCKETS       4096u /* hash buckets of the table of calls */
 #define NODES_PER_MESSAGE  1024u /* nodes in one Forget or Reclaim */
 #define RECLAIMS_IN_FLIGHT 4u    /* unanswered Reclaim messages */
-#define PING_TIMES         64u   /* remembered send times of pings */
+#define PING_TIMES         64u   /* number of recent pings whose send times are stored */
 
 /* All timeouts and intervals of a client, in milliseconds. */
 struct client_timers {
-    uint32_t connect_ms;     /* from connect to Welcome */
-    uint32_t open_ms;        /* from OpenSession to Opened, while a leader is known */
+    uint32_t connect_ms;     /* time limit from connecting until the Welcome */
+    uint32_t open_ms;        /* time limit from OpenSession until Opened, if a leader is known */
     uint32_t good_ms;        /* a connection that lasts this long resets `failures` */
-    uint32_t ping_ms;        /* between pings; at most a sixth of the session timeout */
+    uint32_t ping_ms;        /* interval between pings; at most a sixth of the session timeout */
     uint32_t ping_busy_ms;   /* ping interval during calls, to notice a frozen replica sooner */
     uint32_t pong_limit_ms;  /* how long the replica may be silent after a ping */
-    uint32_t backoff_min_ms; /* between two attempts, after all servers were tried once */
+    uint32_t backoff_min_ms; /* pause between attempts, once every server was tried */
     uint32_t backoff_max_ms;
     uint32_t refused_min_ms; /* replaces backoff_min_ms while all servers refuse us */
     uint32_t refused_max_ms;
     uint32_t probe_after_ms; /* time without a leader before other servers are probed */
-    uint32_t probe_ms;       /* between two probes */
+    uint32_t probe_ms;       /* interval between probes */
     uint32_t cancel_ms;      /* time to wait for the outcome of a cancel */
     uint32_t close_ms;       /* time to wait for the close of the session */
 };
@@ -47,10 +47,12 @@ struct client_timers {
  *      |         +------------+------------+ +-------------+            |
  *      +----------------------------------------------------------------+
  *
- * IDLE: no link; the next attempt is at retry_ms. CONNECTING: the link is being made or the hello
- * is unanswered, until deadline_ms. WELCOMED: reads can be sent. A client stays here if it wants no session, or while
- * no leader is known. OPENING: OpenSession is sent; an expired session leads back to WELCOMED. OPENED: the session is
- * attached. Each phase falls back to IDLE when the link ends. */
+ * IDLE        There is no link. The next attempt starts at retry_ms.
+ * CONNECTING  The client waits until deadline_ms for the link and for the answer to its hello.
+ * WELCOMED    Reads can be sent. A client stays here if it wants no session, or while no leader is known.
+ * OPENING     OpenSession was sent. If the session has expired, the client returns to WELCOMED.
+ * OPENED      The session is attached.
+ * Each phase falls back to IDLE when the link ends. */
 enum phase {
     PHASE_IDLE,
     PHASE_CONNECTING,
@@ -71,63 +73,66 @@ struct reclaim {
 };
 
 /* Invariants:
- *   1. sent_writes is ordered by sequence. Its only gaps up to next_sequence are answered writes,
- *      so its head gives answered_below.
- *   2. next_sequence <= answered_below + SESSION_WINDOW: the slot of a new write is free. Writes
- *      other than cancels use at most WRITES_IN_FLIGHT_MAX slots, so a cancel can always be sent.
- *   3. A sequence number is assigned at the first send, so that a waiting write that fails leaves
- *      no gap. Only an answer releases it, even if the caller got ERR_TIMEOUT long before.
- *   4. lease_until_ms grows only while it lies in the future, except by an attach
- *      (docs/consensus.md, "Leases").
+ *   1. sent_writes is ordered by sequence number. Any number below next_sequence that is not in the list belongs to an
+ *      answered write. So the head of the list determines answered_below.
+ *   2. next_sequence <= answered_below + SESSION_WINDOW, so the session's slot for a new write is free. Writes other
+ *      than cancels use at most WRITES_IN_FLIGHT_MAX slots, so a cancel can always be sent.
+ *   3. A write gets its sequence number when it is first sent, so that a write that fails while waiting leaves no gap.
+ *      The number stays in use until the write is answered, even if the caller got ERR_TIMEOUT long before.
+ *   4. Once lease_until_ms has passed, only an attach may extend it (docs/consensus.md, "Leases").
  */
 struct client {
     uv_loop_t *loop;
     struct stream_hub hub;
-    struct client_options options; /* servers, resume: NULL; program: owned; key: see below */
+    /* A copy of the caller's options. `servers` and `resume` are NULL in it, `program` is owned, and the key is copied
+     * to the next field. */
+    struct client_options options;
     struct tls_psk key;
     struct servers servers;
     struct client_timers timers;
     uv_timer_t timer;
     uv_prepare_t prepare;
     uv_check_t check;
-    uv_idle_t idle;    /* active while `ending` waits for the next turn */
-    uint64_t timer_ms; /* when the timer fires; UINT64_MAX: stopped */
+    uv_idle_t idle;    /* active while `ending` has calls, so that the loop does not block */
+    uint64_t timer_ms; /* when the timer fires, or UINT64_MAX if it is stopped */
     size_t handles;    /* handles and links not yet closed */
     enum client_state state;
     struct client_status
-        status; /* only the fields that the client just reports; client_status adds the others */
+        /* Holds the status fields that the client only passes on to its owner. client_status() fills in the others. */
+        status;
 
     /* Connection. */
     enum phase phase;
     struct link *link;
-    size_t server; /* index of the link's server, or of the next one to try */
+    size_t server; /* index of the connected server, or of the server to try next */
     size_t failures;
     uint64_t retry_ms;
     uint64_t deadline_ms;
     bool is_deadline_extended; /* the connect deadline has been extended */
-    uint64_t good_ms;          /* when `failures` may be reset; UINT64_MAX: not attached */
+    uint64_t good_ms;          /* when `failures` may be reset; UINT64_MAX while not attached */
     struct link *probe;        /* asks another server for a leader while our replica knows none */
     size_t probe_server;
     uint64_t probe_next_ms;
-    uint64_t leaderless_ms; /* when the leader was lost; 0: a leader is known */
+    uint64_t leaderless_ms; /* when the leader was lost, or 0 while a leader is known */
     uint64_t learn_ms;      /* earliest time to ask for the members again */
     uint64_t replica;
     uint64_t leader;
-    uint8_t ensemble[ENSEMBLE_ID_BYTES]; /* the first replica's; other ensembles are skipped */
+    /* id from the first replica reached; replicas with another id are skipped */
+    uint8_t ensemble[ENSEMBLE_ID_BYTES];
     bool has_ensemble;
     bool other_ensemble_logged; /* a replica of another ensemble was met and logged */
     uint64_t reconnects;
     uint64_t stale_since_ms;
     uint32_t replica_level; /* feature level from Welcome; initially FEATURE_LEVEL_MAX */
-    char *root; /* directory to which the key is confined, owned; NULL: the whole tree */
+    char *root;             /* directory to which the key is confined (owned), or NULL */
 
     /* Pings of this link. */
     uint64_t last_ping;
     uint64_t confirmed_ping;
     uint64_t ping_last_ms;
-    uint64_t silent_since_ms; /* start of the silence since a ping; 0: no ping is unanswered */
+    uint64_t silent_since_ms; /* since when a ping has been unanswered; 0 if none is */
     bool is_pong_overdue;     /* the pong is overdue, so other servers are probed (probe.c) */
-    uint64_t slow_ms;         /* recent round-trip time of pings (decaying maximum) */
+    uint64_t slow_ms;         /* recent round-trip time of pings (a maximum that decays) */
     uint32_t asked_ping_ms;   /* ping interval requested by the latest pong */
     uint64_t ping_boot_ms[PING_TIMES];
 
@@ -139,9 +144,12 @@ struct client {
     uint64_t open_boot_ms; /* send time of OpenSession */
     uint64_t lease_until_ms;
     uint64_t zxid_seen;
-    uint64_t marked_zxid; /* newest entry whose hash is known, in `mark`; 0: none */
+    /* zxid of the newest log entry whose hash is known, or 0; `mark` is that hash */
+    uint64_t marked_zxid;
     uint64_t mark;
-    bool is_restored; /* restored and not yet reclaimed: inode numbers may be stale */
+    /* The ensemble was restored from an older copy, and client_reclaim has not finished since. Cached inode numbers may
+     * be stale. */
+    bool is_restored;
 
     /* Calls. */
     struct call *waiting_reads;
@@ -152,10 +160,10 @@ struct client {
     struct call *bucket[CALL_BUCKETS];
     uint64_t last_call;
     uint64_t next_sequence;
-    uint64_t calls_wake_ms; /* not later than the earliest deadline */
+    uint64_t calls_wake_ms; /* when to check the deadlines; never after the earliest one */
     size_t call_count;
     size_t call_bytes;
-    bool no_leader_failed; /* a write has failed with ERR_NO_LEADER; cleared by a leader */
+    bool no_leader_failed; /* a write has failed with ERR_NO_LEADER, and no leader was seen since */
 
     /* Promises. */
     Wire__Forget__One *forgets;
@@ -172,13 +180,13 @@ struct client {
     /* Closing. */
     bool closing;
     bool torn_down;
-    uint64_t close_call; /* id of the unanswered SessionCloseOp; 0: none */
+    uint64_t close_call; /* id of the unanswered SessionCloseOp, or 0 */
     uint64_t close_ms;
     void (*closed)(void *arg);
     void *closed_arg;
 };
 
-/* The link's server, or the next one to try. */
+/* Returns the server that the client is connected to or, without a link, the server to try next. */
 static inline struct server *client_server(struct client *client)
 {
     return &client->servers.list[client->server];
@@ -186,20 +194,21 @@ static inline struct server *client_server(struct client *client)
 
 /* ---- client.c ---- */
 
-/* Replaces the timeouts; for tests, before the loop runs. */
+/* Replaces the client's timeouts. Tests call this before the loop runs. */
 void client_set_timers(struct client *client, const struct client_timers *timers);
 
-/* Call when a handle or a link has been closed. The last one frees a client that is torn down. */
+/* Call this when a handle or a link has been closed. If the client is torn down and this was its last handle, frees the
+ * client. */
 void client_handle_closed(struct client *client);
 
-/* Sets the state and notifies the owner, whose callback may call any function of client.h. */
+/* Sets the state and calls the owner's state callback. That callback may call any function of client.h. */
 void client_notify_state(struct client *client, enum client_state state);
 
 /* ---- attach.c ---- */
 
 enum leave {
     LEAVE_FOR_NEXT, /* try the next server */
-    LEAVE_REFUSED,  /* the same, and the server has refused this client */
+    LEAVE_REFUSED,  /* try the next server, because this one has refused the client */
     LEAVE_FOR_SAME, /* connect to the same server again */
 };
 
@@ -216,7 +225,8 @@ void attach_leave(struct client *client, const char *reason, enum leave how);
 /* Call when the ensemble reports that the session has expired. */
 void attach_expired(struct client *client);
 void attach_stop(struct client *client);
-/* True if the sender of `welcome` belongs to our ensemble. The first replica decides which that is. */
+/* True if the sender of `welcome` belongs to our ensemble, which is the ensemble of the first replica that we
+ * reached. */
 bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *welcome);
 /* Switches to a link on which `welcome` has just arrived. */
 void attach_adopt(struct client *client, struct link *link, size_t server,
@@ -233,14 +243,15 @@ void probe_learn_servers(struct client *client);
 /* ---- promises.c ---- */
 void promises_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed);
 void promises_detached(struct client *client);
-/* Sends forgets and the next part of a reclaim. */
+/* Sends the pending Forget messages and the next Reclaim messages. */
 void promises_send(struct client *client);
 
 /* ---- watch.c ---- */
 void watches_changes(struct client *client, const Wire__WatchChanges *message);
 /* Call when the link is gone, so that the watches are registered again on the next link. */
 void watches_detached(struct client *client);
-/* Call after the ensemble was restored from an older copy. Watches restart, and the replica reports a gap. */
+/* Restarts all watches, for which the replica then reports a gap. Call this after the ensemble was restored from an
+ * older copy. */
 void watches_restored(struct client *client);
 /* Sends the watches that the replica of this link does not have yet. */
 void watches_send(struct client *client);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Ends calls that have no answer yet: deadlines and cancels.
+ * Ends calls that have no answer yet, because their deadline has passed or the caller has canceled them.
  *
- * A sent write is given up with a CancelOp, which has its own sequence number
- * (docs/consensus.md, "Exactly once"). Once the cancel is sent, the write is not resent and its own
- * answer is ignored, because the cancel may undo it. The cancel's outcome is either ERR_CANCELED
- * (the write has no effect and never will) or the write's answer. While the cancel still waits for
- * a leader, the write's own answer ends the call. There is one exception. If the write succeeded but its caller has
- * already got an error, only the cancel may end the call.
+ * To give up a write that was already sent, the client sends a CancelOp, which has its own sequence number
+ * (docs/consensus.md, "Exactly once"). From then on the write is not resent. Its own answer is ignored, because the
+ * cancel may undo the write. The answer to the cancel is either ERR_CANCELED (the write has no effect and never will)
+ * or the answer to the write.
+ *
+ * While the cancel is still unsent because there is no leader, the write's own answer ends the call. There is one
+ * exception: if the write succeeded but its caller has already received an error, only the cancel may end the call.
  */
 #include <stdlib.h>
 #include <utlist.h>
@@ -15,7 +16,7 @@
 #include "common/check.h"
 #include "fs/client/client_internal.h"
 
-/* Puts a cancel for this sent write in front of the waiting writes. */
+/* Queues a request that cancels this sent write, ahead of all waiting writes. */
 static enum err cancel_start(struct client *client, struct call *call)
 {
     struct call *cancel = call_new(client, /* write */ true, &(struct call_options){0});
@@ -44,7 +45,7 @@ void giveup_write(struct client *client, struct call *call, enum err why)
         call->give_up = why;
         call->deadline_ms = now_ms + client->timers.cancel_ms;
     } else {
-        /* No memory for the cancel: a short deadline retries it. */
+        /* There was no memory for the cancel request. Set a short deadline, so that it is tried again soon. */
         call->deadline_ms = now_ms + TRY_AGAIN_MS;
     }
     call_wake(client, call->deadline_ms);
@@ -146,7 +147,7 @@ void calls_expire(struct client *client, uint64_t now_ms)
     struct call *call = NULL;
     struct call *after = NULL;
 
-    /* deadline_passed lowers calls_wake_ms for the deadlines that it sets. */
+    /* Start with no wake-up time. deadline_passed lowers calls_wake_ms again for each new deadline that it sets. */
     client->calls_wake_ms = UINT64_MAX;
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         DL_FOREACH_SAFE(lists[i], call, after)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends and receives the messages of one connection, one in each frame of net/stream.c.
+ * Sends and receives the messages of one connection. Each frame of net/stream.c carries one message.
  */
 #include "fs/client/link.h"
 
@@ -11,9 +11,9 @@
 #include "common/check.h"
 #include "fs/client/client_internal.h"
 
-#define LINK_FULL_BYTES (4u * MIB) /* unsent bytes above which calls wait */
+#define LINK_FULL_BYTES (4u * MIB) /* calls wait while more than this many bytes are unsent */
 
-/* With a key, both sides have authenticated by now. */
+/* Called when the stream is connected. If a key is used, client and server have already authenticated each other. */
 static void on_connected(void *arg)
 {
     struct link *link = arg;
@@ -43,7 +43,7 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
     } else {
         CHECK(link == client->link);
         client_server(client)->health[0] = '\0';
-        /* STREAM_INSECURE: the two sides do not agree on a key. */
+        /* STREAM_INSECURE means that client and server do not have the same key. */
         attach_leave(client, reason, what == STREAM_INSECURE ? LEAVE_REFUSED : LEAVE_FOR_NEXT);
     }
 }

@@ -2,20 +2,21 @@
  *
  * Looks for other replicas. After an attach, a mount learns the addresses of all members from its replica.
  *
- * The probe is a second connection that asks another server for a leader while our replica knows none or does not
- * answer (docs/consensus.md, "Without a leader"). The client switches to the probe's link if that server knows a
- * leader, and otherwise stays with its replica.
+ * A probe is a second connection, which asks another server whether it knows a leader. The client probes while its own
+ * replica knows no leader or does not answer (docs/consensus.md, "Without a leader"). If the other server knows a
+ * leader, the client switches to the probe's link. Otherwise the client stays with its replica.
  *
- * Invariant: a probe exists only while our link is welcomed and its replica knows no leader or is suspect (its pong is
- * overdue).
+ * Invariant: a probe exists only while the client's own link has received the Welcome, and the replica on that link
+ * knows no leader or is suspect (its pong is overdue).
  */
 #include <string.h>
 
 #include "fs/client/client_internal.h"
 
-#define LONGEST_PAUSE 10u    /* in multiples of probe_ms */
+#define LONGEST_PAUSE 10u    /* longest pause between probes, in multiples of probe_ms */
 #define LEARN_MS      10000u /* timeout of the request for the members */
-/* Minimum interval between such requests: thousands of mounts attach at once when a leader dies. */
+/* Minimum interval between two requests for the members. It is long because thousands of mounts attach at once when a
+ * leader dies. */
 #define LEARN_AGAIN_MS 300000u
 
 static void on_members(void *arg, enum err err, const Wire__Answer *answer)
@@ -35,8 +36,8 @@ void probe_learn_servers(struct client *client)
     bool is_local = strncmp(client_server(client)->address, "unix:", 5) == 0;
     enum err err = ERR_OK;
 
-    /* The local replica identifies users through its Unix socket. Other replicas would not trust a mount without a key,
-     * so such a mount does not look for them. */
+    /* The local replica identifies users through its Unix socket, whereas other replicas trust a mount only if it has a
+     * key. So a mount that uses the local socket and has no key does not look for other replicas. */
     if (client->options.promises && uv_now(client->loop) >= client->learn_ms &&
         (!is_local || client->options.key != NULL)) {
         client->learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;
@@ -44,7 +45,8 @@ void probe_learn_servers(struct client *client)
     }
 }
 
-/* The pause between probes grows with the time without a leader: thousands of clients may be probing. */
+/* Returns the pause between probes. The pause grows with the time spent without a leader, because thousands of clients
+ * may be probing. */
 static uint64_t pause_ms(const struct client *client)
 {
     uint64_t part =

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The client side of a mount's promises: forgets and reclaims.
+ * A replica promises to report changes of the nodes that a mount has cached. This file gives up such promises (Forget)
+ * and renews them after a reconnect (Reclaim).
  *
  * Invariants:
- *   1. A forget is sent only on the connection that delivered its grant, because grant numbers belong to a connection.
- *   2. A reclaim calls `done` exactly once: when all is answered or when the connection ends.
+ *   1. A Forget is sent only on the connection on which its promise was granted, because grant numbers are valid only
+ *      within one connection.
+ *   2. A reclaim calls `done` exactly once, either when all its messages are answered or when the connection ends.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "fs/client/client_internal.h"
 
-#define FORGETS_MAX 65536u /* unsent forgets; extra ones are dropped */
+#define FORGETS_MAX 65536u /* limit on unsent Forgets; further ones are dropped */
 
 /* ---- forgets ---- */
 
@@ -25,7 +27,8 @@ void client_forget(struct client *client, uint64_t ino, uint64_t grant)
         size_t capacity = client->forget_capacity == 0 ? 64 : client->forget_capacity * 2;
         Wire__Forget__One *forgets = realloc(client->forgets, capacity * sizeof *client->forgets);
         if (forgets == NULL) {
-            return; /* The replica then keeps a promise that nobody needs. */
+            /* Drop the Forget. The replica just keeps reporting changes of a node that is no longer cached. */
+            return;
         }
         client->forgets = forgets;
         client->forget_capacity = capacity;
@@ -85,7 +88,8 @@ static void reclaim_end(struct client *client, enum err err)
     if (!ended.active) {
         return;
     }
-    client->reclaim = (struct reclaim){0}; /* done may begin the next one. */
+    /* Reset first, because `done` may start the next reclaim. */
+    client->reclaim = (struct reclaim){0};
     client->is_restored = client->is_restored && err != ERR_OK;
     free(ended.promises);
     if (ended.done != NULL) {

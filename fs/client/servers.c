@@ -21,7 +21,7 @@
 
 #define DEFAULT_PORT 2181u /* the same as ZooKeeper's client port */
 
-/* Fills in host and port. False: `error` gets a message. */
+/* Fills in host and port from the address. On failure, writes a message to `error` and returns false. */
 static bool parse(struct server *server, struct buffer *error)
 {
     if (server->address[0] == '\0') {
@@ -40,7 +40,8 @@ static bool parse(struct server *server, struct buffer *error)
     return false;
 }
 
-/* ERR_INVALID: not an address, with a message in `error`. ERR_MEMORY. */
+/* Adds a server to the list. Fails with ERR_MEMORY, or with ERR_INVALID and a message in `error` if the address is
+ * malformed. */
 static enum err add(struct servers *servers, const char *address, size_t len, struct buffer *error)
 {
     struct server server = {.address = strndup(address, len)};

@@ -12,8 +12,8 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-#define SERVERS_NAMED_MAX   16u /* named by the user: as many as MEMBERS_MAX */
-#define SERVERS_MAX         32u /* including learned addresses, which may be aliases */
+#define SERVERS_NAMED_MAX   16u /* limit on the servers that the user names; equals MEMBERS_MAX */
+#define SERVERS_MAX         32u /* includes learned addresses, which may duplicate named servers */
 #define SERVER_HOST_BYTES   256u
 #define SERVER_REASON_BYTES 128u
 #define SERVER_HEALTH_BYTES 400u
@@ -23,8 +23,8 @@ struct server {
     char host[SERVER_HOST_BYTES]; /* a DNS name, an IP address or the path of a socket */
     uint16_t port;
     bool is_refusing;                 /* the server refused this client at the last attempt */
-    char reason[SERVER_REASON_BYTES]; /* why the last attempt failed; "": unknown */
-    /* the server's own report of why it is not serving; "": none */
+    char reason[SERVER_REASON_BYTES]; /* why the last attempt failed; "" if unknown */
+    /* the server's own explanation of why it is not serving, or "" */
     char health[SERVER_HEALTH_BYTES];
 };
 
@@ -33,7 +33,7 @@ struct servers {
     size_t count;
 };
 
-/* Parses "unix:/path,host:port,...". ERR_INVALID (`error` gets a message), ERR_MEMORY. */
+/* Parses "unix:/path,host:port,...". Fails with ERR_MEMORY, or with ERR_INVALID and a message in `error`. */
 enum err servers_parse(const char *text, struct servers *out, struct buffer *error);
 void servers_done(struct servers *servers);
 

@@ -24,7 +24,7 @@ struct client_watch {
     struct client_watch *prev;
     struct client_watch *next;
     struct client *client;
-    struct client_watch_options options; /* options.path is NULL: the copy is in `path` */
+    struct client_watch_options options; /* options.path is NULL; use the copy in `path` */
     uint64_t number;
     uint64_t zxid;
     uint32_t skip;
@@ -102,11 +102,12 @@ static void fail(struct client_watch *watch, enum err err)
 {
     watch->failed = true;
     if (watch->options.failed != NULL && !watch->client->closing) {
-        watch->options.failed(watch->options.arg, err); /* May end the watch. */
+        watch->options.failed(watch->options.arg, err); /* This callback may end the watch. */
     }
 }
 
-/* Fails all watches. The search restarts after each `failed` callback, in which the owner may end any watch. */
+/* Fails all watches. The loop starts over after each `failed` callback, because the owner may end any watch in that
+ * callback. */
 static void fail_unsupported(struct client *client)
 {
     for (struct client_watch *watch = client->watches; watch != NULL;) {
@@ -186,8 +187,8 @@ static void move(struct client_watch *watch, const Wire__WatchChanges *message)
         watch->zxid = message->zxid;
         watch->skip = 0;
     } else {
-        /* The position is unchanged. It must not raise zxid_seen, because the owner may have given a since_zxid that
-         * does not exist. */
+        /* The position is unchanged. Do not raise zxid_seen to it, because the position may still be the owner's
+         * since_zxid, which may not exist. */
         return;
     }
     watch->has_position = true;

@@ -14,41 +14,47 @@
 struct client_watch;
 
 struct client_watch_options {
-    const char *path; /* absolute path in the tree (path_check), copied; need not exist */
+    /* Absolute path in the tree, valid by path_check. It need not exist. The string is copied. */
+    const char *path;
     size_t path_len;
-    bool recursive; /* path itself and all below; false: path itself and its direct children */
+    /* If true, the watch covers the path and everything below it. If false, it covers the path and its direct
+     * children. */
+    bool recursive;
     bool rollouts;  /* also deliver a change with `rollout` set when a pin of the path changes */
-    bool has_since; /* false: start at the first call of `progress` */
+    bool has_since; /* if false, the watch starts at the first call of `progress` */
     uint64_t since_zxid; /* deliver all changes with a greater zxid */
     uint32_t since_skip; /* but skip this many changes of entry since_zxid + 1 */
-    /* Delivers the next changes, at least one, in commit order; valid during the callback. A rename
-     * is included if either of its paths matches, or if it moves an ancestor of the watched path.
-     * Until the next client_watch_more, only `progress` and `failed` are called. */
+    /* Delivers the next changes, at least one, in commit order. They are valid only during the callback. A rename is
+     * included if either of its paths matches, or if it moves an ancestor of the watched path. Until the next
+     * client_watch_more, only `progress` and `failed` are called. */
     void (*changes)(void *arg, Wire__Change *const *changes, size_t count);
-    /* The replica lacks changes of the entries from..to: it was started later, or the client was too slow. If the
-     * replica still has some changes of entry `to`, they may follow. Call client_watch_more, as after `changes`. */
+    /* Reports that the changes of the log entries `from` to `to` cannot be delivered. Either the replica was started
+     * after them, or the client was too slow. Some changes of entry `to` may still follow. The owner must call
+     * client_watch_more, as it does after `changes`. */
     void (*gap)(void *arg, uint64_t from, uint64_t to);
-    /* All changes up to `zxid` have been delivered. Called at the start, after each batch, and about once a second
-     * while other paths change. A stream that starts at `zxid` misses nothing. May be NULL. */
+    /* Reports that all changes up to `zxid` have been delivered, so a new watch that starts at `zxid` would miss
+     * nothing. Called at the start, after each batch, and about once a second while other paths change. May be NULL. */
     void (*progress)(void *arg, uint64_t zxid);
-    /* The watch has ended; only client_watch_end may follow. ERR_LIMIT: too many on this
-     * connection; ERR_UNSUPPORTED: an old replica; ERR_MEMORY. May be NULL. */
+    /* Called when the watch has failed. Afterwards the owner may only call client_watch_end. The error is ERR_LIMIT if
+     * the connection has too many watches, ERR_UNSUPPORTED if the replica is too old, or ERR_MEMORY. The callback may
+     * be NULL. */
     void (*failed)(void *arg, enum err err);
     void *arg;
 };
 
-/* Starts a watch, which waits for a replica if none is connected. ERR_BAD_NAME, ERR_NAME_TOO_LONG,
- * ERR_MEMORY: no watch was created. */
+/* Starts a watch. If no replica is connected, the watch waits for one. Fails with ERR_BAD_NAME, ERR_NAME_TOO_LONG or
+ * ERR_MEMORY, and creates no watch in that case. */
 enum err client_watch(struct client *client, const struct client_watch_options *options,
                       struct client_watch **out);
 
-/* Requests the next batch (at most about WATCH_BYTES_MAX). Also needed for the first batch. Several
- * calls before a batch count as one. */
+/* Requests the next batch of changes, of at most about WATCH_BYTES_MAX bytes. The first batch must be requested too.
+ * Calling this again before the batch arrives has no effect. */
 void client_watch_more(struct client_watch *watch);
 
-/* Ends and frees the watch; no callback follows. The owner must end each watch before the client is
- * freed, at the latest between client_close and its `done`. No callback comes during that time. */
+/* Ends and frees the watch. None of its callbacks is called afterwards. The owner must end every watch before the
+ * client is freed, that is, before the `done` callback of client_close. No watch callback is called after
+ * client_close. */
 void client_watch_end(struct client_watch *watch);
 
-/* The zxid up to which all changes have been delivered; 0: not known yet. */
+/* Returns the zxid up to which all changes have been delivered, or 0 if that is not known yet. */
 uint64_t client_watch_zxid(const struct client_watch *watch);

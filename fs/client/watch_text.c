@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes as lines of text. Pure.
+ * Formats the changes that a watch delivers as lines of text. Does no I/O.
  */
 #include "fs/client/watch_text.h"
 

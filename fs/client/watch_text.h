@@ -8,10 +8,11 @@
 #include "common/buffer.h"
 #include "common/wire.h"
 
-/* created, data, attr, removed, renamed, exchanged. */
+/* Returns the name of the event: created, data, attr, removed, renamed or exchanged. */
 const char *watch_text_event(const Wire__Change *change);
 
-/* Appends a line with paths relative to the directory `root`, which appears as "/". Changes outside
- * `root` are omitted; a rename into or out of it appears as created or removed. ERR_MEMORY. */
+/* Appends the line for a change. Its paths are relative to the directory `root`, which appears as "/". Changes outside
+ * `root` are omitted. A rename into `root` appears as "created", and a rename out of it as "removed". Fails with
+ * ERR_MEMORY. */
 enum err watch_text_change(const Wire__Change *change, const char *root, struct buffer *out);
 enum err watch_text_gap(uint64_t from, uint64_t to, struct buffer *out);

@@ -33,7 +33,8 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct 
     options.servers = ctl->servers;
     options.program = "quorumctl";
     enum err err = client_new(&ctl->loop, &options, out, &error);
-    if (err == ERR_INVALID) { /* Only the list that comes from a mount is not checked yet. */
+    /* Only a server list taken from a mount can be invalid here; other lists were checked earlier. */
+    if (err == ERR_INVALID) {
         (void)fprintf(stderr,
                       "quorumctl: the mount's list of servers is invalid: %s; use --server\n",
                       error.data != NULL ? (const char *)error.data : err_text(err));
@@ -129,10 +130,10 @@ void ctl_pause(struct ctl *ctl)
 struct pending {
     bool done;
     enum err err;
-    Wire__Answer **out; /* NULL: the caller does not want the answer */
+    Wire__Answer **out; /* NULL if the caller does not want the answer */
 };
 
-/* An answer from fs/client is valid only during its callback, hence the copy. */
+/* The copy is needed because an answer from fs/client is valid only during its callback. */
 enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out)
 {
     struct buffer bytes = {0};

@@ -104,7 +104,7 @@ static bool write_identity(const char *name, const struct identity *identity)
     return is_written;
 }
 
-/* False: reported on stderr. */
+/* Reads a key and its certificate. On failure, prints an error and returns false. */
 static bool read_identity(const char *name, struct identity *out)
 {
     const struct file_name files[] = {file_name(name, ".key"), file_name(name, ".pem")};
@@ -140,8 +140,8 @@ static bool add_extension(X509 *certificate, X509 *issuer, int nid, const char *
     return is_there;
 }
 
-/* Makes a key and its certificate. If `issuer` is NULL, the certificate is a self-signed authority. `names` lists a
- * server's alternative names and is NULL otherwise. */
+/* Makes a key and its certificate. If `issuer` is NULL, the result is the self-signed certificate of an authority.
+ * `names` lists the alternative names for a server's certificate, and is NULL for other certificates. */
 static bool make_identity(const char *name, const struct identity *issuer, const char *names,
                           struct identity *out)
 {
@@ -175,7 +175,7 @@ static bool make_identity(const char *name, const struct identity *issuer, const
            X509_sign(certificate, issuer->key, EVP_sha256()) != 0;
 }
 
-/* Makes an identity as make_identity does, and writes its files. False: reported on stderr. */
+/* Makes an identity as make_identity does, and writes its files. On failure, prints an error and returns false. */
 static bool create(const char *name, const struct identity *issuer, const char *names,
                    struct identity *out)
 {
@@ -187,7 +187,7 @@ static bool create(const char *name, const struct identity *issuer, const char *
 
 /* ---- the command ---- */
 
-/* Lists a server's subject alternative names: localhost and `names`. ERR_MEMORY. */
+/* Lists a server's subject alternative names, which are localhost and `names`. Fails with ERR_MEMORY. */
 static enum err list_names(int count, char **names, struct buffer *out)
 {
     enum err err = buffer_printf(out, "DNS:localhost,IP:127.0.0.1,IP:::1");
@@ -243,8 +243,8 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
     return CTL_OK;
 }
 
-/* If run as root, makes the service's user the owner of a replica's key, which the service must be able to read. Root
- * keeps the authority's key. */
+/* Makes the service's user the owner of a replica's key file, because the service must be able to read the key. Does
+ * nothing unless run as root. The key of the certificate authority remains owned by root. */
 static bool give_to_service(const char *name)
 {
     const struct file_name key = file_name(name, ".key");
@@ -254,7 +254,7 @@ static bool give_to_service(const char *name)
            complain(key.text, strerror(errno));
 }
 
-/* False: reported on stderr. */
+/* Creates a key and its certificate. On failure, prints an error and returns false. */
 static bool make(const char *name, const char *names)
 {
     struct identity authority = {.key = NULL};

@@ -41,7 +41,7 @@ static bool write_file(const char *path, const struct buffer *data)
     return fclose(file) == 0 && is_written;
 }
 
-/* Sets owner, mode and time. The copy stays root's if the owner is not mapped in this user namespace. */
+/* Sets owner, mode and time. If the owner is not mapped in this user namespace, the copy remains owned by root. */
 static bool set_metadata(const char *path, const Wire__Attr *attr, bool is_dir)
 {
     int64_t time_ns = is_dir ? attr->children_mtime_ns : attr->mtime_ns;
@@ -67,7 +67,8 @@ static bool is_copied(const struct subtree_node *node)
     return node->attr.kind <= WIRE__KIND__KIND_SYMLINK;
 }
 
-/* Creates the directory, the link or the file at `local`. Appends to `local` if a directory has data. */
+/* Creates the directory, symbolic link or file at the path `local`. If a directory has data of its own, the name of the
+ * file for that data is appended to `local`. */
 static enum err write_node(const struct ctl *ctl, const struct subtree_node *node,
                            struct buffer *data, struct buffer *local)
 {

@@ -2,10 +2,10 @@
  *
  * Copies a file or a directory of the tree, as of one moment, into a private local folder.
  *
- * The copy has the data, permission bits and modification times of the nodes, and also their owners if root makes it.
- * It has no set-user-ID and set-group-ID bits, extended attributes, devices, FIFOs or sockets. Its owner may read each
- * file and change each directory. Symbolic links are copied and never followed. The data of a directory is a file, as
- * in mounts.
+ * The copy has the data, permission bits and modification times of the nodes. If root makes the copy, it also has their
+ * owners. Set-user-ID and set-group-ID bits, extended attributes, devices, FIFOs and sockets are not copied. In the
+ * copy, the owner may always read each file and change each directory. Symbolic links are copied and never followed. If
+ * a directory has data of its own, that data appears as a file in the directory, as it does in mounts.
  */
 #pragma once
 
@@ -13,21 +13,25 @@
 
 /* The caller may set the first three fields, and zeroes the rest. */
 struct checkout {
-    size_t nodes_max;     /* 0: SUBTREE_NODES_MAX */
-    uint64_t bytes_max;   /* limit for the data of all nodes; 0: none */
+    size_t nodes_max;     /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
+    uint64_t bytes_max;   /* limit on the total data size; 0 means no limit */
     bool is_strict;       /* a copy of today's state fails if any node changes meanwhile */
-    struct buffer folder; /* private folder in $TMPDIR or /tmp, mode 0700; empty: none */
+    struct buffer folder; /* private folder (mode 0700) in $TMPDIR or /tmp; empty if none exists */
     struct buffer path;   /* path of the copy, inside `folder`; a C string */
-    Wire__Attr attr;      /* of the node that was copied */
+    Wire__Attr attr;      /* attributes of the node that was copied */
     uint64_t stamp;       /* a hash of the inode numbers, versions and times of all nodes */
 };
 
-/* Copies the node at `path`, a C string, as it was after the entry `zxid`. With zxid 0 it copies today's state, which
- * may change meanwhile. *out needs checkout_done also after an error.
+/* Copies the node at `path`, a C string, as it was after the log entry `zxid`. If zxid is 0, copies the current state,
+ * which may change during the copy. The caller must call checkout_done on *out, even after an error.
  *
- * ERR_NO_NODE: there is no such node. ERR_BAD_VERSION: today's state has changed; try again. ERR_IO: a local file could
- * not be written; reported on stderr. ERR_INVALID: the node is a device, a FIFO or a socket. ERR_TOO_BIG: a
- * limit is exceeded. Errors of subtree_read. */
+ * Fails with:
+ *   ERR_NO_NODE      if there is no such node;
+ *   ERR_BAD_VERSION  if the current state changed during the copy (try again);
+ *   ERR_IO           if a local file could not be written (the error is printed on stderr);
+ *   ERR_INVALID      if the node is a device, a FIFO or a socket;
+ *   ERR_TOO_BIG      if a limit is exceeded;
+ * or with an error of subtree_read. */
 enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
                        struct checkout *out);
 

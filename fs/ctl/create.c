@@ -47,7 +47,7 @@ static void print_made(const struct ctl *ctl, const Wire__Answer *answer)
     buffer_done(&made);
 }
 
-/* Keeps the session open, and with it the ephemeral node. */
+/* Keeps the session open until a signal arrives, so that the ephemeral node continues to exist. */
 static enum ctl_exit keep_until_signal(struct ctl *ctl, const char *argument)
 {
     struct client_status status;
@@ -109,7 +109,8 @@ static enum ctl_exit make(struct ctl *ctl, const struct node *node)
         return CTL_FAILED;
     }
     if (node->ephemeral) {
-        ctl_catch_signals(ctl); /* A signal may come as soon as the path is printed. */
+        /* Catch signals first, because one may arrive as soon as the path is printed. */
+        ctl_catch_signals(ctl);
     }
     enum err err = ctl->path.len == 1 ? ERR_EXISTS /* the root */ : ERR_OK;
     if (err == ERR_OK && ctl->given['p']) {

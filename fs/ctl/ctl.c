@@ -273,7 +273,8 @@ static void fill_tables(const struct command *command, struct getopt_tables *out
     *out = (struct getopt_tables){0};
     memcpy(out->longs, global_options, sizeof global_options);
     if (command == NULL) {
-        out->letters[at++] = '+'; /* The first word that is no option is the command. */
+        /* Stop at the first word that is not an option: it is the command. */
+        out->letters[at++] = '+';
     }
     out->letters[at++] = ':';
     for (size_t i = 0; command != NULL && command->options[i].letter != '\0'; i++) {
@@ -324,7 +325,8 @@ static enum ctl_exit take_command_option(struct ctl *ctl, int letter)
     return CTL_OK;
 }
 
-/* Parses the options before the command or, once it is known, the command's own. Removes them from ctl->argv. */
+/* Parses options and removes them from ctl->argv. While the command is not known yet, these are the options in front of
+ * it. Afterwards they are the command's own options. */
 static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
 {
     struct getopt_tables tables;
@@ -332,7 +334,7 @@ static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
     enum ctl_exit code = CTL_OK;
 
     fill_tables(ctl->command, &tables);
-    optind = 0; /* glibc: restart the scan. */
+    optind = 0; /* In glibc, 0 makes getopt start over. */
     opterr = 0;
     while (code == CTL_OK && !*out_done &&
            (option = getopt_long(ctl->argc, ctl->argv, tables.letters, tables.longs, NULL)) != -1) {

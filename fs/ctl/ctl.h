@@ -16,17 +16,18 @@
 /* Exit codes. */
 enum ctl_exit {
     CTL_OK = 0,
-    CTL_FAILED = 1, /* reported on stderr */
+    CTL_FAILED = 1, /* the error was printed on stderr */
     CTL_USAGE = 2,
     CTL_REFUSED = 3,    /* rollout: a host has refused the change */
     CTL_INCOMPLETE = 4, /* rollout: too few hosts have the change */
-    /* For commands that run a program. They pass the program's own exit code on unchanged. */
+    /* Exit codes of the commands that run a program. These commands otherwise exit with the program's own exit code. */
     CTL_NOT_ACQUIRED = 122, /* the lock was not acquired in time */
     CTL_LOST = 123,         /* the lock was lost, and the program was terminated */
     CTL_BROKEN = 125,       /* quorumctl failed before the program ran, or while supervising it */
     CTL_NOT_RUN = 126,      /* the program exists but cannot be run */
     CTL_NOT_FOUND = 127,    /* there is no such program */
-    CTL_SIGNAL = 128,       /* plus the number of the signal that ended the program or the wait */
+    /* base for signals: add the number of the signal that ended the program or the wait */
+    CTL_SIGNAL = 128,
 };
 
 #define CTL_OPTIONS_MAX   12u
@@ -36,7 +37,8 @@ enum ctl_exit {
 
 /* An option of one command. */
 struct ctl_option {
-    /* Index into `given` and `value`; 0 ends the list. Below ' ': the option has only a long name. */
+    /* The short option, which is also the index into ctl->given and ctl->value. An option that has only a long name
+     * uses a number below ' '. 0 ends the list. */
     char letter;
     const char *long_name; /* NULL: none */
     bool has_value;
@@ -52,41 +54,41 @@ struct ctl {
     const struct command *command;
     int argc; /* the arguments of the command, without its name and options */
     char **argv;
-    const char *servers;  /* "" until it is known */
-    const char *key_file; /* this host's key; NULL: none */
+    const char *servers;  /* list of servers; "" until it is known */
+    const char *key_file; /* path of this host's key file, or NULL */
     bool key_given;       /* --key was given; it overrides a mount's key */
     bool json;
     uint32_t timeout_ms;
-    bool given[128];        /* options of the command, by letter */
+    bool given[128];        /* whether each option was given, indexed by its letter */
     const char *value[128]; /* the last value of each option */
-    /* all values of the command's option `many`, NULL-terminated */
+    /* all values of the repeatable option (command->many), NULL-terminated */
     const char *list[CTL_LIST_MAX + 1];
     size_t list_count;
-    bool dashes;       /* -- preceded the remaining arguments */
+    bool dashes;       /* the remaining arguments came after "--" */
     const char *mount; /* the value of --mount */
-    /* Ends all waits: ctl_ask then returns ERR_CANCELED, unless the answer came first. */
+    /* Setting this flag ends all waits. ctl_ask then returns ERR_CANCELED, unless its answer has already arrived. */
     bool interrupted;
-    struct buffer servers_found; /* servers of the mount that was named */
+    struct buffer servers_found; /* servers of the mount that the user named */
     struct buffer key_found;     /* key file of that mount */
-    struct buffer mountpoint;    /* paths below it are paths of the tree; empty: none */
-    struct buffer subtree;       /* the directory of the tree that is mounted there */
-    struct buffer path;          /* the path in the tree that the command works on */
-    bool is_ensemble_chosen;     /* --server or --mount has chosen the ensemble */
+    struct buffer mountpoint; /* local paths below this mountpoint map to the tree; may be empty */
+    struct buffer subtree;    /* the directory of the tree that is mounted there */
+    struct buffer path;       /* the path in the tree that the command works on */
+    bool is_ensemble_chosen;  /* --server or --mount has chosen the ensemble */
     uv_loop_t loop;
     bool loop_open;
     uv_timer_t timer; /* ends a ctl_wait */
     uv_signal_t signals[CTL_SIGNALS];
     size_t signal_count;
     struct client *client;
-    struct answers answers; /* of ctl_fetch */
-    /* for `status`: the health report of a replica that is not serving; NULL: none */
+    struct answers answers; /* the answers that ctl_fetch has returned */
+    /* For `status`: the health report of a replica that is not serving, or NULL. */
     Wire__Answer *last_health;
 };
 
 /* The address of the node that the command works on. */
 #define AT_TARGET(ctl) AT_PATH((ctl)->path.data, (ctl)->path.len)
 
-/* A command. Each is defined at the end of its file. */
+/* A quorumctl command. Each command defines this struct at the end of its source file. */
 struct command {
     const char *name;
     const char *arguments; /* for the usage line */
@@ -96,7 +98,7 @@ struct command {
     char many; /* the option that may be given more than once: all its values are in `list` */
     int arguments_min;
     int arguments_max;
-    enum ctl_exit failed; /* exit code of a failure; 0: CTL_FAILED */
+    enum ctl_exit failed; /* exit code on failure; 0 means CTL_FAILED */
     enum ctl_exit (*run)(struct ctl *ctl);
 };
 
@@ -141,33 +143,37 @@ int ctl_main(int argc, char **argv);
 enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Prints an error such as "quorumctl: create /a: the node exists (EXISTS)" on stderr. With --json it also prints an
- * object on stdout. `path` may be NULL. Returns the command's exit code for it. */
+/* Prints an error such as "quorumctl: create /a: the node exists (EXISTS)" on stderr. With --json, also prints an
+ * object on stdout. `path` may be NULL. Returns the exit code for the error. */
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err);
 
-/* Like ctl_fail, but with --json adds the error to `object`, which is freed. NULL: a new object. */
+/* Like ctl_fail, but with --json the error is added to `object`, or to a new object if `object` is NULL. Frees
+ * `object`. */
 enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, json_t *object);
 
-/* Like ctl_fail, with a text that says more than the error's own. */
+/* Like ctl_fail, but with a more specific message than the error's standard text. */
 enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err err,
                                const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 /* The command's exit code for a failure. */
 enum ctl_exit ctl_failed(const struct ctl *ctl);
 
-/* CTL_OK if `err` is ERR_OK, else ctl_fail. */
+/* Returns CTL_OK if `err` is ERR_OK. Otherwise calls ctl_fail and returns its result. */
 enum ctl_exit ctl_end(const struct ctl *ctl, const char *path, enum err err);
 
-/* Parses the value of an option, if it was given. False: "'VALUE' is not `what`" was reported; exit with CTL_USAGE. */
+/* Parses the value of an option as a number, if the option was given. For a bad value, prints "'VALUE' is not `what`"
+ * and returns false; the caller then exits with CTL_USAGE. */
 bool ctl_number(const struct ctl *ctl, int option, uint64_t min, uint64_t max, uint64_t *out,
                 const char *what, ...) __attribute__((format(printf, 6, 7)));
 
-/* Parses -v VERSION into the fields of an operation. False: reported on stderr; exit with CTL_USAGE. */
+/* Parses -v VERSION into the fields of an operation. On failure, prints an error and returns false; the caller then
+ * exits with CTL_USAGE. */
 bool ctl_version(const struct ctl *ctl, protobuf_c_boolean *out_given, uint32_t *out_version);
 
 /* ---- ask.c ---- */
 
-/* Connects, with a session if the command writes. Call once. False: reported on stderr. */
+/* Connects to the ensemble. A command that writes must ask for a session. Call this only once. On failure, prints an
+ * error and returns false. */
 bool ctl_connect(struct ctl *ctl, bool session);
 
 /* Like ctl_connect, with full client options; servers and program are filled in here. */
@@ -176,26 +182,30 @@ bool ctl_connect_as(struct ctl *ctl, const struct client_options *options);
 /* Makes a further client after ctl_connect, as ctl_connect_as does. The caller closes it. */
 bool ctl_client_new(struct ctl *ctl, const struct client_options *options, struct client **out);
 
-/* Starts a command on a node: resolves `argument` into ctl->path and connects. False: reported on stderr. */
+/* Starts a command that works on a node: resolves `argument` into ctl->path and connects. On failure, prints an error
+ * and returns false. */
 bool ctl_open(struct ctl *ctl, const char *argument, bool session);
 
 /* From now on the signal sets ctl->interrupted instead of ending the program. Call after ctl_connect. */
 void ctl_catch_signal(struct ctl *ctl, int number);
 void ctl_catch_signals(struct ctl *ctl); /* INT, TERM and HUP */
 
-/* Runs the loop until something happens, or until `until_ms` of the loop's clock. UINT64_MAX: no limit. */
+/* Runs the loop until something happens, or until the loop's clock reaches `until_ms`. UINT64_MAX means no time
+ * limit. */
 void ctl_wait(struct ctl *ctl, uint64_t until_ms);
 
-/* Runs the loop for a moment; the pause between two polls. */
+/* Runs the loop for a short time. Used as the pause between two polls. */
 void ctl_pause(struct ctl *ctl);
 
-/* Sends a request and waits. With ERR_OK *out is a copy of the answer, for ctl_free; else NULL. `out` may be NULL. */
+/* Sends a request and waits for the answer. On success, *out is a copy of the answer, which the caller frees with
+ * ctl_free. On failure, *out is NULL. `out` itself may be NULL. */
 enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
 
 /* Like ctl_ask, but *out also gets the answer that came with an error, if any. */
 enum err ctl_ask_details(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
 
-/* Like ctl_ask_details, but the answer lives until the command ends, and the caller does not free it. Not for polls. */
+/* Like ctl_ask_details, but the answer is valid until the command ends, and the caller does not free it. Do not use
+ * this in a polling loop, because the answers would pile up. */
 enum err ctl_fetch(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
 
 /* Like ctl_fetch, but the answer lives until answers_done. */
@@ -203,18 +213,19 @@ enum err answers_fetch(struct answers *answers, struct ctl *ctl, Wire__Request *
                        Wire__Answer **out);
 void answers_done(struct answers *answers);
 
-/* ERR_OLD_REPLICAS if the ensemble is below this feature level; otherwise as ctl_ask. */
+/* Fails with ERR_OLD_REPLICAS if the ensemble is below this feature level. May also fail with the errors of ctl_ask. */
 enum err ctl_require_level(struct ctl *ctl, uint32_t level);
 
-/* Copies an answer into *out, for ctl_free. ERR_MEMORY: *out is NULL. */
+/* Copies an answer into *out, which the caller frees with ctl_free. On ERR_MEMORY, *out is NULL. */
 enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out);
-void ctl_free(Wire__Answer *answer); /* NULL is fine */
+void ctl_free(Wire__Answer *answer); /* accepts NULL */
 
-/* These compare two fields of answers bytewise. */
+/* These two functions compare byte strings, such as the fields of answers. */
 int ctl_compare(ProtobufCBinaryData a, ProtobufCBinaryData b);
 bool ctl_is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b);
 
-/* Reads standard input if `text` is "-", else takes the text itself. ERR_FILE_TOO_BIG above bytes_max. */
+/* Sets `out` to the content of standard input if `text` is "-", and to `text` itself otherwise. Fails with
+ * ERR_FILE_TOO_BIG if the data is longer than bytes_max. */
 enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out);
 
 /* Ends the session and the loop. */
@@ -238,12 +249,13 @@ enum err pipeline_wait(struct pipeline *pipeline);
 
 /* ---- place.c ---- */
 
-/* Handles --mount PATH: selects the ensemble that is mounted there. False: reported on stderr. */
+/* Handles --mount PATH by selecting the ensemble that is mounted there. On failure, prints an error and returns
+ * false. */
 bool ctl_use_mount(struct ctl *ctl, const char *path);
 
-/* Converts an argument to a path in the tree, as a C string in `out`. ERR_BAD_NAME,
- * ERR_NAME_TOO_LONG. Without --server and --mount, a path inside a quorumfs mount also selects that
- * mount's ensemble. Call before ctl_connect. */
+/* Converts an argument to a path in the tree, and stores it in `out` as a C string. Fails with ERR_BAD_NAME or
+ * ERR_NAME_TOO_LONG. If neither --server nor --mount was given, a path inside a quorumfs mount also selects the
+ * ensemble of that mount. Call this before ctl_connect. */
 enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out);
 
 /* Returns $TMPDIR, or `fallback` if that is unset or empty. */

@@ -17,14 +17,15 @@
 #include "fs/ctl/moment.h"
 #include "fs/ctl/subtree.h"
 
-#define TO           3 /* the option --to, which has no letter */
+#define TO           3 /* id of --to, which has no short option */
 #define EXIT_DIFFERS CTL_FAILED
 #define EXIT_TROUBLE CTL_USAGE /* as diff(1) */
 
 struct side {
     struct moment moment;
     struct subtree subtree;
-    const struct subtree_node *node; /* the node at the current path; NULL: this side has none */
+    /* the node at the current path, or NULL if this side has none */
+    const struct subtree_node *node;
     struct buffer data;
 };
 
@@ -46,7 +47,7 @@ static enum err trouble(struct comparison *comparison, const char *what, const c
     return ERR_IO;
 }
 
-/* Returns a descriptor that diff(1) inherits, or -1 with errno. */
+/* Copies the data to a file in memory. Returns a descriptor for diff(1) to inherit, or -1 with errno set. */
 static int private_copy(const struct buffer *data)
 {
     int file = memfd_create("quorumctl-diff", 0);
@@ -93,7 +94,7 @@ static enum err spawn_diff(struct comparison *comparison, const struct buffer la
     if (WIFSIGNALED(status) && WTERMSIG(status) != SIGPIPE) {
         return trouble(comparison, "diff was killed", strsignal(WTERMSIG(status)));
     }
-    /* diff(1) has explained its own failure, and a closed pipe needs no message. */
+    /* Print no message of our own. Either diff(1) has printed one, or its output pipe was closed. */
     comparison->is_reported = !WIFEXITED(status) || WEXITSTATUS(status) > EXIT_DIFFERS;
     return comparison->is_reported ? ERR_IO : ERR_OK;
 }
@@ -123,7 +124,7 @@ static enum err run_diff(struct comparison *comparison)
 
 /* ---- one path ---- */
 
-/* Reports a difference: as a line that ends with the details, or in JSON without them. */
+/* Reports a difference. As text, this is one line that ends with the details. The JSON form has no details. */
 __attribute__((format(printf, 3, 4))) static void report(struct comparison *comparison,
                                                          const char *what, const char *details, ...)
 {

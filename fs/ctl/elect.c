@@ -12,7 +12,7 @@
 #include "fs/ctl/register.h"
 
 struct electing {
-    struct keeper keeper; /* must be first: campaign_and_run casts it back */
+    struct keeper keeper; /* must be first: campaign_and_run casts its address to this struct */
     struct registration leader;
 };
 
@@ -76,7 +76,8 @@ static enum ctl_exit show(struct ctl *ctl, const struct buffer *path)
         data.len--;
     }
     if (ctl->json && (err == ERR_OK || err == ERR_NO_NODE)) {
-        /* The null remains if there is no leader, or if the line needs the key leader_hex. */
+        /* "leader" stays null if there is no leader. It also stays null if the data is not UTF-8 and is therefore
+         * printed as "leader_hex". */
         ctl_json_print(
             OBJECT(FIELD("leader", json_null()), FIELD_IF(err == ERR_OK, "leader", data)));
     } else if (err == ERR_OK) {

@@ -13,11 +13,11 @@
 #include <sys/types.h>
 
 struct family {
-    pid_t program;         /* leads its process group; 0: not started yet */
+    pid_t program;         /* pid, also of its process group; 0 before the program starts */
     bool has_all_children; /* all our children belong to this family */
     bool ended;            /* the program has ended; `status` is from waitpid */
     int status;
-    int stopped;   /* the signal that stopped the program since the last check; 0: none */
+    int stopped;   /* signal that stopped the program since the last check, or 0 */
     bool is_empty; /* no process of the family is left */
 };
 
@@ -27,8 +27,8 @@ void family_begin(struct family *family);
 /* Collects the status of all children that have ended or stopped. Call after each SIGCHLD. */
 void family_reap(struct family *family);
 
-/* Kills the family with SIGKILL and reaps it. If processes remain, call this again at the next
- * SIGCHLD. If `has_all_children` is false, only the process group is killed. */
+/* Kills the program and its descendants with SIGKILL, and reaps them. If processes remain, call this again at the next
+ * SIGCHLD. If `has_all_children` is false, only the program's process group is killed. */
 void family_kill(struct family *family);
 
 /* The program's exit code, or 128 plus the number of the signal that killed it. */

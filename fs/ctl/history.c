@@ -13,7 +13,7 @@
 #define SAMPLE_MIN 100u  /* below this many changes, no busiest path is reported */
 
 enum {
-    NONE = 1, /* options without a letter */
+    NONE = 1, /* ids of the options that have no short form */
     INHERIT,
     FORGET,
 };
@@ -22,7 +22,7 @@ enum {
 struct busiest {
     ProtobufCBinaryData path;
     size_t changes;
-    size_t sample; /* 0: there are too few changes */
+    size_t sample; /* number of changes examined; 0 if there were too few */
 };
 
 /* ---- showing ---- */
@@ -106,7 +106,7 @@ static enum err show(struct ctl *ctl)
     enum err err = ctl_fetch(ctl, REQUEST_HISTORY_READ(AT_TARGET(ctl)), &answer);
 
     if (err == ERR_NO_HISTORY) {
-        /* Report a path that does not exist. */
+        /* This lookup reports the error if the path does not exist. */
         err = ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL);
     } else if (err == ERR_OK) {
         err = journal_read(&journal, SAMPLE_MAX);

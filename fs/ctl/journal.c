@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Pages through LogRead. See journal.h.
+ * Reads a history page by page, with LogRead requests. See journal.h.
  *
- * A replica lists the changes of one entry oldest first. They are collected until the entry is complete, and then
- * reversed. The scope is the path being followed. If an entry renames the scope, the entry's older changes are read
- * again under the old path.
+ * A replica lists the changes of one log entry oldest first. This file collects them until the entry is complete, and
+ * then reverses them. The path being followed is called the scope. If an entry renames the scope, the entry's older
+ * changes are read again under the old path.
  */
 #include "fs/ctl/journal.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-/* limit of renames followed within one entry, which may rename back and forth */
+/* Maximum number of renames that are followed within one log entry. One entry may rename a node back and forth many
+ * times. */
 #define RENAMES_MAX 16u
 
 /* ---- renamed directories ---- */
@@ -66,8 +67,8 @@ static bool is_same_rename(const Wire__LoggedChange *a, const Wire__LoggedChange
            ctl_is_equal(a->to_path, b->to_path);
 }
 
-/* Reverses the pending changes of one entry and adds them to journal->count. Stops after a rename that changes the
- * scope. */
+/* Finishes one log entry: reverses the order of its pending changes and includes them in journal->count. Stops after a
+ * rename that changes journal->scope. */
 static enum err end_entry(struct journal *journal)
 {
     struct journal_change *entry = journal->changes + journal->count;
@@ -75,7 +76,7 @@ static enum err end_entry(struct journal *journal)
     size_t count = journal->pending;
     enum err err = ERR_OK;
 
-    /* The rename and the later changes of its entry were counted under the new path. */
+    /* Drop the rename and the later changes of the same log entry. They were already read under the new path. */
     for (size_t i = 0; rename != NULL && i < count; i++) {
         count = is_same_rename(entry[i].logged, rename) ? i : count;
     }

@@ -15,20 +15,23 @@ struct journal_change {
 /* The caller sets the first two fields and zeroes the rest. */
 struct journal {
     struct ctl *ctl;
-    const char *scope; /* the path that is read next; the first one must outlive the journal */
-    const Wire__History *history;   /* set by the first page */
-    struct journal_change *changes; /* newest first, also within an entry */
-    size_t count;                   /* number of changes from entries that were read completely */
-    bool is_complete;               /* the history has no older change */
+    /* The path to read next. It changes when a rename is followed. The caller's initial string must outlive the
+     * journal. */
+    const char *scope;
+    const Wire__History *history;   /* set when the first page is read */
+    struct journal_change *changes; /* newest first, also within one log entry */
+    /* number of changes; covers only log entries that were read completely */
+    size_t count;
+    bool is_complete; /* the history has no older change */
     /* Private. */
-    /* changes stored after the first `count`; their entry may continue in the next page */
+    /* Number of changes stored after the first `count`. Their log entry may continue on the next page. */
     size_t pending;
     uint64_t next_zxid;
     uint32_t next_skip;
     const Wire__LoggedChange *rename; /* the last rename that changed the scope */
-    unsigned renames; /* renames that changed the scope within the entry of `rename` */
+    unsigned renames; /* number of times that the log entry of `rename` has changed the scope */
     struct answers pages;
-    struct buffer scopes; /* array of the old paths (char *), owned */
+    struct buffer scopes; /* the earlier values of `scope`, as an array of owned strings */
 };
 
 /* Reads until the journal has at least `count` changes or is complete. May be called again for more. */

@@ -4,8 +4,8 @@
  *
  * Invariants:
  *   1. While the program runs and needs the session, the launcher has a deadline at which it considers
- *      the keeper frozen. That deadline is before the end of the session.
- *   2. Once `is_killing` is set, nothing is released until the family is empty.
+ *      the keeper frozen. That deadline is earlier than the session can expire.
+ *   2. Once `is_killing` is set, no lock or node is released until the program and all its descendants are gone.
  */
 #include "fs/ctl/keeper.h"
 
@@ -28,14 +28,15 @@ static void kill_all(struct keeper *keeper)
     family_kill(&keeper->family);
 }
 
-/* True if a shell can continue the launcher. The kernel ignores ^Z for the process group of a session leader. */
+/* True if the launcher is a job that a shell can continue after a stop. That is not the case in the process group of a
+ * session leader, for which the kernel ignores ^Z. */
 static bool is_job(const struct launcher *launcher)
 {
     return getsid(launcher->pid) != launcher->group;
 }
 
-/* The program was stopped, by ^Z or by reading from the terminal in the background. The launcher
- * stops too, because a shell waits for it. */
+/* Stops the launcher after the program was stopped by ^Z or by a terminal read in the background. The shell waits for
+ * the launcher, so it would not notice the stop otherwise. */
 static void stop_launcher(const struct keeper *keeper, int number)
 {
     const struct launcher *launcher = &keeper->launcher;
@@ -163,7 +164,7 @@ static void notify_launcher(struct keeper *keeper, uint64_t kill_at_ms)
     uint64_t before = atomic_exchange(&keeper->launcher.shared->kill_at_ms, kill_at_ms);
 
     if (before > kill_at_ms && !keeper->orphaned) {
-        /* Wake the launcher: it sleeps until the old, later deadline. */
+        /* Wake the launcher, which would otherwise sleep until the old, later deadline. */
         (void)kill(keeper->launcher.pid, SIGCHLD);
     }
 }
@@ -175,7 +176,7 @@ static void report_loss(struct keeper *keeper, const char *why)
                   keeper->ctl->command->name, keeper->path, why);
 }
 
-/* Checks the lease and terminates the program if it has ended. */
+/* Terminates the program if the lease has ended. */
 static void check_lease(struct keeper *keeper)
 {
     if (!keeper->running || !keeper->needs_session || keeper->family.ended) {
@@ -300,7 +301,8 @@ void keeper_end_wait(struct keeper *keeper)
 
 /* ---- the program ---- */
 
-/* Starts checking the lease, so that the program ends with the session. False: the lease has already ended. */
+/* Starts checking the lease periodically, so that the program ends when the session does. Returns false if the lease
+ * has already ended. */
 static bool watch_lease(struct keeper *keeper)
 {
     struct client_status status;
@@ -330,7 +332,7 @@ static enum ctl_exit exit_code_of(struct keeper *keeper)
     return (enum ctl_exit)family_code(&keeper->family);
 }
 
-/* Waits until the program has ended and, if the family is being killed, until it is empty. */
+/* Waits until the program has ended. If its descendants are being killed, also waits until they are gone. */
 static void supervise_program(struct keeper *keeper)
 {
     const struct family *family = &keeper->family;
@@ -376,8 +378,8 @@ void keeper_begin_cleanup(struct keeper *keeper)
     keeper->ctl->timeout_ms = keeper->session_ms;
 }
 
-/* `pkill quorumctl` must kill only the launcher: if both processes die at once, nobody ends the
- * program. */
+/* Gives the keeper a name of its own, so that `pkill quorumctl` kills only the launcher. If both processes died at
+ * once, nothing would end the program. */
 static void set_process_name(const struct keeper *keeper)
 {
     char title[64];

@@ -14,7 +14,7 @@
 #include "fs/ctl/launcher.h"
 #include "fs/ctl/lease_guard.h"
 
-/* The option --session-timeout, which has no letter. */
+/* The id of --session-timeout, which has no short option. */
 #define KEEPER_TIMEOUT 1
 
 struct keeper {
@@ -30,20 +30,21 @@ struct keeper {
 
     /* Updated by events from the ensemble. */
     bool attached;           /* the client has (re)attached; cleared before each request */
-    uint64_t losses;         /* sessions that were lost */
-    uint64_t granted_ticket; /* ticket of the newest LOCK_GRANTED; 0: none */
+    uint64_t losses;         /* number of sessions lost so far */
+    uint64_t granted_ticket; /* ticket of the newest LOCK_GRANTED event, or 0 */
     uint64_t granted_zxid;
 
     /* Private to keeper.c. */
     struct launcher launcher;
-    int stop_signal; /* signal that came before the program ran; 0: none */
+    int stop_signal; /* signal received before the program started, or 0 */
     bool orphaned;   /* the launcher is gone */
     bool timed_out;  /* the timeout of keeper_limit_wait has expired */
     bool running;
-    bool is_cleaning_up;      /* after keeper_begin_cleanup: signals do not set ctl->interrupted */
+    /* set by keeper_begin_cleanup; signals no longer set ctl->interrupted */
+    bool is_cleaning_up;
     bool is_terminating;      /* the program was asked to end, because the lease has ended */
-    bool is_killing;          /* the whole family is being killed */
-    uint64_t losses_at_start; /* `losses` when the program began */
+    bool is_killing;          /* the program and all its descendants are being killed */
+    uint64_t losses_at_start; /* value of `losses` when the program started */
     struct lease_guard lease_guard;
     struct family family;
     size_t closing; /* handles that are being closed */
@@ -53,20 +54,20 @@ struct keeper {
     uv_timer_t deadline;
 };
 
-/* Parses --session-timeout. False: reported on stderr; exit with CTL_USAGE. */
+/* Parses --session-timeout. On failure, prints an error and returns false; the caller then exits with CTL_USAGE. */
 bool keeper_take_options(struct keeper *keeper);
 
 /* Forks as launcher_run does. The keeper process connects and calls keeper.work. */
 enum ctl_exit keeper_launch(struct keeper *keeper, bool again);
 
-/* Returns the exit code for the reason to stop, or CTL_OK if there is none. For CTL_NOT_ACQUIRED the caller prints the
- * message. */
+/* Returns the exit code for whatever requires the keeper to stop, or CTL_OK if nothing does. For CTL_NOT_ACQUIRED the
+ * caller must print the message. */
 enum ctl_exit keeper_stop_code(const struct keeper *keeper);
 
-/* Returns the exit code for the reason to stop. If there is none, reports the error as ctl_fail does. */
+/* If the keeper was told to stop, returns keeper_stop_code. Otherwise reports the error as ctl_fail does. */
 enum ctl_exit keeper_fail(const struct keeper *keeper, const char *path, enum err err);
 
-/* Limits the wait to wait_ms from now, until keeper_end_wait. */
+/* Starts a timeout of wait_ms for the wait before the program runs. keeper_end_wait cancels the timeout. */
 void keeper_limit_wait(struct keeper *keeper, uint64_t wait_ms);
 
 /* Ends the wait successfully and cancels the timeout of keeper_limit_wait. */
@@ -75,9 +76,10 @@ void keeper_end_wait(struct keeper *keeper);
 /* True if the session's lease is valid now. */
 bool keeper_has_lease(const struct keeper *keeper);
 
-/* Runs the program to its end, unless there is a reason to stop. Returns the exit code for the launcher: the program's
- * own, or the reason why it did not run or was terminated (CTL_LOST: already reported on stderr and to the launcher).
- * No descendant is left running, unless the program exited by itself and left some behind. */
+/* Runs the program until it ends, unless keeper_stop_code already gives a reason to stop. Returns the exit code for the
+ * launcher. This is the program's own exit code, or else a code that says why the program did not run or was
+ * terminated. If it is CTL_LOST, the loss was already reported on stderr and to the launcher. Descendants of the
+ * program survive only if the program exited by itself. */
 enum ctl_exit keeper_run(struct keeper *keeper);
 
 /* Call after the program has ended. Later requests wait for up to one session timeout. */

@@ -15,7 +15,7 @@
 #include "fs/ctl/ctl.h"
 
 enum {
-    PATH = 1, /* options without a letter */
+    PATH = 1, /* ids of the options that have no short form */
     READ_ONLY,
     NO_ROOT,
     ADMIN,
@@ -102,7 +102,8 @@ static enum ctl_exit add_key(struct ctl *ctl, const char *name)
     if (err == ERR_OK && !ctl->given[GIVEN_FILE]) {
         err = print_key(ctl, name, secret);
         if (err != ERR_OK) {
-            (void)remove_key(ctl, name); /* Nobody has received the secret. */
+            /* Remove the key again, because nobody has received its secret. */
+            (void)remove_key(ctl, name);
         }
     }
     explicit_bzero(secret, sizeof secret);

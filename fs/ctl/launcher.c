@@ -27,7 +27,7 @@ const int launcher_signal_numbers[LAUNCHER_SIGNALS] = {
 
 struct outcome {
     int status;  /* the keeper's status from waitpid */
-    bool frozen; /* the launcher has killed the keeper */
+    bool frozen; /* the keeper was frozen, and the launcher has killed it */
 };
 
 sigset_t launcher_signals(void)
@@ -48,7 +48,8 @@ bool launcher_ignores(int number)
     return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
 }
 
-/* Waits for a signal of `set`, which must be blocked. 0: none came before `until_ms` (CLOCK_BOOTTIME). */
+/* Waits for a signal of `set`, which must be blocked. Returns the signal, or 0 if none arrived before `until_ms`
+ * (CLOCK_BOOTTIME). */
 static int next_signal(const sigset_t *set, uint64_t until_ms)
 {
     uint64_t now_ms = clock_boottime_ms();
@@ -238,7 +239,7 @@ static void reset_signals(const struct launcher *launcher)
         }
     }
     if (!launcher->ignores_pipe) {
-        (void)signal(SIGPIPE, SIG_DFL); /* fs/client ignores it. */
+        (void)signal(SIGPIPE, SIG_DFL); /* fs/client has set SIGPIPE to be ignored. */
     }
     (void)sigprocmask(SIG_SETMASK, &launcher->mask, NULL);
 }
@@ -262,7 +263,7 @@ static void exec_program(const struct launcher *launcher, char *const *arguments
     _exit(CTL_NOT_RUN);
 }
 
-/* Returns the errno that the child sends after a failed exec; 0: the exec has succeeded. */
+/* Returns the errno that the child sends after a failed exec, or 0 if the exec has succeeded. */
 static int read_error(int error_pipe)
 {
     int error = 0;

@@ -36,8 +36,8 @@ extern const int launcher_signal_numbers[LAUNCHER_SIGNALS];
 /* State that the keeper shares with the launcher in memory. The keeper sends SIGCHLD to wake the launcher
  * after a change. */
 struct launcher_shared {
-    /* Deadline (CLOCK_BOOTTIME) at which the launcher considers the keeper frozen. The keeper keeps extending it.
-     * UINT64_MAX: no deadline. */
+    /* Deadline (CLOCK_BOOTTIME) at which the launcher considers the keeper frozen, or UINT64_MAX for no deadline. The
+     * keeper extends the deadline regularly. */
     _Atomic uint64_t kill_at_ms;
     _Atomic pid_t program; /* 0: none */
     struct client_key key; /* the session's key; read when the keeper is gone */
@@ -47,8 +47,8 @@ struct launcher_shared {
 struct launcher {
     pid_t pid;
     pid_t group; /* process group of the launcher */
-    /* standard input is the controlling terminal and `group` is in its foreground; the keeper
-     * checks again when the program is continued */
+    /* True if standard input is the controlling terminal and `group` is its foreground process group. The keeper checks
+     * this again when the stopped program is continued. */
     bool has_terminal;
     int alive;         /* the keeper's end of a pipe: EOF means that the launcher is gone */
     sigset_t mask;     /* signals that were blocked at the start */
@@ -59,9 +59,9 @@ struct launcher {
 /* The keeper's main function, which makes its own connection. Returns the exit code. */
 typedef enum ctl_exit launcher_keeper_fn(const struct launcher *launcher, void *arg);
 
-/* Forks into launcher and keeper; call before connecting. Both processes return: the keeper with the
- * result of `keep`, the launcher with the exit code for the user. `again`: start a new keeper after a
- * loss (shared->lost). */
+/* Forks into launcher and keeper. Call this before connecting. The function returns in both processes: in the keeper
+ * with the result of `keep`, and in the launcher with the exit code for the user. If `again` is set, the launcher
+ * starts a new keeper after the lock or nodes were lost (shared->lost). */
 enum ctl_exit launcher_run(struct ctl *ctl, launcher_keeper_fn *keep, void *arg, bool again);
 
 /* Returns launcher_signal_numbers as a set. */
@@ -70,12 +70,12 @@ sigset_t launcher_signals(void);
 /* True if this process ignores the signal. */
 bool launcher_ignores(int number);
 
-/* Returns the terminal to the launcher's process group if the program's group has it. Keeper or launcher
- * may call this. */
+/* Makes the launcher's process group the terminal's foreground group again, if the program's group is in the
+ * foreground. Both the keeper and the launcher may call this. */
 void launcher_take_terminal(const struct launcher *launcher, pid_t program);
 
-/* The keeper calls this to start the program as leader of a new process group. The program gets the terminal if the
- * launcher has it, and the original signal settings. It is killed when the keeper ends. Returns after the exec: CTL_OK
- * with the pid in *out, else the exit code for the failure, which was reported on stderr. */
+/* Starts the program as the leader of a new process group. Called by the keeper. The program gets the original signal
+ * settings, and becomes the terminal's foreground job if the launcher was. The program is killed when the keeper ends.
+ * Returns CTL_OK after the exec, with the pid in *out. On failure, prints an error and returns the exit code. */
 enum ctl_exit launcher_start_program(const struct ctl *ctl, const struct launcher *launcher,
                                      char *const *arguments, pid_t *out);

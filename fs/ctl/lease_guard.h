@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides how long a program that depends on a session's lock may run. Pure: the caller passes the time.
+ * Decides how long a program that depends on a session's lock may run. It reads no clock; the caller passes the time.
  *
  *     LEASE_VALID ----> LEASE_ENDED ----> LEASE_LOST
  *         |                                  ^
  *         +----------------------------------+
  *
- * VALID: the lease is valid, so no other session has the lock. ENDED: the lease has ended; the program is
- * asked to end. LOST: the program must be killed at once, because either the ensemble has ended the
- * session, or it soon may. The state never goes back, even if the lease is renewed.
+ * VALID  The lease is valid, so no other session has the lock.
+ * ENDED  The lease has ended, and the program is asked to exit.
+ * LOST   The program must be killed at once, because the ensemble has ended the session or may soon do so.
+ * The state never goes back, even if the lease is renewed.
  *
- * After the end of the lease, in fractions of the session's timeout:
+ * The following happens after the lease has ended. Times are fractions of the session timeout.
  *
- *     at once  the keeper asks the program to end (SIGTERM)
- *     2/16     the keeper kills it, with all that it has started
- *     3/16     the launcher kills the keeper, which must be frozen (launcher.h)
- *     4/16     the ensemble may end the session, and others get the lock (client.h)
+ *     at once  the keeper asks the program to exit (SIGTERM)
+ *     2/16     the keeper kills the program and all its descendants
+ *     3/16     the launcher assumes that the keeper is frozen, and kills it (launcher.h)
+ *     4/16     the ensemble may end the session and grant the lock to another client (client.h)
  */
 #pragma once
 
@@ -41,7 +42,7 @@ struct lease_guard_input {
     uint64_t now_ms;
 };
 
-/* Starts in VALID if the lease is valid, else in LOST. */
+/* Initializes the guard. Its first state is VALID if the lease is valid, and LOST otherwise. */
 void lease_guard_begin(struct lease_guard *guard, uint32_t timeout_ms,
                        const struct lease_guard_input *input);
 
@@ -49,5 +50,5 @@ void lease_guard_begin(struct lease_guard *guard, uint32_t timeout_ms,
 enum lease_guard_state lease_guard_update(struct lease_guard *guard,
                                           const struct lease_guard_input *input);
 
-/* The time at which the launcher kills the keeper, unless it gets a later time first. */
+/* Returns the time at which the launcher kills the keeper, unless the keeper extends that deadline first. */
 uint64_t lease_guard_launcher_kills_ms(const struct lease_guard *guard);

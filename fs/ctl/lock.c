@@ -4,11 +4,11 @@
  */
 #include "fs/ctl/queue.h"
 
-#define NOWAIT     2         /* an option without a letter */
+#define NOWAIT     2         /* id of --nowait, which has no short option */
 #define WAIT_S_MAX 31536000u /* a year */
 
 struct locking {
-    struct keeper keeper; /* must be first: take_and_run casts it back */
+    struct keeper keeper; /* must be first: take_and_run casts its address to this struct */
     struct queue_wanted wanted;
     uint64_t wait_s; /* with -w */
 };

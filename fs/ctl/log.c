@@ -28,8 +28,8 @@ struct log {
     struct buffer cell; /* the result of path_cell */
 };
 
-/* Reads changes until they yield more lines than are wanted. The extra line is needed because the oldest line may lack
- * its first changes. */
+/* Reads changes until they yield at least one line more than `wanted`. The extra line is needed because the oldest line
+ * may be incomplete. */
 static enum err read_lines(struct log *log, size_t wanted, bool joins)
 {
     struct journal *journal = &log->journal;
@@ -61,7 +61,7 @@ static const char *writer_cell(const struct log_line *line)
     return line->last->writer.len != 0 ? ESCAPED(line->last->writer) : "- - quorumd";
 }
 
-/* A path of the line, relative to the directory with the history. */
+/* Returns `path`, which belongs to the line, relative to the directory that has the history. */
 static const char *path_cell(struct log *log, const struct log_line *line, ProtobufCBinaryData path)
 {
     ProtobufCBinaryData dir = log->journal.history->path;

@@ -8,9 +8,9 @@
  *   remove, create, write                            git, tar, install
  *
  * Invariants:
- *   1. A line has the changes of one writer, and no other writer has changed its path between them.
- *   2. A line covers at most one non-empty version of a file. So every version has its own zxid in the log, except the
- *      versions of temporary files.
+ *   1. All changes of a line are by one writer, and no other writer has changed the line's path between them.
+ *   2. A line covers at most one non-empty version of a file. So the output shows a separate zxid for every version,
+ *      except for the versions of temporary files.
  */
 #include "fs/ctl/log_lines.h"
 
@@ -31,13 +31,14 @@ struct joining {
     struct omap *newest; /* maps a path to the index of its newest line */
     bool joins;
     const Wire__LoggedChange *change; /* the change being processed */
-    ProtobufCBinaryData scope;        /* scope of `change` */
+    ProtobufCBinaryData scope;        /* the path that the journal was following at `change` */
     size_t position;
     enum err err;
 };
 
-/* True if changes by this writer may be merged as the steps of one save. That excludes quorumctl, whose runs are
- * separate actions, and hidden writers, which cannot be told apart. */
+/* True if changes by this writer may be merged into one line, as the steps of saving one file. Changes by quorumctl are
+ * not merged, because each run is a separate action. Neither are changes by hidden writers, because such writers cannot
+ * be told apart. */
 static bool may_merge(ProtobufCBinaryData writer)
 {
     static const char hidden[] = "- - -";
@@ -48,7 +49,7 @@ static bool may_merge(ProtobufCBinaryData writer)
            (writer.len < len || memcmp(writer.data + writer.len - len, name, len) != 0);
 }
 
-/* True if both changes are in one entry, or one writer has made them in quick succession. */
+/* True if both changes are in the same log entry, or if the same writer made them in quick succession. */
 static bool is_one_action(const Wire__LoggedChange *a, const Wire__LoggedChange *b)
 {
     const Wire__LoggedChange *earlier = a->time_ns < b->time_ns ? a : b;
@@ -102,7 +103,7 @@ static struct log_line *add_line(struct joining *joining, enum log_line_kind kin
     return line;
 }
 
-/* True if the line has put content at the path, and the file is still there. */
+/* True if the line records that content was written to the path, and the file is still there. */
 static bool is_save_of(const struct log_line *line, ProtobufCBinaryData path)
 {
     return line != NULL && ctl_is_equal(line->path, path) &&
@@ -142,7 +143,8 @@ static void arrive(struct joining *joining, ProtobufCBinaryData path, bool repla
     }
     line->has_content = joining->change->data_bytes != 0;
     if (line->other.len != 0 && !journal_is_within(line->other, joining->scope)) {
-        /* Omit the backup: it is outside the scope, so its removal would go unnoticed. */
+        /* Do not show the path of the backup file. It is outside the path being followed, so we would not see if the
+         * backup was removed. */
         line->other.len = 0;
     }
 }
@@ -239,7 +241,8 @@ static void take_change(struct joining *joining)
 
 /* ---- the result ---- */
 
-/* True if a nearby line of another kind belongs to the same action. The temporary file's line is then left out. */
+/* True if the temporary file of this line was part of saving another file, that is, if a nearby line of another kind
+ * belongs to the same action. The temporary file's line is not printed in that case. */
 static bool is_part_of_save(const struct joining *joining, size_t index)
 {
     const struct log_line *line = &joining->lines[index];

@@ -6,5 +6,6 @@
 
 int main(int argc, char **argv)
 {
-    return ctl_main(argc, uv_setup_args(argc, argv)); /* keeper.c sets the process title. */
+    /* uv_setup_args lets keeper.c change the process title. */
+    return ctl_main(argc, uv_setup_args(argc, argv));
 }

@@ -11,8 +11,8 @@
 
 #define WAIT_S_DEFAULT 60u
 #define WAIT_S_MAX     86400u
-#define OFFLINE_MS     2000u /* time to connect to a member that has just started */
-#define TRANSFER_MS    3000u /* the leader abandons a transfer within this time */
+#define OFFLINE_MS     2000u /* time allowed for connecting to a member that has just started */
+#define TRANSFER_MS    3000u /* the leader abandons a transfer of leadership within this time */
 #define TRANSFERS_MAX  3u
 #define ID_MAX         65535u
 
@@ -182,15 +182,16 @@ static bool is_complete(struct ctl *ctl, const struct wanted *wanted)
     if (ctl_ask(ctl, REQUEST_MEMBERS(), &answer) != ERR_OK) {
         return removes_connected_replica(wanted);
     }
-    /* Confirm with a sync: this replica may show an uncommitted change that never reaches the others. */
+    /* Confirm the change with a sync, because this replica may show an uncommitted change that never reaches the other
+     * replicas. */
     bool ended = is_applied(wanted, answer) && (ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK ||
                                                 removes_connected_replica(wanted));
     ctl_free(answer);
     return ended;
 }
 
-/* The leader refuses every impossible transfer with ERR_INVALID. Returns ERR_MEMBER_NONE instead if
- * the member does not exist. */
+/* Makes an error more specific. The leader refuses every impossible transfer with ERR_INVALID. This function returns
+ * ERR_MEMBER_NONE instead if the member does not exist. */
 static enum err explain(struct ctl *ctl, const struct wanted *wanted, enum err err)
 {
     Wire__Answer *answer = NULL;
@@ -203,7 +204,7 @@ static enum err explain(struct ctl *ctl, const struct wanted *wanted, enum err e
     return err;
 }
 
-/* Returns false if the change is not complete by `until_ms` or within --wait. */
+/* Waits until the change is complete. Returns false if `until_ms` or the deadline of --wait comes first. */
 static bool await_completion(struct ctl *ctl, const struct wanted *wanted, uint64_t until_ms)
 {
     while (!is_complete(ctl, wanted)) {
@@ -216,7 +217,8 @@ static bool await_completion(struct ctl *ctl, const struct wanted *wanted, uint6
     return true;
 }
 
-/* Unlike other changes, a transfer does not continue by itself, so it is retried. */
+/* Requests the change and waits until it is complete. A transfer of leadership is retried, because the ensemble does
+ * not resume it by itself as it resumes other changes. */
 static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
 {
     bool is_transfer = wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asks a replica for a moment, and explains why it cannot be read. See moment.h.
+ * Asks a replica for the zxid of a moment. If that moment cannot be read, tells the user why. See moment.h.
  */
 #include "fs/ctl/moment.h"
 
@@ -21,7 +21,7 @@ bool moment_parse(const struct ctl *ctl, char option, struct moment *out)
     return true;
 }
 
-/* *out is the answer, if there is one, also after an error. */
+/* Sets *out to the replica's answer if one has arrived, even if the result is an error. */
 static enum err ask(struct ctl *ctl, const struct buffer *path, struct moment *moment,
                     Wire__Answer **out)
 {
@@ -72,7 +72,7 @@ bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argumen
     Wire__Answer *answer = NULL;
     enum err err = ask(ctl, path, moment, &answer);
 
-    /* This replica may be behind the one that named the moment. */
+    /* The moment may come from another replica that is ahead of this one. Sync and ask again. */
     if (err == ERR_HISTORY_FUTURE && ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK) {
         err = ask(ctl, path, moment, &answer);
     }

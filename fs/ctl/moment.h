@@ -7,7 +7,7 @@
 #include "fs/ctl/ctl.h"
 #include "fs/ctl/when.h"
 
-#define MOMENT_AT 2 /* the option --at, which has no letter */
+#define MOMENT_AT 2 /* id of --at, which has no short option */
 #define MOMENT_OPTION         \
     {                         \
         MOMENT_AT, "at", true \
@@ -18,28 +18,30 @@
     "                         ago; in local time, unless UTC or +01:00 follows\n"
 
 struct moment {
-    struct when when; /* all 0: the option was not given */
+    struct when when; /* all zero if the option was not given */
     uint64_t zxid;    /* set by moment_find */
 };
 
-/* Parses the value of an option, if it was given. False: reported on stderr; exit with CTL_USAGE. */
+/* Parses the value of an option, if it was given. On failure, prints an error and returns false; the caller then exits
+ * with CTL_USAGE. */
 bool moment_parse(const struct ctl *ctl, char option, struct moment *out);
 
-/* Finds the moment in the history of `path`; without a WHEN, the newest state. False: reported on stderr, under the
- * name `argument`. */
+/* Finds the moment in the history of `path`. If the user gave no WHEN, the moment is the newest state. On failure,
+ * prints an error that calls the path `argument`, and returns false. */
 bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argument,
                  struct moment *moment);
 
-/* Starts a command that reads one node: ctl_open, and the option --at. *out_zxid is 0 without the option. Returns
- * CTL_OK, or the exit code after an error that was reported. */
+/* Starts a command that reads one node: calls ctl_open and handles the option --at. Without that option, *out_zxid is
+ * 0. Returns CTL_OK, or prints an error and returns the exit code. */
 enum ctl_exit moment_open(struct ctl *ctl, const char *argument, uint64_t *out_zxid);
 
-/* Like ctl_end, for reads at this zxid. The message for a missing node says that it did not exist at that zxid. */
+/* Like ctl_end, for a read at this zxid. If the node is missing, the message says that it did not exist at that
+ * zxid. */
 enum ctl_exit moment_end(const struct ctl *ctl, const char *argument, uint64_t zxid, enum err err);
 
 struct moment_text {
     char text[80];
 };
 
-/* "zxid 8101", or "2026-12-20 18:00:00 UTC (zxid 8101)" if the time is not 0. */
+/* Formats a moment as "2026-12-20 18:00:00 UTC (zxid 8101)", or as "zxid 8101" if time_ns is 0. */
 struct moment_text moment_format(int64_t time_ns, uint64_t zxid);

@@ -21,7 +21,8 @@ static enum ctl_exit move(struct ctl *ctl, const struct buffer *to)
         ctl_json_print(
             OBJECT(FIELD("from", ctl->path), FIELD("path", *to), FIELD("zxid", answer->zxid)));
     }
-    /* NO_NODE concerns the source or, if the source exists, the directory of TO. */
+    /* Choose the path for the error message. ERR_NO_NODE refers to the source, unless the source exists; then it refers
+     * to the parent directory of TO. */
     bool is_about_to = err == ERR_EXISTS || err == ERR_NOT_EMPTY ||
                        (err == ERR_NO_NODE && node_stat(ctl, AT_TARGET(ctl), &attr) == ERR_OK);
     return ctl_end(ctl, ctl->argv[is_about_to ? 1 : 0], err);

@@ -9,8 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define ENSURE_TRIES      16   /* others may make and remove the node meanwhile */
-#define READ_TRIES        100u /* restarts because the node changed between two parts */
+#define ENSURE_TRIES 16 /* other clients may create and remove the node between attempts */
+/* limit on restarts of a read when the node changes between two parts */
+#define READ_TRIES        100u
 #define HOLDER_TEXT_BYTES 160u
 
 uint32_t node_mask(void)
@@ -103,7 +104,8 @@ Wire__Attr node_copy_attr(const Wire__Attr *attr)
 
 /* ---- data ---- */
 
-/* Reads the next part. ERR_BAD_VERSION: the node has changed since the earlier parts. */
+/* Reads the next part of the data. Fails with ERR_BAD_VERSION if the node has changed since the earlier parts were
+ * read. */
 static enum err read_part(struct ctl *ctl, Wire__Address *at, struct buffer *data,
                           struct node_version *version)
 {
@@ -165,7 +167,7 @@ static enum err add_entries(struct list *list, const Wire__Answer *page)
     return ERR_OK;
 }
 
-/* Returns the cookie after which the next page begins; 0: the page names none. */
+/* Returns the cookie after which the next page begins, or 0 if this page provides none. */
 static uint64_t next_cookie(const Wire__Answer *page)
 {
     if (page->past) {

@@ -20,14 +20,15 @@ struct node {
 /* The umask of this process. */
 uint32_t node_mask(void);
 
-/* Creates the node. *out as for ctl_ask. */
+/* Creates the node. Sets *out as ctl_ask does. */
 enum err node_create(struct ctl *ctl, Wire__Address *at, const struct node *node,
                      Wire__Answer **out);
 
 /* Like node_create, but pipelined with other changes. */
 enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct node *node);
 
-/* Looks up a node. With ERR_OK *out is an answer with its attr, for ctl_free; else NULL. */
+/* Looks up a node. On success, *out is an answer with the node's attributes, which the caller frees with ctl_free. On
+ * failure, *out is NULL. */
 enum err node_lookup(struct ctl *ctl, Wire__Address *at, Wire__Answer **out);
 
 /* Like node_lookup, for the attributes alone. An error leaves *out unchanged. */
@@ -36,12 +37,12 @@ enum err node_stat(struct ctl *ctl, Wire__Address *at, Wire__Attr *out);
 /* Like node_stat, but creates an empty node of this kind if there is none. */
 enum err node_ensure(struct ctl *ctl, Wire__Address *at, Wire__Kind kind, Wire__Attr *out);
 
-/* Returns a copy of the attributes that may outlive their answer. */
+/* Returns a copy of the attributes. The copy remains valid after the answer that held them is freed. */
 Wire__Attr node_copy_attr(const Wire__Attr *attr);
 
 struct node_version {
     Wire__Attr attr;
-    uint64_t zxid; /* of the replica's state at the read */
+    uint64_t zxid; /* zxid of the replica's state when the node was read */
 };
 
 /* Reads all data of one version of a node into the empty buffer `data`. */
@@ -50,12 +51,12 @@ enum err node_read(struct ctl *ctl, Wire__Address *at, struct buffer *data,
 
 /* The children of a node. Starts zeroed. */
 struct list {
-    Wire__Entry **entries; /* they point into `pages`, and each has an attr */
+    Wire__Entry **entries; /* the entries point into `pages`; each has its `attr` set */
     size_t count;
     struct answers pages;
 };
 
-/* Reads all children of a node, in the order of the replica. */
+/* Reads all children of a node, in the order in which the replica lists them. */
 enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list);
 void list_done(struct list *list);
 
@@ -64,5 +65,5 @@ void list_done(struct list *list);
     WIRE(Part, part, .body_case = WIRE__PART__BODY_##kind, \
          .name = WIRE(type##Op, name##_op, __VA_ARGS__))
 
-/* Appends a part to a packed MultiOp. Errors of wire_pack. */
+/* Appends one operation to a packed MultiOp. Fails with the errors of wire_pack. */
 enum err node_pack_part(Wire__Part *part, struct buffer *packed);

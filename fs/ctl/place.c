@@ -24,8 +24,8 @@ static bool find_mount(const struct buffer *path, struct mounted *out)
     return mounted_find((const char *)path->data, out) && out->is_ours;
 }
 
-/* Appends `path` without empty names, "." and ".."; "/" becomes "". The parent of the root is the
- * root. */
+/* Appends `path` in normalized form, without empty names, "." and "..". The root becomes "". A ".." in the root has no
+ * effect. */
 static enum err append_clean(const char *path, struct buffer *out)
 {
     while (*path != '\0') {
@@ -48,7 +48,7 @@ static enum err append_clean(const char *path, struct buffer *out)
     return ERR_OK;
 }
 
-/* Appends a path as append_clean does, and makes `out` a C string; "/" for the root. */
+/* Appends a path as append_clean does, and terminates `out` as a C string. The root becomes "/". */
 static enum err append_last(const char *path, struct buffer *out)
 {
     enum err err = append_clean(path, out);
@@ -56,8 +56,8 @@ static enum err append_last(const char *path, struct buffer *out)
     return err == ERR_OK ? buffer_printf(out, "%s", out->len == 0 ? "/" : "") : err;
 }
 
-/* Moves the first name of `rest` to the end of `real`, which has no links. If the name is a link, its target is
- * prepended to `rest` instead. */
+/* Resolves one name: moves the first name of `rest` to the end of `real`, a path without symbolic links. If the name is
+ * a symbolic link, its target is prepended to `rest` instead. */
 static enum err enter(struct buffer *real, struct buffer *rest, int *links)
 {
     char target[PATH_BYTES_MAX + 1];
@@ -93,8 +93,8 @@ static enum err enter(struct buffer *real, struct buffer *rest, int *links)
     return err;
 }
 
-/* Resolves links and ".." of an absolute path, up to the first directory in a quorumfs mount. The
- * rest is not accessed. */
+/* Resolves the symbolic links and ".." in an absolute path, up to the first directory that is inside a quorumfs mount.
+ * The rest of the path is not accessed. */
 static enum err find_real(struct buffer *path, struct mounted *out, bool *out_found)
 {
     struct buffer real = {0};
@@ -135,8 +135,8 @@ static enum err take_source(struct ctl *ctl, const struct mounted *found)
     return ERR_OK;
 }
 
-/* Resolves the local path into `real` and selects the quorumfs mount that contains it, if any. ERR_INVALID: another
- * mount is already selected. */
+/* Resolves the local path into `real`, and selects the quorumfs mount that contains it, if any. Fails with ERR_INVALID
+ * if a different mount is already selected. */
 static enum err use_mount_of(struct ctl *ctl, const char *path, struct buffer *real,
                              bool *out_found)
 {

@@ -19,7 +19,7 @@
 #define PROGRESS_MS 200u
 #define CLEAR_LINE  "\r\033[K"
 
-static uint64_t progress_ms; /* when the progress line was written; 0: there is none */
+static uint64_t progress_ms; /* when the progress line was written, or 0 if none is shown */
 
 /* ---- JSON ---- */
 

@@ -13,11 +13,12 @@
 
 /* ---- text ---- */
 
-/* Returns a name as one line: unprintable bytes and backslashes become \xNN, UTF-8 is kept. The result is meant as an
- * argument of printf: the fourth call after this one overwrites it. It is "" if memory runs out. */
+/* Escapes a name so that it prints on one line. Unprintable bytes and backslashes become \xNN, and UTF-8 is unchanged.
+ * The result is meant as an argument of printf and is valid only until the fourth call after this one. Returns "" if
+ * memory runs out. */
 const char *ctl_escape(const void *bytes, size_t len);
 #define ESCAPED(bytes) \
-    ctl_escape((bytes).data, (bytes).len) /* of a buffer or a field of an answer */
+    ctl_escape((bytes).data, (bytes).len) /* for a struct buffer or a field of an answer */
 
 struct ctl_text {
     char text[40];
@@ -44,7 +45,7 @@ void ctl_progress_end(void);
 
 struct field {
     const char *key;
-    json_t *value; /* owned; NULL: the field is left out */
+    json_t *value; /* owned; if NULL, the field is not printed */
     bool is_hex;   /* the key gets the suffix _hex */
 };
 
@@ -54,11 +55,13 @@ struct field field_real(const char *key, double value);
 struct field field_signed(const char *key, int64_t value);
 /* A value above INT64_MAX becomes a string, because the integers of jansson are signed. */
 struct field field_unsigned(const char *key, uint64_t value);
-/* Bytes become text if they are UTF-8, else hexadecimal digits under `key`_hex. */
+/* Makes a field from bytes. Valid UTF-8 becomes a string. Other bytes become hexadecimal digits, and the key gets the
+ * suffix _hex. */
 struct field field_bytes(const char *key, ProtobufCBinaryData value);
 struct field field_buffer(const char *key, struct buffer value);
 
-/* The type of the value selects its format. An int does not compile, because it may be a boolean: use FLAG. */
+/* The C type of the value selects its JSON type. Passing an int is a compile error, because an int might be meant as a
+ * boolean. Use FLAG for booleans. */
 /* clang-format off */
 #define FIELD(key, value)                                                                \
     _Generic((value), json_t *: field_json, const char *: field_string,                  \
@@ -71,7 +74,7 @@ struct field field_buffer(const char *key, struct buffer value);
 #define FIELD_OR_NULL(is_known, key, value) \
     ((is_known) ? FIELD(key, value) : field_json(key, json_null()))
 
-/* Adds fields, up to one without a key, to `object`, and returns `object`. */
+/* Adds the fields to `object` and returns `object`. A field without a key ends the array. */
 json_t *ctl_json_add(json_t *object, const struct field *fields);
 #define OBJECT_ADD(object, ...) \
     ctl_json_add(object, (const struct field[]){__VA_ARGS__, {.key = NULL}})
@@ -79,5 +82,5 @@ json_t *ctl_json_add(json_t *object, const struct field *fields);
 
 json_t *ctl_json_attr(const Wire__Attr *attr);
 
-/* Prints and frees. */
+/* Prints the JSON value and frees it. */
 void ctl_json_print(json_t *value);

@@ -48,7 +48,8 @@ static enum err recheck_ticket(struct keeper *keeper, const struct queue_lock *l
     return err;
 }
 
-/* ERR_SESSION_EXPIRED: the place in the queue is lost with the session. */
+/* Waits until the lock is granted. Fails with ERR_SESSION_EXPIRED if the session ends, which also loses the place in
+ * the queue. */
 static enum err await_grant(struct keeper *keeper, struct queue_lock *lock, uint64_t ticket)
 {
     for (;;) {
@@ -78,8 +79,8 @@ bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock)
     return keeper->losses == lock->losses && keeper_has_lease(keeper);
 }
 
-/* Waits for a valid lease, which proves that the lock is ours. A ticket that has left the queue proves nothing,
- * because the session may have ended. */
+/* Waits for a valid lease, which proves that we hold the lock. It is not enough that our request is no longer queued,
+ * because that also happens when the session ends. */
 static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock)
 {
     while (!queue_holds(keeper, lock)) {
@@ -94,7 +95,7 @@ static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock
     return ERR_OK;
 }
 
-/* ERR_STALE: the path now leads to another node. */
+/* Fails with ERR_STALE if the path no longer leads to the node `ino`. */
 static enum err check_path(struct ctl *ctl, uint64_t ino)
 {
     Wire__Attr attr;
@@ -103,8 +104,8 @@ static enum err check_path(struct ctl *ctl, uint64_t ino)
     return err == ERR_NO_NODE || (err == ERR_OK && attr.ino != ino) ? ERR_STALE : err;
 }
 
-/* Makes one attempt to get the lock. After ERR_SESSION_EXPIRED or ERR_STALE the caller starts over. *old is the lock on
- * the node that previously had the path (ino 0: none); this function releases it. */
+/* Makes one attempt to acquire the lock. After ERR_SESSION_EXPIRED or ERR_STALE the caller starts over. If old->ino is
+ * not 0, *old is a lock on the node that previously had the path, and this function releases that lock. */
 static enum err try_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
                             struct queue_lock *old, struct queue_lock *lock)
 {
@@ -122,7 +123,7 @@ static enum err try_acquire(struct keeper *keeper, const struct queue_wanted *wa
     if (err != ERR_OK) {
         return err;
     }
-    /* The ensemble is reachable, so later requests have no deadline. */
+    /* The ensemble has answered, so it is reachable. Later requests may wait without a deadline. */
     keeper->ctl->timeout_ms = 0;
     lock->fence = answer->zxid;
     if (old->ino != 0 && old->losses == keeper->losses) {

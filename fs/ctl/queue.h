@@ -11,7 +11,7 @@ struct queue_wanted {
     Wire__Kind kind; /* the kind to create if the node is missing */
     Wire__LockSpace space;
     Wire__LockType type;
-    uint64_t slots; /* LOCK_SPACE_SLOTS: how many may hold it at once */
+    uint64_t slots; /* for LOCK_SPACE_SLOTS: the number of simultaneous holders allowed */
     bool nowait;
 };
 
@@ -20,19 +20,22 @@ struct queue_lock {
     Wire__LockSpace space;
     uint64_t ino;
     uint64_t owner;  /* lock owner within the session */
-    uint64_t fence;  /* zxid of the grant */
-    uint64_t losses; /* keeper->losses before the request */
+    uint64_t fence;  /* fencing token: the zxid at which the lock was granted */
+    uint64_t losses; /* value of keeper->losses before the lock was requested */
 };
 
-/* Acquires the lock of ctl->path. ERR_OK: a session with a valid lease holds it, and the path still names the
- * node. The timeout of keeper_limit_wait is then canceled, and QUORUMFS_LOCK and QUORUMFS_FENCE are set
- * for the program. ERR_LOCKED: nowait. ERR_CANCELED: keeper_stop_code has the reason; closing the
- * session withdraws the request. Other errors are passed on. */
+/* Acquires the lock of ctl->path. On success, a session with a valid lease holds the lock, and the path still names the
+ * locked node. The timeout of keeper_limit_wait is canceled, and QUORUMFS_LOCK and QUORUMFS_FENCE are set in the
+ * environment for the program.
+ *
+ * Fails with ERR_LOCKED if the lock is taken and `nowait` is set. Fails with ERR_CANCELED if the keeper must stop (see
+ * keeper_stop_code); closing the session then withdraws the request. Errors of requests are returned unchanged. */
 enum err queue_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
                        struct queue_lock *out);
 
 /* True if the same session still holds the lock and its lease is valid. */
 bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock);
 
-/* Releases the lock; call after keeper_begin_cleanup. If that fails, the end of the session releases it. */
+/* Releases the lock. Call this after keeper_begin_cleanup. If the request fails, the lock is released when the session
+ * ends. */
 void queue_release(struct keeper *keeper, const struct queue_lock *lock);

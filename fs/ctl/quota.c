@@ -5,7 +5,7 @@
 #include "common/parse.h"
 #include "fs/ctl/node.h"
 
-#define NONE 1 /* an option without a letter */
+#define NONE 1 /* id of --none, which has no short option */
 
 static void print_limit(const char *key, uint64_t used, uint64_t max)
 {

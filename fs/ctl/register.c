@@ -9,7 +9,7 @@
 
 /* A watch on a path that another session has taken. */
 struct waiting {
-    struct client_watch *watch; /* NULL: not started yet */
+    struct client_watch *watch; /* NULL until the watch is started */
     bool changed;
     enum err err;
 };
@@ -30,7 +30,8 @@ static void on_gap(void *arg, uint64_t from, uint64_t to)
     waiting->changed = true;
 }
 
-/* The stream has started. The caller must check for changes before that point. */
+/* The watch has started. Wake the caller so that it checks the node again, because the watch does not report earlier
+ * changes. */
 static void on_progress(void *arg, uint64_t zxid)
 {
     struct waiting *waiting = arg;
@@ -75,7 +76,7 @@ static enum err wait_for_change(struct keeper *keeper, struct waiting *waiting,
     return waiting->err;
 }
 
-/* ERR_OK if the node is ephemeral or already gone; ERR_EXISTS if it will stay. */
+/* Returns ERR_OK if the node is ephemeral or already gone, and ERR_EXISTS if it is persistent. */
 static enum err check_ephemeral(struct ctl *ctl, const struct buffer *path)
 {
     Wire__Attr attr;

@@ -2,20 +2,20 @@
  *
  * quorumctl watch --exec: runs a command for each new state of a node.
  *
- * A round reads the state that this host may take, runs the commands once and reports the result. A round starts when
- * changes have paused. A change during a round causes another round.
+ * A round reads the state that this host is allowed to apply, runs the commands once and reports the result. A round
+ * starts when no change has arrived for a while. A change during a round causes another round.
  *
  * Invariants:
  *   1. Commands run one after the other, and none is left running.
  *   2. A round never reads a state older than the newest change that triggered it, unless the host is pinned. This
  *      holds because a client's reads wait for the changes that its watch has delivered.
  *   3. `pending` is cleared only by a state that includes the newest change.
- *   4. A host never applies a state newer than its pin, because it asks for the pin after it has read the current
- *      state.
+ *   4. A host never applies a state newer than the one it is pinned to, because it queries the pin after reading the
+ *      current state.
  *   5. If the path has a history, every new state is reported, even if no command ran. `rollout wait` waits for that
  *      report.
- *   6. `running_content` is set only while the last command has succeeded. A failed command may have installed half of
- *      its state, so the command runs for the next state even if that equals the last state that worked.
+ *   6. `running_content` is set only if the last command has succeeded. A failed command may have installed half of
+ *      its state. So the command must run for the next state, even if that state equals the last one that worked.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -28,14 +28,14 @@
 #include "fs/ctl/reload_state.h"
 #include "fs/ctl/watch.h"
 
-#define WAIT_FACTOR   10u   /* the longest delay of a round, in debounce times */
+#define WAIT_FACTOR   10u   /* a round is delayed by at most this many debounce intervals */
 #define READ_AGAIN_MS 500u  /* pause after a failed read */
-#define POLL_MS       5000u /* on average, between two calls of poll_rollout */
+#define POLL_MS       5000u /* average interval between calls of poll_rollout */
 
 enum round {
     ROUND_RAN,     /* rounds.status is the exit status of the command */
-    ROUND_SKIPPED, /* the check refused the state, or there is no state to take */
-    ROUND_FAILED,  /* reported on stderr; try again */
+    ROUND_SKIPPED, /* the check command refused the state, or there is no state to apply */
+    ROUND_FAILED,  /* the error was printed on stderr; the round is tried again */
 };
 
 /* The state that lasts from round to round. */
@@ -49,18 +49,20 @@ struct rounds {
     bool has_level;       /* all replicas support histories */
     bool has_history;     /* the path had a history at the last query */
     uint64_t asked_zxid;  /* the ensemble's zxid at the last query */
-    uint64_t pinned_zxid; /* the state to which this host is pinned; 0: not pinned */
-    bool is_waiting; /* the ensemble has no report of this host that covers the newest change */
+    uint64_t pinned_zxid; /* zxid of the state to which this host is pinned, or 0 */
+    /* this host has not yet reported on the newest change, according to the ensemble */
+    bool is_waiting;
 
     struct report report; /* result of the last round */
     int status;           /* exit status of the last --exec command */
-    /* state.version of the last state, if it must not be tried again; else 0 */
+    /* state.version of the last state if that state must not be tried again, otherwise 0 */
     uint64_t refused_version;
-    uint64_t running_content;  /* state.content of the state that the host runs; 0: unknown */
+    /* hash of the content (state.content) that the host runs; 0 if unknown */
+    uint64_t running_content;
     struct state running;      /* with --back: the last state that worked */
-    bool is_directory;         /* the last state may have children */
-    enum err no_state_printed; /* why there was no state to apply, as last printed */
-    enum err no_copy_printed;  /* why there was no copy, as last printed */
+    bool is_directory;         /* in the last state, the node was a directory or had children */
+    enum err no_state_printed; /* the last printed reason why there was no state to apply */
+    enum err no_copy_printed;  /* the last printed reason why the directory was not copied */
 };
 
 static bool is_missing(enum err err)
@@ -80,7 +82,7 @@ static void report_send(struct rounds *rounds, uint64_t zxid)
     }
 }
 
-/* Records a refusal in the report. Long output is cut to its end, at a line boundary if possible. */
+/* Records a refusal in the report. Of a long output only the end is kept, starting at a line boundary if possible. */
 static void report_refusal(struct rounds *rounds, int status, const uint8_t *text, size_t len)
 {
     struct report *report = &rounds->report;
@@ -116,11 +118,12 @@ static void take_rollout(struct rounds *rounds, const Wire__Answer *answer)
         report->running_zxid = 0; /* The ensemble was restored from an older copy. */
     }
     if (report->running_zxid == 0 && own != NULL) {
-        report->running_zxid = own->running_zxid; /* reported before this process started */
+        /* Use what this host reported before this process started. */
+        report->running_zxid = own->running_zxid;
     }
 }
 
-/* Asks whether the path has a history, and which state this host may take. */
+/* Asks whether the path has a history, and which state this host is allowed to apply. */
 static enum err ask_rollout(struct rounds *rounds)
 {
     struct ctl *ctl = rounds->ctl;
@@ -168,7 +171,8 @@ static void print_no_copy(const struct rounds *rounds, enum err err)
     }
 }
 
-/* Adds a copy of the directory to the state. If no copy is possible, the commands still run, because many need none. */
+/* Adds a copy of the directory to the state. If the directory cannot be copied, the commands run anyway, because many
+ * commands do not use the copy. */
 static enum err add_copy(struct rounds *rounds, struct state *state)
 {
     enum err err =
@@ -216,7 +220,7 @@ static void print_status(const struct rounds *rounds, const struct state *state,
                   rounds->path, state->attr.version, state->zxid, what, status, then);
 }
 
-/* Returns the exit status. If it is not 0, the report is a refusal. */
+/* Runs a command and returns its exit status. If the status is not 0, records a refusal in the report. */
 static int try_command(struct rounds *rounds, const struct state *state, const char *command)
 {
     int status = shell_run(&rounds->shell, command, /* captures */ rounds->has_history);
@@ -233,8 +237,8 @@ static int try_command(struct rounds *rounds, const struct state *state, const c
     return status;
 }
 
-/* Returns true if rounds->running can be used. The state is read from the history again if a restart has lost it, or
- * if a command or a cleaner of /tmp has changed its copy. */
+/* Returns true if rounds->running, the last state that worked, can be used. Reads that state from the history again if
+ * this process has restarted since, or if its copy was changed by a command or by a cleanup of /tmp. */
 static bool find_running(struct rounds *rounds)
 {
     struct state *running = &rounds->running;
@@ -329,7 +333,7 @@ static enum round take_state(struct rounds *rounds, struct state *state)
     return state_export(rounds->ctl, state) ? run_commands(rounds, state) : ROUND_FAILED;
 }
 
-/* Leaves the host at its current state, because `err` prevents it from taking another. */
+/* Handles a round that has no state to apply, for the reason `err`. The host continues to run its current state. */
 static void keep_current_state(struct rounds *rounds, enum err err, uint64_t zxid)
 {
     static const char gone[] = "the node does not exist";
@@ -383,12 +387,12 @@ static enum round run_round(struct rounds *rounds, struct state *state)
     if (has_handled_pin(rounds)) {
         return ROUND_SKIPPED;
     }
-    /* The state includes all changes up to its zxid: these need no further round. */
+    /* The state includes all changes up to its zxid, so only a newer change needs another round. */
     watching->pending = watching->pending && watching->changed_zxid > zxid;
     err = add_copy(rounds, state);
     enum round round = err == ERR_OK ? take_state(rounds, state) : fail(rounds, err);
-    /* Report no refusal after a signal, which may have killed the command too. Otherwise `rollout wait --undo` would
-     * undo a good change. */
+    /* Do not report a refusal after a signal, because the signal may have killed the command too. Such a report would
+     * make `rollout wait --undo` revert a good change. */
     if (round != ROUND_FAILED && !(watching->ctl->interrupted && rounds->report.refused)) {
         report_send(rounds, zxid);
     }
@@ -397,19 +401,19 @@ static enum round run_round(struct rounds *rounds, struct state *state)
 
 /* ---- between rounds ---- */
 
-/* True if a report may become due although the watch delivers no change. This happens when the path gets a history, or
- * when a directory watched without -r changes below its children. */
+/* True if a report may become due although the watch delivers no change. This happens when a history is enabled for the
+ * path. It also happens when a directory is watched without -r and a node deeper than its children changes. */
 static bool needs_polls(const struct rounds *rounds)
 {
     return rounds->report.zxid != 0 &&
            (!rounds->has_history || (rounds->is_directory && !rounds->ctl->given['r']));
 }
 
-/* Sends such a report if it is due. Call it only while no change is pending. */
+/* Sends a report that has become due without a change (see needs_polls). Call this only while no change is pending. */
 static void poll_rollout(struct rounds *rounds)
 {
     struct report *report = &rounds->report;
-    /* Between the last round and this zxid nothing has changed that concerns the commands. */
+    /* No change that concerns the commands was made between the last round and this zxid. */
     uint64_t zxid = client_watch_zxid(rounds->watching->watch);
 
     if (ask_rollout(rounds) != ERR_OK || !rounds->has_history || !rounds->is_waiting ||
@@ -476,7 +480,7 @@ static void wait_for_change(struct rounds *rounds)
     }
 }
 
-/* Waits until changes pause, at most WAIT_FACTOR times debounce_ms. */
+/* Waits until no change has arrived for debounce_ms, but at most WAIT_FACTOR times that long. */
 static void debounce(struct watching *watching, uint64_t debounce_ms)
 {
     while (!watching_is_over(watching)) {
@@ -503,8 +507,8 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
 {
     struct watching *watching = rounds->watching;
     const struct reload_options *options = rounds->options;
-    /* Skip the --splay delay at startup, when the host needs its configuration at once, and before a retry, which has
-     * already waited. */
+    /* Skip the --splay delay in two cases. At startup the host needs its configuration at once. Before a retry, the
+     * delay has already been applied. */
     bool splays = watching->once;
 
     for (;;) {

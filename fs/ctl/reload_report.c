@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps the host's newest report in the ensemble. See reload_report.h.
+ * Sends the host's newest report to the ensemble, and resends it when needed. See reload_report.h.
  *
- * The reporter has a client of its own, because a client that waits for a session cannot read. So the watch continues
- * even if the ensemble refuses the session.
+ * The reporter uses a separate client, because a client cannot read while it waits for a session. This way the watch
+ * continues even if the ensemble refuses the reporter's session.
  *
  * Invariant: at most one report is in flight, so an older one never replaces a newer one.
  */
@@ -91,7 +91,8 @@ static void send_if_due(struct reporter *reporter)
     }
 }
 
-/* The host counts as away until the new session has reported. */
+/* Sends the report again after the session was lost, because the ensemble lists the host as away until the new session
+ * has reported. */
 static void on_state(void *arg, enum client_state state)
 {
     struct reporter *reporter = arg;

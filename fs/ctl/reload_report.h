@@ -27,11 +27,11 @@ struct reporter {
     bool is_due;          /* `report` must be sent, or sent again */
     bool is_sending;
     bool is_closing;
-    uint64_t retry_ms; /* the last pause after a failure; 0: the last report has arrived */
+    uint64_t retry_ms; /* pause after the last failure; 0 if the last report was delivered */
 };
 
-/* Replaces the host's report. Returns at once. The reporter sends it again after a failure, with each new session and
- * once a day. It writes one line to stderr when reports begin to fail. */
+/* Replaces the host's report, without waiting for the ensemble. The reporter resends the report after a failure, in
+ * each new session and once a day. When reports begin to fail, the reporter writes one line to stderr. */
 void reporter_send(struct reporter *reporter, const struct report *report);
 
 /* Waits a moment for a report that is in flight, then ends the session. */

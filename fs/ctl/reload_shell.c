@@ -2,8 +2,8 @@
  *
  * Starts /bin/sh and relays its output. See reload_shell.h.
  *
- * All commands share two pipes that stay open. A command may start a daemon, which inherits them. So the round must not
- * wait for EOF on a pipe, and must not close a pipe, or the daemon would get SIGPIPE.
+ * All commands share two pipes that stay open, because a command may start a daemon that inherits the pipes. Waiting
+ * for EOF on such a pipe would never end, and closing it would send SIGPIPE to the daemon.
  */
 #include "fs/ctl/reload_shell.h"
 
@@ -13,9 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#define STATUS_SIGNALS 128  /* as in the shell: 128 plus the number of the signal */
-#define STATUS_NOT_RUN 127  /* as in the shell: no such program */
-#define DRAIN_READS    256u /* enough for the largest pipe; a daemon may never stop writing */
+#define STATUS_SIGNALS 128 /* as in the shell: 128 plus the number of the signal */
+#define STATUS_NOT_RUN 127 /* as in the shell: no such program */
+/* reads to empty the largest pipe; limited because a daemon may write for ever */
+#define DRAIN_READS 256u
 
 /* ---- output ---- */
 
@@ -34,7 +35,7 @@ static void forward(int to, const uint8_t *bytes, size_t len)
     }
 }
 
-/* False: the pipe is empty. */
+/* Relays the bytes that are available in the pipe. Returns false if the pipe is empty. */
 static bool relay_some(struct shell_relay *relay)
 {
     uint8_t bytes[SHELL_TAIL_BYTES];
@@ -69,7 +70,8 @@ static void drain(struct shell *shell)
     }
 }
 
-/* Returns the descriptor that a command writes to. Without a pipe that is `to` itself, and the tail stays empty. */
+/* Returns the descriptor that a command should write to. If no pipe can be set up, returns `to` itself, and no output
+ * is captured. */
 static int relay_open(struct shell *shell, struct shell_relay *relay, int to)
 {
     if (relay->poll.data != NULL) {
@@ -78,7 +80,7 @@ static int relay_open(struct shell *shell, struct shell_relay *relay, int to)
     if (pipe2(relay->ends, O_CLOEXEC) != 0) {
         return to;
     }
-    /* This makes the reading end non-blocking. */
+    /* uv_poll_init also makes the read end non-blocking. */
     if (uv_poll_init(shell->loop, &relay->poll, relay->ends[0]) != 0) {
         (void)close(relay->ends[0]);
         (void)close(relay->ends[1]);

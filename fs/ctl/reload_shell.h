@@ -23,12 +23,14 @@ struct shell {
     struct shell_relay relays[2];
 };
 
-/* Runs a command to its end, even if a signal asks quorumctl to stop meanwhile. Returns its exit status as a shell
- * does. With `captures` its output passes through pipes; else it inherits the output streams of quorumctl. */
+/* Runs a command to completion, even if a signal asks quorumctl to stop meanwhile. Returns the exit status as a shell
+ * does. If `captures` is set, the command's output is relayed through pipes. Otherwise the command inherits the output
+ * streams of quorumctl. */
 int shell_run(struct shell *shell, const char *command, bool captures);
 
-/* Appends the captured end of the last command's standard output, then that of its standard error. The order between
- * the two pipes is unknown, so the errors come last, where truncation spares them. */
+/* Appends the last bytes of the last command's standard output, followed by the last bytes of its standard error. The
+ * real order between the two streams is unknown. The errors come last so that they survive if the text is cut to its
+ * end. */
 void shell_tail(const struct shell *shell, struct buffer *out);
 
 void shell_done(struct shell *shell);

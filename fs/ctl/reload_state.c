@@ -21,8 +21,8 @@
 #include "fs/ctl/subtree.h"
 
 #define COPY_TRIES 3u
-/* The value of QUORUMFS_DIR if the copy has failed. An empty value would turn "$QUORUMFS_DIR/" into the root of the
- * host. */
+/* The value of QUORUMFS_DIR if the directory could not be copied. With an empty value, "$QUORUMFS_DIR/" would expand to
+ * the host's root directory. */
 #define NO_COPY "/dev/null/no-copy"
 
 /* ---- hashes ---- */
@@ -33,7 +33,7 @@ static uint64_t hash_with(uint64_t hash, const void *bytes, size_t len)
     return XXH3_64bits_withSeed(bytes, len, hash) | 1u;
 }
 
-/* 0: the file cannot be read. */
+/* Extends a hash with the content of a file. Returns 0 if the file cannot be read. */
 static uint64_t hash_with_file(uint64_t hash, const char *path)
 {
     uint8_t bytes[16 * KIB];
@@ -73,7 +73,8 @@ static int by_name(const FTSENT **a, const FTSENT **b)
     return strcmp((*a)->fts_name, (*b)->fts_name);
 }
 
-/* Hashes the names, modes, owners and data of the copy as it is on the disk now. 0: it cannot be read. */
+/* Hashes the names, modes, owners and data of the copy as it is on the disk now. Returns 0 if the copy cannot be
+ * read. */
 static uint64_t hash_of_copy(const struct state *state)
 {
     char *tops[] = {(char *)state->copy.path.data, NULL};
@@ -152,7 +153,8 @@ enum err state_copy(struct ctl *ctl, struct state *state, bool is_past)
     }
     enum err err = is_past ? copy_once(ctl, state, state->zxid) : ERR_BAD_VERSION;
     if (err == ERR_NO_NODE) {
-        err = copy_once(ctl, state, 0); /* An ephemeral directory has no past. */
+        /* The history does not record ephemeral directories, so copy the current state. */
+        err = copy_once(ctl, state, 0);
     }
     for (unsigned i = 0; err == ERR_BAD_VERSION && !is_past && i < COPY_TRIES; i++) {
         err = copy_once(ctl, state, 0);
@@ -169,7 +171,7 @@ bool state_is_intact(const struct state *state)
 
 /* ---- the private file ---- */
 
-/* Writes the data to a new private file in $TMPDIR. False: reported on stderr, and no file is left. */
+/* Writes the data to a new private file in $TMPDIR. On failure, prints an error, leaves no file and returns false. */
 static bool make_file(const struct buffer *data, struct buffer *out_name)
 {
     bool done = false;

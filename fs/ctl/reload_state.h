@@ -8,37 +8,38 @@
 #include "fs/ctl/checkout.h"
 
 struct state {
-    uint64_t zxid; /* the state includes all entries up to this one; 0: nothing was read */
+    uint64_t zxid; /* the state includes all log entries up to this zxid; 0 until it is read */
     Wire__Attr attr;
     struct buffer data;
-    struct buffer file;   /* name of the private file with the data; empty: there is none */
+    struct buffer file;   /* name of the private file with the data; empty if there is none */
     struct checkout copy; /* its path is empty if there is no copy */
     bool copy_failed;
-    /* A hash of all that the commands get. 0: unknown, because the node's children were not copied. */
+    /* A hash of everything that is passed to the commands. It is 0 (unknown) if the node's children were not copied. */
     uint64_t content;
-    /* Like `content`, but also changes if the same content is written again. */
+    /* A hash like `content`, except that it also changes when the same content is written again. */
     uint64_t version;
 };
 
-/* Reads the node at ctl->path as it was after the entry `zxid`; 0: as it is now. *out must be zeroed, and needs
- * state_done also after an error. Errors of node_read. */
+/* Reads the node at ctl->path as it was after the log entry `zxid`, or as it is now if zxid is 0. The caller must zero
+ * *out first, and must call state_done on it even after an error. Fails with the errors of node_read. */
 enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out);
 
-/* Adds a copy of the subtree, if the node is a directory. With `is_past` the copy is read from the history at
- * state->zxid. Otherwise it succeeds only if nothing changes meanwhile. Returns the errors of checkout_make, and sets
- * copy_failed after an error. */
+/* Adds a copy of the subtree to the state, if the node is a directory. If `is_past` is set, the copy is read from the
+ * history at state->zxid. Otherwise the current subtree is copied, which succeeds only if nothing changes during the
+ * copy. On failure, sets copy_failed and returns the error of checkout_make. */
 enum err state_copy(struct ctl *ctl, struct state *state, bool is_past);
 
 /* True if the state holds all that the commands need, and nobody has changed its copy. */
 bool state_is_intact(const struct state *state);
 
-/* Writes the private file and sets the environment variables. False: reported on stderr. */
+/* Writes the private file and sets the environment variables. On failure, prints an error and returns false. */
 bool state_export(const struct ctl *ctl, struct state *state);
 
-/* Removes the private file. */
+/* Removes the private file that state_export has written. */
 void state_unexport(struct state *state);
 
-/* Appends the output of a command, with the watched path in place of the names of the private files. */
+/* Appends a command's output to `out`. Wherever the output names one of the private files, that name is replaced by the
+ * watched path. */
 void state_rewrite_paths(const struct ctl *ctl, const struct state *state, const uint8_t *output,
                          size_t len, struct buffer *out);
 

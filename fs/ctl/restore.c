@@ -52,8 +52,8 @@ static size_t parent_len(const struct ctl *ctl)
     return slash != path ? (size_t)(slash - path) : 1;
 }
 
-/* Finds the nearest directory with a history setting at or above the first `len` bytes of the target's path. *out is 0
- * if there is none. */
+/* Finds the nearest directory that has a history setting. The search starts at the path made of the first `len` bytes
+ * of the target's path, and goes upwards. Sets *out to 0 if there is no such directory. */
 static enum err find_setting(struct ctl *ctl, size_t len, uint64_t *out)
 {
     Wire__Answer *answer = NULL;
@@ -63,7 +63,7 @@ static enum err find_setting(struct ctl *ctl, size_t len, uint64_t *out)
     return err == ERR_NO_HISTORY || err == ERR_OLD_REPLICAS ? ERR_OK : err;
 }
 
-/* Checks the target as far as possible in advance, and sets restore->parent. */
+/* Checks everything about the target that can be checked before the copy, and sets restore->parent. */
 static enum ctl_exit check_target(struct restore *restore)
 {
     struct ctl *ctl = restore->ctl;
@@ -92,7 +92,8 @@ static enum ctl_exit check_target(struct restore *restore)
     return err == ERR_NO_NODE ? CTL_OK : ctl_end(ctl, restore->to, err);
 }
 
-/* Finds the nearest directory with a quota at or above a directory. *out is 0, the root, if there is none. */
+/* Finds the nearest directory with a quota, starting at `directory` and going upwards. If there is none, sets *out to
+ * 0, which is the root. */
 static enum err find_quota(struct ctl *ctl, uint64_t directory, uint64_t *out)
 {
     Wire__Answer *answer = NULL;
@@ -102,9 +103,9 @@ static enum err find_quota(struct ctl *ctl, uint64_t directory, uint64_t *out)
     return err;
 }
 
-/* Chooses the parent of the staging directory: the nearest directory above the target with a quota or a history
- * setting, or else the root. A rename cannot cross such a border. If ZooKeeper quotas exist, the target's parent is
- * chosen, because they count by path. */
+/* Chooses the parent of the staging directory. A rename cannot enter or leave a directory that has a quota or a history
+ * setting. So the parent is the target's nearest ancestor with one of these, or else the root. If ZooKeeper quotas
+ * exist, the target's own parent is chosen, because those quotas count nodes by path. */
 static enum err choose_directory(const struct restore *restore, uint64_t *out)
 {
     static const char limits[] = "/zookeeper/quota";

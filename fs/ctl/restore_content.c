@@ -25,8 +25,9 @@ struct content {
     size_t index;
     struct plan_node *node;
     const struct subtree_node *past;
-    const struct subtree_node *today; /* NULL: the plan creates the node */
-    bool loses_privileges;            /* a part has cleared set-user-ID and capabilities */
+    const struct subtree_node *today; /* NULL if the plan creates the node */
+    /* an operation of the plan has cleared set-user-ID and capabilities */
+    bool loses_privileges;
 };
 
 static bool is_new(const struct content *content)
@@ -59,7 +60,7 @@ static void add_setattr(const struct content *content, Wire__SetattrOp *op)
 
 /* ---- new nodes ---- */
 
-/* Sets owner and mode of a new node in the model, as a replica will. */
+/* Sets the owner and mode of a new node in the plan's model to the values that the replicas will assign. */
 static void predict_rights(const struct plan *plan, const struct subtree_node *past,
                            struct plan_node *node)
 {
@@ -88,7 +89,8 @@ void plan_create(struct plan *plan, size_t index)
     struct plan_node *node = &plan->nodes[index];
     const struct subtree_node *past = &plan->past->nodes[node->past];
     const Wire__Attr *attr = &past->attr;
-    /* A mount would show a new plain node without data as a directory, so it is created as a file. */
+    /* A mount would show a new KIND_PLAIN node without data as a directory. An empty file is therefore created as
+     * KIND_FILE. */
     bool is_empty_file =
         attr->kind == WIRE__KIND__KIND_PLAIN && !subtree_is_dir(past) && attr->data_bytes == 0;
     const char *target = past->target != NULL ? past->target : "";
@@ -119,8 +121,8 @@ void plan_create(struct plan *plan, size_t index)
 
 /* ---- data ---- */
 
-/* True if the node already has its past data. Reads both versions only if size and version do not decide. A file that
- * the user may not read counts as different. */
+/* True if the node already has its past data. Reads and compares the data only if the sizes and versions leave the
+ * answer open. A file that the user may not read is treated as different. */
 static bool has_past_data(const struct content *content)
 {
     struct plan *plan = content->plan;
@@ -212,7 +214,7 @@ static bool begins_with(ProtobufCBinaryData name, const char *text)
     return name.len >= strlen(text) && memcmp(name.data, text, strlen(text)) == 0;
 }
 
-/* Sets an attribute, or removes it if `value` is NULL. Returns false if the user cannot. */
+/* Sets an attribute, or removes it if `value` is NULL. Returns false if the user is not permitted to do so. */
 static bool add_xattr(const struct content *content, ProtobufCBinaryData name,
                       const ProtobufCBinaryData *value)
 {
@@ -234,15 +236,17 @@ static bool add_xattr(const struct content *content, ProtobufCBinaryData name,
     return true;
 }
 
-/* True if an earlier part has removed this attribute, the file capabilities, as a side effect. */
+/* True if this attribute holds the file capabilities and an earlier operation of the plan has cleared them as a side
+ * effect. */
 static bool is_cleared(const struct content *content, const Wire__Xattr *xattr)
 {
     return content->loses_privileges && xattr->name.len == strlen(CAPABILITY) &&
            begins_with(xattr->name, CAPABILITY);
 }
 
-/* Returns true if an attribute changes. `today` is NULL for a new node. An access ACL may remove the user's write
- * permission, so it must be set after the `user.` attributes. Therefore the sorted names are processed in reverse. */
+/* Adds the operations that restore the extended attributes. Returns true if any attribute changes. `today` is NULL for
+ * a new node. The sorted names are processed in reverse, so that an access ACL is set after the `user.` attributes. The
+ * ACL may remove the write permission that setting those attributes needs. */
 static bool add_xattrs(const struct content *content, const Wire__Answer *past,
                        const Wire__Answer *today)
 {
@@ -305,7 +309,7 @@ static void restore_xattrs(const struct content *content)
     if (err == ERR_OK && today != NULL && !subtree_has_same_acl(past, today)) {
         restore_zookeeper_acl(content, past);
     }
-    /* A user may restore the mode of a node of their own that they cannot read today. */
+    /* The owner of a node may restore its mode even if the current mode does not let the owner read the node. */
     if (err == ERR_ACCESS && past != NULL && is_own(content)) {
         err = ERR_OK;
         (void)add_xattrs(content, past, NULL);

@@ -17,19 +17,20 @@
 #include "common/omap.h"
 #include "fs/ctl/node.h"
 
-#define BATCH_PARTS      400u /* changes in one transaction: about 10 ms */
-#define BATCH_BYTES      (512u * KIB)
-#define SHORT_BYTES      (64u * KIB) /* longer data has requests of its own */
-#define TRANSACTIONS_MAX 4u          /* transactions in flight */
-#define PAGE_MAX         1000u       /* children that are read at once */
-#define STAGE            1u          /* only one stage is used at a time */
+#define BATCH_PARTS 400u /* operations in one transaction; this many take about 10 ms */
+#define BATCH_BYTES (512u * KIB)
+/* longer data is written by separate requests, not in a batch */
+#define SHORT_BYTES      (64u * KIB)
+#define TRANSACTIONS_MAX 4u    /* transactions in flight */
+#define PAGE_MAX         1000u /* children that are read at once */
+#define STAGE            1u    /* id of the stage for long data; one id is enough */
 
 static const struct tree_identity everything = {.trusted = true};
 
 /* A directory whose children are still to be made. */
 struct dir {
     uint64_t saved; /* inode number in the snapshot */
-    uint64_t made;  /* inode number in the ensemble; known when its transaction is done */
+    uint64_t made;  /* inode number in the ensemble; set when the create is answered */
     uint64_t parent;
     size_t name; /* offset in `names` */
     size_t name_len;
@@ -37,8 +38,9 @@ struct dir {
 
 /* A new node whose inode number is needed later. */
 struct wanted_inode {
-    size_t part; /* the part of the transaction that creates the node */
-    /* true: `what` is an index into `dirs`; false: the snapshot's inode number of a hard-linked file */
+    size_t part; /* index of the operation that creates the node in its transaction */
+    /* If true, `what` is an index into `dirs`. If false, `what` is the inode number that a hard-linked file has in the
+     * snapshot. */
     bool is_dir;
     uint64_t what;
 };
@@ -46,7 +48,7 @@ struct wanted_inode {
 /* A transaction in flight. */
 struct transaction {
     struct work *work;
-    struct call *call;    /* NULL: it has ended */
+    struct call *call;    /* NULL once the call has ended */
     struct buffer wanted; /* array of struct wanted_inode */
 };
 
@@ -55,7 +57,7 @@ struct work {
     struct transaction transactions[TRANSACTIONS_MAX];
     size_t in_flight;
     enum err failed;      /* the first error of a transaction */
-    struct buffer packed; /* the next transaction */
+    struct buffer packed; /* the operations of the next transaction */
     size_t parts;
     struct buffer wanted; /* array of struct wanted_inode */
     struct buffer dirs;   /* array of struct dir */
@@ -186,7 +188,7 @@ static enum err add(struct work *work, Wire__Part *part)
     return ERR_OK;
 }
 
-/* Call only between two nodes. */
+/* Sends the batch if it is full. Do not call this between two operations on the same node. */
 static enum err flush_if_full(struct work *work)
 {
     return work->parts >= BATCH_PARTS || work->packed.len >= BATCH_BYTES ? flush(work) : ERR_OK;
@@ -245,8 +247,8 @@ static enum err restore_metadata(struct work *work, uint64_t saved, Wire__Addres
 
 /* ---- data ---- */
 
-/* Writes data that is too long for a batch. Data above the limit of a request is staged in parts and then published
- * atomically. */
+/* Writes data that is too long for a batch. If the data does not even fit in one request, it is uploaded in parts and
+ * then made visible atomically. */
 static enum err write_long(struct work *work, const struct node_attr *attr, Wire__Address *at)
 {
     struct ctl *ctl = work->copy->ctl;
@@ -274,8 +276,9 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
 
 /* ---- nodes ---- */
 
-/* Reads the ZooKeeper ACL. A node whose mode applies to ZooKeeper clients gets none: an open ACL would let them all in.
- * Any other open ACL is sent explicitly; otherwise the replica would apply its default. */
+/* Reads a node's ZooKeeper ACL. If the node's mode applies to ZooKeeper clients, the copy gets no ACL, because an open
+ * ACL would admit every client. For other nodes even an open ACL is sent explicitly, because the replica would
+ * otherwise apply its default ACL. */
 static enum err read_acl(struct work *work, const struct tree_address *from)
 {
     struct node_attr attr;
@@ -326,7 +329,7 @@ static enum err add_create(struct work *work, const struct node_attr *attr, Wire
     return err == ERR_OK && is_long ? write_long(work, attr, at) : err;
 }
 
-/* Asks for the inode number of the node that the next part creates. */
+/* Arranges to record the inode number of the node that the next operation of the batch creates. */
 static enum err want_inode(struct work *work, bool is_dir, uint64_t what)
 {
     const struct wanted_inode node = {.part = work->parts, .is_dir = is_dir, .what = what};
@@ -398,7 +401,7 @@ struct child {
 
 struct page {
     struct buffer children; /* array of struct child */
-    uint64_t cookie;        /* of the last child */
+    uint64_t cookie;        /* listing cookie of the last child */
     struct buffer names;
     enum err err;
 };
@@ -458,8 +461,8 @@ static enum err make_children(struct work *work, const struct dir *dir)
     return err;
 }
 
-/* A quota is first set without limits, so that usage is counted as nodes arrive and nothing is refused. Counting at the
- * end would take too long. */
+/* Sets a directory's quota. Each quota is first set without limits, so that its usage is counted as the nodes are
+ * created and no node is refused. Counting the whole subtree at the end would take too long. */
 static enum err set_quota(struct work *work, uint64_t made, const struct tree_quota *quota)
 {
     enum err err = drain(work);
@@ -477,7 +480,7 @@ static enum err fill_dir(struct work *work, size_t i)
     static const struct tree_quota open = {.nodes_max = UINT64_MAX, .bytes_max = UINT64_MAX};
     struct tree_quota quota;
     enum err err = dir_at(work, i)->made == 0 ? drain(work) : ERR_OK;
-    /* Copy it: the list of directories may be reallocated. */
+    /* Copy the entry, because the list of directories may be reallocated. */
     const struct dir dir = *dir_at(work, i);
 
     if (err == ERR_OK && has_own_quota(work, dir.saved, &quota)) {
@@ -511,7 +514,7 @@ static bool add_session_id(void *arg, const struct tree_session *session)
     return buffer_append_be64(&work->data, session->id) == ERR_OK;
 }
 
-/* True if any session in the snapshot has locks. Saves a slow lookup for each node if none has. */
+/* True if any session in the snapshot holds locks. If none does, the copy can skip a slow lookup for each node. */
 static bool has_locks(struct work *work)
 {
     bool is_any = false;

@@ -11,7 +11,7 @@
 struct restore_copy_counts {
     uint64_t nodes; /* nodes created */
     uint64_t bytes; /* total data of the nodes created */
-    /* Skipped because they belong to sessions that are gone. */
+    /* These count what was not restored because it belonged to sessions of the snapshot, which no longer exist. */
     uint64_t ephemerals; /* ephemeral nodes, skipped with their subtrees */
     uint64_t locked;     /* nodes that were created without their locks */
 };

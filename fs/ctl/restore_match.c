@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Matches past names with today's nodes in four passes; see restore_match.h. Directories come first, because a name is
- * looked up in the node that matches its parent, not by its path. The top nodes of the two subtrees match only each
- * other, because nothing outside them may change.
+ * Matches past names with current nodes in four passes; see restore_match.h. Directories are matched first, because a
+ * name is not looked up by its path but in the directory that was matched with its parent. The roots of the two
+ * subtrees match only each other, because nothing outside the subtrees may change.
  */
 #include "fs/ctl/restore_match.h"
 
@@ -16,11 +16,13 @@ struct matching {
     const struct subtree *today;
     const struct restore_user *user;
     struct restore_match *matches;
-    size_t *namesakes;      /* for each past name: index of the node that has this name today */
-    bool *is_used;          /* for each node of today */
-    struct omap *today_ino; /* be64(ino) be64(index) of today's nodes, without the top */
-    struct omap *past_ino;  /* like today_ino, for the past nodes */
-    struct omap *firsts;    /* be64(ino) be64(index) of the first matched name of each past node */
+    size_t *namesakes; /* for each past name: index of the node that has this name today */
+    bool *is_used;     /* for each current node: whether a past node is matched to it */
+    /* keys are be64(ino) be64(index), for all current nodes except the subtree's root */
+    struct omap *today_ino;
+    struct omap *past_ino; /* like today_ino, for the past nodes */
+    /* keys are be64(ino) be64(index), for the first matched name of each past node */
+    struct omap *firsts;
 };
 
 /* ---- indexes by inode number ---- */
@@ -34,7 +36,7 @@ static enum err index_add(struct omap *map, uint64_t ino, size_t index)
     return omap_put(map, key, sizeof key, "", 0);
 }
 
-/* Returns the lowest index of the node that is at least `from`, or SUBTREE_NONE. */
+/* Returns the lowest index that is stored for `ino` and is at least `from`, or SUBTREE_NONE. */
 static size_t index_find(const struct omap *map, uint64_t ino, size_t from)
 {
     uint8_t key[16];
@@ -77,7 +79,8 @@ static size_t find_moved(const struct matching *matching, size_t index)
     return found;
 }
 
-/* True if today's node can be changed into the past one. Symlink targets and device numbers cannot be changed. */
+/* True if the current node can be changed in place to match the past node. Symlink targets and device numbers cannot be
+ * changed. */
 static bool is_alike(const struct subtree_node *past, const struct subtree_node *today)
 {
     Wire__Kind kind = past->attr.kind;
@@ -92,7 +95,7 @@ static bool is_alike(const struct subtree_node *past, const struct subtree_node 
            (may_have_children(today) || past->attr.children == 0);
 }
 
-/* True if today's node has only names that the past node had. */
+/* True if every name (hard link) of the current node was also a name of the past node. */
 static bool has_no_other_names(const struct matching *matching, size_t index,
                                const Wire__Attr *today)
 {
@@ -108,7 +111,7 @@ static bool has_no_other_names(const struct matching *matching, size_t index,
     return today->links <= 1 || shared == today->links;
 }
 
-/* True if the node that has the past name today can be reused instead of the original node. */
+/* True if the node that currently has the past node's name can be reused in place of the original node. */
 static bool is_substitute(const struct matching *matching, size_t index)
 {
     const struct restore_user *user = matching->user;
@@ -119,7 +122,8 @@ static bool is_substitute(const struct matching *matching, size_t index)
         return false;
     }
     const struct subtree_node *today = &matching->today->nodes[namesake];
-    /* A non-root user cannot chown, so a file of theirs that now has another owner must be created anew. */
+    /* Only root can chown. For any other user, a file that was theirs and now has another owner must be created
+     * anew. */
     bool is_foreign = !user->is_root && !subtree_is_dir(past) && past->attr.uid == user->uid &&
                       today->attr.uid != user->uid;
     bool is_needed_elsewhere = index != 0 && may_have_children(today) &&

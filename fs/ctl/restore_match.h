@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Matches each name of a past subtree with the current node that the restore will reuse for it. A node that still
- * exists is reused, wherever it is now. Otherwise the node that now has the name is reused, if it is of the same kind.
- * So a restore preserves watches, locks and open files where it can. Pure.
+ * Matches each name of a past subtree with the current node that the restore will reuse for it. If the past node still
+ * exists, it is reused, even if it has moved. Otherwise the node that now has the name is reused, if it is of the same
+ * kind. Reusing nodes preserves their watches, locks and open files. This module does no I/O.
  */
 #pragma once
 
 #include "fs/ctl/subtree.h"
 
 struct restore_match {
-    size_t today; /* index among today's nodes; SUBTREE_NONE: the name must be created */
-    /* Index of the primary name among the node's hard links, which may be this name. The primary name either is matched
-     * with an existing node or is created before the other links. */
+    size_t today; /* index of the current node to reuse; SUBTREE_NONE if one must be created */
+    /* Index of the node's primary name, which may be this name itself. Of a node's hard links, the primary name is the
+     * one that is matched with an existing node or, failing that, is created first. */
     size_t first;
-    bool is_skipped; /* this name or an ancestor is taken by an unrecorded node (subtree.h) */
+    /* a node that the history does not record (subtree.h) occupies this name or an ancestor's name */
+    bool is_skipped;
 };
 
 /* The user who restores. */
@@ -23,11 +24,12 @@ struct restore_user {
     uint32_t gid;
 };
 
-/* Fills `out`, which has an element for each past node. No node of today is used twice. ERR_MEMORY. */
+/* Matches past nodes to current nodes. `out` has one element for each past node. No current node is matched twice.
+ * Fails with ERR_MEMORY. */
 enum err restore_match(const struct subtree *past, const struct subtree *today,
                        const struct restore_user *user, struct restore_match *out);
 
-/* Looks in today's directory `dir` for a child with the same name as `past`. Sets *out to its index, or to
- * SUBTREE_NONE. ERR_MEMORY. */
+/* Looks in the current directory node `dir` for a child with the same name as `past`. Sets *out to the child's index,
+ * or to SUBTREE_NONE. Fails with ERR_MEMORY. */
 enum err restore_match_child(const struct subtree *today, size_t dir,
                              const struct subtree_node *past, size_t *out);

@@ -24,11 +24,11 @@ struct restore {
     struct buffer from; /* the path in the past */
     struct moment moment;
     bool is_dry_run;
-    const struct restore_request *request; /* NULL: run as `quorumctl restore` */
+    const struct restore_request *request; /* NULL if the user ran `quorumctl restore` */
     struct subtree past;
     struct subtree today;
     struct plan plan;
-    uint64_t zxid; /* zxid of the transaction; 0: none was applied */
+    uint64_t zxid; /* zxid of the transaction, or 0 if none was applied */
 };
 
 /* ---- unseen directories ----
@@ -38,11 +38,12 @@ struct restore {
  * missing from the past subtree because it had another path at that time; the journal has that path.
  */
 
-/* Follows the renames of a path back to the moment, and looks it up there. */
+/* Follows the renames of a path back to `zxid`, and sets *out if the history has no node at the old path at that
+ * zxid. */
 static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool *out)
 {
     struct journal journal = {.ctl = ctl, .scope = path};
-    size_t later = 0; /* changes after the moment */
+    size_t later = 0; /* number of changes after `zxid` */
     enum err err = ERR_OK;
 
     while (err == ERR_OK && later == journal.count && !journal.is_complete) {
@@ -60,7 +61,8 @@ static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool
     return *out || err == ERR_ACCESS ? ERR_OK : err;
 }
 
-/* Marks today's unseen directories, and all that they contain, as unrecorded. Both subtrees have the same top. */
+/* Marks each current directory that is "unseen" (see above) as unrecorded, together with everything in it. Both
+ * subtrees have the same root. */
 static enum err mark_unseen(const struct subtree *past, struct subtree *today)
 {
     /* the inode numbers of the past nodes that may be directories today */
@@ -99,7 +101,7 @@ struct row {
     const char *why;
 };
 
-/* A name that is removed comes before the name that takes its place. */
+/* Orders the rows by path. For the same path, the removed node comes before the node that replaces it. */
 static int compare_rows(const void *a, const void *b)
 {
     const struct row *left = a;
@@ -277,7 +279,8 @@ static bool is_in_place(const struct restore *restore)
     return strcmp(restore->today.top, restore->past.top) == 0;
 }
 
-/* Checks the target against today's subtree, and gets the directory above it. False: reported on stderr. */
+/* Checks the target against the current subtree, and gets the attributes of its parent directory. On failure, prints an
+ * error and returns false. */
 static bool check_target(const struct restore *restore, Wire__Attr *out_above)
 {
     struct ctl *ctl = restore->ctl;
@@ -294,7 +297,8 @@ static bool check_target(const struct restore *restore, Wire__Attr *out_above)
         out_above->kind != WIRE__KIND__KIND_PLAIN) {
         err = ERR_NOT_DIR;
     } else if (restore->today.count != 0 && err == ERR_ACCESS) {
-        err = ERR_OK; /* The client's key is confined to the top, so it cannot read the parent. */
+        /* The client's key is confined to the restored directory, so it cannot read the parent. */
+        err = ERR_OK;
     }
     if (err == ERR_NO_NODE) {
         (void)ctl_fail_because(ctl, restore->to, err,

@@ -9,16 +9,16 @@
 /* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run) and -r (replace). */
 enum ctl_exit restore_past(struct ctl *ctl);
 
-/* A restore that another command makes. */
+/* The parameters of a restore that another quorumctl command performs. */
 struct restore_request {
-    const char *path;    /* in the tree */
+    const char *path;    /* path in the tree */
     uint64_t at_zxid;    /* the state to restore */
     const char *program; /* the history shows this as the writer */
-    /* Called each time that today's state has been read. False: nothing is restored. */
+    /* Called after each read of the current state. If it returns false, nothing is restored. */
     bool (*may_restore)(struct ctl *ctl, void *arg);
     void *arg;
-    uint64_t zxid; /* result: zxid of the transaction; 0: none was applied */
+    uint64_t zxid; /* set to the zxid of the transaction, or to 0 if none was applied */
 };
 
-/* Restores a path in place, over the open session. Prints nothing but errors. */
+/* Restores a path in place, using the session that is already open. Prints only errors. */
 enum ctl_exit restore_past_path(struct ctl *ctl, struct restore_request *request);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plans the changes of names for a restore. See restore_plan.h. The transaction has these steps:
+ * Plans the creates, renames and removes of a restore. See restore_plan.h. The transaction has these steps:
  *
- *   1. Remove the nodes that are not needed, so that they leave room in a quota.
- *   2. Put each past name in place, parents first. So a directory never moves into itself. A node that is in the way
- *      gets a temporary name in its directory.
+ *   1. Remove the nodes that are not needed. This comes first in order to free room in a quota.
+ *   2. Put each past name in place. Parents come first, so that a directory never moves into itself. If another node
+ *      occupies the name, that node gets a temporary name in its directory.
  *   3. Remove the directories that step 2 has emptied.
- *   4. Restore contents, children first. So a directory loses write permission only after all changes in it.
+ *   4. Restore contents. Children come first, so that a directory loses write permission only after all changes in it.
  */
 #include "fs/ctl/restore_plan.h"
 
@@ -172,8 +172,8 @@ static void mark_kept(struct plan *plan)
     }
 }
 
-/* Removes the unneeded nodes, children first. They are never moved to another directory, so today's order is still
- * valid. */
+/* Removes the unneeded nodes, children first. The plan never moves such a node to another directory, so the order of
+ * plan->today still has parents before children. */
 static void remove_unneeded(struct plan *plan)
 {
     mark_kept(plan);
@@ -191,8 +191,8 @@ static void remove_unneeded(struct plan *plan)
     }
 }
 
-/* Describes the fate of a node that did not exist in the past. If a directory stays, this undoes any change of its mode
- * by plan_permit. */
+/* Tells the user what happens to a node that did not exist in the past. If the node is a directory that is not removed,
+ * also undoes any change that plan_permit made to its mode. */
 static void finish_unneeded(struct plan *plan, size_t index)
 {
     const struct plan_node *node = &plan->nodes[index];
@@ -235,8 +235,8 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
                   .no_replace = true));
 }
 
-/* Finds the node that currently has the past name in the directory `parent`. Only an existing node that the plan has
- * not moved can have it. */
+/* Finds the node in the directory `parent` that now occupies the name of the past node. Only a node that exists
+ * already, and that the plan has not moved, can occupy the name. */
 static size_t find_occupant(struct plan *plan, size_t past, size_t parent)
 {
     const struct subtree_node *wanted = &plan->past->nodes[past];
@@ -286,7 +286,7 @@ static void place(struct plan *plan, size_t past)
     size_t node = plan->node_of[past];
 
     if (past != 0 && parent == SUBTREE_NONE) {
-        return; /* The directory is skipped. */
+        return; /* The parent directory is not restored, so skip this name too. */
     }
     size_t occupant = find_occupant(plan, past, parent);
     if (plan->matches[past].is_skipped) {

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl rm: removes a node, with -r its whole subtree, children first.
+ * quorumctl rm: removes a node or, with -r, its whole subtree, children first.
  *
- * The replicas remove a batch of nodes with each entry. Below FEATURE_SUBTREES the command lists the subtree itself and
- * pipelines the removes of each directory, so that they do not each wait for a disk flush.
+ * Normally the replicas remove the subtree, one batch of nodes for each log entry. If their feature level is below
+ * FEATURE_SUBTREES, this command lists the subtree and removes each node itself. It pipelines the requests for each
+ * directory, so that they do not each wait for a disk flush.
  */
 #include "common/limits.h"
 #include "common/version.h"
@@ -78,7 +79,8 @@ static enum err remove_children(struct removal *removal, struct buffer *path, un
     enum err err = list_read(removal->pipeline.ctl, AT_PATH(path->data, path->len), &list);
 
     if (err == ERR_NOT_DIR || err == ERR_NO_NODE) {
-        err = ERR_OK; /* It is a file, or others have removed it: there are no children. */
+        /* The node is a file or was removed by another client, so it has no children. */
+        err = ERR_OK;
     }
     for (size_t i = 0; err == ERR_OK && removal->pipeline.err == ERR_OK && i < list.count; i++) {
         err = remove_child(removal, path, list.entries[i], depth);
@@ -100,7 +102,8 @@ static enum err remove_singly(struct removal *removal, Wire__Request *remove)
     bool is_root = path->len == 1;
     enum err err = ctl->given['r'] ? remove_children(removal, path, 0) : ERR_OK;
 
-    if (err == ERR_OK && !(is_root && ctl->given['r'])) { /* The root itself stays. */
+    /* `rm -r /` removes only the root's children. */
+    if (err == ERR_OK && !(is_root && ctl->given['r'])) {
         remove->op->remove->at = AT_PATH(path->data, path->len);
         err = ctl_ask(ctl, remove, NULL);
         removal->pipeline.done += err == ERR_OK ? 1 : 0;

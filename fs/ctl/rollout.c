@@ -2,7 +2,7 @@
  *
  * quorumctl rollout: shows which hosts run the newest change, waits for them, and pins hosts (docs/rollout.md).
  *
- * Reports cause no events, so `wait` polls.
+ * `wait` polls, because the ensemble sends no event when a host reports.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -13,8 +13,8 @@
 #include "fs/ctl/rollout_table.h"
 
 #define WAIT_S_MAX      (366u * 86400u)
-#define PAGES_PER_PAUSE 4u /* a long table is read less often */
-#define UNDO            1  /* an option without a letter */
+#define PAGES_PER_PAUSE 4u /* the pause between polls grows with the number of pages in the table */
+#define UNDO            1  /* id of --undo, which has no short option */
 
 /* The number of hosts that must have a change. */
 struct goal {
@@ -32,8 +32,8 @@ static bool is_enough(const Wire__Rollout *row, const struct goal *goal)
     return row->applied * 100 >= goal->percent * (row->applied + row->waiting);
 }
 
-/* Finds the newest change among all paths, and returns the number of hosts that have applied it. A path does not count
- * if all its hosts are away. */
+/* Finds the newest change among all paths, and returns the number of hosts that have applied it. A path is ignored if
+ * all its hosts have the state "away". */
 static uint64_t hosts_with_newest(const struct rollout_table *table)
 {
     uint64_t zxid = 0;
@@ -50,7 +50,8 @@ static uint64_t hosts_with_newest(const struct rollout_table *table)
     return count;
 }
 
-/* Returns the exit status. Success needs at least one host that has applied the change, even if no host is waiting. */
+/* Returns the exit status. Success requires that at least one host has applied the change, even if no host is still
+ * waiting for it. */
 static enum ctl_exit verdict(const struct rollout_table *table, const struct goal *goal)
 {
     bool is_done = hosts_with_newest(table) >= (goal->hosts != 0 ? goal->hosts : 1);
@@ -64,7 +65,8 @@ static enum ctl_exit verdict(const struct rollout_table *table, const struct goa
     return is_done ? CTL_OK : CTL_INCOMPLETE;
 }
 
-/* If no host can take the change, prints the remedy, which the table does not show, and returns true. */
+/* If no host can apply the change, prints a hint on how to fix that, and returns true. The table would not show the
+ * cause. */
 static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *table)
 {
     const char *why = "no host runs 'quorumctl watch --exec' on this path or below it; "
@@ -111,7 +113,8 @@ static bool parse_goal(const struct ctl *ctl, struct goal *out)
     return false;
 }
 
-/* Connects, and catches up with the leader: the change may have been made through another replica a moment ago. */
+/* Connects, and waits until the replica has caught up with the leader. The change may have been made through another
+ * replica a moment ago. */
 static bool open_synced(struct ctl *ctl, const char *argument, bool session)
 {
     if (!ctl_open(ctl, argument, session)) {
@@ -131,8 +134,8 @@ static ProtobufCBinaryData variable(const char *name)
     return wire_bytes(value, value != NULL ? strlen(value) : 0);
 }
 
-/* Reads the table. If a `watch --exec` runs this command, that watch is left out, because it reports only after the
- * command has ended. */
+/* Reads the table. If this command was started by a `watch --exec`, the table omits that watch, because the watch can
+ * report only after this command has ended. */
 static enum err read_table(struct ctl *ctl, struct rollout_table *table)
 {
     return rollout_table_read(
@@ -163,7 +166,8 @@ static enum err poll_table(struct ctl *ctl, const struct goal *goal, uint64_t un
     }
 }
 
-/* Prints the table, and undoes the refused changes if asked to. `begin_zxid`: the state at which the wait began. */
+/* Prints the table, and undoes the refused changes if --undo was given. `begin_zxid` is the ensemble's zxid when the
+ * wait began. */
 static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
                             const struct goal *goal, uint64_t begin_zxid)
 {
@@ -221,8 +225,8 @@ static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
 
 /* ---- only and all ---- */
 
-/* A path may be pinned before it exists. But if the path is mistyped, all hosts take a change that was meant for a
- * few. */
+/* Warns if the path does not exist. Pinning such a path is allowed. But if the path is a typing error, all hosts will
+ * apply a change that was meant for only a few. */
 static void warn_if_missing(struct ctl *ctl)
 {
     if (ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL) == ERR_NO_NODE) {
@@ -250,7 +254,7 @@ static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryD
     if (err == ERR_OK) {
         warn_if_missing(ctl);
     }
-    /* The change is made even if the caller may not read its result. */
+    /* Ignore a failure to read the table. The change was made, even if the user is not allowed to read the result. */
     bool is_read = err == ERR_OK && read_table(ctl, &table) == ERR_OK;
     if (is_read && ctl->json) {
         ctl_json_print(rollout_json(&table));

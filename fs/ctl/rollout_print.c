@@ -8,7 +8,7 @@
 #include "fs/ctl/rollout_table.h"
 
 #define REFUSALS_SHOWN 10u /* without --long */
-#define COLUMN_MAX     48  /* a longer name pushes the rest of its line to the right */
+#define COLUMN_MAX     48  /* maximum column width; a longer name shifts the rest of its line */
 
 static const char *state_name(Wire__HostState state)
 {
@@ -28,7 +28,7 @@ static int wider(int width, ProtobufCBinaryData name)
     return name.len <= COLUMN_MAX && (int)name.len > width ? (int)name.len : width;
 }
 
-/* Prints a name as one word, padded to `width`. A name that the caller may not see is empty. */
+/* Prints a name as one word, padded to `width`. The name is empty if the user is not allowed to see it. */
 static void print_word(ProtobufCBinaryData name, int width)
 {
     struct buffer text = {0};
@@ -120,7 +120,7 @@ static void print_refusal(const Wire__HostReport *report, const Wire__Rollout *r
     print_word(report->path, 0);
     (void)printf(" at zxid %" PRIu64,
                  report->state == WIRE__HOST_STATE__HOST_REFUSED ? row->zxid : report->zxid);
-    if (report->exit_status != 0) { /* 0: no command ran */
+    if (report->exit_status != 0) { /* The exit status is 0 if no command ran. */
         (void)printf(" (exit status %d)", report->exit_status);
     }
     if (report->running_zxid != 0) {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads and adds up the pages of a RolloutRead.
+ * Reads the pages of a RolloutRead and merges them into one table.
  *
- * Invariant: a host counts as applied or refused only if it has the newest change that any page has seen. A path may
- * change between two pages.
+ * Invariant: a host is counted as "applied" or "refused" only if its report covers the newest change on any page. The
+ * pages can disagree, because a path may change between the reads of two pages.
  */
 #include "fs/ctl/rollout_table.h"
 
@@ -52,7 +52,7 @@ static enum err collect(struct rollout_table *table)
     return ERR_OK;
 }
 
-/* Adds up two rows of one path, and returns the one that has the sums. */
+/* Merges two rows of the same path by adding up their counts. Returns the row that holds the sums. */
 static Wire__Rollout *add_rows(Wire__Rollout *a, Wire__Rollout *b)
 {
     Wire__Rollout *sum = b->zxid > a->zxid ? b : a;

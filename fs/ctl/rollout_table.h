@@ -12,20 +12,21 @@ struct rollout_table {
     Wire__Rollout **rows; /* one for each path, sorted by path */
     size_t report_count;
     Wire__HostReport **reports; /* sorted by path and host */
-    struct answers pages;       /* `rows` and `reports` point into them */
+    struct answers pages;       /* `rows` and `reports` point into these pages */
 };
 
-/* Reads all pages into `table`, replacing its content. Overwrites read->after. Errors as ctl_ask. */
+/* Reads all pages into `table`, replacing its content. Overwrites read->after. Fails with the errors of ctl_ask. */
 enum err rollout_table_read(struct ctl *ctl, Wire__RolloutRead *read, struct rollout_table *table);
 void rollout_table_done(struct rollout_table *table);
 
-/* The row of a path; NULL: there is none. */
+/* Returns the row of a path, or NULL if the table has none. */
 const Wire__Rollout *rollout_table_find(const struct rollout_table *table,
                                         ProtobufCBinaryData path);
 
 /* ---- rollout_print.c ---- */
 
-/* Prints the counts, the pins and the refusals. `is_long`: also a line for each host, and all refusals. */
+/* Prints the counts, the pins and the refusals. If `is_long` is set, also prints a line for each host and omits no
+ * refusal. */
 void rollout_print(const struct rollout_table *table, bool is_long);
 /* Prints a line for each pin. */
 void rollout_print_pins(const struct rollout_table *table);
@@ -34,7 +35,8 @@ json_t *rollout_json(const struct rollout_table *table);
 
 /* ---- rollout_undo.c ---- */
 
-/* Restores each refused path of the table, unless it has changed after `begin_zxid`. Prints the outcome for each path,
- * or adds the list "undo" to `json` if that is not NULL. Needs a session. */
+/* Restores each path of the table whose change a host has refused, unless the path has changed again after
+ * `begin_zxid`. Prints the outcome for each path. If `json` is not NULL, adds the outcomes to it as the list "undo"
+ * instead. The client must have a session. */
 void rollout_undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
                   json_t *json);

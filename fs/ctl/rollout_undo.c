@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Restores a refused path to the state that the refusing hosts still run.
+ * quorumctl rollout wait --undo: when hosts have refused a change, restores the path to the state that they still run.
  *
  * Invariants:
- *   1. An undo never reverts a change that was made after the wait began. The author of that change runs their own
- *      wait.
+ *   1. An undo never reverts a change that was made after the wait began. The author of that change is expected to run
+ *      `rollout wait` for it.
  *   2. An undo is never undone. Two hosts that refuse each other's state would otherwise change the path for ever.
  */
 #include <string.h>
@@ -42,8 +42,8 @@ struct undo {
     enum outcome outcome;
 };
 
-/* Returns the newest state that a refusing host runs, because restoring it reverts the fewest changes. Returns 0 if
- * none is known. */
+/* Returns the zxid of the newest state that any of the refusing hosts runs, or 0 if none is known. Restoring the newest
+ * of these states reverts the fewest changes. */
 static uint64_t running_zxid(const struct rollout_table *table, const Wire__Rollout *row)
 {
     uint64_t zxid = 0;
@@ -66,8 +66,9 @@ static bool is_by_undo(const Wire__LoggedChange *change)
            memcmp(change->writer.data + change->writer.len - len, PROGRAM, len) == 0;
 }
 
-/* True unless the path has changed since the wait began, or its last change is an undo. The restore calls this after it
- * has read the current state. A still later write to an affected node makes the transaction fail. */
+/* Returns false if the path has changed since the wait began, or if its last change is an undo. The restore calls this
+ * function after reading the current state. If an affected node is written even later, the restore's transaction
+ * fails. */
 static bool may_restore(struct ctl *ctl, void *arg)
 {
     struct undo *undo = arg;
@@ -104,7 +105,8 @@ static void undo_path(struct ctl *ctl, struct undo *undo)
         undo->outcome = UNDO_UNKNOWN;
         return;
     }
-    ctl->json = false; /* An error goes to stderr only: the command prints one JSON object. */
+    /* Print errors only on stderr, because the command's output must be a single JSON object. */
+    ctl->json = false;
     enum ctl_exit code = restore_past_path(ctl, request);
     ctl->json = is_json;
     if (undo->outcome == UNDO_RESTORED && request->zxid == 0) {

@@ -11,13 +11,14 @@
 #define WAIT_MS_MAX 1000u /* extra time for the ensemble to expire a session */
 
 struct running {
-    struct keeper keeper; /* must be first: register_and_run and turn cast it back */
+    /* must be first: register_and_run and turn cast its address to this struct */
+    struct keeper keeper;
     struct registration list[CTL_LIST_MAX];
     const char *failed; /* the path of the registration that has failed */
-    uint64_t losses;    /* keeper.losses at the last full registration */
+    uint64_t losses;    /* keeper.losses when all nodes were last registered */
 };
 
-/* After an error some nodes may have been created. */
+/* Creates the nodes of all registrations. After an error, some of the nodes may exist. */
 static enum err register_all(struct running *running)
 {
     struct keeper *keeper = &running->keeper;
@@ -50,7 +51,8 @@ static void turn(struct keeper *keeper)
     if (err == ERR_OK) {
         (void)fprintf(stderr, "quorumctl: run: the session was lost; registered again\n");
     } else if (err != ERR_CANCELED && err != ERR_SESSION_EXPIRED) {
-        running->losses = keeper->losses; /* Do not retry: this needs an operator. */
+        /* Do not retry, because only an operator can fix this error. */
+        running->losses = keeper->losses;
         (void)ctl_fail(keeper->ctl, running->failed, err);
     }
 }
@@ -111,7 +113,7 @@ static enum ctl_exit run(struct ctl *ctl)
         return ctl_usage(ctl, "missing program after --");
     }
     for (size_t i = 0; code == CTL_OK && i < ctl->list_count; i++) {
-        /* The node of a host that has died stays until its session times out. */
+        /* If a host has died, its ephemeral node remains until its session times out, so wait that long. */
         running.list[i].wait_ms_max = running.keeper.session_ms + WAIT_MS_MAX;
         code = ctl_end(ctl, ctl->list[i], take_registration(ctl, ctl->list[i], &running.list[i]));
     }

@@ -31,7 +31,8 @@ struct window {
 
 struct block {
     uint64_t at; /* offset in the file */
-    size_t key;  /* offset of its first key in `keys`: be32(length) and the bytes */
+    /* offset in `keys` of the block's first key, stored as be32(length) and the bytes */
+    size_t key;
 };
 
 struct saved {
@@ -39,7 +40,8 @@ struct saved {
     uint64_t bytes;
     struct buffer blocks; /* array of struct block */
     struct buffer keys;
-    /* Windows for `get`, chosen by the key's first byte, because rows of one kind are read in order. */
+    /* Read buffers for `get`. The first byte of the key selects the buffer, because the rows of each kind are read in
+     * order. */
     struct window for_get[WINDOWS];
     struct window for_scan;
     struct tree *tree;
@@ -86,8 +88,8 @@ static void put(void *context, const void *key, size_t key_len, const void *valu
 
 /* ---- reading ---- */
 
-/* Returns bytes of the file, valid until the window's next use. Aborts on an error, because the
- * tree cannot handle a failed read. */
+/* Returns `len` bytes of the file, which are valid until the window is used again. Aborts on an error, because the tree
+ * code cannot handle a failed read. */
 static const uint8_t *read_window(const struct saved *saved, struct window *window, uint64_t at,
                                   size_t len)
 {
@@ -147,7 +149,7 @@ static uint64_t find_block(const struct saved *saved, const uint8_t *key, size_t
     return saved->blocks.len != 0 ? blocks[from].at : 0;
 }
 
-/* Finds the first row whose key is >= `key`. Returns the offset after it; 0: there is no such row. */
+/* Finds the first row whose key is >= `key`. Returns the offset just after that row, or 0 if there is no such row. */
 static uint64_t seek(const struct saved *saved, struct window *window, const uint8_t *key,
                      size_t key_len, struct row *out)
 {
@@ -211,7 +213,7 @@ static void remove_nothing(void *context, const void *key, size_t key_len)
 
 /* ---- opening and closing ---- */
 
-/* Unpacks the rows into an unlinked file, and makes the tree. */
+/* Unpacks the snapshot's rows into an unlinked temporary file, and creates the tree that reads from that file. */
 static enum err load(struct saved *saved, const char *path, void (*each_mib)(void *arg), void *arg,
                      struct buffer *error)
 {

@@ -19,7 +19,8 @@
 
 struct saved;
 
-/* Calls each_mib() periodically while reading. On failure `error` gets a message. *out always needs saved_close. */
+/* Opens a snapshot file. Calls each_mib() periodically while reading. On failure, `error` gets a message. The caller
+ * must call saved_close on *out, even after a failure. */
 enum err saved_open(const char *path, void (*each_mib)(void *arg), void *arg, struct saved **out,
                     struct buffer *error);
 /* The tree is read-only: changes are discarded. */

@@ -83,7 +83,8 @@ static enum ctl_exit list_sessions(struct ctl *ctl)
     return CTL_OK;
 }
 
-/* Decimal as this program prints it, or with 0x as ZooKeeper's tools do. */
+/* Parses a session id. It is either decimal, as quorumctl prints it, or hexadecimal with 0x, as ZooKeeper's tools print
+ * it. */
 static bool parse_id(const char *text, uint64_t *out)
 {
     if (strncmp(text, "0x", 2) != 0) {

@@ -6,8 +6,8 @@
 
 #include "fs/ctl/ctl.h"
 
-/* Reads a page of sessions with ids above `after` into `pages`. The last page has `end`. ERR_MALFORMED: the page
- * makes no progress. */
+/* Reads one page of the sessions whose ids are above `after`, and adds it to `pages`. The last page has `end` set.
+ * Fails with ERR_MALFORMED if the page does not advance beyond `after`. */
 enum err session_page(struct ctl *ctl, uint64_t after, struct answers *pages, Wire__Answer **out);
 
 /* Prints "web1 quorumfs 192.0.2.1:4711", or the parts that are known, and ends the line. */

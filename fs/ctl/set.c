@@ -6,7 +6,8 @@
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
 
-#define STAGE 1u /* the session's only stage; it is dropped with the session */
+/* id of the stage that collects long data; the stage is dropped when the session ends */
+#define STAGE 1u
 
 /* Sends the data in parts. */
 static enum err stage_data(struct ctl *ctl, const struct buffer *data, Wire__WriteOp *write)
@@ -25,7 +26,7 @@ static enum err stage_data(struct ctl *ctl, const struct buffer *data, Wire__Wri
     return err;
 }
 
-/* `request` already has the address and the condition of -v. */
+/* The caller has already put the node's address and the version condition of -v into `request`. */
 static enum err write_data(struct ctl *ctl, Wire__Request *request, const struct buffer *data)
 {
     Wire__WriteOp *write = request->op->write;

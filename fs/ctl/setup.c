@@ -58,7 +58,7 @@ static bool is_loopback(const struct sockaddr *address)
     return IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)(const void *)address)->sin6_addr);
 }
 
-/* A socket can only be bound to an address of its own host. */
+/* True if the address belongs to this host. The test is a bind(), which succeeds only for local addresses. */
 static bool is_own(const struct addrinfo *address)
 {
     int fd = socket(address->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -88,8 +88,8 @@ static enum location locate(const char *host)
     return location;
 }
 
-/* Finds this host in the list. Sets *out_loopback_only if its name resolves to loopback, as in Debian's
- * /etc/hosts. */
+/* Finds this host in the list of hosts. Sets *out_loopback_only if its name resolves to a loopback address, which
+ * Debian's /etc/hosts causes. */
 static bool find_own(struct setup *setup, bool *out_loopback_only)
 {
     setup->own = setup->count;
@@ -156,8 +156,8 @@ static bool make_key(struct setup *setup)
     return setup_write_key(setup);
 }
 
-/* Reads the key of an earlier run. Every byte of the file is part of the key, so it must have the form that
- * setup_write_key writes on the other hosts. */
+/* Reads the key file of an earlier run. The file must have exactly the form that setup_write_key writes on the other
+ * hosts, because every byte of the file is part of the key. */
 static bool read_key(struct setup *setup)
 {
     FILE *file = fopen(KEY_FILE, "re");
@@ -178,7 +178,7 @@ static bool read_key(struct setup *setup)
     return true;
 }
 
-/* A line of [members]. */
+/* Appends one line of the section [members]. */
 static enum err put_member(struct buffer *to, const char *id, const char *host, uint16_t port)
 {
     return buffer_printf(to, strchr(host, ':') != NULL ? "%s = [%s]:%u\n" : "%s = %s:%u\n", id,
@@ -286,7 +286,7 @@ static bool check_replica(void)
 
 static bool start_replica(void)
 {
-    /* --no-block: the service finishes starting only when a majority is running. */
+    /* Use --no-block, because the service finishes starting only when a majority of the replicas is running. */
     const char *const start[] = {"systemctl", "--no-block", "enable", "--now", "quorumd", NULL};
 
     if (access("/run/systemd/system", F_OK) != 0) {
@@ -327,7 +327,7 @@ static enum ctl_exit take_hosts(struct setup *setup, int argc, char **argv)
     return CTL_OK;
 }
 
-/* Skips the steps that an earlier run has completed. */
+/* Sets up this host, skipping the steps that an earlier run has completed. */
 static bool set_up(struct setup *setup)
 {
     bool is_loopback_only = false;

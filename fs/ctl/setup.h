@@ -22,7 +22,7 @@ struct setup {
     struct setup_host hosts[MEMBERS_MAX]; /* index + 1 is the replica's id */
     size_t count;
     size_t own;            /* index of this host */
-    struct buffer members; /* the lines below [members], a C string */
+    struct buffer members; /* the lines of the section [members], as a C string */
     char key[SETUP_KEY_BYTES];
 };
 
@@ -34,10 +34,10 @@ bool setup_write_key(struct setup *setup);
 
 /* ---- setup_key.c ---- */
 
-/* Shows a code and sends the key to each host that proves it knows the code, until all have the
- * key. False: reported on stderr. */
+/* Shows a code, and sends the key to each host that proves that it knows the code. Returns when all hosts have the key.
+ * On failure, prints an error and returns false. */
 bool setup_give_key(struct setup *setup);
 
-/* Prompts for the code, fetches the key from the first host, stores it and confirms to the first host.
- * False: reported on stderr. */
+/* Prompts for the code, fetches the key from the first host, stores the key and confirms its receipt. On failure,
+ * prints an error and returns false. */
 bool setup_take_key(struct setup *setup);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Distributes the replicas' key from the first host to the others. The first host shows a code that is valid until
- * its command ends. Both sides use the code as their pre-shared TLS key (net/tls.h). Without it nobody can get the
- * key or substitute another.
+ * its command ends. Both sides use the code as their pre-shared TLS key (net/tls.h). Without the code, nobody can
+ * obtain the replicas' key or substitute another key. The hosts exchange these lines:
  *
- *     host 2, 3, ...   the hosts of its command line
- *     host 1           key KEY      or "other HOSTS", if its own command line names other hosts
- *     host 2, 3, ...   done
+ *     host 2, 3, ... sends   the list of hosts from its command line
+ *     host 1 answers         "key KEY", or "other HOSTS" if its own command line lists different hosts
+ *     host 2, 3, ... sends   "done"
  */
 #include <ctype.h>
 #include <errno.h>
@@ -23,11 +23,12 @@
 #include "fs/ctl/setup.h"
 #include "net/tls.h"
 
-/* 80 bits: too many to guess while the command runs, and useless afterwards. 0, 1, I and O are
- * omitted as easily confused. */
-#define CODE_LETTERS       "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
-#define CODE_BYTES         16u
-#define KEY_NAME           "setup-" /* followed by the id of the requesting host */
+/* The code has 80 bits, which is too many to guess while the command runs. Afterwards the code is useless. The alphabet
+ * omits 0, 1, I and O, because they are easily confused. */
+#define CODE_LETTERS "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
+#define CODE_BYTES   16u
+/* prefix of the key's name; the id of the requesting host follows */
+#define KEY_NAME           "setup-"
 #define WAIT_MS            3600000u
 #define POLL_MS            1000u
 #define EXCHANGE_MS        10000u /* idle timeout of a connection */
@@ -105,7 +106,7 @@ struct exchange {
     int fd;
     struct tls *tls;
     enum tls_state state;
-    struct buffer plain; /* decrypted input; unread from `at` on */
+    struct buffer plain; /* decrypted input; the bytes from offset `at` on are unread */
     size_t at;
 };
 
@@ -163,7 +164,7 @@ static bool handshake(struct exchange *exchange)
     return exchange->state == TLS_SECURED;
 }
 
-/* Returns the next line without its newline, valid until the next call; NULL: none came. */
+/* Returns the next line without its newline, or NULL if no line arrived. The line is valid until the next call. */
 static char *read_line(struct exchange *exchange)
 {
     for (;;) {
@@ -198,7 +199,7 @@ static void set_timeout(int fd, uint32_t ms)
 {
     const struct timeval wait = {.tv_sec = ms / 1000, .tv_usec = ms % 1000 * 1000};
 
-    /* This also limits connect. */
+    /* The send timeout also applies to connect(). */
     (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait);
     (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof wait);
 }
@@ -351,7 +352,8 @@ static bool all_are_done(const struct setup *setup)
     return true;
 }
 
-/* Listens on all addresses: other hosts may know this host by a different one. -1 with errno. */
+/* Listens on all addresses, because other hosts may reach this host at a different address than it knows. Returns the
+ * socket, or -1 with errno set. */
 static int listen_on(uint16_t port)
 {
     const int on = 1;

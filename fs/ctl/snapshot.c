@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl snapshot: saves the whole tree in a file. The replica writes the file into its data
- * folder (server/host/saver.h); this program, on the same host, moves it from there.
+ * folder (server/host/saver.h). quorumctl runs on the same host and moves the file from there.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +19,8 @@
 
 #define COPY_BYTES (256u * KIB)
 #define LINE_BYTES 256u
-/* Each try waits one ctl_pause. Together they outlast the time in which a replica forgets a killed client. */
+/* Number of attempts while another client is saving, with one ctl_pause between attempts. The total time is longer than
+ * a replica needs to abandon the save of a killed client. */
 #define BUSY_TRIES 30u
 
 static enum ctl_exit complain(const char *what, const char *path, const char *why)
@@ -37,7 +38,7 @@ static void show_progress(uint64_t bytes)
     }
 }
 
-/* Returns false with errno, also after a signal caught by ctl_catch_signals. */
+/* Copies a file. Returns false with errno set if that fails, or if ctl_catch_signals has caught a signal. */
 static bool copy(struct ctl *ctl, int from, int to)
 {
     static uint8_t bytes[COPY_BYTES];
@@ -56,7 +57,7 @@ static bool copy(struct ctl *ctl, int from, int to)
     return len == 0;
 }
 
-/* Hard-links the file if it is on the same filesystem: a copy would double the space. Links the
+/* Hard-links the file, which works if it is on the same filesystem and needs no extra space. The link is made from the
  * descriptor, because the old name may refer to another client's snapshot by now. */
 static bool link_file(int from, const char *name)
 {
@@ -74,8 +75,8 @@ static bool link_file(int from, const char *name)
     return true;
 }
 
-/* Renames the open `file` durably. Syncs its whole filesystem if the directory may be written but
- * not read. Returns false with errno. */
+/* Renames the open `file` durably. If the directory is writable but not readable, it cannot be opened for fsync, so the
+ * whole filesystem is synced instead. On failure, returns false with errno set. */
 static bool rename_durably(int file, const char *name, const char *path)
 {
     char copied[PATH_MAX];
@@ -88,7 +89,8 @@ static bool rename_durably(int file, const char *name, const char *path)
     if (folder < 0) {
         return syncfs(file) == 0;
     }
-    bool is_durable = fsync(folder) == 0 || errno == EINVAL; /* EINVAL: not supported there */
+    /* EINVAL means that the filesystem cannot sync directories. */
+    bool is_durable = fsync(folder) == 0 || errno == EINVAL;
     int reason = errno;
     (void)close(folder);
     errno = reason;
@@ -108,7 +110,8 @@ static enum ctl_exit store_in_file(struct ctl *ctl, uint64_t id, int from, const
     }
     bool is_linked = link_file(from, name);
     if (!is_linked) {
-        ctl_catch_signals(ctl); /* Nobody else would remove the partial file. */
+        /* Catch signals, so that we can remove the partial file before we exit. */
+        ctl_catch_signals(ctl);
         to = open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     }
     if (to < 0) {
@@ -125,8 +128,8 @@ static enum ctl_exit store_in_file(struct ctl *ctl, uint64_t id, int from, const
     return code;
 }
 
-/* True for a device or pipe, which is written to rather than replaced: replacing /dev/null would break all its
- * users. */
+/* True for a device or a pipe. Such a file is written to rather than replaced, because replacing /dev/null, for
+ * example, would break every program that uses it. */
 static bool is_special(const char *path)
 {
     struct stat attr;
@@ -184,7 +187,7 @@ static enum ctl_exit store(struct ctl *ctl, uint64_t id, const Wire__Saved *save
     return code;
 }
 
-/* Starts the save and polls until its file is ready. *out is the last answer, for ctl_free. */
+/* Starts the save and polls until its file is ready. *out is the last answer, which the caller frees with ctl_free. */
 static enum err await_file(struct ctl *ctl, uint64_t id, Wire__Answer **out)
 {
     bool begin = true;
@@ -194,7 +197,8 @@ static enum err await_file(struct ctl *ctl, uint64_t id, Wire__Answer **out)
         enum err err =
             ctl_ask(ctl, REQUEST_SAVE(id, .begin = begin, .with_keys = ctl->given['k']), out);
         if (err == ERR_NO_NODE && !begin) {
-            /* The replica has restarted, or this client was silent for so long that another took over. */
+            /* The replica no longer knows this save. Either it has restarted, or this client was silent for so long
+             * that another client could start a save. Begin again. */
             begin = true;
             continue;
         }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl status: shows the state that the answering replica reports. The replica evaluates the health of the
- * ensemble. Each `health` here is NULL if the replica is too old to do that.
+ * quorumctl status: shows the state that the answering replica reports. The replica also evaluates the health of the
+ * ensemble. If the replica is too old to do that, the `health` parameters in this file are NULL.
  */
 #include <string.h>
 
@@ -170,7 +170,7 @@ static json_t *status_json(const Wire__Status *status)
 static void keep_health(void *arg, const Wire__Health *health)
 {
     Wire__Answer **out_answer = arg;
-    Wire__Health copy = *health; /* protobuf-c takes no const */
+    Wire__Health copy = *health; /* copied because protobuf-c needs a non-const pointer */
 
     ctl_free(*out_answer);
     (void)ctl_copy(WIRE(Answer, answer, .status = WIRE(Status, status, .health = &copy)),
@@ -211,7 +211,8 @@ static enum ctl_exit run(struct ctl *ctl)
     } else {
         print_text(status);
     }
-    /* Older replicas send no refusal, so check the leader too. */
+    /* `refusal` says why the replica refuses changes. Older replicas do not send it, so also check that there is a
+     * leader. */
     return status->refusal.len == 0 && status->leader != 0 ? CTL_OK : CTL_FAILED;
 }
 

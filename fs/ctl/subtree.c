@@ -2,8 +2,8 @@
  *
  * Reads a subtree directory by directory, then sorts it. See subtree.h.
  *
- * Invariant: all names are valid and all paths differ, whatever a replica answers. So a path is safe to use below a
- * local folder.
+ * Invariant: all names are valid and all paths are distinct, even if a replica sends a malformed answer. So it is safe
+ * to use the paths for files below a local folder.
  */
 #include "fs/ctl/subtree.h"
 
@@ -14,7 +14,7 @@
 #include "common/path.h"
 #include "fs/ctl/node.h"
 
-/* The address that the last subtree_join has built in subtree->path. */
+/* The node address for the path that the last call of subtree_join wrote to subtree->path. */
 #define AT_JOINED(subtree) AT_PAST((subtree)->path.data, (subtree)->path.len, (subtree)->zxid)
 
 static size_t room_of(const struct subtree *subtree)
@@ -63,7 +63,7 @@ static enum err mark(struct subtree *subtree, struct subtree_node *node)
 {
     Wire__Answer *answer = NULL;
 
-    /* The ensemble itself writes /zookeeper. */
+    /* Changes of /zookeeper are not recorded, because the ensemble itself writes there. */
     node->is_unrecorded =
         node->attr.owner != 0 || strcmp((const char *)subtree->path.data, "/zookeeper") == 0;
     if (node->is_unrecorded || node->path[0] == '\0' || !subtree_is_dir(node)) {
@@ -76,7 +76,8 @@ static enum err mark(struct subtree *subtree, struct subtree_node *node)
     return err == ERR_NO_HISTORY ? ERR_OK : err;
 }
 
-/* True if the node must be listed. A directory always is, because its count of children may be from another moment. */
+/* True if the node's children must be listed. A directory is always listed, because its count of children may be from
+ * another moment. */
 static bool has_children(const struct subtree_node *node)
 {
     return subtree_is_dir(node) ||
@@ -103,7 +104,7 @@ static enum err read_target(struct subtree *subtree, struct subtree_node *node)
     return err;
 }
 
-/* Completes a node, and adds its children. */
+/* Reads the remaining properties of a node (unrecorded flag, link target), and adds its children to the subtree. */
 static enum err visit(struct subtree *subtree, size_t index)
 {
     struct subtree_node *node = &subtree->nodes[index]; /* valid until a child is added */

@@ -12,11 +12,11 @@
 
 struct subtree_node {
     char *path;    /* path below the top, owned, with a slash before each name; "" for the top */
-    size_t parent; /* index; the top has SUBTREE_NONE */
+    size_t parent; /* index of the parent; SUBTREE_NONE for the top node */
     Wire__Attr attr;
-    char *target; /* target of a symbolic link, owned; else NULL */
+    char *target; /* target of a symbolic link (owned); NULL for other nodes */
     /* True for a node that the history does not record: an ephemeral node, or a directory with its own history setting.
-     * Set only with `marks_unrecorded`. subtree_read leaves out its children. */
+     * This flag is set only if subtree.marks_unrecorded is set. subtree_read skips the children of such a node. */
     bool is_unrecorded;
 };
 
@@ -24,17 +24,19 @@ struct subtree_node {
 struct subtree {
     struct ctl *ctl;
     const char *top; /* a path of the tree; must outlive the subtree */
-    uint64_t zxid;   /* 0: the current state, which may change while it is read */
+    /* zxid to read at; 0 reads the current state, which may change during the read */
+    uint64_t zxid;
     bool marks_unrecorded;
-    size_t nodes_max;           /* 0: SUBTREE_NODES_MAX */
+    size_t nodes_max;           /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
     struct subtree_node *nodes; /* in the order of subtree_order; nodes[0] is the top */
     size_t count;
     size_t capacity;
-    struct buffer path; /* the absolute path of the last read, a C string: it locates an error */
+    struct buffer path; /* absolute path of the last read, as a C string, for error messages */
 };
 
-/* Reads all nodes. The count is 0 if the top does not exist. ERR_BAD_VERSION: a directory has vanished meanwhile.
- * ERR_TOO_BIG: more than nodes_max nodes. ERR_MALFORMED: an invalid or repeated name. Errors of reads. */
+/* Reads all nodes of the subtree. If its root does not exist, `count` is 0. Fails with ERR_BAD_VERSION if a directory
+ * disappears during the read, with ERR_TOO_BIG if there are more than nodes_max nodes, and with ERR_MALFORMED if a name
+ * is invalid or repeated. Errors of read requests are returned unchanged. */
 enum err subtree_read(struct subtree *subtree);
 
 /* Reports an error of subtree_read, with the path that caused it. Returns the command's exit code. */
@@ -43,29 +45,31 @@ enum ctl_exit subtree_fail(const struct subtree *subtree, enum err err);
 /* Frees the nodes; the subtree can be read again. */
 void subtree_done(struct subtree *subtree);
 
-/* Compares two paths of nodes, so that each directory comes directly before all that it contains. */
+/* Compares two node paths. In this order, each directory is directly followed by everything that it contains. */
 int subtree_order(const char *a, const char *b);
 
 /* Returns the index of the node with this path, or SUBTREE_NONE. */
 size_t subtree_find(const struct subtree *subtree, const char *path);
 
-/* Sets `out` to the absolute path, as a C string, of a node's path below `top`. */
+/* Joins `top` and `path`, which is relative to `top`. Stores the resulting absolute path in `out` as a C string. */
 enum err subtree_join(const char *top, const char *path, struct buffer *out);
 
 /* Sets `out` to the node's data, or to the target of a symbolic link. */
 enum err subtree_data(struct subtree *subtree, const struct subtree_node *node, struct buffer *out);
 
-/* Reads the node's extended attributes and its ACL. *out as for ctl_ask. */
+/* Reads the node's extended attributes and its ACL. Sets *out as ctl_ask does. */
 enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node,
                         Wire__Answer **out);
 
 /* True if mounts show the node as a directory. */
 bool subtree_is_dir(const struct subtree_node *node);
 
-/* True if both are the same node with the same data version. If not, the data may still be equal. */
+/* True if `a` and `b` are the same node with the same data version. If this returns false, their data may still be
+ * equal. */
 bool subtree_is_same_version(const struct subtree_node *a, const struct subtree_node *b);
 
-/* True if both are the same node, and nothing about it has changed. If not, everything may still be equal. */
+/* True if `a` and `b` are the same node, and nothing about it has changed. If this returns false, their data and
+ * metadata may still be equal. */
 bool subtree_is_unchanged(const struct subtree_node *a, const struct subtree_node *b);
 
 /* ---- answers of subtree_xattrs ---- */

@@ -14,7 +14,7 @@
 
 #define DELAY_S_DEFAULT 2u
 #define DELAY_S_MAX     3600u
-#define HEAD_LINES      3 /* lines that show no session */
+#define HEAD_LINES      3 /* number of header lines above the sessions */
 
 /* A session and its rates. */
 struct load {
@@ -39,15 +39,15 @@ enum order {
     ORDERS
 };
 
-/* In a terminal, the first letter of a name selects the order. */
+/* The sort orders. In a terminal, the user selects one by pressing its first letter. */
 static const char *const order_names[ORDERS] = {"total", "changes", "reads", "locks", "ephemerals"};
 
 struct top {
     struct ctl *ctl;
     uint64_t delay_s;
-    uint64_t rounds; /* rounds to show; 0: no limit */
+    uint64_t rounds; /* number of rounds to show; 0 means no limit */
     enum order order;
-    struct sample previous; /* ascending by id */
+    struct sample previous; /* the previous sample, sorted by session id */
     uint64_t previous_ms;
     bool is_terminal;
     struct termios terminal; /* original settings */
@@ -110,7 +110,8 @@ static enum err take_sample(struct ctl *ctl, struct sample *sample)
     return ERR_OK;
 }
 
-/* A restarted replica counts from 0. */
+/* Returns a counter's increase per second. If the counter has dropped, the replica has restarted and counted from 0
+ * again. */
 static double rate(uint64_t now, uint64_t before, double seconds)
 {
     return (double)(now >= before ? now - before : now) / seconds;
@@ -187,7 +188,8 @@ static void print_text(const struct top *top, const struct sample *sample)
         if (load->session->is_here) {
             (void)printf("%10.1f", load->reads);
         } else {
-            (void)printf("%10s", "-"); /* only the session's own replica counts its reads */
+            /* Only the replica that a session is connected to counts the session's reads. */
+            (void)printf("%10s", "-");
         }
         (void)printf(" %6" PRIu64 " %10" PRIu64 "  ", load->session->locks,
                      load->session->ephemerals);

@@ -2,8 +2,8 @@
  *
  * quorumctl watch: prints the changes at and below a path, or runs a command after them (reload.c).
  *
- * Lines are buffered one batch at a time. The next batch is requested only when the reader has
- * taken them. A slow reader costs one batch of memory and eventually gets a gap.
+ * Lines are buffered one batch at a time. The next batch is requested only when the reader of stdout has consumed the
+ * previous one. So a slow reader needs memory for only one batch. If it falls too far behind, it gets a "gap" line.
  */
 #include "fs/ctl/watch.h"
 
@@ -20,11 +20,11 @@
 #define DEBOUNCE_MS_DEFAULT 100u
 #define DEBOUNCE_MS_MAX     3600000u
 #define SPLAY_S_MAX         86400u
-#define WRITE_BYTES         4096u /* PIPE_BUF: fits into a pipe that polls as writable */
+#define WRITE_BYTES         4096u /* PIPE_BUF; a pipe that polls as writable accepts this much */
 #define WRITE_POLL_MS       50    /* how often the connection is serviced while stdout blocks */
 
 enum {
-    BACK = 1, /* options without a letter */
+    BACK = 1, /* ids of the options that have no short form */
     SPLAY,
     NAME,
     NO_COPY,
@@ -95,7 +95,7 @@ static void print_gap(void *arg, uint64_t from, uint64_t to)
     }
 }
 
-/* Writes as much as stdout takes without blocking, and advances *at. Returns false with errno. */
+/* Writes as much as stdout accepts without blocking, and advances *at. On failure, returns false with errno set. */
 static bool write_some(const struct buffer *lines, size_t *at)
 {
     struct pollfd out = {.fd = STDOUT_FILENO, .events = POLLOUT};
@@ -201,15 +201,15 @@ static enum ctl_exit watch_path(struct watching *watching, uint64_t since_zxid,
     return code;
 }
 
-/* A host name has no commas, which separate the patterns of `rollout only`, and no blanks, which separate table
- * columns. */
+/* True if the character is allowed in a host name. Commas are not, because they separate the patterns of `rollout
+ * only`. Blanks are not, because they separate table columns. */
 static bool is_host_letter(char letter)
 {
     return (unsigned char)letter > ' ' && letter != ',' && letter != '\x7f';
 }
 
-/* Gets the name for reports. Returns false if --name is invalid. In the system's host name, invalid characters become
- * '_'. */
+/* Gets the host name to use in reports: the value of --name, or else the system's host name with invalid characters
+ * replaced by '_'. Returns false if --name is invalid. */
 static bool take_host(const struct ctl *ctl, char host[static HOST_NAME_BYTES_MAX + 1])
 {
     const char *name = ctl->value[NAME];

@@ -7,15 +7,15 @@
 #include "fs/client/watch.h"
 #include "fs/ctl/ctl.h"
 
-/* One run of the command. */
+/* The state of one run of `quorumctl watch`. */
 struct watching {
     struct ctl *ctl; /* ctl->path is the watched path */
     struct client_watch *watch;
     bool once;
-    bool started; /* a replica has said where the stream begins */
-    enum err err; /* not OK: the watch has ended */
+    bool started; /* a replica has reported the zxid at which the stream begins */
+    enum err err; /* if not ERR_OK, the watch has ended with this error */
 
-    struct buffer lines; /* without --exec: output that is not written yet */
+    struct buffer lines; /* without --exec: output that has not been written yet */
 
     /* --exec */
     bool pending;          /* a change has not been passed to the command yet */

@@ -2,7 +2,8 @@
  *
  * Parses and formats moments and durations. See when.h.
  *
- * Each take_ function advances *at past what it has parsed. After a failure *at is undefined, except for take_word.
+ * Each take_ function advances *at past the text that it has parsed. If a take_ function other than take_word fails,
+ * *at is undefined.
  */
 #include "fs/ctl/when.h"
 
@@ -21,7 +22,7 @@
 
 static const struct {
     const char *letter;
-    const char *name; /* NULL: only parsed */
+    const char *name; /* NULL for a unit that is parsed but never printed */
     uint64_t ms;
 } units[] = {{"w", NULL, 7000ull * DAY_S},
              {"d", "day", 1000ull * DAY_S},
@@ -36,7 +37,7 @@ struct time_of_day {
     int second;
     long ns;
     bool has_zone;
-    int offset_s; /* east of UTC */
+    int offset_s; /* the zone's offset, in seconds east of UTC */
 };
 
 /* ---- words and numbers ---- */
@@ -77,7 +78,7 @@ static bool take_number(const char **at, uint64_t *out)
     return is_valid;
 }
 
-/* Takes a number of exactly `digits` digits that is at most `max`. */
+/* Parses a number of exactly `digits` digits. Returns false if there is none, or if it exceeds `max`. */
 static bool take_digits(const char **at, int digits, int max, int *out)
 {
     for (*out = 0; digits > 0 && is_digit(**at); digits--, (*at)++) {
@@ -140,7 +141,7 @@ static bool take_seconds(const char **at, struct time_of_day *out)
     return has_digits;
 }
 
-/* Parses the whole rest of the text. */
+/* Parses a time of day, which must extend to the end of the text. */
 static bool parse_time_of_day(const char *at, struct time_of_day *out)
 {
     int hour_digits = at[0] != '\0' && at[1] == ':' ? 1 : 2;
@@ -161,7 +162,7 @@ static bool take_date(const char **at, struct tm *out)
         return false;
     }
     *out = (struct tm){.tm_year = year - YEAR_ZERO, .tm_mon = month - 1, .tm_mday = day};
-    (void)timegm(out); /* moves a day that does not exist into another month */
+    (void)timegm(out); /* timegm moves an invalid day, such as April 31, into another month. */
     return out->tm_mon == month - 1;
 }
 
@@ -175,7 +176,8 @@ static int64_t time_on(struct tm day, const struct time_of_day *time)
     return clock_date_ns(&(struct timespec){.tv_sec = seconds, .tv_nsec = time->ns});
 }
 
-/* The time of day, `days` days before today in its zone. */
+/* Returns the point in time that has this time of day and lies `days` days before today. Days are counted in the zone
+ * of `time`. */
 static int64_t time_days_ago(int64_t now_ns, int days, const struct time_of_day *time)
 {
     time_t now = (time_t)(now_ns / NS_PER_S) + time->offset_s;
@@ -256,7 +258,8 @@ enum err when_parse(const char *text, int64_t now_ns, struct when *out)
         !parse_date(text, &time_ns)) {
         return ERR_INVALID;
     }
-    *out = (struct when){.time_ns = time_ns > 0 ? time_ns : 1}; /* No history is that old. */
+    /* The field must be positive. Clamping is harmless, because no history reaches back to 1970. */
+    *out = (struct when){.time_ns = time_ns > 0 ? time_ns : 1};
     return ERR_OK;
 }
 

@@ -9,18 +9,19 @@
 
 #include "common/err.h"
 
-/* Exactly one field is above 0. */
+/* A point in the history, given as a zxid or as a time. Exactly one of the two fields is greater than 0. */
 struct when {
     uint64_t zxid;
     int64_t time_ns; /* since 1970 */
 };
 
-/* Parses a zxid, `5m [ago]`, `[yesterday] [18:00]` or `2026-12-20 [18:00]`. A time of day may have seconds, their
- * fraction and a zone (Z, UTC, +01:00). Without a date, it means its latest occurrence up to now_ns. ERR_INVALID leaves
- * *out unchanged. */
+/* Parses a zxid, `5m [ago]`, `[yesterday] [18:00]` or `2026-12-20 [18:00]`. A time of day may include seconds, a
+ * fraction of a second and a zone (Z, UTC, +01:00). A time of day without a date means its latest occurrence up to
+ * now_ns. On ERR_INVALID, *out is unchanged. */
 enum err when_parse(const char *text, int64_t now_ns, struct when *out);
 
-/* Parses a number with the unit s, m, h, d or w: at least a second, at most HISTORY_KEEP_MS_MAX. ERR_INVALID. */
+/* Parses a number followed by the unit s, m, h, d or w. Fails with ERR_INVALID unless the text is such a duration of at
+ * least one second and at most HISTORY_KEEP_MS_MAX. */
 enum err when_parse_duration(const char *text, uint64_t *out_ms);
 
 struct when_text {

@@ -31,7 +31,8 @@
 #define SYSTEM_NAME "zookeeper" /* every ensemble has its own node with this name in its root */
 #define SYSTEM_PATH "/" SYSTEM_NAME
 #define QUOTA_PATH  SYSTEM_PATH "/quota"
-#define USAGE_NAME  "/zookeeper_stats" /* a quota's usage, which each ensemble maintains itself */
+/* node with a quota's usage; each ensemble maintains its own */
+#define USAGE_NAME  "/zookeeper_stats"
 #define LIMITS_NAME "/zookeeper_limits"
 
 /* A node whose children are being copied. */
@@ -41,7 +42,7 @@ struct migrate_dir {
     struct buffer to;
     struct buffer names;     /* as in migrate_node */
     size_t at;               /* offset of the next child in `names` */
-    uint64_t more_names;     /* as in migrate_node; also 0 while they are being fetched */
+    uint64_t more_names;     /* as in migrate_node, but 0 while the next page is being fetched */
     size_t pending;          /* tasks in progress */
     uint64_t creates;        /* next sequence number at the source */
     uint64_t target_creates; /* next sequence number at the target */
@@ -121,7 +122,8 @@ static bool has_passes(const struct migration *migration)
     return migration->imports && migration->from[1] == '\0' && migration->to[1] == '\0';
 }
 
-/* True for the limits of a quota that this pass creates without data. PASS_LIMITS sets the data. */
+/* True for a quota's limits node during PASS_QUOTAS. That pass creates the node without data, and PASS_LIMITS sets the
+ * data later. */
 static bool is_open_quota(const struct migrate_task *task)
 {
     return task->migration->pass == PASS_QUOTAS && is_quota_named(&task->to, LIMITS_NAME);
@@ -136,8 +138,8 @@ static bool is_in_other_pass(const struct migrate_task *task)
     return task->migration->dry && is_open_quota(task);
 }
 
-/* True for a node that is not copied because each ensemble has its own. An import to the same paths does copy
- * quotas. */
+/* True for a node that is not copied because each ensemble maintains its own version of it. Quotas are copied only by
+ * an import whose source and target paths are the same. */
 static bool is_per_ensemble(const struct migration *migration, const char *from, const char *to)
 {
     if (migration->imports && strcmp(from, to) == 0) {
@@ -149,7 +151,7 @@ static bool is_per_ensemble(const struct migration *migration, const char *from,
 
 /* ---- tasks and directories ---- */
 
-/* `dir` may be NULL. Without memory, fails the migration and returns NULL. */
+/* Creates a task. `dir` may be NULL. If memory runs out, fails the migration and returns NULL. */
 static struct migrate_task *task_new(struct migration *migration, struct migrate_dir *dir)
 {
     struct migrate_task *task = calloc(1, sizeof *task);
@@ -251,7 +253,8 @@ static void refuse(struct migrate_task *task, enum err err)
     task_end(task);
 }
 
-/* After a failure, names of future sequential nodes may repeat. The summary reports this. */
+/* If the sequence number could not be raised, future sequential nodes may get names that were used before. The summary
+ * warns of this. */
 static void after_raise(struct migrate_task *task)
 {
     if (task->err != ERR_OK) {
@@ -263,7 +266,7 @@ static void after_raise(struct migrate_task *task)
     task_end(task);
 }
 
-/* Frees a directory and raises its sequence number, if its last child has ended. */
+/* If the tasks of all children have ended, frees the directory and raises its sequence number at the target. */
 static void dir_end(struct migration *migration, struct migrate_dir *dir)
 {
     bool is_whole = dir->at == dir->names.len && dir->more_names == 0;
@@ -314,7 +317,8 @@ static void skip_node(struct migrate_task *task)
     descend(task);
 }
 
-/* Keeps a system node that the target already has. */
+/* Leaves a node below /zookeeper unchanged because the target already has it. If the source's node holds quota limits,
+ * the summary lists it as not copied. */
 static void keep_system_node(struct migrate_task *task)
 {
     if (is_quota(&task->to) && task->node.data.len > 0 && !is_quota_named(&task->to, USAGE_NAME)) {
@@ -389,7 +393,7 @@ static bool is_refusal(enum err err)
            err == ERR_BAD_NAME || err == ERR_UNSUPPORTED;
 }
 
-/* Ends the task and returns true if its operation at the target has failed. */
+/* If the task's operation at the target has failed, ends the task and returns true. */
 static bool end_on_error(struct migrate_task *task)
 {
     enum err err = task->err;
@@ -402,7 +406,8 @@ static bool end_on_error(struct migrate_task *task)
     return err != ERR_OK;
 }
 
-/* Updates data, ACL and stamp of an existing node in turn, where they differ. */
+/* Updates the data, the ACL, and the versions and times of an existing node, one after the other. Skips whatever is
+ * already equal. */
 static void update(struct migrate_task *task)
 {
     bool is_same_data = task->node.null_data == task->there.null_data &&
@@ -426,7 +431,7 @@ static void after_read_target(struct migrate_task *task)
 {
     bool sets_limits = task->migration->pass == PASS_LIMITS;
 
-    /* A limits node without data was created by PASS_QUOTAS, so it counts as new. */
+    /* A quota's limits node without data was created by PASS_QUOTAS of this import, so count it as new. */
     task->existed = !sets_limits || task->there.data.len > 0;
     if (task->err == ERR_OK && sets_limits && task->existed && !task->migration->merge) {
         keep_system_node(task);
@@ -450,7 +455,8 @@ static void after_make(struct migrate_task *task)
     bool may_be_there =
         migration->merge || task->uncertain || task->dir == NULL || migration->pass == PASS_LIMITS;
     bool is_system = strcmp(task->path, SYSTEM_PATH) == 0 || strcmp(task->path, QUOTA_PATH) == 0;
-    /* The node's directory was removed from the target, or the source has created the quota since PASS_QUOTAS. */
+    /* The parent can be missing for two reasons. It was removed from the target, or the quota was created at the source
+     * after PASS_QUOTAS. */
     bool lacks_parent =
         err == ERR_NO_NODE && (migration->follows || migration->pass == PASS_LIMITS);
 
@@ -487,7 +493,7 @@ static void after_read(struct migrate_task *task)
     if (is_open_quota(task)) {
         buffer_clear(&task->node.data);
     }
-    /* The real number of bytes replaces the reserved one. */
+    /* Replace the number of bytes that was reserved for the data with the number actually read. */
     migration->buffered_bytes += task->node.data.len;
     migration->buffered_bytes -= task->node.data_bytes;
     if (task->err == ERR_OK && task->node.acl.len == 0) {
@@ -545,7 +551,7 @@ static void after_look(struct migrate_task *task)
     struct migration *migration = task->migration;
 
     if (task->err == ERR_NO_NODE && (task->dir != NULL || migration->pass != PASS_TREE)) {
-        /* The node was removed since its parent was read, or the source has no quotas. */
+        /* Either the node was removed after its parent was read, or the source has no quotas. */
         task_end(task);
     } else if (task->err != ERR_OK) {
         fail_source(task);
@@ -557,7 +563,8 @@ static void after_look(struct migrate_task *task)
         migrate_note_gone(migration, task->path, task->from.len);
         task_end(task);
     } else if (migrate_seen_has(&migration->seen, migrate_hash_node(task->path, &task->node))) {
-        /* The node is unchanged since it was copied, so later writes to the target are not overwritten. */
+        /* The source node has not changed since it was copied. Do not copy it again, because that would overwrite later
+         * writes to the target. */
         if (migrate_seen_has(&migration->seen, migrate_hash_names(task->path, &task->node))) {
             skip_node(task);
         } else {
@@ -596,7 +603,8 @@ static void begin_child(struct migrate_task *task)
         migrate_no_memory(migration);
         task_end(task);
     } else if (is_per_ensemble(migration, text(&task->from), text(&task->to))) {
-        if (migration->pass != PASS_LIMITS) { /* PASS_QUOTAS has reported the loss. */
+        /* In PASS_LIMITS, do not record again what PASS_QUOTAS has recorded. */
+        if (migration->pass != PASS_LIMITS) {
             migrate_note_loss(migration, LOST_SYSTEM, text(&task->from));
         }
         task_end(task);
@@ -695,7 +703,8 @@ static void run_pass(struct migration *migration, enum migrate_pass pass, const 
         struct migrate_task *task = NULL;
         while ((task = STAILQ_FIRST(&migration->ready)) != NULL) {
             STAILQ_REMOVE_HEAD(&migration->ready, link);
-            /* Even after a failure, after_read must release its reservation and after_raise must report. */
+            /* Run these two steps even after a failure. after_read must release the memory that was reserved for the
+             * read, and after_raise must record its error. */
             if (!migration->failed || task->then == after_read || task->then == after_raise) {
                 task->then(task);
             } else {
@@ -708,14 +717,16 @@ static void run_pass(struct migration *migration, enum migrate_pass pass, const 
             (void)uv_run(&migration->ctl->loop, UV_RUN_ONCE);
         }
     }
-    while (!SLIST_EMPTY(&migration->dirs)) { /* left over by a failure or a signal */
+    /* Directories remain only after a failure or a signal. */
+    while (!SLIST_EMPTY(&migration->dirs)) {
         dir_free(migration, SLIST_FIRST(&migration->dirs));
     }
 }
 
 /* ---- before the first node ---- */
 
-/* Runs one operation on the first `len` bytes of the target's path, and waits for it. No other may be pending. */
+/* Runs one operation on the path made of the first `len` bytes of the target's path, and waits for the result. No other
+ * operation may be pending. */
 static enum err ask_target_now(struct migrate_task *task, enum migrate_op op, size_t len)
 {
     struct migration *migration = task->migration;
@@ -732,7 +743,7 @@ static enum err ask_target_now(struct migrate_task *task, enum migrate_op op, si
     return task->err;
 }
 
-/* The system node in the root does not count. */
+/* True if the node has neither data nor children. The root's child /zookeeper is ignored. */
 static bool is_empty(const struct migrate_node *node, bool is_root)
 {
     for (size_t at = 0, len = 0; at < node->names.len;) {

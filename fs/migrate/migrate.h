@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Migrates a tree between ZooKeeper and the ensemble. The source and the target are the two sides: both implement
- * struct migrate_side and have many operations in flight.
+ * Migrates a tree between ZooKeeper and the ensemble. The source and the target are called sides. Each side implements
+ * struct migrate_side and can have many operations in flight.
  *
  *     migrate_command.c         the commands import and export
- *     migrate.c                 the walk: reads, creates, compares and counts nodes
- *     migrate_zookeeper.c       a side: ZooKeeper's C library
- *     migrate_ensemble.c        a side: the native protocol
- *     migrate_files.c           a source and a target: the files of a ZooKeeper server
- *     migrate_place.c           zk://HOST:PORT/PATH, and the newest zxid of those servers
+ *     migrate.c                 the tree walk, which reads, creates, compares and counts nodes
+ *     migrate_zookeeper.c       a running ZooKeeper as a side, through its C library
+ *     migrate_ensemble.c        the ensemble as a side, through the native protocol
+ *     migrate_files.c           the files of a ZooKeeper server as a side
+ *     migrate_place.c           parses zk://HOST:PORT/PATH and asks those servers for their newest zxid
  *     migrate_follow.c          runs the import, and repeats it while the source still has clients
- *     migrate_seen.c            the nodes that earlier imports have copied
- *     migrate_summary.c         output: progress, errors, counts and losses
+ *     migrate_seen.c            the set of nodes that earlier imports have copied
+ *     migrate_summary.c         prints progress, errors, counts and what could not be copied
  *
- * One thread, the loop of struct ctl; the library's own threads stay within migrate_zookeeper.c.
+ * Everything runs on the loop of struct ctl. Only migrate_zookeeper.c deals with the threads of ZooKeeper's library.
  */
 #pragma once
 
@@ -37,47 +37,52 @@ struct migrate_stamp {
 /* The data and metadata of a node to copy. */
 struct migrate_node {
     uint64_t data_bytes;
-    uint64_t creates; /* children ever created: the next sequence number */
+    uint64_t creates; /* number of children ever created, which is the next sequence number */
     uint64_t ttl_ms;
     struct migrate_stamp stamp;
     bool container;
-    bool ephemeral;      /* belongs to a session, which cannot be copied */
+    bool ephemeral;      /* the node belongs to a session, and sessions cannot be copied */
     bool has_attributes; /* has user.* attributes, which ZooKeeper lacks */
     bool has_mode;       /* has a mode and no ACL, so it is open to everybody in ZooKeeper */
     bool linked;         /* has hard links */
-    bool special;        /* a symbolic link, a fifo, ...: ZooKeeper has none */
+    bool special;        /* a type that ZooKeeper lacks, such as a symbolic link or FIFO */
     struct buffer names; /* children's names, each as be16 length and bytes */
-    uint64_t more_names; /* cursor for OP_LIST; 0: `names` is complete */
+    uint64_t more_names; /* cursor for OP_LIST, or 0 if `names` is complete */
     struct buffer data;
     bool null_data;    /* the data is null rather than empty */
-    struct buffer acl; /* common/acl.h; never empty after a read */
+    struct buffer acl; /* in the format of common/acl.h; never empty after a read */
     bool acl_is_lost;  /* the source lacks the node's ACL, so all access is denied */
 };
 
 /* The operations of a side. Each works on task->path and task->subject. */
 enum migrate_op {
-    OP_LOOK, /* reads everything except data and ACL. ERR_NO_NODE */
+    /* Reads everything except data and ACL. Fails with ERR_NO_NODE if the node is missing. */
+    OP_LOOK,
     OP_LIST, /* reads the next page of names; only if OP_LOOK has set `more_names` */
     OP_READ, /* reads data and ACL */
-    /* ERR_EXISTS. ERR_FILE_TOO_BIG, ERR_INVALID, ERR_NAME_TOO_LONG: this side cannot store the node. */
+    /* Creates the node. Fails with ERR_EXISTS if it exists. Fails with ERR_FILE_TOO_BIG, ERR_INVALID or
+     * ERR_NAME_TOO_LONG if this side cannot store the node. */
     OP_MAKE,
     OP_SET_DATA,
     OP_SET_ACL,
-    OP_STAMP, /* sets versions and times. ERR_UNSUPPORTED: the side cannot do this yet */
+    /* Sets versions and times. Fails with ERR_UNSUPPORTED if the side cannot do that yet. */
+    OP_STAMP,
     OP_RAISE, /* raises the next sequence number from task->there.creates to task->node.creates */
 };
 
 /* A source or a target. */
 struct migrate_side {
     const char *name;      /* for errors */
-    size_t path_bytes_max; /* longest path that it accepts; 0: no limit */
+    size_t path_bytes_max; /* longest path that this side accepts; 0 means no limit */
     bool is_new;           /* the side is empty, without even a root */
-    bool has_stamps; /* false: the side assigns versions and times itself, and gets no OP_STAMP */
-    /* True if the side can store the node. NULL: it can store every node. */
+    bool has_stamps; /* if false, the side assigns versions and times itself and gets no OP_STAMP */
+    /* Returns true if the side can store the node. May be NULL if the side can store every node. */
     bool (*fits)(const char *path, const struct migrate_node *node);
-    /* Starts task->op, which ends with exactly one migrate_done, possibly from within this call. */
+    /* Starts task->op. The operation ends with exactly one call of migrate_done, possibly before this function
+     * returns. */
     void (*start)(struct migrate_task *task);
-    /* Makes a target durable after the last node. False: reported on stderr. NULL: nothing needs saving. */
+    /* Makes a target durable after the last node. On failure, prints an error and returns false. May be NULL if there
+     * is nothing to save. */
     bool (*save)(struct migrate_side *side);
     /* Frees the side and discards unsaved nodes. No operation may be pending. */
     void (*free)(struct migrate_side *side);
@@ -107,7 +112,7 @@ struct migrate_task {
     void (*then)(struct migrate_task *task); /* the next step, which handles the result */
     struct {
         uint32_t version; /* version of the data that was read so far */
-        uint64_t stage;   /* the stage for long data; 0: none */
+        uint64_t stage;   /* id of the stage that collects long data, or 0 */
         uint32_t stage_parts;
     } transfer; /* for migrate_ensemble.c, which moves long data in several requests */
 };
@@ -116,9 +121,9 @@ struct migrate_counts {
     uint64_t nodes;   /* nodes created */
     uint64_t changed; /* nodes that existed with other data or another ACL */
     uint64_t same;
-    uint64_t bytes;   /* data of all these nodes */
-    uint64_t acls;    /* nodes among them that are not open to everybody */
-    uint64_t removed; /* nodes that --follow has removed */
+    uint64_t bytes;   /* total data size of the nodes counted above */
+    uint64_t acls;    /* number of those nodes whose ACL is not open to everybody */
+    uint64_t removed; /* number of nodes that --follow has removed */
 };
 
 /* The kinds of nodes that cannot be copied exactly or need attention. Each has a row in migrate_summary.c. */
@@ -146,9 +151,9 @@ struct migrate_lost {
     struct buffer examples; /* the first paths, C strings */
 };
 
-/* The passes of the walk. An import of a whole tree copies ZooKeeper's quotas in two passes. The first creates them
- * without limits, so that they count nodes as they arrive and a large tree is never recounted. The last sets the
- * limits, which may be below the usage. */
+/* The passes of the tree walk. An import of a whole tree copies ZooKeeper's quotas in two extra passes. PASS_QUOTAS
+ * runs first and creates the quotas without limits. They then count the nodes as these are created, so a large tree
+ * never has to be recounted. PASS_LIMITS runs last and sets the limits, which may be lower than the usage. */
 enum migrate_pass {
     PASS_TREE,
     PASS_QUOTAS, /* /zookeeper */
@@ -163,9 +168,10 @@ struct migration {
     struct migrate_side *source;
     struct migrate_side *target;
     struct migrate_place place; /* the location in ZooKeeper */
-    bool has_zxid; /* --zxid or the files give the source's newest zxid, so no server is asked */
+    /* the source's newest zxid is known from --zxid or from the files, so no server is asked */
+    bool has_zxid;
     uint64_t zxid;
-    uint64_t stages;  /* stage ids used so far */
+    uint64_t stages;  /* number of stage ids (for uploads of long data) used so far */
     const char *from; /* source path; `to` is the target path */
     const char *to;
     bool merge;
@@ -173,15 +179,18 @@ struct migration {
     bool imports;
     bool follows;
     enum migrate_pass pass;
-    bool without_limits; /* --follow: another import follows this one */
+    /* with --follow: do not set quota limits yet, because another import will run */
+    bool without_limits;
     struct migrate_counts counts;
     struct migrate_lost lost[LOST_KINDS];
-    uint64_t packet_bytes_max; /* largest packet among the nodes of LOST_DEFAULTS */
-    struct migrate_seen seen;  /* nodes copied so far; empty without --follow */
-    struct buffer gone;        /* paths that have disappeared from the source, C strings */
+    /* size of the largest packet needed by a node listed under LOST_DEFAULTS */
+    uint64_t packet_bytes_max;
+    struct migrate_seen seen; /* nodes copied so far; empty without --follow */
+    struct buffer gone;       /* source paths that have disappeared, as consecutive C strings */
     bool failed;
-    uint32_t unreachable_ms_max;  /* how long ZooKeeper may be unreachable */
-    struct migrate_dirs dirs;     /* the deepest first, so that few lists of names are in memory */
+    uint32_t unreachable_ms_max; /* how long ZooKeeper may be unreachable */
+    /* directories being copied; the deepest comes first, so that few lists of names are in memory */
+    struct migrate_dirs dirs;
     struct migrate_tasks ready;   /* tasks whose operation has completed */
     struct migrate_tasks waiting; /* tasks that wait until less data is in memory */
     size_t in_flight;             /* number of unfinished tasks */
@@ -191,8 +200,8 @@ struct migration {
 
 /* ---- migrate.c ---- */
 
-/* Copies the tree. CTL_FAILED: reported on stderr, unless a signal was the only cause. The counts
- * are always right. */
+/* Copies the tree. On failure, returns CTL_FAILED after printing an error, unless a signal was the only cause.
+ * migration->counts is accurate even after a failure. */
 enum ctl_exit migrate_run(struct migration *migration);
 
 /* The source or target calls this when its operation ends. The walk continues the task later, not within this call. */
@@ -204,10 +213,10 @@ static inline bool migrate_is_stopped(const struct migration *migration)
     return migration->failed || migration->ctl->interrupted;
 }
 
-/* Appends a name of at most UINT16_MAX bytes to node->names. ERR_MEMORY. */
+/* Appends a name of at most UINT16_MAX bytes to node->names. Fails with ERR_MEMORY. */
 enum err migrate_add_name(struct migrate_node *node, const void *name, size_t len);
 
-/* Returns the name at offset *at of such a list, and advances *at. */
+/* Returns the name at offset *at of a list built by migrate_add_name, and advances *at. */
 const char *migrate_next_name(const struct buffer *names, size_t *at, size_t *out_len);
 
 /* Converts ZooKeeper's versions and times. */
@@ -216,9 +225,9 @@ struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ct
 
 /* ---- migrate_follow.c ---- */
 
-/* Runs migrate_run and raises the ensemble's zxid above the source's. With `follows`, repeats this for the changes
- * until the last client has left the source, or until a signal. Writes to the target are preserved unless the source
- * changes the same node. */
+/* Runs migrate_run and raises the ensemble's zxid above the source's zxid. If `follows` is set, keeps copying new
+ * changes until the last client has disconnected from the source or a signal arrives. Writes that other clients make to
+ * the target are preserved, unless the same node changes at the source. */
 enum ctl_exit migrate_import(struct migration *migration);
 
 /* Records that a node is gone from the source. Its copy is removed after this import. */
@@ -228,26 +237,28 @@ void migrate_find_gone(const struct migrate_task *task);
 
 /* ---- the sides. A function that returns NULL has reported the error on stderr. ---- */
 
-/* Connects to migration->place while the loop runs. `auths`: SCHEME:PROOF strings, NULL-terminated. */
+/* Creates the side for a running ZooKeeper. It connects to migration->place once the loop runs. `auths` is a
+ * NULL-terminated array of SCHEME:PROOF strings. */
 struct migrate_side *migrate_zookeeper_new(struct migration *migration, const char *const *auths);
 
 /* An upper bound for the size of the ZooKeeper request that creates the node. */
 uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node);
 
-/* Loads these folders (files_read) and sets migration->zxid to their newest zxid. */
+/* Loads a ZooKeeper server's files from these folders (see files_read), and sets migration->zxid to the newest zxid in
+ * them. */
 struct migrate_side *migrate_files_new(struct migration *migration, const char *folder,
                                        const char *log_folder);
 
-/* Starts a snapshot in a new FOLDER/version-2; writes nothing with migration->dry. */
+/* Starts a snapshot in a new directory FOLDER/version-2. Writes nothing if migration->dry is set. */
 struct migrate_side *migrate_snapshot_new(struct migration *migration, const char *folder);
 
-/* Uses ctl->client. The caller copies this struct; it has no `free`. */
+/* The ensemble as source or target. It uses ctl->client. The caller copies this struct, whose `free` is NULL. */
 extern const struct migrate_side migrate_ensemble;
 
 /* ---- migrate_summary.c ---- */
 
-/* Fails the whole copy: no new work starts. Only the first failure is reported on stderr. `path`, the name of the
- * side and `hint` may be NULL. */
+/* Fails the whole migration, so that no new work starts. Only the first failure is printed on stderr. `path`, `side`
+ * (the name of the source or target) and `hint` may be NULL. */
 void migrate_fail(struct migration *migration, const char *path, const char *side, enum err err,
                   const char *hint);
 void migrate_no_memory(struct migration *migration);

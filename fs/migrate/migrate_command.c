@@ -9,13 +9,14 @@
 #include "fs/client/request.h"
 #include "fs/migrate/migrate.h"
 
-/* Options without a letter. */
+/* Ids of the options that have no short form. */
 #define OPTION_ZXID   1
 #define OPTION_FILES  2
 #define OPTION_LOGS   3
 #define OPTION_FOLLOW 4
 
-/* How long the source may be unreachable with --follow: enough for a server with a large tree to start. */
+/* How long the source may be unreachable with --follow. This is long enough for a server with a large tree to
+ * restart. */
 #define UNREACHABLE_MS 600000u
 
 static bool take_zxid(struct migration *migration)
@@ -35,8 +36,9 @@ static bool take_zxid(struct migration *migration)
     return false;
 }
 
-/* Parses both locations, into migration->place and `path`. ZooKeeper's is zk://HOST:PORT/PATH or, with --files, a path
- * that defaults to the ensemble's. */
+/* Parses the location in ZooKeeper into migration->place, and the path in the ensemble into `path`. The location in
+ * ZooKeeper has the form zk://HOST:PORT/PATH. With --files it is just a path, which defaults to the path in the
+ * ensemble. */
 static enum ctl_exit take_places(struct migration *migration, const char *there, const char *here,
                                  struct buffer *path)
 {
@@ -68,7 +70,8 @@ static enum ctl_exit take_places(struct migration *migration, const char *there,
     return ctl_end(ctl, here, err);
 }
 
-/* Opens both sides. The caller frees *out_zookeeper unless it is NULL. False: reported on stderr. */
+/* Opens the source and the target. The caller frees *out_zookeeper unless it is NULL. On failure, prints an error and
+ * returns false. */
 static bool open_sides(struct migration *migration, struct migrate_side **out_zookeeper)
 {
     struct ctl *ctl = migration->ctl;
@@ -95,7 +98,8 @@ static bool open_sides(struct migration *migration, struct migrate_side **out_zo
     return *out_zookeeper != NULL;
 }
 
-/* `there`: the location in ZooKeeper; `here`: the path in the ensemble. NULL: the same path as the other. */
+/* Runs an import or export. `there` is the location in ZooKeeper, and `here` is the path in the ensemble. If one of
+ * them is NULL, it defaults to the path of the other. */
 static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const char *here)
 {
     struct migration migration = {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The ensemble as source or target of an import or export, over the native protocol. A trusted
- * connection (root on a replica's Unix socket) is bound by no ACL and may set fields that no
- * ZooKeeper client can.
+ * The ensemble as source or target of an import or export, over the native protocol. ACLs do not
+ * restrict a trusted connection (root on a replica's Unix socket). Such a connection may also set
+ * fields that ZooKeeper clients cannot set.
  */
 #include <string.h>
 #include <sys/param.h>
@@ -49,9 +49,10 @@ static void on_children(void *arg, enum err err, const Wire__Answer *answer)
     if (err != ERR_OK || answer->end) {
         migrate_done(task, err);
     } else if (answer->n_entries == 0) {
-        migrate_done(task, ERR_MALFORMED); /* The listing would never end. */
+        migrate_done(task, ERR_MALFORMED); /* Without progress the listing would never end. */
     } else if (task->migration->follows) {
-        ask_children(task, cookie); /* --follow compares whole directories. */
+        /* Fetch all pages now, because --follow compares whole directories. */
+        ask_children(task, cookie);
     } else {
         task->subject->more_names = cookie;
         migrate_done(task, ERR_OK);
@@ -90,7 +91,8 @@ static void on_looked(void *arg, enum err err, const Wire__Answer *answer)
 
 /* ---- OP_READ ---- */
 
-/* Leaves the ACL empty if the node's mode governs ZooKeeper clients. The root is always open to them. */
+/* Stores the node's ACL. The ACL stays empty if the node's mode, not an ACL, controls the access of ZooKeeper clients.
+ * The root is an exception: it is open to these clients whatever its mode. */
 static void on_acl(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct migrate_task *task = arg;
@@ -140,7 +142,7 @@ static void on_data(void *arg, enum err err, const Wire__Answer *answer)
     } else if (data->len >= answer->attr->data_bytes) {
         ask(task, REQUEST_XATTRS(AT(task)), on_acl);
     } else if (answer->data.len == 0) {
-        migrate_done(task, ERR_MALFORMED); /* The read would never end. */
+        migrate_done(task, ERR_MALFORMED); /* Without progress the read would never end. */
     } else {
         ask_data(task);
     }
@@ -148,7 +150,8 @@ static void on_data(void *arg, enum err err, const Wire__Answer *answer)
 
 /* ---- changes ---- */
 
-/* Ends the operation. If a stage was dropped successfully, task->err holds the error of its change. */
+/* Ends the operation. If this answer is for dropping the stage after a failed write, task->err holds the error of that
+ * write. */
 static void on_changed(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct migrate_task *task = arg;
@@ -172,7 +175,8 @@ static void on_written(void *arg, enum err err, const Wire__Answer *answer)
 
 static client_answer_fn on_staged;
 
-/* For OP_MAKE and OP_SET_DATA. Sends the next piece of long data or, after the last piece, the change. */
+/* Continues an OP_MAKE or OP_SET_DATA. Uploads the next piece of long data. If no piece is left, sends the create or
+ * write itself. */
 static void send_data(struct migrate_task *task)
 {
     const struct migrate_node *node = task->subject;

@@ -23,12 +23,13 @@ struct files {
     struct image image; /* the source's tree */
 
     /* The target. */
-    struct files_writer *writer; /* NULL: a dry run, or already saved */
+    struct files_writer *writer; /* NULL in a dry run, and after the snapshot was saved */
     uint64_t zxid;               /* the zxid that all nodes get */
     bool has_root;
 };
 
-/* Reports an error with the message, which may be empty, and frees the message. True if there is no error. */
+/* If `err` is an error, reports it with the message, which may be empty. Always frees the message. Returns true if
+ * `err` is ERR_OK. */
 static bool report(struct migration *migration, enum err err, struct buffer *message)
 {
     if (err != ERR_OK) {
@@ -48,7 +49,7 @@ static void files_free(struct migrate_side *side)
     free(files);
 }
 
-/* NULL: reported on stderr. */
+/* On failure, prints an error and returns NULL. */
 static struct files *files_new(struct migration *migration, struct migrate_side side)
 {
     struct files *files = calloc(1, sizeof *files);
@@ -110,7 +111,7 @@ static enum err read_node(const struct image_node *node, struct migrate_node *ou
     if (!out->acl_is_lost) {
         return buffer_append(&out->acl, node->acl.data, node->acl.len);
     }
-    /* As in ZooKeeper, only the user super has access to such a node. */
+    /* The ACL is lost, so grant no permissions. As in ZooKeeper, only the user "super" can then access the node. */
     struct acl_line closed = acl_open;
     closed.perms = 0;
     return acl_append(&out->acl, &closed);
@@ -159,7 +160,7 @@ struct migrate_side *migrate_files_new(struct migration *migration, const char *
 
 /* ---- the target ---- */
 
-/* Gets a zxid above all that clients have seen, so that every node looks new to them. */
+/* Gets a zxid that is higher than any zxid that clients have seen, so that every node looks new to them. */
 static enum err next_zxid(struct ctl *ctl, uint64_t *out)
 {
     Wire__Answer *answer = NULL;
@@ -225,7 +226,8 @@ static enum err make(struct files *files, const char *path, const struct migrate
     if (err != ERR_OK || is_root) {
         return err;
     }
-    /* A server would load an invalid name but alter its non-text bytes, so two names could collide. */
+    /* Refuse an invalid name. A ZooKeeper server would load it but alter the bytes that are not valid text, so two
+     * names could collide. */
     return tree_zookeeper_name_is_valid((const uint8_t *)name, strlen(name))
                ? write_node(files, path, node)
                : ERR_INVALID;
@@ -251,7 +253,7 @@ static bool save(struct migrate_side *side)
     if (files->writer == NULL) {
         return true;
     }
-    /* Clients may have seen higher zxids meanwhile. */
+    /* Get a new zxid, because clients may have seen higher zxids during the export. */
     enum err err = next_zxid(files->migration->ctl, &zxid);
     if (err == ERR_OK) {
         err = files_write_end(files->writer, zxid, &error);

@@ -91,7 +91,8 @@ static enum err remove_copied(struct migration *migration, struct buffer *path,
     if (err == ERR_OK || err == ERR_NOT_DIR) {
         err = ctl_ask(migration->ctl, REQUEST_REMOVE(AT_PATH(path->data, path->len)), NULL);
         migration->counts.removed += err == ERR_OK ? 1 : 0;
-        /* Forget the path, so that a node that a client recreates at the target is kept. */
+        /* Remove the path from the set of copied nodes. If a client recreates the node at the target, a later import
+         * must not remove it. */
         migrate_seen_drop(&migration->seen,
                           migrate_hash_path((const char *)source->data, source->len));
     }
@@ -156,9 +157,9 @@ static enum err ask_servers(struct migration *migration)
     return err;
 }
 
-/* Counts the source's clients, without this import's `own` connections. Returns at least 1 if the source does not
- * answer. It also does so for one session timeout after a server has started or stopped, because clients may still
- * reconnect. */
+/* Counts the source's clients, excluding the `own` connections of this import. Returns at least 1 if the source does
+ * not answer. Also returns at least 1 for one session timeout after a server has started or stopped, because clients
+ * may still reconnect. */
 static uint64_t count_clients(struct migration *migration, uint64_t own)
 {
     struct migrate_place *place = &migration->place;
@@ -184,7 +185,8 @@ static uint64_t count_clients(struct migration *migration, uint64_t own)
 
 /* ---- imports ---- */
 
-/* Raises the ensemble's zxid above the source's: a client refuses a server that is behind the last zxid it saw. */
+/* Raises the ensemble's zxid above the source's zxid. A ZooKeeper client refuses a server whose zxid is lower than the
+ * last zxid that the client has seen. */
 static void raise_zxid(struct migration *migration)
 {
     enum err err = migration->has_zxid ? ERR_OK : ask_servers(migration);
@@ -224,16 +226,18 @@ enum ctl_exit migrate_import(struct migration *migration)
     if (!migration->follows) {
         return import_once(migration);
     }
-    /* The last import starts after the last client has left, so it has all writes. From the first import on, one of
-     * the source's connections is our own. */
+    /* The last import starts after the last client has disconnected from the source, so it copies all writes. `own` is
+     * the number of our own connections to the source: 0 before the first import, 1 afterwards. */
     for (uint64_t own = 0; !migrate_is_stopped(migration) && clients > 0; own = 1) {
         if (own > 0) {
             wait_a_little(migration->ctl);
         }
         uint64_t changes = counts->nodes + counts->changed + counts->removed;
         clients = count_clients(migration, own);
-        migration->without_limits = clients > 0; /* Clients may still exceed the limits. */
-        migrate_lost_done(migration);            /* Each import finds the losses again. */
+        /* Delay the quota limits while the source has clients, which may still exceed them. */
+        migration->without_limits = clients > 0;
+        /* Reset the list of what could not be copied, because each import builds it again. */
+        migrate_lost_done(migration);
         code = import_once(migration);
         remove_gone(migration);
         migration->merge = true;

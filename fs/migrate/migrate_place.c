@@ -19,7 +19,8 @@
 #define PORT         2181u
 #define ANSWER_BYTES 4096u
 
-/* Parses the next host and port. False: an invalid address, or the end of the list (*at is NULL). */
+/* Parses the next host and port. Returns false for an invalid address, and at the end of the list (where *at is
+ * NULL). */
 static bool next_host(const char **at, char host[256], uint16_t *out_port)
 {
     char word[256];
@@ -88,7 +89,7 @@ static int connect_to(const char *host, uint16_t port, uint32_t timeout_ms)
     }
     for (const struct addrinfo *at = found; at != NULL && fd < 0; at = at->ai_next) {
         fd = socket(at->ai_family, at->ai_socktype | SOCK_CLOEXEC, at->ai_protocol);
-        /* This also limits connect. */
+        /* The send timeout also applies to connect(). */
         (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait);
         (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof wait);
         if (fd >= 0 && connect(fd, at->ai_addr, at->ai_addrlen) != 0) {
@@ -100,7 +101,8 @@ static int connect_to(const char *host, uint16_t port, uint32_t timeout_ms)
     return fd;
 }
 
-/* Sends srvr and reads the answer until EOF, as a C string. False: no answer, or the server is still starting. */
+/* Sends ZooKeeper's "srvr" command and reads the answer, up to EOF, into a C string. Returns false if the server does
+ * not answer or is still starting. */
 static bool ask(const char *host, uint16_t port, uint32_t timeout_ms, char answer[ANSWER_BYTES])
 {
     int fd = connect_to(host, port, timeout_ms);
@@ -140,7 +142,8 @@ static uint64_t find_number(const char *answer, const char *word)
     return at != NULL ? strtoull(at + strlen(word), NULL, 10) : 0;
 }
 
-/* Detects a server that appears, disappears or restarts (its count of packets drops). `answer` NULL: no answer. */
+/* Detects whether a server has appeared, disappeared or restarted. A restart shows as a drop in its packet counter.
+ * `answer` is NULL if the server did not answer. */
 static void note_server(struct migrate_place *place, size_t i, const char *answer)
 {
     uint64_t received = answer != NULL ? find_number(answer, "Received: ") + 1 : 0;
@@ -171,7 +174,8 @@ enum err migrate_place_ask(struct migrate_place *place, uint32_t timeout_ms)
 
         note_server(place, i, is_there ? answer : NULL);
         if (is_there && find_zxid(answer, &zxid)) {
-            uint64_t connections = find_number(answer, "Connections: "); /* including this query */
+            /* The count includes the connection of this query. */
+            uint64_t connections = find_number(answer, "Connections: ");
             place->clients += connections > 0 ? connections - 1 : 0;
             place->zxid = MAX(place->zxid, zxid);
             err = ERR_OK;

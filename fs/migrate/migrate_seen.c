@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A set of hashes. With it, import --follow copies only changed nodes and removes only nodes that
- * it has copied.
+ * A set of hashes. import --follow uses it to copy only the nodes that have changed, and to remove
+ * only nodes that the import itself has copied.
  */
 #include "fs/migrate/migrate_seen.h"
 
@@ -90,7 +90,8 @@ uint64_t migrate_hash_node(const char *path, const struct migrate_node *node)
     return hash_of(path, strlen(path), XXH3_64bits(state, sizeof state));
 }
 
-/* The hash changes with the children: a new child raises `creates`, and a removed child shortens `names`. */
+/* Returns a hash that changes whenever the set of children does. A new child increases `creates`, and a removed child
+ * shortens `names`. */
 uint64_t migrate_hash_names(const char *path, const struct migrate_node *node)
 {
     const uint64_t state[] = {2, node->creates, node->names.len};

@@ -22,7 +22,7 @@ struct migrate_seen {
 bool migrate_seen_add(struct migrate_seen *seen, uint64_t hash);
 bool migrate_seen_has(const struct migrate_seen *seen, uint64_t hash);
 void migrate_seen_drop(struct migrate_seen *seen, uint64_t hash);
-/* Hashes of a path, of the state of a node's data and ACL, and of the state of its list of children. */
+/* These functions hash a node's path, the state of its data and ACL, and the state of its list of children. */
 uint64_t migrate_hash_path(const char *path, size_t len);
 uint64_t migrate_hash_node(const char *path, const struct migrate_node *node);
 uint64_t migrate_hash_names(const char *path, const struct migrate_node *node);

@@ -120,8 +120,8 @@ void migrate_note_losses(struct migration *migration, const char *path,
     };
     struct acl_line line;
 
-    /* quorumd recognizes some identities only with extra configuration, or never. Their clients would get NoAuth
-     * without explanation. */
+    /* Warn of ACL identities that quorumd recognizes only with extra configuration, or not at all. Clients with such an
+     * identity would get NoAuth without any explanation. */
     for (size_t at = 0;
          migration->imports && acl_next(node->acl.data, node->acl.len, &at, &line);) {
         applies[LOST_LOGINS] |= acl_is_scheme(&line, "sasl") || acl_is_scheme(&line, "x509");
@@ -145,7 +145,8 @@ void migrate_lost_done(struct migration *migration)
     }
 }
 
-/* The jute.maxbuffer that ZooKeeper and its clients need, rounded up to a MiB; 0: the default is enough. */
+/* Returns the jute.maxbuffer that ZooKeeper and its clients need, rounded up to a MiB. Returns 0 if the default is
+ * enough. */
 static uint64_t maxbuffer(const struct migration *migration)
 {
     return (migration->packet_bytes_max + MIB - 1) / MIB * MIB;

@@ -3,11 +3,11 @@
  * A running ZooKeeper as source or target, through its C library.
  *
  * The library has two threads and calls back from one of them. A callback copies the answer to the
- * operation's output and queues the request for the loop. Only the loop touches any other state.
+ * operation's output and queues the request for the loop. All other state is used only by the loop.
  *
  * Invariants:
- *   1. A request is in `sent` while the library has it or it is in `answered`; else it is in
- *      `lost`.
+ *   1. A request is in the list `sent` while the library is processing it, and while it waits in
+ *      `answered`. At any other time it is in the list `lost`.
  *   2. An operation ends when its last request has ended.
  */
 #include <pthread.h>
@@ -40,14 +40,14 @@ struct request {
     struct request *other; /* the operation's second request, while that is pending */
     int rc;
     enum err err;  /* error from copying the answer */
-    uint64_t left; /* OP_RAISE: creates still to do */
+    uint64_t left; /* for OP_RAISE: number of creates that remain */
     struct raise_ops *ops;
 };
 
 STAILQ_HEAD(requests, request);
 
-/* A transaction that creates and deletes the same name many times. ZooKeeper raises a sequence number only when a
- * child is created. */
+/* A transaction that creates and deletes the same child many times, in order to raise the parent's sequence number.
+ * ZooKeeper has no other way to raise that number. */
 struct raise_ops {
     char path[PATH_BYTES_MAX + sizeof COUNTER_NAME];
     char made[COUNTER_BUFFER];
@@ -144,11 +144,12 @@ static void on_auth(int rc, const void *data)
     }
 }
 
-/* ZooKeeper does not tell which nodes are containers or have a time to live. */
+/* Converts ZooKeeper's Stat. A Stat does not show whether a node is a container or has a time to live. */
 static void take_stat(const struct Stat *stat, struct migrate_node *out)
 {
     out->data_bytes = (uint64_t)stat->dataLength;
-    /* A server's built-in children were never created, which makes cversion negative. */
+    /* cversion can be negative, because a server's built-in nodes exist as children without ever having been
+     * created. */
     out->creates = ((uint32_t)stat->cversion + (uint32_t)stat->numChildren) / 2;
     out->ephemeral = stat->ephemeralOwner != 0;
     out->stamp = migrate_stamp(stat->version, stat->aversion, stat->ctime, stat->mtime);
@@ -249,8 +250,8 @@ static enum err acl_vector(const struct buffer *list, struct ACL_vector *out)
     while (acl_next(list->data, list->len, &at, &line)) {
         count++;
     }
-    /* Each encoded line has 7 bytes of numbers, so list->len has room for the two NULs of its
-     * strings. */
+    /* list->len bytes are enough for the strings. Each encoded ACL line contains 7 bytes of numbers, which leaves room
+     * for the NULs of its two strings. */
     out->data = calloc(1, count * sizeof *out->data + list->len + 1);
     if (out->data == NULL) {
         return ERR_MEMORY;
@@ -271,7 +272,7 @@ static enum err acl_vector(const struct buffer *list, struct ACL_vector *out)
     return ERR_OK;
 }
 
-/* The length for the library: -1 for null data. */
+/* Returns the data length to pass to ZooKeeper's library, which expects -1 for null data. */
 static int data_len(const struct migrate_node *node)
 {
     return node->null_data ? -1 : (int)node->data.len;
@@ -323,7 +324,8 @@ static int send_one(struct request *request, struct ACL_vector *acl)
     return ZUNIMPLEMENTED;
 }
 
-/* Ends a request. The operation completes when its other request, if any, has ended too. The first error counts. */
+/* Ends a request. If the operation has a second request, it completes when both have ended. Its result is the first
+ * error. */
 static void end(struct request *request, enum err err)
 {
     struct migrate_task *task = request->task;
@@ -375,7 +377,7 @@ static void send_request(struct request *request)
 
 /* ---- on the loop ---- */
 
-/* Removes and returns the first request; NULL: there is none. */
+/* Removes and returns the first request. Returns NULL if the list is empty. */
 static struct request *pop(struct requests *requests)
 {
     struct request *request = STAILQ_FIRST(requests);
@@ -425,7 +427,7 @@ static void on_deadline(uv_timer_t *timer)
     end_lost(side, ERR_CLOSED);
 }
 
-/* Limits how long ZooKeeper may stay unreachable. */
+/* Starts the timer that limits how long ZooKeeper may be unreachable, unless it is already running. */
 static void start_deadline(struct side *side)
 {
     if (!uv_is_active((uv_handle_t *)&side->timer)) {
@@ -458,8 +460,8 @@ static bool parse_auth(const char *auth, char scheme[SCHEME_BYTES], const char *
     return true;
 }
 
-/* Passes the credentials to the library, which accepts them only while connected or connecting and
- * then sends them to each server itself. False: some are still pending. */
+/* Passes the credentials to ZooKeeper's client library, which sends them to each server itself. The library accepts
+ * credentials only while it is connected or connecting. Returns false if some are not accepted yet. */
 static bool send_auths(struct side *side)
 {
     char scheme[SCHEME_BYTES];
@@ -511,7 +513,7 @@ static void renew_session(struct side *side)
     struct request *request = NULL;
 
     start_deadline(side);
-    (void)zookeeper_close(side->handle); /* No callback comes after this. */
+    (void)zookeeper_close(side->handle); /* The library calls no callback after this. */
     side->handle = NULL;
     take_answers(side);
     for (request = LIST_FIRST(&side->sent); request != NULL; request = LIST_FIRST(&side->sent)) {
@@ -588,7 +590,8 @@ uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node)
     return strlen(path) + node->data.len + 2 * node->acl.len + PACKET_OVERHEAD_BYTES;
 }
 
-/* ZooKeeper closes the connection on a packet above its limit. */
+/* True if the request that creates the node is within ZooKeeper's packet limit. ZooKeeper closes the connection when it
+ * gets a larger packet. */
 static bool fits(const char *path, const struct migrate_node *node)
 {
     return migrate_packet_bytes(path, node) <= ZK_PACKET_BYTES_MAX;
@@ -599,7 +602,7 @@ static void side_free(struct migrate_side *base)
     struct side *side = (struct side *)base;
 
     if (side->handle != NULL) {
-        (void)zookeeper_close(side->handle); /* No callback comes after this. */
+        (void)zookeeper_close(side->handle); /* The library calls no callback after this. */
     }
     uv_close((uv_handle_t *)&side->woken, NULL);
     uv_close((uv_handle_t *)&side->timer, NULL);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reads and writes the files of a ZooKeeper server: snapshots (snapshot.ZXID) and transaction logs
- * (log.ZXID) in the folder version-2 of its dataDir, in the format of 3.4 to 3.9. Any thread.
+ * (log.ZXID) in the folder version-2 of its dataDir. Supports the format of ZooKeeper 3.4 to 3.9.
+ * The functions may be called from any thread.
  */
 #pragma once
 
@@ -10,11 +11,12 @@
 
 #include "fs/zookeeper/image.h"
 
-/* Loads the newest complete snapshot and replays the log after it. `folder` is the dataDir, its
- * version-2, or a single snapshot. `log_folder` holds the log; NULL: the same as `folder`. The
- * server may be running. ERR_NO_NODE, ERR_MALFORMED, disk errors: `message` gets a message. With
- * ERR_OK, `message` gets a warning if no log follows the snapshot, as in most backups, or if the last
- * log of an epoch is incomplete. The caller must call image_done on `out`, even after an error. */
+/* Loads the newest complete snapshot and replays the log after it. The ZooKeeper server may be running. `folder` is
+ * the dataDir, its subdirectory version-2, or a single snapshot. `log_folder` holds the log, and defaults to `folder`
+ * if NULL. The caller must call image_done on `out`, even after an error.
+ *
+ * Fails with ERR_NO_NODE, ERR_MALFORMED or a disk error, and explains the error in `message`. On success, `message`
+ * gets a warning if no log follows the snapshot (as in most backups) or if the last log of an epoch is incomplete. */
 enum err files_read(const char *folder, const char *log_folder, struct image *out,
                     struct buffer *message);
 
@@ -22,31 +24,32 @@ enum err files_read(const char *folder, const char *log_folder, struct image *ou
 
 struct files_writer;
 
-/* Creates FOLDER/version-2. ERR_NOT_EMPTY (it exists) and disk errors: `error` gets a message. ERR_MEMORY. */
+/* Creates the directory FOLDER/version-2. Fails with ERR_MEMORY, with ERR_NOT_EMPTY if the directory exists, or with a
+ * disk error. In the last two cases `error` gets a message. */
 enum err files_write_begin(const char *folder, struct files_writer **out, struct buffer *error);
-/* Writes a node, which must come after its parent. The first node is the root, whose path is empty. `acl`:
- * common/acl.h. */
+/* Writes a node. Its parent must have been written before. The first node is the root, whose path is empty. `acl` has
+ * the format of common/acl.h. */
 enum err files_write_node(struct files_writer *writer, const char *path,
                           const struct jute_bytes *data, const struct buffer *acl,
                           const struct image_stat *stat);
 /* Writes snapshot.ZXID durably. Frees the writer, even after an error. */
 enum err files_write_end(struct files_writer *writer, uint64_t zxid, struct buffer *error);
-/* Frees the writer and removes everything it created except FOLDER. NULL is fine. */
+/* Frees the writer and removes everything that it has created, except FOLDER itself. Accepts NULL. */
 void files_write_drop(struct files_writer *writer);
 
 /* ---- the content of one file ---- */
 
-/* Loads a snapshot into the image. The bytes must outlive the image. ERR_MALFORMED: not a complete snapshot;
- * ERR_MEMORY; errors of scratch_take. */
+/* Loads a snapshot into the image. The bytes must outlive the image. Fails with ERR_MALFORMED if they are not a
+ * complete snapshot. May also fail with ERR_MEMORY or an error of scratch_take. */
 enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *image);
 
-/* Applies the transactions after image->zxid. An incomplete entry counts as the end of the file and
- * sets image->log_is_cut. ERR_MALFORMED: not a log, or a damaged entry; otherwise as
- * files_take_snapshot. */
+/* Applies the transactions after image->zxid. An incomplete entry is treated as the end of the file and sets
+ * image->log_is_cut. Fails with ERR_MALFORMED if the bytes are not a log or an entry is damaged. The other errors are
+ * those of files_take_snapshot. */
 enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image);
 
-/* Reads a plain, gzip or snappy file into the scratch, uncompressed. ERR_MALFORMED: the file is damaged; ERR_MEMORY;
- * disk errors and errors of scratch_take. */
+/* Reads a plain, gzip or snappy file and stores its uncompressed content in the scratch area. Fails with ERR_MALFORMED
+ * if the file is damaged. May also fail with ERR_MEMORY, a disk error or an error of scratch_take. */
 enum err files_unpack(const char *path, struct scratch *scratch, struct jute_bytes *out);
 
 /* ---- records that snapshots and logs share (snapshot.c) ---- */
@@ -58,6 +61,6 @@ enum err files_unpack(const char *path, struct scratch *scratch, struct jute_byt
  * match. */
 bool files_take_header(struct jute_in *in, const char letters[4]);
 
-/* Reads a vector of ACLs into the scratch, as a list of common/acl.h. ERR_MALFORMED, ERR_MEMORY; errors of
- * scratch_take. */
+/* Reads a vector of ACLs and stores it in the scratch area, in the format of common/acl.h. Fails with ERR_MALFORMED,
+ * ERR_MEMORY or an error of scratch_take. */
 enum err files_take_acl(struct jute_in *in, struct scratch *scratch, struct jute_bytes *out);

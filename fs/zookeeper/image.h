@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The image: the tree of a ZooKeeper server, as loaded from its files. It is stored in a scratch
- * file, so that it need not fit in memory. One thread.
+ * file, so that it need not fit in memory. An image is not thread-safe.
  */
 #pragma once
 
@@ -40,7 +40,7 @@ struct image_node {
     const char *path; /* empty for the root; not NUL-terminated */
     size_t path_len;
     struct jute_bytes data;
-    struct jute_bytes acl; /* common/acl.h; null: missing from the files */
+    struct jute_bytes acl; /* in the format of common/acl.h; null if the files lack the ACL */
     struct image_stat stat;
     bool is_owned; /* in image->owned */
 };
@@ -53,7 +53,7 @@ struct image {
     struct image_owners owned; /* ephemeral nodes (image_own) */
     size_t count;
     uint64_t zxid;        /* zxid of the newest transaction in the image */
-    uint64_t logged_zxid; /* zxid of the newest transaction in the logs that were read; 0: none */
+    uint64_t logged_zxid; /* newest zxid in the logs that were read, or 0 */
     bool log_is_cut;      /* the last log that was read ends in an incomplete entry */
     struct scratch scratch;
 };
@@ -61,18 +61,21 @@ struct image {
 /* Returns the node at `path`, or NULL. Both "" and "/" name the root. */
 struct image_node *image_find(struct image *image, const char *path, size_t len);
 
-/* Creates a node. ERR_NO_NODE: no parent; ERR_EXISTS; ERR_BAD_NAME: invalid path; errors of scratch_take. */
+/* Creates a node. Fails with ERR_NO_NODE if the parent is missing, with ERR_EXISTS if the node exists, with
+ * ERR_BAD_NAME if the path is invalid, or with an error of scratch_take. */
 enum err image_make(struct image *image, const char *path, size_t len, struct image_node **out);
 
 /* Makes the node an ephemeral of `session`. Call at most once for a node. */
 void image_own(struct image *image, struct image_node *node, int64_t session);
-/* Removes the session's ephemerals, except any with children (which ZooKeeper does not allow). */
+/* Removes the session's ephemeral nodes. Skips an ephemeral node that has children, although ZooKeeper never creates
+ * such a node. */
 void image_end_session(struct image *image, int64_t session);
 
 /* Removes the node and its subtree. */
 void image_remove(struct image *image, struct image_node *node);
 void image_done(struct image *image);
 
-/* Decode and encode the time to live in an owner field. 0: the owner is not a time to live. */
+/* These two functions decode and encode the time to live in an owner field. image_ttl_ms returns 0 if the field holds
+ * no time to live. */
 uint64_t image_ttl_ms(int64_t owner);
 int64_t image_owner_of_ttl(uint64_t ttl_ms);

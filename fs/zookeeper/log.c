@@ -39,7 +39,7 @@ struct header {
     int32_t type;
 };
 
-/* Returns the node at `path`. NULL: there is none, or the transaction is malformed. */
+/* Returns the node at `path`. Returns NULL if there is none, or if the transaction is malformed. */
 static struct image_node *node_at(struct image *image, const struct jute_in *in,
                                   const struct jute_bytes *path)
 {
@@ -135,8 +135,8 @@ static void remove_node(const struct header *header, struct jute_in *in, struct 
 static enum err apply(const struct header *header, int32_t type, struct jute_in *in,
                       struct image *image);
 
-/* True for a failed multi. ZooKeeper logs these too: the parts that would have succeeded are logged as they are, the
- * others as errors. */
+/* True if the transaction is a multi that failed. ZooKeeper logs a failed multi too. The parts that would have
+ * succeeded are logged unchanged, and the other parts are logged as errors. */
 static bool has_failed(struct jute_in in)
 {
     bool has_error = false;
@@ -238,7 +238,8 @@ enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image)
 
         if (!is_whole) {
             image->log_is_cut = !is_zeros(&rest);
-            return ERR_OK; /* the end, or an entry that is being written */
+            /* This is the end of the log, or an entry that is still being written. */
+            return ERR_OK;
         }
         in.at++;
         in.left--;

@@ -13,8 +13,8 @@
 #include "fs/zookeeper/files.h"
 
 #define FILES_MAX       100000u
-#define FILE_PATH_BYTES (PATH_MAX + 64) /* a folder and the name of a struct found */
-#define EPOCH_SHIFT     32u             /* the upper half of a zxid is its epoch */
+#define FILE_PATH_BYTES (PATH_MAX + 64) /* room for a folder plus a file name from struct found */
+#define EPOCH_SHIFT     32u             /* the upper 32 bits of a zxid are its epoch */
 
 struct found {
     uint64_t zxid;
@@ -50,7 +50,8 @@ static bool take_name(const char *name, const char *kind, struct found *out)
     return *end == '\0' || strcmp(end, ".gz") == 0 || strcmp(end, ".snappy") == 0;
 }
 
-/* The caller frees out->files, even after an error. ERR_IO: `message` gets a message. ERR_MEMORY. */
+/* Lists the files of one kind in `folder`. The caller frees out->files, even after an error. Fails with ERR_MEMORY, or
+ * with ERR_IO and an explanation in `message`. */
 static enum err list_files(const char *folder, const char *kind, struct list *out,
                            struct buffer *message)
 {
@@ -97,7 +98,8 @@ static enum err read_snapshot(const char *path, struct image *out, struct buffer
     return err;
 }
 
-/* Reads the newest complete snapshot: a server may have crashed while writing one. `path` gets its path. */
+/* Reads the newest snapshot that is complete, and stores its path in `path`. A newer snapshot may be incomplete because
+ * the server crashed while writing it. */
 static enum err read_newest(const char *folder, struct image *out, char path[FILE_PATH_BYTES],
                             struct buffer *message)
 {
@@ -127,8 +129,9 @@ static bool is_later_epoch(uint64_t zxid, uint64_t than)
     return zxid >> EPOCH_SHIFT > than >> EPOCH_SHIFT;
 }
 
-/* Refuses a log if transactions are missing between the image and the log. Replaying it would give a tree that never
- * existed. A log is named after its first transaction, and each epoch counts from 1. */
+/* Refuses a log if transactions are missing between the image and the log, because replaying the log would produce a
+ * tree that never existed. A log's name holds the zxid of its first transaction. Within each epoch, transactions are
+ * numbered from 1. */
 static enum err refuse_gap(const char *folder, const struct found *log, const struct image *image,
                            struct buffer *message)
 {
@@ -205,7 +208,8 @@ static enum err read_logs(const char *folder, struct image *image, struct buffer
 
 /* ---- snapshot and logs together ---- */
 
-/* Sets `out` to FOLDER/version-2 if that exists, else to `folder`. False: the path is too long. */
+/* Sets `out` to FOLDER/version-2 if that directory exists, and to `folder` otherwise. Returns false if the path is too
+ * long. */
 static bool version_folder(const char *folder, char out[PATH_MAX])
 {
     struct stat attr;
@@ -230,7 +234,8 @@ enum err files_read(const char *folder, const char *log_folder, struct image *ou
         return ERR_NAME_TOO_LONG;
     }
     if (stat(data, &attr) == 0 && S_ISREG(attr.st_mode)) {
-        return read_snapshot(data, out, message); /* for example a download from the admin server */
+        /* A single file, for example a snapshot downloaded from ZooKeeper's admin server. */
+        return read_snapshot(data, out, message);
     }
     enum err err = read_newest(data, out, snapshot, message);
     if (err != ERR_OK) {
@@ -241,7 +246,8 @@ enum err files_read(const char *folder, const char *log_folder, struct image *ou
     }
     uint64_t zxid = out->zxid;
     err = read_logs(logs, out, message);
-    /* A snapshot at the start of an epoch needs no log: new servers and write.c create such snapshots. */
+    /* Warn if no log follows the snapshot. A snapshot taken at the start of an epoch needs no log; new servers and
+     * write.c create such snapshots. */
     if (err == ERR_OK && (uint32_t)zxid != 0 && out->logged_zxid < zxid) {
         buffer_clear(message);
         (void)buffer_printf(message,

@@ -18,7 +18,8 @@
 
 #include "common/check.h"
 
-/* Some kernels for arm64 give a process only 512 GiB of addresses. */
+/* ADDRESSES is the address space to reserve. It is this small because some arm64 kernels give a process only 512
+ * GiB. */
 #define ADDRESSES      (sizeof(size_t) > 4 ? (size_t)1 << 37 : (size_t)1 << 30)
 #define GROWTH         (16u * 1024 * 1024)
 #define ALIGNMENT      16u

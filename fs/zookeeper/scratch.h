@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An arena for data that may not fit in memory. It is backed by an unlinked file in $TMPDIR (default: /var/tmp), which
- * the kernel caches as far as memory allows. One thread. A zeroed struct is an empty arena.
+ * The scratch area, an arena for data that may not fit in memory. It is backed by an unlinked file in $TMPDIR (default:
+ * /var/tmp), which the kernel caches as far as memory allows. It is not thread-safe. A zeroed struct is an empty arena.
  */
 #pragma once
 
@@ -13,7 +13,7 @@
 #define SCRATCH_RESIDENT_BYTES_MAX (32u * 1024 * 1024) /* approximate limit of resident pages */
 
 struct scratch {
-    uint8_t *bytes; /* NULL: nothing was allocated yet */
+    uint8_t *bytes; /* NULL until the first allocation */
     size_t len;     /* bytes allocated */
     size_t room;    /* size of the file */
     int file;
@@ -21,11 +21,12 @@ struct scratch {
     unsigned uses; /* calls of scratch_use since memory was last measured */
 };
 
-/* Allocates `len` uninitialised bytes, aligned for any type and valid until scratch_done. The next allocation follows
- * without a gap if `len` is a multiple of 16. ERR_NO_SPACE, ERR_IO, ERR_MEMORY (no address space). */
+/* Allocates `len` uninitialised bytes, which are aligned for any type and valid until scratch_done. If `len` is a
+ * multiple of 16, the next allocation follows without a gap. Fails with ERR_NO_SPACE or ERR_IO, or with ERR_MEMORY if
+ * the address space is exhausted. */
 enum err scratch_take(struct scratch *scratch, size_t len, void **out);
 
-/* Like scratch_take, and copies `bytes` there. */
+/* Like scratch_take, but also copies `bytes` into the new space. */
 enum err scratch_copy(struct scratch *scratch, const void *bytes, size_t len, void **out);
 
 /* Frees the last `len` bytes, a multiple of 16. */
@@ -35,7 +36,7 @@ void scratch_return(struct scratch *scratch, size_t len);
  * valid. */
 void scratch_use(struct scratch *scratch);
 
-/* Resident file-backed bytes of this process; 0: unknown. */
+/* Returns the number of file-backed bytes that this process has resident, or 0 if that is unknown. */
 size_t scratch_resident_bytes(const struct scratch *scratch);
 
 void scratch_done(struct scratch *scratch);

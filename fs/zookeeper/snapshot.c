@@ -43,7 +43,7 @@ bool files_take_header(struct jute_in *in, const char letters[4])
     return !in->bad && magic == get_be32((const uint8_t *)letters) && version == FILES_VERSION;
 }
 
-/* Moves the lines into the scratch, unless `err` is an error. Frees `lines` in any case. */
+/* If `err` is ERR_OK, copies the ACL lines into the scratch area. Always frees `lines`. */
 static enum err store_acl(enum err err, struct buffer *lines, struct scratch *scratch,
                           struct jute_bytes *out)
 {
@@ -134,7 +134,7 @@ static enum err take_node(struct jute_in *in, struct acl_table *acls, const stru
         .owner = jute_long(in),
         .pzxid = jute_long(in),
     };
-    /* The root may have a number that is never assigned to an ACL. */
+    /* The root's ACL number may be one that ZooKeeper never assigns. Treat such a number as the open ACL. */
     struct numbered_acl wanted = {.number = number > 0 ? number : FILES_OPEN_ACL};
     const struct numbered_acl *acl = RB_FIND(acl_table, acls, &wanted);
     struct image_node *node = NULL;
@@ -146,7 +146,8 @@ static enum err take_node(struct jute_in *in, struct acl_table *acls, const stru
     }
     node->stat = stat;
     node->data = data;
-    /* The table is written before the nodes, so it lacks ACLs created in between. The log supplies them. */
+    /* ZooKeeper writes the ACL table before the nodes, so the table lacks any ACL that was created in between.
+     * Replaying the log fills in such an ACL. */
     node->acl = acl != NULL ? acl->acl : (struct jute_bytes){.data = NULL, .is_null = true};
     image->zxid = newest(image->zxid, &stat);
     if (stat.owner != 0 && stat.owner != IMAGE_CONTAINER && image_ttl_ms(stat.owner) == 0) {

@@ -15,18 +15,18 @@
 #include <zlib.h>
 
 #define READ_BYTES (256u * 1024)
-/* limit of a block, compressed or not; Java uses 32 KiB */
+/* Maximum size of a snappy block, compressed or not. Java writes blocks of 32 KiB. */
 #define BLOCK_BYTES_MAX (64u * 1024 * 1024)
 
-/* The output buffer: contiguous space in the scratch. The unused rest is freed at the end. */
+/* The output buffer, a contiguous space in the scratch area. The unused rest is freed at the end. */
 struct sink {
     struct scratch *scratch;
     uint8_t *begin;
     size_t len;
-    size_t room; /* bytes allocated from the scratch */
+    size_t room; /* bytes allocated from the scratch area */
 };
 
-/* ERR_NO_SPACE, ERR_IO, ERR_MEMORY. */
+/* Reserves `len` more bytes of output. Fails with ERR_NO_SPACE, ERR_IO or ERR_MEMORY. */
 static enum err sink_reserve(struct sink *sink, size_t len, uint8_t **out)
 {
     void *more = NULL;

@@ -21,13 +21,14 @@
 #include "common/table.h"
 #include "fs/zookeeper/files.h"
 
-/* Size of the cache of numbered ACLs. An evicted ACL gets a new number when it recurs, which ZooKeeper allows. */
+/* Capacity of the cache that maps ACLs to their numbers. If an evicted ACL occurs again, it gets a new number.
+ * ZooKeeper allows that. */
 #define ACLS_KNOWN 1024u
 #define COPY_BYTES (256u * 1024)
 
-/* An ACL with its number, from 1. */
+/* An ACL and its number in the snapshot. Numbers start at 1. */
 struct known_acl {
-    UT_hash_handle hh; /* by the bytes of the list */
+    UT_hash_handle hh; /* the hash key is the bytes of `acl` */
     int64_t number;
     uint8_t acl[];
 };
@@ -251,7 +252,7 @@ enum err files_write_begin(const char *folder, struct files_writer **out, struct
     writer->out = (struct jute_out){.buffer = &writer->record};
     (void)mkdir(folder, 0700);
     if (mkdir(writer->version, 0700) != 0) {
-        /* An old log would be applied on top of the new tree. */
+        /* An existing folder is refused, because ZooKeeper would apply any old log in it on top of the new tree. */
         err = errno == EEXIST ? ERR_NOT_EMPTY : err_from_errno(errno);
         (void)buffer_printf(error, "%s: %s", writer->version,
                             errno == EEXIST
