@@ -57,7 +57,8 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
         }
         struct inode *inode = inode_find(mount, record->ino);
         if (inode != NULL) {
-            if (inode->record != record) { /* The root is known already. */
+            /* The root already has an inode, with a record of its own. */
+            if (inode->record != record) {
                 inode->record->is_layer = record->is_layer;
                 handover_node_free(handover, record);
             }
@@ -100,7 +101,8 @@ static void content_fetched(struct fetch_waiter *waiter, enum err err)
     free(recovery);
 }
 
-/* Fetches the content before the file changes. If that fails, the next read tries again. */
+/* Fetches the content now, before the file changes and the readers' versions become unrecoverable. If the fetch fails,
+ * the next read tries again. */
 static void recover_versions(struct mount *mount, struct inode *inode)
 {
     struct recovery *recovery = inode->fetch == NULL ? calloc(1, sizeof *recovery) : NULL;
@@ -113,7 +115,7 @@ static void recover_versions(struct mount *mount, struct inode *inode)
     }
 }
 
-/* NULL: the file cannot be used any more. */
+/* Recreates the handle of an inherited open file. Returns NULL if the file can no longer be used. */
 static struct handle *open_file(struct mount *mount, const struct handover_file *record)
 {
     enum face face = FACE_FILE;
@@ -135,7 +137,8 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     handle->flushes = (record->open_flags & FOPEN_NOFLUSH) == 0;
     handle->dead = record->locked != 0;
     if (handle_is_writer(handle) && inode->record->unpublished != 0) {
-        /* The unpublished writes are lost. An appender can continue; other writers would write after a hole. */
+        /* The unpublished writes are lost. An appender can continue after the error. Other writers cannot, because
+         * their data would follow a hole. */
         handle->failed = ERR_IO;
         if ((handle->flags & O_APPEND) == 0) {
             handle->lost = ERR_IO;
@@ -167,7 +170,7 @@ static void on_name(void *arg, enum err err, const Wire__Answer *answer)
     ask_name(naming);
 }
 
-/* Asks for one name at a time, because there may be many. */
+/* Requests the names one at a time, because there may be many. */
 static void ask_name(struct naming *naming)
 {
     if (naming->count == 0 ||

@@ -8,8 +8,8 @@
 #include "common/err.h"
 #include "fs/mount/base/mount.h"
 
-/* Step 1: creates the inodes recorded in mount->handover and asks the replica for their state. `done` is called from
- * the loop, with ERR_CLOSED if the replica was lost meanwhile. */
+/* Step 1: creates the inodes recorded in mount->handover and requests their state from the replica. The event loop
+ * calls `done` later, with ERR_CLOSED if the connection to the replica was lost meanwhile. */
 enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err), void *arg);
 
 /* Step 2, once the device exists: reopens the files and invalidates the kernel's caches. */

@@ -43,7 +43,7 @@ static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *at
     }
 }
 
-/* Drops the parent's listing, which shows old attributes. */
+/* Drops the parent's cached listing, because it contains the old attributes. */
 static void listing_of_parent_drop(struct mount *mount, uint64_t ino)
 {
     struct inode *parent = inode_find(mount, ino);
@@ -77,8 +77,8 @@ static void attr_changed(struct mount *mount, const Wire__Attr *attr)
     }
 }
 
-/* Handles a node that has lost this name. `left` has the node's attributes if other hard links remain. If `left` is
- * NULL, the node is removed. */
+/* Handles a node that has lost this name. If other hard links remain, `left` holds the node's attributes. If `left` is
+ * NULL, the node has been removed. */
 static void name_lost(struct mount *mount, uint64_t ino, const Wire__Attr *left, uint64_t parent,
                       const ProtobufCBinaryData *name)
 {
@@ -124,8 +124,8 @@ static void node_renamed(struct mount *mount, const Wire__Event *event)
     }
 }
 
-/* Marks the open files of an inode as dead. The ensemble has lost the node, so its ino may belong to another node, now
- * or later. These files must neither read nor write that other node. */
+/* Marks the open files of an inode as dead. The ensemble has lost the node, so the ino may now or later belong to
+ * another node. The open files must not read or write that other node. */
 static void kill_handles(struct inode *inode)
 {
     struct handle *handle = NULL;
@@ -136,14 +136,16 @@ static void kill_handles(struct inode *inode)
     publish_drop_pending(inode);
 }
 
-/* Handles a node whose events were missed, or whose promise was revoked. At most its new state is known. */
+/* Handles a node whose events were missed or whose promise was revoked. The individual changes are unknown; the event
+ * carries at most the node's new state. */
 static void node_resynced(struct mount *mount, const Wire__Event *event)
 {
     struct inode *inode = inode_find(mount, event->ino);
     if (inode == NULL) {
         return;
     }
-    inode_ref(inode); /* Pending changes, dropped below, may hold the last reference. */
+    /* Take a reference, because the pending changes that are dropped below may hold the last one. */
+    inode_ref(inode);
     const Wire__Attr old = inode->attr;
     if (event->kind == WIRE__EVENT_KIND__EVENT_REVOKED) {
         inode->promised = false;
@@ -153,7 +155,7 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
         }
         (void)inode_take(mount, event->attr, 0, false /* make */);
     } else {
-        if (inode->attr.azxid == 0) { /* reset by changes_restored */
+        if (inode->attr.azxid == 0) { /* changes_restored has reset azxid. */
             kill_handles(inode);
         }
         removed_note(mount, inode);
@@ -178,7 +180,7 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
     inode_unref(mount, inode);
 }
 
-/* Call after all other uses of the inode, because lifetime.c may drop its last reference. */
+/* Call this after all other uses of the inode, because lifetime.c may drop the last reference to the inode. */
 static void forget_gone(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = inode_find(mount, ino);
@@ -187,8 +189,8 @@ static void forget_gone(struct mount *mount, uint64_t ino)
     }
 }
 
-/* Drops all listings that show a file whose link count has changed. The directories of its other names are not known
- * here. */
+/* Drops all cached listings that contain a file whose link count has changed. The event does not say which directories
+ * hold the file's other names. */
 static void link_count_changed(struct mount *mount, const Wire__Event *event)
 {
     bool is_linked = event->kind == WIRE__EVENT_KIND__EVENT_CREATED && event->attr != NULL &&
@@ -207,7 +209,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
     switch (event->kind) {
     case WIRE__EVENT_KIND__EVENT_CREATED:
         name_changed(mount, event->parent, event->parent_attr, &event->name);
-        attr_changed(mount, event->attr); /* for a new hard link */
+        attr_changed(mount, event->attr); /* A new hard link changes the file's attributes. */
         break;
     case WIRE__EVENT_KIND__EVENT_DATA:
         listing_of_parent_drop(mount, event->parent);
@@ -253,7 +255,7 @@ static void on_reclaimed(void *arg, enum err err)
     if (err == ERR_OK) {
         mount->events_missing = false;
     }
-    /* On an error the connection broke again, and the next attach reclaims again. */
+    /* An error means that the connection has broken again. The reclaim is repeated after the next reconnect. */
     mount->reclaiming = false;
     replay_reclaimed(mount);
     order_progress(mount);
@@ -264,7 +266,7 @@ void changes_restored(struct mount *mount)
     struct inode *next = NULL;
     for (struct inode *inode = mount->inodes; inode != NULL; inode = next) {
         inode_ref(inode);
-        /* Make any attributes from the replica count as newer. */
+        /* Reset the zxids, so that any attributes from the replica are accepted as newer. */
         inode->attr.azxid = 0;
         inode->attr.mzxid = 0;
         inode->attr.pzxid = 0;
@@ -273,7 +275,8 @@ void changes_restored(struct mount *mount)
         listing_drop(mount, inode);
         names_forget_all(inode);
         if (inode->gone || !inode->promised) {
-            kill_handles(inode); /* changes_attached asks the replica about the other inodes. */
+            /* The remaining inodes are checked with the replica in changes_attached. */
+            kill_handles(inode);
         }
         next = inode->hh.next;
         inode_unref(mount, inode);
@@ -294,7 +297,8 @@ void changes_attached(struct mount *mount)
                 (struct client_promise){.ino = inode->ino, .zxid = inode->attr.azxid};
         }
     }
-    /* ERR_CLOSED: there is no leader, so only local reads work. The caches stay in use. */
+    /* The reclaim fails with ERR_CLOSED if there is no leader. Only local reads work in that case, and the caches stay
+     * in use. */
     enum err err = client_reclaim(mount->client, promises, count, on_reclaimed, mount);
     mount->reclaiming = err == ERR_OK;
     if (!mount->reclaiming) {

@@ -30,22 +30,22 @@
 
 /* This environment variable holds the failure count and the descriptors of the shared memory and the device. */
 #define VARIABLE     "QUORUMFS_HOLDER"
-#define FAILURES_MAX 10u /* consecutive kills before we give up */
+#define FAILURES_MAX 10u /* consecutive kills after which the holder gives up */
 /* After this many kills the FUSE connection is dropped, because a resent request may be causing the crashes. */
 #define ADOPTIONS_MAX 5u
 #define RESTART_CODE  33     /* exit code that asks for a restart */
-#define STEADY_MS     60000u /* serving this long resets the failure count */
+#define STEADY_MS     60000u /* the failure count is reset after serving for this long */
 #define PAUSE_MS      100u   /* pause before the second attempt; doubles with each failure */
 #define PAUSE_MS_MAX  30000u
-#define STUCK_MS      1000 /* interval of checks for a stuck process */
+#define STUCK_MS      1000 /* interval between checks for a stuck process */
 
 static struct {
     char **argv;
     char program[PATH_MAX];
     int folder;         /* working directory, for relative paths on the command line */
-    bool has_restarted; /* a holder has executed this program */
+    bool has_restarted; /* this program was started by the exec of a holder process */
     unsigned failures;  /* consecutive failures before this start */
-    int ends[2];        /* socket pair for the ready message, which carries the device */
+    int ends[2];        /* socket pair over which the ready message and the FUSE device are sent */
     int memory;
     int device;
 } holder = {.folder = -1, .memory = -1, .device = -1};
@@ -120,7 +120,7 @@ pid_t holder_fork(void)
     pid_t pid = fork();
     (void)close(holder.ends[pid == 0 ? 0 : 1]);
     if (pid == 0) {
-        (void)signal(SIGHUP, SIG_IGN); /* until life.c is ready for it */
+        (void)signal(SIGHUP, SIG_IGN); /* Ignore SIGHUP until life.c installs its handler. */
         (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     } else {
         /* `killall quorumfs` should hit only the serving process. */
@@ -138,7 +138,8 @@ void holder_serving(int device)
 
 void holder_restart(void)
 {
-    struct pollfd end = {.fd = holder.ends[1]}; /* POLLHUP: no holder is left to restart us. */
+    /* The poll reports POLLHUP if no holder is left to restart this process. */
+    struct pollfd end = {.fd = holder.ends[1]};
     if (poll(&end, 1, 0) == 0) {
         _exit(RESTART_CODE);
     }
@@ -152,7 +153,7 @@ struct watch {
     bool asked_to_end;
     bool is_ending; /* the serving process's main thread had exited at the last check */
     bool is_stuck;
-    uint64_t served_ms; /* start of serving, CLOCK_MONOTONIC; 0: not yet */
+    uint64_t served_ms; /* when serving began (CLOCK_MONOTONIC); 0 until then */
 };
 
 /* Handles one signal. True if the serving process has ended; *out_status is then its status. */
@@ -166,7 +167,7 @@ static bool on_signals(struct watch *watch, int *out_status)
         bool has_ended = false;
         int status = 0;
         pid_t pid = 0;
-        /* This also reaps earlier processes that were stuck. */
+        /* This loop also reaps earlier child processes that were stuck. */
         while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
             has_ended = has_ended || pid == watch->pid;
             *out_status = pid == watch->pid ? status : *out_status;
@@ -186,9 +187,9 @@ static void take_device(int device)
     holder.device = device;
 }
 
-/* True if the process was killed while a thread was invalidating a name in a directory. That thread cannot exit until a
- * request in the directory is answered, and only the next process can answer it. The holder gets no SIGCHLD until
- * then. */
+/* True if the serving process was killed while one of its threads was invalidating a name in a directory. That thread
+ * cannot exit until a request in the directory is answered, and only the next serving process can answer the request.
+ * Until then the holder gets no SIGCHLD. */
 static bool is_stuck(struct watch *watch)
 {
     bool was_ending = watch->is_ending;
@@ -206,7 +207,7 @@ static int wait_for_end(struct watch *watch)
         int status = 0;
         int ready = poll(fds, 2, STUCK_MS);
         if (ready == 0 && is_stuck(watch)) {
-            return SIGKILL; /* in the format of wait(2) */
+            return SIGKILL; /* a wait(2) status that means "killed by SIGKILL" */
         }
         if (ready <= 0) {
             continue;
@@ -214,7 +215,7 @@ static int wait_for_end(struct watch *watch)
         if (fds[1].revents != 0) {
             char byte = 0;
             if (recv(holder.ends[0], &byte, 1, MSG_PEEK) ==
-                1) { /* the ready message, not the end of the socket */
+                1) { /* A byte is the ready message. Zero bytes would mean end of file. */
                 take_device(replayer_receive(holder.ends[0]));
                 watch->served_ms = clock_monotonic_ms();
                 (void)sd_notify(/* unset_environment */ 0, "READY=1");
@@ -234,7 +235,7 @@ static bool is_dead(const char *mountpoint)
     return statvfs(mountpoint, &found) != 0 && (errno == ENOTCONN || errno == ECONNABORTED);
 }
 
-/* Waits before a restart. False: SIGTERM or SIGINT arrived. */
+/* Waits before a restart. Returns false if SIGTERM or SIGINT arrives. */
 static bool pause_before(unsigned failures)
 {
     const sigset_t set = ending_signals();
@@ -259,8 +260,8 @@ static void restart(unsigned failures)
     log_error("holder", "failed", "program=%s error=%s", holder.program, strerror(errno));
 }
 
-/* True if the program has to be restarted. Closes the device unless the next process is to take it over; without the
- * device the mount is dead. */
+/* Returns true if the program has to be restarted. Closes the FUSE device unless the next process will take it over.
+ * Closing the device kills the mount. */
 static bool needs_restart(const struct watch *watch, bool is_killed, const char *mountpoint)
 {
     bool has_begun = watch->served_ms != 0 || holder.has_restarted;

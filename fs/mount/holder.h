@@ -13,25 +13,26 @@
 /* Call first in main: records how and where the program was started. `argv` must stay valid. */
 void holder_prepare(char **argv);
 
-/* True if a holder has restarted this program, so no parent waits for it. */
+/* True if a holder process has restarted this program. In that case no parent is waiting for the result of the
+ * start. */
 bool holder_has_restarted(void);
 
-/* Forks the serving process. Returns 0 in that process; -1: see errno. */
+/* Forks the serving process. Returns like fork(2): 0 in the new process, and -1 with errno on failure. */
 pid_t holder_fork(void);
 
-/* Return the descriptors that survive if the serving process is killed (handover.h). holder_memory returns the shared
- * memory. holder_device returns the FUSE connection of the previous process, or -1. */
+/* These functions return the descriptors that survive if the serving process is killed (handover.h). holder_memory
+ * returns the shared memory. holder_device returns the FUSE connection of the previous process, or -1. */
 int holder_memory(void);
 int holder_device(void);
 
-/* In the serving process: tells the holder that the mount is ready. `device`: the FUSE connection if the next process
- * can take it over; else -1. */
+/* Runs in the serving process. Tells the holder process that the mount is ready. `device` is the FUSE connection if the
+ * next process can take it over, and -1 otherwise. */
 void holder_serving(int device);
 
-/* In the serving process: exits so that a new process takes over, as after a kill. Returns only if the holder is
- * gone. */
+/* Runs in the serving process. Exits, so that a new process takes over as it would after a kill. Returns only if the
+ * holder process is gone. */
 void holder_restart(void);
 
-/* In the holder: waits until the mount on this absolute path has ended, and returns the exit code. Forwards SIGTERM,
- * SIGINT and SIGHUP. Does not return if the program has to be restarted. */
+/* Runs in the holder process. Waits until the mount at this absolute path has ended, and returns the exit code.
+ * Forwards SIGTERM, SIGINT and SIGHUP. Does not return if the program has to be restarted. */
 int holder_wait(pid_t pid, const char *mountpoint);

@@ -39,11 +39,13 @@
 #include "fs/mount/replay/replay.h"
 
 #define START_DEADLINE_MS 10000u
-#define DETACH_MS         3000u /* wait after a signal; then the unmount is forced */
-#define CUT_MS            1000u /* further wait; then the process ends without the kernel */
-#define DRAIN_TICK_MS     20u
-#define RELOAD_TICK_MS    100u
-#define ROOT_TICK_MS      1000u
+/* After a signal, the unmount is forced if it has not succeeded within this time. */
+#define DETACH_MS 3000u
+/* After a forced unmount the process waits this long for the kernel, and then exits anyway. */
+#define CUT_MS         1000u
+#define DRAIN_TICK_MS  20u
+#define RELOAD_TICK_MS 100u
+#define ROOT_TICK_MS   1000u
 
 enum phase {
     LIFE_CONNECT,
@@ -60,10 +62,10 @@ struct life {
     struct mount_options *options;
     uv_loop_t loop;
     enum phase phase;
-    life_started_fn *started; /* NULL: already called */
+    life_started_fn *started; /* set to NULL after it has been called */
     int exit_code;
-    uint64_t previous_session; /* session of the killed previous process; 0: none */
-    uint64_t restores;         /* restores of the ensemble that the mount has handled */
+    uint64_t previous_session; /* session of the previous process if that was killed, else 0 */
+    uint64_t restores;         /* number of ensemble restores that the mount has handled */
     uv_timer_t timer;          /* deadline for starting, and later for shutting down */
     uint64_t drain_until_ms;
     uv_timer_t root_timer; /* timer for look_for_root */
@@ -149,7 +151,7 @@ static void on_ended(void *arg)
 
 /* ---- restart ---- */
 
-/* Hands over to a new process as soon as nothing would be lost. */
+/* Hands over to a new mount process as soon as that would lose no state. */
 static void on_reload_tick(uv_timer_t *timer)
 {
     const struct life *life = timer->data;
@@ -163,7 +165,7 @@ static void on_reload_tick(uv_timer_t *timer)
     }
 }
 
-/* Schedules a restart. The restart is delayed so that this process can notice if the holder was killed just now. */
+/* Schedules a restart. The delay gives this process time to notice if the holder process has just been killed. */
 static void reload(struct life *life)
 {
     if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
@@ -190,8 +192,8 @@ static void on_root_seen(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* A key grants access to whichever directory is at its path now. If that directory has been replaced, the mount
- * restarts: the next process finds the new root and updates the names that the kernel knows. */
+/* A key grants access to whichever directory is currently at the key's path. If that directory has been replaced, the
+ * mount restarts. The next process finds the new root and updates the names that the kernel has cached. */
 static void look_for_root(uv_timer_t *timer)
 {
     struct life *life = timer->data;
@@ -345,7 +347,7 @@ static void apply_key_limits(struct life *life)
     options->read_only = options->read_only || status.read_only;
     life->mount.names_callers = status.no_root;
     if (strcmp(options->subtree, "/") == 0 && strcmp(status.root, "/") != 0) {
-        /* If this fails, the replica refuses the lookup of "/". */
+        /* An error can be ignored here, because the replica will then refuse the lookup of "/". */
         (void)mount_options_enter(options, status.root);
     }
 }
@@ -456,7 +458,7 @@ static void start_signals(struct life *life)
 
 /* ---- run ---- */
 
-/* Raises the descriptor limit: each open file keeps a pidfd for each process that writes to it. */
+/* Raises the descriptor limit, because each open file keeps a pidfd for each process that writes to it. */
 static void raise_descriptor_limit(void)
 {
     struct rlimit limit;

@@ -10,6 +10,6 @@
  * sentence that says why there is no mount. */
 typedef void life_started_fn(const char *text);
 
-/* Connects, mounts, and serves until the mount is gone or a signal ends it. The mount point in `options` must be
- * absolute. `replay_fd`: from replayer_start, or -1. Returns the exit code. */
+/* Connects, mounts, and serves requests until the filesystem is unmounted or a signal arrives. The mount point in
+ * `options` must be absolute. `replay_fd` is the result of replayer_start, or -1. Returns the exit code. */
 int life_run(struct mount_options *options, int replay_fd, life_started_fn *started);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumfs: mounts the tree. Parses the command line, goes into the background and splits into two processes: the
- * serving process (life.c) and the holder, which restarts it (holder.c).
+ * The quorumfs program, which mounts the tree. It parses the command line, goes into the background and splits into two
+ * processes: the serving process (life.c), and the holder, which restarts the serving process (holder.c).
  *
- * The parent process exits with 0 only once the mount is being served, else with 1 and a message.
+ * The parent process exits with 0 once the mount is being served. On failure it prints a message and exits with 1.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -27,7 +27,7 @@
 
 static struct mount_options options;
 static struct buffer error;
-static int ready_fd = -1; /* pipe to the parent; -1: no parent waits */
+static int ready_fd = -1; /* pipe to the parent; -1 if no parent waits */
 
 /* Reports the result to the parent. An empty text means success; any other text says why there is no mount. */
 static void notify_parent(const char *text)
@@ -140,7 +140,7 @@ static int serve(void)
     return life_run(&options, replay_fd, notify_parent);
 }
 
-/* The absolute mount point; NULL: it cannot be used. */
+/* Returns the absolute path of the mount point, or NULL if the mount point cannot be used. */
 static char *find_mountpoint(void)
 {
     char *absolute = NULL;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Creates and frees the modules of a mount, and connects those that do not know each other.
+ * Creates and frees the modules of a mount, and sets the callbacks between modules that do not include each other.
  */
 #include "fs/mount/modules.h"
 

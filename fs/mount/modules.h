@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The modules of a mount that can be created without kernel or replica.
+ * Creates and destroys those modules of a mount that need neither the kernel nor a replica.
  */
 #pragma once
 
 #include "fs/mount/base/mount.h"
 
-/* ERR_MEMORY; ERR_LIMIT: out of descriptors. After an error the program has to exit. */
+/* Fails with ERR_MEMORY, or with ERR_LIMIT if no file descriptor is available. After an error the program must exit. */
 enum err modules_new(struct mount *mount);
 
 /* Ends all waiting work. Call after all calls to the replica have ended. */

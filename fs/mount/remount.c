@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Read-only is enforced in two places. The mount process refuses changes (ctl.c), including those through bind mounts.
- * The kernel marks this mount point read-only, so that programs can see it. The filesystem itself stays writable for
- * the kernel; otherwise watchers would not be notified of other hosts' changes (replayer.c).
+ * Read-only mode is enforced in two places. The mount process refuses changes (ctl.c), including changes made through
+ * bind mounts. The kernel marks this mount point read-only, so that programs can see the mode. The filesystem itself
+ * stays writable for the kernel, because otherwise watchers would miss other hosts' changes (replayer.c).
  */
 #include "fs/mount/remount.h"
 
@@ -18,7 +18,7 @@
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/nodes/inode.h"
 
-/* Tells the mount process to refuse or accept changes from now on. False: see errno. */
+/* Tells the mount process to refuse or accept changes from now on. On failure, returns false and sets errno. */
 static bool notify_process(const char *mountpoint, bool read_only)
 {
     const char *line = read_only ? "read-only" : "read-write";
@@ -42,8 +42,8 @@ static bool set_flags(const char *mountpoint, unsigned long flags)
     return mount(NULL, mountpoint, NULL, MS_REMOUNT | flags, NULL) == 0;
 }
 
-/* Asks the mount process whether it refuses changes, because the flags of the mount point may not show that. A process
- * of an older release leaves *read_only unchanged. False: see errno. */
+/* Asks the mount process whether it is read-only, because the flags of the mount point may not show that. If the
+ * process is of an older release, *read_only is left unchanged. On failure, returns false and sets errno. */
 static bool ask_process(const char *mountpoint, bool *read_only)
 {
     static const char key[] = "read_only ";
@@ -66,7 +66,7 @@ static bool ask_process(const char *mountpoint, bool *read_only)
     return true;
 }
 
-/* Makes the mount writable first, because telling the mount process is itself a write. */
+/* Makes the mount point writable first, because the mount process is notified by a write to one of its files. */
 static bool change(const char *mountpoint, const struct mount_options *options)
 {
     unsigned long flags = options->kernel_flags;
@@ -74,7 +74,8 @@ static bool change(const char *mountpoint, const struct mount_options *options)
            (!options->read_only || set_flags(mountpoint, flags | MS_BIND | MS_RDONLY));
 }
 
-/* Restores the previous state if the change fails. False: see errno; EBUSY: files are open for writing. */
+/* Applies the change, and restores the previous state if that fails. On failure, returns false and sets errno. EBUSY
+ * means that files are open for writing. */
 static bool change_or_restore(const char *mountpoint, const struct mount_options *options)
 {
     struct statvfs before;

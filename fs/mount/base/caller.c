@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reference-counted caller identities. Each kernel request gets one; open files and unpublished changes keep
- * theirs.
+ * Reference-counted identities of callers. An identity is created for each kernel request. Open files and unpublished
+ * changes keep a reference to the identity of the request that made them.
  */
 #include "fs/mount/base/caller.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The user on whose behalf the mount sends a request. Replicas need this identity if the host's key may not act as
- * root. Otherwise callers are NULL and all functions do nothing.
+ * The "caller" is the user on whose behalf the mount sends a request. Replicas need this identity only if the host's
+ * key is not allowed to act as root. With other keys, every struct caller pointer is NULL and the functions do nothing.
  */
 #pragma once
 
@@ -19,13 +19,13 @@ struct caller {
     uint32_t groups[GROUPS_MAX];
 };
 
-/* Returns a caller with one reference and no groups; NULL: no memory. */
+/* Returns a caller with one reference and no groups, or NULL if memory runs out. */
 struct caller *caller_new(uint32_t uid, uint32_t gid);
 struct caller *caller_ref(struct caller *caller);
 void caller_unref(struct caller *caller);
 
-/* The identity to put in a request. A request without a caller is the mount's own, and uses the identity of the node's
- * owner. */
+/* The identity to put in a request. If `caller` is NULL, the mount itself makes the request and uses the identity of
+ * the node's owner. */
 #define CALLER_IDENTITY(mount, caller, attr)                                                     \
     ((caller) != NULL         ? &(caller)->identity                                              \
      : (mount)->names_callers ? WIRE(Identity, identity, .uid = (attr)->uid, .gid = (attr)->gid) \

@@ -51,7 +51,7 @@ static void find_free(struct handover *handover)
     }
 }
 
-/* Layout 3 has no versions, and another flag in place of is_layer. */
+/* Converts memory of layout 3. That layout has no table of versions, and has a different flag in place of is_layer. */
 static void convert_layout_3(struct handover *handover)
 {
     for (uint64_t i = 0; i < handover->head->node_count; i++) {
@@ -63,7 +63,7 @@ static void convert_layout_3(struct handover *handover)
 struct handover *handover_open(int fd)
 {
     struct handover *handover = calloc(1, sizeof *handover);
-    /* The holder may be an older program with fewer tables. */
+    /* Set the size first: the holder process that created the memory may be an older version with fewer tables. */
     void *memory = handover != NULL && ftruncate(fd, ALL_BYTES) == 0
                        ? mmap(NULL, ALL_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0)
                        : MAP_FAILED;

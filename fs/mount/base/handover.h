@@ -20,33 +20,34 @@
 /* Room for the negotiated INIT with its header; the kernel sends it only once. */
 #define HANDOVER_INIT_BYTES 128u
 
-/* Workers of the replay (replayer.h). */
+/* Maximum number of replay workers that are recorded (replayer.h). */
 #define HANDOVER_WORKERS_MAX 8u
 
 enum remounted {
-    REMOUNTED_NOT, /* the command line applies */
+    REMOUNTED_NOT, /* not remounted, so the command line applies */
     REMOUNTED_READ_ONLY,
     REMOUNTED_READ_WRITE,
 };
 
 /* A node that the mount knows, or an additional kinode (kernel inode) of such a node (kinode.c). */
 struct handover_node {
-    uint64_t ino;         /* 0: the record is free */
-    uint64_t nlookup[2];  /* the kernel's lookup count, per enum face */
+    uint64_t ino;         /* 0 if the record is free */
+    uint64_t nlookup[2];  /* the kernel's lookup counts, indexed by enum face */
     uint32_t is_layer;    /* an overlay uses the node as a layer (overlay.h) */
     uint32_t unpublished; /* the node has unpublished writes */
 };
 
-/* The version that the readers of a kinode keep (version.h). Same index as the kinode's record. */
+/* Describes the file version that the readers of a kernel inode see (version.h). This record has the same index as the
+ * kernel inode's own record. */
 struct handover_version {
     uint64_t bytes;
-    uint64_t hash; /* hash of the content; 0: no version */
+    uint64_t hash; /* hash of the content; 0 if there is no version */
 };
 
 /* An open file. Its FUSE file handle is the record's index + 1. */
 struct handover_file {
-    uint64_t nodeid;         /* the nodeid that was opened; 0: the record is free */
-    uint64_t handle_address; /* the operations' handle, an address in this process; 0: lost */
+    uint64_t nodeid;         /* the nodeid that was opened; 0 if the record is free */
+    uint64_t handle_address; /* address of the struct handle in this process; 0 if it was lost */
     int32_t flags;           /* open(2) flags */
     uint32_t open_flags;     /* flags of the reply to OPEN */
     int32_t opener_tid;
@@ -56,13 +57,14 @@ struct handover_file {
 struct handover_head {
     uint32_t layout;
     uint32_t init_bytes;
-    uint8_t init[HANDOVER_INIT_BYTES]; /* the accepted part of the kernel's offer */
-    uint64_t node_count;               /* records that were ever used */
+    uint8_t init[HANDOVER_INIT_BYTES]; /* the kernel's INIT request, as negotiated */
+    uint64_t node_count;               /* number of records that were ever used */
     uint64_t file_count;
-    uint64_t session;                      /* session id of the serving process */
-    uint64_t zxid_seen;                    /* newest state that programs of this host may know */
+    uint64_t session; /* session id of the serving process */
+    /* newest zxid that programs on this host may have seen */
+    uint64_t zxid_seen;
     uint64_t nodeids;                      /* temporary nodeids issued so far (kinode.c) */
-    int32_t workers[HANDOVER_WORKERS_MAX]; /* pids of the replay workers; 0: none */
+    int32_t workers[HANDOVER_WORKERS_MAX]; /* pids of the replay workers; 0 in unused slots */
     enum remounted remounted;
     uint32_t has_layers; /* a directory is an overlay layer (overlay.h) */
 };
@@ -80,7 +82,8 @@ struct handover {
 /* Creates the shared memory for a holder. Returns a descriptor, or -1. */
 int handover_create(void);
 
-/* Maps the memory. Keeps a previous program's state if the layout matches. NULL: no memory. */
+/* Maps the shared memory. The state of the previous program is kept if its layout matches. Returns NULL if memory runs
+ * out. */
 struct handover *handover_open(int fd);
 void handover_close(struct handover *handover);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Queries about the mount as a whole, and its own requests.
+ * Reports the state of the mount as a whole, and sends the requests that the mount makes on its own behalf.
  */
 #include "fs/mount/base/mount.h"
 

@@ -15,17 +15,17 @@
 #include "fs/client/client.h"
 #include "fs/mount/base/mount_options.h"
 
-/* Cache timeout for anything under a promise: the replica pushes its changes. */
+/* The kernel's cache timeout for anything whose changes the replica has promised to report. */
 #define CACHE_SECONDS 1e6
 
-/* The bits of a nodeid that tell the kinodes of one file apart (nodes/kinode.h). */
+/* The bits of a nodeid that distinguish the kernel inodes of one file (nodes/kinode.h). */
 #define NODEID_SLOT_ONE  (1ull << 46)
 #define NODEID_SLOT_BITS (0xffffu * NODEID_SLOT_ONE)
 
 struct mount {
     const struct mount_options *options;
     uv_loop_t *loop;
-    struct client *client; /* NULL: the client is being closed */
+    struct client *client; /* NULL while the client is being closed */
 
     struct handover *handover; /* state for the next mount process */
 
@@ -39,7 +39,7 @@ struct mount {
     struct tasks *tasks;
     struct lease *lease;
     struct lifetimes *lifetimes;
-    struct replay *replay; /* NULL: inotify=off */
+    struct replay *replay; /* NULL with the option inotify=off */
     struct view_nodes *view_nodes;
 
     /* Tables and lists, each maintained by the file of the same name. */
@@ -47,18 +47,18 @@ struct mount {
     struct handle *handles;        /* all open files */
     struct condition *conditions;  /* the newest first */
     struct watched *watched;       /* processes, by pid */
-    struct stream *streams;        /* open `.quorumfs/events` */
-    struct renumbered *renumbered; /* kinode.c: temporary nodeids of files that have a name */
-    struct retry *retries;         /* threads whose call the kernel retries once */
+    struct stream *streams;        /* the open `.quorumfs/events` files */
+    struct renumbered *renumbered; /* temporary nodeids of files that now have a name (kinode.c) */
+    struct retry *retries;         /* threads whose system call the kernel will retry once */
     struct listing *listings;      /* pages of directories that are being listed */
 
     uint64_t root_ino;
     bool names_callers;  /* replicas check the caller's rights (caller.h) */
-    uint64_t grant_seen; /* newest grant on this connection */
+    uint64_t grant_seen; /* newest grant number received on this connection */
 
     /* content.c */
     struct inode *cached;  /* inodes that hold a content, the least recently loaded first */
-    uint64_t cached_bytes; /* size of these contents */
+    uint64_t cached_bytes; /* total size of the contents in `cached` */
 
     /* prefetch.c */
     struct prefetch *prefetches; /* the oldest first */
@@ -70,13 +70,14 @@ struct mount {
     struct timer *removed_timer;
 
     /* changes.c */
-    uint64_t change_count; /* changes seen; a logical clock for delayed answers */
-    bool reclaiming;       /* promises are being reclaimed: answers wait */
-    bool events_missing;   /* no replica pushes changes at the moment */
+    /* Number of changes seen so far. Serves as a logical clock for answers that are handled late. */
+    uint64_t change_count;
+    bool reclaiming;     /* promises are being reclaimed, so replies must wait */
+    bool events_missing; /* no replica pushes changes at the moment */
 
     /* device.c */
     uint64_t requests;   /* from the kernel, not counting FORGET and INTERRUPT */
-    bool names_promised; /* the kernel knows FUSE_NOTIFY_INC_EPOCH and may keep names */
+    bool names_promised; /* the kernel has FUSE_NOTIFY_INC_EPOCH, so it may cache names */
     bool direct_maps;    /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
 
     /* locks/lock.c and locks/release.c */
@@ -85,33 +86,34 @@ struct mount {
     struct timer *lock_timer;     /* repeats calls that did not fit into the client's queue */
 
     /* ops_statfs.c */
-    struct statvfs statfs; /* the last answer */
+    struct statvfs statfs; /* the last statistics received from the replica */
     bool statfs_in_flight;
     uint64_t statfs_asked_ms; /* time of the last request */
 
     /* ops_moved.c: replay workers and name invalidations are paused */
     struct retry_pause {
-        pid_t tid; /* the thread for which they are paused; -1: several */
+        pid_t tid; /* the thread that the pause is for; -1 if there are several */
         uint64_t since_ms;
         uint64_t until_ms;
     } retry_pause;
 
     /* ops.c */
-    uint32_t feature_level; /* the ensemble's, as far as is known */
+    uint32_t feature_level; /* last known feature level of the ensemble */
     uint64_t level_due_ms;  /* earliest time to ask for the level again */
 
     /* mount.c */
     bool no_leader;  /* a write failed without a leader; cleared when one is seen */
-    bool no_replica; /* a call timed out without a replica; cleared on reconnect */
+    bool no_replica; /* a call timed out while disconnected; cleared on reconnect */
 };
 
-/* How long the kernel may cache state that a promise covers, in seconds. */
+/* Returns how long the kernel may cache some state, in seconds. `promised` is true if the replica reports changes to
+ * that state. */
 static inline double mount_timeout(const struct mount *mount, bool promised)
 {
     return promised && !mount->options->linearizable ? CACHE_SECONDS : 0.0;
 }
 
-/* Timeout for client_call; 0: none. */
+/* Returns the timeout for client_call, or 0 for no timeout. */
 static inline uint32_t mount_call_timeout_ms(const struct mount *mount)
 {
     return mount->options->hard ? 0 : mount->options->timeo_ms;
@@ -124,20 +126,20 @@ static inline struct client_status mount_status(const struct mount *mount)
     return status;
 }
 
-/* Sends a request of the mount itself, which no program waits for, with the timeout `timeo`. On an error `done` is not
- * called. */
+/* Sends a request on the mount's own behalf; no program waits for it. The timeout is the mount option `timeo`. If this
+ * function returns an error, `done` is not called. */
 enum err mount_ask(const struct mount *mount, Wire__Request *request, client_answer_fn *done,
                    void *arg);
 
 /* True if the whole tree is mounted. The path of the mount's root then never changes. */
 bool mount_is_whole_tree(const struct mount *mount);
 
-/* Returns the current tree path of the mount's root, which others may rename, from the answer to a StatfsRead of
- * root_ino. Valid as long as the answer. That call fails with ERR_STALE if the root was removed. Without an answer, or
- * with one from an old replica, returns the path at mount time. */
+/* Returns the current path of the mount's root in the tree; other clients may have renamed the root. `answer` is the
+ * answer to a StatfsRead of root_ino, which fails with ERR_STALE if the root was removed. The result is valid as long
+ * as `answer` is. If `answer` is NULL or comes from an old replica, returns the path at mount time. */
 ProtobufCBinaryData mount_root_path(const struct mount *mount, const Wire__Answer *answer);
 
-/* Largest file, in bytes. */
+/* Returns the maximum size of a file, in bytes. */
 uint64_t mount_file_bytes_max(const struct mount *mount);
 
 /* True if no leader is known and a write has already failed for that reason. Changes then fail at once. */
@@ -146,5 +148,5 @@ bool mount_is_without_leader(struct mount *mount);
 /* True if no replica answers and a call has already timed out. Uncached reads then fail at once. */
 bool mount_is_without_replica(struct mount *mount);
 
-/* Call this with the outcome of every call: it sets the flags that the two functions above test. */
+/* Call with the outcome of every call to the replica. Sets the flags that the two functions above test. */
 void mount_note_outage(struct mount *mount, enum err err);

@@ -63,20 +63,20 @@ const char mount_options_help[] =
     "  [no]suid [no]dev [no]exec [no]atime\n"
     "                         as for mount(8)\n";
 
-/* Options of fstab and mount(8) that need no action: reads update no timestamp, directory changes are always
- * synchronous, and there are no mandatory locks. */
+/* Options of fstab and mount(8) that need no action. In this filesystem reads update no timestamp, directory changes
+ * are always synchronous, and there are no mandatory locks. */
 static const char *const options_ignored[] = {
     "defaults", "auto",       "noauto",      "user",     "nouser",     "users",
     "owner",    "group",      "_netdev",     "nofail",   "relatime",   "norelatime",
     "lazytime", "nolazytime", "strictatime", "diratime", "nodiratime", "nostrictatime",
     "dirsync",  "nomand",     "iversion",    "silent",   "noiversion", "loud"};
 
-/* Ignored options with a value. The kernel lists user_id, group_id and max_read for a mount, and a remount passes them
- * back. */
+/* Options with a value that are ignored. The kernel lists user_id, group_id and max_read among a mount's options, and a
+ * remount passes them back to this program. */
 static const char *const options_ignored_value[] = {"comment", "user",    "users",    "helper",
                                                     "uhelper", "user_id", "group_id", "max_read"};
 
-/* Flags of the kernel. */
+/* Mount options that correspond to flags of mount(2). */
 static const struct kernel_option {
     const char *name;
     unsigned long flag; /* flag for mount(2) */
@@ -167,7 +167,7 @@ static enum err parse_seconds(const char *name, const char *value, uint64_t min,
     return ERR_OK;
 }
 
-/* name=first or name=second. */
+/* Parses an option whose value must be either `first` or `second`. */
 static enum err parse_choice(const char *name, const char *value, const char *first,
                              const char *second, bool *out_second, struct buffer *error)
 {
@@ -243,7 +243,8 @@ static enum err take_with_value(struct mount_options *out, const char *name, con
                              SESSION_TIMEOUT_MS_MAX / 1000u, &out->session_timeout_ms, error);
     }
     if (strcmp(name, "read") == 0) {
-        bool is_pinned = false; /* Every reader keeps its version. */
+        /* The value is checked but has no effect, because every reader keeps its version anyway. */
+        bool is_pinned = false;
         return parse_choice(name, value, "cached", "pinned", &is_pinned, error);
     }
     if (strcmp(name, "inotify") == 0) {
@@ -301,8 +302,8 @@ static enum err take_word(struct mount_options *out, const char *word, struct bu
                : refuse_option(out, word, error);
 }
 
-/* Copies the next option to `word` and returns the rest of the list. A comma is part of a value if written `\,` or
- * inside quotes; mount(8) quotes a context that way. */
+/* Copies the next option to `word` and returns the rest of the list. A comma is part of a value if it is written as
+ * `\,` or is inside quotes. mount(8) uses quotes for SELinux contexts. */
 static const char *copy_option(const char *list, char *word)
 {
     const char *quote_end = NULL;
@@ -394,7 +395,8 @@ static enum err check_key_file(struct mount_options *out, struct buffer *error)
     return err;
 }
 
-/* Builds the name for /proc/mounts. It is a valid source, from which quorumctl gets ensemble, key and subtree. */
+/* Builds the source name for /proc/mounts. The name is a valid mount source, and quorumctl reads the ensemble, the key
+ * and the subtree from it. */
 static enum err name_source(struct mount_options *out)
 {
     bool is_whole = strcmp(out->subtree, "/") == 0;
@@ -407,7 +409,7 @@ static enum err name_source(struct mount_options *out)
                       is_whole ? "" : out->subtree);
 }
 
-/* `lists` collects the argument of each -o. */
+/* Parses the command line. The argument of each -o is appended to `lists`. */
 static enum err take_arguments(int argc, char *const *argv, struct mount_options *out,
                                struct buffer *lists, struct buffer *error)
 {
@@ -415,12 +417,13 @@ static enum err take_arguments(int argc, char *const *argv, struct mount_options
         {"foreground", no_argument, NULL, 'F'},    {"debug", no_argument, NULL, 'd'},
         {"help", no_argument, NULL, 'h'},          {"version", no_argument, NULL, 'V'},
         {"options", required_argument, NULL, 'o'}, {NULL, 0, NULL, 0}};
-    /* mount(8) calls mount.TYPE, with its own meanings of -f and -s. Its -n, -v and -t need no action. */
+    /* mount(8) runs this program as mount.TYPE and gives -f and -s its own meanings. The options -n, -v and -t of
+     * mount(8) need no action. */
     bool helper = strncmp(basename(argv[0]), "mount.", 6) == 0;
     const char *letters = helper ? ":fdhVsnvN:t:o:" : ":fdhVsnvo:";
     enum err err = ERR_OK;
     int option = 0;
-    optind = 0; /* glibc: begin anew, also when a test calls twice. */
+    optind = 0; /* 0 makes glibc restart the scan, in case a test calls this function twice. */
     opterr = 0;
     while (err == ERR_OK && !out->help && !out->version &&
            (option = getopt_long(argc, argv, letters, options_long, NULL)) != -1) {

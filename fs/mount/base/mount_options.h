@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The command line of quorumfs, in the style of NFS and FUSE. Pure, except that it reads the working directory.
+ * Parses the command line of quorumfs, which is in the style of NFS and FUSE. The only system state that this module
+ * reads is the working directory.
  */
 #pragma once
 
@@ -12,12 +13,12 @@
 
 struct mount_options {
     char *servers;    /* "unix:/path,host:port,..." for client_new; owned */
-    char *subtree;    /* absolute path of the root of the mount, "/" for all; owned */
-    char *mountpoint; /* as given; owned */
+    char *subtree;    /* absolute path in the tree that is mounted, "/" for the whole tree; owned */
+    char *mountpoint; /* path of the mount point as the user gave it; owned */
     char *key_file;   /* absolute path of the file with the key of this host, or NULL; owned */
     char *fsname;     /* for /proc/mounts; owned */
     bool fsname_given;
-    char *log; /* log file, NULL: stderr; owned */
+    char *log; /* path of the log file, or NULL for stderr; owned */
     bool foreground;
     bool debug;
     bool help;
@@ -28,33 +29,36 @@ struct mount_options {
     bool read_only;
     bool allow_other;
     bool default_permissions;
-    bool hard;         /* wait for ever for the ensemble; signals interrupt */
+    bool hard;         /* wait forever for the ensemble; a signal can interrupt the wait */
     bool sync;         /* publish each write */
     bool linearizable; /* each open and lookup is a read barrier */
     bool inotify_off;  /* changes made elsewhere are not replayed for watchers */
     bool nolock;       /* flock and fcntl answer ENOLCK */
     uint32_t timeo_ms;
-    uint32_t session_timeout_ms; /* 0: default of the ensemble */
+    uint32_t session_timeout_ms; /* 0 for the ensemble's default */
     uint64_t cache_bytes;        /* memory for the contents of closed files */
-    bool show_uid;               /* show_*: all nodes are shown with `uid`, `gid` or `mode` */
+    /* If a show_* flag is set, all nodes are shown with the corresponding `uid`, `gid` or `mode`. */
+    bool show_uid;
     bool show_gid;
     bool show_mode;
     uint32_t uid;
     uint32_t gid;
-    uint32_t mode;        /* 0777 without umask= */
-    char *name;           /* this host's name in user.znode.holder, owned; NULL: the host name */
-    struct buffer kernel; /* SELinux context options for the kernel, each after a comma */
+    uint32_t mode; /* 0777 without umask= */
+    /* Name of this host in user.znode.holder; owned. If NULL, the machine's host name is used. */
+    char *name;
+    struct buffer kernel;       /* SELinux context options for the kernel, each after a comma */
     unsigned long kernel_flags; /* nosuid, noexec and the like, for mount(2) */
     char *mount_namespace;      /* mount namespace file to enter, or NULL; owned */
 };
 
-/* `root` selects the defaults for a mount by root. If the program is called as mount.quorumfs, argv follows the
- * helper convention of mount(8): -f means `fake`, and -s ignores unknown options. ERR_INVALID: `error` has one
- * sentence. If help or version is set, nothing else is checked. Always free *out with mount_options_done. */
+/* Parses the command line. `root` selects the defaults for a mount by root. If the program is called as mount.quorumfs,
+ * argv follows the helper convention of mount(8): -f means `fake`, and -s ignores unknown options. On a bad command
+ * line, returns ERR_INVALID and writes a message to `error`. If --help or --version is given, nothing else is checked.
+ * Always free *out with mount_options_done. */
 enum err mount_options_parse(int argc, char *const *argv, bool root, struct mount_options *out,
                              struct buffer *error);
 
-/* Mounts this directory instead of the root of the tree. ERR_MEMORY. */
+/* Changes the options so that `subtree` is mounted instead of the root of the tree. Fails with ERR_MEMORY. */
 enum err mount_options_enter(struct mount_options *options, const char *subtree);
 
 void mount_options_done(struct mount_options *options);

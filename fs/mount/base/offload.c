@@ -31,17 +31,18 @@ struct job {
     _Alignas(max_align_t) unsigned char data[];
 };
 
-/* A thread and its job. On the heap, because an abandoned thread outlives the call. */
+/* A thread and its job. Allocated on the heap, because an abandoned thread outlives the call. */
 struct worker {
-    atomic_int tid;         /* 0: the thread has not started yet */
-    pid_t process;          /* owner of the thread; a forked child has no thread */
-    pthread_cond_t changed; /* a job has come, or is done */
-    struct job *job;        /* NULL: idle */
+    atomic_int tid;         /* 0 until the thread has started */
+    pid_t process;          /* the process that owns the thread, which a fork does not copy */
+    pthread_cond_t changed; /* signalled when a job arrives or finishes */
+    struct job *job;        /* NULL while idle */
 };
 
 static pthread_mutex_t callers = PTHREAD_MUTEX_INITIALIZER; /* admits one job at a time */
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;   /* guards all workers and jobs */
-static struct worker *worker;                               /* NULL: the next job needs a new one */
+/* if NULL, the next job starts a worker */
+static struct worker *worker;
 
 static void worker_free(struct worker *self)
 {
@@ -114,7 +115,7 @@ static bool is_asleep(void)
     return state != NULL && strncmp(state, ") R", 3) != 0;
 }
 
-/* The caller holds the mutex; it is released during the wait. */
+/* The caller must hold the mutex, which is released during the wait. */
 static void wait_a_moment(const struct job *job)
 {
     uint64_t until_ns = clock_monotonic_ns() + CHECK_NS;
@@ -124,14 +125,15 @@ static void wait_a_moment(const struct job *job)
     }
 }
 
-/* The caller holds the mutex. True if the job is done. */
+/* The caller must hold the mutex. Returns true if the job is done. */
 static bool wait_for(const struct job *job)
 {
     uint64_t until_ms = clock_monotonic_ms() + OFFLOAD_MS;
     unsigned asleep = 0;
     wait_a_moment(job);
     while (!job->is_done && asleep < ASLEEP_CHECKS_MAX && clock_monotonic_ms() < until_ms) {
-        (void)pthread_mutex_unlock(&mutex); /* Else the worker might sleep on the mutex. */
+        /* Unlock during the check, so that a worker that waits for the mutex is not mistaken for a blocked one. */
+        (void)pthread_mutex_unlock(&mutex);
         asleep = is_asleep() ? asleep + 1 : 0;
         (void)pthread_mutex_lock(&mutex);
         wait_a_moment(job);

@@ -8,9 +8,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Longer than a busy machine keeps a runnable thread waiting for a CPU. */
+/* Time limit of a job. It is longer than a runnable thread has to wait for a CPU on a busy machine. */
 #define OFFLOAD_MS 1000u
 
-/* Calls run() on a copy of the job, waits for it and copies the result back to *job. Returns false, with *job
- * unchanged, if run() has slept for 10 ms or takes longer than OFFLOAD_MS, or if memory runs out. Any thread. */
+/* Calls run() on a copy of the job, waits for it to finish and copies the result back to *job. Returns false and leaves
+ * *job unchanged if run() has slept for 10 ms, if it takes longer than OFFLOAD_MS, or if memory runs out. May be called
+ * from any thread. */
 bool offload_run(void (*run)(void *job), void *job, size_t job_bytes);

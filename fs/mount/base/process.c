@@ -3,13 +3,13 @@
  * Inspects processes through /proc and pidfds. A FUSE request names only the calling thread, but publishing and
  * lifetimes are decided per process.
  *
- * A pid can be reused as soon as it is free. So a relative's pidfd is opened first and trusted only if /proc still
- * names that pid afterwards.
+ * A pid can be reused as soon as it is free. So the pidfd of a parent or group leader is opened first, and is trusted
+ * only if /proc still shows the same pid afterwards.
  *
- * Reading /proc briefly takes a reference to the other process's memory (get_task_mm in fs/proc) or open file. If
- * the process exits just then, the reader tears down its mappings and waits for writeback of this mount's dirty
- * pages. A thread that is blocked on this mount keeps its own references, so only such threads are inspected directly.
- * Others are inspected on a helper thread (offload.h).
+ * A reader of /proc briefly holds a reference to the other process's memory (get_task_mm in fs/proc) or open file. If
+ * that process exits just then, the reader has to tear down the mappings and waits for writeback of this mount's dirty
+ * pages. This cannot happen with a thread that is blocked on this mount, because it keeps its own references. So only
+ * such threads are inspected directly. All others are inspected on a helper thread (offload.h).
  */
 #include "fs/mount/base/process.h"
 
@@ -32,12 +32,13 @@
 #include "common/clock.h"
 #include "fs/mount/base/offload.h"
 
-#define STAT_FLAGS        7u /* spaces after the program name in /proc/PID/stat */
+/* The STAT_ values are positions of fields in /proc/PID/stat, counted from the program name. */
+#define STAT_FLAGS        7u
 #define STAT_START        20u
 #define STAT_EXIT_CODE    50u
 #define KERNEL_PF_EXITING 0x4u /* include/linux/sched.h; the same since Linux 2.6 */
 #define FALL_ASLEEP_MS    20u
-#define DESCRIPTORS_MAX   256u /* per scan; the event loop waits for the scan */
+#define DESCRIPTORS_MAX   256u /* maximum per scan, which blocks the event loop */
 
 static int pidfd_open(pid_t pid)
 {
@@ -59,7 +60,8 @@ static bool is_proc_ours(void)
     return strtoul(text, NULL, 10) == (unsigned long)getpid();
 }
 
-/* Reads the start of /proc/TID/FILE as a C string. False: no such thread, or /proc is of another pid namespace. */
+/* Reads the start of /proc/TID/FILE as a C string. Returns false if the thread does not exist or /proc belongs to
+ * another pid namespace. */
 static bool read_proc(pid_t tid, const char *file, char *text, size_t text_bytes)
 {
     char path[64];
@@ -74,7 +76,7 @@ static bool read_proc(pid_t tid, const char *file, char *text, size_t text_bytes
     return len > 0;
 }
 
-/* Returns the number after `key` in a text of /proc; 0: the key is missing. */
+/* Returns the number after `key` in the text of a /proc file, or 0 if the key is missing. */
 static uint64_t number_after(const char *text, const char *key, int base)
 {
     const char *line = strstr(text, key);
@@ -111,14 +113,15 @@ static uint64_t query_on_helper_thread(void (*find)(void *query), struct query q
     return offload_run(find, &query, sizeof query) ? query.answer : unknown;
 }
 
-/* Returns the field of /proc/TID/stat that is `field_number` spaces after the name; 0: no such thread, or a zombie. */
+/* Returns the field of /proc/TID/stat that is `field_number` spaces after the command name. Returns 0 if the thread
+ * does not exist or is a zombie. */
 static uint64_t stat_number(pid_t tid, unsigned field_number)
 {
     char text[512];
     if (!read_proc(tid, "stat", text, sizeof text)) {
         return 0;
     }
-    /* proc(5): the name of the program, which may hold anything, is in parentheses. */
+    /* The program name is in parentheses and may contain any character (proc(5)), so search for the last ')'. */
     const char *field = strrchr(text, ')');
     if (field == NULL || strncmp(field, ") Z", 3) == 0) {
         return 0;
@@ -193,8 +196,8 @@ bool process_will_continue(pid_t tid)
     return fatal == 0;
 }
 
-/* True if the descriptor writes to the file. proc(5): fdinfo has the open(2) flags in octal and, since Linux 5.14, the
- * inode. If the inode is missing, any file matches. */
+/* True if the descriptor has the file open for writing. According to proc(5), fdinfo shows the open(2) flags in octal
+ * and, since Linux 5.14, the inode number. If the inode number is missing, any file is taken as a match. */
 static bool is_writer(pid_t tgid, const char *descriptor, uint64_t st_ino)
 {
     char file[64];
@@ -209,8 +212,8 @@ static bool is_writer(pid_t tgid, const char *descriptor, uint64_t st_ino)
            (ino == NULL || strtoull(ino + 5, NULL, 10) == st_ino);
 }
 
-/* Counts the descriptors of the process that write to the file. Subtracts the examined descriptors from *left.
- * SIZE_MAX: not all could be examined. */
+/* Counts the process's descriptors that have the file open for writing. Subtracts the number of descriptors examined
+ * from *left. Returns SIZE_MAX if not all descriptors could be examined. */
 static size_t count_writers(pid_t tgid, uint64_t st_ino, size_t *left)
 {
     char path[64];
@@ -231,7 +234,7 @@ static size_t count_writers(pid_t tgid, uint64_t st_ino, size_t *left)
     return *left > 0 ? writers : SIZE_MAX;
 }
 
-/* Returns the largest count_writers among the children of one thread. */
+/* Calls count_writers for each child process of one thread, and returns the largest result. */
 static size_t count_writers_below(pid_t tgid, const char *thread, uint64_t st_ino, size_t *left)
 {
     char file[64];
@@ -293,11 +296,12 @@ pid_t process_parent(pid_t tgid)
 }
 
 struct system_call {
-    long number; /* -1: unknown */
+    long number; /* -1 if unknown */
     unsigned long arguments[2];
 };
 
-/* proc(5): the file has the number of the system call, then its arguments in hexadecimal. */
+/* Reads /proc/TID/syscall, which holds the number of the system call and then its arguments in hexadecimal
+ * (proc(5)). */
 static struct system_call system_call_of(pid_t tid)
 {
     char text[256];
@@ -313,8 +317,8 @@ static struct system_call system_call_of(pid_t tid)
         if (clock_monotonic_ms() > until_ms) {
             break;
         }
-        (void)
-            sched_yield(); /* The text is "running": the thread has sent its request but is not asleep yet. */
+        /* The file says "running": the thread has sent its request, but is not asleep yet. */
+        (void)sched_yield();
     }
     return (struct system_call){.number = -1};
 }
@@ -412,17 +416,17 @@ bool process_has_ended(pid_t tgid)
     return ended;
 }
 
-/* True if `parent` (init or a subreaper) has only adopted the process. The session shows this: a child shares its
- * parent's session unless it starts its own. An adopter in the same session, such as tini(1) in a container, is
- * mistaken for the real parent. */
+/* True if `parent` is not the real parent, but init or a subreaper that has adopted the process. This is detected by
+ * the session id, because a child shares its parent's session unless it starts its own. An adopter in the same session,
+ * such as tini(1) in a container, is mistaken for the real parent. */
 static bool is_adopter(pid_t parent, pid_t tgid)
 {
     pid_t session = getsid(tgid);
     return getsid(parent) != session && (session != tgid || parent == 1);
 }
 
-/* Returns the pid of the relative, which may be the process itself. 0: unknown, because the relative is in an
- * outer namespace or /proc hides the process (hidepid). */
+/* Returns the pid of the parent or group leader that `relative` selects, which may be the process itself. Returns 0 if
+ * that process is in an outer namespace or /proc hides the process (hidepid). */
 static pid_t relative_of(pid_t tgid, enum process_relative relative)
 {
     if (relative == PROCESS_PARENT) {

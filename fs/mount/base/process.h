@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Information about calling processes, starting from the thread ids in FUSE requests. Any thread.
+ * Finds information about calling processes from the thread ids in FUSE requests. May be called from any thread.
  *
- * A "blocked" thread waits for a reply from this mount. "Needs ptrace access" refers to the checks of ptrace(2).
+ * A "blocked" thread is one that waits for a reply from this mount. A function that "needs ptrace access" works only if
+ * this process passes the access checks of ptrace(2).
  */
 #pragma once
 
@@ -17,20 +18,21 @@
 
 /* A process that is watched for its exit. */
 struct process {
-    pid_t tgid; /* 0: unknown */
-    int pidfd;  /* readable after the exit; -1: the exit cannot be detected */
+    pid_t tgid; /* 0 if unknown */
+    int pidfd;  /* readable after the exit; -1 if the exit cannot be detected */
 };
 
-/* Returns the process of this thread; 0: unknown (the thread is gone, or tid is 0: another pid namespace). */
+/* Returns the pid of this thread's process. Returns 0 if the thread has exited, or if `tid` is 0 because the thread is
+ * in another pid namespace. */
 pid_t process_tgid(pid_t tid);
 
-/* The pids of a process and of its current parent; 0: unknown. */
+/* The pids of a process and of its current parent. A pid is 0 if it is unknown. */
 struct process_family {
     pid_t tgid;
     pid_t parent;
 };
 
-/* Returns the process of this thread and its parent. */
+/* Returns the pids of this thread's process and of that process's parent. */
 struct process_family process_family(pid_t tid);
 
 /* Starts watching the process of this thread; release with process_close. */
@@ -44,10 +46,10 @@ enum process_relative {
     PROCESS_LEADER, /* the leader of the process group */
 };
 
-/* Starts watching the given relative of this thread's process. Watches the process itself if the relative has
- * exited (init or a subreaper has adopted the process, or the group leader is gone). tgid 0: unknown, because the
- * thread, the relative or /proc is in another pid namespace, or the process is hidden in /proc or gone. pidfd -1:
- * out of descriptors. */
+/* Starts watching the given relative of this thread's process. Watches the process itself if the relative has exited
+ * (init or a subreaper has adopted the process, or the group leader is gone). The result has tgid 0 if the process
+ * cannot be identified: the thread, the relative or /proc is in another pid namespace, or the process is hidden in
+ * /proc or has exited. The result has pidfd -1 if no file descriptor is available. */
 struct process process_open_relative(pid_t tid, enum process_relative relative);
 
 /* True if this blocked thread is exiting, and so is closing all files of its process. */
@@ -56,30 +58,34 @@ bool process_is_ending(pid_t tid);
 /* Like process_is_ending, for a thread that is not blocked on this mount. */
 bool process_other_is_ending(pid_t tid);
 
-/* Returns the start time in ticks since boot, which is unique together with the pid. 0: exited or not visible. */
+/* Returns the start time of the process in ticks since boot. The pid and this time together identify a process
+ * uniquely. Returns 0 if the process has exited or is not visible. */
 uint64_t process_started(pid_t tgid);
 
-/* True if this blocked thread is exiting because of a signal. False if unknown; needs ptrace access. */
+/* True if this blocked thread is exiting because of a signal. Finding out needs ptrace access. Returns false if the
+ * cause is unknown. */
 bool process_is_killed(pid_t tid);
 
-/* Counts the descriptors open for writing to the file with this st_ino, in the process and in each of its
- * children. Returns the largest count; SIZE_MAX: unknown. */
+/* Counts the descriptors that have the file with this st_ino open for writing, separately for the process and for each
+ * of its children. Returns the largest count, or SIZE_MAX if it is unknown. */
 size_t process_writers(pid_t tgid, uint64_t st_ino);
 
-/* Returns the current parent of this process; 0: unknown. */
+/* Returns the current parent of this process, or 0 if it is unknown. */
 pid_t process_parent(pid_t tgid);
 
-/* True if this blocked thread will continue after the reply: no fatal signal is pending. False if unknown. */
+/* True if this blocked thread has no fatal signal pending, and so will continue after the reply. Returns false if that
+ * cannot be determined. */
 bool process_will_continue(pid_t tid);
 
-/* True if this thread, blocked in fcntl(2), requests a process-associated lock and not an open file description
- * lock (F_OFD_SETLK). False if unknown; needs ptrace access. */
+/* True if this thread, which is blocked in fcntl(2), requests a process-associated lock rather than an open file
+ * description lock (F_OFD_SETLK). Finding out needs ptrace access. Returns false if the kind of lock is unknown. */
 bool process_locks_for_itself(pid_t tid);
 
 /* True if this blocked thread is creating a mount. Without ptrace access only mount(8) is recognized. */
 bool process_mounts(pid_t tid);
 
-/* True if this thread is blocked in read(2). False if unknown; needs ptrace access. */
+/* True if this thread is blocked in read(2). Finding out needs ptrace access. Returns false if the system call is
+ * unknown. */
 bool process_reads(pid_t tid);
 /* Like process_reads, for openat(2). */
 bool process_opens(pid_t tid);
@@ -87,28 +93,30 @@ bool process_opens(pid_t tid);
 /* True if this blocked thread belongs to an NFS server that runs as root: the kernel's nfsd or NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);
 
-/* True if this thread, blocked in fstat(2), polls the end of a file as `tail -f` does: its descriptor refers to
- * st_ino, has O_NONBLOCK and is at or past `end`. False if unknown; needs ptrace access. */
+/* True if this thread, which is blocked in fstat(2), is polling the end of a file as `tail -f` does. That means that
+ * its descriptor refers to st_ino, has O_NONBLOCK and is positioned at or past `end`. Finding out needs ptrace access.
+ * Returns false if it cannot be determined. */
 bool process_polls_end(pid_t tid, uint64_t st_ino, uint64_t end);
 
 /* True if this thread has CAP_SYS_ADMIN and is in the mount process's user namespace. False if unknown. */
 bool process_is_admin(pid_t tid);
 
-/* `host pid command` of the process of this thread, as a C string; host NULL: the host name. */
+/* process_describe writes `host pid command` for the process of this thread, as a C string. If `host` is NULL, it uses
+ * the machine's host name. */
 #define PROCESS_TEXT_BYTES 160u
 void process_describe(pid_t tid, const char *host, char *text, size_t text_bytes);
 
 /* True if the process is known to have exited. */
 bool process_is_gone(const struct process *process);
 
-/* Like process_is_gone, by pid, for a process that is not watched. False for 0. */
+/* Like process_is_gone, but takes the pid of a process that is not watched. Returns false for pid 0. */
 bool process_has_ended(pid_t tgid);
 
 /* The program that makes a change, as user.znode.writer and the log of a history show it. */
 struct author {
-    pid_t tid; /* 0: unknown */
+    pid_t tid; /* 0 if unknown */
     uint32_t uid;
-    char name[PROGRAM_NAME_BYTES]; /* the program's name */
+    char name[PROGRAM_NAME_BYTES];
 };
 
 /* Fills *author for this thread, unless it already describes the thread. */

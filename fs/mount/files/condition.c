@@ -24,7 +24,7 @@
 #define CONSUMED_MS 10000u
 
 struct process_id {
-    pid_t tgid; /* 0: no process */
+    pid_t tgid; /* 0 if there is no process */
     uint64_t started;
 };
 
@@ -33,11 +33,12 @@ struct condition {
     struct condition *next;
     uint64_t ino;
     uint32_t version;
-    struct process_id thread; /* tgid holds the tid; 0: unknown, in another pid namespace */
+    /* `tgid` holds the thread id, or 0 if the thread is in another pid namespace. */
+    struct process_id thread;
     struct process_id lineage[LINEAGE_MAX]; /* the thread's process, its parent, and so on */
-    uint64_t consumed_ms; /* CLOCK_MONOTONIC when another thread consumed it; else 0 */
+    uint64_t consumed_ms; /* When another thread consumed the condition (CLOCK_MONOTONIC), or 0. */
     uint64_t parent;
-    char name[NAME_BYTES_SHOWN + 1]; /* in `parent`; empty: unknown */
+    char name[NAME_BYTES_SHOWN + 1]; /* the file's name in `parent`; empty if unknown */
 };
 
 static void condition_free(struct mount *mount, struct condition *condition)
@@ -62,7 +63,7 @@ static bool is_alive(const struct process_id *id)
     return id->tgid != 0 && process_started(id->tgid) == id->started;
 }
 
-/* The process that the condition belongs to now; NULL: none. */
+/* Returns the process that the condition belongs to now, or NULL. */
 static const struct process_id *owner_of(const struct condition *condition)
 {
     for (size_t i = 0; i < LINEAGE_MAX; i++) {
@@ -73,8 +74,8 @@ static const struct process_id *owner_of(const struct condition *condition)
     return NULL;
 }
 
-/* True if the condition has expired: CONSUMED_MS has passed, its thread has exited while the process lives, or all
- * possible owners have exited. */
+/* True if the condition has expired. That is the case CONSUMED_MS after it was consumed, when its thread has exited
+ * while the process still runs, or when all its possible owners have exited. */
 static bool has_expired(const struct condition *condition)
 {
     const struct process_id *owner = owner_of(condition);
@@ -130,8 +131,8 @@ static bool applies_to_file(const struct condition *condition, const struct inod
            (len > 0 && inode_is_named(inode, condition->parent, condition->name, len));
 }
 
-/* True if `condition` replaces `old`: the same thread has set both, or `old` has passed from an exited process to a
- * process in the lineage of `condition`. */
+/* True if `condition` replaces `old`. That is the case if the same thread has set both. It is also the case if the
+ * process that set `old` has exited, and the ancestor that inherited `old` is in the lineage of `condition`. */
 static bool replaces(const struct condition *condition, const struct condition *old)
 {
     const struct process_id *owner = owner_of(old);

@@ -20,15 +20,15 @@
 enum condition_found {
     CONDITION_NONE,
     CONDITION_VERSION,
-    CONDITION_REPLACED, /* set on an earlier file of the same name */
+    CONDITION_REPLACED, /* the condition was set on an earlier file of the same name */
 };
 
-/* Sets a condition for thread `tid`, replacing its previous one on this file. ERR_XATTRS_FULL: too many conditions;
- * ERR_MEMORY. */
+/* Sets a condition for thread `tid`, replacing the thread's previous condition on this file. Fails with ERR_XATTRS_FULL
+ * if there are too many conditions, or with ERR_MEMORY. */
 enum err condition_set(struct mount *mount, const struct inode *inode, pid_t tid, uint32_t version);
 
-/* Consumes the condition that applies to a change by thread `tid`. With `only_own`, only a condition that `tid` itself
- * has set applies; use that if the change is already conditional. */
+/* Consumes the condition that applies to a change by thread `tid`. If `only_own` is set, only a condition that `tid`
+ * itself has set is considered. Set `only_own` if the change is already conditional. */
 enum condition_found condition_take(struct mount *mount, const struct inode *inode, pid_t tid,
                                     bool only_own, uint32_t *out_version);
 

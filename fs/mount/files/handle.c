@@ -13,7 +13,7 @@
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/version.h"
 
-/* A program that only reads or replaces a file closes it within this time. */
+/* A program that only reads or replaces a file is assumed to close it within this time. */
 #define SHORT_USE_MS 200u
 
 #define FLAG_EXEC 0x20 /* __FMODE_EXEC of Linux */
@@ -30,7 +30,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
         .opened_ms = uv_now(mount->loop),
         .opened_mark = mount->change_count,
         .opened_mzxid = inode->attr.mzxid,
-        /* Most readers need no FLUSH. Readers of a file with byte-range locks do, because a process releases such
+        /* Most readers need no FLUSH. Readers of a file with byte-range locks need it, because a process releases such
          * locks at its first close(2). */
         .flushes = handle_may_change(flags) || inode->has_range_locks,
         .opener_tid = tid,
@@ -160,7 +160,7 @@ static bool has_writer(const struct handle *handle, pid_t tgid)
 void handle_note_write(struct handle *handle, pid_t tid)
 {
     handle->written = true;
-    /* Most callers lead their thread group, so trying the tid first saves reading /proc. */
+    /* Most callers are the main thread of their process, so try the tid as a pid first. This saves reading /proc. */
     if (tid == 0 || has_writer(handle, tid)) {
         return;
     }
@@ -188,8 +188,8 @@ void handle_note_page(struct inode *inode)
     }
 }
 
-/* True if this process or one of its children appears to have a copy of the descriptor: they have the file open for
- * writing more often than the process's other handles explain. */
+/* True if this process or one of its children appears to have a copy of the descriptor. A copy is assumed if the number
+ * of their descriptors that write the file exceeds the number of the process's other handles on the file. */
 static bool has_copy(const struct mount *mount, const struct handle *handle, pid_t tgid)
 {
     const struct inode *inode = handle->inode;
@@ -201,7 +201,7 @@ static bool has_copy(const struct mount *mount, const struct handle *handle, pid
 }
 
 /* True if no process that could have inherited the descriptor still has it open. Checks the opener and its children. If
- * another process causes the FLUSH (the "flusher"), also checks the flusher, its children, its parent and its
+ * the FLUSH comes from another process (the "flusher"), also checks the flusher, its children, its parent and its
  * siblings. */
 static bool is_last_copy_closed(const struct mount *mount, const struct handle *handle,
                                 pid_t flusher)
@@ -215,8 +215,8 @@ static bool is_last_copy_closed(const struct mount *mount, const struct handle *
            (parent == opener || (parent != 0 && !has_copy(mount, handle, parent)));
 }
 
-/* False if the writer is exiting or has closed the file. Its exit is checked last, because /proc shows nothing about
- * a process that has exited. */
+/* Returns false if the writer is exiting or has closed the file. Whether the writer has exited is checked last, because
+ * /proc shows nothing about a process that has exited. */
 static bool may_write_more(const struct mount *mount, const struct handle *handle,
                            const struct process *writer)
 {
@@ -318,7 +318,8 @@ void handle_changes_dropped(struct inode *inode, enum err err, enum err lost)
         if (handle_has_changes(handle) && lost != ERR_OK) {
             handle->lost = lost;
         } else if (handle_has_changes(handle) && !handle->dead) {
-            handle->failed = err; /* A dead handle always returns EIO. */
+            /* A dead handle needs no stored error, because it always returns EIO. */
+            handle->failed = err;
         }
         handle->written = false;
         handle->truncated = false;

@@ -11,7 +11,8 @@
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
 
-/* Writing processes tracked per open file. With more, the file is published only at RELEASE. */
+/* Maximum number of writing processes tracked per open file. If there are more, the file is published only at
+ * RELEASE. */
 #define HANDLE_WRITERS_MAX 16u
 
 struct handle {
@@ -20,26 +21,28 @@ struct handle {
     struct handle *next;
     struct handle *all_previous; /* in mount->handles */
     struct handle *all_next;
-    uint64_t nodeid;         /* the kinode that was opened (version.h); 0: none */
-    bool keeps_version;      /* reads that kinode's version; false: sees every change of the file */
+    uint64_t nodeid; /* the kinode that was opened (version.h), or 0 */
+    /* True if this handle reads that kinode's version. False if it sees every change of the file. */
+    bool keeps_version;
     uint64_t contents_asked; /* kinode->contents at the opener's last GETATTR */
     bool is_locker;          /* a lock was requested through this handle */
     int flags;               /* open(2) flags */
     uint64_t opened_ms;      /* loop time of the open */
     uint64_t opened_mark;    /* mount->change_count at the open */
     uint64_t opened_mzxid;   /* the file's mzxid at the open */
-    /* This open created the file, and readers on other hosts may be waiting for its content (unfinished.h). */
+    /* True if this open created the file and readers on other hosts may be waiting for its content (unfinished.h). */
     bool owes_finish;
-    bool owes_close;       /* likewise, and watchers on other hosts are waiting for CLOSE_WRITE */
+    /* Like owes_finish, for watchers on other hosts that are waiting for CLOSE_WRITE. */
+    bool owes_close;
     bool names_unchecked;  /* the path may have changed before the open (lock.c) */
-    bool path_is_doubtful; /* a directory on the path had just moved: refuse locks */
+    bool path_is_doubtful; /* locks are refused, because a directory on the path had just moved */
     pid_t opener_tid;
     struct process opener;
     struct caller *caller; /* the opener's identity; one reference, or NULL */
     struct process writers[HANDLE_WRITERS_MAX];
     size_t writer_count;
-    bool writers_unknown; /* too many writers, or one in another pid namespace */
-    bool written;         /* unpublished writes came through this handle */
+    bool writers_unknown; /* there are too many writers, or one is in another pid namespace */
+    bool written;         /* there are unpublished writes made through this handle */
     bool truncated;       /* this handle's O_TRUNC is not yet published */
     bool sent;            /* this handle's changes are being published */
     /* If not ERR_OK, the new content written through this handle is lost. Later writes would end up in the old content,
@@ -48,27 +51,29 @@ struct handle {
     enum err failed;     /* error of a failed publish, not yet reported to the program */
     bool is_conditional; /* writer.h: the next publish requires version_wanted */
     uint32_t version_wanted;
-    bool dead;             /* lease.c: the handle's locks or ephemeral node may be lost */
+    bool dead;             /* the handle's locks or ephemeral node may have been lost */
     bool direct;           /* reads and writes bypass the page cache */
     bool flushes;          /* the kernel sends FLUSH at each close(2) */
-    struct release *locks; /* lock.c: one per lock owner that uses this handle */
-    struct owned *owned;   /* lifetime.c: the node removed at its close, or NULL */
+    struct release *locks; /* one entry per lock owner that uses this handle (lock.c) */
+    /* The node that is removed when this handle is closed, or NULL (lifetime.c). */
+    struct owned *owned;
 };
 
-/* Registers a file that thread `tid` has opened. NULL: no memory. */
+/* Registers a file that thread `tid` has opened. Returns NULL if memory runs out. */
 struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, pid_t tid);
 void handle_close(struct mount *mount, struct handle *handle);
 void handle_close_all(struct mount *mount);
 
-/* True if the kinode will probably be unused soon: it has readers or writers, and threads other than `tid` opened all
- * of them a moment ago. */
+/* True if the kinode will probably be unused soon. That is assumed if it has readers or writers, and all of them were
+ * opened a moment ago by threads other than `tid`. */
 bool handle_users_may_leave(const struct mount *mount, const struct inode *inode,
                             const struct kinode *kinode, pid_t tid);
 
-/* An open file of this thread that keeps the version of this kinode, or NULL. */
+/* Returns an open file of this thread that reads the version of the kinode `nodeid`, or NULL. */
 struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid);
 
-/* A handle that this thread opened for writing, if the file has not changed since; else NULL. */
+/* Returns a handle that this thread has opened for writing, provided that the file has not changed since. Otherwise
+ * returns NULL. */
 struct handle *handle_find_unwritten(const struct inode *inode, pid_t tid);
 
 /* True if the process of this thread has unpublished changes in the file. */
@@ -81,7 +86,7 @@ bool handle_may_change(int flags);
 /* True for the flags of an OPEN for execve(2). */
 bool handle_executes(int flags);
 
-/* Records a write by thread `tid` (0: unknown or none). */
+/* Records a write by thread `tid`. `tid` is 0 if the thread is unknown or the write has none. */
 void handle_note_write(struct handle *handle, pid_t tid);
 
 /* Records the writeback of a mapped page. Marks all O_RDWR handles, because the kernel sends the page through any
@@ -92,45 +97,46 @@ void handle_note_page(struct inode *inode);
 struct flush_facts {
     bool written;         /* the file has unpublished writes; O_TRUNC alone does not count */
     bool closed;          /* the file has unpublished changes, and the last descriptor is closed */
-    int32_t flusher;      /* tgid; 0: unknown (another pid namespace) */
-    int32_t opener;       /* tgid; 0: unknown */
+    int32_t flusher;      /* process that sent the FLUSH; 0 if in another pid namespace */
+    int32_t opener;       /* tgid; 0 if unknown */
     bool opener_gone;     /* the opener has exited */
-    bool flusher_wrote;   /* the flusher is among the writers */
+    bool flusher_wrote;   /* the process that sent the FLUSH is one of the writers */
     size_t writers_alive; /* processes other than the flusher that wrote and still run */
 };
 
 /* Collects the facts about a FLUSH by this thread. */
 struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *handle, pid_t tid);
 
-/* Decides whether a FLUSH publishes (docs/filesystem.md, "When a file is published"). False: the file is published at
- * RELEASE at the latest. Pure.
+/* Decides whether a FLUSH publishes the file (docs/filesystem.md, "When a file is published"). If the result is false,
+ * the file is published at RELEASE at the latest. This function has no side effects.
  *
  * The kernel sends a FLUSH for each close of each copy of a descriptor. Shells close a copy before anything is
- * written, and `{ cat a; cat b; } > f` closes one after each cat, so publishing every time would show half files. A
- * file is complete when its opener closes it and no other writer of the descriptor still runs. A program that passes
- * the file to a child as output may close it before the child writes. The file is then complete when the last copy is
- * closed. */
+ * written, and `{ cat a; cat b; } > f` closes a copy after each cat, so publishing every time would expose half-written
+ * files. A file is complete when its opener closes it and no other writer of the descriptor still runs. A program that
+ * passes the file to a child as output may close it before the child writes. In that case the file is complete when the
+ * last copy is closed. */
 bool publish_at_flush(const struct flush_facts *facts);
 
-/* Call when a local operation has removed or replaced a node, while the cached inode still has this name. Marks the
- * node as gone if it is open; programs can keep using it. */
+/* Call when a local operation has removed or replaced a node, before the name is removed from the cached inode. If the
+ * node is open, marks it as gone. Programs can keep using it. */
 void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len);
 
-/* True if this thread is being killed by a signal and closes the last copy of the descriptor with its work
- * incomplete: the file was truncated but not written, or the changes are conditional on a version. */
+/* True if this thread is being killed by a signal and is closing the last copy of the descriptor with its work
+ * incomplete. The work is incomplete if the file was truncated but not written, or if the changes are conditional on a
+ * version. */
 bool handle_is_abandoned(const struct mount *mount, const struct handle *handle, pid_t tid);
 
 /* True if changes made through the handle wait to be published. */
 bool handle_has_changes(const struct handle *handle);
 
-/* Call before ftruncate(2). Length 0 begins a new content and clears `lost`, unless that is ERR_BAD_VERSION. Returns
- * `lost`. */
+/* Call before ftruncate(2). Truncating to length 0 starts new content, so it clears handle->lost unless that error is
+ * ERR_BAD_VERSION. Returns handle->lost. */
 enum err handle_resize(struct handle *handle, off_t length);
 
-/* These record the outcome of the changes in all handles of the inode:
+/* These functions record the outcome of the inode's changes in all its handles:
  * - sent: the changes are in flight.
  * - failed: the publish failed. Returns false if all handles that made the changes are closed.
- * - lost: the changes were a new content, which is lost with this error.
+ * - lost: the changes replaced the whole content, and the new content is lost with this error.
  * - dropped: the changes were discarded before being sent. `lost` is stored in handle->lost; pass ERR_OK if the changes
  *   only modified the existing content. */
 void handle_changes_sent(struct inode *inode);
@@ -138,6 +144,6 @@ bool handle_changes_failed(struct inode *inode, enum err err);
 void handle_changes_lost(struct inode *inode, enum err lost);
 void handle_changes_dropped(struct inode *inode, enum err err, enum err lost);
 
-/* Returns the error to report to the program now. A failed publish is reported once. A lost content is reported until
- * the file is truncated to 0. */
+/* Returns the error to report to the program now. A failed publish is reported once. The loss of new content is
+ * reported until the file is truncated to 0. */
 enum err handle_take_error(struct handle *handle);

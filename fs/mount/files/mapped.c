@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns written-back pages of mappings into pending changes, and forces their writeback.
+ * Turns pages that the kernel writes back from mappings into pending changes, and can force that writeback.
  *
- * Invariant: inode->mapped exists while an open file can be mapped for writing, and records the pages given to the
- * kernel since then. Pages cached earlier are invalidated first. If its allocation fails, whole pages are published.
+ * Invariant: inode->mapped exists while an open file can be mapped for writing. It records all pages that the kernel
+ * has read since it was created, and pages cached before that are invalidated. If inode->mapped cannot be allocated,
+ * whole pages are published.
  */
 #include "fs/mount/files/mapped.h"
 

@@ -18,8 +18,8 @@ void mapped_note_read(struct inode *inode, uint64_t offset, const void *bytes, s
 /* Records the bytes of a write(2) that also went into the page cache. */
 void mapped_note_write(struct inode *inode, uint64_t offset, const void *bytes, size_t len);
 
-/* Handles the writeback of a dirty page. Only the bytes that changed since the kernel got the page are added to the
- * next publish. Errors as publish_write. */
+/* Handles the writeback of a dirty page. Only the bytes that changed since the kernel read the page are added to the
+ * next publish. Fails with the same errors as publish_write. */
 enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset, const void *bytes,
                       size_t len);
 
@@ -27,9 +27,10 @@ enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset,
 bool mapped_is_written(const struct inode *inode);
 void mapped_note_published(struct inode *inode);
 
-/* These queue an invalidation, which makes the kernel write back and drop its cached pages (order.h). False: the file
- * has no cached pages and no invalidation in flight. mapped_forget acts on any file. mapped_write_back_of acts only if
- * the file may have a writable mapping. mapped_write_back acts on all such files. */
+/* These functions queue an invalidation, which makes the kernel write back and drop its cached pages (order.h). The
+ * first two return false if the file has neither cached pages nor an invalidation in flight. mapped_forget acts on any
+ * file. mapped_write_back_of acts only if the file may have a writable mapping. mapped_write_back acts on all files
+ * that may have one. */
 bool mapped_forget(struct mount *mount, struct inode *inode);
 bool mapped_write_back_of(struct mount *mount, struct inode *inode);
 void mapped_write_back(struct mount *mount);

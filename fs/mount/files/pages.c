@@ -14,8 +14,8 @@
 /* The page size of every machine is a multiple of this. */
 #define PAGE_BYTES 4096u
 
-/* A page with this many changed bytes is taken as one run from the first change to the last. Otherwise bytes that
- * match by chance would split it into many runs. */
+/* If a page has at least this many changed bytes, everything from the first to the last change is treated as one run.
+ * Otherwise bytes that match by chance would split the change into many runs. */
 #define DENSE_BYTES (PAGE_BYTES / 8 * 7)
 
 void pages_done(struct pages *pages)
@@ -81,10 +81,12 @@ void pages_note_write(struct pages *pages, uint64_t offset, const void *bytes, s
     while (len > 0) {
         size_t page = (size_t)(offset / PAGE_BYTES);
         size_t page_len = MIN(len, PAGE_BYTES - (size_t)(offset % PAGE_BYTES));
+        /* A partial write to an unknown page is skipped. The kernel reads such a page before it uses the page, and
+         * that read makes the page known. */
         if (pages->known[page] != 0 || page_len == PAGE_BYTES) {
             memcpy(pages->bytes + offset, from, page_len);
             pages->known[page] = 1;
-        } /* Else the kernel first reads the rest of the page, which makes it known. */
+        }
         from += page_len;
         offset += page_len;
         len -= page_len;
@@ -98,7 +100,7 @@ struct run {
     size_t end;
 };
 
-/* The first run of differing bytes from `start` on; empty if page_len is none. */
+/* Returns the first run of differing bytes at or after `start`. The run is empty if no bytes differ. */
 static struct run next_run(const uint8_t *old, const uint8_t *new, size_t start, size_t len)
 {
     while (start < len && old[start] == new[start]) {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A copy of the pages of one file as they were given to the kernel. Pure.
+ * Keeps a copy of the pages of one file as they were sent to the kernel. This module does no I/O.
  *
- * At writeback only the bytes that differ from the copy are taken, because the rest of the page may be older than
- * writes of other hosts.
+ * At writeback only the bytes that differ from the copy are published, because the rest of the page may have been
+ * changed by other hosts in the meantime.
  *
  * A zeroed struct pages is empty. Not thread safe.
  */
@@ -22,8 +22,8 @@ struct pages {
 
 void pages_done(struct pages *pages);
 
-/* Records a read of `size` bytes at `offset` that returned `len` bytes; the file ends after those. If memory runs
- * out, the pages stay unknown. */
+/* Records a read of `size` bytes at `offset` that returned `len` bytes. A short read marks the end of the file. If
+ * memory runs out, the pages stay unknown. */
 void pages_note_read(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
                      size_t size);
 
@@ -32,7 +32,7 @@ void pages_note_write(struct pages *pages, uint64_t offset, const void *bytes, s
 
 typedef enum err pages_changed_fn(void *arg, uint64_t offset, const void *bytes, size_t len);
 
-/* Handles a writeback. Calls `changed` for each run of modified bytes, and for the whole of an unknown page. Stops
- * at the first error and returns it, leaving the copy unchanged. */
+/* Handles a writeback. Calls `changed` for each run of modified bytes. A page whose old bytes are unknown is reported
+ * as modified in full. Stops at the first error and returns it, leaving the saved pages unchanged. */
 enum err pages_write_back(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
                           pages_changed_fn *changed, void *arg);

@@ -70,7 +70,8 @@ uint64_t patch_bytes(const struct patch *patch)
 
 /* ---- ranges ---- */
 
-/* The first range that ends at or after `offset`, and so could touch a write there. */
+/* Returns the index of the first range that ends at or after `offset`. Earlier ranges cannot touch a write at
+ * `offset`. */
 static size_t range_find(const struct patch *patch, uint64_t offset)
 {
     size_t low = 0;
@@ -185,7 +186,8 @@ static void ranges_clip(struct patch *patch, uint64_t bytes)
     }
 }
 
-/* Turns the appended bytes into a range at the known end of the data (invariant 2, at the top of this file). */
+/* Turns the appended bytes into a range at the currently known end of the data, so that a later write or truncation can
+ * apply to them. */
 static enum err turn_append_into_range(struct patch *patch, uint64_t base_bytes)
 {
     if (patch->append.len == 0) {
@@ -283,7 +285,8 @@ enum err patch_apply(const struct patch *patch, const void *base, size_t base_by
     return ERR_OK;
 }
 
-/* `bytes` holds the file from `offset` on, `data` from `from` on. Copies their overlap into `bytes`. */
+/* `bytes` holds the part of the file that starts at `offset`, and `data` holds the part that starts at `from`. Copies
+ * the overlap from `data` into `bytes`. */
 static void copy_overlap(uint64_t offset, uint8_t *bytes, size_t len, uint64_t from,
                          const struct buffer *data)
 {

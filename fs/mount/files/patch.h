@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The unpublished changes of one inode, as one patch: [truncate][ranges][append][times]. Pure.
+ * Represents the unpublished changes of one inode as one patch: [truncate][ranges][append][times]. Does no I/O.
  *
  * The parts are applied in that order to the data that is current at the publish. The patch is kept in a form that
  * gives the same result as the original sequence of calls. `base_bytes` is always the currently known length of the
@@ -31,7 +31,7 @@ struct patch {
     size_t range_count;
     size_t range_capacity;
     struct buffer append;
-    bool set_mtime; /* false: the time of the publish */
+    bool set_mtime; /* if false, mtime becomes the time of the publish */
     int64_t mtime_ns;
     bool set_atime;
     int64_t atime_ns;
@@ -43,22 +43,22 @@ void patch_done(struct patch *patch);
 
 bool patch_is_empty(const struct patch *patch);
 
-/* True if the patch only appends. Such a patch may be published early, because readers never see a half-replaced
- * file. */
+/* True if the patch only appends. Such a patch may be published before the close, because an append cannot expose a
+ * half-replaced file. */
 bool patch_is_append_only(const struct patch *patch);
 
 /* True if the result depends on the base data. */
 bool patch_needs_base(const struct patch *patch);
 
-/* Length of the data with the patch. */
+/* Returns the length of the data after the patch is applied. */
 uint64_t patch_length(const struct patch *patch, uint64_t base_bytes);
 
 /* The memory that the patch uses, in bytes. */
 uint64_t patch_bytes(const struct patch *patch);
 
 /* The three functions below clear `set_mtime`, so an explicit mtime is kept only if it is set after the last write.
- * After an error the patch gives the same data as before. Errors: ERR_FILE_TOO_BIG (length above bytes_max), ERR_LIMIT
- * (too many ranges: see patch_collapse), ERR_MEMORY. */
+ * After an error the patch yields the same data as before. They fail with ERR_FILE_TOO_BIG if the length would exceed
+ * bytes_max, with ERR_LIMIT if there are too many ranges (see patch_collapse), or with ERR_MEMORY. */
 struct patch_place {
     uint64_t base_bytes;
     uint64_t bytes_max;
@@ -68,7 +68,7 @@ enum err patch_write(struct patch *patch, struct patch_place place, uint64_t off
                      const void *bytes, size_t len);
 enum err patch_append(struct patch *patch, struct patch_place place, const void *bytes, size_t len);
 
-/* Applies the patch to the base data and stores the result in *out. ERR_MEMORY. */
+/* Applies the patch to the base data and stores the result in *out. Fails with ERR_MEMORY. */
 enum err patch_apply(const struct patch *patch, const void *base, size_t base_bytes,
                      struct buffer *out);
 
@@ -79,21 +79,22 @@ void patch_read_base(const uint8_t *base, size_t base_bytes, uint64_t offset, ui
 void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t offset,
                        uint8_t *bytes, size_t len);
 
-/* Replaces all ranges by one that holds the whole file. ERR_MEMORY changes nothing. */
+/* Replaces all ranges by one that holds the whole file. If it fails with ERR_MEMORY, the patch is unchanged. */
 enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes);
 
-/* Fills the times of `op`, and its data if `with_bytes`. `op` points into the patch, except for op->ranges,
- * which the caller frees. ERR_MEMORY. */
+/* Fills in the times of `op`, and also its data if `with_bytes` is set. `op` points into the patch, except for
+ * op->ranges, which the caller frees. Fails with ERR_MEMORY. */
 enum err patch_op(const struct patch *patch, bool with_bytes, Wire__WriteOp *op);
 
-/* A position in the ranges and the appended bytes; zeroed: the start. */
+/* A position within the ranges and the appended bytes of a patch. A zeroed cursor points to the start. */
 struct patch_cursor {
     size_t range;
     size_t range_offset;
     size_t append_offset;
 };
 
-/* Fills `op` with at most bytes_max bytes from the cursor (none at the end) and advances the cursor. `op` points
- * into the patch as with patch_op, and the caller frees op->ranges. ERR_MEMORY. */
+/* Fills `op` with at most bytes_max bytes, starting at the cursor, and advances the cursor. At the end of the patch
+ * `op` gets no bytes. As with patch_op, `op` points into the patch and the caller frees op->ranges. Fails with
+ * ERR_MEMORY. */
 enum err patch_part(const struct patch *patch, struct patch_cursor *cursor, size_t bytes_max,
                     Wire__StageOp *op);

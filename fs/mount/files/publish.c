@@ -24,10 +24,10 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/stale.h"
 
-/* Maximum of bytes in the patches of all inodes. Writes beyond it are refused. */
+/* Limit on the total size of the patches of all inodes. Writes that would exceed it are refused. */
 #define PATCHES_BYTES_MAX (256u * MIB)
 
-/* Appended lines of a program that keeps its log open are published after this time. */
+/* If a program keeps its log file open, the lines it appends are published after this delay. */
 #define APPEND_DELAY_MS 100u
 
 bool publish_is_pending(const struct inode *inode)
@@ -105,7 +105,7 @@ static void count_pending_bytes(struct publish *publish)
     publish->pending.bytes = bytes;
 }
 
-/* Call after each change of the pending patch, even a failed one. `length`: the file's length before. */
+/* Call after each change of the pending patch, even a failed one. `length` is the file's length before the change. */
 static enum err end_change(struct publish *publish, uint64_t length, enum err err)
 {
     struct inode *inode = publish->inode;
@@ -378,7 +378,7 @@ void publish_closed(const struct handle *handle)
  * pending here would be sent in the next session. It carries the fence of its lock, so the ensemble can see that the
  * lock is gone. */
 
-/* A patch is published as a whole, so it keeps the fence of the oldest lock. */
+/* A patch is published as a whole, so it keeps the fence of the oldest lock under which it was written. */
 void publish_guard(struct inode *inode, uint64_t fence)
 {
     if (fence != 0 && publish_is_pending(inode)) {
@@ -403,8 +403,8 @@ bool publish_is_guarded(const struct inode *inode)
     return inode->publish != NULL && inode->publish->pending.fence != 0;
 }
 
-/* A fence belongs to `session` if it is greater than the session id, because both are zxids and the id is that of the
- * session's first entry. */
+/* Fences and session ids are both zxids, and a session's id is the zxid of its first log entry. So a fence belongs to
+ * `session` if it is greater than the session id. */
 void publish_unguard(struct inode *inode, uint64_t session)
 {
     struct publish *publish = inode->publish;

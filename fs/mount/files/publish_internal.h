@@ -10,24 +10,26 @@
 #include "fs/mount/files/rights.h"
 #include "fs/mount/files/unnamed.h"
 
-/* The version condition of a change. */
+/* The data version that a conditional change requires. */
 struct precondition {
     bool is_set;
     uint32_t version;
-    const struct handle *by; /* the writer; NULL: by path, or closed since */
+    const struct handle *by; /* the writer's handle; NULL if changed by path or since closed */
     bool is_complete;        /* the writer has allowed the publish */
 };
 
 /* The changes that are published as one entry. */
 struct change {
     struct patch patch;
-    uint64_t bytes;       /* memory used */
-    uint64_t replaces_ns; /* CLOCK_MONOTONIC when the change emptied a non-empty file; else 0 */
+    uint64_t bytes; /* memory used */
+    /* When the change emptied a non-empty file (CLOCK_MONOTONIC), or 0 if it did not. */
+    uint64_t replaces_ns;
     struct precondition precondition;
     struct rights rights;
     /* The change is not sent while refused bytes are missing. The writer has already got the error. */
     struct refused refused;
-    uint64_t fence;        /* oldest lock under which a part was written; 0: none */
+    /* Fence of the oldest lock under which a part of the change was written, or 0. */
+    uint64_t fence;
     struct caller *caller; /* the first writer; one reference, or NULL */
     struct author author;  /* the last writer */
     struct publish_waiter *waiters;
@@ -35,7 +37,7 @@ struct change {
 
 /* The progress of a patch that is sent in parts (send.c). */
 struct stage {
-    uint64_t id;    /* 0: the patch is sent as one entry */
+    uint64_t id;    /* 0 if the patch is sent as a single log entry */
     uint32_t parts; /* number of parts sent */
     unsigned parts_in_flight;
     struct patch_cursor cursor;
@@ -47,44 +49,46 @@ struct publish {
     struct inode *inode; /* one reference */
     struct publish *previous;
     struct publish *next;
-    struct unnamed *unnamed; /* O_TMPFILE: `pending` waits for a name; else NULL */
+    /* Set for an O_TMPFILE file, whose `pending` changes wait until it gets a name. Otherwise NULL. */
+    struct unnamed *unnamed;
 
     struct change pending;
     bool wanted; /* publish `pending` as soon as possible */
     bool in_flight;
     struct change sent; /* in flight */
     struct stage stage;
-    uint32_t timeout_ms; /* timeout of each call for `sent`; 0: none */
+    uint32_t timeout_ms; /* timeout of each call that sends `sent`, or 0 for none */
 
-    struct publish *queued_previous; /* in publishes->queued */
+    struct publish *queued_previous; /* links in the list publishes->queued */
     struct publish *queued_next;
     bool is_queued;
     uint64_t sent_bytes;    /* this inode's share of publishes->sent_bytes */
     uint64_t progress_ms;   /* loop time at which the last part reached the log */
     int64_t changed_ns;     /* time of the last local change */
-    uint64_t append_due_ms; /* 0: no append is due */
+    uint64_t append_due_ms; /* when pending appends must be published; 0 if there are none */
     struct content *view;   /* cache of publish_content, or NULL */
     uint32_t view_of;       /* inode->content_number that `view` was built on */
 };
 
-/* These return the length and the data that the pending patch applies to, assuming that the patch in flight succeeds.
- * The content has one reference; NULL: no memory. */
+/* These functions return the length and the data that the pending patch applies to, assuming that the patch in flight
+ * succeeds. publish_base_content returns a content with one reference, or NULL if memory runs out. */
 uint64_t publish_base_length(const struct inode *inode);
 struct content *publish_base_content(const struct publish *publish);
 
-/* Makes the pending patch hold the whole file, so that it no longer depends on earlier data. ERR_MEMORY. */
+/* Makes the pending patch hold the whole file, so that it no longer depends on earlier data. Fails with ERR_MEMORY. */
 enum err publish_collapse(struct publish *publish);
 
-/* Sends the change in flight (send.c). ERR_OK: the loop or client_close will call publish_answered once. Errors as
- * client_call. publish_progressed is called whenever a part of a large patch has reached the log. */
+/* publish_send sends the change that is marked as in flight (send.c). If it returns ERR_OK, the event loop or
+ * client_close will call publish_answered exactly once. Its errors are those of client_call. publish_progressed is
+ * called whenever a part of a large patch has reached the log. */
 enum err publish_send(struct publish *publish);
 void publish_answered(void *publish, enum err err, const Wire__Answer *answer);
 void publish_progressed(struct publish *publish);
 
-/* Frees `publish` if no change is left. The inode may be gone afterwards. */
+/* Frees `publish` if no change is left. This may free the inode too. */
 void publish_free_if_done(struct publish *publish);
 
-/* Drops the pending changes, which must exist. `lost`: see handle.h. */
+/* Drops the pending changes, which must exist. `lost` is passed to handle_changes_dropped. */
 void publish_forget_pending(struct publish *publish, enum err err, enum err lost);
 
 /* Invalidates the cached view. */

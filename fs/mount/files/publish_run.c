@@ -17,8 +17,8 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/stale.h"
 
-/* Maximum of bytes in flight. More would not fit into the client's queue. Further patches wait in publishes->queued,
- * where their timeout does not run yet. */
+/* Maximum number of bytes in flight, chosen to fit into the client's queue. Further patches wait in publishes->queued,
+ * and their timeout starts only when they are sent. */
 #define SENT_BYTES_MAX (16u * MIB)
 
 static void publish_start(struct publish *publish);
@@ -52,7 +52,7 @@ void publish_free_if_done(struct publish *publish)
 
 /* ---- in flight ---- */
 
-/* The content after the patch in flight, or NULL if it cannot be derived. */
+/* Returns the content that results from the patch in flight, or NULL if it cannot be computed locally. */
 static struct content *content_after(const struct publish *publish, const Wire__Answer *answer)
 {
     const struct patch *patch = &publish->sent.patch;
@@ -64,7 +64,7 @@ static struct content *content_after(const struct publish *publish, const Wire__
     }
     if (patch_needs_base(patch) &&
         (base == NULL || attr->version != publish->inode->attr.version + 1)) {
-        return NULL; /* Another change came in between. */
+        return NULL; /* Another change was committed in between. */
     }
     struct content *content = NULL;
     if (base != NULL && base->refs == 1 && base->len == attr->data_bytes) {
@@ -100,7 +100,8 @@ static void apply_success(struct publish *publish, const Wire__Answer *answer)
     mount->publishes->published(mount, inode);
 }
 
-/* The file was removed meanwhile. As on a local disk, programs that have it open still see its data. */
+/* Applies a patch locally, because the file has been removed meanwhile. As on a local disk, programs that have the file
+ * open still see its data. */
 static void apply_to_removed(struct publish *publish)
 {
     struct inode *inode = publish->inode;
@@ -125,7 +126,7 @@ static bool is_reported(const struct publish_waiter *waiters)
     return waiters != NULL;
 }
 
-/* Drops the pending patch and returns its waiters. `lost`: see handle.h. */
+/* Drops the pending patch and returns its waiters. `lost` is passed to handle_changes_dropped. */
 static struct publish_waiter *drop_pending(struct publish *publish, enum err err, enum err lost)
 {
     struct inode *inode = publish->inode;
@@ -140,11 +141,11 @@ static struct publish_waiter *drop_pending(struct publish *publish, enum err err
 }
 
 /* Call when publishing the first bytes of an empty file has failed. Marks those bytes as missing until they are written
- * again, because the pending data would otherwise follow a hole. */
+ * again. Otherwise the pending data would be published with a hole in front of it. */
 static void note_missing(struct change *pending, const struct patch *lost, enum err err)
 {
     if (lost->range_count == 0 || pending->patch.range_count == 0) {
-        return; /* Appends go to the end, wherever that is. */
+        return; /* Appends have no fixed offset, so they cannot leave a hole. */
     }
     const struct patch_range *first = &pending->patch.ranges[0];
     uint64_t start = lost->ranges[0].offset;
@@ -154,8 +155,8 @@ static void note_missing(struct change *pending, const struct patch *lost, enum 
     }
 }
 
-/* If publishing new content fails, drops later writes too: their offsets refer to the lost content. Returns their
- * waiters. */
+/* If publishing new content has failed, drops the later writes too, because their offsets refer to the lost content.
+ * Returns the waiters of the dropped writes. */
 static struct publish_waiter *drop_later_writes(struct publish *publish, enum err err)
 {
     const struct patch *lost = &publish->sent.patch;
@@ -258,7 +259,8 @@ void publish_answered(void *arg, enum err err, const Wire__Answer *answer)
     struct publish *publish = arg;
     struct mount *mount = publish->mount;
     Wire__Answer last;
-    if (answer != NULL && answer->n_parts > 0) { /* A transaction: the rights, then the write. */
+    /* The answer is for a transaction that set the rights and then wrote the data. */
+    if (answer != NULL && answer->n_parts > 0) {
         last = *answer;
         last.attr = answer->parts[answer->n_parts - 1]->attr;
         answer = &last;
@@ -286,13 +288,15 @@ static void leave_queue(struct publish *publish)
     }
 }
 
-/* Sends queued patches in the order in which they were started, because an unlock may follow the last patch. */
+/* Sends the queued patches. They are sent in the order in which they were started, because an unlock may be waiting
+ * only for the last one. */
 static void send_queued(struct mount *mount)
 {
     struct publishes *publishes = mount->publishes;
     while (publishes->queued != NULL) {
         struct publish *publish = publishes->queued;
-        /* A larger patch is sent in parts, of which only a few are in flight. */
+        /* Count at most this many bytes, because a larger patch is sent in parts and only a few parts are in flight at
+         * once. */
         uint64_t bytes = MIN(patch_bytes(&publish->sent.patch), 2 * FILE_BYTES_MAX);
         if (publishes->sent_bytes > 0 && publishes->sent_bytes + bytes > SENT_BYTES_MAX) {
             return;
@@ -300,7 +304,8 @@ static void send_queued(struct mount *mount)
         leave_queue(publish);
         publish->sent_bytes = bytes;
         publishes->sent_bytes += bytes;
-        /* If no program would hear of a failure, the client retries as long as the session lives. */
+        /* If no program is waiting for the result, use no timeout, so that the client retries as long as the session
+         * lives. */
         publish->timeout_ms = is_reported(publish->sent.waiters) ? mount_call_timeout_ms(mount) : 0;
         publish_progressed(publish);
         enum err err = publish_send(publish);
@@ -359,7 +364,7 @@ bool publish_await(struct inode *inode, struct publish_waiter *waiter)
     return true;
 }
 
-/* Removes the waiter if it is in the list. LL_DELETE crashes on an empty list. */
+/* Removes the waiter if it is in the list. LL_DELETE is not used, because it crashes on an empty list. */
 static void waiter_remove(struct publish_waiter **list, const struct publish_waiter *waiter)
 {
     for (struct publish_waiter **at = list; *at != NULL; at = &(*at)->next) {
@@ -428,7 +433,8 @@ static void on_append_timer(void *arg)
         if (!patch_is_append_only(&publish->pending.patch)) {
             publish->append_due_ms = 0;
         } else if (publish->append_due_ms <= uv_now(mount->loop)) {
-            publish->pending.precondition.is_complete = true; /* Appends are always complete. */
+            /* An append-only patch is never half written, so it may be published. */
+            publish->pending.precondition.is_complete = true;
             (void)publish_now(publish->inode, NULL);
         } else {
             is_any_left = true;

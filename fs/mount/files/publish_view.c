@@ -13,7 +13,7 @@
 #include "common/clock.h"
 #include "fs/mount/files/handle.h"
 
-/* A program that replaces the content of a file finishes within this time. */
+/* A program that replaces the content of a file is assumed to finish within this time. */
 #define REPLACING_NS 500000000u
 
 static const struct patch empty_patch;
@@ -66,7 +66,7 @@ static void read_range(const struct content *base, struct layers layers, uint64_
                       len);
 }
 
-/* NULL: no memory. */
+/* Returns NULL if memory runs out. */
 static struct content *make_content(const struct inode *inode, struct layers layers)
 {
     const struct content *base = base_of(inode, layers);

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Remembers which part of a new content was refused (file too big, quota, no leader, ...). Pure.
+ * Records which part of a file's new content the mount has refused to write (file too big, quota, no leader, ...). This
+ * module does no I/O.
  *
  * A program that replaces a file's content and cannot write all of it must not destroy the old content on all hosts.
- * So the new content is not published while a part is missing. The program can write that part again or truncate it
- * away.
+ * So the new content is not published while a part is missing. The program can write that part again, or truncate the
+ * file so that the part is cut off.
  *
  * A zeroed struct refused means that nothing is missing.
  */
@@ -15,17 +16,20 @@
 #include "common/err.h"
 
 struct refused {
-    enum err err; /* reason for the refusal; ERR_OK: nothing is missing */
+    enum err err; /* reason for the refusal, or ERR_OK if nothing is missing */
     uint64_t offset;
-    uint64_t bytes; /* missing from `offset` on; 0: only a length was refused */
+    /* Number of bytes missing at `offset`, or 0 if only a change of length was refused. */
+    uint64_t bytes;
 };
 
-/* Records a refused write. After several, everything from the first to the last refused byte counts as missing. */
+/* Records a refused write. If several writes are refused, the whole range from the first to the last refused byte is
+ * treated as missing. */
 void refused_write(struct refused *refused, uint64_t offset, uint64_t bytes, enum err err);
 
-/* Records a refused change of length. Any later change clears it, because programs may carry on without it. */
+/* Records a refused change of length. Any later change clears the record, because a program may carry on after such a
+ * failure. */
 void refused_length(struct refused *refused, enum err err);
 
-/* These record accepted changes. */
+/* These functions record writes and truncations that the mount has accepted. */
 void refused_note_write(struct refused *refused, uint64_t offset, uint64_t bytes);
 void refused_note_truncate(struct refused *refused, uint64_t length);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides whether a change of owner, group or mode may wait, and keeps it with the pending content.
+ * Decides whether a change of owner, group or mode may be deferred, and stores such a change with the pending content.
  */
 #include "fs/mount/files/rights.h"
 
@@ -17,7 +17,7 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish_internal.h"
 
-/* The rights that the node will have once `rights` are committed, as far as this host knows. */
+/* Returns the owner, group and mode that the node will have once `rights` are committed, as far as this host knows. */
 static struct rights merge(const struct rights *rights, const Wire__Attr *attr)
 {
     unsigned newer = rights->known.none_set ? attr->rights_set : 0;
@@ -29,7 +29,7 @@ static struct rights merge(const struct rights *rights, const Wire__Attr *attr)
                            .gid = (newer & RIGHTS_SET_GID) != 0 ? attr->gid : rights->gid};
 }
 
-/* True if the deferred rights would still change something. */
+/* True if the deferred owner or mode still differs from the committed attributes. */
 static bool are_deferred(const struct rights *rights, const Wire__Attr *attr)
 {
     if (!rights->are_set || (rights->are_ahead && rights->aversion != attr->aversion)) {
@@ -100,7 +100,7 @@ bool rights_take_acl(struct rights *rights, const void *acl, size_t len)
         return false;
     }
     memcpy(&header, acl, sizeof header);
-    /* The entries are sorted by tag, so the mask comes after the group and replaces it. */
+    /* The entries are sorted by tag, so the mask entry comes after the group entry and overrides it. */
     for (size_t at = sizeof header; at + sizeof entry <= len; at += sizeof entry) {
         memcpy(&entry, (const char *)acl + at, sizeof entry);
         unsigned tag = le16toh(entry.e_tag);
@@ -119,8 +119,8 @@ bool rights_take_acl(struct rights *rights, const void *acl, size_t len)
 
 /* ---- which changes may wait ---- */
 
-/* True if this process created the file and has its only handle. Changes by other processes must reach other hosts
- * at once, because the file may stay open for long. */
+/* True if this thread's process created the file and has the only handle on it. Changes made by other processes are not
+ * deferred, because the file may stay open for a long time. */
 static bool is_sole_creator(const struct inode *inode, pid_t tid)
 {
     const struct handle *handle = inode->handles;
@@ -138,7 +138,7 @@ static bool is_new(const struct mount *mount, const struct inode *inode)
            !mount->events_missing;
 }
 
-/* True if content is pending and nothing on this host can still keep it from being published. */
+/* True if the file has pending content and nothing on this host can still prevent its publication. */
 static bool has_pending_content(const struct publish *publish)
 {
     return publish != NULL && !publish->in_flight && publish->unnamed == NULL &&
@@ -146,8 +146,8 @@ static bool has_pending_content(const struct publish *publish)
            publish->pending.refused.err == ERR_OK;
 }
 
-/* True if `rights` take no permission from anybody. A new group moves users between the classes of the mode, so it
- * is allowed only if group and others had no permissions. */
+/* True if setting `rights` revokes no permission from any user. Changing the group moves users between the "group" and
+ * "other" classes, so it is allowed only if neither class had any permissions. */
 static bool removes_no_permission(const struct rights *rights, const Wire__Attr *attr)
 {
     bool is_private = (attr->mode & (S_IRWXG | S_IRWXO)) == 0;
@@ -158,7 +158,8 @@ static bool removes_no_permission(const struct rights *rights, const Wire__Attr 
            (rights->gid == attr->gid || is_private);
 }
 
-/* True if the replica accepts the change without a check. It may refuse the change of an untrusted client. */
+/* True if the replica accepts changes from this mount without a permission check. The replica may refuse a change from
+ * an untrusted client. */
 static bool is_trusted(const struct mount *mount)
 {
     return mount_status(mount).trusted && !mount->names_callers;
@@ -167,7 +168,8 @@ static bool is_trusted(const struct mount *mount)
 bool rights_defer(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted)
 {
     struct publish *publish = inode->publish;
-    /* Setuid and setgid give privileges, and each write clears them. */
+    /* A mode with setuid or setgid is never deferred, because these bits grant privileges and each write clears
+     * them. */
     bool is_privileged = ((wanted->mode | inode->attr.mode) & (S_ISUID | S_ISGID)) != 0;
     if (!has_pending_content(publish) || !is_new(mount, inode) || !is_sole_creator(inode, tid) ||
         !removes_no_permission(wanted, &inode->attr) || is_privileged || !is_trusted(mount) ||

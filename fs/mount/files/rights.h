@@ -16,42 +16,45 @@
 struct rights {
     bool are_set;
     bool are_ahead; /* sent separately, before the content */
-    /* attr.aversion when the rights were sent; once it differs, they are committed */
+    /* The value of attr.aversion when the rights were sent. Once attr.aversion differs, the rights are committed. */
     uint32_t aversion;
     uint32_t mode; /* 07777 */
     uint32_t uid;
     uint32_t gid;
-    /* The node's rights when the change was made. A field that another host changes later is not overwritten. */
+    /* The node's owner, group and mode at the time of the change. They are used to avoid overwriting a field that
+     * another host changes later. */
     struct {
         uint32_t mode;
         uint32_t uid;
         uint32_t gid;
-        bool none_set; /* as in wire.proto */
+        bool none_set; /* see none_set in wire.proto */
     } known;
 };
 
-/* The operation that sets the rights. It leaves fields alone that other clients have set meanwhile. */
+/* The operation that sets owner, group and mode. It does not overwrite fields that other clients have set meanwhile. */
 struct rights_op {
     Wire__SetattrOp setattr;
     Wire__Rights known;
 };
 
-/* The rights as this host shows them. */
+/* Returns the owner, group and mode that this host shows, including deferred changes. */
 struct rights rights_of(const struct inode *inode);
 
 #define ACL_OF_USERS "system.posix_acl_access"
 
-/* Sets the mode from an access ACL (acl(5)), as setxattr(2) does. False: a mode cannot express the ACL. */
+/* Sets the mode from an access ACL (acl(5)), as setxattr(2) does. Returns false if no mode can express the ACL. */
 bool rights_take_acl(struct rights *rights, const void *acl, size_t len);
 
 /* Tries to defer a change of rights by this thread, which the kernel has permitted. Returns true if the change will be
  * sent with the next publish, and false if it must be sent now. */
 bool rights_defer(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted);
 
-/* True if deferred rights are not committed yet. Any other change of owner, mode or ACL must come after them. */
+/* True if a deferred change of owner or mode is not committed yet. Any other change of owner, mode or ACL must be sent
+ * after it. */
 bool rights_are_deferred(const struct inode *inode);
 
-/* Builds the operation that sends the deferred rights before the content. The content is then sent without them. */
+/* Builds the operation that sends the deferred owner and mode ahead of the content. The content is then sent without
+ * them. */
 void rights_send_first(struct inode *inode, Wire__Address *at, struct rights_op *out);
 
 /* Undoes rights_send_first after the operation failed. */
@@ -60,7 +63,7 @@ void rights_undo_send_first(struct inode *inode);
 /* Builds the operation that sets the rights. `out` contains pointers to itself and to `at`, so it must not be moved. */
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out);
 
-/* Call before sending. Clears `are_set` of the change in flight if its rights are outdated. */
+/* Call before sending. If the owner and mode in the change about to be sent are outdated, clears its `are_set`. */
 void rights_drop_if_outdated(struct publish *publish);
 
 /* Call when the file has been removed. Applies the deferred rights to the local inode. */

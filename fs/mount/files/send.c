@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends a change to the log. A patch of up to FILE_BYTES_MAX bytes is one entry. A larger patch is sent as invisible
- * parts (a "stage"), several at a time, followed by an entry that applies them to the file (wire.proto, StageOp). A
- * failed stage is dropped by one more entry, or at the end of the session.
+ * Sends a change to the log. A patch of up to FILE_BYTES_MAX bytes becomes one log entry. A larger patch is uploaded in
+ * parts (a "stage"), several at a time, which readers do not see. A final entry then applies the parts to the file
+ * (wire.proto, StageOp). If the upload fails, the parts are dropped by one more entry or at the end of the session.
  */
 #include "fs/mount/files/publish_internal.h"
 
@@ -26,8 +26,8 @@ static enum err call(struct publish *publish, Wire__Request *request, client_ans
     return err;
 }
 
-/* Sends the write in a transaction that sets the rights first, so that no event shows the new content with the old
- * rights. If another host has changed the rights meanwhile, its change wins. */
+/* Sends the write in a transaction that first sets owner and mode, so that no event shows the new content with the old
+ * permissions. If another host has changed owner or mode meanwhile, that host's values are kept. */
 static enum err call_with_rights(struct publish *publish, Wire__Request *request,
                                  client_answer_fn *done)
 {
@@ -46,7 +46,8 @@ static enum err call_with_rights(struct publish *publish, Wire__Request *request
     return call(publish, &transaction, done);
 }
 
-/* Sends the entry that changes the data or creates the file. With a stage, the staged parts supply the bytes. */
+/* Sends the log entry that changes the data or creates the file. If the data was uploaded in parts beforehand (a
+ * "stage"), the entry refers to those parts. */
 static enum err send_write(struct publish *publish, client_answer_fn *done)
 {
     const struct change *change = &publish->sent;
@@ -79,7 +80,7 @@ static enum err send_write(struct publish *publish, client_answer_fn *done)
 
 /* ---- stages ---- */
 
-/* `arg` may have been freed. */
+/* Does not use `arg`, which may have been freed by now. */
 static void stage_dropped(void *arg, enum err err, const Wire__Answer *answer)
 {
     (void)arg, (void)answer;
@@ -91,7 +92,8 @@ static void stage_dropped(void *arg, enum err err, const Wire__Answer *answer)
 static void stage_end(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct publish *publish = arg;
-    if (err != ERR_OK) { /* If this call fails too, the end of the session drops the stage. */
+    /* Drop the uploaded parts. If that call fails too, they are dropped when the session ends. */
+    if (err != ERR_OK) {
         (void)call(publish, REQUEST_STAGE(publish->stage.id, .drop = true), stage_dropped);
     }
     publish_answered(publish, err, answer);

@@ -12,9 +12,9 @@
 
 #define NS_PER_S 1000000000
 
-/* The value of st_blksize. gdbm uses it as its page size, and the four pages of an empty database must fit into a file
- * of 1 MiB. A smaller value costs requests, because Python writes text in pieces of this size. cp(1) uses at least 128
- * KiB. */
+/* The value of st_blksize. It must not be much larger, because gdbm uses it as its page size and the four pages of an
+ * empty database must fit into a file of 1 MiB. A smaller value would cause more requests, because Python writes text
+ * in pieces of this size. cp(1) writes at least 128 KiB at a time anyway. */
 #define BLOCK_BYTES (16 * 1024)
 
 static struct timespec timespec_of(int64_t ns)
@@ -86,5 +86,6 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     out->st_blocks = (blkcnt_t)((kinode->version.bytes + 511) / 512);
     out->st_mtim = timespec_of(kinode->version.mtime_ns);
     out->st_ctim = timespec_of(kinode->version.ctime_ns);
-    return 0.0; /* Each read then causes a GETATTR, which checks whether the version can grow. */
+    /* With a timeout of 0, each read causes a GETATTR, which checks whether the version can grow. */
+    return 0.0;
 }

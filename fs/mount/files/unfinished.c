@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells the tree that a new file stays empty for now. No program waits for that entry, and its failure is harmless
- * because readers time out.
+ * Clears the "unfinished" mark of a new file that stays empty for now. No program waits for that request. A failure is
+ * harmless, because readers stop waiting for the file after a timeout.
  */
 #include "fs/mount/files/unfinished.h"
 
@@ -11,11 +11,13 @@
 #define FINISH_MS 1000u
 #define TICK_MS   100u
 
-/* After this time the creating host is taken to be dead or cut off. Allows for clock skew. */
+/* After this time the host that created the file is assumed to be dead or disconnected. The value allows for clock
+ * skew. */
 #define ABANDONED_NS INT64_C(10000000000)
 
 /* Readers wait this long after a new file is written. Programs create related files in quick succession, such as a
- * certificate and its key, and on a local disk a reader hardly ever sees only the first. */
+ * certificate and its key. On a local disk a reader hardly ever sees the first file without the second, and this delay
+ * imitates that. */
 #define RELATED_FILES_NS INT64_C(30000000)
 
 static void finished(void *arg, enum err err, const Wire__Answer *answer)
@@ -70,7 +72,8 @@ void unfinished_locked(struct mount *mount, struct handle *handle)
         send_finished(mount, handle, false /* closes */);
     }
     handle->owes_finish = false;
-    handle->owes_close = false; /* The close of a lock file is not worth another entry. */
+    /* Reporting the close of a lock file is not worth another log entry. */
+    handle->owes_close = false;
 }
 
 void unfinished_closed(struct mount *mount, struct handle *handle)
@@ -80,7 +83,8 @@ void unfinished_closed(struct mount *mount, struct handle *handle)
     }
 }
 
-/* True if another host has just written the first content, under this name. */
+/* True if another host has just written the file's first content, and the file has not been renamed or changed
+ * since. */
 static bool is_just_finished(const struct inode *inode)
 {
     const Wire__Attr *attr = &inode->attr;

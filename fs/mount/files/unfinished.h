@@ -10,14 +10,15 @@
 
 #include "fs/mount/files/handle.h"
 
-/* Call when the open of this handle has created the file. */
+/* Call when the open(2) that produced this handle has created the file. */
 void unfinished_made(struct mount *mount, struct handle *handle);
-/* Call when the program requests a lock through the handle, or has closed it. */
+/* Call unfinished_locked when the program requests a lock through the handle, and unfinished_closed when it has closed
+ * the handle. */
 void unfinished_locked(struct mount *mount, struct handle *handle);
 void unfinished_closed(struct mount *mount, struct handle *handle);
 
 /* True if another host is about to publish the first content of the file. */
 bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode);
 
-/* Creates mount->finish_timer. ERR_MEMORY. */
+/* Creates mount->finish_timer. Fails with ERR_MEMORY. */
 enum err unfinished_new(struct mount *mount);

@@ -63,7 +63,7 @@ enum err unnamed_new(struct mount *mount, const Wire__Attr *attr, struct inode *
     return err;
 }
 
-/* The index of the attribute with this name; xattr_count if there is none. */
+/* Returns the index of the attribute with this name, or xattr_count if there is none. */
 static size_t xattr_index(const struct unnamed *unnamed, const char *name)
 {
     size_t at = 0;

@@ -18,13 +18,15 @@
 struct publish;
 struct unnamed;
 
-/* Creates an unnamed file with the mode and owners of `attr`. *out has no reference. ERR_MEMORY. */
+/* Creates an unnamed file with the mode, owner and group of `attr`. No reference is taken on *out. Fails with
+ * ERR_MEMORY. */
 enum err unnamed_new(struct mount *mount, const Wire__Attr *attr, struct inode **out);
 
 /* True if the inode is an O_TMPFILE file that has no name yet. */
 bool unnamed_is(const struct inode *inode);
 
-/* Makes the next publish give the file this name; if that fails, the file stays unnamed. Nothing may be in flight. */
+/* Makes the next publish give the file this name. If that publish fails, the file stays unnamed. No publish of the file
+ * may be in flight. */
 void unnamed_name(const struct inode *inode, uint64_t parent, const char *name, size_t len);
 
 /* Call when the kernel forgets a nodeid. Discards the file if it is still unnamed. */
@@ -32,19 +34,19 @@ void unnamed_forgotten(struct mount *mount, uint64_t nodeid);
 
 /* Returns the n-th extended attribute, or NULL after the last. */
 const Wire__XattrOp *unnamed_xattr(const struct inode *inode, size_t n);
-/* Sets an attribute; a NULL value removes it. ERR_BUSY (the file is being named), ERR_XATTR_NONE, ERR_XATTRS_FULL,
- * ERR_MEMORY. */
+/* Sets an extended attribute, or removes it if `value` is NULL. Fails with ERR_BUSY while the file is being linked, or
+ * with ERR_XATTR_NONE, ERR_XATTRS_FULL or ERR_MEMORY. */
 enum err unnamed_set_xattr(const struct inode *inode, const char *name, const void *value,
                            size_t len);
 
 /* ---- for publish_run.c ---- */
 
-/* The operation that creates the node, without its data; NULL if the file is not being named. Valid until the
- * answer. */
+/* Returns the operation that creates the node, without its data. Returns NULL unless the file is being given a name.
+ * The result is valid until the answer arrives. */
 const Wire__CreateOp *unnamed_create(const struct unnamed *unnamed);
-/* Turns the file into the node that was created. ERR_TIMEOUT: the mount already knows the node, because after a
- * reconnect a lookup was answered before the creation. The file then stays unnamed. */
+/* Turns the unnamed file into the node that was created. Fails with ERR_TIMEOUT if the mount already knows that node,
+ * and the file then stays unnamed. This happens if, after a reconnect, a lookup was answered before the creation. */
 enum err unnamed_created(struct publish *publish, const Wire__Answer *answer);
 /* Call when the creation failed. The sent changes become pending again. */
 void unnamed_refused(struct publish *publish);
-void unnamed_free(struct unnamed *unnamed); /* NULL is fine */
+void unnamed_free(struct unnamed *unnamed); /* `unnamed` may be NULL */

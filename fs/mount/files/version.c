@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Creates, extends and ends the versions of kinodes.
+ * Creates, extends and ends the file versions that kernel inodes (kinodes) keep for their readers.
  *
- * Invariant 1: a kinode has a version exactly while it has readers, and then it has no writers.
- * Invariant 2: the handover has the length and hash of each version, so that the next mount process can tell whether
- * the file still begins with it.
- * Invariant 3: the kernel may cache the attributes of a version only after it has accepted the version's length. The
- * reason: if an invalidation overtakes a reply with attributes, the kernel ignores the reply and reads with its old
- * length. The mount avoids that race, because attributes that are not cached need no invalidation. The length counts as
- * accepted once a reader has asked for it, and then asks again or closes the file.
+ * Invariant 1: a kinode has a version exactly while it has readers. During that time it has no writers.
+ * Invariant 2: the handover memory holds the length and hash of each version, so that the next mount process can check
+ * whether the file still begins with that version.
+ * Invariant 3: the kernel may cache the attributes of a version only after it has accepted the version's length. If an
+ * invalidation overtakes a reply with attributes, the kernel ignores the reply and reads with its old length. Uncached
+ * attributes need no invalidation, so this race cannot occur. The length is considered accepted once a reader has
+ * requested it and has then either requested it again or closed the file.
  */
 #include "fs/mount/files/version.h"
 
@@ -21,7 +21,8 @@
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/overlay.h"
 
-/* Takes the reference to `content`. `is_newest`: the content has all changes of this host. */
+/* Sets the content of the kinode's version and takes over the reference to `content`. `is_newest` is true if the
+ * content includes all changes made on this host. */
 static void set_content(struct mount *mount, const struct inode *inode, struct kinode *kinode,
                         struct content *content, bool is_newest)
 {
@@ -131,7 +132,8 @@ void version_adopt(struct mount *mount, struct handle *handle, struct kinode *ki
     count_open(handle, kinode, keeps_version);
 }
 
-/* The kernel has the length of the version once a reader that has asked for it comes back (invariant 3). */
+/* Records that the kernel has accepted the length of the version. This is certain once a reader that has requested the
+ * length sends another request. */
 static void note_length_is_known(struct kinode *kinode, const struct handle *handle)
 {
     if (handle->keeps_version && handle->contents_asked == kinode->contents) {
@@ -198,13 +200,15 @@ static bool extends_version(const struct mount *mount, const struct kinode *kino
            (newest->len >= content->len && memcmp(newest->data, content->data, content->len) == 0);
 }
 
-/* Makes `newest` the version and takes its reference. `is_other`: it need not begin with the old version. */
+/* Makes `newest` the kinode's version and takes over the reference to it. If `is_other` is set, the new content need
+ * not begin with the old version. */
 static void take_newest(struct mount *mount, struct inode *inode, struct kinode *kinode,
                         struct content *newest, bool is_other)
 {
     set_content(mount, inode, kinode, newest, true /* is_newest */);
     if (newest->len > kinode->version.bytes) {
-        /* The last cached page is padded with zeros, which a reader would get if it saw the new length first. */
+        /* Send the new length through order_extend. The last cached page is padded with zeros, and a reader that saw
+         * the new length too early would read those zeros. */
         order_extend(mount, kinode->nodeid, newest->len, newest->data[newest->len - 1]);
     } else if (is_other) {
         kinode->version.bytes = newest->len;

@@ -1,36 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The versions that readers keep (docs/filesystem.md, "Reading").
+ * The file versions that readers keep (docs/filesystem.md, "Reading").
  *
- * A version is the content that a kinode had when its first reader opened it. It is kept until the last reader closes
- * the file. A version changes only if the file grows and still begins with it. So `tail -f` keeps working, and no
- * reader sees a mixture of two contents.
+ * A version is the content that a kernel inode (kinode) had when its first reader opened it. The version is kept until
+ * the last reader closes the file. It changes only if the file grows and the version is still a prefix of the file. So
+ * `tail -f` keeps working, and no reader sees a mixture of two contents.
  *
- * Open files that write or have requested a lock follow the file instead: they see every change. `tail -f` also follows
- * the file once it has read its whole version and the file has been replaced.
+ * Open files that write or have requested a lock keep no version. They "follow" the file: they see every change.
+ * `tail -f` also follows the file once it has read its whole version and the content has been replaced.
  */
 #pragma once
 
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/kinode.h"
 
-/* Registers a new open file with its kinode. A reader uses the kinode's version, or creates one; the committed content
- * must be loaded for that. The reader gets the previous content if a writer began to replace the file after `began_ns`
- * (CLOCK_MONOTONIC), or has only emptied it so far. A reader follows the file if a writer has the kinode open.
- * ERR_MEMORY. */
+/* Registers a new open file with its kinode. A reader uses the kinode's version, or creates one, which requires the
+ * committed content to be loaded. The reader gets the previous content if a writer began to replace the file after
+ * `began_ns` (CLOCK_MONOTONIC), or if the writer has so far only emptied the file. If a writer has the kinode open, the
+ * reader keeps no version and sees every change. Fails with ERR_MEMORY. */
 enum err version_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
                       uint64_t began_ns);
-/* Like version_open, for an open file inherited from the previous mount process. Its version has no content until
- * version_check finds it. */
+/* Like version_open, for an open file inherited from the previous mount process. The version has no content until
+ * version_check recovers the content. */
 void version_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode);
 void version_close(struct mount *mount, struct handle *handle);
 
-/* This open file follows the file from now on. Other readers of its kinode keep their version. */
+/* Makes this open file see every change of the file from now on. Other readers of the same kernel inode keep their
+ * version. */
 void version_leave(struct mount *mount, struct handle *handle);
-/* All readers of the kinode follow the file from now on. */
+/* Makes all readers of the kinode see every change of the file from now on. */
 void version_end(struct mount *mount, struct inode *inode, struct kinode *kinode);
 
-/* True if the content of the file could be an extension of the version. It is then worth fetching the content for
+/* True if the file may have grown with the version as its prefix. In that case it is worth fetching the content for
  * version_check. */
 bool version_may_grow(const struct inode *inode, const struct kinode *kinode);
 /* Compares an unchecked version with the file, whose committed content must be loaded. If the version grows, the
@@ -42,14 +43,15 @@ void version_replace(struct mount *mount, struct inode *inode, struct kinode *ki
  * yet. */
 bool version_is_growing(const struct mount *mount, struct kinode *kinode);
 
-/* Records a GETATTR of the kinode by this thread, through `handle` or without one (NULL). */
+/* Records a GETATTR of the kinode by this thread. `handle` is the open file used, or NULL. */
 void version_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
                           pid_t tid);
 
-/* Records a lookup of the file by this thread. nginx with open_file_cache keeps a file open with O_NONBLOCK, and
- * takes its length from stat(2) of the name. Such a program follows the file from now on, unless readers without
- * O_NONBLOCK share its version. True: the kernel is told to drop the pages. */
+/* Records a lookup of the file by this thread. nginx with open_file_cache keeps a file open with O_NONBLOCK, and takes
+ * the length from stat(2) of the name. Such a program therefore sees every change from now on, unless it shares its
+ * version with readers that lack O_NONBLOCK. Returns true if the kernel is told to drop its cached pages. */
 bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid);
 
-/* True if a program reads an old version, which the next mount process could not fetch from the tree. */
+/* True if a program is reading an old version of any file. A new mount process could not fetch that version from the
+ * tree. */
 bool version_is_any_old(const struct mount *mount);

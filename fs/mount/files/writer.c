@@ -14,7 +14,8 @@
 static enum err fail_conditional(struct handle *handle)
 {
     if (handle != NULL) {
-        /* If other writers have pending changes, this handle's truncation, if any, now counts as theirs. */
+        /* If other writers have pending changes, any truncation by this handle is treated as part of their changes from
+         * now on. */
         bool has_other_writers = publish_has_other_writers(handle->inode, handle);
         handle->lost = ERR_BAD_VERSION;
         handle->is_conditional = false;

@@ -14,17 +14,19 @@
 
 #include "fs/mount/files/handle.h"
 
-/* Call directly before a change by this thread through `handle` (NULL: by path, published at once). An error refuses
- * the change: ERR_BAD_VERSION or `handle->lost`. */
+/* Call immediately before this thread changes the file through `handle`. If `handle` is NULL, the change is made by
+ * path and is published at once. Fails with ERR_BAD_VERSION or `handle->lost`, in which case the change must be
+ * refused. */
 enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *handle, pid_t tid);
 
-/* Handles open(2) with O_TRUNC; sets `handle->truncated`. A failed version condition is reported by write(2) and
- * close(2), not here, because opening an existing name should succeed. Errors as publish_set_length. */
+/* Handles open(2) with O_TRUNC and sets `handle->truncated`. A failed version condition is reported later by write(2)
+ * and close(2), because opening an existing name should succeed. Fails with the same errors as publish_set_length. */
 enum err writer_truncate_at_open(struct mount *mount, struct handle *handle);
 
-/* Undoes this thread's O_TRUNC if it has written nothing yet. Call when the thread is told that the version does not
- * match, so that the loser of a race does not empty the file. */
+/* Undoes this thread's O_TRUNC if the thread has written nothing yet. Call when the thread gets a version mismatch, so
+ * that a program that lost the race does not empty the file. */
 void writer_undo_truncation(struct inode *inode, pid_t tid);
 
-/* Call before this thread publishes the handle's changes. Applies a condition that was set after the changes. */
+/* Call before this thread publishes the handle's changes. Applies a version condition that the thread set only after it
+ * had made the changes. */
 void writer_before_publish(struct mount *mount, struct handle *handle, pid_t tid);

@@ -2,12 +2,12 @@
  *
  * Polls the FUSE device on the loop and passes each request to libfuse, which calls the operations.
  *
- * libfuse 3.14 predates some kernel features that we need. Its custom I/O hooks let us see each message. There we add
- * flags to the INIT reply, read request flags that libfuse drops, and write notifications of our own
+ * libfuse 3.14 predates some kernel features that we need. Its custom I/O hooks let us see each message. In those hooks
+ * we add flags to the INIT reply, read request flags that libfuse drops, and write notifications of our own
  * (docs/decisions.md, "Own FUSE transport").
  *
- * The kernel sends INIT only once per connection. So the handover keeps a copy with the negotiated flags, and a process
- * that inherits the connection feeds that copy to libfuse. Its reply must have the same flags.
+ * The kernel sends INIT only once per connection. So the handover memory keeps a copy with the negotiated flags, and a
+ * process that inherits the connection feeds that copy to libfuse. The reply of libfuse must have the same flags.
  */
 #include "fs/mount/kernel/device.h"
 
@@ -32,7 +32,8 @@
 #include "fs/mount/kernel/opened.h"
 #include "fs/mount/kernel/statx.h"
 
-/* Limit per loop turn, so that the replica's answers and events are not starved. */
+/* Maximum number of requests read per turn of the event loop, so that the replica's answers and events are not
+ * starved. */
 #define REQUESTS_PER_TURN 64
 
 /* These are missing in <linux/fuse.h> of Debian 12. */
@@ -60,7 +61,7 @@ struct device {
     uint32_t init_flags2;
     bool init_answered;
 
-    /* A connection of the previous process. */
+    /* True if the FUSE connection was inherited from the previous process. */
     bool is_inherited;
     bool repeats_init; /* the next read gives libfuse the saved INIT */
     bool init_differs; /* our INIT reply differs from that of the previous process */
@@ -134,8 +135,9 @@ static bool asks_to_kill_privilege(uint32_t opcode, const void *body, size_t len
     return false;
 }
 
-/* True if `pid` is a replay worker of the previous process (replayer.h). Its requests must be refused, because this
- * process would execute them as real changes. The worker has been killed and exits on any reply. */
+/* True if `pid` is a replay worker of the previous mount process (replayer.h). The requests of such a worker must be
+ * refused, because this process would execute them as real changes. The worker has already been killed, and exits as
+ * soon as it gets any reply. */
 static bool is_old_worker(const struct device *device, pid_t pid)
 {
     for (size_t i = 0; device->is_inherited && i < HANDOVER_WORKERS_MAX; i++) {
@@ -198,7 +200,8 @@ static ssize_t device_read(int fd, void *bytes, size_t len, void *userdata)
     if (header->opcode == FUSE_INIT) {
         note_init(device, header, body_len);
     } else if (header->opcode == FUSE_TMPFILE) {
-        header->opcode = FUSE_CREATE; /* The kernel sends TMPFILE_NAME. */
+        /* Handle it as a CREATE. The handler recognizes it by the name TMPFILE_NAME, which the kernel sends. */
+        header->opcode = FUSE_CREATE;
     } else if (header->opcode == OPCODE_STATX) {
         statx_ask(&device->statx, header, device->users.birth_ns(device->mount, header->nodeid));
     }
@@ -214,7 +217,7 @@ static ssize_t device_read(int fd, void *bytes, size_t len, void *userdata)
     return got;
 }
 
-/* Writes the INIT reply with our flags, each only if the kernel offered it. */
+/* Writes the INIT reply, adding those of our flags that the kernel has offered. */
 static ssize_t write_init(struct device *device, int fd, const struct iovec *iov)
 {
     struct fuse_init_out out;
@@ -224,7 +227,8 @@ static ssize_t write_init(struct device *device, int fd, const struct iovec *iov
                                        FUSE_PARALLEL_DIROPS | FUSE_SETXATTR_EXT);
     out.flags2 |= device->init_flags2 & FUSE_2_DIRECT_IO_ALLOW_MMAP;
     struct fuse_init_in *saved = saved_init(device);
-    if (device->is_inherited) { /* The kernel already has a reply. */
+    /* The kernel already got its INIT reply from the previous process, so only compare the flags. */
+    if (device->is_inherited) {
         device->init_differs =
             out.flags != saved->flags || out.flags2 != (saved->flags2 & ~FUSE_2_HAS_RESEND);
         return (ssize_t)(iov[0].iov_len + iov[1].iov_len);
@@ -257,7 +261,7 @@ static ssize_t write_answer(struct device *device, int fd, struct iovec *iov, in
     return writev(fd, iov, count);
 }
 
-/* Notifications (`unique` 0) pass through here on any thread, replies only on the loop thread. */
+/* Notifications (`unique` is 0) may be written from any thread. Replies are written only from the event loop thread. */
 static ssize_t device_writev(int fd, struct iovec *iov, int count, void *userdata)
 {
     struct device *device = ((struct mount *)userdata)->device;
@@ -315,9 +319,9 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 /* ---- open, close ---- */
 
-/* Builds the arguments for libfuse. With replay the kernel must let the workers write, so the mount enforces `ro`
- * itself (ops_may_change). Only flags that differ from libfuse's defaults are passed, because libfuse 3.15 and later
- * refuse `atime`. */
+/* Builds the arguments for libfuse. If replay is enabled, the kernel must let the replay workers write, so `ro` is not
+ * passed and the mount enforces it (ops_may_change). Only flags that differ from libfuse's defaults are passed, because
+ * libfuse 3.15 and later refuse `atime`. */
 static enum err make_arguments(const struct mount *mount, struct fuse_args *args)
 {
     const struct mount_options *options = mount->options;
@@ -397,7 +401,8 @@ static enum err start_polling(struct device *device, struct buffer *error)
 
 enum err device_resume(struct device *device)
 {
-    if (!notify(device, NOTIFY_RESEND) && errno != ENODEV) { /* Polling detects an unmount. */
+    /* ENODEV means that the filesystem was unmounted, which the poll will detect. */
+    if (!notify(device, NOTIFY_RESEND) && errno != ENODEV) {
         return ERR_IO;
     }
     device->ready = false;

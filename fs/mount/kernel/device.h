@@ -14,38 +14,42 @@ struct fuse_lowlevel_ops;
 struct fuse_session;
 struct latency;
 
-/* libfuse 3.14 does not know TMPFILE, so it arrives as a CREATE of this name, which no file can have. */
+/* libfuse 3.14 does not know the TMPFILE request, so the mount receives it as a CREATE of this name. No real file can
+ * have this name. */
 #define TMPFILE_NAME "/"
 
 /* Callbacks and parameters of the device. */
 struct device_users {
     const struct fuse_lowlevel_ops *operations; /* userdata is the mount */
-    /* Returns the birth time of the node with this nodeid; 0: unknown. */
+    /* Returns the birth time of the node with this nodeid, or 0 if it is unknown. */
     int64_t (*birth_ns)(struct mount *mount, uint64_t nodeid);
     void (*serving)(void *arg); /* INIT is done: requests are served */
     void (*ended)(void *arg);   /* the kernel has released the mount */
     void *arg;
-    int descriptor; /* connection inherited from the previous process (device_resume); -1: none */
+    /* The FUSE connection inherited from the previous process (device_resume), or -1. */
+    int descriptor;
 };
 
-/* Creates mount->device and mounts it; requests are served once the loop runs. On failure `error` gets a sentence.
- * ERR_INVALID: the inherited connection is incompatible with this program and has to end. */
+/* Creates mount->device and mounts the filesystem. Requests are served once the event loop runs. On failure, writes a
+ * message to `error`. Fails with ERR_INVALID if the inherited FUSE connection is incompatible with this program and
+ * must be closed. */
 enum err device_open(struct mount *mount, const struct device_users *users, struct buffer *error);
 
-/* Starts serving an inherited connection, including the requests that the previous process left unanswered. ERR_IO. */
+/* Starts serving an inherited connection, including the requests that the previous process left unanswered. Fails with
+ * ERR_IO. */
 enum err device_resume(struct device *device);
 
-/* The descriptor to hand to the next process; -1: the kernel cannot resend requests (before Linux 6.9). */
+/* Returns the descriptor to hand to the next process, or -1 if the kernel cannot resend requests (before Linux 6.9). */
 int device_descriptor(const struct device *device);
 
-/* True if the next process could take over now without failing a request with ETIMEDOUT (opened_is_idle). */
+/* True if a new mount process could take over now without failing any request with ETIMEDOUT (opened_is_idle). */
 bool device_is_idle(const struct device *device);
 
 /* The device number of the mounted filesystem. */
 dev_t device_number(const struct device *device);
 
-/* Asks the kernel to unmount, without waiting; `ended` reports completion. Fails silently while programs use the mount,
- * unless `force` is set, which cuts off their open files. */
+/* Asks the kernel to unmount, without waiting. The `ended` callback reports completion. While programs use the mount,
+ * the unmount fails silently unless `force` is set. A forced unmount makes their open files unusable. */
 void device_detach(struct device *device, bool force);
 
 /* Aborts the FUSE connection, if possible: all requests end and a dead mount remains. */
@@ -54,7 +58,7 @@ void device_abort(const struct device *device);
 /* Stops reading requests and calls `ended`, as if the kernel had unmounted. */
 void device_stop(struct device *device);
 
-/* Ends the session and unmounts if still mounted. `closed` is called from the loop. */
+/* Ends the FUSE session and unmounts if still mounted. The event loop calls `closed` afterwards. */
 void device_close(struct device *device, void (*closed)(void *arg), void *arg);
 
 /* Latency statistics of the kernel's requests. */
@@ -65,7 +69,7 @@ struct fuse_session *device_session(struct device *device);
 /* Invalidates all names that the kernel has cached (FUSE_NOTIFY_INC_EPOCH). */
 void device_epoch(struct device *device);
 
-/* Makes the next process that inherits the connection assume a kernel without epochs. */
+/* Makes the next process that inherits the connection assume that the kernel lacks FUSE_NOTIFY_INC_EPOCH. */
 void device_hide_epochs(struct device *device);
 
 /* Invalidates the attributes of a kinode. Safe within an operation: it takes no lock that an operation could hold. */

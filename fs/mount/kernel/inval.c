@@ -9,8 +9,8 @@
  *
  * After we reply to a lookup, the kernel knows the inode only once the calling program has woken and consumed the
  * reply. Until then an invalidation fails with ENOENT, and afterwards the kernel trusts the old attributes. So such
- * invalidations are retried for a while. Answers wait only for the first few attempts, because the program may be gone.
- * In case it is only slow, order.c makes all other programs look up the name again.
+ * invalidations are retried for a while. Replies wait only for the first few attempts, because the program may have
+ * exited. The program may also just be slow, so order.c then makes all other programs look up the name again.
  */
 #include "fs/mount/kernel/inval.h"
 
@@ -31,7 +31,7 @@
 #include "common/table.h"
 #include "fs/mount/base/timer.h"
 
-/* Limit of queued names. Above it, the whole name cache is invalidated at once. */
+/* Maximum number of queued name invalidations. Beyond it, the kernel's whole name cache is invalidated at once. */
 #define NAMES_WAITING_MAX 4096u
 
 /* An invalidation is retried if the kernel does not know the inode. The delay doubles each time, up to 16 s in total.
@@ -52,15 +52,15 @@ struct item_key {
 
 struct item {
     UT_hash_handle hh;
-    struct item *prev; /* in queue->retries */
+    struct item *prev; /* link in the list queue->retries */
     struct item *next;
-    uint64_t number; /* NO_NUMBER: no answer waits for this item any more */
+    uint64_t number; /* NO_NUMBER once no reply waits for this item */
     unsigned tries;
     uint64_t due_ms; /* time of the next attempt */
     bool attr_only;
     uint8_t last_byte;
-    uint64_t bytes;  /* not 0: the length of the file, see inval_extend */
-    size_t name_len; /* 0: the item is an inode, not a name */
+    uint64_t bytes;  /* if not 0, the new length of the file (inval_extend) */
+    size_t name_len; /* 0 if the item invalidates an inode rather than a name */
     struct item_key key;
 };
 
@@ -70,13 +70,13 @@ struct queue {
     pthread_mutex_t mutex;
     pthread_cond_t arrived;
     struct item *items;         /* guarded by mutex, like all fields below */
-    struct item *retries;       /* items to retry: the kernel did not know the inode */
+    struct item *retries;       /* items to retry because the kernel did not know the inode */
     uint64_t last_number;       /* the number of the newest item */
     uint64_t paused_until_ms;   /* no item starts before this time */
     const struct item *running; /* the item that the thread is sending to the kernel, or NULL */
     uint64_t running_since_ms;
     bool forgotten; /* the kernel has forgotten the nodeid of the running item meanwhile */
-    bool missed;    /* an ENOENT that inval_inodes_missed has not reported yet */
+    bool missed;    /* an ENOENT occurred that inval_inodes_missed has not reported */
     bool stop;
 };
 
@@ -119,7 +119,7 @@ static void queue_wait(struct queue *queue)
     CHECK(result == 0 || result == ETIMEDOUT);
 }
 
-/* Removes and returns an item that may start now; NULL: none. */
+/* Removes and returns an item that may start now, or returns NULL. */
 static struct item *queue_next(struct queue *queue)
 {
     struct item *item = first_retry(queue);
@@ -134,7 +134,7 @@ static struct item *queue_next(struct queue *queue)
     return item;
 }
 
-/* Waits for the next item; NULL: stop. */
+/* Waits for the next item and returns it. Returns NULL if the thread must stop. */
 static struct item *queue_take(struct queue *queue)
 {
     struct item *item = NULL;
@@ -174,7 +174,7 @@ static int store_last_byte(struct fuse_session *session, const struct item *item
     return fuse_lowlevel_notify_store(session, item->key.nodeid, (off_t)item->bytes - 1, &bytes, 0);
 }
 
-/* False: the kernel does not know this inode, or not yet. */
+/* Sends the invalidation to the kernel. Returns false if the kernel does not know the inode, which may be temporary. */
 static bool notify(struct fuse_session *session, const struct item *item)
 {
     int result = 0;
@@ -182,7 +182,7 @@ static bool notify(struct fuse_session *session, const struct item *item)
         result = fuse_lowlevel_notify_inval_entry(session, item->key.nodeid, item->key.name,
                                                   item->name_len);
     } else {
-        /* Offset -1: the attributes only; 0 with length 0: all pages too. */
+        /* Offset -1 invalidates only the attributes. Offset 0 with length 0 invalidates all pages too. */
         result = fuse_lowlevel_notify_inval_inode(session, item->key.nodeid,
                                                   item->attr_only ? -1 : 0, 0);
         if (result == -ENOENT) {
@@ -192,8 +192,8 @@ static bool notify(struct fuse_session *session, const struct item *item)
             result = store_last_byte(session, item);
         }
     }
-    /* ENOENT needs no retry. A lookup of the name holds the directory lock, so the invalidation has waited for any
-     * lookup in progress. ENODEV, EBADF: the mount is going away. */
+    /* ENOENT needs no retry: a lookup of the name holds the directory lock, so the invalidation has waited for any
+     * lookup in progress. ENODEV and EBADF mean that the filesystem is being unmounted. */
     if (result != 0 && result != -ENOENT && result != -ENODEV && result != -EBADF &&
         result != -ENOTCONN) {
         log_warn("inval", "notify_failed", "nodeid=%llu error=%d",
@@ -249,7 +249,7 @@ static void queue_close(struct queue *queue)
     CHECK(pthread_mutex_destroy(&queue->mutex) == 0);
 }
 
-/* Call with the mutex locked. `count_max` 0: no limit. */
+/* Call with the mutex locked. If `count_max` is 0, the length of the queue is unlimited. */
 static enum err queue_add_or_merge(struct queue *queue, const struct item *like, size_t count_max)
 {
     unsigned key_len = (unsigned)(sizeof like->key.nodeid + like->name_len);
@@ -291,7 +291,7 @@ static enum err queue_put(struct queue *queue, const struct item *like, size_t c
     return err;
 }
 
-/* Returns the number up to which all items have taken effect. */
+/* Returns the highest number N such that all items up to N have taken effect. */
 static uint64_t queue_done(struct queue *queue)
 {
     CHECK(pthread_mutex_lock(&queue->mutex) == 0);
@@ -306,7 +306,7 @@ static uint64_t queue_done(struct queue *queue)
     return first - 1;
 }
 
-/* Call with the mutex locked. 0: no item is running. */
+/* Call with the mutex locked. Returns 0 if no item is running. */
 static uint64_t running_nodeid(const struct queue *queue)
 {
     return queue->running != NULL ? queue->running->key.nodeid : 0;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Invalidates the kernel's caches from two dedicated threads: one for data and attributes, one for names.
- * fuse_lowlevel.h forbids these calls within an operation. Invalidating a name takes the directory lock, so data
- * invalidations must never queue behind names.
+ * Invalidates the kernel's caches from dedicated threads, because fuse_lowlevel.h forbids these calls within a request
+ * handler. One thread handles data and attributes, and another handles names. Invalidating a name can block on the
+ * directory lock, so data invalidations must never queue behind name invalidations.
  *
- * Call all functions from the loop thread. None waits for the kernel.
+ * Call all functions from the loop thread. None of them waits for the kernel.
  */
 #pragma once
 
@@ -19,7 +19,7 @@
 struct fuse_session;
 struct inval;
 
-/* `progress` is called on the loop when invalidations have finished, and periodically while one is running.
+/* The event loop calls `progress` when invalidations have finished, and periodically while one is running. Fails with
  * ERR_MEMORY. */
 enum err inval_new(uv_loop_t *loop, struct fuse_session *session, void (*progress)(void *arg),
                    void *arg, struct inval **out);
@@ -28,16 +28,17 @@ enum err inval_new(uv_loop_t *loop, struct fuse_session *session, void (*progres
  * the mount is gone. `closed` is called from the loop afterwards. */
 void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg);
 
-/* Queues an invalidation of a nodeid's data and attributes, or attributes only. ERR_MEMORY. */
+/* Queues an invalidation of a nodeid's data and attributes, or of only the attributes if `attr_only` is set. Fails with
+ * ERR_MEMORY. */
 enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only);
 
-/* Queues an invalidation of data and attributes. The thread then stores the file's last byte in the page cache, which
- * raises the kernel's length of the file to `bytes`. ERR_MEMORY. */
+/* Queues an invalidation of data and attributes. Afterwards the invalidation thread stores the file's last byte in the
+ * page cache, which makes the kernel extend the file to `bytes`. Fails with ERR_MEMORY. */
 enum err inval_extend(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
 /* Drops queued invalidations and retries of a nodeid that the kernel has forgotten. */
 void inval_inode_forget(struct inval *inval, uint64_t nodeid);
 
-/* Queues an invalidation of a name in a directory. ERR_LIMIT: the queue is full; ERR_MEMORY. */
+/* Queues an invalidation of a name in a directory. Fails with ERR_LIMIT if the queue is full, or with ERR_MEMORY. */
 enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len);
 
 /* Inode invalidations are numbered. inval_inodes_queued() is the number of the latest; all up to inval_inodes_done()
@@ -48,17 +49,21 @@ uint64_t inval_inodes_done(struct inval *inval);
 /* True if inval_inodes_done() still waits for an invalidation of this nodeid. */
 bool inval_inode_waits(struct inval *inval, uint64_t nodeid);
 
-/* Returns the duration so far, and the nodeid, of the running inode invalidation; 0: none is running. */
+/* Returns how long the current inode invalidation has been running, and stores its nodeid. Returns 0 if none is
+ * running. */
 uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid);
 
-/* True if an invalidation since the last call failed because the kernel did not know the inode yet. A program then has
- * still to consume the reply to its lookup, and will put the old attributes of that reply into the kernel's cache. */
+/* True if, since the last call, an invalidation has failed because the kernel did not know the inode yet. This means
+ * that a program has not yet consumed the reply to its lookup. When it does, the old attributes in that reply will
+ * enter the kernel's cache. */
 bool inval_inodes_missed(struct inval *inval);
 
-/* inval_names_wait: true if name invalidations are pending. inval_names_drop: drops those not yet started. */
+/* inval_names_wait returns true if name invalidations are pending. inval_names_drop drops those that have not
+ * started. */
 bool inval_names_wait(struct inval *inval);
 void inval_names_drop(struct inval *inval);
-/* The directory that the kernel locks for the running name invalidation; 0: none. */
+/* Returns the nodeid of the directory that the kernel locks for the running name invalidation, or 0 if none is
+ * running. */
 uint64_t inval_names_dir(struct inval *inval);
 /* Pauses name invalidations until this time (clock_monotonic_ms); 0 resumes them. */
 void inval_names_pause(struct inval *inval, uint64_t until_ms);

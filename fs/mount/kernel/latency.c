@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Latency of FUSE requests. Most are answered within their handler; only the others go into a table.
+ * Measures the latency of FUSE requests. Most requests are answered before their handler returns. Only the remaining
+ * requests are tracked in a table.
  */
 #include "fs/mount/kernel/latency.h"
 
@@ -74,7 +75,7 @@ void latency_end(struct latency *latency)
 {
     struct latency_request *waiting = latency->current.unique != 0 ? malloc(sizeof *waiting) : NULL;
 
-    if (waiting != NULL) { /* Without memory the request is not counted. */
+    if (waiting != NULL) { /* If memory runs out, the request is not counted. */
         *waiting = latency->current;
         HASH_ADD(hh, latency->waiting, unique, sizeof waiting->unique, waiting);
         if (waiting->hh.tbl == NULL) {

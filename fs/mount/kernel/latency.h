@@ -24,10 +24,10 @@ struct latency_request {
     UT_hash_handle hh;
 };
 
-/* A zeroed struct is empty. */
+/* A zeroed struct latency is valid and empty. */
 struct latency {
     struct latency_kind kinds[LATENCY_KINDS];
-    struct latency_request current; /* `unique` 0: none, or already answered */
+    struct latency_request current; /* its `unique` is 0 if none is unanswered */
     struct latency_request *waiting;
 };
 
@@ -39,9 +39,9 @@ void latency_begin(struct latency *latency, uint32_t kind, uint64_t unique);
 void latency_end(struct latency *latency);
 void latency_answered(struct latency *latency, uint64_t unique);
 
-/* NULL: no request of this kind has been answered. */
+/* Returns NULL if no request of this kind has been answered. */
 const struct latency_kind *latency_of(const struct latency *latency, uint32_t kind);
-/* The name of a request kind; NULL: unknown. */
+/* Returns the name of a request kind, or NULL if the kind is unknown. */
 const char *latency_name(uint32_t kind);
 /* The number of waiting requests. */
 size_t latency_waiting(const struct latency *latency);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks and unmounts the mount point. Never looks inside a mounted tree, because this process could end up waiting for
- * itself.
+ * Checks and unmounts the mount point. This code never accesses files inside the mount, because the process could end
+ * up waiting for itself.
  */
 #include "fs/mount/kernel/mountpoint.h"
 
@@ -22,7 +22,7 @@
 
 #include "common/mounted.h"
 
-/* Finds the mount on exactly this absolute path; false: there is none. Free *out with mounted_done. */
+/* Finds the mount on exactly this absolute path. Returns false if there is none. Free *out with mounted_done. */
 static bool find_mount(const char *path, struct mounted *out)
 {
     return mounted_find(path, out) && strcmp(out->path, path) == 0;
@@ -81,7 +81,7 @@ void mountpoint_detach_dead(const char *path)
 {
     struct statvfs found;
     char *absolute = mountpoint_find(path);
-    /* stat cannot tell, because the kernel may still have the root's attributes cached. */
+    /* stat(2) cannot detect a dead mount, because the kernel may still have the root's attributes cached. */
     if (absolute != NULL && statvfs(absolute, &found) != 0 &&
         (errno == ENOTCONN || errno == ECONNABORTED)) {
         mountpoint_detach(absolute, true /* force */);
@@ -142,7 +142,7 @@ static const char *cause_of_failure(void)
                      "--device /dev/fuse";
     }
     (void)close(device);
-    /* The bounding set also limits fusermount3, which mounts for other users than root. */
+    /* The capability bounding set also applies to fusermount3, which performs the mount for non-root users. */
     if (prctl(PR_CAPBSET_READ, CAP_SYS_ADMIN) == 0) {
         return "this process lacks the capability SYS_ADMIN; give the container "
                "--cap-add SYS_ADMIN";

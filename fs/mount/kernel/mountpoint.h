@@ -9,24 +9,26 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-/* Checks that `path` is an empty directory and not yet a mount point, and stores its absolute path in *out (malloc).
- * Detaches a dead quorumfs mount there first. ERR_INVALID: `error` has one sentence. */
+/* Checks that `path` is an empty directory and not yet a mount point, after detaching any dead quorumfs mount there.
+ * Stores the absolute path in *out, which the caller frees. On failure, returns ERR_INVALID and writes a message to
+ * `error`. */
 enum err mountpoint_prepare(const char *path, char **out, struct buffer *error);
 
-/* Appends to `error` one sentence about a failed mount on this path: the likely cause, and the remedy on a host and in
- * a container. */
+/* Appends to `error` a sentence that explains why mounting on this path failed. It names the likely cause and the
+ * remedy, both for a host and for a container. */
 void mountpoint_explain_failure(const char *path, struct buffer *error);
 
-/* Returns the absolute path (malloc) if quorumfs is mounted there, alive or dead; else NULL. */
+/* If quorumfs is mounted at `path`, even as a dead mount, returns the absolute path, which the caller frees. Otherwise
+ * returns NULL. */
 char *mountpoint_find(const char *path);
 
 /* Unmounts a dead mount of ours on this path, if there is one. */
 void mountpoint_detach_dead(const char *path);
 
-/* Unmounts. `force` also unmounts a busy mount and cuts off its open files. */
+/* Unmounts. With `force`, a busy mount is unmounted too, and its open files become unusable. */
 void mountpoint_detach(const char *path, bool force);
 
-/* mountpoint_abort aborts the FUSE connection of a mount, so that no process waits for it any more. Get `minor` from
- * mountpoint_minor right after mounting; with 0 (unknown) the abort does nothing. */
+/* mountpoint_abort aborts the FUSE connection of a mount, so that no process waits for the mount any more. Get `minor`
+ * from mountpoint_minor right after mounting. If `minor` is 0 (unknown), the abort does nothing. */
 unsigned mountpoint_minor(const char *path);
 void mountpoint_abort(unsigned minor);

@@ -111,13 +111,13 @@ static int open_begins(struct opened *opened, const struct fuse_in_header *heade
     return OPENED_PASS;
 }
 
-/* Returns the address of the file number in a request; NULL: the request has none. */
+/* Returns the address of the file number in a request, or NULL if the request has none. */
 static uint64_t *file_number_in(const struct fuse_in_header *header, void *body)
 {
     struct fuse_getattr_in *getattr = body; /* STATX has the same first fields */
     struct fuse_setattr_in *setattr = body;
     switch (header->opcode) {
-    case FUSE_READ: /* These all begin with the file number. */
+    case FUSE_READ: /* The bodies of these requests all begin with the file number. */
     case FUSE_WRITE:
     case FUSE_FLUSH:
     case FUSE_RELEASE:
@@ -200,7 +200,7 @@ static void file_closed(struct opened *opened, struct handover_file *file)
 
 /* ---- requests that may be resent ---- */
 
-/* True if the request fails when it is executed a second time. */
+/* True if the request would fail when executed a second time. */
 static bool fails_if_repeated(uint32_t opcode, const void *body, size_t len)
 {
     if (opcode == FUSE_SETXATTR && len >= FUSE_COMPAT_SETXATTR_IN_SIZE) {
@@ -234,7 +234,7 @@ static int track(struct opened *opened, const struct fuse_in_header *header,
     const struct fuse_flush_in *flush = (const void *)(header + 1);
     bool is_lock = header->opcode == FUSE_SETLK || header->opcode == FUSE_SETLKW;
     if (header->opcode == FUSE_RELEASE) {
-        /* The kernel does not retry: without memory the file stays open here. */
+        /* If memory runs out, the mount keeps the file open forever, because the kernel does not retry a RELEASE. */
         return request_add(
             opened, (struct request){.unique = header->unique, .file = file, .is_release = true});
     }
@@ -244,7 +244,7 @@ static int track(struct opened *opened, const struct fuse_in_header *header,
             (struct request){.unique = header->unique, .locks = file, .lock_owner = lock->owner});
     }
     if (is_lock && lock->lk.start == 0 && lock->lk.end >= INT64_MAX) {
-        /* A partial unlock may leave locks. */
+        /* Only an unlock of the whole range is certain to release all of the owner's locks. */
         locks_freed(opened, header->nodeid, lock->owner);
     } else if (header->opcode == FUSE_FLUSH) {
         /* Closing a file releases the process's locks on it. */
@@ -253,7 +253,8 @@ static int track(struct opened *opened, const struct fuse_in_header *header,
     return OPENED_PASS;
 }
 
-/* Replaces the file number with the address. Returns as opened_request. */
+/* Replaces the file number in the request with the address of the handle. The return value is that of
+ * opened_request. */
 static int translate(struct opened *opened, const struct fuse_in_header *header, uint64_t *number)
 {
     struct handover *handover = opened->handover;
@@ -274,7 +275,8 @@ int opened_request(struct opened *opened, void *message, size_t len)
 {
     const struct fuse_in_header *header = message;
     void *body = (char *)message + sizeof *header;
-    /* An unknown request may carry a file number, which a newer libfuse would take for an address. */
+    /* Refuse unknown requests. Such a request may carry an untranslated file number, which a newer libfuse would
+     * mistake for an address. */
     if (header->opcode > OPCODE_STATX) {
         return -ENOSYS;
     }
@@ -290,7 +292,7 @@ int opened_request(struct opened *opened, void *message, size_t len)
     }
     if (header->opcode == FUSE_OPEN || header->opcode == FUSE_CREATE ||
         header->opcode == FUSE_TMPFILE) {
-        /* All these requests begin with the flags. */
+        /* The bodies of all these requests begin with the open flags. */
         return open_begins(opened, header, *(const uint32_t *)body);
     }
     uint64_t *number = file_number_in(header, body);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Translates the file handles (fh) in the messages between the kernel and libfuse. The operations identify an open file
- * by an address. The kernel gets a number instead, which stays valid for the next process (handover.h).
+ * Translates the file handles (fh) in the messages between the kernel and libfuse. The request handlers identify an
+ * open file by a memory address. The kernel gets a number instead, which stays valid if a new mount process takes over
+ * (handover.h).
  *
  * Loop thread only.
  */
@@ -14,24 +15,26 @@
 
 struct opened;
 
-/* ERR_MEMORY. `handover` must outlive *out. */
+/* `handover` must outlive *out. Fails with ERR_MEMORY. */
 enum err opened_new(struct handover *handover, struct opened **out);
 void opened_free(struct opened *opened);
 
 #define OPENED_PASS 1
 
-/* Replaces the file number in a request with the address. Returns OPENED_PASS if libfuse is to handle the request.
- * Otherwise returns the reply, 0 or -errno. -ENOSYS: the request is newer than this program; -EIO: the file was lost
- * with a previous process; -ENFILE; -ETIMEDOUT: the previous process may have executed a request that must not run
- * twice. */
+/* Replaces the file number in a request with the address of the handle. Returns OPENED_PASS if libfuse is to handle the
+ * request. Otherwise returns the reply to send, which is 0 or -errno:
+ * -ENOSYS if the request is newer than this program,
+ * -EIO if the file was lost with a previous process,
+ * -ENFILE if the file cannot be recorded,
+ * -ETIMEDOUT if the previous process may have executed a request that must not run twice. */
 int opened_request(struct opened *opened, void *message, size_t len);
 
-/* Call these before and after writing a reply; iov[0] is its header. A newly opened file gets its number. If a resent
- * request changes names or attributes, its EEXIST, ENOENT or ENODATA becomes ETIMEDOUT, because the previous process
- * may already have made the change. */
+/* Call opened_answer before writing a reply, and opened_answered afterwards. iov[0] is the header of the reply. If the
+ * reply opens a file, the file is assigned its number. If a resent request changes names or attributes, an EEXIST,
+ * ENOENT or ENODATA in its reply becomes ETIMEDOUT, because the previous process may already have made the change. */
 void opened_answer(struct opened *opened, const struct iovec *iov, int count);
 void opened_answered(struct opened *opened, uint64_t unique, bool is_delivered);
 
-/* True if no open, close, or creation or removal of a name or attribute is in flight. The next process could not tell
- * whether such a request was executed. */
+/* True if no request is in flight that opens or closes a file, or that creates or removes a name or an attribute. After
+ * a restart, the new mount process could not determine whether such a request was executed. */
 bool opened_is_idle(const struct opened *opened);

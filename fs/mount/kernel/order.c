@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Queues invalidations (inval.c) and holds answers back until they have taken effect.
+ * Queues invalidations (inval.c) and holds replies back until the invalidations have taken effect.
  *
- * Invariant 1: waiters are sorted by ticket, the number of the last invalidation that they wait for.
- * Invariant 2: no answer waits for the invalidation of a name, because the kernel may hold the directory lock for the
- * waiting operation itself. Instead the mount starts a new epoch, which invalidates all cached names and needs no lock. The
- * name invalidations stay queued nevertheless. A listing in progress marks its possibly stale names with the new epoch,
- * so only an invalidation under the directory lock, which waits for that listing, removes them.
+ * Invariant 1: waiters are sorted by ticket, which is the number of the last invalidation that they wait for.
+ * Invariant 2: no reply waits for the invalidation of a name. That invalidation needs the directory lock, which the
+ * kernel may be holding for the waiting operation itself. Instead the mount starts a new epoch, which invalidates all
+ * cached names and needs no lock. The name invalidations still stay queued, because a listing in progress stamps its
+ * possibly stale names with the new epoch. Only an invalidation removes those names: it takes the directory lock, and
+ * so runs after the listing.
  * Invariant 3: a new epoch also covers old attributes in replies that the kernel has not consumed yet. After the epoch,
- * a program that uses such a name asks again for both name and attributes.
+ * a program that uses such a name requests both the name and the attributes again.
  */
 #include "fs/mount/kernel/order.h"
 
@@ -22,9 +23,10 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 
-/* Added to `timeo`: a request may keep pages locked while its write waits for a leader and is then canceled. */
+/* An invalidation counts as stuck after `timeo` plus this slack. A request may keep pages locked while its write waits
+ * for a leader, and then while the write is canceled. */
 #define STUCK_SLACK_MS 5000u
-/* After this additional time the connection is aborted. */
+/* If an invalidation stays stuck for this much longer, the FUSE connection is aborted. */
 #define ABORT_MS 5000u
 /* A longer gap between two checks means that this process was stalled. */
 #define CHECK_GAP_MS_MAX 1000u
@@ -32,9 +34,9 @@
 struct order {
     struct order_waiter *answers; /* by ticket, oldest first */
     struct order_waiter *waiters; /* by ticket, oldest first */
-    bool names_changed;           /* a name has changed since the last epoch */
+    bool names_changed;           /* a name has changed since all names were last invalidated */
     uint64_t seen_ms;             /* last result of inval_running_ms */
-    uint64_t stuck_for_ms;        /* seen_ms without stalls of this process and outages */
+    uint64_t stuck_for_ms;        /* seen_ms minus outages and stalls of this process */
     bool is_aborted;              /* the connection was aborted because of a stuck invalidation */
 };
 
@@ -53,7 +55,7 @@ void order_free(struct order *order)
 void order_epoch(struct mount *mount)
 {
     if (mount->inval == NULL || !mount->names_promised) {
-        return; /* On a kernel without epochs no name is cached at all. */
+        return; /* Without FUSE_NOTIFY_INC_EPOCH the kernel caches no names at all. */
     }
     device_epoch(mount->device);
     mount->order->names_changed = false;
@@ -69,8 +71,8 @@ void order_stop_caching_names(struct mount *mount)
     }
 }
 
-/* Starts a new epoch if the kernel may still trust names that are stale or lead to stale attributes. Call just before an
- * answer is sent to the kernel. */
+/* Starts a new epoch if the kernel may still trust names that are stale or lead to stale attributes. Call just before
+ * an answer is sent to the kernel. */
 static void expire_stale_names(struct mount *mount)
 {
     if (inval_inodes_missed(mount->inval) ||
@@ -126,8 +128,9 @@ static void send_answer(struct mount *mount, struct order_waiter *answer)
 
 /* ---- stuck invalidations ---- */
 
-/* Updates how long the running invalidation has lasted. Time counts only while this process was running and the
- * ensemble was available. During an outage requests may hold pages for a long time. */
+/* Updates how long the running invalidation has been blocked. Time during which this process was stalled or the
+ * ensemble was unavailable is excluded, because during an outage requests may legitimately hold pages for a long
+ * time. */
 static void update_stuck_time(struct mount *mount, uint64_t *out_nodeid)
 {
     struct order *order = mount->order;
@@ -210,7 +213,7 @@ void order_forgotten(struct mount *mount, uint64_t nodeid)
 static void check_queued(enum err err, uint64_t nodeid)
 {
     if (err != ERR_OK) {
-        /* Aborting is better than serving stale data for ever. */
+        /* Aborting is better than serving stale data forever. */
         log_error("order", "no_memory", "nodeid=%llu", (unsigned long long)nodeid);
         abort();
     }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Orders answers after invalidations. The kernel gets the result of an operation only after its caches are invalidated
- * for every change with a smaller zxid. Otherwise `mkdir lock && cat state` could read an old `state`.
+ * Delays replies until earlier invalidations are done. The kernel gets the result of an operation only after its caches
+ * are invalidated for every change with a smaller zxid. Otherwise `mkdir lock && cat state` could read an old
+ * `state`.
  *
  * An invalidation locks each page of a file, and first writes the page back to us if a mapping has changed it. During
  * some requests the kernel keeps pages locked, or delays their writeback, until it has our answer. Such an answer must
@@ -34,23 +35,24 @@
  *   FALLOCATE                        the node's lock                       nothing
  *   COPY_FILE_RANGE                  (not served: the kernel does it by READ and WRITE)
  *
- * No thread waits for the lock of a node or directory with a page locked: a thread that needs both takes the page
- * last. tests/mount/mapped.py has calls for each row.
+ * No thread waits for the lock of a node or directory while it has a page locked. A thread that needs both locks the
+ * page last. tests/mount/mapped.py has calls for each row.
  */
 #pragma once
 
 #include "fs/mount/base/mount.h"
 
-enum err order_new(struct mount *mount); /* ERR_MEMORY */
+enum err order_new(struct mount *mount); /* Fails with ERR_MEMORY. */
 void order_free(struct order *order);
 
-/* A wait for invalidations. Embedded by the caller; lives until `done` or order_leave. */
+/* A wait for invalidations. The caller embeds this struct and must keep it alive until `done` is called or until
+ * order_leave. */
 struct order_waiter {
     struct order_waiter *prev;
     struct order_waiter *next;
-    struct order_waiter **list; /* the list that contains the waiter; NULL: not waiting */
+    struct order_waiter **list; /* the list that contains the waiter; NULL if not waiting */
     uint64_t ticket;            /* number of the last invalidation to wait for (inval.h) */
-    bool is_stuck;              /* `done` is called because an invalidation is stuck */
+    bool is_stuck;              /* set if `done` is called because an invalidation is stuck */
     void (*done)(struct order_waiter *waiter);
 };
 
@@ -58,18 +60,18 @@ struct order_waiter {
  * call it, if they already have. */
 bool order_await(struct mount *mount, struct order_waiter *waiter);
 
-/* Like order_await, for an answer to the kernel. An answer also waits while promises are being reclaimed, because the
- * missed changes are not known yet. Set `at_once` to skip the wait if the kernel keeps pages locked until it has this
- * answer. */
+/* Like order_await, for a reply to the kernel. A reply also waits while promises are being reclaimed after a reconnect,
+ * because the missed changes are not known yet. `at_once` skips the wait. Set it if the kernel keeps pages locked until
+ * it gets this reply. */
 bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool at_once);
 
 /* Cancels the wait. Does nothing if the waiter is not waiting. */
 void order_leave(struct order_waiter *waiter);
 
-/* Call when invalidations have finished, while one is running, and after promises have been reclaimed. An invalidation
- * is stuck if it lasts longer than any of our answers can take. All waiting answers are then sent; lock requests get
- * EIO. If that does not help, the FUSE connection is aborted so that no process waits for ever (holder.h then mounts
- * again). */
+/* Call when invalidations have finished, periodically while one is running, and after promises have been reclaimed. An
+ * invalidation is stuck if it lasts longer than any reply of this mount can take. In that case all waiting replies are
+ * sent, and lock requests get EIO. If the invalidation stays stuck, the FUSE connection is aborted so that no process
+ * waits forever. The holder process then mounts again (holder.h). */
 void order_progress(struct mount *mount);
 
 /* Makes the kernel look up every cached name again. Takes no lock, so it may be called within an operation. */
@@ -78,14 +80,15 @@ void order_epoch(struct mount *mount);
 /* Invalidates all names one last time. From then on the kernel caches no names, as before Linux 6.16. */
 void order_stop_caching_names(struct mount *mount);
 
-/* Queue the invalidation of a name, or of an inode's attributes and (unless `attr_only`) data. */
+/* order_name queues the invalidation of a name. order_inode queues the invalidation of an inode's attributes, and also
+ * of its data unless `attr_only` is set. */
 void order_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len);
 void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only);
 
-/* Like order_inode, for data whose last byte is known. Afterwards the kernel knows that the file has at least `bytes`
- * bytes. */
+/* Like order_inode, for a file whose last byte is known. Afterwards the kernel knows that the file is at least `bytes`
+ * long. */
 void order_extend(struct mount *mount, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
-/* Invalidates attributes before it returns. May be called within an operation. */
+/* Invalidates the attributes synchronously. May be called while an operation is being handled. */
 void order_attr_now(struct mount *mount, uint64_t nodeid);
 
 /* True if an invalidation of this inode is pending, so the kernel may still write back its dirty pages. */

@@ -14,12 +14,12 @@ struct statx_asked;
 
 #define OPCODE_STATX 52u /* newer than the header of Debian 12 */
 
-/* Turns the request into a GETATTR whose reply will carry this birth time (0: unknown). Without memory the request
- * stays unchanged; libfuse then refuses it, and the kernel never asks for a birth time again. */
+/* Turns the request into a GETATTR whose reply will carry `birth_ns` (0 if unknown). If memory runs out, the request
+ * stays unchanged. libfuse then refuses it, and the kernel never asks for a birth time again. */
 void statx_ask(struct statx_asked **asked, struct fuse_in_header *header, int64_t birth_ns);
 
-/* Call for each reply, with the arguments of writev(2). True: it was the reply to a STATX and has been written;
- * *out_written is the result of writev(2). */
+/* Call for each reply, with the arguments of writev(2). If the reply is for a STATX, writes it, stores the result of
+ * writev(2) in *out_written and returns true. */
 bool statx_answer(struct statx_asked **asked, int fd, const struct iovec *iov, int count,
                   ssize_t *out_written);
 

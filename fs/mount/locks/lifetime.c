@@ -23,7 +23,7 @@
 #include "fs/mount/locks/watched.h"
 #include "fs/mount/nodes/removed.h"
 
-/* Maximum of removals in flight; a process may leave thousands of nodes. */
+/* Maximum number of removals in flight. A process may own thousands of nodes when it exits. */
 #define REMOVALS_MAX 64u
 
 /* Delay before a removal is retried when the client's queue is full. */
@@ -32,7 +32,7 @@
 /* A node that is removed when its owner ends. */
 struct owned {
     struct mount *mount;
-    struct inode *inode;    /* one reference; NULL: being created */
+    struct inode *inode;    /* one reference; NULL while the node is being created */
     struct watcher process; /* watches the owning process, if there is one */
     bool ended;             /* the process exited before the node was created */
     struct handle *handle;  /* the owning open file */
@@ -91,7 +91,7 @@ static void removed(void *arg, enum err err, const Wire__Answer *answer)
     (void)answer;
     CHECK(mount->lifetimes->removals > 0);
     mount->lifetimes->removals--;
-    /* It is fine if somebody else, or the end of the session, has removed the node. */
+    /* It is not an error if another client or the end of the session has already removed the node. */
     if (err != ERR_OK && err != ERR_NO_NODE && err != ERR_SESSION_EXPIRED && err != ERR_CLOSED) {
         log_warn("lifetime", "not_removed", "error=%s", err_name(err));
     }
@@ -113,7 +113,8 @@ static void send_removals(struct mount *mount)
     while (lifetimes->ending != NULL && lifetimes->removals < REMOVALS_MAX) {
         Wire__Request *request =
             REQUEST_REMOVE(AT_INO(lifetimes->ending->inode->ino), .owned = true);
-        /* The kernel did not request this removal, so it needs an event as for a remote change. */
+        /* The kernel did not request this removal, so ask the replica for an event, as if another host had removed the
+         * node. */
         request->tell_me = true;
         enum err err = ERR_OK;
         if (client_call(mount->client, request, &options, &err) == NULL) {
@@ -141,7 +142,7 @@ static void process_ended(struct watcher *watcher)
 {
     struct owned *owned = (void *)((char *)watcher - offsetof(struct owned, process));
     if (owned->inode == NULL) {
-        owned->ended = true; /* lifetime_made removes the node. */
+        owned->ended = true; /* lifetime_made will remove the node. */
     } else {
         owned_end(owned->mount, owned);
     }
@@ -159,7 +160,8 @@ void lifetime_forget(struct mount *mount, struct inode *inode)
     lifetime_drop(mount, inode->owned);
 }
 
-/* If the node had a promise, the event of its removal has arrived before the operation's answer. */
+/* If the replica had promised to report changes of the node, the removal event has already arrived, before the answer
+ * to the operation. */
 void lifetime_removed(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = ino != 0 ? inode_find(mount, ino) : NULL;
@@ -204,7 +206,8 @@ static bool is_owned_by_process(Wire__Lifetime policy)
            policy == WIRE__LIFETIME__LIFETIME_PARENT || policy == WIRE__LIFETIME__LIFETIME_GROUP;
 }
 
-/* Warns, once, that a process cannot be watched. Its nodes then live as long as the session. */
+/* Logs a warning, only once, that a process cannot be watched. The nodes of such a process live as long as the
+ * session. */
 static void warn_unwatchable(struct mount *mount, Wire__Lifetime policy)
 {
     if (!mount->lifetimes->foreign_logged) {
@@ -254,7 +257,7 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
         return;
     }
     if (inode->attr.owner == 0 || inode->gone || inode->owned != NULL) {
-        /* For example, the node ends with an enclosing ephemeral directory. */
+        /* The node needs no tracking, for example because it is removed with an enclosing ephemeral directory. */
         owned_free(mount, owned);
         return;
     }
@@ -266,14 +269,15 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
         owned_end(mount, owned);
     } else if (owned->process.process != NULL) {
         enter_list(owned, &mount->lifetimes->living);
-    } /* Else lifetime_opened sets the owner. */
+    } /* Otherwise lifetime_opened will set the owner. */
 }
 
 void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *handle)
 {
     struct owned *owned = inode->owned;
     if (owned == NULL || owned->list != NULL || owned->handle != NULL) {
-        return; /* Also reached when the data of a process-owned directory is opened. */
+        /* The node has no owner to set. One such case is an open of the data of a directory that a process owns. */
+        return;
     }
     if (handle != NULL) {
         owned->handle = handle;
@@ -286,7 +290,7 @@ void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *ha
 
 /* ---- the end of the session or the mount ---- */
 
-/* Forgets the living and the ending nodes; returns the number of living ones. */
+/* Forgets all nodes in the lists `living` and `ending`. Returns the number of nodes that were in `living`. */
 static uint64_t forget_all(struct mount *mount)
 {
     uint64_t count = 0;

@@ -2,12 +2,14 @@
  *
  * Runs lock requests: orders them after earlier unlocks, sends them and waits for the grant.
  *
- * Invariant 1: a lock is noted at its handle before it is requested (owner.h), and again when it is granted, because a
- * close by another thread may have removed the note meanwhile. The note is dropped once the ensemble has confirmed that
- * the owner holds nothing. Only a lock that was reported to a program can be lost (lease.h).
+ * Invariant 1: a lock is recorded in its handle (a "note", owner.h) before it is requested. It is recorded again when
+ * it is granted, because a close by another thread may have removed the note meanwhile. The note is dropped once the
+ * ensemble has confirmed that the owner holds nothing. Only a lock that was reported to a program can be lost
+ * (lease.h).
  * Invariant 2: an owner's earlier locks are released before its next request is sent (release.c).
- * Invariant 3: a request with a ticket waits until the ensemble reports the outcome or the session ends. A grant
- * counts only under a valid lease. An attach revives an expired lease, and the ticket is then queried again.
+ * Invariant 3: a request that is queued in the ensemble (it has a "ticket") waits until the ensemble reports the
+ * outcome or the session ends. A grant is accepted only while the lease is valid. A reconnect renews an expired lease,
+ * and the ticket is then queried again.
  * Invariant 4: no lock is granted through a descriptor if another host had already removed the file's name when it was
  * opened. Opening a file for reading is not a read barrier unless the file is empty, so the first lock request acts as
  * the barrier.
@@ -61,9 +63,10 @@ static bool owner_is_busy(const struct lock_task *lock)
     return release_is_in_flight(mount, lock->task.inode, lock->wanted.space, lock->wanted.owner);
 }
 
-/* True if the request need not wait for an unlock. An unlock of the same owner must finish first, or it would release
- * the new lock too. Unlocks of other owners must be sent first, because their files are already closed. A query could
- * overtake an unlock that was sent, so it waits until all unlocks are answered. */
+/* True if the request need not wait for an unlock. An unlock of the same owner must finish first, because it would
+ * otherwise release the new lock too. Unlocks of other owners must be sent first, because those owners have already
+ * closed their files. A query could overtake even an unlock that was sent, so a query waits until all unlocks are
+ * answered. */
 static bool has_turn(const struct lock_task *lock)
 {
     const struct task *task = &lock->task;
@@ -92,7 +95,7 @@ void lock_resume(struct mount *mount)
     }
 }
 
-/* Calls `then` now, or when the request's turn comes. */
+/* Calls `then` once the request no longer has to wait for earlier unlocks, which may be at once. */
 static void take_turn(struct lock_task *lock, void (*then)(struct task *task))
 {
     lock->task.then = then;
@@ -129,8 +132,8 @@ void lock_session_lost(struct mount *mount)
     }
 }
 
-/* Replies to a granted request. The grant counts only under a valid lease of the requesting session, because a
- * replica also reports "not queued" after that session has ended. */
+/* Replies to a granted lock request. The grant is trusted only while the lease of the requesting session is valid,
+ * because a replica also reports a request as "not queued" after its session has ended. */
 static void reply_granted(struct task *task)
 {
     const struct lock_task *lock = (void *)task;
@@ -144,7 +147,8 @@ static void reply_granted(struct task *task)
         return; /* lock_attached queries the ticket again. */
     }
     struct release *noted = note_of(lock);
-    if (noted != NULL) { /* A close by another thread may have released the lock. */
+    /* The record is missing if a close by another thread has released the lock. */
+    if (noted != NULL) {
         noted->state = OWNER_GRANTED;
         noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
         noted->fence = lock->zxid;
@@ -163,7 +167,8 @@ static void unlock_lost(struct task *task)
     task_end(task);
 }
 
-/* Handles a grant. The reply waits until the kernel has dropped old data, as the new owner must see earlier changes. */
+/* Handles a granted lock. The reply waits until the kernel has dropped stale data, because the new owner must see all
+ * earlier changes. */
 static void on_granted(struct lock_task *lock)
 {
     struct task *task = &lock->task;
@@ -181,7 +186,7 @@ static void on_granted(struct lock_task *lock)
     task_reply(task, reply_granted);
 }
 
-/* The task has been interrupted while it waits for a lock. */
+/* Called when a task is interrupted while it waits for a lock. */
 static void give_up(struct task *task)
 {
     task->gave_up = true;
@@ -207,7 +212,9 @@ void lock_granted(struct mount *mount, const Wire__Event *event)
     struct lock_task *lock = NULL;
     DL_SEARCH_SCALAR(mount->lock_tasks, lock, ticket, event->ticket);
     if (lock != NULL && waits(lock)) {
-        on_granted(lock); /* A task that is cancelling learns of the grant from the answer. */
+        /* A task that is being canceled is skipped here. It learns of the grant from the answer to its cancel
+         * request. */
+        on_granted(lock);
     }
 }
 
@@ -226,13 +233,13 @@ static void cancel_answered(struct task *task, enum err err, const Wire__Answer 
 {
     (void)answer;
     if (err == ERR_OK) {
-        on_granted((void *)task); /* The grant came before the cancel. */
+        on_granted((void *)task); /* The lock was granted before the cancel arrived. */
     } else {
         task_fail(task, err);
     }
 }
 
-/* Asks whether the ticket is still queued, or cancels it if the task gave up. */
+/* Asks the replica whether the lock request is still queued. If the task has given up, cancels the request instead. */
 static void query_ticket(struct lock_task *lock)
 {
     struct task *task = &lock->task;
@@ -277,7 +284,9 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     lock->session = mount_status(task->mount).session;
     lock->zxid = answer->zxid;
     if (lock->wanted.wait) {
-        lock->ticket = answer->zxid; /* A ticket that is not queued has been granted. */
+        /* The zxid identifies the request in the ensemble's queue. Once this ticket is no longer queued, the lock has
+         * been granted. */
+        lock->ticket = answer->zxid;
         task->hooks.give_up = give_up;
     }
     if (!answer->queued) {
@@ -291,7 +300,7 @@ static void ask(struct task *task)
 {
     const struct lock_wanted *wanted = &((struct lock_task *)(void *)task)->wanted;
     if (wanted->space == WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK) {
-        /* flock first releases a lock of the other type, even if the new one is refused. */
+        /* flock(2) first releases an existing lock of the other type, even if the new lock is then refused. */
         owner_forget_fence(task->mount, task->inode, wanted->space, wanted->owner);
     }
     task->has_no_deadline = wanted->wait;
@@ -300,7 +309,7 @@ static void ask(struct task *task)
 
 /* ---- explicit unlocks ---- */
 
-/* True if another request of this owner wants a lock, and may have got it after the unlock. */
+/* True if the same owner has another lock request in progress, which may have been granted after the unlock. */
 static bool is_requested_again(const struct lock_task *lock)
 {
     const struct lock_task *other = NULL;
@@ -363,9 +372,9 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
 
 /* ---- requests ---- */
 
-/* True if the owner may still hold the lock after the task ends, and nothing else would release it. There are two
- * cases: an unlock has stopped waiting for a publish, or a close has removed the note of a request whose outcome is
- * unknown. A lost lock has already been released with its handle or its session. */
+/* True if the owner may still hold the lock after the task ends, and nothing else would release the lock. This happens
+ * if an unlock has stopped waiting for a publish, or if a close has removed the record of a request whose outcome is
+ * unknown. A lost lock has already been released together with its handle or its session. */
 static bool may_leave_lock(const struct lock_task *lock)
 {
     return lock->task.req != NULL && lock->task.err != ERR_SESSION_EXPIRED &&
@@ -379,8 +388,8 @@ static bool is_refusal(enum err err)
            err == ERR_CANCELED || err == ERR_NO_LEADER || err == ERR_SESSION_EXPIRED;
 }
 
-/* Updates the owner's release record after a failed request. A refusal drops the record unless another request needs
- * it. After any other error the owner may hold the lock. */
+/* Updates the owner's release record after a failed lock request. If the request was refused, the record is dropped
+ * unless another request needs it. After any other error the owner may hold the lock. */
 static void note_failure(const struct lock_task *lock)
 {
     struct release *noted = note_of(lock);
@@ -479,8 +488,8 @@ static void change(struct lock_task *lock)
     }
 }
 
-/* Refuses the lock if the file had lost its name before it was opened (invariant 4). The mount now knows everything
- * that was committed before the request. */
+/* Refuses the lock if the file had already lost its name when it was opened. At this point the mount has seen every
+ * change that was committed before the request. */
 static void check_names(struct task *task)
 {
     struct handle *handle = task->handle;
@@ -497,9 +506,11 @@ static void synced(struct task *task, enum err err, const Wire__Answer *answer)
 {
     (void)answer;
     if (err != ERR_OK) {
-        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* A sync changes nothing. */
+        /* A sync changes nothing, so report a refusal rather than a timeout. */
+        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     } else {
-        task_reply(task, check_names); /* After a reconnect, waits for missed changes. */
+        /* After a reconnect, task_reply waits until the missed changes are known. */
+        task_reply(task, check_names);
     }
 }
 
@@ -510,7 +521,8 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
         return;
     }
     bool is_unlock = wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
-    if (!is_unlock) { /* The holder of a lock must see the previous holder's changes. */
+    /* A lock holder must see the previous holder's changes, so the handle stops keeping a version. */
+    if (!is_unlock) {
         lock->task.handle->is_locker = true;
         version_leave(lock->task.mount, lock->task.handle);
         unfinished_locked(lock->task.mount, lock->task.handle);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * flock and fcntl locks of the programs of this host. They apply to all hosts and belong to the mount's session
- * (docs/filesystem.md, "Locks"). lease.h says what happens to their descriptors when the session ends.
+ * Implements flock and fcntl locks for the programs of this host. The locks apply on all hosts and belong to the
+ * mount's session (docs/filesystem.md, "Locks"). lease.h says what happens to locked descriptors when the session ends.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ struct lock_task {
     bool asks;         /* the request has begun to lock or unlock; false for a query */
     bool awaits_turn;  /* waits for earlier unlocks */
     bool query_is_due; /* a ticket query is due, but the client's queue was full */
-    uint64_t ticket;   /* ticket of the queued request; 0: none */
+    uint64_t ticket;   /* identifies the request in the ensemble's queue, or 0 */
     uint64_t session;  /* the session that owns the ticket */
     uint64_t zxid;     /* zxid of the entry that requested the lock */
 };
@@ -33,16 +33,17 @@ void lock_query(fuse_req_t req, const struct fuse_file_info *fi, const struct lo
 /* Handles a LOCK_GRANTED event. */
 void lock_granted(struct mount *mount, const Wire__Event *event);
 
-/* Call when a replica answers again. Queries all tickets, as events may have been missed. */
+/* Call when a replica answers again. Queries the state of all queued lock requests, because events may have been
+ * missed. */
 void lock_attached(struct mount *mount);
 
-/* Call when the session has ended. Fails all requests that wait with a ticket. */
+/* Call when the session has ended. Fails all lock requests that are queued in the ensemble. */
 void lock_session_lost(struct mount *mount);
 
 /* ---- for release.c ---- */
 
-/* Queries the tickets of waiting requests. With `only_due`, repeats only the queries that did not fit into the client's
- * queue. */
+/* Asks the replica whether the queued lock requests (tickets) have been granted. If `only_due` is set, repeats only the
+ * queries that did not fit into the client's queue. */
 void lock_query_tickets(struct mount *mount, bool only_due);
 
 /* Resumes requests that waited for an unlock to be sent or answered. */

@@ -2,8 +2,8 @@
  *
  * Keeps a struct release in handle->locks for each owner that may hold locks through the handle.
  *
- * Invariant: every lock that an owner may hold is noted at its handle or being released. So closing the handle
- * releases the lock, whatever the outcome of the request.
+ * Invariant: every lock that an owner may hold is either recorded in its handle or being released. So closing the
+ * handle releases the lock, whatever the outcome of the lock request was.
  */
 #include "fs/mount/locks/owner.h"
 
@@ -62,7 +62,8 @@ bool owner_holds(const struct handle *handle)
     return noted != NULL;
 }
 
-/* The newest fence of this handle. If `process` is not 0, only byte-range locks of that process count. */
+/* Returns the newest fence of the locks taken through this handle. If `process` is not 0, only the byte-range locks of
+ * that process are considered. */
 static uint64_t newest_fence(const struct handle *handle, pid_t process)
 {
     const struct release *noted = NULL;
@@ -142,8 +143,9 @@ void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, 
     }
 }
 
-/* If the earlier process could not be watched, its pid is checked instead, but not on the requester's own handle. A
- * lock on that handle may belong to the open file itself, which a child can use after the process has exited. */
+/* If the exited process could not be watched, this function checks whether its pid still exists. That check is skipped
+ * for the requester's own handle: a lock on that handle may belong to the open file itself, which a child can still use
+ * after the process has exited. */
 void owner_end_gone(const struct handle *requester, uint64_t owner)
 {
     const struct handle *handle = NULL;
@@ -198,7 +200,7 @@ void owner_release_handle(struct handle *handle)
     while (handle->locks != NULL) {
         struct release *release = handle->locks;
         DL_DELETE2(handle->locks, release, previous, next);
-        /* A dead handle's session may be lost, so do not publish other programs' changes with it. */
+        /* The session of a dead handle may be lost, so its unlock does not publish the changes of other programs. */
         release_begin(release, handle->dead ? RELEASE_BEHIND_SENT : RELEASE_BEHIND_WRITES);
     }
 }

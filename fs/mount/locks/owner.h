@@ -8,44 +8,49 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/locks/release.h"
 
-/* Notes that the owner may have a lock through this handle from now on. Repeated calls are harmless. ERR_MEMORY. */
+/* Records that the owner may hold a lock through this handle from now on. Repeated calls are harmless. Fails with
+ * ERR_MEMORY. */
 enum err owner_note(struct mount *mount, struct handle *handle, const struct lock_wanted *wanted);
 
-/* Returns the note, or NULL. owner_take also removes it from the handle. */
+/* Both functions return the handle's record for this lock owner, or NULL. owner_take also removes the record from the
+ * handle. */
 struct release *owner_find(const struct handle *handle, Wire__LockSpace space, uint64_t owner);
 struct release *owner_take(struct handle *handle, Wire__LockSpace space, uint64_t owner);
 
 /* True if a program has been told that it holds a lock through this handle. */
 bool owner_holds(const struct handle *handle);
 
-/* Call after a change through this handle, to tie the change to a lock (Request.fence). Uses the newest lock taken
- * through the handle. If there is none, uses a byte-range lock that the opener holds through another descriptor, if
- * any. Call owner_guard_pages after the writeback of a mapped page, which may have come from any handle. */
+/* Call owner_guard after a change through this handle, to tie the change to a lock (Request.fence). It uses the newest
+ * lock taken through the handle. If there is none, it uses any byte-range lock that the opener holds through another
+ * descriptor. Call owner_guard_pages instead after the writeback of a mapped page, because the page may have come
+ * through any handle. */
 void owner_guard(const struct handle *handle);
 void owner_guard_pages(const struct inode *inode);
 
 /* Call after a change by path. Ties it to the newest lock that this thread's process has taken on the file. */
 void owner_guard_path(struct inode *inode, pid_t tid);
 
-/* Call when the owner releases some of its locks on the inode. Later writes and waiting conditional changes carry no
- * fence until the owner gets another lock, because the ensemble refuses changes under a lock that is gone. */
+/* Call when the owner releases some of its locks on the inode. Until the owner acquires another lock, later writes and
+ * unsent conditional changes are not tied to a lock (they carry no fence). Otherwise the ensemble would refuse them,
+ * because their lock is gone. */
 void owner_forget_fence(const struct mount *mount, struct inode *inode, Wire__LockSpace space,
                         uint64_t owner);
 
-/* Watches this thread's process, so that its byte-range lock is released when it exits, even if a child keeps the
- * file open. Needed for handles that get no FLUSH. If no descriptor is left for watching, the lock lives as long as
- * the open file. */
+/* Watches this thread's process, so that its byte-range lock is released when it exits, even if a child keeps the file
+ * open. This is needed for handles that get no FLUSH. If no file descriptor is available for the watch, the lock lives
+ * as long as the open file. */
 void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, pid_t tid);
 
-/* Call before requesting a byte-range lock. Releases the locks of an exited process with the same owner number: the
- * kernel may reuse the number before the loop sees the exit. */
+/* Call before requesting a byte-range lock. Releases the locks of an exited process that had the same owner number. The
+ * kernel may reuse the number before the event loop notices the exit. */
 void owner_end_gone(const struct handle *requester, uint64_t owner);
 
 /* True if this owner holds or has requested byte-range locks on the inode. */
 bool owner_has_locks(const struct inode *inode, uint64_t owner);
 
-/* Releases the owner's byte-range locks on the inode (close), after publishing all writes. `task` (or NULL) waits
- * for that (release_await). False: the owner has no locks, and the task is not called. */
+/* Handles a close: publishes all writes, then releases the owner's byte-range locks on the inode. If `task` is not
+ * NULL, it waits for the release (release_await). Returns false if the owner has no locks; the task is then not
+ * called. */
 bool owner_release(struct inode *inode, uint64_t owner, struct task *task);
 
 /* Releases all locks taken through the handle (RELEASE), after publishing all writes. */

@@ -2,8 +2,8 @@
  *
  * Waits for the necessary publishes, then sends each unlock as a LockOp and retries it.
  *
- * Invariant: a release is in mount->releases from its beginning until the ensemble has answered. The kernel
- * reuses owner numbers, so the unlock could otherwise release a lock that is requested meanwhile.
+ * Invariant: a release stays in mount->releases from its start until the ensemble has answered, so that new lock
+ * requests can wait for it. The kernel reuses owner numbers, so a late unlock could otherwise release a newer lock.
  */
 #include "fs/mount/locks/release.h"
 
@@ -70,7 +70,7 @@ static void answered(void *arg, enum err err, const Wire__Answer *answer)
     release_end(release, err);
 }
 
-/* False: the release has ended and is freed. */
+/* Sends the unlock. Returns false if the release has ended and has been freed. */
 static bool release_send(struct release *release)
 {
     struct mount *mount = release->mount;
@@ -106,7 +106,8 @@ static void on_retry(void *arg)
     while (release != NULL) {
         bool is_ready = !release->sent && release->flush.mount == NULL;
         bool has_ended = is_ready && !release_send(release);
-        /* Restart if the release has ended, because other releases may have ended with it. */
+        /* If the release has ended, restart from the head of the list, because other releases may have ended with
+         * it. */
         release = has_ended ? mount->releases : release->next;
     }
     lock_query_tickets(mount, true /* only_due */);

@@ -10,7 +10,7 @@
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/tasks/task.h"
 
-/* A requested lock; type NONE: an unlock. */
+/* A requested lock. The type NONE requests an unlock. */
 struct lock_wanted {
     Wire__LockSpace space;
     Wire__LockType type;
@@ -48,23 +48,24 @@ struct release {
     struct release *next;
     struct lock_wanted lock; /* the unlock to send; its type is NONE */
     enum owner_state state;  /* lock.c: valid until the release begins */
-    struct watcher process;  /* lock.c: the process whose exit ends the lock, or none */
-    bool writes;             /* lock.c: the owner has had a lock for writing */
-    uint64_t fence;          /* lock.c: fence of the owner's newest lock; 0: it may hold none now */
-    bool only_publishes;     /* only publishes the writes and does not unlock */
+    struct watcher process;  /* watches the process whose exit releases the lock, if any */
+    bool writes;             /* the owner has held a write lock (lock.c) */
+    /* Fence of the owner's newest lock, or 0 if the owner may no longer hold a lock (lock.c). */
+    uint64_t fence;
+    bool only_publishes; /* publish the writes, but do not unlock */
     bool begun;
     bool sent;
     uint64_t session; /* the session at release_begin */
     struct unlock_flush flush;
-    bool behind_writes; /* the unlock follows the publish of all writes under the lock */
-    struct task *task;  /* waits for the unlock, or NULL */
+    bool behind_writes; /* the unlock is sent after all writes under the lock are published */
+    struct task *task;  /* the task that waits for the unlock, or NULL */
 };
 
-/* A release for this owner and range. NULL: no memory. */
+/* Allocates a release for this owner and range. Returns NULL if memory runs out. */
 struct release *release_new(struct mount *mount, struct inode *inode,
                             const struct lock_wanted *lock);
 
-/* Frees a release that has not begun. NULL is fine. */
+/* Frees a release that has not begun. `release` may be NULL. */
 void release_free(struct release *release);
 
 /* The changes that must be published before the unlock. */
@@ -74,29 +75,29 @@ enum release_behind {
     RELEASE_BEHIND_WRITES, /* all writes made on this host (unlock_flush.h) */
 };
 
-/* Starts the unlock. Takes ownership of `release`, which must be in no list. If the client is closed, only frees it:
- * the lock has ended with the session. */
+/* Starts the unlock. Takes ownership of `release`, which must not be in any list. If the client is closed, only frees
+ * `release`, because the lock has ended with the session. */
 void release_begin(struct release *release, enum release_behind behind);
 
-/* Makes the task wait, with the deadline of a write, until the ensemble confirms the unlock; then task->done is
- * called. Call before release_begin, which may already call task->done. */
+/* Makes the task wait until the ensemble confirms the unlock, and then calls task->done. The wait has the same deadline
+ * as a write. Call this before release_begin, because release_begin may already call task->done. */
 void release_await(struct release *release, struct task *task);
 
-/* Stops the task's wait for its release. */
+/* Makes the task stop waiting for its release. */
 void release_leave(struct task *task);
 
 /* True if an unlock of this owner is in progress. */
 bool release_is_in_flight(const struct mount *mount, const struct inode *inode,
                           Wire__LockSpace space, uint64_t owner);
 
-/* True if an unlock of any owner on the inode is not sent yet, so that a new request would be applied before it. With
- * `sent`, sent but unconfirmed unlocks count too. */
+/* True if an unlock of the inode, by any owner, has not been sent yet. A new lock request would overtake such an
+ * unlock. If `sent` is set, also true for unlocks that are sent but not yet confirmed. */
 bool release_is_ahead(const struct mount *mount, const struct inode *inode, bool sent);
 
-/* Schedules a retry of the unlocks and ticket queries for which the client's queue had no room. */
+/* Schedules a retry of the unlocks and lock queries that did not fit into the client's queue. */
 void release_try_later(struct mount *mount);
 
-/* Creates mount->lock_timer. ERR_MEMORY. */
+/* Creates mount->lock_timer. Fails with ERR_MEMORY. */
 enum err locks_new(struct mount *mount);
 
 /* Call at unmount, after all calls have ended. */

@@ -6,13 +6,13 @@
  * 2. The kernel writes back and drops the pages of mappings.
  * 3. Those pages are published, and all publishes are awaited.
  *
- * A database writes data to one file with write(2) and then announces it in a mapped file. Others may read the mapped
- * file without a lock, so the data must be published first. The entries of a session keep their order, so between the
- * phases only publishes that are sent in several parts have to be awaited.
+ * A database writes data to one file with write(2) and then announces it in a mapped file. Other programs may read the
+ * mapped file without a lock, so the data must be published first. The log entries of a session keep their order. So
+ * between the phases the flush waits only for publishes that are sent in several parts.
  *
  * Two kinds of changes stay unpublished, because their writers are not finished and the lock does not cover them:
- * - a new content that another program is writing, as no reader may see half of it;
- * - a change that is conditional on a version, or of which a write was refused.
+ * - new content that another program is writing, because no reader may see half of it;
+ * - a change that is conditional on a version, or that is incomplete because a write was refused.
  *
  * Invariant 1: a patch is sent as soon as this module decides to publish it. If the patch had to wait for a publish in
  * flight, a program could start writing a new content into it meanwhile. So this module first awaits the publish in
@@ -31,31 +31,32 @@
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish_internal.h"
 
-/* The wait for one file. */
+/* The state of a flush's wait for the publish of one file. */
 struct unlock_flush_file {
     struct publish_waiter waiter;
     struct unlock_flush *flush;
     struct inode *inode; /* one reference */
-    bool publishes_next; /* the pending patch is next, once the publish in flight has ended */
+    bool publishes_next; /* publish the pending patch once the publish in flight has ended */
     struct unlock_flush_file *prev;
     struct unlock_flush_file *next;
 };
 
 /* ---- changes that stay unpublished ---- */
 
-/* True if the process is the lock's holder, its parent or its child. All processes that the mount cannot see count
- * as one. */
+/* True if the process is the lock holder, or the holder's parent or child. All processes that the mount cannot see (pid
+ * 0) are treated as the same process. */
 static bool is_relative(const struct process_family *holder, pid_t tgid)
 {
     return tgid == holder->tgid ||
            (tgid != 0 && (tgid == holder->parent || process_parent(tgid) == holder->tgid));
 }
 
-/* The writers of a file that may still write more. If there are several kinds, the highest value applies. */
+/* Classifies the writers of a file that may still write more. If the file has writers of several classes, the highest
+ * value applies. */
 enum writers {
     WRITERS_GONE,
     WRITERS_OTHER,
-    WRITERS_RELATIVE, /* the holder, its parent or its child */
+    WRITERS_RELATIVE, /* the lock holder, its parent or its child */
 };
 
 static enum writers writers_through(const struct handle *handle,
@@ -92,7 +93,7 @@ static bool is_of_others(const struct inode *inode, const struct process_family 
     return found == WRITERS_OTHER;
 }
 
-/* True if nothing is left of the old content, or there was none. */
+/* True if the pending patch replaces all of the old content, or if the file has never had content. */
 static bool is_new_content(const struct publish *publish)
 {
     return !patch_needs_base(&publish->pending.patch) || publish->inode->attr.version == 0;
@@ -118,8 +119,8 @@ static void file_free(struct unlock_flush_file *file)
     free(file);
 }
 
-/* Publishes the pending patch or, if a publish is in flight, only waits for that one (invariant 1). False: there is
- * nothing to wait for. */
+/* Publishes the pending patch. If a publish is already in flight, only waits for that publish. Returns false if there
+ * is nothing to wait for. */
 static bool file_publish(struct unlock_flush_file *file)
 {
     const struct publish *publish = file->inode->publish;
@@ -139,19 +140,22 @@ static void file_done(struct publish_waiter *waiter, enum err err)
     struct unlock_flush_file *file = (void *)waiter;
     struct unlock_flush *flush = file->flush;
     bool publishes_next = file->publishes_next;
-    (void)err;                    /* The writer gets the error. */
-    file->publishes_next = false; /* Writes from before the unlock are in flight now. */
+    (void)err; /* The writer gets the error. */
+    /* The pending patch is published only once, because it holds all remaining writes from before the unlock. */
+    file->publishes_next = false;
     if (!publishes_next || !file_publish(file)) {
         file_free(file);
         resume(flush);
     }
 }
 
-/* Waits for the inode's patch in flight; with `publishes`, also publishes and awaits the pending one. */
+/* Waits for the inode's patch that is in flight. If `publishes` is set, also publishes the pending patch and waits for
+ * it. */
 static void wait_for(struct unlock_flush *flush, struct inode *inode, bool publishes)
 {
     struct unlock_flush_file *file = calloc(1, sizeof *file);
-    CHECK(file != NULL); /* An early unlock would lose other programs' data. */
+    /* Abort rather than unlock too early, which would lose other programs' data. */
+    CHECK(file != NULL);
     *file = (struct unlock_flush_file){.waiter = {.done = file_done, .ignores_error = true},
                                        .flush = flush,
                                        .inode = inode,
@@ -205,7 +209,7 @@ static bool waits(const struct unlock_flush *flush)
     return flush->files != NULL || flush->pages.list != NULL;
 }
 
-/* Runs phases until one has to wait. True: all are done. */
+/* Runs phases until one has to wait. Returns true if all phases are done. */
 static bool run(struct unlock_flush *flush)
 {
     flush->runs = true;

@@ -19,10 +19,11 @@ enum unlock_flush_phase {
     PHASE_DONE
 };
 
-/* Embedded by the caller; lives until `done` or unlock_flush_cancel. */
+/* The caller embeds this struct and must keep it alive until `done` is called or until unlock_flush_cancel. */
 struct unlock_flush {
     void (*done)(struct unlock_flush *flush);
-    struct mount *mount; /* this and the following are private; NULL: not waiting */
+    /* This and the following fields are private. `mount` is NULL unless the flush is waiting. */
+    struct mount *mount;
     struct process_family holder;
     enum unlock_flush_phase phase;
     bool runs;
@@ -30,7 +31,7 @@ struct unlock_flush {
     struct unlock_flush_file *files; /* the publishes being awaited */
 };
 
-/* Starts the flush. False: it has already finished, and `done` will not be called. */
+/* Starts the flush. Returns false if the flush has finished at once; `done` is then not called. */
 bool unlock_flush_begin(struct unlock_flush *flush, struct mount *mount,
                         struct process_family holder);
 
@@ -38,5 +39,5 @@ bool unlock_flush_begin(struct unlock_flush *flush, struct mount *mount,
 bool unlock_flush_await_sent(struct unlock_flush *flush, struct mount *mount, struct inode *inode);
 void unlock_flush_cancel(struct unlock_flush *flush);
 
-/* Loop time of the last progress of the awaited publishes; 0: there are none. */
+/* Returns the loop time at which the awaited publishes last made progress, or 0 if the flush awaits none. */
 uint64_t unlock_flush_progress_ms(const struct unlock_flush *flush);

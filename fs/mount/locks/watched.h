@@ -12,16 +12,18 @@
 
 struct watched;
 
-/* Gets a callback when the process exits. Embedded by the caller; lives until `ended` or watched_leave. */
+/* Receives a callback when a process exits. The caller embeds this struct and must keep it alive until `ended` is
+ * called or until watched_leave. */
 struct watcher {
-    struct watched *process; /* NULL: not watching */
+    struct watched *process; /* NULL if not watching */
     struct watcher *previous;
     struct watcher *next;
-    void (*ended)(struct watcher *watcher); /* `process` is NULL by then. */
+    void (*ended)(struct watcher *watcher); /* `process` is already NULL when this is called. */
 };
 
-/* Watches this thread's process, its parent or its group leader, as `relative` selects. ERR_OK with watcher->process
- * NULL: that process cannot be identified. ERR_MEMORY; ERR_LIMIT: no descriptor is left. */
+/* Watches this thread's process, its parent or its group leader, as `relative` selects. If that process cannot be
+ * identified, returns ERR_OK and leaves watcher->process NULL. Fails with ERR_MEMORY, or with ERR_LIMIT if no file
+ * descriptor is available. */
 enum err watched_join(struct mount *mount, pid_t tid, enum process_relative relative,
                       struct watcher *watcher);
 

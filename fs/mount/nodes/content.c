@@ -17,14 +17,15 @@
 #include "common/logging.h"
 #include "fs/mount/nodes/removed.h"
 
-/* Limits restarts: a large file that changes constantly can never be read as one version. */
+/* Maximum number of restarts of a fetch. A large file that changes constantly could otherwise make the fetch restart
+ * forever. */
 #define RESTARTS_MAX 100u
 
 /* A read of one inode's data, in parts. */
 struct fetch {
     struct mount *mount;
     struct inode *inode;
-    struct content *content; /* one version; NULL: no part has come */
+    struct content *content; /* data of a single version; NULL until the first part arrives */
     uint64_t bytes;          /* received so far */
     unsigned restarts;       /* restarts because the file changed during the read */
     struct caller *caller;   /* identity used for the read; one reference, or NULL */
@@ -85,8 +86,8 @@ void content_drop(struct mount *mount, struct inode *inode)
     inode->content_number++;
 }
 
-/* Evicts contents down to the cache limit. Inodes in use are skipped, so that waiters find the content they waited for.
- * Removed files are skipped too, because they cannot be read again. */
+/* Evicts cached contents until the cache is within its limit. Inodes in use are skipped, so that waiters find the
+ * content they waited for. Removed files are skipped too, because their content cannot be fetched again. */
 static void drop_oldest(struct mount *mount)
 {
     struct inode *inode = NULL;
@@ -127,7 +128,8 @@ static void fetch_end(struct fetch *fetch, enum err err)
 {
     struct mount *mount = fetch->mount;
     struct inode *inode = fetch->inode;
-    /* `done` may cancel another waiter, or begin a new fetch of the same inode. */
+    /* Detach the fetch first, because a `done` callback may cancel another waiter or begin a new fetch of the same
+     * inode. */
     inode->fetch = NULL;
     while (fetch->waiters != NULL) {
         struct fetch_waiter *waiter = fetch->waiters;
@@ -154,7 +156,7 @@ static enum err fetch_append(struct fetch *fetch, const Wire__Answer *answer)
         content_unref(fetch->content);
         fetch->content = NULL;
         fetch->bytes = 0;
-        /* Discard this part too. */
+        /* The part just received is discarded too. */
         return ++fetch->restarts < RESTARTS_MAX ? ERR_OK : ERR_BUSY;
     }
     uint64_t rest = attr->data_bytes - fetch->bytes;
@@ -178,8 +180,8 @@ static enum err fetch_append(struct fetch *fetch, const Wire__Answer *answer)
 
 static enum err fetch_request_part(struct fetch *fetch);
 
-/* Handles denied access. Fails all waiters with the denied identity, and retries with the identity of the next waiter.
- * ERR_OK: the fetch continues. */
+/* Handles a fetch that was denied access. Fails all waiters that have the denied identity, and retries with the
+ * identity of the next waiter. Returns ERR_OK if the fetch continues. */
 static enum err fetch_as_next_waiter(struct fetch *fetch)
 {
     struct caller *refused = fetch->caller;
@@ -191,7 +193,8 @@ static enum err fetch_as_next_waiter(struct fetch *fetch)
         }
         content_fetch_cancel(waiter);
         waiter->done(waiter, ERR_ACCESS);
-        waiter = fetch->waiters; /* `done` may cancel others. */
+        /* Restart from the head, because `done` may cancel other waiters. */
+        waiter = fetch->waiters;
     }
     if (fetch->waiters == NULL) {
         return ERR_ACCESS;

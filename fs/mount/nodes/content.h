@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The cache of file contents. A content holds all data of one version and is shared by its readers.
+ * The cache of file contents. A struct content holds all data of one version of a file and is shared by its readers.
  *
- * The inode holds the newest committed version of its file; the option cache= bounds their total size. Readers keep the
- * version that they started with (files/version.h).
+ * Each inode holds the newest committed version of its file. The option cache= limits the total size of these
+ * versions. Readers keep the version that they started with (files/version.h).
  */
 #pragma once
 
@@ -12,21 +12,22 @@
 
 struct content {
     uint32_t refs;
-    uint64_t mzxid; /* the version: zxid of the change that made it; 0: not committed */
-    uint64_t hash;  /* hash of all data; 0: not calculated yet */
+    uint64_t mzxid; /* zxid of the change that wrote this data; 0 if not committed */
+    uint64_t hash;  /* hash of all data; 0 until it is calculated */
     size_t len;
     uint8_t data[];
 };
 
-/* Returns a content with one reference, or NULL without memory. If `data` is NULL, the caller fills it. */
+/* Returns a new content with one reference, or NULL if memory runs out. If `data` is NULL, the caller must fill in the
+ * bytes. */
 struct content *content_new(const void *data, size_t len, uint64_t mzxid);
 struct content *content_ref(struct content *content);
-void content_unref(struct content *content); /* NULL is fine */
+void content_unref(struct content *content); /* `content` may be NULL */
 
-/* A hash of the first `len` bytes; never 0. */
+/* Returns a hash of the first `len` bytes. The hash is never 0. */
 uint64_t content_hash(struct content *content, size_t len);
 
-/* The inode's content if, as far as this mount knows, it matches the tree; else NULL. */
+/* Returns the inode's cached content if, as far as this mount knows, it matches the tree. Otherwise returns NULL. */
 struct content *content_current(struct inode *inode);
 
 /* content_set installs the inode's content and takes over the caller's reference. content_drop releases it. */
@@ -34,13 +35,13 @@ void content_set(struct mount *mount, struct inode *inode, struct content *conte
 void content_drop(struct mount *mount, struct inode *inode);
 
 /* content_fetch reads the inode's data from the replica. All waiters for one inode share one read. `done` is called
- * from the loop, never from within content_fetch; on success inode->content is then set. The caller embeds the waiter,
- * which must live until `done` or content_fetch_cancel (which may be called repeatedly). If content_fetch returns an
- * error, `done` is not called. */
+ * from the event loop, never from within content_fetch. On success, inode->content is set by then. The caller embeds
+ * the waiter and must keep it alive until `done` is called or until content_fetch_cancel, which may be called
+ * repeatedly. If content_fetch returns an error, `done` is not called. */
 struct fetch_waiter {
     struct fetch_waiter *next;
-    struct fetch *fetch;   /* NULL: not waiting */
-    struct caller *caller; /* the reader; NULL: the mount itself */
+    struct fetch *fetch;   /* NULL if not waiting */
+    struct caller *caller; /* the reader, or NULL if the mount itself reads */
     void (*done)(struct fetch_waiter *waiter, enum err err);
 };
 enum err content_fetch(struct mount *mount, struct inode *inode, struct fetch_waiter *waiter);

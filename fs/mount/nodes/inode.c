@@ -128,7 +128,7 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
         kinodes_outdate(mount, inode);
     }
     if (inode_face(&inode->attr) != inode_face(attr) && inode_has_lookups(inode)) {
-        /* The node's name now leads to another nodeid, and its directory lists it with another type. */
+        /* The node's name now resolves to another nodeid, and the listing of its directory shows another file type. */
         order_epoch(mount);
         const struct inode *parent = inode_find(mount, attr->parent);
         if (parent != NULL && parent->nlookup[FACE_DIR] > 0) {
@@ -136,7 +136,8 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
         }
     }
     if (inode->attr.azxid < attr->azxid) {
-        /* The node may have been moved out of the scope of this host's key and back in. */
+        /* The node may have reappeared, if it was moved out of the subtree that this host's key can access and then
+         * back in. */
         inode->gone = false;
     }
     bool missed = mount->events_missing && inode->attr.azxid != attr->azxid;
@@ -184,7 +185,8 @@ bool inode_become(struct mount *mount, struct inode *inode, const Wire__Attr *at
     HASH_DEL(mount->inodes, inode);
     inode->ino = attr->ino;
     HASH_ADD(hh, mount->inodes, ino, sizeof inode->ino, inode);
-    CHECK(inode->hh.tbl != NULL); /* The table had room for the inode before. */
+    /* The add cannot fail, because the table held this inode just before. */
+    CHECK(inode->hh.tbl != NULL);
     inode->attr = *attr;
     inode->gone = false;
     inode->record->ino = attr->ino;

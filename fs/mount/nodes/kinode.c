@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Counts the kinodes of each file, chooses the one that a name leads to, and invalidates them.
+ * Counts the kernel inodes (kinodes) of each file, chooses the kinode that a name resolves to, and invalidates kinodes.
  *
  * Invariant 1: inode->nlookup[FACE_FILE] counts the lookups of all kinodes. Each additional kinode also has its own
- * count. The count of slot 0 is the difference.
- * Invariant 2: names that the kernel has cached lead to inode->named, and that kinode is current.
+ * count. The count of slot 0 is the total minus the counts of the additional kinodes.
+ * Invariant 2: names that the kernel has cached resolve to inode->named, and that kinode is current.
  * Invariant 3: a kinode with a version is invalidated only if the kernel has cached its attributes (files/version.c,
  * invariant 3).
  */
@@ -24,7 +24,8 @@
 
 #define TEMPORARY_BIT (1ull << 62)
 
-/* A kinode stays reserved this long, which covers the time between the LOOKUP and the OPEN of one open(2) on a busy machine. */
+/* How long a kinode stays reserved. This covers the time between the LOOKUP and the OPEN of one open(2), even on a busy
+ * machine. */
 #define RESERVED_MS 1000u
 
 /* The fields of handover_node.nlookup in the record of an additional kinode. */
@@ -85,7 +86,7 @@ uint64_t kinode_ino(const struct mount *mount, uint64_t nodeid)
 
 /* ---- the kinodes of a file ---- */
 
-/* NULL: no memory. */
+/* Returns NULL if memory runs out. */
 static struct kinode *kinode_new(struct inode *inode, struct handover_node *record)
 {
     struct kinode *kinode = calloc(1, sizeof *kinode);
@@ -103,7 +104,7 @@ static struct kinode *kinode_new(struct inode *inode, struct handover_node *reco
     return kinode;
 }
 
-/* Adds an additional kinode with a new record in the handover. NULL: no memory. */
+/* Adds another kinode and creates its record in the handover memory. Returns NULL if memory runs out. */
 static struct kinode *kinode_new_with_record(struct mount *mount, struct inode *inode,
                                              uint64_t nodeid)
 {
@@ -170,7 +171,7 @@ bool kinode_suits(const struct mount *mount, const struct kinode *kinode, enum p
     return kinode_is_current(kinode);
 }
 
-/* The kinode through which programs write the file by its name, or NULL. */
+/* Returns the kinode that writers have opened by name, or NULL if there is none. */
 static struct kinode *kinode_of_writers(struct inode *inode)
 {
     struct kinode *kinode = &inode->kinode;
@@ -228,7 +229,7 @@ static bool is_old_version_polled(const struct inode *inode)
 
 bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode)
 {
-    if (inode->attr.links > 1) { /* A lookup updates only one of the names. */
+    if (inode->attr.links > 1) { /* A lookup updates only one of the hard links. */
         kinode_drop_other_names(mount, inode, kinode);
     }
     const struct kinode *writers = kinode_of_writers(inode);
@@ -285,7 +286,8 @@ void kinode_add_lookup(struct inode *inode, struct kinode *kinode)
 void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kinode, uint64_t count)
 {
     uint64_t nlookup = nlookup_of(inode, kinode);
-    /* A killed process, or one of an older release, may have handed over too small a count. */
+    /* The count inherited from the previous process may be too small, if that process was killed or was of an older
+     * release. */
     count = MIN(count, nlookup);
     if (kinode != &inode->kinode) {
         kinode->record->nlookup[RECORD_NLOOKUP] -= count;

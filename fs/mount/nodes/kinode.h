@@ -41,14 +41,15 @@ enum version_state {
     VERSION_NONE,      /* the kinode has no reader that keeps a version */
     VERSION_CURRENT,   /* the version is the newest content */
     VERSION_UNCHECKED, /* the file has changed, and has not been compared with the version yet */
-    VERSION_OLD,       /* the file no longer begins with the version */
+    VERSION_OLD,       /* the version is no longer a prefix of the file */
 };
 
 struct version {
     enum version_state state;
-    struct content *content; /* one reference; NULL: lost with the previous process */
-    /* The size that stat reports. It stays below content->len while the kernel still caches the file's previous last
-     * page. */
+    /* One reference, or NULL if the content was lost with the previous mount process. */
+    struct content *content;
+    /* The size that stat reports. After the file has grown, this stays below content->len as long as the kernel still
+     * caches the old last page. */
     uint64_t bytes;
     int64_t mtime_ns;
     int64_t ctime_ns;
@@ -60,7 +61,7 @@ struct kinode {
     uint64_t nodeid;
     struct handover_node *record; /* slot 0 shares the inode's record */
     uint32_t opens;
-    uint32_t readers; /* the opens that keep the version */
+    uint32_t readers; /* number of opens that read the version */
     uint32_t pollers; /* the readers with O_NONBLOCK (files/version.h) */
     uint32_t writers;
     struct version version;
@@ -76,26 +77,28 @@ struct kinode {
 /* Returns a nodeid for a file without a name. Nodeids are never reused, not even by the next process. */
 uint64_t kinode_temporary_nodeid(struct mount *mount);
 bool kinode_is_temporary(uint64_t nodeid);
-/* The ino of the node that a nodeid of the tree belongs to. */
+/* Returns the ino of the node that `nodeid` refers to. The nodeid must be one of the tree. */
 uint64_t kinode_ino(const struct mount *mount, uint64_t nodeid);
 
 /* ---- the kinodes of a file ---- */
 
-/* NULL: the file has no such kinode. */
+/* Returns NULL if the file has no such kinode. */
 struct kinode *kinode_find(struct inode *inode, uint64_t nodeid);
-/* Finds or adds the kinode. NULL: no memory. */
+/* Finds or adds the kinode. Returns NULL if memory runs out. */
 struct kinode *kinode_add(struct mount *mount, struct inode *inode, uint64_t nodeid);
 
 /* True if a program can use the kinode for this purpose without disturbing other programs. */
 bool kinode_suits(const struct mount *mount, const struct kinode *kinode, enum purpose purpose);
-/* Returns a kinode that suits the purpose, a new one if necessary. Falls back to slot 0 without memory. */
+/* Returns a kinode that suits the purpose, creating one if necessary. Falls back to slot 0 if memory runs out. */
 struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purpose purpose);
-/* Call before answering a lookup with this kinode. False: the kernel must not cache that name. */
+/* Call before answering a lookup with this kinode. Returns false if the kernel must not cache the name. */
 bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode);
-/* Makes the kernel look up the names of the file again, unless they lead to `kinode`, which may be NULL. */
+/* Makes the kernel look up the names of the file again, unless they already resolve to `kinode`. `kinode` may be
+ * NULL. */
 void kinode_drop_other_names(struct mount *mount, struct inode *inode, const struct kinode *kinode);
 
-/* Raise the kernel's lookup count by one, or lower it by `count`. kinode_forget may free the kinode. */
+/* kinode_add_lookup raises the kernel's lookup count by one. kinode_forget lowers it by `count`, and may free the
+ * kinode. */
 void kinode_add_lookup(struct inode *inode, struct kinode *kinode);
 void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kinode, uint64_t count);
 bool kinode_has_lookups(const struct inode *inode, const struct kinode *kinode);
@@ -109,12 +112,13 @@ bool kinode_is_current(const struct kinode *kinode);
 
 /* Call when the data of the file has changed. Readers keep their versions, but new lookups get another kinode. */
 void kinodes_outdate(struct mount *mount, struct inode *inode);
-/* Like kinodes_outdate, for an unpublished write of this host. All kinodes show the write when this returns. */
+/* Like kinodes_outdate, but for an unpublished write made on this host. When the function returns, all kinodes show the
+ * write. */
 void kinodes_note_write(struct mount *mount, struct inode *inode);
 
 /* Invalidates the attributes of all kinodes. */
 void kinodes_invalidate_attr(struct mount *mount, struct inode *inode);
-/* Invalidates the attributes and pages of the kinodes without a version. */
+/* Invalidates the attributes and pages of those kinodes that keep no version. */
 void kinodes_invalidate_pages(struct mount *mount, struct inode *inode);
 /* True if an invalidation of any kinode of the file is pending. */
 bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode *inode);
@@ -124,11 +128,12 @@ bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode
 /* Frees the additional kinodes and the versions. */
 void kinodes_done(struct mount *mount, struct inode *inode);
 
-/* Call before a file without a name becomes the node `ino`. Its kinode becomes an additional one. ERR_MEMORY. */
+/* Call before an unnamed file becomes the node `ino`. The file's kinode becomes an additional kinode of that node.
+ * Fails with ERR_MEMORY. */
 enum err kinodes_renumber(struct mount *mount, struct inode *inode, uint64_t ino);
 
-/* True if the record is that of an additional kinode. Its file is kinode_record_ino(). */
+/* True if the record belongs to an additional kinode. kinode_record_ino returns the ino of that kinode's file. */
 bool kinode_is_record(const struct handover_node *record);
 uint64_t kinode_record_ino(const struct handover_node *record);
-/* Takes over an additional kinode from the previous process. ERR_MEMORY. */
+/* Takes over an additional kinode from the previous process. Fails with ERR_MEMORY. */
 enum err kinode_adopt(struct mount *mount, struct inode *inode, struct handover_node *record);

@@ -132,7 +132,7 @@ bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_in
         *out_index = 0;
         return listing->count > 0 || listing->end;
     }
-    /* Cookies ascend; among equal cookies the last entry counts. */
+    /* The cookies are in ascending order. If several entries have the same cookie, the search finds the last one. */
     size_t low = 0;
     size_t high = listing->count;
     while (low < high) {

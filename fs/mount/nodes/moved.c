@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Detects recent moves of a node or its ancestors. The kernel references all directories on the path to an open file,
- * so their changes are known too.
+ * so the mount receives events for those directories too.
  */
 #include "fs/mount/nodes/moved.h"
 
-/* Within this time the kernel resolves a path and learns of a changed name, even on a busy machine. */
+/* Even on a busy machine, the kernel is assumed to resolve a path and to learn of a changed name within this time. */
 #define LATELY_MS 1000u
 
-/* The event of a rename that preceded an open arrives within this time. A rename after the open is harmless: a lock on
- * the file still excludes programs that open it by its new name. */
+/* If a rename precedes an open, its event is assumed to arrive within this time. A rename after the open is harmless,
+ * because a lock on the file still excludes programs that open the file by its new name. */
 #define EVENT_DELAY_MS 10000u
 
 void moved_note(const struct mount *mount, struct inode *inode)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Names that other hosts have recently removed or renamed. The kernel may still have resolved such a name for a
- * program. That program's writes would be lost, and its lock would exclude nobody.
+ * Tracks names that other hosts have recently removed or renamed. The kernel may have resolved such a name for a
+ * program before it learned of the change. That program's writes would be lost, and its lock would exclude nobody.
  */
 #pragma once
 
@@ -10,15 +10,15 @@
 /* Call when another host has renamed or removed the node, or removed one of its hard links. */
 void moved_note(const struct mount *mount, struct inode *inode);
 
-/* True if the file may just have been looked up through a name or directory that it has lost. */
+/* True if the file or an ancestor was renamed or removed so recently that a lookup may still have used the old path. */
 bool moved_lately(struct mount *mount, struct inode *inode);
 
-/* Like moved_lately, but ignores the directories above the node. */
+/* Like moved_lately, but checks only the node itself and not its ancestors. */
 bool moved_itself_lately(const struct mount *mount, const struct inode *inode);
 
 /* True if a directory above the node was recently moved twice in quick succession. */
 bool moved_often_above(struct mount *mount, struct inode *inode);
-/* True if the mount learned after an open that the file or a directory above it had moved, possibly before the open.
- * The open happened at `opened_mark` (mount->change_count) and `opened_ms` (loop time). */
+/* True if the file or one of its ancestors may have been moved before an open, although the mount learned of the move
+ * only after the open. The open happened at `opened_mark` (mount->change_count) and `opened_ms` (loop time). */
 bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened_mark,
                        uint64_t opened_ms);

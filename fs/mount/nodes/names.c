@@ -14,7 +14,7 @@
 #include "common/check.h"
 #include "common/limits.h"
 
-/* Stands for the ino of a name that has changed, in a directory whose other names are all known. */
+/* A placeholder for the ino of a name that has changed. Used in a directory whose other names are all known. */
 #define CHANGED (NAMES_NO_NODE - 1)
 
 struct name_key {
@@ -31,7 +31,7 @@ struct known_name {
 struct names {
     struct known_name *table;
     uint64_t numbers; /* the last names_number assigned */
-    uint64_t evicted; /* the highest names_number of an evicted name */
+    uint64_t evicted; /* highest names_number among the evicted names */
 };
 
 static size_t key_set(struct name_key *key, const struct inode *dir, const void *name, size_t len)
@@ -105,12 +105,12 @@ bool names_find(const struct mount *mount, const struct inode *dir, const void *
     return is_known;
 }
 
-/* has_all_names stays true if the name is cached. That is the case for changes of this host, because the kernel looks
- * a name up before it changes it. */
+/* dir->has_all_names stays true if the name was cached. The name is always cached for a change made on this host,
+ * because the kernel looks up a name before it changes it. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);
-    /* A long name also has a short form, which the mount cannot derive. */
+    /* A long name can also be looked up by a shortened form, which the mount cannot compute. */
     dir->has_all_names = dir->has_all_names && known != NULL && len <= SHORT_NAME_BYTES_MAX;
     if (dir->has_all_names) {
         known->ino = CHANGED;

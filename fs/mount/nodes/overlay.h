@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Directories of the tree that are layers of an overlay filesystem.
+ * Tracks the directories of the tree that are layers of an overlay filesystem.
  *
- * An overlay never drops the names that it has looked up, and returns ESTALE for ever if one becomes invalid or leads
- * to another kinode. So a mount with a layer never invalidates all names at once (an "epoch"), and each file below a
- * layer has only one kinode.
+ * An overlay never drops the names that it has looked up. It returns ESTALE forever if such a name becomes invalid or
+ * resolves to another kernel inode. So a mount that contains a layer never invalidates all names at once (an "epoch"),
+ * and each file below a layer has only one kernel inode.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lists directories ahead of lookups, and keeps their children known for a while. The promises that come with each page
- * cover its names and attributes, as for any listing.
+ * Lists directories in anticipation of lookups, and keeps their children cached for a while. As with any listing, the
+ * replica promises to report changes to the names and attributes on each page.
  */
 #include "fs/mount/nodes/prefetch.h"
 
@@ -26,7 +26,8 @@
 #define KEEP_MS 10000u
 #define TICK_MS 1000u
 
-/* Limit for the children of all prefetches. With more, the name cache would evict their names again. */
+/* Limit on the total number of children in all prefetches. With more, the name cache would evict the prefetched
+ * names. */
 #define CHILDREN_MAX (NAMES_KNOWN_MAX / 4u * 3u)
 
 struct prefetch {
@@ -36,7 +37,7 @@ struct prefetch {
     struct inode *dir;      /* one reference */
     struct buffer children; /* struct inode *, one reference each */
     uint64_t cookie;
-    uint64_t until_ms; /* 0: a page is in flight */
+    uint64_t until_ms; /* when the prefetch expires; 0 while a page is being fetched */
 };
 
 static void prefetch_free(struct prefetch *prefetch)
@@ -107,7 +108,7 @@ static void request_page(struct prefetch *prefetch)
     prefetch->until_ms = is_sent ? 0 : uv_now(mount->loop) + KEEP_MS;
 }
 
-/* Frees the oldest completed prefetches until `children` more fit. */
+/* Frees the oldest completed prefetches until there is room for `children` more children. */
 static void make_room(struct mount *mount, uint64_t children)
 {
     struct prefetch *prefetch = NULL;

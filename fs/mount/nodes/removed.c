@@ -15,7 +15,7 @@
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/content.h"
 
-/* Within this time the kernel forgets a removed file that is not in use. */
+/* The kernel is assumed to forget a removed file within this time, unless the file is in use. */
 #define PAUSE_MS 1000u
 
 /* A removed file that may still be in use. */
@@ -48,7 +48,8 @@ static void copied(struct fetch_waiter *waiter, enum err err)
     } /* Otherwise no replica was reachable: retry at the next tick. */
 }
 
-/* True if nothing is left to copy: the kernel has forgotten the file, or its data is here or has expired. */
+/* True if nothing is left to copy. That is the case if the kernel has forgotten the file, if the mount already has its
+ * data, or if the replica no longer keeps the data. */
 static bool is_finished(const struct removed *removed, uint64_t now_ms)
 {
     const struct inode *inode = removed->inode;
@@ -79,8 +80,8 @@ static void on_timer(void *arg)
     }
 }
 
-/* Invalidates the file's name. Before Linux 6.16 the mount invalidates no other names, and the stale dentry would keep
- * the inode in the kernel. */
+/* Invalidates the name of a removed file, because the stale dentry would keep the inode in the kernel. This is needed
+ * only before Linux 6.16, where the mount does not otherwise invalidate names. */
 static void forget_name(const struct mount *mount, const struct inode *inode)
 {
     if (mount->inval != NULL && !mount->names_promised && inode->name != NULL) {

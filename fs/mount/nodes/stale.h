@@ -6,7 +6,8 @@
 
 #include "fs/mount/nodes/inode.h"
 
-/* Invalidates the attributes, and the data unless `attr_only`, of each face that the kernel references. */
+/* Invalidates the attributes of the inode, and also its data unless `attr_only` is set. Applies to the file and to the
+ * directory form of the inode, as far as the kernel references them. */
 void stale_inode(struct mount *mount, struct inode *inode, bool attr_only);
 
 /* Invalidates everything about the inode. Call when an answer shows that changes were missed. */
@@ -15,13 +16,15 @@ void stale_all(struct mount *mount, struct inode *inode);
 /* Drops the listing of a directory in which names have changed. */
 void stale_names(struct mount *mount, struct inode *dir);
 
-/* Forgets one name that an operation of this host has changed. The kernel already knows. */
+/* Forgets one name that an operation of this host has changed. The kernel needs no invalidation, because it requested
+ * the change. */
 void stale_name(struct mount *mount, struct inode *dir, const char *name, size_t len);
 
 /* Invalidates DATA_NAME in a node shown as a directory. Call when the node's data, as this host sees it, has become
  * empty or non-empty. */
 void stale_data_name(struct mount *mount, struct inode *inode);
 
-/* Call after this host has changed an inode through `face`. Invalidates the other face, and DATA_NAME if the data has
- * become empty or non-empty (`had_data`: the state before). */
+/* Call after this host has changed an inode through `face` (as a file or as a directory). Invalidates the other face.
+ * Also invalidates DATA_NAME if the data has become empty or non-empty. `had_data` is true if the node had data before
+ * the change. */
 void stale_other_face(struct mount *mount, struct inode *inode, enum face face, bool had_data);

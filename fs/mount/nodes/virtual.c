@@ -11,13 +11,13 @@
 #include "common/acl.h"
 #include "common/word.h"
 
-/* The facts that values are made from. */
+/* The data from which the values of virtual attributes are computed. */
 struct source {
     const Wire__Attr *attr;
     const Wire__Answer *asked; /* the replica's answer; NULL for values that follow from `attr` */
 };
 
-/* Appends one value. ERR_XATTR_NONE: this node has none. */
+/* Appends the value of one attribute. Fails with ERR_XATTR_NONE if this node lacks the attribute. */
 typedef enum err value_fn(struct source node, struct buffer *out);
 
 static enum err write_number(uint64_t number, struct buffer *out)
@@ -49,8 +49,8 @@ static enum err value_kind(struct source node, struct buffer *out)
     return buffer_printf(out, "%s", word_of_kind(node.attr->kind));
 }
 
-/* For a directory, the policy for nodes created in it. Container and TTL nodes, which remove themselves, report that
- * instead. */
+/* Writes the node's lifetime. For a directory, this is the lifetime of the nodes created in it. Container and TTL nodes
+ * remove themselves, and report "container" or "ttl" instead. */
 static enum err value_lifetime(struct source node, struct buffer *out)
 {
     const Wire__Attr *attr = node.attr;
@@ -88,7 +88,7 @@ static enum err value_writer(struct source node, struct buffer *out)
     return err == ERR_OK ? buffer_append(out, asked->writer.data, asked->writer.len) : err;
 }
 
-/* The root has no name. */
+/* The root has no name, so it lacks this attribute. */
 static enum err value_name(struct source node, struct buffer *out)
 {
     return write_text(node.asked->whole_name, out);
@@ -124,7 +124,7 @@ static enum err write_usage(const char *what, uint64_t used, uint64_t limit, str
     return buffer_printf(out, "%s %" PRIu64 " %" PRIu64 "\n", what, used, limit);
 }
 
-/* Usage and limits of the nearest quota, at this directory or above it. */
+/* Writes the usage and the limits of the nearest quota, which is set on this directory or on an ancestor. */
 static enum err value_quota(struct source node, struct buffer *out)
 {
     const Wire__Quota *quota = node.asked->quota;
@@ -135,8 +135,8 @@ static enum err value_quota(struct source node, struct buffer *out)
     return err != ERR_OK ? err : write_usage("bytes", quota->bytes, quota->bytes_max, out);
 }
 
-/* The fence of the current lock. A directory or an ephemeral node can itself serve as a lock, so without a lock its
- * fence is the zxid of its creation. */
+/* Writes the fence of the lock that is currently held. A directory or an ephemeral node can itself serve as a lock. So
+ * if no lock is held, the fence of such a node is the zxid of its creation. */
 static enum err value_fence(struct source node, struct buffer *out)
 {
     if (node.asked->fence != 0) {
@@ -149,8 +149,8 @@ static enum err value_fence(struct source node, struct buffer *out)
 static const struct virtual_value {
     const char *name; /* after "user.znode." */
     value_fn *write;
-    bool is_asked; /* must be requested from the replica */
-    bool is_lines; /* may have several lines, so `user.znode` omits it */
+    bool is_asked; /* the value must be fetched from the replica */
+    bool is_lines; /* the value may have several lines, so `user.znode` omits it */
 } values[] = {
     {"name", value_name, true, true},
     {"kind", value_kind, false, false},

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The attributes `user.znode` and `user.znode.*`: a node's metadata as text. They are readable by name but never
- * listed, so that cp -a, tar and rsync do not copy them. Pure.
+ * The attributes `user.znode` and `user.znode.*`, which show a node's metadata as text. They are readable by name but
+ * never listed, so that cp -a, tar and rsync do not copy them. This module does no I/O.
  */
 #pragma once
 
@@ -24,10 +24,11 @@ bool virtual_is_name(const char *name);
 /* True if this attribute exists for at least some nodes. */
 bool virtual_is_known(const char *name);
 
-/* True if the value must be requested from the replica; otherwise it follows from the node's attributes. */
+/* True if the value must be requested from the replica. Other values are derived from the node's attributes. */
 bool virtual_needs_replica(const char *name);
 
-/* Appends the value of a known name. `asked`: the answer of an XattrsRead, NULL unless needed.
- * ERR_XATTR_NONE: this node has none; ERR_MEMORY. */
+/* Appends the value of the virtual attribute `name`, which must be a known name. `asked` is the answer to an
+ * XattrsRead, or NULL if the attribute does not need one. Fails with ERR_XATTR_NONE if this node lacks the attribute,
+ * or with ERR_MEMORY. */
 enum err virtual_write(const char *name, const Wire__Attr *attr, const Wire__Answer *asked,
                        struct buffer *out);

@@ -32,8 +32,8 @@
 static void on_init(void *userdata, struct fuse_conn_info *conn)
 {
     const struct mount *mount = userdata;
-    /* FUSE_CAP_POSIX_ACL makes the kernel always check modes. So it stays off with show_mode, whose substitute modes
-     * must not be checked. */
+    /* FUSE_CAP_POSIX_ACL makes the kernel always check modes. So the flag stays off with the option show_mode, whose
+     * substitute modes must not be checked. */
     const bool has_acls = mount->options->default_permissions && !mount->options->show_mode;
     const unsigned wanted =
         FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_CACHE_SYMLINKS |
@@ -70,7 +70,7 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 
 #define OF_OWN(op) (own_operations(nodeid)->op != NULL ? own_operations(nodeid)->op : own_files.op)
 
-/* An operation on `nodeid`. */
+/* Chooses the handler for an operation on `nodeid`. */
 #define BY_NODE(op)                                                           \
     (view_has(nodeid)                                    ? view_operations.op \
      : inode_is_own(nodeid)                              ? OF_OWN(op)         \
@@ -78,8 +78,8 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
      : ops_unnamed.op != NULL && is_unnamed(req, nodeid) ? ops_unnamed.op     \
                                                          : ops_##op)
 
-/* An operation on a name in `parent`. Replay workers are checked before the mount's own files, because workers also use
- * names in that folder. */
+/* Dispatches an operation on a name in `parent`. The test for replay workers precedes the test for the mount's own
+ * files, because workers also use names in the directory of those files. */
 #define BY_NAME(op)                              \
     (view_has(parent)       ? view_operations.op \
      : IS_FOR_WORKER(op)    ? ops_replayer.op    \
@@ -90,7 +90,8 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 #define BY_NODE_REFUSAL (view_has(nodeid) ? EROFS : EPERM)
 #define BY_NAME_REFUSAL (view_has(parent) ? EROFS : EPERM)
 
-/* A read-only mount refuses operations that change the tree. A replay changes nothing. */
+/* A read-only mount refuses operations that change the tree. The operations of a replay worker are allowed, because
+ * they change nothing. */
 #define READS   true
 #define CHANGES (is_worker(req) || ops_may_change(req))
 
@@ -165,8 +166,8 @@ static void on_create_or_tmpfile(fuse_req_t req, fuse_ino_t parent, const char *
     }
 }
 
-/* OWN_NAME is not part of the tree. In the root it is the folder of the mount's own files, and each replay worker
- * identifies itself by looking up a name there. In any other directory it leads only to the view of the past. */
+/* OWN_NAME is not part of the tree. In the root it is the directory of the mount's own files, and each replay worker
+ * identifies itself by looking up a name there. In any other directory OWN_NAME contains only the view of the past. */
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     bool is_folder = strcmp(name, OWN_NAME) == 0;

@@ -13,5 +13,6 @@ struct mount;
 /* The operations for libfuse. userdata is the struct mount. */
 extern const struct fuse_lowlevel_ops dispatch_table;
 
-/* The birth time of the node with this nodeid; 0: unknown. libfuse has no operation that reports it. */
+/* Returns the birth time of the node with this nodeid, or 0 if it is unknown. This is not in the table, because libfuse
+ * has no operation that reports a birth time. */
 int64_t dispatch_birth_ns(struct mount *mount, uint64_t nodeid);

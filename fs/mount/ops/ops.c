@@ -15,7 +15,8 @@
 #include "fs/mount/tasks/retry.h"
 #include "fs/mount/view/view_node.h"
 
-/* The interval between queries of the feature level: replicas may be upgraded while the mount runs. */
+/* Interval between queries of the feature level. The query is repeated because replicas may be upgraded while the mount
+ * runs. */
 #define LEVEL_MS 1000u
 
 struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)
@@ -23,7 +24,8 @@ struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)
     enum face face = FACE_FILE;
     struct inode *inode = inode_of_nodeid(task_mount(req), nodeid, &face);
     if (view_has(nodeid)) {
-        (void)fuse_reply_err(req, EROFS); /* the second node of a link or rename */
+        /* A node of the view gets here as the second node of a link or rename. */
+        (void)fuse_reply_err(req, EROFS);
     } else if (inode == NULL) {
         (void)fuse_reply_err(req, inode_is_own(nodeid) ? EPERM : ESTALE);
     }
@@ -108,7 +110,7 @@ void *ops_name_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, 
 {
     struct inode *parent = ops_name_fits(req, name) ? ops_inode(req, parent_nodeid, NULL) : NULL;
     if (parent != NULL && parent->gone) {
-        /* As on a local disk, for a program that is still in the removed directory. */
+        /* The directory has been removed. A program that is still inside it gets ENOENT, as on a local disk. */
         (void)fuse_reply_err(req, ENOENT);
         return NULL;
     }
@@ -155,7 +157,7 @@ static double learn_name(struct named_task *named)
     struct mount *mount = named->task.mount;
     struct inode *inode = named->task.inode;
     const struct inode *parent = named->parent;
-    /* While the answer waited, the name may have changed again. */
+    /* The name may have changed again while the reply was waiting for invalidations. */
     bool fresh = parent->promised && parent->names_mark <= named->task.mark;
     if (fresh && !named->is_data) {
         names_learn(mount, named->parent, named->name, named->name_len,

@@ -18,7 +18,7 @@
 #include "fs/mount/replay/replayer.h"
 #include "fs/mount/tasks/task.h"
 
-/* The operations that differ for a file without a name, and for a replay worker. */
+/* The handlers that replace the normal ones for a file without a name, and for a replay worker. */
 extern const struct fuse_lowlevel_ops ops_unnamed;
 extern const struct fuse_lowlevel_ops ops_replayer;
 
@@ -49,20 +49,22 @@ static inline pid_t ops_tid(const struct task *task)
     return fuse_req_ctx(task->req)->pid;
 }
 
-/* Updates the known inodes from an answer, which may be NULL. Returns the inode of its main node, or NULL. */
+/* Updates the cached inodes from an answer, which may be NULL. Returns the inode of the main node in the answer, or
+ * NULL. */
 struct inode *ops_take_answer(const struct task *task, const Wire__Answer *answer);
 
-/* Fails the task with `err`, or calls `reply` if that is ERR_OK. Both keep the order of answers (order.h). */
+/* Fails the task with `err`, or calls `reply` if `err` is ERR_OK. Either way, the reply waits for the invalidations
+ * that must precede it (order.h). */
 void ops_finish(struct task *task, enum err err, void (*reply)(struct task *task));
 
-/* True if the ensemble is known to have this feature level. Otherwise asks again, at most once a second, because the
- * replicas may have been upgraded. */
+/* True if the ensemble is known to have this feature level. Otherwise returns false and requests the level again, at
+ * most once a second, because the replicas may have been upgraded. */
 bool ops_has_level(struct mount *mount, uint32_t level);
-/* Stores the feature level of a status answer in `arg`, the mount. */
+/* Stores the feature level from a status answer in the mount, which is passed as `arg`. */
 void ops_take_level(void *arg, enum err err, const Wire__Answer *answer);
 
-/* Returns the inode of a request. NULL: the request was answered with ESTALE (unknown nodeid), EPERM (one of the
- * mount's own files) or EROFS (a node of the past). */
+/* Returns the inode of a request. On failure, replies and returns NULL. The reply is ESTALE for an unknown nodeid,
+ * EPERM for one of the mount's own files, and EROFS for a node in the view of the past. */
 struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face);
 
 /* Answers LOOKUP, MKDIR, MKNOD or SYMLINK with the entry of task->inode, and raises its lookup count. Ends the task,
@@ -72,33 +74,35 @@ void ops_reply_entry(struct task *task);
 /* Fills in the entry of task.inode for this nodeid, and raises its lookup count. */
 void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry_param *out);
 
-/* The nodeid that a name of this face leads to. */
+/* Returns the nodeid that a name of the inode resolves to, as a file or as a directory according to `face`. */
 uint64_t ops_nodeid_of_name(struct mount *mount, struct inode *inode, enum face face,
                             enum purpose purpose);
-/* Fills in nodeid and attributes of an entry, and raises its lookup count. False: the name must not be cached. */
+/* Fills in the nodeid and the attributes of an entry, and raises its lookup count. Returns false if the kernel must not
+ * cache the name. */
 bool ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
                          struct fuse_entry_param *out);
 
-/* Call after a local operation has changed the file through one kinode. Makes the other kinodes show the change and
- * report it to their watchers. */
+/* Call after a local operation has changed the file through one of its kernel inodes. Makes the file's other kernel
+ * inodes show the change and report it to their watchers. */
 void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
                               uint64_t nodeid);
 
 /* Call after a local operation has changed which node a name refers to. */
 void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len);
 
-/* True if the name is not too long. Otherwise answers ENAMETOOLONG. */
+/* Returns true if the name is not too long. Otherwise replies with ENAMETOOLONG and returns false. */
 bool ops_name_fits(fuse_req_t req, const char *name);
 
-/* True if the name is not reserved (`.znode-data`, `.quorumfs`). Otherwise answers EINVAL. */
+/* Returns true if the name is not reserved (`.znode-data`, `.quorumfs`). Otherwise replies with EINVAL and returns
+ * false. */
 bool ops_name_is_free(fuse_req_t req, const char *name);
 
-/* True if the mount may change the tree. Otherwise answers EROFS. */
+/* Returns true if the mount may change the tree. Otherwise replies with EROFS and returns false. */
 bool ops_may_change(fuse_req_t req);
 
-/* Creates the task for a request about a name in a directory, in a struct of `bytes` that begins with a struct
- * named_task. NULL: the request has been answered. A caller that replaces `ended` must call ops_name_ended from its
- * own callback. */
+/* Creates the task for a request about a name in a directory. Allocates `bytes` bytes for a struct that begins with a
+ * struct named_task. Returns NULL if it has already replied to the request. A caller that replaces `ended` must call
+ * ops_name_ended from its own callback. */
 void *ops_name_task(fuse_req_t req, fuse_ino_t parent, const char *name, size_t bytes);
 void ops_name_ended(struct task *task);
 
@@ -147,13 +151,13 @@ bool ops_data_is_name(const char *name);
 void ops_data_lookup(fuse_req_t req, fuse_ino_t parent);
 void ops_data_create(fuse_req_t req, fuse_ino_t parent, struct fuse_file_info *fi);
 void ops_data_unlink(fuse_req_t req, fuse_ino_t parent);
-/* A rename from or to DATA_NAME. */
+/* Handles a rename from or to DATA_NAME. */
 void ops_data_rename(struct rename_task *rename);
 
 /* ops_read.c */
 void ops_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
               struct fuse_file_info *fi);
-/* Handles GETATTR of a kinode whose version is not current. */
+/* Handles GETATTR for a kernel inode that shows an old version of the file. */
 void ops_version_getattr(fuse_req_t req, struct inode *inode, uint64_t nodeid,
                          const struct fuse_file_info *fi);
 
@@ -165,7 +169,8 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, of
 void ops_copy_file_range(fuse_req_t req, fuse_ino_t nodeid_from, off_t offset_from,
                          struct fuse_file_info *fi_from, fuse_ino_t nodeid_to, off_t offset_to,
                          struct fuse_file_info *fi_to, size_t len, int flags);
-/* Records the author and the lock of a change through an open file. `kills_privilege` clears suid and sgid. */
+/* Records who made a change through an open file, and under which lock. If `kills_privilege` is set, the change clears
+ * suid and sgid. */
 void ops_note_change(fuse_req_t req, struct handle *handle, bool kills_privilege);
 
 /* ops_close.c */
@@ -181,7 +186,7 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 /* Fetches the content that a program must see when it opens task->inode with task->fi. */
 void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err err));
 enum purpose ops_open_purpose(const struct task *task);
-/* Creates the open file and stores its handle in task->fi. Errors: ERR_MEMORY and the errors of a truncate. */
+/* Creates the open file and stores its handle in task->fi. Fails with ERR_MEMORY or with any error of a truncation. */
 enum err ops_file_open(struct task *task, bool created);
 
 /* ops_lock.c */
@@ -197,17 +202,18 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const cha
                   size_t size, int flags);
 void ops_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name);
 
-/* ops_replay.c: LOOKUP by a replay worker. False: nothing was answered, and the normal lookup applies. */
+/* ops_replay.c: handles a LOOKUP by a replay worker. Returns false if it has not replied, in which case the normal
+ * lookup must run. */
 bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 
 /* ops_attr.c */
 void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                  struct fuse_file_info *fi);
-/* Tries to defer the rights that the caller sets. True: they will be published with the file's content
- * (rights.h). */
+/* Tries to defer a change of owner or mode. Returns true if the change will be published together with the file's
+ * content (rights.h). */
 bool ops_rights_wait(struct task *task, const struct rights *wanted);
 
-/* ops_statfs.c: answered from mount->statfs, which is fetched at the start and refreshed now and then. */
+/* ops_statfs.c: STATFS is answered from mount->statfs, which is fetched at startup and refreshed periodically. */
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid);
 void ops_refresh_statfs(struct mount *mount);

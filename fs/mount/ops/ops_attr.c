@@ -31,8 +31,9 @@ struct attr_task {
 
 /* ---- getattr ---- */
 
-/* Shows a process the length after its own conditional changes (user.znode.if-version), which other processes do not
- * see yet. The match is by process, because the kernel does not say which open file an fstat(2) uses. */
+/* Reports to a process the file length that includes its own conditional changes (user.znode.if-version). Other
+ * processes do not see those changes yet. The writer is identified by its process, because the kernel does not say
+ * which open file an fstat(2) uses. */
 static void show_length(const struct inode *inode, pid_t tid, struct stat *stat)
 {
     const struct handle *handle = publish_conditional_writer(inode);
@@ -49,7 +50,8 @@ static void reply(fuse_req_t req, struct inode *inode, uint64_t nodeid, bool may
     if (kinode != NULL && kinode->version.state == VERSION_NONE) {
         show_length(inode, fuse_req_ctx(req)->pid, &stat);
     }
-    /* Without cached attributes the kernel asks before each read, so a descriptor that lost its lock gets EIO. */
+    /* If the attributes are not cached, the kernel sends GETATTR before each read. That lets the mount return EIO for a
+     * descriptor that has lost its lock. */
     may_cache = may_cache && !lease_forbids_page_cache(inode);
     (void)fuse_reply_attr(req, &stat, may_cache ? timeout : 0.0);
 }
@@ -102,7 +104,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         ops_version_getattr(req, inode, nodeid, fi);
         return;
     }
-    /* The root is answered from memory even in an outage: `df` must not wait. */
+    /* The root's attributes are served from memory even during an outage, so that `df` does not block. */
     bool root_in_outage = inode->ino == mount->root_ino && mount->events_missing;
     if (inode->promised || inode->gone || root_in_outage) {
         reply(req, inode, nodeid, true /* may_cache */);
@@ -126,8 +128,8 @@ static bool sets(const struct attr_task *set, int flags)
     return (set->valid & flags) != 0;
 }
 
-/* A call by path must not get ESTALE. The kernel would repeat the call, and the second try would succeed, because the
- * first has consumed the condition of user.znode.if-version. */
+/* Turns a failed version condition into EBUSY if the call is by path. After ESTALE the kernel would repeat such a call.
+ * The second try would succeed, because the first try has consumed the condition (user.znode.if-version). */
 static enum err error_by_path(const struct task *task, enum err err)
 {
     return task->handle == NULL && err == ERR_BAD_VERSION ? ERR_BUSY : err;
@@ -138,8 +140,8 @@ static void setattr_published(struct task *task, enum err err)
     ops_finish(task, error_by_path(task, err), setattr_reply);
 }
 
-/* A program that has lost its lock on a file must not change the file by path: it could overwrite the next holder's
- * data. */
+/* True if the request changes the file by path and its program has lost a lock on the file. Such a change is refused,
+ * because it could overwrite the data of the next lock holder. */
 static bool is_lock_lost(const struct task *task)
 {
     return task->handle == NULL && lease_is_lost_to(task->mount, task->inode, ops_tid(task));
@@ -179,7 +181,8 @@ static void setattr_size(struct task *task)
     if (err == ERR_OK) {
         struct kinode *kinode = kinode_find(inode, set->nodeid);
         if (kinode != NULL) {
-            version_end(mount, inode, kinode); /* The kernel truncates the kinode's pages. */
+            /* The version cannot be kept, because the kernel truncates the kinode's pages. */
+            version_end(mount, inode, kinode);
         }
         inode->written_nodeid = set->nodeid;
         err = publish_set_length(mount, inode, (uint64_t)set->stat.st_size);
@@ -198,7 +201,8 @@ static void setattr_size(struct task *task)
     }
     owner_guard_path(inode, ops_tid(task));
     publish_note_author(inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
-    task->uninterruptible = true; /* EINTR would say that nothing has happened. */
+    /* EINTR would wrongly tell the caller that nothing has changed. */
+    task->uninterruptible = true;
     task_publish(task, setattr_published);
 }
 
@@ -210,7 +214,8 @@ static void setattr_size_ended(struct task *task)
     }
 }
 
-/* Changes the attributes of a file without a name. They change in memory only, as no other host knows the file. */
+/* Changes the attributes of a file that has no name. The change is made only in memory, because no other host knows the
+ * file. */
 static void setattr_gone(struct task *task)
 {
     const struct attr_task *set = (void *)task;
@@ -274,8 +279,8 @@ static void setattr_done(struct task *task, enum err err, const Wire__Answer *an
 }
 
 /* chown(2) clears set-user-ID and set-group-ID, even if the owner stays the same. Without group execute permission,
- * set-group-ID has another meaning (fs/attr.c of Linux, setattr_should_drop_sgid) and is cleared only for a non-root
- * caller of another group. */
+ * set-group-ID has another meaning (fs/attr.c of Linux, setattr_should_drop_sgid). In that case the bit is cleared only
+ * if the caller is neither root nor in the file's group. */
 static void chown_mode(const struct attr_task *set, Wire__SetattrOp *setattr)
 {
     const struct task *task = &set->task;
@@ -292,8 +297,8 @@ static void chown_mode(const struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Sends deferred rights (rights.h) ahead of this change, in the same entry. They are then not sent again with the
- * content. */
+/* Sends the deferred owner and mode (rights.h) before this change, in the same log entry. They are not sent again with
+ * the content. */
 static void call_behind_rights(struct task *task, Wire__SetattrOp *setattr)
 {
     struct rights_op rights;
@@ -308,8 +313,8 @@ static void call_behind_rights(struct task *task, Wire__SetattrOp *setattr)
     task_call(task, REQUEST_MULTI(parts, 2), setattr_done);
 }
 
-/* touch(1) opens a file for writing, sets its times and closes it. Watchers on other hosts must see all three
- * events. */
+/* Detects touch(1), which opens a file for writing, sets its times and closes it. Watchers on other hosts must see all
+ * three events. */
 static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
 {
     const struct task *task = &set->task;
@@ -323,13 +328,14 @@ static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Runs after the publish in flight has ended. Otherwise a large file, which is sent in parts, could arrive later and
- * overwrite the new times. A failure of that publish is reported to the writer, not here. */
+/* Sends the SETATTR. This runs only after the publish in flight has ended, because a large file is sent in parts and
+ * could otherwise arrive later and overwrite the new times. A failure of that publish is reported to the writer, not
+ * here. */
 static void setattr_call(struct task *task, enum err published)
 {
     struct attr_task *set = (void *)task;
     (void)published;
-    /* A change of length may follow, and its error must be reported. */
+    /* Stop ignoring publish errors, because a change of length may follow and its error must be reported. */
     task->publish.ignores_error = false;
     if (is_lock_lost(task)) {
         task_fail_in_order(task, ERR_LOCK_LOST);
@@ -398,7 +404,7 @@ static void setattr_times_to_patch(const struct attr_task *set)
 /* The resolution of timestamps on a local filesystem. */
 #define TICK_MS 10u
 
-/* True if the file was created within the last tick, is still open, and has not changed since. */
+/* True if the file was created less than TICK_MS ago, is still open, and has not changed since. */
 static bool is_just_made(const struct mount *mount, const struct inode *inode)
 {
     return inode->promised && inode->attr.azxid == inode->attr.czxid && inode->handles != NULL &&
@@ -453,7 +459,7 @@ static void setattr_begin(struct task *task)
     } else if (sets(set, OWNER_AND_MODE | TIMES) || kills) {
         task->publish.ignores_error = true;
         if (mount_is_without_leader(mount)) {
-            setattr_call(task, ERR_OK); /* The call fails at once. */
+            setattr_call(task, ERR_OK); /* Without a leader, the call fails at once. */
         } else {
             task_await_publish(task, setattr_call);
         }
@@ -464,8 +470,8 @@ static void setattr_begin(struct task *task)
     }
 }
 
-/* truncate(2) must not truncate a kinode that readers use. True: the task has ended, and the kernel tries another
- * kinode. */
+/* Prevents truncate(2) from truncating a kernel inode that readers are using. Returns true if it has ended the task, so
+ * that the kernel retries with another kernel inode. */
 static bool avoids_readers(struct attr_task *set)
 {
     struct task *task = &set->task;
@@ -500,10 +506,11 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
         return;
     }
     if (inode_is_data(inode, face)) {
-        /* Accepted but ignored, so that cp -a and tar continue. */
+        /* The owner and mode of a directory's data file cannot be set. Ignore the change without an error, so that cp
+         * -a and tar continue. */
         set->valid &= ~OWNER_AND_MODE;
     }
-    /* Write back mapped pages first; else they would overwrite the time that is set now. */
+    /* Write back mapped pages first, because a later writeback would overwrite the time that is being set. */
     if (sets(set, TIMES) && !sets(set, FUSE_SET_ATTR_SIZE) && mapped_write_back_of(mount, inode)) {
         task_reply(task, setattr_begin);
     } else {

@@ -18,8 +18,8 @@ static void barrier_passed(struct task *task)
     task_reply(task, task_reply_ok);
 }
 
-/* Returns and clears the error of earlier changes through this open file. An exiting thread would not see the error, so
- * in that case the error is kept for other processes that share the descriptor. */
+/* Returns and clears the error of earlier changes made through this open file. If the thread is exiting, it would not
+ * see the error. The error is then kept for other processes that share the descriptor. */
 static enum err take_error(struct handle *handle, pid_t tid)
 {
     bool reports_errors =
@@ -36,8 +36,8 @@ static void published(struct task *task, enum err err)
     ops_finish(task, err, task_reply_ok);
 }
 
-/* The locks of the process are released after everything is published and before the answer. So they are free when
- * close(2) returns. */
+/* Releases the locks of the process. This runs after everything is published and before the reply, so the locks are
+ * free when close(2) returns. */
 static void release_locks(struct task *task)
 {
     task->ended = NULL;
@@ -54,8 +54,8 @@ static void locks_released(struct task *task, enum err err)
 static void flushed(struct task *task, enum err err)
 {
     task->err = task->err == ERR_OK && !task->publish.ignores_error ? err : task->err;
-    /* Do not wait for the unlock if there is no leader. Nobody can get the locks then, and a killed process may have
-     * many files to close. */
+    /* Do not wait for the unlock if there is no leader. Nobody else can acquire the locks without a leader, and a
+     * killed process may have many files to close. */
     bool is_outage = mount_is_without_leader(task->mount);
     if (is_outage || !owner_has_locks(task->inode, task->fi.lock_owner)) {
         release_locks(task);
@@ -67,12 +67,12 @@ static void flushed(struct task *task, enum err err)
     (void)owner_release(task->inode, task->fi.lock_owner, task);
 }
 
-/* Publishes the pending changes if `publishes` is set, or else awaits the publish in flight if `sent` is set. Then
- * releases the caller's locks and answers. */
+/* If `publishes` is set, publishes the pending changes. Otherwise, if `sent` is set, waits for the publish in flight.
+ * Afterwards releases the caller's locks and replies. */
 static void flush_start(struct task *task, bool publishes, bool sent)
 {
     bool waits = publishes || sent;
-    /* A killed process must not lose what it has written. */
+    /* Ignore signals, so that a killed process does not lose what it has written. */
     task->uninterruptible = true;
     task->ended = release_locks;
     /* A program gets only the errors of its own publishes. */
@@ -107,7 +107,8 @@ void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         publish_mark_complete(handle);
     }
     bool has_lock = owner_has_locks(inode, fi->lock_owner);
-    /* A publish that a timer or another program has begun may contain changes of this program. */
+    /* A timer or another program may have started a publish that contains changes of this program. The close must wait
+     * for that publish. */
     bool sent = handle_is_writer(handle) && publish_is_in_flight_for(inode, handle) &&
                 !(has_lock && publish_is_pending(inode));
     if (!publishes && !sent && !has_lock) {
@@ -177,7 +178,7 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_f
     }
 }
 
-/* Files of the tree are always ready. */
+/* Files of the tree are always ready for reading and writing. */
 void ops_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
               struct fuse_pollhandle *handle)
 {

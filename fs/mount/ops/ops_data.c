@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A node that is shown as a directory has its data in the file DATA_NAME inside it (docs/filesystem.md, "Nodes").
- * That file is the file face of the same inode, so it is read and written like any file. This module handles only
- * the name, which exists exactly when this host sees non-empty data.
+ * That file is the same inode as the directory, shown as a file, so it is read and written like any file. This module
+ * handles only the name DATA_NAME, which exists exactly when the data, as this host sees it, is not empty.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -124,7 +124,8 @@ static void unlink_known(struct named_task *named)
         task_fail_in_order(task, err);
         return;
     }
-    task->uninterruptible = true; /* EINTR would say that nothing has happened. */
+    /* EINTR would wrongly tell the caller that nothing has changed. */
+    task->uninterruptible = true;
     task_publish(task, emptied);
 }
 
@@ -180,7 +181,7 @@ static void move_to_data(struct rename_task *rename, bool may_replace)
     struct named_task *from = &rename->from;
     const struct inode *dir = from->parent;
     Wire__Address *file = AT_NAME(dir->ino, from->name, from->name_len);
-    /* The last part changes nothing: its answer has the new attributes of the directory. */
+    /* The last part changes nothing. It is there because its answer carries the new attributes of the directory. */
     Wire__Part *parts[] = {
         WRITE_PART(.at = AT_INO(dir->ino), .from = file, .if_version = !may_replace,
                    .version = dir->attr.version, .set_mtime = true,
@@ -192,7 +193,8 @@ static void move_to_data(struct rename_task *rename, bool may_replace)
     task_call(&from->task, REQUEST_MULTI(parts, 3), moved);
 }
 
-/* The new file does not get the ACLs that may protect the directory, so its mode admits only the owner. */
+/* Moves the directory's data into a new file. The file does not get the ACLs that may protect the directory, so its
+ * mode grants access only to the owner. */
 static void move_from_data(struct rename_task *rename, bool may_replace)
 {
     struct task *task = &rename->from.task;
@@ -221,8 +223,8 @@ static bool is_being_written(const struct inode *inode)
     return handle != NULL || inode->publish != NULL;
 }
 
-/* True if the caller may copy the source's data. The copy gets different permissions than the source, and for a rename
- * the kernel checks only the directory's permissions. */
+/* True if the caller may copy the source's data. The check is needed because the copy gets different permissions than
+ * the source, and for a rename the kernel checks only the directory's permissions. */
 static bool may_copy(const struct task *task, const struct inode *source)
 {
     uid_t uid = fuse_req_ctx(task->req)->uid;
@@ -250,7 +252,8 @@ void ops_data_rename(struct rename_task *rename)
 {
     bool may_replace = (rename->flags & RENAME_NOREPLACE) == 0;
     if (!can_move(rename)) {
-        (void)fuse_reply_err(rename->from.task.req, EXDEV); /* mv(1) and rsync(1) then copy. */
+        /* After EXDEV, mv(1) and rsync(1) copy the file. */
+        (void)fuse_reply_err(rename->from.task.req, EXDEV);
         task_end(&rename->from.task);
     } else if (ops_data_is_name(rename->to_name)) {
         move_to_data(rename, may_replace);

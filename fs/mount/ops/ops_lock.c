@@ -12,7 +12,8 @@
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lock.h"
 
-/* True if the request may proceed. Otherwise answers it. The ensemble cannot lock a file that has no name yet. */
+/* Returns true if the request may proceed. Otherwise replies with an error and returns false. The ensemble cannot lock
+ * a file that has no name yet. */
 static bool can_lock(fuse_req_t req, const struct fuse_file_info *fi, bool is_valid)
 {
     if (!is_valid || task_mount(req)->options->nolock || unnamed_is(task_handle(fi)->inode)) {

@@ -49,7 +49,8 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
     }
 }
 
-/* True if the name is cached and promised. The task is then filled in as if the replica had answered. */
+/* True if the name is cached and the replica has promised to report changes to it. In that case the task is filled in
+ * as if the replica had answered. */
 static bool lookup_known(struct named_task *named)
 {
     struct mount *mount = named->task.mount;
@@ -82,7 +83,8 @@ static void lookup_send(struct task *task)
 
 struct ino_task {
     struct task task;
-    uint64_t nodeid; /* from the file handle; 0: use the nodeid of the directory found */
+    /* The nodeid from the file handle. If 0, the nodeid of the directory that is found is used. */
+    uint64_t nodeid;
     bool wants_parent;
 };
 
@@ -199,14 +201,14 @@ struct list_task {
     bool plus; /* with attributes */
 };
 
-/* A reply of READDIR while it is filled. */
+/* A READDIR reply that is being built. */
 struct fill {
     struct list_task *list;
     char *bytes;
     size_t len;
     bool full;
-    enum err err;        /* more entries exist, but memory ran out */
-    bool counts_lookups; /* children come with attributes, and count as looked up */
+    enum err err;        /* set if entries were left out because memory ran out */
+    bool counts_lookups; /* entries carry attributes, so each one counts as a lookup */
 };
 
 /* True if an entry with this name still fits. Otherwise marks the reply as full. */
@@ -315,7 +317,7 @@ static void undo_lookups(struct mount *mount, struct inode *parent, size_t from,
 static void reply_end(struct task *task)
 {
     struct inode *inode = task->inode;
-    /* Drop the page and the promises that are no longer needed. */
+    /* Drop the cached page, which also releases the promises that are no longer needed. */
     listing_drop(task->mount, inode);
     if (listing_ended(inode)) {
         order_inode(task->mount, inode_nodeid(task->mount, inode->ino, FACE_DIR),
@@ -346,7 +348,7 @@ static void readdir_reply(struct list_task *list, size_t from)
     }
     if (fill.len == 0) {
         free(fill.bytes);
-        if (fill.full) { /* An empty reply would say that nothing follows. */
+        if (fill.full) { /* An empty reply would mean the end of the directory. */
             task_fail(task, fill.err != ERR_OK ? fill.err : ERR_INVALID);
         } else {
             reply_end(task);
@@ -393,7 +395,7 @@ static void readdir_done(struct task *task, enum err err, const Wire__Answer *an
     readdir_reply(list, from);
 }
 
-/* A new listing may start from a cached page only if the page is promised to be current. */
+/* A new listing may start from a cached page only if the replica has promised to report every change to that page. */
 static bool may_begin_with(const struct listing *listing, off_t offset)
 {
     return offset != 0 || (listing->grant != 0 && !listing->has_links);

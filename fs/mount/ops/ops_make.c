@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * MKNOD, MKDIR, SYMLINK, CREATE. Each is one log entry, and its reply keeps the order of answers (order.h). The
- * policy of the directory decides the lifetime of the new node (lifetime.h).
+ * Handles MKNOD, MKDIR, SYMLINK and CREATE. Each request becomes one log entry, and its reply waits for earlier
+ * invalidations (order.h). The policy of the parent directory determines the lifetime of the new node (lifetime.h).
  */
 #include "fs/mount/ops/ops.h"
 
@@ -65,7 +65,8 @@ static void fill_create(const struct make_task *make, Wire__CreateOp *create)
     create->kind = kind_of(make->mode);
     create->mode = make->mode & 07777u;
     if (create->kind != WIRE__KIND__KIND_SYMLINK) {
-        /* The mount applies the umask, because the kernel does not know whether the directory has a default ACL. */
+        /* The mount applies the umask itself. A default ACL overrides the umask, and the kernel does not know whether
+         * the directory has one. */
         create->mode &= ~caller->umask;
         create->umasked = parent->has_xattrs ? make->mode & caller->umask & 0777u : 0;
     }
@@ -123,7 +124,8 @@ static void parent_answered(struct task *task, enum err err, const Wire__Answer 
     }
 }
 
-/* Refreshes the directory first if its cached policy may be stale: a wrong lifetime could leave a lock for ever. */
+/* Refreshes the directory first if its cached lifetime policy may be stale. With a wrong lifetime, a lock file could
+ * stay forever. */
 static void make_node(struct make_task *make)
 {
     const struct inode *parent = make->at.parent;
@@ -176,7 +178,8 @@ void ops_create_open(struct task *task)
 {
     struct inode *inode = task->inode;
     if (inode->attr.data_bytes == 0) {
-        /* The empty content needs no fetch, and stays readable if the name is removed before the first read. */
+        /* Cache the empty content. This saves a fetch, and keeps the file readable if its name is removed before the
+         * first read. */
         struct content *empty = content_new(NULL, 0, inode->attr.mzxid);
         if (empty != NULL) {
             content_set(task->mount, inode, empty);
@@ -264,7 +267,7 @@ static void made(struct task *task, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* Begins to make a node of this mode. NULL: the request has been answered. */
+/* Creates the task that makes a node of this mode. Returns NULL if it has already replied to the request. */
 static struct make_task *make_task(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     struct make_task *make =

@@ -18,7 +18,8 @@
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
-/* Bounds the wait: the lock's holder may be waiting for the program in a way that the mount cannot see. */
+/* Limits how often a request pauses. The holder of the kernel lock may itself be waiting for the program, in a way that
+ * the mount cannot see. */
 #define PAUSES_MAX 100u
 
 /* Each lookup pauses workers and invalidations for RETRY_PAUSE_MS. Further lookups extend the pause to about
@@ -52,7 +53,8 @@ bool ops_pause_for_retry(const struct task *task, const struct inode *dir)
            (locked != 0 && (dir == NULL || locked != inode_nodeid(mount, dir->ino, FACE_DIR)));
 }
 
-/* The kernel may know the directory by another name: an old one, or the name that a worker used. */
+/* True if the kernel may know the directory by another name: either an old name, or the name that a replay worker
+ * used. */
 static bool may_be_elsewhere(const struct mount *mount, const struct inode *dir)
 {
     return moved_itself_lately(mount, dir) ||
@@ -67,8 +69,8 @@ void ops_reply_found(struct task *task)
     pid_t tid = ops_tid(task);
     bool is_for_program = inode != NULL && !replay_is_worker(mount, tid);
     bool is_known_dir = is_for_program && inode->nlookup[FACE_DIR] > 0;
-    /* A worker gives the directory a dentry at its old name, even if the kernel has none now. It may do so before the
-     * program has consumed this answer. */
+    /* To replay a move, a worker gives the directory a dentry under its old name, even if the kernel has no dentry for
+     * it now. That may happen before the program has consumed this reply. */
     bool will_move = is_for_program && replay_will_move(mount, inode);
     bool is_moved = (is_known_dir || will_move) && may_be_elsewhere(mount, inode);
     bool may_be_retry = retry_is_possible(mount, tid);
@@ -79,8 +81,9 @@ void ops_reply_found(struct task *task)
             set_pause(mount, 0);
         }
     }
-    /* For the replay of an older move, only the ancestors in a second try pause the workers. Otherwise a program that
-     * polls the directory would keep the workers from ever catching up. */
+    /* While an older move of the directory awaits its replay, a lookup of the directory does not pause the workers.
+     * Only the lookups of its ancestors in a second try do. Otherwise a program that polls the directory would keep the
+     * workers from ever catching up. */
     bool needs_pause = is_moved || (may_be_retry && is_known_dir && !will_move);
     if (needs_pause && ops_pause_for_retry(task, named->parent) && named->pauses++ < PAUSES_MAX) {
         task_pause(task, ops_reply_found);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * UNLINK, RMDIR, RENAME, LINK. Each is one log entry, atomic for the ensemble, and its reply keeps the order of answers
- * (order.h).
+ * Handles UNLINK, RMDIR, RENAME and LINK. Each request becomes one log entry, so it is atomic for the whole ensemble.
+ * Its reply waits for earlier invalidations (order.h).
  */
 #include "fs/mount/ops/ops.h"
 
@@ -16,7 +16,8 @@
 
 /* ---- removing ---- */
 
-/* Updates the kinodes that the name did not lead to; the kernel updates the remaining one. `inode` may be NULL. */
+/* Updates all kinodes of the file except the one that the name resolved to, which the kernel updates itself. `inode`
+ * may be NULL. */
 static void notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind)
 {
     if (inode != NULL) {
@@ -27,7 +28,7 @@ static void notify_other_kinodes(struct mount *mount, struct inode *inode, enum 
 static void removed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct named_task *named = (void *)task;
-    /* Set if the file still has other names. */
+    /* `left` is not NULL if the file still has other names. */
     struct inode *left = ops_take_answer(task, answer);
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
@@ -112,7 +113,8 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
     if (names_find(mount, dir, rename->to_name, rename->to_name_len, &ino) &&
         ino != NAMES_NO_NODE) {
         struct inode *known = inode_find(mount, ino);
-        /* If the rename was committed before its cancel, the answer lacks replaced_attr even if other links remain. */
+        /* Check the cached link count. If the rename was committed while it was being canceled, the answer lacks
+         * replaced_attr even though other links may remain. */
         if (known != NULL && known->attr.links > 1) {
             inode_lose_name(known, dir->ino, rename->to_name, rename->to_name_len);
         } else {
@@ -146,8 +148,8 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
         inode->gone = false;
         notify_other_kinodes(mount, inode, REPLAY_RENAME);
     }
-    /* The answer describes only one node of an exchange. The rename is committed, so it succeeds even if the lookup
-     * of the other node cannot start. */
+    /* The answer describes only one of the two exchanged nodes, so look up the other. The rename is already committed,
+     * so it succeeds even if that lookup cannot start. */
     Wire__Request *other = REQUEST_LOOKUP(AT_NAME(from->parent->ino, from->name, from->name_len));
     if (!exchange || task_try_call(task, other, exchanged) != ERR_OK) {
         task_reply(task, task_reply_ok);
@@ -174,7 +176,7 @@ static void rename_call(struct task *task, enum err err)
         renamed);
 }
 
-/* The file of this name, if it has changes that are not published. */
+/* Returns the file with this name if it has unpublished changes, otherwise NULL. */
 static struct inode *find_changed(struct mount *mount, const struct inode *dir, const char *name,
                                   size_t name_len)
 {
@@ -199,11 +201,12 @@ static void publish_before(struct named_task *named, const struct inode *dir, co
     inode_ref(inode);
     inode_unref(task->mount, task->inode);
     task->inode = inode;
-    task->publish.ignores_error = true; /* The writer must get the error too. */
+    /* Do not consume an error of the publish, because the writer must get it too. */
+    task->publish.ignores_error = true;
     task_publish(task, then);
 }
 
-/* In an exchange each file replaces the other, so the second is published too. */
+/* In an exchange each file replaces the other, so the second file must be published too. */
 static void first_published(struct task *task, enum err err)
 {
     struct rename_task *rename = (void *)task;
@@ -243,8 +246,9 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     if (ops_data_is_name(name) || ops_data_is_name(to_name)) {
         ops_data_rename(rename);
     } else {
-        /* A program may rename a file over another before it closes the file. Its writes are published first. Otherwise
-         * other hosts would see the new file empty, and the old content would be lost if the new one does not fit. */
+        /* A program may rename a file over another before it closes the file. So publish the file's writes first.
+         * Otherwise other hosts would see the new file empty, and the old content would be lost if there is no room for
+         * the new content. */
         publish_before(&rename->from, rename->from.parent, name, first_published);
     }
 }
@@ -276,7 +280,7 @@ static void link_unnamed(struct task *task)
     }
     unnamed_name(task->inode, named->parent->ino, named->name, named->name_len);
     publish_note_author(task->inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
-    task->uninterruptible = true; /* EINTR would imply that the link failed. */
+    task->uninterruptible = true; /* EINTR would wrongly tell the caller that the link failed. */
     task_publish(task, unnamed_linked);
 }
 

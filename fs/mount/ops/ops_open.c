@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * OPEN. An open goes through these steps:
+ * Handles OPEN, in these steps:
  *
- * 1. The kernel opens the file that it has cached for a name, which another host may just have removed or renamed.
- *    Data written to that file would be lost, and a lock on it would exclude nobody. So opening a file for writing
- *    is a read barrier, and so is opening an empty file, which may be a lock file. If the name has changed, the
- *    kernel tries again (retry.h). If the second file is gone too, it was removed during the call, and is opened with
- *    its last content (removed.h).
- * 2. A reader waits a moment for content that is just being written.
+ * 1. The kernel opens the file that it has cached for a name, but another host may just have removed or renamed that
+ *    file. Data written to it would be lost, and a lock on it would exclude nobody. So an open for writing first runs
+ *    a read barrier. So does an open of an empty file, which may be a lock file. If the name has changed, the kernel
+ *    retries the open (retry.h). If the file found by the retry is gone too, it was removed during the call, and is
+ *    opened with its last content (removed.h).
+ * 2. A reader waits briefly if the content is being written.
  * 3. The content is fetched.
- * 4. If the kinode does not suit the program, the kernel tries again and gets another one. This fails for a path
- *    that ends in a bind mount. The open then waits a moment for the other programs to close the file, and shares
- *    their kinode if they do not.
+ * 4. If the kernel inode (kinode) does not suit the program, the kernel retries and gets another kinode. This does not
+ *    work for a path that ends in a bind mount. In that case the open waits briefly for the other programs to close the
+ *    file, and shares their kinode if they keep it open.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -47,8 +47,8 @@ struct open_task {
 /* ---- the open file ---- */
 
 /* True if the open file bypasses the page cache, as writers normally do. Before Linux 6.6 such a file cannot be mapped,
- * so there O_RDWR uses the cache. The exception is a conditional change, which other programs must not see before it
- * is committed. */
+ * so on those kernels O_RDWR uses the cache. Even there, the cache is bypassed during a conditional change, which other
+ * programs must not see before it is committed. */
 static bool is_direct(const struct mount *mount, const struct inode *inode, int flags)
 {
     if (lease_forbids_page_cache(inode) || (flags & O_ACCMODE) == O_WRONLY) {
@@ -62,7 +62,8 @@ static enum err empty_file(struct task *task, struct handle *handle)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(task->req);
     enum err err = writer_truncate_at_open(task->mount, handle);
-    if (err != ERR_OK || !handle->truncated) { /* Any pending change is another writer's. */
+    /* If this open did not truncate, any pending change belongs to another writer. */
+    if (err != ERR_OK || !handle->truncated) {
         return err;
     }
     owner_guard(handle);
@@ -92,7 +93,8 @@ static enum err open_file(struct task *task, struct kinode *kinode, bool created
         return err;
     }
     task->fi.fh = (uint64_t)(uintptr_t)handle;
-    task->fi.keep_cache = inode->promised || handle->keeps_version; /* Changes invalidate pages. */
+    /* Cached pages can be kept, because every change invalidates them. */
+    task->fi.keep_cache = inode->promised || handle->keeps_version;
     task->fi.direct_io = is_direct(mount, inode, flags);
     handle->direct = task->fi.direct_io;
     inode->pages = inode->pages || (!handle->direct && !handle->keeps_version);
@@ -122,7 +124,8 @@ static bool needs_content(const struct inode *inode, int flags)
     if (!handle_may_change(flags)) {
         return publish_needs_base(inode, NULL) || publish_replaces_since_ns(inode) != 0;
     }
-    /* Only this host knows the data that is appended to a removed file, so an appender needs the content. */
+    /* An appender normally needs no content. For a removed file it does, because the appended data exists only on this
+     * host. */
     bool appends = (flags & O_APPEND) != 0 && (flags & O_ACCMODE) == O_WRONLY && !inode->gone;
     return (flags & O_TRUNC) == 0 && !appends && publish_needs_base(inode, NULL);
 }
@@ -170,7 +173,8 @@ static bool may_wait(const struct open_task *open)
     return clock_monotonic_ns() - open->began_ns < WAIT_NS_MAX;
 }
 
-/* Handles a kinode that does not suit the program. True: the task has ended or waits. */
+/* Handles an open that reached a kernel inode unsuitable for its purpose. Returns true if the task has ended or is
+ * waiting. */
 static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
 {
     struct task *task = &open->task;
@@ -193,7 +197,8 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
         task_pause(task, open_start);
         return true;
     }
-    /* Replace the old version; else a program that keeps the file open would hide all changes from later openers. */
+    /* Replace the old version. Otherwise a program that keeps the file open would hide all changes from programs that
+     * open it later. */
     if (purpose == FOR_READING && open->attempt == ATTEMPT_SAME_PATH &&
         kinode->version.state == VERSION_OLD && !publish_is_being_replaced(task->inode)) {
         version_replace(task->mount, task->inode, kinode);
@@ -201,7 +206,7 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
     return false;
 }
 
-/* True if a directory above the file keeps moving and no read barrier has confirmed the path. */
+/* True if an ancestor directory of the file is renamed often and no read barrier has confirmed the path yet. */
 static bool is_path_doubtful(const struct open_task *open)
 {
     return open->attempt == ATTEMPT_FIRST && !open->is_checked &&
@@ -235,7 +240,7 @@ static void open_fetched(struct task *task, enum err err)
     task_reply(task, open_reply);
 }
 
-/* True if another program of this host had begun to write a new content when the open began. */
+/* True if another program on this host was already replacing the content when the open began. */
 static bool is_half_written(const struct open_task *open)
 {
     const struct inode *inode = open->task.inode;
@@ -256,8 +261,8 @@ static bool must_wait(const struct open_task *open)
            may_wait(open);
 }
 
-/* True if the path may now lead to another file. A reader does not retry while a directory is being moved back and
- * forth, because the second try could fail. */
+/* True if the path may now resolve to another file. A reader does not retry while a directory on the path is being
+ * moved back and forth, because the second try could fail. */
 static bool has_lost_path(const struct open_task *open)
 {
     const struct task *task = &open->task;
@@ -267,7 +272,7 @@ static bool has_lost_path(const struct open_task *open)
     return open->attempt <= ATTEMPT_UNKNOWN && moved_itself_lately(task->mount, task->inode);
 }
 
-/* Makes the kernel resolve the path again. True: the task has ended or waits. */
+/* Makes the kernel resolve the path again. Returns true if the task has ended or is waiting. */
 static bool look_up_again(struct open_task *open)
 {
     struct task *task = &open->task;
@@ -297,7 +302,8 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
 {
     (void)answer;
     if (err != ERR_OK && handle_may_change(task->fi.flags)) {
-        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* Nothing has changed. */
+        /* Nothing has changed, so report a refusal rather than a timeout. */
+        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     } else {
         ((struct open_task *)(void *)task)->is_checked = err == ERR_OK;
         /* A reader can open the file even without a leader. After a reconnect, task_reply waits until the mount knows

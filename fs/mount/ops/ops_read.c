@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * READ. A reader either keeps one version of the file (files/version.h) or follows the file, which means that it sees
- * every change. A following reader gets the committed content (content.c) with the unpublished changes applied.
+ * Handles READ. A reader either keeps one version of the file (files/version.h) or sees every change. A reader that
+ * sees every change gets the committed content (content.c) with the unpublished changes applied.
  *
- * The kernel caches no attributes of a version that is not current, and asks for them before each read. So GETATTR
- * is the moment to compare the version with the file, and no content is fetched for a file that nobody reads.
+ * The kernel does not cache the attributes of an old version, so it sends a GETATTR before each read. The mount
+ * compares the version with the file at that GETATTR. As a result, no content is fetched for a file that nobody reads.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -16,7 +16,7 @@
 #include "fs/mount/files/shown.h"
 #include "fs/mount/files/version.h"
 
-/* A READ, or a GETATTR of a version, that has to wait. */
+/* A waiting READ, or a waiting GETATTR of a file version. */
 struct read_task {
     struct task task;
     uint64_t nodeid;
@@ -58,8 +58,8 @@ static void replace(struct task *task, enum err err)
     task_reply(task, reply_attr);
 }
 
-/* Switches `tail -f` to the newest content once it has read its whole version, because it would otherwise wait for
- * ever. Other programs that read the version keep it. */
+/* Switches `tail -f` to the newest content once it has read all of its version, because it would otherwise wait
+ * forever. Other programs that read the same version keep it. */
 static void follow_for_tail(struct task *task)
 {
     const struct kinode *kinode = kinode_of(task);
@@ -78,7 +78,8 @@ static void follow_for_tail(struct task *task)
     }
 }
 
-/* If the fetch failed or was skipped, the version stays as it is. */
+/* Compares the version with the file after the fetch. If the fetch failed or was skipped, the version stays
+ * unchanged. */
 static void check(struct task *task, enum err err)
 {
     struct kinode *kinode = kinode_of(task);
@@ -95,7 +96,8 @@ static void check(struct task *task, enum err err)
 }
 
 /* True if the caller has requested a lock through this kinode. For fstat(2) the kernel does not say which open file is
- * used. So if any open file has requested a lock, the result is true for every thread that is not a known reader. */
+ * used. In that case, if any open file has requested a lock, every thread counts as locking unless it is a known
+ * reader. */
 static bool is_caller_locker(struct task *task, const struct kinode *kinode)
 {
     const struct handle *handle = NULL;
@@ -129,9 +131,9 @@ static bool is_caller_nfs(struct task *task, struct kinode *kinode)
     return false;
 }
 
-/* A program that has asked for a lock must see the newest content. So must an NFS server, which keeps one open file for
- * many successive clients. Other readers of the same kinode get a moment to finish, and are then switched to the newest
- * content too. */
+/* A program that has requested a lock must see the newest content. The same holds for an NFS server, which keeps one
+ * open file for many successive clients. Other readers of the same kinode get a short time to finish, and are then
+ * switched to the newest content too. */
 static void getattr_start(struct task *task)
 {
     struct kinode *kinode = kinode_of(task);
@@ -148,7 +150,7 @@ static void getattr_start(struct task *task)
     } else if (kinode->readers > 0) {
         check(task, ERR_STALE);
     } else {
-        task_reply(task, reply_attr); /* The readers have left meanwhile. */
+        task_reply(task, reply_attr); /* The readers have closed the file meanwhile. */
     }
 }
 
@@ -165,7 +167,7 @@ void ops_version_getattr(fuse_req_t req, struct inode *inode, uint64_t nodeid,
 
 /* ---- read ---- */
 
-/* Reads through the page cache have no lock owner. */
+/* True if the read comes from the page cache. Such reads have no lock owner. */
 static bool is_for_pages(const struct fuse_file_info *fi)
 {
     return fi->lock_owner == 0;
@@ -185,7 +187,7 @@ static void read_version(fuse_req_t req, struct content *content, uint64_t offse
     (void)fuse_reply_buf(req, (const char *)bytes.data, bytes.len);
 }
 
-/* Answers from the newest content. Its committed part must already be fetched. */
+/* Replies from the newest content. The committed data must already have been fetched. */
 static void read_newest(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offset,
                         size_t size)
 {
@@ -221,8 +223,8 @@ static void read_fetched(struct task *task, enum err err)
     }
 }
 
-/* The version was inherited from an earlier mount process, without content. The content can be recovered only if the
- * file still begins with it. */
+/* Continues a read of a version that was inherited from an earlier mount process without its content. The content can
+ * be recovered only if the version is still a prefix of the file. */
 static void read_recovered(struct task *task, enum err err)
 {
     const struct read_task *read = (void *)task;

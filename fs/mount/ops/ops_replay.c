@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests of replay workers. A worker may do only the operation that it was ordered to do (replay.h). The operation
- * changes nothing: its answers are built from committed state. A worker's lookups see the names as they were before
- * the oldest pending replay. Any other operation fails with EIO.
+ * Handles the requests of replay workers. A worker may perform only the operation that it was ordered to perform
+ * (replay.h), and any other operation fails with EIO. The operation changes nothing, and its replies are built from
+ * committed state. A worker's lookups see the names as they were before the oldest pending replay.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -47,7 +47,8 @@ static void fill_entry(fuse_req_t req, struct inode *inode, uint64_t nodeid,
         return;
     }
     if (op->what.kind == REPLAY_UNLINK && !inode->gone) {
-        out->attr.st_nlink++; /* The kernel subtracts one, and ends watches at zero. */
+        /* The kernel decrements the link count, and removes the file's watches if it reaches zero. */
+        out->attr.st_nlink++;
     }
     op->used_nodeid = inode == op->node ? nodeid : op->used_nodeid;
     op->other_used_nodeid = inode == op->other ? nodeid : op->other_used_nodeid;
@@ -87,7 +88,8 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         return true;
     }
     if (op != NULL && op->is_moved && is_place(&op->order->to, parent, name)) {
-        return false; /* use the current state: the kernel finds the real directory there */
+        /* Answer from the current state, so that the kernel finds the real directory there. */
+        return false;
     }
     struct inode *node = NULL;
     enum face face = FACE_FILE;
@@ -106,7 +108,8 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         return false;
     }
     if (node == NULL) {
-        (void)fuse_reply_err(req, ENOENT); /* an error, so that no negative dentry is cached */
+        /* Reply with an error, so that the kernel caches no negative dentry. */
+        (void)fuse_reply_err(req, ENOENT);
     } else if (op != NULL && op->kinode != 0 && kinode_find(node, op->kinode) != NULL) {
         reply_nodeid(req, node, op->kinode);
     } else {
@@ -115,7 +118,7 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     return true;
 }
 
-/* The calling worker's operation if it is about this name, or NULL. */
+/* Returns the operation of the calling worker if that operation is on this name. Otherwise returns NULL. */
 static struct replay_op *ordered_at(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct replay_op *op = replay_op_of(task_mount(req), fuse_req_ctx(req)->pid);
@@ -151,7 +154,7 @@ static void replay_symlink(fuse_req_t req, const char *target, fuse_ino_t parent
     make(req, parent, name);
 }
 
-/* A handle through which nothing is ever published. */
+/* Opens a handle for a replay worker. Nothing is ever published through this handle. */
 static struct handle *open_for_worker(fuse_req_t req, struct inode *inode,
                                       struct fuse_file_info *fi)
 {
@@ -209,7 +212,7 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
     (void)fuse_reply_err(req, op != NULL && op->is_moved ? 0 : EIO);
 }
 
-/* The calling worker's operation if it is about this node, or NULL. */
+/* Returns the operation of the calling worker if that operation is on this node. Otherwise returns NULL. */
 static struct replay_op *ordered_on(fuse_req_t req, fuse_ino_t nodeid)
 {
     struct mount *mount = task_mount(req);

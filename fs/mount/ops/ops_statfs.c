@@ -11,7 +11,7 @@
 
 #define STATFS_BLOCK  4096u
 #define STATFS_AGE_MS 1000u
-#define NODES_FREE    (1u << 30) /* the tree is bounded by the disk, not by a table */
+#define NODES_FREE    (1u << 30) /* arbitrary: only the disk limits the number of nodes */
 
 static uint64_t rest(uint64_t max, uint64_t used)
 {
@@ -73,7 +73,7 @@ void ops_statfs(fuse_req_t req, fuse_ino_t nodeid)
     struct mount *mount = task_mount(req);
     enum face face = FACE_FILE;
     struct inode *dir = inode_of_nodeid(mount, nodeid, &face);
-    /* An overlay asks for the space of each of its layers when it is mounted. */
+    /* overlayfs calls statfs on each of its layers when it is mounted, which reveals the layers. */
     if (dir != NULL && face == FACE_DIR && process_mounts(fuse_req_ctx(req)->pid)) {
         overlay_add_layer(mount, dir);
     }

@@ -75,7 +75,8 @@ static void tmpfile_open(struct tmpfile_task *tmpfile)
     task_end(task);
 }
 
-/* Refuses O_TMPFILE below FEATURE_POSIX, because older replicas cannot link such a file. */
+/* Refuses O_TMPFILE if the ensemble's feature level is below FEATURE_POSIX, because older replicas cannot link such a
+ * file. */
 static void level_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     ops_take_level(task->mount, err, answer);
@@ -160,7 +161,7 @@ static void unnamed_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
     buffer_done(&names);
 }
 
-/* Sets the mode from the ACL. An ACL that is equivalent to a mode is not stored. */
+/* Sets the mode from the ACL. If the ACL is equivalent to a mode, the ACL itself is not stored. */
 static enum err set_acl(fuse_req_t req, struct inode *inode, const char *acl, size_t len)
 {
     struct rights rights = rights_of(inode);
@@ -206,7 +207,7 @@ static void unnamed_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *n
     (void)fuse_reply_err(req, is_fine ? 0 : err_errno(err));
 }
 
-/* A file without a name need not survive this host, so there is nothing to sync. */
+/* An unnamed file need not survive a crash of this host, so there is nothing to sync. */
 static void unnamed_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync,
                           struct fuse_file_info *fi)
 {

@@ -26,7 +26,7 @@ struct write_task {
     struct task task;
     uint64_t offset;
     size_t size;
-    char *bytes; /* a copy of the data; NULL: the data is already in the patch */
+    char *bytes; /* a copy of the data, or NULL if it is already in the patch */
 };
 
 void ops_note_change(fuse_req_t req, struct handle *handle, bool kills_privilege)
@@ -62,16 +62,16 @@ static void write_published(struct task *task, enum err err)
     }
 }
 
-/* Makes the kernel drop its pages of the file if this write bypasses the page cache. Linux 6.6 and later do so by
- * themselves. False: there are no pages to drop. */
+/* Makes the kernel drop its cached pages of the file if this write bypasses the page cache. Linux 6.6 and later drop
+ * them without being asked. Returns false if there are no pages to drop. */
 static bool forget_pages(struct mount *mount, const struct fuse_file_info *fi)
 {
     return !mount->direct_maps && task_handle(fi)->direct && !fi->writepage &&
            mapped_forget(mount, task_handle(fi)->inode);
 }
 
-/* The kernel derives the offset of an append from its cached length, which may be stale. A page written back from a
- * mapping keeps its offset. */
+/* True if the write must go to the end of the file. The offset of such a write is ignored, because the kernel derives
+ * it from a cached length that may be stale. A page written back from a mapping always keeps its offset. */
 static bool is_append(const struct fuse_file_info *fi)
 {
     return (fi->flags & O_APPEND) != 0 && !fi->writepage;
@@ -97,7 +97,7 @@ static enum err write_to_patch(fuse_req_t req, const char *bytes, size_t size, u
     return err;
 }
 
-/* Records the author and the lock of a successful write, and removes the privileges of the file. */
+/* Records who made a successful write and under which lock, and removes the file's privileges. */
 static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bool kills_privilege)
 {
     if (writepage) {
@@ -109,7 +109,8 @@ static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bo
     }
     publish_note_author(handle->inode, handle->caller, fuse_req_ctx(req)->pid,
                         fuse_req_ctx(req)->uid);
-    if (unnamed_is(handle->inode)) { /* for named files the replicas do this */
+    /* A write removes the file's capabilities. For named files the replicas remove them. */
+    if (unnamed_is(handle->inode)) {
         (void)unnamed_set_xattr(handle->inode, "security.capability", NULL, 0);
     }
     if (kills_privilege) {
@@ -202,7 +203,7 @@ static void write_ended(struct task *task)
     free(io->bytes);
 }
 
-/* NULL: the request has been answered. */
+/* Creates the task for a write. Returns NULL if it has already replied to the request. */
 static struct write_task *write_task_new(fuse_req_t req, const struct fuse_file_info *fi,
                                          size_t size, uint64_t offset)
 {
@@ -329,8 +330,8 @@ static enum err allocate_in_patch(const struct allocate_task *allocate)
     if (err != ERR_OK) {
         return err;
     }
-    /* The change is recorded first, so that close also publishes a change that fails halfway. It clears suid and sgid
-     * like a write, although the kernel does not request that for FALLOCATE. */
+    /* Record the change first, so that close publishes it even if it fails halfway. Like a write, the change clears
+     * suid and sgid, although the kernel does not request that for FALLOCATE. */
     ops_note_change(task->req, task->handle, fuse_req_ctx(task->req)->uid != 0);
     if ((allocate->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0) {
         err = write_zeros(allocate, length);
@@ -415,7 +416,8 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, of
  * data. All other copies get EOPNOTSUPP. The kernel then reads and writes the data itself, so the result of several
  * calls is also published as one change. */
 
-/* For a smaller file, sending the data is cheaper than the extra log entry: a new file is published at close anyway. */
+/* The minimum size for a copy on the replica. A new file is published at close anyway, so for a smaller file sending
+ * the data is cheaper than an extra log entry. */
 #define COPY_BYTES_MIN (64u * KIB)
 
 /* True if the cached inode is current and has no unpublished changes. */
@@ -435,7 +437,8 @@ static bool is_whole_copy(const struct handle *from, off_t offset_from, const st
            to->lost == ERR_OK && to->locks == NULL;
 }
 
-/* True if the two ranges overlap in the same file. The kernel checks this only if both use the same kinode. */
+/* True if the two ranges overlap in the same file. The kernel checks for an overlap only if both descriptors use the
+ * same kernel inode. */
 static bool overlaps(const struct handle *from, off_t offset_from, const struct handle *to,
                      off_t offset_to, size_t len)
 {
@@ -449,7 +452,8 @@ static void copied(struct task *task, enum err err, const Wire__Answer *answer)
         err = ERR_MALFORMED;
     }
     if (err != ERR_OK) {
-        /* The kernel copies the data itself if either file was written meanwhile, or if the replicas cannot copy it. */
+        /* Make the kernel copy the data itself if either file was written meanwhile, or if the replicas cannot copy
+         * it. */
         bool is_for_kernel =
             err == ERR_BAD_VERSION || err == ERR_STALE || err == ERR_NO_NODE || err == ERR_ACCESS;
         task_fail(task, is_for_kernel ? ERR_UNSUPPORTED : err);

@@ -28,7 +28,7 @@
 #include "fs/mount/nodes/virtual.h"
 #include "fs/mount/tasks/xattr.h"
 
-/* The most bytes of attributes that are cached for one node. */
+/* Maximum size of the extended attributes that are cached for one node. */
 #define CACHED_XATTRS_BYTES_MAX 8192u
 
 /* Like xattr_check_name, but also accepts the names of the two ACLs. */
@@ -80,7 +80,7 @@ static void reply_virtual(struct task *task, const Wire__Attr *attr, const Wire_
     reply_buffer(task, virtual_write(xattr_of(task)->name, attr, asked, &out), &out);
 }
 
-/* Applies the answer of an XattrsRead. False: the task has failed. */
+/* Applies the answer of an XattrsRead. Returns false if the task has failed. */
 static bool take_answer(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_OK && (answer == NULL || answer->attr == NULL)) {
@@ -170,7 +170,7 @@ static void stored_answered(struct task *task, enum err err, const Wire__Answer 
     }
     inode_ref(inode);
     err = take_stored(inode, answer);
-    /* An answer for one user must not be cached for all. */
+    /* Do not cache an answer that was made for a particular user, because the cache serves all users. */
     if (err == ERR_OK && inode->xattrs.len <= CACHED_XATTRS_BYTES_MAX && task->caller == NULL) {
         inode->xattrs_azxid = answer->attr->azxid;
     }
@@ -185,7 +185,8 @@ static void stored_answered(struct task *task, enum err err, const Wire__Answer 
     inode_unref(mount, inode);
 }
 
-/* Creates the task for a request about one attribute, or about all if `name` is empty. NULL: the request has been answered. */
+/* Creates the task for a request about one attribute, or about all attributes if `name` is empty. Returns NULL if it
+ * has already replied to the request. */
 static struct task *xattr_task(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size)
 {
     enum face face = FACE_FILE;
@@ -261,7 +262,8 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
         err = ERR_OK;
     }
     if (err == ERR_LIMIT) {
-        err = ERR_XATTRS_FULL; /* setxattr(2) turns EAGAIN into EOPNOTSUPP (fs/xattr.c of Linux). */
+        /* Avoid EAGAIN, which setxattr(2) turns into EOPNOTSUPP (fs/xattr.c of Linux). */
+        err = ERR_XATTRS_FULL;
     }
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
@@ -273,8 +275,9 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     task_reply(task, task_reply_ok);
 }
 
-/* Before a write the kernel looks for capabilities and removes them. A writer on another host may remove them between
- * the two steps. The removal then fails with ERR_XATTR_NONE, which is ignored, because it would make write(2) fail. */
+/* Before a write, the kernel first reads the file's capabilities and then removes them. A writer on another host may
+ * remove them between the two steps, so that our removal fails with ERR_XATTR_NONE. That error is ignored, because it
+ * would make write(2) fail. */
 static void removed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_XATTR_NONE && is_capability(task) && task->inode->showed_capability) {
@@ -286,7 +289,7 @@ static void removed(struct task *task, enum err err, const Wire__Answer *answer)
 
 /* ---- changing virtual attributes ---- */
 
-/* A value that is to be set; NULL: the attribute is removed. */
+/* The value to set. A NULL pointer to this struct means that the attribute is removed. */
 struct new_value {
     const char *bytes;
     size_t len;
@@ -357,8 +360,8 @@ static void set_lifetime(struct task *task, const struct new_value *value)
               changed);
 }
 
-/* Sets the quota of a directory's subtree; 0 or removed: no limit. The caller's uid is checked here, because the
- * ensemble treats every request from a mount run by root as root's. */
+/* Sets the quota of a directory's subtree. Setting 0 or removing the attribute lifts the limit. The caller's uid is
+ * checked here, because if root runs the mount, the ensemble treats all its requests as root's. */
 static void set_quota(struct task *task, const struct new_value *value)
 {
     uint64_t limit = 0;
@@ -466,7 +469,8 @@ static void change_saved(struct task *task, enum err err)
 static void publish_first(struct task *task)
 {
     task->publish.ignores_error = true;
-    task_publish(task, change_saved); /* The writer gets the error too. */
+    /* An error of the publish is left for the writer to get too. */
+    task_publish(task, change_saved);
 }
 
 static void rights_are_set(struct task *task, enum err err, const Wire__Answer *answer)
@@ -509,7 +513,7 @@ static void change_later(struct task *task, const struct new_value *value, int f
     }
 }
 
-/* True if the change must wait for rights that are not committed yet (rights.h). */
+/* True if the change must wait for a deferred change of owner or mode that is not committed yet (rights.h). */
 static bool is_behind_rights(struct task *task)
 {
     const char *name = xattr_of(task)->name;

@@ -43,21 +43,22 @@ struct ctl {
     struct buffer answer;
     size_t read; /* bytes of the answer already read */
 
-    struct task *task;     /* the write that is in flight, or NULL */
-    struct caller *caller; /* the writer; replicas check its permissions unless it is root */
+    struct task *task; /* the write that is in flight, or NULL */
+    /* The writing user. Replicas check this user's permissions, unless the user is root. */
+    struct caller *caller;
     struct buffer text;
     size_t at; /* offset of the next line in `text` */
     const char *reason;
-    size_t failed_part; /* number of the failed line, from 1; 0: none */
+    size_t failed_part; /* number of the failed line, counted from 1; 0 if none failed */
 
-    /* A transaction, or the single line being executed. */
+    /* The following fields describe the transaction, or the single line, that is being executed. */
     bool multi;
     bool refused; /* a line was refused: the commit will fail */
     struct ctl_line *lines;
     size_t line_count;
     size_t line_capacity;
     size_t line_bytes;
-    bool executing;   /* the lines are executing; any outcome clears them */
+    bool executing;   /* the lines are being executed; they are cleared afterwards */
     size_t policy_at; /* the line whose directory policy is being fetched */
 };
 
@@ -80,7 +81,8 @@ static void lines_clear(struct ctl *ctl)
     ctl->refused = false;
 }
 
-/* ctl->lines takes over the buffers of the line. ERR_TOO_BIG: the transaction would not fit in one log entry. */
+/* Appends the line to ctl->lines, which takes ownership of the line's buffers. Fails with ERR_TOO_BIG if the
+ * transaction would not fit in one log entry. */
 static enum err lines_add(struct ctl *ctl, struct ctl_line *line)
 {
     size_t bytes = line->path.len + line->to.len + line->data.len;
@@ -122,7 +124,7 @@ static void write_ended(struct task *task)
     }
     const char *name = strerrorname_np(err_errno(err));
     const char *text = ctl->reason != NULL ? ctl->reason : err_text(err);
-    /* If memory runs out, only the errno of the write reports the error. */
+    /* If memory runs out here, the error is reported only through the errno of the write. */
     if (ctl->failed_part != 0) {
         (void)buffer_printf(&ctl->answer, "error %s line %zu: %s\n", name, ctl->failed_part, text);
     } else {
@@ -140,14 +142,14 @@ static void reply_write(struct task *task)
 static enum err append_result(struct ctl *ctl, const struct ctl_line *line,
                               const Wire__PartResult *result)
 {
-    /* A repeated answer has no attributes for a node that was removed since. */
+    /* The answer to a resent request has no attributes if the node has been removed in the meantime. */
     if ((line->verb == CTL_SET || line->verb == CTL_CHECK) && result->attr != NULL) {
         return buffer_printf(&ctl->answer, " %u", result->attr->version);
     }
     if (line->verb != CTL_CREATE) {
         return ctl->multi ? buffer_append(&ctl->answer, " -", 2) : ERR_OK;
     }
-    /* The path of a new node is the requested directory and the name that the node got. */
+    /* The path of a new node consists of the requested directory and the name that the node was given. */
     const uint8_t *inside = line->path.data + line->root_len;
     const uint8_t *slash = memrchr(inside, '/', line->path.len - line->root_len);
     CHECK(slash != NULL);
@@ -171,7 +173,7 @@ static enum err append_results(struct ctl *ctl, const Wire__Answer *answer)
     return err == ERR_OK ? buffer_append(&ctl->answer, "\n", 1) : err;
 }
 
-/* Returns the number, from 1, of the part that caused the failure; 0: none. */
+/* Returns the position, counted from 1, of the part that caused the failure. Returns 0 if no part did. */
 static size_t failed_part(const Wire__Answer *answer)
 {
     for (size_t i = 0; i < answer->n_parts; i++) {
@@ -185,8 +187,8 @@ static size_t failed_part(const Wire__Answer *answer)
 
 /* ---- transactions ---- */
 
-/* Records the nodes that the lines created or changed. If a node's lifetime is tied to an owner, the mount keeps its
- * inode and promise, in order to learn when others remove the node. */
+/* Records the nodes that the lines created or changed. If a node's lifetime is tied to an owner, the mount keeps the
+ * node's inode and its promise, so that it is notified if another client removes the node. */
 static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
 {
     for (size_t i = 0; i < answer->n_parts && i < ctl->line_count; i++) {
@@ -201,7 +203,7 @@ static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
             line->owned = NULL;
             inode_unref(ctl->mount, inode);
         }
-        /* No event reports the removal of a node that an earlier line created. */
+        /* If an earlier line created the removed node, no event will report the removal. So record it here. */
         lifetime_removed(ctl->mount, part->removed_ino);
     }
 }
@@ -256,7 +258,8 @@ out:
 
 static void policy_answered(struct task *task, enum err err, const Wire__Answer *answer);
 
-/* Fetches the policy for the next line that needs one. Sends the transaction when all are known. */
+/* Fetches the lifetime policy of the parent directory for the next `create` line that needs it. Sends the transaction
+ * once all policies are known. */
 static void ask_policies(struct ctl *ctl)
 {
     for (; ctl->policy_at < ctl->line_count; ctl->policy_at++) {
@@ -295,7 +298,8 @@ static void policy_answered(struct task *task, enum err err, const Wire__Answer 
         (void)task_take_answer(ctl->mount, answer, false /* make */);
         err = answer->attr != NULL ? take_policy(ctl, answer->attr->lifetime) : ERR_MALFORMED;
     } else if (err == ERR_NO_NODE) {
-        /* Either an earlier line creates the directory, and the node shares its lifetime, or the create will fail. */
+        /* A missing directory is not an error here. If an earlier line creates it, the new node shares its lifetime.
+         * Otherwise the create will fail later. */
         err = ERR_OK;
     } else if (err == ERR_TIMEOUT) {
         err = ERR_NO_LEADER; /* Nothing changed: report a refusal, not a timeout. */
@@ -387,7 +391,7 @@ static enum err take_commit(struct ctl *ctl)
     return ERR_OK;
 }
 
-/* Allowed only for root and for the user who mounted. */
+/* Only root and the user who mounted the filesystem may change the read-only mode. */
 static enum err set_read_only(struct ctl *ctl, bool read_only)
 {
     static struct mount_options changed; /* A process has one mount. */
@@ -402,7 +406,7 @@ static enum err set_read_only(struct ctl *ctl, bool read_only)
     return buffer_printf(&ctl->answer, "ok\n");
 }
 
-/* Does the part of a line that needs no replica. */
+/* Executes the steps of a line that need no replica. */
 static enum err take_line(struct ctl *ctl, struct ctl_line *line)
 {
     ctl->reason = NULL;

@@ -53,7 +53,7 @@ static bool is_blank(char letter)
     return letter == ' ' || letter == '\t';
 }
 
-/* Returns the next word, empty at the end of the line. Also consumes one blank after it. */
+/* Returns the next word, or an empty word at the end of the line. Also consumes one blank after the word. */
 static struct word take_word(struct word *rest)
 {
     size_t at = 0;
@@ -143,7 +143,8 @@ static enum err check_inside(const struct ctl_line *line, const struct buffer *n
     enum err err = line->verb == CTL_CREATE ? check_created(path, len, line->sequential)
                                             : path_check(path, len, NAME_BYTES_MAX);
     if (err == ERR_OK && len > PATH_BYTES_MAX) {
-        err = ERR_NAME_TOO_LONG; /* check_created has not counted the name. */
+        /* check_created checks only the directory part, without the name. */
+        err = ERR_NAME_TOO_LONG;
     }
     *out_reason = err_text(err);
     if (err == ERR_OK && len == 1 && line->verb == CTL_DELETE) {
@@ -212,7 +213,8 @@ static enum err place(struct buffer *path, bool is_created, const char *root, si
         return ERR_NAME_TOO_LONG;
     }
     enum err err = buffer_append(&placed, root, root_len);
-    /* "/" becomes the root's path without a trailing slash, except for create, which names an entry inside. */
+    /* The path "/" becomes the root's path without a trailing slash. `create` keeps the slash, because it creates an
+     * entry inside the root. */
     if (err == ERR_OK && (path->len > 1 || is_created)) {
         err = buffer_append(&placed, path->data, path->len);
     }
@@ -257,7 +259,7 @@ void ctl_line_part(const struct ctl_line *line, const struct ctl_maker *maker, s
     CHECK(ctl_line_has_part(line));
     out->at = *AT_PATH(line->path.data, line->path.len);
     if (line->verb == CTL_CREATE) {
-        /* Scripts use directories as locks, so a directory records its holder too. */
+        /* The creating process is recorded for a directory too, because scripts use directories as locks. */
         size_t holder_len = line->ephemeral || line->directory ? strlen(out->holder) : 0;
         out->create =
             *WIRE(CreateOp, create_op, .at = &out->at,

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Parses a line of `.quorumfs/ctl` and turns it into a message. Pure.
+ * Parses a line of `.quorumfs/ctl` and turns it into a message. Does no I/O.
  *
  *     create [-s] [-e] [-d] PATH [DATA]    set [-v VERSION] PATH [DATA]    delete [-v VERSION] PATH
  *     check [-v VERSION] PATH              link PATH NEW                    multi    commit    abort
  *     sync                                 read-only    read-write          (remount.c)
  *
- * PATH and NEW begin with `/` and are relative to the mount's root; DATA is the rest of the line. In both
- * \xNN stands for a byte, \n for the end of a line and \\ for a backslash; a blank in a path is \x20.
+ * PATH and NEW begin with `/` and are relative to the mount's root. DATA is the rest of the line. In paths and in DATA,
+ * \xNN stands for a byte, \n for a newline and \\ for a backslash. A space in a path is written as \x20.
  */
 #pragma once
 
@@ -44,24 +44,25 @@ struct ctl_line {
     bool directory;
     bool if_version;
     uint32_t version;
-    struct buffer path; /* relative to the mount's root; after ctl_line_place, to the tree's root */
-    size_t root_len;    /* length of the prefix that ctl_line_place added */
-    struct buffer to;   /* NEW of link; a path like `path` */
+    /* The path is relative to the mount's root, until ctl_line_place makes it relative to the tree's root. */
+    struct buffer path;
+    size_t root_len;  /* length of the prefix that ctl_line_place added */
+    struct buffer to; /* the NEW argument of `link`, in the same form as `path` */
     struct buffer data;
 
-    /* For create; set once the directory's lifetime policy is known. */
+    /* The following fields are used for `create`. They are set once the directory's lifetime policy is known. */
     pid_t holder;        /* the process that user.znode.holder names */
     struct owned *owned; /* ties the node's lifetime to an owner, or NULL */
 };
 
-/* Parses a line without its newline. An accepted line changes nothing outside the mount's root. Release *out on
- * errors too. ERR_INVALID, ERR_EXISTS (the root), ERR_BAD_NAME, ERR_NAME_TOO_LONG: *out_reason says why (static);
- * ERR_MEMORY. */
+/* Parses a line without its newline. A line that is accepted cannot change anything outside the mount's root. The
+ * caller must release *out even after an error. Fails with ERR_INVALID, ERR_EXISTS (for the root), ERR_BAD_NAME or
+ * ERR_NAME_TOO_LONG, and then sets *out_reason to a static explanation. May also fail with ERR_MEMORY. */
 enum err ctl_line_parse(const char *text, size_t len, struct ctl_line *out,
                         const char **out_reason);
 
-/* Prefixes the line's paths with `root`, the current tree path of the mount's root (at most PATH_BYTES_MAX).
- * ERR_NAME_TOO_LONG, ERR_MEMORY. */
+/* Prefixes the line's paths with `root`, the current path of the mount's root in the tree (at most PATH_BYTES_MAX).
+ * Fails with ERR_NAME_TOO_LONG or ERR_MEMORY. */
 enum err ctl_line_place(struct ctl_line *line, const char *root, size_t root_len);
 void ctl_line_done(struct ctl_line *line);
 

@@ -14,7 +14,7 @@
 #include "common/parse.h"
 #include "fs/mount/kernel/device.h"
 
-/* A file has `text` or `operations`. */
+/* One of the mount's own files. Either `text` or `operations` is set. */
 struct own_file {
     const char *name;
     mode_t mode;
@@ -28,10 +28,10 @@ static const struct own_file files[] = {
     {.name = "status", .mode = S_IFREG | 0444, .text = status_text},
     {.name = "metrics", .mode = S_IFREG | 0444, .text = metrics_text},
     {.name = "members", .mode = S_IFREG | 0444, .text = members_text},
-    /* Mode 0600: it shows changes in directories that other users may not be allowed to read. */
+    /* The mode is 0600 because this file shows changes in directories that other users may not be allowed to read. */
     {.name = "events", .mode = S_IFREG | 0600, .operations = &stream_operations},
-    /* Open to all users, because each line is checked. Each lookup gets its own inode, because the kernel locks the
-     * inode during a write, and a write lasts until its command is done. */
+    /* All users may open this file, because permissions are checked for each line. Each lookup gets its own inode,
+     * because the kernel locks the inode during a write, and a write lasts until its command is done. */
     {.name = "ctl", .mode = S_IFREG | 0666, .operations = &ctl_operations, .is_private = true},
 };
 
@@ -40,7 +40,8 @@ static const struct own_file files[] = {
 /* Opening this name with a zxid appended gives the `events` stream, starting after that zxid. */
 #define SINCE_NAME "events?since="
 
-/* A nodeid combines OWN_NODEID, the file's index in the low bits, and a number in the bits above the index. */
+/* The nodeid of an own file has the bit OWN_NODEID set. Its low bits hold the file's index in `files`, and the bits
+ * above them hold a number (own_number). */
 #define INDEX_BITS 4
 #define INDEX_MASK ((1u << INDEX_BITS) - 1)
 #define NUMBER_MAX ((1ull << (62 - INDEX_BITS)) - 1)

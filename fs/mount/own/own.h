@@ -1,42 +1,45 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The mount's own files: the folder OWN_NAME in its root, which no listing shows (docs/filesystem.md, "The
- * mount's own files").
+ * The mount's own files. They are in the directory OWN_NAME in the mount's root, which does not appear in listings
+ * (docs/filesystem.md, "The mount's own files").
  */
 #pragma once
 
 #include "fs/mount/tasks/task.h"
 
-/* Operations on nodeids for which inode_is_own() is true. The table from own_operations is tried first, then own_files,
- * which all files share. An operation that both lack is refused. */
+/* The operations on nodeids for which inode_is_own() is true. The table that own_operations returns for the nodeid is
+ * tried first. Next comes own_files, the table that all files share. An operation that is in neither table is
+ * refused. */
 const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid);
 extern const struct fuse_lowlevel_ops own_files;
 
-/* Returns the number that the nodeid encodes besides the file's index; 0: none. */
+/* Returns the number that is stored in the nodeid next to the file's index, or 0 if there is none. */
 uint64_t own_number(fuse_ino_t nodeid);
 
-/* Returns the nodeid of an empty directory; `number` must not be 0. */
+/* Returns the nodeid of an empty stand-in directory that `number` identifies. `number` must not be 0. */
 fuse_ino_t own_folder(uint64_t number);
 
 /* Replies to the OPEN of a text file with this text, or with the error. Takes ownership of the text. */
 void own_reply_text(struct task *task, struct buffer *text, enum err err);
 
-/* Replies to the OPEN of a file that has no offsets. False: the open was interrupted, so no RELEASE follows. */
+/* Replies to the OPEN of a file that has no offsets. Returns false if the open was interrupted, in which case no
+ * RELEASE follows. */
 bool own_reply_stream(fuse_req_t req, struct fuse_file_info *fi, void *handle);
 
 /* ---- the files ---- */
 
-/* Each replies to the OPEN with own_reply_text. Only members_text asks the replica; the others work in any state of
- * the ensemble. */
+/* Each of these functions replies to the OPEN with own_reply_text. Only members_text sends a request to the replica.
+ * The other two work even if the ensemble is down. */
 void status_text(struct task *task);
 void metrics_text(struct task *task);
 void members_text(struct task *task);
 
-/* Counts the files with content that no replica has yet. */
+/* Returns the number of files whose content has not reached any replica yet. */
 uint64_t status_unpublished(const struct mount *mount);
 
 extern const struct fuse_lowlevel_ops ctl_operations;
 extern const struct fuse_lowlevel_ops stream_operations;
 
-/* Ends all watches; task_fail_all fails the waiting readers. Call after client_close and before its `done`. */
+/* Ends the watches of all streams. Readers that are waiting are failed separately, by task_fail_all. Call after
+ * client_close and before its `done` callback. */
 void stream_end_all(struct mount *mount);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `.quorumfs/events`: a stream of lines, one for each change below the mount (fs/client/watch_text.h), with paths
- * relative to the mount's root. Each open file is a separate stream. It starts at the time of the open, or after
- * the zxid given in the file name or the first write.
+ * Implements `.quorumfs/events`, a stream with one line for each change below the mount (fs/client/watch_text.h). Paths
+ * are relative to the mount's root. Each open file is a separate stream. A stream starts at the time of the open, or
+ * after a zxid that is given in the file name or in the first write.
  *
- * A read blocks until the next line, without a timeout. The next batch of the client's watch is requested when
- * all lines have been read. So a slow reader holds one batch in memory, and eventually gets a gap line.
+ * A read blocks until the next line, without a timeout. The next batch of changes is requested only when all lines
+ * have been read. So a slow reader holds only one batch in memory, and eventually gets a line that reports a gap.
  */
 #include "fs/mount/own/own.h"
 
@@ -28,16 +28,17 @@ struct stream {
     struct mount *mount;
     struct stream *prev; /* in mount->streams */
     struct stream *next;
-    struct client_watch *watch; /* NULL: ended, or not begun */
+    struct client_watch *watch; /* NULL before the watch starts and after it ends */
     struct buffer root; /* tree path of the mount's root as of the last change; a C string */
     uint64_t since;
     bool is_started; /* the stream's starting point is fixed */
     bool asks;       /* the request for the root's path is in flight */
-    bool closed;     /* released during that request; freed on its answer */
+    /* The file was closed during that request. The stream is freed when the answer arrives. */
+    bool closed;
     struct buffer text;
     size_t at; /* bytes of text already read */
     enum err err;
-    struct task *reader; /* waits for a line, or NULL */
+    struct task *reader; /* the task that waits for a line, or NULL */
     size_t reader_size;  /* size of the reader's buffer */
     struct fuse_pollhandle *poll;
 };
@@ -142,7 +143,7 @@ static enum err follow_root(struct stream *stream, const Wire__Change *change)
     return begin(stream, change->zxid - 1, change->number);
 }
 
-/* Handles one change. False: the rest of the batch must be skipped. */
+/* Handles one change. Returns false if the rest of the batch must be skipped. */
 static bool take_change(struct stream *stream, const Wire__Change *change)
 {
     const struct inode *root = inode_find(stream->mount, stream->mount->root_ino);
@@ -156,7 +157,8 @@ static bool take_change(struct stream *stream, const Wire__Change *change)
             stream->err = follow_root(stream, change);
             return false;
         }
-        return true; /* The root was moved here before it was mounted. */
+        /* The rename moved the root to its current path before it was mounted, so skip the change. */
+        return true;
     }
     stream->err = watch_text_change(change, (const char *)stream->root.data, &stream->text);
     if (leaves && change->kind == WIRE__EVENT_KIND__EVENT_REMOVED) {
@@ -171,7 +173,8 @@ static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
     for (size_t i = 0; i < count && take_change(stream, changes[i]); i++) {
     }
     if (!has_lines(stream) && stream->watch != NULL) {
-        client_watch_more(stream->watch); /* The whole batch was outside the mount. */
+        /* All changes in the batch were outside the mount, so request more. */
+        client_watch_more(stream->watch);
     }
     wake(stream);
 }
@@ -217,7 +220,7 @@ static void stream_free(struct stream *stream)
     free(stream);
 }
 
-/* `statfs`: as for mount_root_path. */
+/* `statfs` is the answer that mount_root_path takes. */
 static void begin_at_root(struct stream *stream, const Wire__Answer *statfs)
 {
     const ProtobufCBinaryData root = mount_root_path(stream->mount, statfs);
@@ -243,7 +246,7 @@ static void root_answered(void *arg, enum err err, const Wire__Answer *answer)
     wake(stream);
 }
 
-/* Fixes the starting point and starts the watch, on the first call only. */
+/* Sets the stream's starting point and starts the watch. Later calls do nothing. */
 static void start_once(struct stream *stream)
 {
     if (stream->is_started) {

@@ -22,9 +22,9 @@
 #include "common/text.h"
 #include "fs/mount/kernel/inval.h"
 
-#define LOOK_MAX 64u /* queued operations searched for one that may start */
+#define LOOK_MAX 64u /* how many queued operations are searched for one that can start */
 
-/* A name that `count` queued operations change. */
+/* A name that queued operations will change. `count` is the number of those operations. */
 struct pending {
     UT_hash_handle hh;
     size_t count;
@@ -53,7 +53,7 @@ static struct pending *pending_find(const struct replay *replay, uint64_t parent
     return pending;
 }
 
-/* False: no memory. */
+/* Returns false if memory runs out. */
 static bool pending_add(struct replay *replay, uint64_t parent, const char *name)
 {
     struct pending *pending = pending_find(replay, parent, name, strlen(name));
@@ -125,7 +125,7 @@ static void log_lost(const struct replay *replay, const struct replay_name *name
     buffer_done(&word);
 }
 
-/* Adds the inode to replay->lost. False: it was there already. */
+/* Adds the inode to replay->lost. Returns false if it was already there. */
 static bool lost_add(struct replay *replay, struct inode *inode, enum face face)
 {
     struct lost *lost = NULL;
@@ -228,7 +228,8 @@ static bool op_involves(const struct replay_op *op, uint64_t ino)
            (replay_has_two_places(op->what.kind) && op->to.parent == ino);
 }
 
-/* True if `op` must wait for `older`. A directory move conflicts with everything: it changes all paths through it. */
+/* True if `op` must wait for `older`. A directory move conflicts with every operation, because it changes all paths
+ * through the directory. */
 static bool op_conflicts(const struct replay_op *op, const struct replay_op *older)
 {
     return replay_moves_dir(op) || replay_moves_dir(older) || op_involves(older, op->at.parent) ||
@@ -286,7 +287,8 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error)
         op->is_moved = false;
         return;
     }
-    repeat_on_other_kinodes(replay->mount, op); /* No worker takes `op` while it has an order. */
+    /* Do this before clearing op->order, which keeps other workers from taking `op`. */
+    repeat_on_other_kinodes(replay->mount, op);
     op->order = NULL;
     if (error == 0 && !op->changed_here) {
         replay->stats.done++;

@@ -19,9 +19,8 @@
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/replay/replayer.h"
 
-/* A name in a directory of the tree. */
 struct replay_name {
-    uint64_t parent; /* ino; REPLAY_NOWHERE: unknown */
+    uint64_t parent; /* ino of the directory, or REPLAY_NOWHERE if unknown */
     char name[NAME_BYTES_SHOWN + 1];
 };
 
@@ -36,25 +35,27 @@ struct replay_op {
     struct replay_name to; /* RENAME, EXCHANGE */
     struct inode *node;
     struct inode *other; /* RENAME: the replaced node, or NULL; EXCHANGE: the other node */
-    /* A watch is attached to one kinode of a file. The first operation reaches only the kinode that the name resolves
-     * to. Each other kinode gets a follow-up operation. */
-    uint64_t kinode;      /* the target nodeid of such a follow-up; else 0 */
+    /* An inotify watch is attached to one kernel inode (kinode) of a file. The first operation reaches only the kinode
+     * that the name resolves to. So each other kinode gets a follow-up operation. */
+    uint64_t kinode;      /* target nodeid if this is a follow-up, else 0 */
     uint64_t used_nodeid; /* the nodeids of `node` and `other` that the worker has used */
     uint64_t other_used_nodeid;
     uint64_t ticket; /* the operation waits for the invalidations up to this number */
-    /* If not 0, the kernel did not reference `node`, and the worker moves an empty directory with this number
-     * (own_folder) instead. Moving the real directory would make the kernel reference it, and lookups of its new name
-     * would get ESTALE during the move. */
+    /* If not 0, the number of an empty stand-in directory (own_folder) that the worker moves instead of `node`. A
+     * stand-in is used when the kernel does not reference `node`. Moving the real directory would make the kernel
+     * reference it, and lookups of its new name would get ESTALE during the move. */
     uint64_t stand_in;
-    const struct replay_order *order; /* as sent to a worker; NULL: not started */
+    const struct replay_order *order; /* the order sent to a worker; NULL until then */
     unsigned failures;
     unsigned collisions;
-    bool is_catch_up;  /* makes up for lost events, and is not made up for if it is lost too */
-    bool is_moved;     /* the kernel has done the rename */
-    bool changed_here; /* this host has changed the name since: the replay will fail */
+    /* This operation compensates for lost events. If it is lost too, nothing compensates for it. */
+    bool is_catch_up;
+    bool is_moved; /* the kernel has already performed the rename */
+    /* This host has changed the name in the meantime, so the replay will fail. */
+    bool changed_here;
 };
 
-/* Starts replay. Takes ownership of the control descriptor from replayer_start. ERR_MEMORY. */
+/* Starts replay. Takes ownership of the control descriptor from replayer_start. Fails with ERR_MEMORY. */
 enum err replay_open(struct mount *mount, int control);
 
 /* Reports that the mount exists with this device number, so workers may start. */
@@ -65,7 +66,7 @@ void replay_close(struct mount *mount, void (*closed)(void *arg), void *arg);
 
 /* The state of an event's nodes before the event, as far as known. */
 struct replay_before {
-    bool had_data; /* the node had data */
+    bool had_data;
     enum face node;
     enum face parent;
     enum face to_parent;
@@ -76,32 +77,32 @@ struct replay_before replay_before(struct mount *mount, const Wire__Event *event
 void replay_event(struct mount *mount, const Wire__Event *event,
                   const struct replay_before *before);
 
-/* Call when the mount starts and ends reclaiming its promises after a reconnect. All inodes are kept in memory
- * meanwhile, and until the resulting replays are queued, so that the old names of changed nodes stay known. */
+/* Call these when the mount starts and finishes reclaiming its cache promises after a reconnect. All inodes stay in
+ * memory from the start until the resulting replays are queued, so that the old names of changed nodes remain known. */
 void replay_reclaiming(struct mount *mount);
 void replay_reclaimed(struct mount *mount);
 
-/* Replays the difference for a node that changed or was removed while no changes were pushed. `old` has its
- * attributes from before. */
+/* Replays the net change of a node that was changed or removed while the mount received no events. `old` holds the
+ * node's earlier attributes. */
 void replay_resync(struct mount *mount, struct inode *node, const Wire__Attr *old);
 
-/* Repeats a change for the file's other kinodes; the watchers of kinode `nodeid` have seen it already. */
+/* Replays a change on all kinodes of the file except `nodeid`, whose watchers have already seen it. */
 void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum replay_kind kind,
                              uint64_t nodeid);
 /* Like replay_on_other_kinodes, for data that this host has published. */
 void replay_published(struct mount *mount, struct inode *file);
 
-/* True if the node is a directory whose move may be queued or running. May also be true during another replay on its
- * name. */
+/* True if the node is a directory whose move may be queued or running. The result may also be true while some other
+ * operation on the directory's name is being replayed. */
 bool replay_will_move(const struct mount *mount, const struct inode *dir);
 
 /* True if a worker is about to open the file for writing, or has it open. */
 bool replay_will_open(const struct mount *mount, const struct inode *file);
 
-/* True if a worker may hold kernel locks for a change of names, and can finish without the lock of `dir`. A request
- * that holds the lock of `dir` can then wait for the worker. `dir` may be NULL. */
+/* True if a worker may be holding kernel locks for a name change and can finish without the lock of `dir`. In that case
+ * a request that holds the lock of `dir` can wait for the worker without a deadlock. `dir` may be NULL. */
 bool replay_holds_other_lock(const struct mount *mount, const struct inode *dir);
-/* Keeps workers from starting name changes before this time (clock_monotonic_ms); 0 ends the pause. */
+/* Prevents workers from starting name changes before `until_ms` (clock_monotonic_ms). A value of 0 ends the pause. */
 void replay_pause(struct mount *mount, uint64_t until_ms);
 
 /* Call when invalidations have taken effect. Starts the operations that waited for them. */
@@ -116,22 +117,24 @@ bool replay_is_pending(const struct mount *mount, uint64_t parent, const char *n
 /* True if `pid`, the caller of the current request, is a worker or an abandoned worker. */
 bool replay_is_worker(const struct mount *mount, pid_t pid);
 
-/* Call for a lookup in the mount's own folder: it may be the greeting by which a worker identifies itself. */
+/* Call for each lookup in the mount's own directory. The lookup may be the "greeting" by which a new worker identifies
+ * itself. */
 void replay_greeted(const struct mount *mount, const char *name, pid_t pid);
 
 /* Returns the current operation of this worker, or NULL. */
 struct replay_op *replay_op_of(const struct mount *mount, pid_t pid);
 
-/* Finds the node that had the name before its oldest pending replay. False: no replay is pending. *out_node is the
- * node at that time, or NULL if there was none; *out_face is its face. */
+/* Finds the node that had this name before the oldest pending replay for the name. Returns false if no replay is
+ * pending. Otherwise sets *out_node to that node, or to NULL if the name did not exist, and *out_face to whether it was
+ * a file or a directory. */
 bool replay_old_name(const struct mount *mount, uint64_t parent, const char *name,
                      struct inode **out_node, enum face *out_face);
 
-/* The face of op->node that the operation is about. */
+/* Returns whether the operation treats op->node as a file or as a directory. */
 enum face replay_face(const struct replay_op *op);
 
-/* Parses `node-NODEID`, the name in the mount's own folder by which a worker reaches any node that the kernel
- * holds. False: the name has another form. */
+/* Parses a name of the form `node-NODEID`. Through such a name in the mount's own directory, a worker can reach any
+ * node that the kernel references. Returns false if the name has another form. */
 bool replay_parse_node_name(const char *name, uint64_t *out_nodeid);
 
 struct replay_stats {

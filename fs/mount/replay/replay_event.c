@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns events into replay operations. An event arrives here when the tables show the new state and the kernel
- * invalidations are queued.
+ * Turns events into replay operations. By the time an event gets here, the mount's tables already show the new state
+ * and the kernel invalidations are queued.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -58,7 +58,8 @@ static void set_name(struct replay_name *name, const struct replay_subject *subj
     name->name[len] = '\0';
 }
 
-/* Returns a new operation with a reference to the node. NULL: no memory; the event counts as dropped. */
+/* Returns a new operation that holds a reference to the node. If memory runs out, counts the event as dropped and
+ * returns NULL. */
 static struct replay_op *op_new(struct replay *replay, enum replay_kind kind, struct inode *node,
                                 enum face face)
 {
@@ -94,8 +95,8 @@ void replay_queue_removal(struct replay *replay, const struct replay_subject *su
     replay_queue_one(replay, subject->face == FACE_DIR ? REPLAY_RMDIR : REPLAY_UNLINK, subject);
 }
 
-/* Merges a change into a queued operation of the same kind on the same node; true if merged. Changes through names
- * in different directories are merged only if one of the directories cannot be watched. */
+/* Merges a change into a queued operation of the same kind on the same node. Returns true if it was merged. Changes
+ * made through names in different directories are merged only if one of those directories cannot have watchers. */
 static bool merge(struct replay *replay, enum replay_kind kind,
                   const struct replay_subject *subject)
 {
@@ -127,7 +128,7 @@ void replay_queue_change(struct replay *replay, enum replay_kind kind,
     }
 }
 
-/* True if such an operation is already queued for the kinode and has not started. */
+/* True if an operation of this kind is already queued for the kinode and has not started. */
 static bool waits_for_kinode(const struct replay *replay, enum replay_kind kind, uint64_t nodeid)
 {
     const struct replay_op *op = replay->queue;
@@ -171,8 +172,8 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
 void replay_published(struct mount *mount, struct inode *file)
 {
     replay_on_other_kinodes(mount, file, REPLAY_WRITE, file->written_nodeid);
-    /* The name may now resolve to a reader's kinode instead of the writer's. The write is then replayed by name too,
-     * because with IN_EXCL_UNLINK a watcher of the directory gets no events from a kinode without a name. */
+    /* The name may now resolve to a reader's kinode instead of the writer's. In that case the write is also replayed by
+     * name, because a directory watch with IN_EXCL_UNLINK gets no events from a kinode that has no name. */
     if (has_other_kinodes(mount->replay, file, file->written_nodeid) && file->writer_is_unnamed &&
         file->name != NULL && !file->gone && !inode_is_data(file, FACE_FILE)) {
         const struct replay_subject subject =
@@ -209,8 +210,8 @@ enum replay_kind replay_kind_creating(const struct inode *inode)
 
 /* ---- events ---- */
 
-/* Returns the event's node with a reference. Creates the inode if the kernel references its directory. NULL: no watcher
- * is possible. */
+/* Returns the event's node with a reference. Creates the inode if the kernel references the node's directory. Returns
+ * NULL if nobody can be watching the node. */
 static struct inode *node_of(struct mount *mount, uint64_t parent, uint64_t ino,
                              const Wire__Attr *attr)
 {
@@ -237,12 +238,12 @@ static void replay_created(struct replay *replay, const Wire__Event *event, stru
 {
     inode_set_name(node, event->parent, event->name.data, event->name.len);
     struct replay_subject subject = subject_of(event, node);
-    /* A new hard link must not raise open and write events. */
+    /* A new hard link must raise only a creation event, without open and write events. */
     bool is_link = event->zxid != node->attr.czxid && subject.face == FACE_FILE &&
                    replay_kind_creating(node) == REPLAY_CREATE;
     replay_queue_one(replay, is_link ? REPLAY_NODE : replay_kind_creating(node), &subject);
     if (node->attr.links > 1) {
-        /* A new link count raises an event on the file itself, not on its other names. */
+        /* A change of the link count raises an inotify event on the file itself, not on its other names. */
         const struct replay_subject file = replay_subject(REPLAY_NOWHERE, "", node, FACE_FILE);
         replay_queue_change(replay, REPLAY_ATTR, &file);
     }
@@ -305,7 +306,7 @@ static void replay_attr(struct replay *replay, const Wire__Event *event, struct 
     }
 }
 
-/* The node on the other side of a rename, with a reference, or NULL. */
+/* Returns the node that a rename has replaced or exchanged, with a reference, or NULL. */
 static struct inode *other_of(struct mount *mount, const Wire__Event *event)
 {
     bool is_known = replay_is_referenced_dir(mount, event->to_parent);
@@ -320,7 +321,7 @@ static struct inode *other_of(struct mount *mount, const Wire__Event *event)
     return other;
 }
 
-/* Queues a rename of op->node, or frees `op` if no watcher is possible. */
+/* Queues a rename of op->node. If nobody can be watching, frees `op` instead. */
 static void queue_move(struct replay *replay, struct replay_op *op,
                        const struct replay_subject *from, const struct replay_subject *to)
 {
@@ -371,7 +372,8 @@ static void replay_renamed(struct replay *replay, const Wire__Event *event, stru
 }
 
 /* Handles the node that had the target name of a rename. That node may have a watcher even if the kernel does not
- * reference its directory. It then needs a replay of its own if it was replaced, or exchanged with an unknown node. */
+ * reference its directory. In that case the node needs a replay of its own, if it was replaced or was exchanged with a
+ * node that the mount does not know. */
 static void replay_other(struct replay *replay, const Wire__Event *event, bool is_node_known)
 {
     struct mount *mount = replay->mount;
@@ -453,8 +455,8 @@ void replay_event(struct mount *mount, const Wire__Event *event, const struct re
         replay_node(replay, event, node, before);
         inode_unref(mount, node);
     }
-    /* A file becomes a directory with its first child. A directory with data becomes a file when its last child is
-     * removed. */
+    /* A file turns into a directory when it gets its first child. A directory with data turns into a file when its last
+     * child is removed. */
     replay_face_change(replay, event->parent, before->parent);
     if (event->to_parent != event->parent) {
         replay_face_change(replay, event->to_parent, before->to_parent);

@@ -10,10 +10,11 @@
 #include "fs/mount/replay/replay.h"
 
 #define REPLAY_WORKERS       2u
-#define REPLAY_QUEUE_MAX     4096u /* queued operations; further events are lost */
-#define REPLAY_ABANDONED_MAX 64u   /* workers that were killed and have not exited yet */
-#define REPLAY_TRIES         3u    /* tries of one operation */
-/* Extra tries if the kernel could not move a directory's dentry because a program looked it up at the same time. */
+#define REPLAY_QUEUE_MAX     4096u /* limit on queued operations; further events are lost */
+#define REPLAY_ABANDONED_MAX 64u   /* limit on workers that were killed but have not exited */
+#define REPLAY_TRIES         3u    /* maximum number of tries of one operation */
+/* Maximum number of extra tries when the kernel cannot move a directory's dentry because a program is looking up the
+ * directory at the same time. */
 #define REPLAY_COLLISIONS_MAX 100u
 
 struct lost;
@@ -27,23 +28,24 @@ struct pending;
  * learns the worker's pid from a first request (the "greeting"). The pid is valid as long as the process lives. */
 struct worker {
     struct replay *replay;
-    struct process process; /* pidfd -1: not received yet; tgid 0: no greeting seen yet */
+    /* `pidfd` is -1 until the worker has sent it. `tgid` is 0 until the worker's greeting has arrived. */
+    struct process process;
     int fd;
     uv_poll_t poll;
     struct replay_op *op;
     struct replay_order order; /* the order sent for `op` */
-    uint64_t greeting; /* number in the name that the worker looks up; 0: not requested yet */
-    bool greets;       /* the greeting is in progress */
-    uint64_t since_ms; /* start of op or greeting */
+    uint64_t greeting;         /* number in the name of the worker's first lookup, or 0 before it */
+    bool greets;               /* the worker's identifying lookup is in progress */
+    uint64_t since_ms;         /* when `op` or the greeting started */
 };
 
 struct replay {
     struct mount *mount;
     int control;
-    dev_t device; /* 0: not mounted */
+    dev_t device; /* 0 until the filesystem is mounted */
     uv_poll_t poll;
     uv_timer_t timer;
-    struct worker *worker[REPLAY_WORKERS]; /* NULL: none */
+    struct worker *worker[REPLAY_WORKERS]; /* NULL in an empty slot */
     struct process abandoned[REPLAY_ABANDONED_MAX];
     size_t abandoned_count;
     struct replay_op *queue;
@@ -51,8 +53,8 @@ struct replay {
     struct lost *lost;        /* inodes whose watchers have missed events */
     uint64_t last_moved;      /* last number given to a stand-in name or directory */
     uint64_t paused_until_ms; /* see replay_pause */
-    size_t moves;             /* renames of directories in the queue */
-    struct inode **pinned;    /* replay_resync.c: with a reference each, or NULL */
+    size_t moves;             /* number of queued directory renames */
+    struct inode **pinned;    /* inodes that replay_resync.c holds a reference to, or NULL */
     size_t pinned_count;
     unsigned listings; /* directory listings in progress */
     bool reclaiming;
@@ -69,15 +71,15 @@ struct replay {
 void replay_queue(struct replay *replay, struct replay_op *op);
 /* The first operation that may start now, or NULL. */
 struct replay_op *replay_next(const struct replay *replay);
-/* Handles a worker's result: an errno or 0. */
+/* Handles a worker's result, which is an errno or 0. */
 void replay_answered(struct replay *replay, struct replay_op *op, int error);
 void replay_op_free(struct replay *replay, struct replay_op *op);
-/* Removes an operation that has not started from the queue, and records its event as lost. */
+/* Removes from the queue an operation that has not started, and records its event as lost. */
 void replay_op_drop(struct replay *replay, struct replay_op *op, const char *reason);
-/* Queues the events that make up for lost ones; if the replay is closing, only frees the records of the losses. */
+/* Queues events that compensate for lost events. If replay is shutting down, only frees the records of the losses. */
 void replay_catch_up(struct replay *replay);
 
-/* True if the operation changes a name, not the node that it refers to. */
+/* True if the operation changes a directory entry rather than the node that the entry refers to. */
 static inline bool replay_changes_names(enum replay_kind kind)
 {
     return kind != REPLAY_WRITE && kind != REPLAY_ATTR && kind != REPLAY_TOUCH &&
@@ -92,12 +94,12 @@ static inline bool replay_moves_dir(const struct replay_op *op)
 
 /* ---- replay_place.c ---- */
 
-/* The path of a directory below the mount point, as far as it is known. */
+/* Writes the path of the directory `ino`, relative to the mount point, as far as the path is known. */
 void replay_path(const struct replay *replay, uint64_t ino, char *path, size_t path_bytes);
 /* Fills in the worker's order for an operation that starts now. */
 void replay_order_fill(struct replay *replay, const struct replay_op *op,
                        struct replay_order *order);
-/* Invalidates the names in the mount's own folder that the worker used for this order. */
+/* Invalidates the names that the worker used for this order in the directory of the mount's own files. */
 void replay_order_ended(struct replay *replay, const struct replay_order *order);
 
 /* ---- replay_event.c ---- */
@@ -111,24 +113,25 @@ struct replay_subject {
     enum face face;
 };
 
-/* The subject for a name that ends in NUL. A NULL name counts as empty. */
+/* Builds a subject from a NUL-terminated name. A NULL name is treated as empty. */
 struct replay_subject replay_subject(uint64_t parent, const char *name, struct inode *node,
                                      enum face face);
 
-/* True if the kernel references the node as a directory, which may then have watchers. */
+/* True if the kernel references the node as a directory. Only such a directory can have watchers. */
 bool replay_is_referenced_dir(struct mount *mount, uint64_t ino);
-/* Both queue an operation unless no watcher is possible. replay_queue_change first tries to merge it into a queued
- * one. */
+/* Both functions queue an operation, unless nobody can be watching. replay_queue_change first tries to merge the
+ * operation into one that is already queued. */
 void replay_queue_one(struct replay *replay, enum replay_kind kind,
                       const struct replay_subject *subject);
 void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject);
-/* Queues RMDIR or UNLINK, depending on the subject's face. */
+/* Queues RMDIR if the subject is shown as a directory, and UNLINK if it is shown as a file. */
 void replay_queue_removal(struct replay *replay, const struct replay_subject *subject);
 /* Queues a rename of from->node. Either name may be in a directory that the kernel does not reference. */
 void replay_queue_move(struct replay *replay, const struct replay_subject *from,
                        const struct replay_subject *to);
-/* If the node's face is no longer `was`, queues removal of the old face and creation of the new one. */
+/* If the node has turned from a file into a directory or the reverse, queues a removal of the old form (`was`) and a
+ * creation of the new one. */
 void replay_face_change(struct replay *replay, uint64_t ino, enum face was);
 /* Returns the kind of operation that creates this node. */
 enum replay_kind replay_kind_creating(const struct inode *inode);
@@ -143,5 +146,5 @@ void replay_resync_done(struct replay *replay);
 
 /* ---- replay_worker.c ---- */
 
-/* Gives each idle worker an operation that may start. */
+/* Assigns to each idle worker an operation that can start now. */
 void replay_workers_start(struct replay *replay);

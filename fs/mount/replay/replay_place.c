@@ -4,8 +4,8 @@
  *
  * A worker reaches a directory by its path, so that the dentries stay where programs see them. That path may be unknown
  * for two reasons. The kernel may have forgotten ancestors, because an inotify watch pins only the watched inode. Or
- * another host may have moved an ancestor into a directory that is unknown here. The path then starts in the mount's
- * own folder, where a worker finds each node by its nodeid.
+ * another host may have moved an ancestor into a directory that is unknown here. In both cases the worker's path starts
+ * in the directory of the mount's own files, where a worker can look up any node by its nodeid.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -34,7 +34,8 @@ bool replay_parse_node_name(const char *name, uint64_t *out_nodeid)
            parse_u64(name + len, 0, UINT64_MAX, out_nodeid) == ERR_OK;
 }
 
-/* Returns the name that workers see for a directory: its name before the queued moves. NULL: unknown. */
+/* Returns the name that workers see for a directory, which is its name before the queued moves. Returns NULL if the
+ * name is unknown. */
 static const char *name_of(const struct replay *replay, const struct inode *dir,
                            uint64_t *out_parent)
 {
@@ -56,7 +57,8 @@ static const char *name_of(const struct replay *replay, const struct inode *dir,
     return dir->name;
 }
 
-/* Writes the path of a directory. `by_node`: address it by nodeid, without names. */
+/* Writes the path of a directory. If `by_node` is set, the path identifies the directory by its nodeid instead of by
+ * names. */
 static void set_path(const struct replay *replay, uint64_t ino, bool by_node, char *path,
                      size_t path_bytes)
 {
@@ -96,7 +98,7 @@ void replay_path(const struct replay *replay, uint64_t ino, char *path, size_t p
     set_path(replay, ino, false /* by_node */, path, path_bytes);
 }
 
-/* `nodeid`: the node that has the name, or 0. */
+/* Fills in the place at which a worker finds `name`. `nodeid` is the node that has the name, or 0. */
 static void set_place(struct replay *replay, const struct replay_name *name, uint64_t nodeid,
                       bool by_node, struct replay_place *out)
 {
@@ -107,7 +109,8 @@ static void set_place(struct replay *replay, const struct replay_name *name, uin
         set_path(replay, name->parent, by_node, out->path, sizeof out->path);
         return;
     }
-    /* Nobody watches the directory; only the node itself may be watched. */
+    /* Nobody watches the directory, but the node itself may be watched. So the worker uses a name among the mount's own
+     * files. */
     out->nodeid = OWN_NODEID;
     memcpy(out->path, OWN_NAME, sizeof OWN_NAME);
     if (nodeid != 0) {
@@ -150,7 +153,8 @@ void replay_order_fill(struct replay *replay, const struct replay_op *op,
     }
 }
 
-/* Invalidates a place's name in the own folder. A cached dentry there would obstruct lookups by the real path. */
+/* If the place is in the directory of the mount's own files, invalidates its name there. A cached dentry in that
+ * directory would obstruct lookups by the real path. */
 static void forget_own_name(const struct replay *replay, const struct replay_place *place)
 {
     const char *name = place->path + sizeof OWN_NAME;

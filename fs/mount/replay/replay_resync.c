@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replay after a period in which no replica pushed changes. The nodes that the kernel references are compared with
- * their current state, and only the net difference is replayed.
+ * Replays the changes of a period in which the mount received no events. The nodes that the kernel references are
+ * compared with their current state, and only the net difference is replayed.
  *
- * New entries are found by listing the directory. A node that is newer than the last state seen counts as created, and
- * any other as moved there. A removal is detected on the removed node itself, so it is replayed only if the kernel
- * references that node.
+ * New entries are found by listing the directory. The node of a new entry is treated as created if it is newer than the
+ * last state seen, and otherwise as moved there. A removal is detected on the removed node itself, so it is replayed
+ * only if the kernel references that node.
  *
- * The kernel drops unused nodes as soon as their names are invalidated. So all nodes are kept from the reconnect
- * until the comparison is done.
+ * The kernel drops unused nodes as soon as their names are invalidated. So the mount keeps all nodes in memory from the
+ * reconnect until the comparison is done.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -21,7 +21,7 @@
 
 #define PAGE_BYTES (64u * KIB)
 
-/* One directory that is listed. */
+/* The state of listing one directory during a resync. */
 struct resync {
     struct mount *mount;
     struct inode *dir;  /* one reference */
@@ -54,7 +54,7 @@ void replay_reclaiming(struct mount *mount)
     }
     replay->reclaiming = true;
     if (replay->pinned != NULL) {
-        return; /* still kept from an earlier, unfinished reconnect */
+        return; /* The inodes are still pinned from an earlier, unfinished reconnect. */
     }
     replay->pinned = calloc(HASH_COUNT(mount->inodes) + 1, sizeof(struct inode *));
     for (struct inode *inode = mount->inodes; inode != NULL && replay->pinned != NULL;
@@ -91,7 +91,7 @@ static void on_entry(struct resync *resync, const Wire__Entry *entry)
     bool here = known != NULL && known->name != NULL && strlen(known->name) == entry->name.len &&
                 memcmp(known->name, entry->name.data, entry->name.len) == 0 &&
                 known->moved_from == 0;
-    /* For a known file with several links, there is no record of which names it had. */
+    /* Skip a known file with several links, because the mount has no record of which names it had. */
     bool is_one_of_many = known != NULL && entry->attr->links > 1;
     if (here || is_one_of_many || entry->attr->azxid <= resync->zxid_seen) {
         return;
@@ -185,7 +185,8 @@ static void replay_difference(struct replay *replay, struct inode *node, const W
         replay_queue_change(replay, REPLAY_ATTR, subject);
     }
     if (old->parent != node->attr.parent && old->links <= 1 && node->attr.links <= 1) {
-        /* The listing of the new directory, if the kernel references it, finds the node. */
+        /* The move is replayed when the listing of the new parent finds the node. That parent is listed only if the
+         * kernel references it. */
         node->moved_from = old->parent;
     }
     if (replay_is_referenced_dir(replay->mount, node->ino) && old->pzxid != node->attr.pzxid) {

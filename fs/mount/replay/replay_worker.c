@@ -102,7 +102,7 @@ static void on_result(uv_poll_t *poll, int status, int events)
     replay_workers_start(replay);
 }
 
-/* Asks the zygote for a process. */
+/* Asks the zygote to fork a worker process. */
 static void worker_request(struct replay *replay, size_t slot)
 {
     int ends[2];
@@ -147,8 +147,8 @@ static void note_abandoned(struct replay *replay, const struct process *process)
     }
 }
 
-/* Kills a worker that hangs in the kernel on another process's lock. Its requests get EIO until it is gone
- * (replay_op_of). */
+/* Kills a worker that is blocked in the kernel on a lock of another process. The worker's requests fail with EIO until
+ * it has exited (replay_op_of). */
 static void worker_abandon(struct worker *worker)
 {
     struct replay *replay = worker->replay;
@@ -156,7 +156,8 @@ static void worker_abandon(struct worker *worker)
              worker->op != NULL ? (int)worker->op->what.kind : (int)REPLAY_GREETING);
     note_abandoned(replay, &worker->process);
     if (worker->op != NULL && worker->op->failures < REPLAY_TRIES - 2) {
-        worker->op->failures = REPLAY_TRIES - 2; /* This failure leaves it one more try. */
+        /* After this failure the operation gets only one more try. */
+        worker->op->failures = REPLAY_TRIES - 2;
     }
     (void)syscall(SYS_pidfd_send_signal, worker->process.pidfd, SIGKILL, NULL, 0);
     worker_end(worker);
@@ -181,7 +182,8 @@ static void on_timer(uv_timer_t *timer)
         if (is_busy && now_ms - worker->since_ms > STUCK_MS) {
             worker_abandon(worker);
         } else if (worker != NULL && !is_busy && worker->process.tgid == 0) {
-            worker->greeting = 0; /* The greeting did not reach the mount: try again. */
+            /* The worker's first lookup did not reach the mount, so request it again. */
+            worker->greeting = 0;
         }
         if (replay->worker[i] == NULL) {
             worker_request(replay, i);
@@ -214,8 +216,8 @@ static void greet(struct worker *worker)
     send_order(worker);
 }
 
-/* Drops the operations that could start. They cannot run if the greeting gave no pid, because the mount could not tell
- * the worker's requests from those of other programs. */
+/* Drops the operations that are ready to start. Called if the worker's greeting revealed no pid. Without the pid, the
+ * mount could not distinguish the worker's requests from those of other programs. */
 static void drop_startable(struct replay *replay)
 {
     struct replay_op *op = NULL;
@@ -235,7 +237,8 @@ void replay_workers_start(struct replay *replay)
             continue;
         }
         if (worker->greeting == 0) {
-            /* Greet only when there is work: an unmount during the greeting would find the mount busy. */
+            /* Start the worker's first lookup (the greeting) only when there is work. An unmount during that lookup
+             * would find the mount busy. */
             if (replay_next(replay) != NULL) {
                 greet(worker);
             }
@@ -367,8 +370,8 @@ void replay_greeted(const struct mount *mount, const char *name, pid_t pid)
     }
 }
 
-/* True if `pid`, the caller of a request, is this process. A caller is always alive, so if the process has exited,
- * another one has reused its pid. Pid 0 is a caller in another namespace. */
+/* True if `pid`, the caller of a request, is `process`. A caller is always alive, so if `process` has exited, the
+ * caller is another process that has reused the pid. A `pid` of 0 means a caller in another namespace. */
 static bool is_caller(const struct process *process, pid_t pid)
 {
     return pid != 0 && process->tgid == pid && !process_is_gone(process);

@@ -92,7 +92,8 @@ static int close_and_return(int fd, int result)
     return result;
 }
 
-/* Returns fd if it is on this device and has this nodeid (0: any). Otherwise closes it and returns -1. */
+/* Returns `fd` if its file is on this device and has this nodeid. A nodeid of 0 matches any file. Otherwise closes `fd`
+ * and returns -1. */
 static int checked(int fd, dev_t device, uint64_t nodeid)
 {
     struct stat found;
@@ -116,7 +117,7 @@ static int open_root(const char *mountpoint, const struct replay_order *order, b
     return checked(root, order->device, 0);
 }
 
-/* The directory of a place, or -1. */
+/* Opens the directory of `place`. Returns the descriptor, or -1. */
 static int open_place(int root, const struct replay_order *order, const struct replay_place *place)
 {
     const char *path = place->path[0] == '\0' ? "." : place->path;
@@ -142,15 +143,15 @@ static int touch(int dir, const struct replay_order *order, bool both)
     return fd < 0 ? -1 : close_and_return(fd, utimensat(fd, "", times, AT_EMPTY_PATH));
 }
 
-/* Raises MODIFY without passing a size through the kernel. The kernel would take the size in the reply as the
- * newest, although another event may have come since. */
+/* Raises MODIFY with a call whose reply carries no file size. The kernel would treat a size in the reply as the newest
+ * one, although another event may have changed the size since. */
 static int modify(int fd)
 {
     return fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1);
 }
 
-/* Raises the events of a program that opens the file for writing. For a running executable, raises only the events
- * that need no open. */
+/* Raises the inotify events that a program causes when it writes the file. A running executable cannot be opened for
+ * writing, so for it only the events that need no open are raised. */
 static int do_write(int dir, const struct replay_order *order)
 {
     enum replay_kind kind = order->what.kind;
@@ -197,8 +198,8 @@ static int do_rename(int root, int dir, const struct replay_order *order)
     int result = renameat2(dir, order->at.name, to, order->to.name,
                            order->what.kind == REPLAY_EXCHANGE ? RENAME_EXCHANGE : 0);
     if (result == 0 && S_ISDIR(order->what.mode)) {
-        /* The moved directory may have been a stand-in (replay.h). Looking up the real one restores the path of
-         * programs that are inside it. */
+        /* The directory that was moved may have been an empty stand-in (replay.h). Look up the real directory, so that
+         * programs inside it get a valid path again. */
         (void)fstatat(to, order->to.name, &found, AT_SYMLINK_NOFOLLOW);
     }
     return close_and_return(to, result);
@@ -237,8 +238,8 @@ static int do_in(int root, int dir, const struct replay_order *order)
     return -1;
 }
 
-/* Carries out an order and returns an errno, or 0. If the mount point was made read-only (remount.c), the worker
- * switches to a writable clone for good. */
+/* Carries out an order and returns an errno, or 0. If the mount point has been made read-only (remount.c), the worker
+ * switches permanently to a writable clone of the mount. */
 static int work_on(const char *mountpoint, const struct replay_order *order)
 {
     static bool uses_clone;
@@ -257,7 +258,7 @@ static int work_on(const char *mountpoint, const struct replay_order *order)
     return error;
 }
 
-/* Runs until the daemon closes its end. Keeps nothing open on the mount between orders. */
+/* Runs until the daemon closes its end of the socket. Between orders the worker has no file of the mount open. */
 static _Noreturn void worker_run(const char *mountpoint)
 {
     static struct replay_order order;
@@ -280,7 +281,7 @@ static _Noreturn void worker_run(const char *mountpoint)
 
 /* ---- zygote ---- */
 
-/* If fork fails, the daemon sees the worker's socket close. */
+/* Forks a worker for each socket received. If fork fails, the daemon notices because the worker's socket is closed. */
 static _Noreturn void zygote_run(const char *mountpoint)
 {
     int end = -1;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The processes that repeat the changes of other hosts, so that the kernel notifies the watchers on this host
- * (docs/filesystem.md, "Watching files"). The daemon forks one process, the zygote, before it mounts, and the zygote
- * forks the workers. So none of them ever holds the FUSE device. Workers are not threads, because a thread of a killed
- * daemon would hang for ever in its own mount. The processes live as long as the daemon.
+ * Worker processes that repeat the changes of other hosts, so that the kernel notifies the watchers on this host
+ * (docs/filesystem.md, "Watching files"). Before it mounts, the daemon forks one process, the zygote, which in turn
+ * forks the workers. So neither the zygote nor a worker ever holds the FUSE device. Workers are not threads, because a
+ * thread of a killed daemon would hang forever in its own mount. The processes live as long as the daemon.
  */
 #pragma once
 
@@ -16,12 +16,12 @@
 
 enum replay_kind {
     REPLAY_GREETING, /* a lookup in the mount's own folder that reveals the worker's pid */
-    REPLAY_WRITE,    /* MODIFY; with an open and a close where that is possible */
+    REPLAY_WRITE,    /* MODIFY, between an open and a close if possible */
     REPLAY_ATTR,     /* ATTRIB */
     REPLAY_TOUCH,    /* ATTRIB, between an open for writing and its close */
     REPLAY_CLOSE,    /* only an open for writing and its close */
     REPLAY_CREATE,   /* a regular file */
-    REPLAY_NODE,     /* fifo, socket, device */
+    REPLAY_NODE,     /* creates a fifo, a socket or a device */
     REPLAY_DIR,
     REPLAY_SYMLINK,
     REPLAY_UNLINK,
@@ -48,14 +48,15 @@ static inline bool replay_opens(enum replay_kind kind)
            kind == REPLAY_CREATE;
 }
 
-/* A place: a directory below the mount point, without a slash at either end, and a name in it. */
+/* A location in the mount, given as a directory and a name in that directory. The directory's path is relative to the
+ * mount point and has no slash at either end. */
 struct replay_place {
     uint64_t nodeid; /* the directory found at `path` must have this nodeid */
     char path[PATH_MAX];
     char name[NAME_BYTES_SHOWN + 1];
 };
 
-/* The action and its node. */
+/* What a worker must do, and the attributes of the node that it acts on. */
 struct replay_what {
     enum replay_kind kind;
     uint64_t nodeid;
@@ -66,11 +67,12 @@ struct replay_what {
     dev_t rdev;
 };
 
-/* One operation, as it goes to a worker. */
+/* One operation, in the form in which it is sent to a worker. */
 struct replay_order {
     struct replay_what what;
-    dev_t device;    /* the mount's device; every file found must be on it */
-    bool is_running; /* the file must not be opened for writing: execve(2) would fail */
+    dev_t device; /* the mount's device; every file found must be on it */
+    /* The file is being executed. The worker must not open it for writing, which would make execve(2) fail. */
+    bool is_running;
     struct replay_place at;
     struct replay_place to; /* RENAME, EXCHANGE */
 };
@@ -85,10 +87,10 @@ struct replay_result {
  * act as root in a user namespace that maps only the daemon's user. */
 int replayer_start(const char *mountpoint, bool map_root);
 
-/* Sends a descriptor over a Unix socket. When the zygote receives one end of a SOCK_SEQPACKET pair, it forks a
- * worker that takes orders there. The worker first sends its own pidfd, then a replay_result for each
- * replay_order. False: the peer is gone. */
+/* Sends a descriptor over a Unix socket. Returns false if the peer is gone. When the zygote receives one end of a
+ * SOCK_SEQPACKET pair, it forks a worker that reads its orders from that socket. The worker first sends its own pidfd,
+ * and then a replay_result for each replay_order. */
 bool replayer_send(int socket, int descriptor);
 
-/* Waits for the next descriptor and returns it. -1: the peer is gone, or the message had none. */
+/* Waits for the next descriptor and returns it. Returns -1 if the peer is gone or the message carried no descriptor. */
 int replayer_receive(int socket);

@@ -9,7 +9,7 @@
 /* How long the mount expects a retry. The kernel retries at once, but the machine may be busy. No retry arrives if the
  * path no longer resolves. */
 #define RETRY_MS 10000u
-/* How long the mount expects a retry that it did not request. Such a retry is unlikely. */
+/* How long the mount expects a retry that it has not provoked with ESTALE. Such a retry is unlikely. */
 #define UNASKED_MS 500u
 
 struct retry {

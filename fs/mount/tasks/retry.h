@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tracks the kernel's retries. After ESTALE the kernel looks up the whole path again and repeats the request, once
- * per system call. The mount uses this second try to lead a program to another file or kinode, and must not answer
- * it with ESTALE again. The calling thread identifies the tries of one system call.
+ * Tracks the kernel's retries. After ESTALE the kernel looks up the whole path again and repeats the request, at most
+ * once per system call. The mount uses this second try to redirect a program to another file or kernel inode, and must
+ * not reply to it with ESTALE again. The two tries of one system call are matched by the id of the calling thread.
  */
 #pragma once
 
@@ -11,27 +11,29 @@
 
 enum attempt {
     ATTEMPT_FIRST,
-    ATTEMPT_UNKNOWN, /* perhaps a second try that the kernel has begun by itself */
-    ATTEMPT_SAME_PATH, /* a second try without a lookup: the path ends in a bind mount, /proc/PID/fd or a file handle */
+    ATTEMPT_UNKNOWN, /* possibly a retry that the kernel has started on its own */
+    /* A second try without a lookup. This happens if the path ends in a bind mount, /proc/PID/fd or a file handle. */
+    ATTEMPT_SAME_PATH,
     ATTEMPT_LOOKED_UP, /* a second try after a lookup */
 };
 
-/* Answers ESTALE and ends the task; the thread's next lookups get a kinode for `purpose`. Returns false and does
- * nothing in two cases. The mount could not recognize the second try if the thread is in a pid namespace that it cannot
- * see. The kernel does not retry when it opens the file for a fanotify listener. */
+/* Replies with ESTALE and ends the task, so that the kernel retries. The thread's next lookups get a kinode that suits
+ * `purpose`. Returns false and does nothing in two cases:
+ * - The thread is in a pid namespace that the mount cannot see, so the mount could not recognize the second try.
+ * - The kernel is opening the file for a fanotify listener, and would not retry. */
 bool retry_ask(struct task *task, enum purpose purpose);
 
 /* Records that the kernel may retry this thread's system call, although the mount did not answer ESTALE. */
 void retry_may_come(struct mount *mount, pid_t tid);
 
-/* True if the thread may be in a second try. */
+/* True if the kernel may be retrying this thread's system call after ESTALE. */
 bool retry_is_possible(struct mount *mount, pid_t tid);
 
-/* Notes that the thread looks up a file. Returns the purpose of its second try, or FOR_ANYTHING outside a second
- * try. */
+/* Records that the thread looks up a file. If the lookup is part of a retry, returns the purpose of that retry.
+ * Otherwise returns FOR_ANYTHING. */
 enum purpose retry_look_up(struct mount *mount, pid_t tid);
 
-/* Returns which try the thread's request is, and forgets the thread's retry. */
+/* Returns whether the thread's request is a first or a second try, and deletes the record of the thread's retry. */
 enum attempt retry_take(struct mount *mount, pid_t tid);
 
 void retries_free(struct mount *mount);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Kernel requests that wait: their calls, pauses, signals and deadlines.
+ * Manages kernel requests that have to wait ("tasks"): their calls to the replica, pauses, signals and deadlines.
  *
- * Invariant: a task waits for at most one thing. The wait ends when that thing completes, or when a deadline or a
- * signal removes the task from its waiters.
+ * Invariant: a task waits for at most one thing. The wait ends when that thing completes, when the task's deadline
+ * passes, or when a signal interrupts the task.
  */
 #include "fs/mount/tasks/task.h"
 
@@ -21,8 +21,8 @@
  * open. So a request is not interrupted if it finishes within this time, or if a leader will soon complete it. */
 #define INTERRUPT_GRACE_MS 100u
 
-/* A wait for another program's publish could last for ever, so it ends this long after timeo. The slack exceeds the
- * time that the client needs to cancel a write. */
+/* A wait for another program's publish could last forever, so it times out after `timeo` plus this slack. The slack
+ * exceeds the time that the client needs to cancel a write. */
 #define DEADLINE_SLACK_MS 2500u
 
 #define PAUSE_MS 1u
@@ -50,7 +50,7 @@ struct caller *task_read_caller(fuse_req_t req)
     return caller;
 }
 
-/* Like task_new, with the identity of `caller`. Takes that reference. */
+/* Like task_new, but uses the identity of `caller`. Takes over the reference to `caller`. */
 static void *task_new_as(fuse_req_t req, struct inode *inode, struct caller *caller, size_t bytes)
 {
     struct mount *mount = task_mount(req);
@@ -202,7 +202,8 @@ void task_lose_dead(struct mount *mount)
     while (task != NULL) {
         if (task->handle != NULL && task->handle->dead) {
             task_lose(task);
-            task = mount->tasks->first; /* Other tasks may have ended too. */
+            /* Restart from the head of the list, because other tasks may have ended too. */
+            task = mount->tasks->first;
         } else {
             task = task->next;
         }
@@ -211,8 +212,8 @@ void task_lose_dead(struct mount *mount)
 
 /* ---- the order of answers ---- */
 
-/* The open file is checked again here, because a stalled mount process may notice the end of the lease only after the
- * replica has answered. */
+/* Checks again whether the open file is dead. A stalled mount process may notice that the lease has expired only after
+ * the replica has answered. */
 static void reply_unless_dead(struct task *task)
 {
     if (is_dead(task)) {
@@ -261,7 +262,8 @@ static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct task *task = arg;
     task->mark = task->mount->change_count;
-    if (task->call_ms == 0) { /* A call with a short timeout is no evidence of an outage. */
+    /* Ignore calls with a special, short timeout, because their failure is no evidence of an outage. */
+    if (task->call_ms == 0) {
         mount_note_outage(task->mount, err);
     }
     if (is_dead(task)) {
@@ -277,9 +279,9 @@ static bool changes_data(const Wire__Op *op)
            (op->body_case == WIRE__OP__BODY_CREATE && op->create->kind == WIRE__KIND__KIND_FILE);
 }
 
-/* Adds the program and user of a change to the request, for user.znode.writer and for histories. Every change gets
- * them, because the mount learns of a new history only from an answer. If the replica is unlikely to store them, the
- * values from the thread's previous change are reused, which saves reading /proc. */
+/* Adds the program and the user that make a change to the request, for user.znode.writer and for histories. They are
+ * added to every change, because the mount learns of a new history only from an answer. If the replica is unlikely to
+ * store the values, those from the thread's previous change are reused, which saves reading /proc. */
 static void add_author(const struct task *task, Wire__Request *request)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(task->req);
@@ -371,7 +373,8 @@ static void on_pause_timer(void *arg)
     struct task *task = NULL;
     size_t count = 0;
     DL_COUNT2(tasks->paused, task, count, paused_next);
-    for (; count > 0 && (task = tasks->paused) != NULL; count--) { /* A task may pause again. */
+    /* Bound the loop by `count`, because a resumed task may pause again. */
+    for (; count > 0 && (task = tasks->paused) != NULL; count--) {
         end_pause(task);
         task->then(task);
     }
@@ -464,11 +467,12 @@ static void task_interrupt(struct task *task)
 {
     struct mount *mount = task->mount;
     if (task->turn.list != NULL) {
-        return; /* The work is done: a request that took a lock must not fail with EINTR. */
+        /* The work is already done. Ignore the signal, because a request that took a lock must not fail with EINTR. */
+        return;
     }
     if (task->hooks.give_up != NULL || (task->call == NULL && task->uninterruptible)) {
-        /* A close, or a lock wait whose cancel is never answered, could last for ever. So it gets a deadline even
-         * on a `hard` mount. */
+        /* A close could wait forever, and so could a lock request whose cancel is never answered. So the task gets a
+         * deadline even on a `hard` mount. */
         uint64_t until_ms = uv_now(mount->loop) + mount->options->timeo_ms;
         task->deadline_ms = task->deadline_ms != 0 ? task->deadline_ms : until_ms;
     }
@@ -486,7 +490,8 @@ static void task_interrupt(struct task *task)
     }
 }
 
-/* A large publish may take longer than timeo, as long as it makes progress. False: it has made none. */
+/* Extends the deadline of a large publish, which may take longer than `timeo` as long as it makes progress. Returns
+ * false if there was no recent progress. */
 static bool extend_deadline(struct task *task)
 {
     struct mount *mount = task->mount;
@@ -509,7 +514,7 @@ static bool is_due(uint64_t at_ms, uint64_t now_ms)
     return at_ms != 0 && at_ms <= now_ms;
 }
 
-/* The first task whose signal or deadline is due; NULL: none. */
+/* Returns the first task whose signal check or deadline is due, or NULL. */
 static struct task *task_due(const struct mount *mount, uint64_t now_ms)
 {
     struct task *task = mount->tasks->first;
@@ -525,7 +530,8 @@ static void on_timer(void *arg)
     struct mount *mount = arg;
     uint64_t now_ms = uv_now(mount->loop);
     struct task *task = NULL;
-    while ((task = task_due(mount, now_ms)) != NULL) { /* Other tasks may end too. */
+    /* Search again each time, because ending one task may end others. */
+    while ((task = task_due(mount, now_ms)) != NULL) {
         if (is_due(task->interrupted_ms, now_ms) && defers_signal(task, now_ms)) {
             task->interrupted_ms = now_ms + INTERRUPT_GRACE_MS;
         } else if (is_due(task->interrupted_ms, now_ms)) {

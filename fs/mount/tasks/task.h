@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A task is a kernel request that waits: for an answer of the replica, a publish, a fetch, or the invalidations
- * that must precede its reply (order.h). It ends exactly once, by a fuse_reply_* and task_end.
+ * A task is a kernel request that waits for something: an answer from the replica, a publish, a fetch, or the
+ * invalidations that must precede its reply (order.h). A task ends exactly once, with a fuse_reply_* and task_end.
  *
  * A signal to the caller (INTERRUPT) ends the wait with EINTR unless an answer is expected soon. A call that was
  * already sent is cancelled first. The caller then gets the outcome of that call, which may be a success.
  *
- * An open file is "dead" when it has lost the state that it had in the session (lease.h). Its tasks are then "lost":
- * they are answered with EIO at once, and live on without a request until their calls have ended.
+ * An open file is "dead" when it has lost the locks or the ephemeral node that it had in the session (lease.h). Its
+ * tasks are then "lost": they are answered with EIO at once, and live on without a request until their calls have
+ * ended.
  */
 #pragma once
 
@@ -19,60 +20,65 @@
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
 
-/* An operation that needs more state embeds the task as the first member of its own struct. */
+/* A kernel request that waits. An operation that needs more state embeds the task as the first member of its own
+ * struct. */
 struct task {
     struct mount *mount;
     struct task *previous; /* in mount->tasks->first */
     struct task *next;
 
     /* The request. */
-    fuse_req_t req;           /* NULL: the task is lost */
-    struct fuse_file_info fi; /* if the request has one */
+    fuse_req_t req;           /* NULL once task_lose has replied */
+    struct fuse_file_info fi; /* a copy of the request's file info, if it has one */
     bool kills_privilege;     /* the kernel asks to clear suid and sgid */
-    /* The kernel keeps pages locked until it has the answer, so the answer must not wait for invalidations. */
+    /* True if the kernel keeps pages locked until this request is answered. The reply must then not wait for
+     * invalidations. */
     bool holds_pages;
 
-    /* The subject of the request. */
+    /* The objects that the request refers to. */
     struct inode *inode;   /* one reference, or NULL */
     struct handle *handle; /* the open file of the request, or NULL */
     struct caller *caller; /* the requester, or the opener of `handle`; one reference, or NULL */
     uint64_t mark;         /* mount->change_count when the answer came */
 
-    /* Possible waits, and their callbacks. */
+    /* The things that a task can wait for, and their callbacks. */
     struct call *call;
     void (*answered)(struct task *task, enum err err, const Wire__Answer *answer);
     struct fetch_waiter fetch;
     struct publish_waiter publish;
-    void (*done)(struct task *task, enum err err); /* after a fetch or publish */
+    void (*done)(struct task *task, enum err err); /* called after a fetch or a publish */
     struct order_waiter turn;
-    void (*reply)(struct task *task); /* after the invalidations that `turn` waits for */
+    void (*reply)(struct task *task); /* called after the invalidations that `turn` waits for */
     void (*then)(struct task *task);  /* after a barrier, a pause, or a wait in quota.c or lock.c */
 
-    struct task *paused_previous; /* in mount->tasks->paused; NULL: not paused */
+    struct task *paused_previous; /* link in mount->tasks->paused; NULL unless paused */
     struct task *paused_next;
-    uint64_t deadline_ms;  /* deadline of a wait for a publish or for a ticket's cancel; 0: none */
-    uint64_t signalled_ms; /* when a signal came to the caller; 0: none */
-    uint64_t interrupted_ms; /* when to check again whether the signal ends the wait; 0: never */
+    /* Deadline for waiting on a publish or on the cancellation of a lock request; 0 if there is none. */
+    uint64_t deadline_ms;
+    uint64_t signalled_ms;   /* when the caller received a signal, or 0 */
+    uint64_t interrupted_ms; /* next time to check whether the signal ends the wait, or 0 */
     bool uninterruptible;
     bool has_no_deadline; /* the task's calls have no deadline */
-    uint32_t call_ms;     /* timeout of the task's calls; 0: the mount's default */
+    uint32_t call_ms;     /* timeout of the task's calls; 0 for the mount's default */
     bool gave_up; /* the task was interrupted or lost while it waited for a call or a lock */
 
-    /* The end of the task. */
+    /* The following fields are used when the task ends. */
     enum err err;
     void (*ended)(struct task *task); /* frees the operation's own state; or NULL */
     struct release *release;          /* the unlock that the task awaits or must perform; or NULL */
-    struct task_hooks {               /* set by locks/; NULL: nothing special */
-        void (*lose)(struct task *task);    /* replaces task_end for a lost task without a call */
-        void (*give_up)(struct task *task); /* cancels the task's ticket */
-        uint64_t (*progress_ms)(const struct task *task); /* last progress of the awaited work */
+    struct task_hooks {               /* set by locks/; each hook may be NULL */
+        /* Called instead of task_end for a lost task that has no call in flight. */
+        void (*lose)(struct task *task);
+        void (*give_up)(struct task *task); /* cancels the task's queued lock request */
+        /* returns when the awaited work last made progress */
+        uint64_t (*progress_ms)(const struct task *task);
     } hooks;
-    bool has_lock; /* a lock was granted: the caller must not read stale data after the answer */
+    bool has_lock; /* A lock was granted, so the caller must not read stale data after the reply. */
 };
 
 /* mount->tasks. */
 struct tasks {
-    struct task *first; /* requests of the kernel that wait */
+    struct task *first; /* list of the kernel requests that are waiting */
     struct timer *timer;
     struct task *paused;
     struct timer *pause_timer;
@@ -87,11 +93,11 @@ static inline struct mount *task_mount(fuse_req_t req)
     return fuse_req_userdata(req);
 }
 
-/* Creates a task for `inode` (NULL: none) at the start of a zeroed struct of `bytes`. Without memory, answers ENOMEM
- * and returns NULL. */
+/* Allocates a zeroed struct of `bytes` bytes that begins with a task for `inode`, which may be NULL. If memory runs
+ * out, replies with ENOMEM and returns NULL. */
 void *task_new(fuse_req_t req, struct inode *inode, size_t bytes);
 
-/* Returns the identity of the requester, with one reference; NULL: no memory. */
+/* Returns the identity of the requester with one reference, or NULL if memory runs out. */
 struct caller *task_read_caller(fuse_req_t req);
 
 /* The open file of a request. */
@@ -103,17 +109,18 @@ static inline struct handle *task_handle(const struct fuse_file_info *fi)
 /* As task_new, for a request on an open file. */
 void *task_new_for_file(fuse_req_t req, const struct fuse_file_info *fi, size_t bytes);
 
-/* True if the open file is dead. The request has then been answered with EIO. */
+/* If the open file is dead (lease.h), replies with EIO and returns true. */
 bool task_is_refused(fuse_req_t req, struct handle *handle);
 
 /* Frees the task. Call it after the reply. */
 void task_end(struct task *task);
 
-/* Both answer with an error and end the task. task_fail_in_order first waits as task_reply does. */
+/* Both functions reply with an error and end the task. task_fail_in_order first waits for invalidations, as task_reply
+ * does. */
 void task_fail(struct task *task, enum err err);
 void task_fail_in_order(struct task *task, enum err err);
 
-/* Answers a task of a dead open file with EIO, regardless of what it waits for. */
+/* Replies with EIO to a task of a dead open file, whatever the task is waiting for. */
 void task_lose(struct task *task);
 
 /* Calls task_lose for every task of a dead open file. */
@@ -139,11 +146,11 @@ enum err task_try_call(struct task *task, Wire__Request *request,
 void task_look_up(struct task *task, uint64_t ino, const char *name, size_t name_len,
                   void (*done)(struct task *task, enum err err, const Wire__Answer *answer));
 
-/* A read barrier: calls `then` once the replica has applied every entry that was committed at the time of the
- * request. An error fails the task. */
+/* Runs a read barrier: calls `then` once the replica has applied every entry that was committed at the time of the
+ * request. On an error the task fails instead. */
 void task_barrier(struct task *task, void (*then)(struct task *task));
 
-/* Calls `then` after a millisecond, for a task that waits a moment for other programs of this host. */
+/* Calls `then` after a millisecond. Used by tasks that wait briefly for other programs on this host. */
 void task_pause(struct task *task, void (*then)(struct task *task));
 
 /* task_fetch fetches the data of task->inode. task_publish publishes its pending changes and waits for the result. */
@@ -156,12 +163,12 @@ void task_await_publish(struct task *task, void (*done)(struct task *task, enum 
 /* Sets a deadline for a task that waits for something other than a call. The deadline is the same as for a write. */
 void task_limit_wait(struct task *task);
 
-/* Updates known inodes from all attributes in an answer. With `make`, creates the inode of the main node if needed.
- * Returns that inode, or NULL. The main node of a transaction is the node of its last part. */
+/* Updates the cached inodes from all attributes in an answer. If `make` is set, creates the inode of the answer's main
+ * node if needed. Returns that inode, or NULL. The main node of a transaction is the node of its last part. */
 struct inode *task_take_answer(struct mount *mount, const Wire__Answer *answer, bool make);
 
 /* Fails all tasks at shutdown, after their calls have ended. */
 void task_fail_all(struct mount *mount);
 
-enum err tasks_new(struct mount *mount); /* ERR_MEMORY */
+enum err tasks_new(struct mount *mount); /* Fails with ERR_MEMORY. */
 void tasks_free(struct tasks *tasks);

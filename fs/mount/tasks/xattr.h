@@ -17,8 +17,9 @@
  * with ERR_INVALID if nothing follows the namespace. */
 enum err xattr_check_name(const char *name);
 
-/* Replies with a value or a list, or with ERANGE. `size` is that of the caller's buffer; 0 asks for the length only. */
+/* Replies with a value or a list, or with ERANGE if it does not fit. `size` is the size of the caller's buffer. A size
+ * of 0 requests only the length. */
 void xattr_reply(fuse_req_t req, size_t size, const void *bytes, size_t len);
 
-/* Appends a name and its NUL to a list, unless the caller may not see the name. ERR_MEMORY. */
+/* Appends a name and its NUL to a list, unless the name is hidden from the caller. Fails with ERR_MEMORY. */
 enum err xattr_list_add(fuse_req_t req, struct buffer *list, const void *name, size_t len);

@@ -30,7 +30,7 @@ static struct view_file *file_of(const struct fuse_file_info *fi)
 
 static void view_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    /* The kernel asks for these only to open a file handle (NFS) whose inode it has forgotten. */
+    /* The kernel looks up "." and ".." only to open an NFS file handle whose inode it has forgotten. */
     if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
         (void)fuse_reply_err(req, ESTALE);
         return;
@@ -201,7 +201,7 @@ static void file_free(struct mount *mount, struct view_file *file)
     free(file);
 }
 
-/* Without `keep_cache` the kernel drops the file's pages at each open. */
+/* The reply does not set `keep_cache`, so the kernel drops the file's cached pages at each open. */
 static void open_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (!view_task_accept(task, err, answer)) {
@@ -243,7 +243,8 @@ static void read_answered(struct task *task, enum err err, const Wire__Answer *a
     }
 }
 
-/* The kernel takes a short reply for the end of the file. It asks for at most max_write, which fits into one answer. */
+/* The kernel treats a short reply as the end of the file. One call to the replica is enough, because the kernel
+ * requests at most max_write bytes and that many fit into one answer. */
 static void view_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
                       struct fuse_file_info *fi)
 {
@@ -289,7 +290,8 @@ static void view_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *
     (void)fuse_reply_poll(req, POLLIN | POLLRDNORM);
 }
 
-/* Exclusive locks are refused, so shared locks never conflict and need no record. SQLite and Samba take them. */
+/* Exclusive locks are refused, so shared locks never conflict and are granted without being recorded. SQLite and Samba
+ * need shared locks. */
 static void view_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int operation)
 {
     (void)nodeid, (void)fi;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The view of the past: DIR/.quorumfs/at/MOMENT/... in each directory to which a history applies (docs/history.md,
- * "The past in a mount"). It is read-only, and no listing of the tree shows it.
+ * The view of the past. In each directory DIR that a history covers, DIR/.quorumfs/at/MOMENT shows DIR as it was at
+ * that moment (docs/history.md, "The past in a mount"). The view is read-only and appears in no listing of the tree.
  */
 #pragma once
 
@@ -10,13 +10,13 @@
 
 #include "fs/mount/view/view_node.h"
 
-/* The directory of the moments, in OWN_NAME. */
+/* The name of the directory inside OWN_NAME that has one entry for each point in the history ("moment"). */
 #define VIEW_MOMENTS_NAME "at"
 
 /* Operations on nodeids for which view_has() is true. The table lacks all operations that change something. */
 extern const struct fuse_lowlevel_ops view_operations;
 
-/* Answers the LOOKUP by which a program enters the view of a directory. The name looked up is OWN_NAME in that
- * directory. For the root of the mount it is VIEW_MOMENTS_NAME, among the mount's own files. ENOENT: no history
- * applies. */
+/* Handles the LOOKUP by which a program enters the view of the past of `dir`. The name looked up is OWN_NAME in `dir`.
+ * If `dir` is the root of the mount, the name is VIEW_MOMENTS_NAME among the mount's own files. Replies with ENOENT if
+ * no history covers the directory. */
 void view_enter(fuse_req_t req, fuse_ino_t dir);

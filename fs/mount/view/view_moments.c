@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The directories DIR/.quorumfs and DIR/.quorumfs/at: finds the history that applies to DIR, resolves the names of
- * moments, and lists some of them.
+ * Implements the directories DIR/.quorumfs and DIR/.quorumfs/at. A "moment" is a point in the history of DIR, named by
+ * a zxid or by a time in UTC, each in exactly one spelling. This file finds the history that applies to DIR, resolves
+ * the names of moments, and lists some of the moments.
  *
- * Each request asks for the current path of DIR first, because the replica finds the past by path. The name of a moment
- * is a zxid or a time in UTC, each in exactly one spelling.
+ * Each request first fetches the current path of DIR, because the replica looks up past states by path.
  */
 #include <string.h>
 #include <time.h>
@@ -20,7 +20,7 @@
 #define NS_PER_HOUR (3600ll * NS_PER_S)
 #define DAY_HOURS   24
 
-/* A replica may not have applied all changes up to a time that is more recent than this. */
+/* A replica may not yet have applied the changes made within this time before now. */
 #define RECENT_NS (60ll * NS_PER_S)
 
 /* ---- names of moments ---- */
@@ -35,7 +35,7 @@ static void name_time(int64_t time_ns, char out[static TIME_NAME_BYTES])
     }
 }
 
-/* Sets view->zxid or view->time_ns. False: this is not the name of a moment. */
+/* Parses view->name into view->zxid or view->time_ns. Returns false if the name is neither a zxid nor a time. */
 static bool parse_moment(struct view_task *view)
 {
     char spelling[TIME_NAME_BYTES];
@@ -62,7 +62,7 @@ static void history_answered(struct task *task, enum err err, const Wire__Answer
 static void path_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct view_task *view = view_of(task);
-    /* A replica that is too old for a HistoryRead never sets `histories`. */
+    /* An old replica that does not support HistoryRead never sets `histories`. */
     if (err == ERR_STALE || (err == ERR_OK && (!answer->histories || answer->name.len == 0))) {
         err = ERR_NO_HISTORY;
     }
@@ -136,14 +136,15 @@ static void moment_answered(struct task *task, enum err err, const Wire__Answer 
     bool is_filled =
         view_fill_entry(view, &key, view->name, (const char *)view->path.data, attr, &entry);
     if (view->checks_parents) {
-        entry.entry_timeout = 0.0; /* The next user may have other rights. */
+        /* Do not cache the entry, because the next user may have other permissions. */
+        entry.entry_timeout = 0.0;
     }
     view_reply_entry(view, is_filled ? &entry : NULL);
 }
 
-/* The kernel checks the current permissions down to DIR, and the past permissions of DIR and below. A directory between
- * the history's directory and DIR may have denied access at that moment, so the replica checks those directories for
- * the calling user. */
+/* The kernel checks the current permissions of the path down to DIR, and the past permissions of DIR and everything
+ * below it. That misses the past permissions of the directories between the root of the history and DIR, which may have
+ * denied access. So the replica checks those directories for the calling user. */
 static void look_up_moment(struct view_task *view, const Wire__History *history)
 {
     struct task *task = &view->task;
@@ -160,7 +161,8 @@ static void look_up_moment(struct view_task *view, const Wire__History *history)
               moment_answered);
 }
 
-/* True if the replica may lack changes up to the moment. Older moments can be read without a leader. */
+/* True if the moment is so recent that the replica may not have all changes up to it yet. Older moments can be read
+ * without a leader. */
 static bool is_recent(const struct view_task *view)
 {
     return view->time_ns != 0 ? view->time_ns > clock_realtime_ns() - RECENT_NS
@@ -185,7 +187,7 @@ void view_moments_look_up(struct view_task *view)
 
 /* ---- listings ---- */
 
-/* The earliest time for which DIR has a past. */
+/* Returns the earliest time for which a past state of DIR is available. */
 static int64_t first_time_ns(const struct view_task *view, const Wire__History *history)
 {
     const struct inode *dir = inode_find(view->task.mount, view->dir);
@@ -194,7 +196,8 @@ static int64_t first_time_ns(const struct view_task *view, const Wire__History *
     return is_younger ? dir->attr.birth_ns : history->since_ns;
 }
 
-/* Lists the full hours of the last day and the midnights before. The cookie of each is its hour since 1970. */
+/* Lists a moment for each full hour of the last day, and for each midnight before that. The cookie of an entry is its
+ * number of hours since 1970. */
 static void list_times(struct view_task *view, const Wire__History *history)
 {
     const int64_t last = clock_realtime_ns() / NS_PER_HOUR;
@@ -207,7 +210,7 @@ static void list_times(struct view_task *view, const Wire__History *history)
         if (hour % DAY_HOURS == 0 || hour > last - DAY_HOURS) {
             char name[TIME_NAME_BYTES];
             name_time(hour * NS_PER_HOUR, name);
-            /* The true st_ino would cost a request for each moment. */
+            /* Make up an st_ino, because finding the real one would cost a request for each moment. */
             uint64_t st_ino = view_node_st_ino(view->node, (uint64_t)hour, FACE_FILE);
             view_list_add_name(view, name, st_ino, S_IFDIR, (uint64_t)hour);
         }

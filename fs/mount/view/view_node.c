@@ -23,7 +23,8 @@ _Static_assert(offsetof(struct view_node, text) ==
                    offsetof(struct view_node, key) + sizeof(struct view_key),
                "the text continues the key");
 
-/* No nodeid of the tree or of the mount's own files has both of these bits. */
+/* These bits mark the st_ino of a node of the view. No nodeid of the tree or of the mount's own files has both bits
+ * set. */
 #define ST_INO_BITS (3ull << 62)
 
 struct view_nodes {
@@ -156,7 +157,7 @@ struct view_node *view_node_look_up(struct mount *mount, const struct view_key *
     }
     if (node != NULL) {
         node->nlookup++;
-        view_node_ref(mount, node); /* This pair makes it the most recently used node. */
+        view_node_ref(mount, node); /* The ref and unref mark the node as most recently used. */
         view_node_unref(mount, node);
     }
     return node;

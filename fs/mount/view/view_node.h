@@ -21,26 +21,29 @@ enum view_kind {
 struct view_key {
     uint64_t parent; /* nodeid */
     uint64_t zxid;   /* VIEW_PAST: the moment's zxid; else 0 */
-    uint64_t ino;    /* VIEW_PAST: the node's ino; else DIR's */
+    uint64_t ino;    /* the node's ino for VIEW_PAST, otherwise the ino of DIR */
     enum face face;
     enum view_kind kind;
 };
 
-/* A directory has one node for each path that leads to it, because the kernel allows it only one name. */
+/* A node of the view. A directory gets a separate node for each path that leads to it, because the kernel allows a
+ * directory only one name. */
 struct view_node {
     uint64_t nodeid;
     UT_hash_handle by_nodeid;
     UT_hash_handle by_key;
     struct view_node *prev; /* in the list of unreferenced nodes */
     struct view_node *next;
-    struct view_node *parent; /* one reference; NULL: the parent is not in the view */
-    uint32_t refs;            /* children, tasks and open files */
+    struct view_node *parent; /* one reference; NULL if the parent is not in the view */
+    uint32_t refs;            /* references from children, tasks and open files */
     bool has_xattrs;
     uint64_t nlookup; /* the kernel's lookup count */
-    uint64_t seed;    /* seed for st_ino; the same for all nodes of a moment */
-    const char *path; /* VIEW_PAST: absolute, as of the moment; else empty. Points into `text` */
+    uint64_t seed;    /* seed for st_ino; shared by all nodes of one point in time */
+    /* For VIEW_PAST, the absolute path that the node had at the moment shown. Empty for other nodes. Points into
+     * `text`. */
+    const char *path;
     struct view_key key;
-    char text[]; /* name and path, each with a NUL; continues the key */
+    char text[]; /* name and path, each NUL-terminated; part of the hash key */
 };
 
 /* The view uses temporary nodeids with the directory bit set. No node of the tree has such a nodeid. */
@@ -49,27 +52,29 @@ static inline bool view_has(uint64_t nodeid)
     return kinode_is_temporary(nodeid) && (nodeid & 1) != 0;
 }
 
-enum err view_nodes_new(struct mount *mount); /* ERR_MEMORY */
+enum err view_nodes_new(struct mount *mount); /* Fails with ERR_MEMORY. */
 void view_nodes_free(struct view_nodes *nodes);
 
-/* Finds or adds a node and raises its lookup count. The caller holds a reference to the parent, if that is in the view.
- * NULL: no memory, or all nodes of the full table are referenced. */
+/* Finds or adds a node and raises its lookup count. If the parent is in the view, the caller must hold a reference to
+ * it. Returns NULL if memory runs out, or if the table is full and all its nodes are referenced. */
 struct view_node *view_node_look_up(struct mount *mount, const struct view_key *key,
                                     const char *name, const char *path);
 
-/* NULL: the node was dropped, or an earlier mount process gave out this nodeid. */
+/* Returns NULL if the node was evicted, or if an earlier mount process issued this nodeid. */
 struct view_node *view_node_get(struct mount *mount, uint64_t nodeid);
 
-/* A referenced node stays in the table. Dropping the last reference counts as a use. */
+/* A node stays in the table while it has references. When the last reference is dropped, the node becomes the most
+ * recently used one. */
 void view_node_ref(struct mount *mount, struct view_node *node);
-void view_node_unref(struct mount *mount, struct view_node *node); /* NULL is fine */
+void view_node_unref(struct mount *mount, struct view_node *node); /* `node` may be NULL */
 
 /* Lowers the lookup count. Does nothing for an unknown nodeid. */
 void view_node_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
 
-/* The st_ino of a node in the same moment as `node`. It differs from that of every node of the tree and of other
- * moments, and is the same for all names of a file and on all hosts. */
+/* Returns the st_ino for the node `ino` at the same point in time as `node`. The result differs from the st_ino of
+ * every node in the live tree and at other points in time. It is the same for all names of a file and on all hosts. */
 uint64_t view_node_st_ino(const struct view_node *node, uint64_t ino, enum face face);
 
-/* The generation of all entries. It ensures that NFS file handles from an earlier FUSE connection get ESTALE. */
+/* Returns the inode generation that all entries of the view have. The generation makes NFS file handles from an earlier
+ * FUSE connection fail with ESTALE. */
 uint32_t view_node_generation(const struct mount *mount);

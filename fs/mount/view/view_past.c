@@ -12,7 +12,7 @@
 
 #define COOKIE_DATA (VIEW_COOKIE_PARENT + 1)
 
-/* An entry of the replica's answer is larger than one of a reply to READDIR by about this factor. */
+/* A directory entry takes about this many times more space in the replica's answer than in a READDIR reply. */
 #define PAGE_FACTOR 4u
 
 /* Sets view->path to the path of a child. DATA_NAME has the path of its directory. */
@@ -26,7 +26,7 @@ static enum err set_child_path(struct view_task *view, const char *name)
     return buffer_printf(&view->path, "%s/%s", dir[1] != '\0' ? dir : "", name);
 }
 
-/* Raises the lookup count of a child and fills in its entry. False: no memory. */
+/* Raises the lookup count of a child and fills in its entry. Returns false if memory runs out. */
 static bool fill_child(struct view_task *view, const char *name, const Wire__Attr *attr,
                        struct fuse_entry_param *out)
 {
@@ -61,8 +61,8 @@ static void data_answered(struct task *task, enum err err, const Wire__Answer *a
     }
 }
 
-/* True if the replica searched the same directory whose permissions the kernel checked. After a rename the path may
- * lead into another history. */
+/* True if the directory that the replica searched is the one whose permissions the kernel checked. After a rename, the
+ * path may resolve to a directory of another history. */
 static bool is_of_directory(const struct view_task *view, const Wire__Answer *answer)
 {
     const Wire__Attr *dir = answer->parent_attr;
@@ -123,7 +123,8 @@ static void page_answered(struct task *task, enum err err, const Wire__Answer *a
         task_fail(task, ERR_MALFORMED);
     } else if (!answer->end && answer->n_entries == 0 && view->offset >= VIEW_COOKIE_PARENT &&
                !lists_data(view, answer)) {
-        /* No name in this page existed at that past moment. An empty reply would end the listing. */
+        /* None of the names in this page existed at the requested moment. Fetch the next page, because an empty reply
+         * would end the listing. */
         view->offset = answer->next_cookie;
         view_past_list(view);
     } else if (view_list_begin(view)) {

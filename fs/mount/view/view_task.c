@@ -62,7 +62,8 @@ struct stat view_stat(const struct mount *mount, const struct view_node *node,
     if (attr != NULL) {
         const struct inode inode = {.ino = attr->ino, .attr = *attr};
         shown_stat(mount, &inode, node->key.face, &stat);
-        /* An old, vulnerable program must not run with privileges, and an old device file must not open a device. */
+        /* Files of the past must be harmless. An old, vulnerable program must not run with privileges, and an old
+         * device file must not open a device. */
         if (!S_ISDIR(stat.st_mode)) {
             stat.st_mode &= ~(mode_t)(S_ISUID | S_ISGID);
         }
@@ -75,8 +76,8 @@ struct stat view_stat(const struct mount *mount, const struct view_node *node,
         stat.st_ctim = stat.st_mtim;
     }
     if (S_ISDIR(stat.st_mode)) {
-        stat.st_nlink =
-            1; /* 1 means unknown. The replica's count includes hidden subdirectories. */
+        /* A link count of 1 means unknown. The replica's count would include hidden subdirectories. */
+        stat.st_nlink = 1;
     }
     stat.st_ino = view_node_st_ino(node, node->key.ino, node->key.face);
     return stat;
@@ -114,7 +115,7 @@ void view_reply_entry(struct view_task *view, const struct fuse_entry_param *ent
 
 /* ---- listings ---- */
 
-/* The st_ino of "..". Above the view it is the nodeid. */
+/* Returns the st_ino of "..". If the parent is outside the view, its st_ino is its nodeid. */
 static uint64_t parent_st_ino(const struct view_node *node)
 {
     const struct view_node *parent = node->parent;
@@ -167,12 +168,13 @@ void view_list_add_name(struct view_task *view, const char *name, uint64_t st_in
     view_list_add(view, name, &entry, cookie);
 }
 
-/* If the caller has been killed, the lookup counts stay too high. Those nodes are evicted when the table is full. */
+/* Sends the listing. If the caller has been killed, the kernel drops the reply and the lookup counts of the listed
+ * nodes stay too high. Such nodes are evicted when the node table is full. */
 void view_list_end(struct view_task *view)
 {
     struct task *task = &view->task;
     if (view->reply_len == 0 && view->is_full) {
-        task_fail(task, ERR_INVALID); /* An empty reply would say that nothing follows. */
+        task_fail(task, ERR_INVALID); /* An empty reply would mean the end of the directory. */
     } else {
         (void)fuse_reply_buf(task->req, view->reply, view->reply_len);
         task_end(task);

@@ -1,36 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The requests of the kernel in the view of the past, and the helpers that their handlers share. Private to
- * fs/mount/view.
+ * Tasks for kernel requests in the view of the past, and the helpers that their handlers share. Private to view/.
  *
- * The mount caches nothing of the past, and the replica grants no promises for it. So no answer waits for invalidations.
+ * The mount caches nothing of the past, and the replica reports no changes for it. So no reply waits for invalidations.
  */
 #pragma once
 
 #include "fs/mount/tasks/task.h"
 #include "fs/mount/view/view.h"
 
-/* The kernel caches names and attributes this long, and checks the attributes before it uses cached pages or listings.
- * So a moment that has expired stays readable no longer than this. */
+/* How long the kernel caches names and attributes. The kernel checks the attributes before it uses cached pages or
+ * listings, so an expired part of the history stays readable for at most this time. */
 #define VIEW_CACHE_SECONDS 1.0
 
 struct view_task {
     struct task task;
-    struct view_node *node; /* the subject, or the directory of a lookup; one reference, or NULL */
+    /* The node of the request, or the directory for a lookup. One reference, or NULL. */
+    struct view_node *node;
 
     size_t size;     /* size of the kernel's buffer */
     uint64_t offset; /* position in a listing */
     bool plus;       /* READDIRPLUS */
-    char *reply;     /* the reply to READDIR while it is filled */
+    char *reply;     /* the READDIR reply that is being built */
     size_t reply_len;
     bool is_full; /* an entry did not fit into `reply` */
 
-    /* view_moments.c; DIR is the directory whose past is shown (view.h). */
+    /* The following fields belong to view_moments.c. DIR is the directory whose past is shown (view.h). */
     uint64_t dir;        /* ino of DIR */
     struct buffer path;  /* current path of DIR, with a NUL */
     uint64_t zxid;       /* the moment's zxid */
-    int64_t time_ns;     /* the moment's time; 0: the moment is named by a zxid */
-    bool checks_parents; /* the replica checks the past permissions above DIR */
+    int64_t time_ns;     /* the moment's time, or 0 if a zxid names the moment */
+    bool checks_parents; /* the replica checks the past permissions of DIR's ancestors */
     void (*found)(struct view_task *view, const Wire__History *history);
 
     char name[]; /* name of an entry or an extended attribute; else empty */
@@ -44,33 +44,35 @@ static inline struct view_task *view_of(struct task *task)
 /* The address of a VIEW_PAST node, for the macros of request.h. */
 #define AT_VIEW(node) AT_PAST((node)->path, strlen((node)->path), (node)->key.zxid)
 
-/* Begins a request about a node, which need not be in the view. NULL: the request was answered with ESTALE or
- * ENOMEM. */
+/* Creates the task for a request about a node, which need not be in the view. On failure, replies with ESTALE or ENOMEM
+ * and returns NULL. */
 struct view_task *view_task_new(fuse_req_t req, fuse_ino_t nodeid, const char *name);
 
-/* Checks that an answer describes the task's VIEW_PAST node. False: the task has failed; with ESTALE if the moment is
- * gone, or if the path now leads into another history. */
+/* Checks that an answer describes the task's VIEW_PAST node. If it does not, fails the task and returns false. The
+ * error is ESTALE if the moment has expired, or if the path now belongs to another history. */
 bool view_task_accept(struct task *task, enum err err, const Wire__Answer *answer);
 
-/* The attributes of a node. `attr`: of a VIEW_PAST node; else NULL. */
+/* Returns the attributes of a node. `attr` holds the replica's attributes for a VIEW_PAST node, and is NULL for other
+ * nodes. */
 struct stat view_stat(const struct mount *mount, const struct view_node *node,
                       const Wire__Attr *attr);
 
-/* Finds or adds a child of the task's node, raises its lookup count and fills in its entry. `attr` as in view_stat.
- * False: no memory. */
+/* Finds or adds a child of the task's node, raises its lookup count and fills in its entry. `attr` has the same meaning
+ * as in view_stat. Returns false if memory runs out. */
 bool view_fill_entry(struct view_task *view, const struct view_key *key, const char *name,
                      const char *path, const Wire__Attr *attr, struct fuse_entry_param *out);
 
-/* Answers a LOOKUP with the entry and ends the task. NULL: the entry could not be filled, and the answer is ENOMEM. */
+/* Replies to a LOOKUP with the entry and ends the task. If `entry` is NULL because it could not be filled in, replies
+ * with ENOMEM. */
 void view_reply_entry(struct view_task *view, const struct fuse_entry_param *entry);
 
 /* ---- listings ---- */
 
 #define VIEW_COOKIE_PARENT 2u /* cookie of ".."; other entries have higher cookies */
 
-/* Begins the reply, with "." and ".." if they are due. False: the task has failed. */
+/* Begins the reply, and adds "." and ".." if the offset calls for them. Returns false if the task has failed. */
 bool view_list_begin(struct view_task *view);
-/* True if an entry with this name fits. Once it is false, it stays false. */
+/* True if an entry with this name fits into the reply. After one false result, all later calls return false too. */
 bool view_list_has_room(struct view_task *view, const char *name);
 /* Adds an entry if it fits. The kernel counts it as a lookup if entry->ino is not 0. */
 void view_list_add(struct view_task *view, const char *name, const struct fuse_entry_param *entry,
