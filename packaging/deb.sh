@@ -8,7 +8,7 @@ set -eu
 folder=$(mkdir -p "$1" && cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 
-# dpkg writes into the source folder and its parent, so it works on a copy. The copy shares the existing build.
+# Build in a copy, because dpkg writes into the source folder and its parent. The copy shares the existing build.
 source=$folder/source
 rm -rf "$source" "$folder"/quorumfs*
 mkdir "$source"
@@ -21,7 +21,7 @@ for each in *; do
 done
 version=$(packaging/version.sh)
 cd "$source"
-# The copy has no git history.
+# The copied source tree has no git history, so store the version in a file.
 echo "$version" >version
 sed -i "1s/(.*)/($version)/" debian/changelog
 # The libraries of another architecture are unpacked, not installed, so dpkg would report them as missing.

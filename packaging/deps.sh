@@ -11,14 +11,15 @@ set -eu
 here=$(dirname "$0")
 cross=${QUORUMFS_CROSS:-}
 
-# Only names that exist in all releases. Shared library packages have the version in their name, so apt looks them up.
+# List only package names that exist in all releases. The names of shared library packages contain a version, so apt
+# looks those up.
 tools="fuse3 libsasl2-modules libsasl2-modules-gssapi-mit
-    attr inotify-tools" # these two: for the tour of the README
+    attr inotify-tools" # the tour in the README needs these two
 libraries=$(sed -n '/^Build-Depends:/,/^[^ B]/s/^ \(.*-dev\),$/\1/p' "$here/../debian/control")
 to_build="gcc make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libraries
     ${cross:+crossbuild-essential-$cross}"
 to_package="build-essential debhelper po-debconf"
-# Docker brings a runc of its own, and installing this package would remove it.
+# Install runc only if it is missing. Docker ships its own runc, which Debian's package would remove.
 runc=$(command -v runc >/dev/null || echo runc)
 # Tests run Linux 6.1 as a process. Only Debian 12 has that package, and not for arm64; other releases unpack it.
 release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
@@ -92,7 +93,7 @@ test | soak)
     [ -z "$kernel" ] || [ -e "$kernel" ] || kernel_missing=yes
     ;;
 esac
-# Unpacked, not installed: some of these packages would remove their counterparts of the native architecture.
+# These packages are unpacked instead of installed, because installing some would remove their native counterparts.
 for_sysroot="libc6-dev libcmocka-dev $libraries"
 sysroot_missing=
 if [ -n "$cross" ] && [ "$(cat "$QUORUMFS_SYSROOT/packages" 2>/dev/null)" != "$for_sysroot" ]; then
@@ -113,7 +114,7 @@ enabled_units()
     systemctl --root=/ list-unit-files --no-legend --state=enabled 2>/dev/null | cut -d ' ' -f 1
 }
 
-# Otherwise these servers would start at boot.
+# Disables the systemd units that the installation has enabled. Otherwise their servers would start at boot.
 disable_new_units()
 {
     for unit in $(enabled_units); do
@@ -153,7 +154,7 @@ echo "deps.sh: installing$missing" >&2
 export DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 # keeps systemctl from starting services
 before=$(enabled_units)
 trap disable_new_units EXIT
-# A fresh machine may be installing its updates.
+# Wait for the dpkg lock, because a fresh machine may still be installing its updates.
 install="apt-get install -qq -y --no-remove --no-install-recommends -o DPkg::Lock::Timeout=600 $missing"
 if ! $install >/dev/null 2>&1; then
     # The package lists may be missing or old.

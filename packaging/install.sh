@@ -21,7 +21,7 @@ files()
     for page in packaging/man/*; do
         echo "$page share/man/man${page##*.}/${page##*/}"
     done
-    for program in quorumctl quorumd quorumfs; do # bash looks for the name of the program
+    for program in quorumctl quorumd quorumfs; do # bash loads completions by program name
         echo "packaging/completion/quorumfs.bash share/bash-completion/completions/$program.bash"
     done
     for example in packaging/quorumd.conf.example packaging/examples/*; do
@@ -37,7 +37,7 @@ files()
     fi
 }
 
-# mount(8) looks for its helpers only in /sbin, which is a link to /usr/sbin where packages are built.
+# mount(8) looks for its helpers only in /sbin. Packages use /usr/sbin, because /sbin is a link to it on their systems.
 sbin=$DESTDIR/sbin
 [ "$PREFIX" != /usr ] || sbin=$DESTDIR/usr/sbin
 case $PREFIX in
@@ -72,7 +72,7 @@ uninstall)
         rmdir "$DESTDIR$PREFIX/share/$folder" 2>/dev/null || true
     done
     for link in "$sbin/mount.quorumfs" "$sbin/mount.fuse.quorumfs"; do
-        # The links may point to another installation.
+        # Keep a link that points to another installation.
         if [ "$whole_machine" = yes ] && [ "$(readlink "$link")" = "$PREFIX/bin/quorumfs" ]; then
             rm "$link"
         fi

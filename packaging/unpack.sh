@@ -37,10 +37,10 @@ apt-get -qq -c "$work/apt.conf" -o "APT::Architectures=$architecture" $fetch "$@
 
 for package in *.deb; do
     dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$work/files"
-    # dpkg-shlibdeps looks up here which package provides a library.
+    # dpkg-shlibdeps reads this file to find the package that provides a library.
     dpkg-deb --info "$package" shlibs >>"$work/files/DEBIAN/shlibs" 2>/dev/null || true
 done
-# An absolute link would point to a file on this machine.
+# Make absolute symlinks relative, or they would point to files outside the folder.
 cd "$work/files"
 find . -type l -lname '/*' | while read -r link; do
     ln -sfnr ".$(readlink "$link")" "$link"

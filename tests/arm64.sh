@@ -23,13 +23,14 @@ for package in build/deb/quorumfs{,-server}_*_arm64.deb; do
 done
 mkdir "$work/bin"
 for program in sbin/quorumd bin/quorumfs bin/quorumctl; do
-    # The tests find a process by its name.
+    # Run qemu under the program's name, because the tests find processes by name.
     ln -s "$(command -v qemu-aarch64)" "$work/${program#*/}"
     printf '#!/bin/sh\nexec %s "$@"\n' "$work/${program#*/} ${emulator#* } $work/usr/$program" >"$work/bin/${program#*/}"
 done
 chmod +x "$work"/bin/*
 
 OTHER_QUORUMD=$work/bin/quorumd SLOWNESS=4 make mixed-tests
-# Under qemu-user the mount cannot execute itself, and it lacks openat2, by which it replays changes for inotify.
+# Run only these tests. Under qemu-user the mount cannot re-execute itself, and lacks openat2, which it needs to replay
+# changes for inotify.
 QUORUMFS_BIN=$work/bin QUORUMFS_TESTS=$PWD/build/release/tests SLOWNESS=4 \
     tests/bats.bash tests/mount/{publish,xattr}.bats

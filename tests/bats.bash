@@ -61,7 +61,7 @@ run()
     return 1
 }
 
-# skip REASON: ends the test, or all of the file from its setup_file.
+# skip REASON: skips the current test. When called from setup_file, skips all tests of the file.
 skip()
 {
     echo "$1" >"$work/skip"
@@ -71,7 +71,7 @@ skip()
 
 # ---- a file ----
 
-# has_wanted_tags TAG,TAG...
+# has_wanted_tags TAG,TAG...: true if a test with these tags is selected by -t.
 has_wanted_tags()
 {
     local tag
@@ -154,7 +154,7 @@ tell()
 end_file()
 {
     local status=$? name
-    if [ "$number" -eq 0 ]; then # by a failure of setup_file, or a skip there
+    if [ "$number" -eq 0 ]; then # no test ran, because setup_file failed or skipped
         for name in "${names[@]}"; do
             tell "$status" "$name"
         done
@@ -183,7 +183,7 @@ run_file()
         : >"$work/trace"
         BATS_TEST_TMPDIR=$work/$i
         begin=$SECONDS
-        set +e # not `||`, after which no failure would end the test
+        set +e # Using `||` instead would disable `set -e` inside the test.
         (set -e; run_test "$i") >"$work/output" 2>&1
         status=$?
         set -e

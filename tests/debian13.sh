@@ -13,7 +13,8 @@ cd "$(dirname "$0")/.."
 
 root=$(realpath -m "${DEBIAN13_ROOT:-/var/cache/quorumfs-tests/debian13}")
 
-# These depend most on the libraries and programs of the release: RocksDB, libfuse, OpenSSL, systemd, dpkg, coreutils.
+# The tests that depend most on the release's libraries and programs: RocksDB, libfuse, OpenSSL, systemd, dpkg,
+# coreutils.
 selection='unit/ raft/ cluster/demo cluster/disk cluster/encrypted cluster/ensemble cluster/packages cluster/replica
     clients/x509 mount/files mount/inotify mount/large mount/locks mount/options mount/programs mount/recipes'
 
@@ -34,7 +35,8 @@ make_root()
     mv -T "$new" "$root"
 }
 
-# inside COMMAND...: pivot_root and not chroot, because tests make namespaces of their own.
+# inside COMMAND...: runs the command in the Debian 13 system. It uses pivot_root, because tests cannot create all their
+# namespaces in a chroot.
 inside()
 {
     mkdir -p build/debian13

@@ -1,26 +1,26 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# Runs the tests of the kinds given as arguments (none: all) and closes with the line
+# Runs the tests of the kinds given as arguments, or all tests without arguments, and ends with the line
 # `N passed, N failed`. Started by make, which exports BUILD, QUORUMFS_BIN, QUORUMFS_TESTS,
 # QUORUMFS_SAN and, for programs of another architecture, QUORUMFS_EMULATOR.
 #
-# Every test file is one program that writes TAP. A file that ends with an error although all its
-# tests passed, that runs fewer tests than it planned, or that needs more than its time counts as
-# one failure more. Tests that skip themselves are listed and counted as neither.
+# Every test file is one program that writes TAP. A file counts as one additional failure if it exits with an error
+# although all its tests passed, runs fewer tests than it planned, or exceeds its time limit. Skipped tests are listed,
+# and count neither as passed nor as failed.
 #
-# Files run side by side. Tests with the tag `timed` judge by seconds, so they run after all others, one at a time,
+# Files run in parallel. Tests with the tag `timed` depend on timing, so they run after all others, one at a time,
 # as `FILE+timed`.
 #
-# A file that failed runs once more at the end, alone. If it passes then, the last line but one says `unstable: NAME...`:
-# the cause is still a bug, in the test or in the product. With SOAK=1, which `make soak` sets, such a file counts as a
-# failure, and tests run in their longer forms.
+# A file that failed runs once more at the end, alone. If it passes then, the next-to-last line says
+# `unstable: NAME...`. That still indicates a bug, in the test or in the product. With SOAK=1, which `make soak` sets,
+# such a file counts as a failure, and tests run in their longer forms.
 #
 # The kind `mount@6.1` runs the mount tests with the tag `kernel` a second time with QUORUMFS_KERNEL=6.1: the mount then
 # uses only the features of that kernel. Older kernels differ in two ways: they cache no names, and they cannot map a
-# file that is read past the page cache. The kind `kernel` runs some tests on that kernel itself.
+# file whose reads bypass the page cache. The kind `kernel` runs some tests on that kernel itself.
 #
-# The kind `mixed` is no part of `make check`: it needs a second build (tests/mixed/ensemble.bats).
+# The kind `mixed` is not part of `make check`, because it needs a second build (tests/mixed/ensemble.bats).
 #
 #   ONLY='word...' make check      only files whose path contains one of the words
 set -u
@@ -28,7 +28,7 @@ cd "$(dirname "$0")/.." || exit 1
 
 : "${BUILD:=build/release}"
 kinds=${*:-unit raft fuzz kernel sim clients cluster mount mount@6.1 tidy}
-jobs=${TEST_JOBS:-$((5 * $(nproc)))} # most of the long ones wait for three quarters of their time
+jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end.
 longest='kernel/debian tidy cluster/containers cluster/packages clients/differential clients/import mount/posix
     mount/programs. mount/reading mount/remote cluster/turns mount/recipes mount/rollouts mount/failover mount/files. cluster/health
@@ -47,7 +47,7 @@ if [ -n "${SOAK:-}" ]; then
     export CROWD_READS="${CROWD_READS:-100000}"
 fi
 
-# Seconds that a file may take.
+# Prints the time limit of a test file, in seconds.
 limit_of()
 {
     case $1 in
@@ -58,7 +58,8 @@ limit_of()
     echo $((seconds * ${SLOWNESS:-1}))
 }
 
-# One replica is enough for the pass with another kernel, except for tests that kill one of several.
+# Prints the number of replicas for a test file. With an older kernel one is enough, except for tests that kill one of
+# several replicas.
 replicas_of()
 {
     case $1 in
@@ -107,7 +108,7 @@ run_file()
     CMOCKA_MESSAGE_OUTPUT=TAP timeout -k 10 "$(limit_of "$file")" "$@" \
         >"$results/$name.tap" 2>"$results/$name.err" </dev/null
     status=$?
-    times >"$results/$name.times" # here: each subshell counts anew
+    times >"$results/$name.times" # `times` must run in this shell, because a subshell starts counting from zero.
     judge "$name" "$file" "$status" $(($(date +%s) - begin))
 }
 
@@ -123,8 +124,8 @@ count_tests='
     /^[0-9]+m[0-9.]+s [0-9]+m[0-9.]+s$/ { split($0, t, /[ms ]+/); seconds += 60 * (t[1] + t[3]) + t[2] + t[4] }
     END { printf "%d %d %d %d %.1f", passed, failed, skipped, planned, seconds }'
 
-# judge NAME FILE STATUS SECONDS: one line a file; all its output when something failed. Writes the counts, the
-# processor seconds and the file into $name.count.
+# judge NAME FILE STATUS SECONDS: prints one line for the test file, and all its output if something failed. Writes the
+# counts, the processor seconds and the file name into $name.count.
 judge()
 {
     tap=$results/$1.tap
@@ -160,8 +161,9 @@ COUNTS
     fi
 }
 
-# bats_files SUFFIX FILE...: prints FILE SUFFIX if the file has tests without the tag `timed`, and FILE SUFFIX+timed if
-# it has tests with it. With a suffix, only tests with the tag `kernel` count.
+# bats_files SUFFIX FILE...: lists the runs of each FILE. Prints FILE followed by SUFFIX for its tests without the tag
+# `timed`, and the same with +timed for its tests with that tag. If SUFFIX is not empty, considers only tests with the
+# tag `kernel`.
 bats_files()
 {
     suffix=$1
@@ -185,7 +187,7 @@ list_passes='
         }
     }'
 
-# The files of one kind, one a line.
+# Prints the test files of one kind, one per line.
 files_of()
 {
     case $1 in
@@ -219,7 +221,7 @@ if [ "${1:-}" = --file ]; then
     results=$2
     export RUN_TMPDIR="$results" # for files that several test files share
     run_file "$3" >"$results/$$.shown"
-    cat "$results/$$.shown" # at once, so that files running side by side do not mix
+    cat "$results/$$.shown" # print in one piece, so that the output of parallel files does not interleave
     exit 0
 fi
 
@@ -227,7 +229,7 @@ results=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-check.XXXXXX") || exit 1
 trap 'rm -rf "$results"' EXIT
 export UBSAN_OPTIONS="${UBSAN_OPTIONS:-print_stacktrace=1}"
 
-# The files in the order of $longest, then the others.
+# Sorts test files: first those in $longest, in that order, then the others.
 longest_first()
 {
     awk -v longest="$longest" '
@@ -238,7 +240,7 @@ longest_first()
         }' | sort -s -n -k 1,1 | cut -d ' ' -f 2-
 }
 
-# files_of_all KIND...
+# files_of_all KIND...: prints the test files of all these kinds.
 files_of_all()
 {
     for kind; do
@@ -246,7 +248,7 @@ files_of_all()
     done | grep -F -e "$(printf '%s' "${ONLY:-}" | xargs -n 1)" | longest_first
 }
 
-# run_files JOBS: runs the files on standard input, so many at a time.
+# run_files JOBS: runs the files named on standard input, JOBS at a time.
 run_files() { tr '\n' '\0' | xargs -0 -r -n 1 -P "$1" "$0" --file "$results"; }
 
 # Unit tests start first, because their failures are the most precise.
@@ -273,7 +275,7 @@ for count in "$results"/*.count; do
     [ "$failed" -ne 0 ] || unstable="$unstable ${file#"$BUILD"/}"
 done
 
-# A file without a count (no space for its output, say) has failed too.
+# A test file that produced no count has failed too, for example because the disk was full.
 lost=$(($(wc -l <"$results/files") - $(find "$results" -name '*.count' | wc -l)))
 counts=$(cat "$results"/*.count 2>/dev/null | awk -v failed="$lost" -v unstable="$unstable" -v soak="${SOAK:-}" '
     { passed += $1; failed += $2; skipped += $3; seconds += $4 }

@@ -12,7 +12,7 @@ setup()
     export TEST_JOBS=4
 }
 
-# add_test FILE TAGS COMMANDS
+# add_test FILE TAGS COMMANDS: appends a test to tests/mount/FILE.bats.
 add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"tests/mount/$1.bats"; }
 
 add_unstable_test() { add_test "$1" '' "[ -e $1.ran ] || { touch $1.ran; false; }"; }

@@ -15,7 +15,7 @@ set -u
 cd "$(dirname "$0")/.." || exit 1
 
 : "${BUILD:=build/release}"
-# The standard, macros and folders of headers.
+# The compiler flags that select the C standard, macros and include folders.
 flags=$(grep -oE -e '-(std=|D_GNU|I|isystem )[^ ]+' "$BUILD/flags" | tr '\n' ' ')
 cache=${XDG_CACHE_HOME:-~/.cache}/quorumfs-tidy
 
@@ -30,7 +30,7 @@ sources()
     find common fs net server tests -name '*.[ch]' | sort
 }
 
-# All our C without comments, as `file:line: text`, in $work/code; made once.
+# Prints all C sources without comments, as `file:line: text`. The result is cached in $work/code.
 without_comments()
 {
     if [ ! -e "$work/code" ]; then
@@ -54,7 +54,7 @@ for name in sys.stdin.read().split():
 check_format()
 {
     sources >"$files"
-    # A configuration that is not found would mean the default style.
+    # Without its configuration file, clang-format would silently use its default style.
     if [ ! -f .clang-format ]; then
         echo ".clang-format is missing"
     fi
@@ -183,7 +183,7 @@ check_layers()
     }' tests/layers.txt <"$files"
 }
 
-# tests/layers.txt allows no circle of folders: each is above or below another one.
+# Checks that the dependencies between folders in tests/layers.txt have no cycle.
 check_circles()
 {
     echo tests/layers.txt >"$files"
@@ -235,7 +235,7 @@ check_circles()
     }' tests/layers.txt
 }
 
-# Lengths of files and depths of blocks; clang-tidy knows the lengths of functions.
+# Checks the lengths of files and the nesting of blocks. clang-tidy checks the lengths of functions.
 check_sizes()
 {
     sources >"$files"
@@ -253,7 +253,7 @@ check_sizes()
         $2 ~ /[.]c$/ && $1 > c || $2 ~ /[.]h$/ && $1 > h { print $2 ": " $1 " lines" }'
 }
 
-# The pure folders use no external symbols except those that layers.txt allows.
+# Checks that server/raft and server/tree use only the external symbols that layers.txt allows.
 check_symbols()
 {
     allowed=$(sed -n 's/^symbols *: *//p' tests/layers.txt | tr -s ' \n' '|')
@@ -282,13 +282,13 @@ check_banned()
     without_comments | sed -E 's/"([^"\\]|\\.)*"/""/g' |
         grep -o -E "^[^ ]+ .*\b($functions)[[:space:]]*\(" |
         sed -E "s/^([^ ]+) .*\b($functions)[[:space:]]*\($/\1 banned function \2/"
-    # A name for a function type is fine, one that hides a struct or a number is not.
+    # A typedef of a function type is allowed. A typedef that hides a struct or a number is not.
     without_comments | grep -E '^[^ ]+ +typedef [^(]*$' | sed -E 's/^([^ ]+) .*/\1 typedef/'
     # The word is cut in two so that this file does not contain it.
     xargs -r grep -n -w -E "TO""DO|FIX""ME|X""XX|HA""CK" <"$files" | sed 's/$/ (unfinished)/'
 }
 
-# Our shell scripts.
+# Prints the paths of the project's shell scripts.
 scripts()
 {
     {
@@ -319,8 +319,8 @@ check_scripts()
     done <"$files"
 }
 
-# The pages and sections that comments cite exist: docs/PAGE.md, "SECTION" and "SECTION". So do the targets of the
-# pages' links.
+# Checks that the pages and sections cited in comments exist. A citation has the form docs/PAGE.md, "SECTION" and
+# "SECTION". Also checks the targets of the links in the pages.
 check_docs()
 {
     find common fs net server tests packaging docs Makefile ./*.md -type f >"$files"
@@ -334,7 +334,7 @@ def read(name):
 def headings(page):
     return re.findall(r'^#+ (.*)$', read(page), re.M)
 
-# In lower case, with - for blanks, without marks.
+# Returns the link anchors of the page's headings: lower case, with - for spaces, and without punctuation.
 def anchors(page):
     return [re.sub(r'[^a-z0-9_-]', '', name.lower().replace(' ', '-')) for name in headings(page)]
 
@@ -342,7 +342,7 @@ for name in read(sys.argv[1]).split('\n')[:-1]:
     text = read(name)
     if 'docs/' not in text:
         continue
-    # Comments wrap: the file is read as one line, without the marks at the beginnings of its lines.
+    # A citation may span lines, so join all lines and remove the comment markers at their starts.
     text = re.sub(r'\n *([*#]|//)? *', ' ', text)
     for cited in sorted(set(re.findall(r'docs/[a-z]+[.]md(?:(?:,| and) "[^"]+")*', text))):
         page, _, sections = cited.partition('.md')
@@ -416,7 +416,7 @@ for name in sys.stdin.read().split():
         print(f"{key.hexdigest()}:{name}")' "$BUILD" "$cache" "$@"
 }
 
-# Caches that the files in $work/new had no finding.
+# Records in the cache that the files in $work/new passed the check.
 remember_results() { sed "s|:.*||; s|^|$cache/|" "$work/new" | xargs -r touch; }
 
 # lint_all COUNT OPTION...: lints all C files, COUNT per start of clang-tidy.
@@ -432,7 +432,8 @@ lint_all()
         xargs -r -n "$count" -P "$(nproc)" "$0" --lint "$@"
 }
 
-# All of clang-tidy except its analyzer. Files go in batches, because a start takes longer than a file.
+# Runs all checks of clang-tidy except the analyzer. Files are passed in batches, because starting clang-tidy takes
+# longer than checking a file.
 check_lint() { lint_all 24 '--checks=-clang-analyzer-*'; }
 
 check_analyzer() { lint_all 1; }
@@ -457,7 +458,8 @@ echo "1..$#"
 for check in "$@"; do
     number=$((number + 1))
     : >"$files"
-    # Other releases format a few lines differently and have more checks, so the code cannot satisfy two.
+    # Skip on other LLVM releases. They format a few lines differently and have more checks, so the code cannot satisfy
+    # two releases.
     if [[ $check =~ ^(format|lint|analyzer)$ && $(clang-format --version) =~ version\ ([0-9]+) &&
         ${BASH_REMATCH[1]} -ne $LLVM_RELEASE ]]; then
         echo "ok $number - tidy: $check # skip needs LLVM $LLVM_RELEASE of Debian 12, not ${BASH_REMATCH[1]}"

@@ -3,8 +3,8 @@
 #
 #   upgrade.sh [COMMIT]
 #
-# Builds an earlier commit outside of the repository and upgrades an ensemble of it while clients write
-# (tests/upgrade/rolling.bats). The default is the last release. OLD_BIN names programs that are built already.
+# Builds an earlier commit outside the repository, starts an ensemble with it, and upgrades that ensemble while clients
+# write (tests/upgrade/rolling.bats). COMMIT defaults to the last release. Set OLD_BIN to use an existing old build.
 set -eu
 
 cd "$(dirname "$0")/.."

@@ -29,7 +29,7 @@ _quorumfs_help()
         }'
 }
 
-# _quorumfs_paths TYPED QUORUMCTL...: names of the tree.
+# _quorumfs_paths TYPED QUORUMCTL...: completes TYPED as a path in the tree.
 _quorumfs_paths()
 {
     local typed=$1 folder=${1%/*} name
@@ -44,7 +44,7 @@ _quorumfs()
     local words word help value='' command='' arguments=0 last i
     local ask=("$1")
 
-    # Not COMP_WORDS: bash also splits those at the : and = of addresses and mount options.
+    # Do not use COMP_WORDS, because bash also splits it at the : and = in addresses and mount options.
     # shellcheck disable=SC2162 # a backslash before a space is shell quoting
     read -a words <<<"${COMP_LINE:0:COMP_POINT}x"
     last=$((${#words[@]} - 1))

@@ -17,7 +17,8 @@ fail()
     exit 2
 }
 
-# Container tools make secrets readable by a group or by everybody, and quorumfs refuses such keys.
+# Copies the secrets with mode 600. Container tools make secrets readable by a group or by everybody, and quorumfs
+# refuses such keys.
 copy_secrets()
 {
     local file
@@ -66,13 +67,14 @@ own_id()
     fi
 }
 
-# default KEY VALUE: prints the line unless QUORUMFS_SETTINGS has the key.
+# default KEY VALUE: prints "KEY = VALUE", unless QUORUMFS_SETTINGS already sets KEY.
 default()
 {
     grep -qiE "^[[:space:]]*$1[[:space:]]*=" <<<"${QUORUMFS_SETTINGS:-}" || echo "$1 = $2"
 }
 
-# configuration ID. The settings come first, so that line numbers in quorumd's errors match them.
+# configuration ID: prints the configuration of replica ID. QUORUMFS_SETTINGS comes first, so that the line numbers in
+# quorumd's errors match its lines.
 configuration()
 {
     local id host=${members[$1]} port=2888
@@ -81,11 +83,11 @@ configuration()
     fi
     echo "${QUORUMFS_SETTINGS:-}"
     echo "id = $1"
-    default data /var/lib/quorumfs/data # the root of a volume may hold lost+found
+    default data /var/lib/quorumfs/data # Use a subdirectory, because the root of a volume may contain lost+found.
     default listen 0.0.0.0:2181
     default http 0.0.0.0:8080
     if [ -n "${QUORUMFS_MEMBERS:-}" ]; then
-        default advertise "$host" # the address of a container changes, its name stays
+        default advertise "$host" # Advertise the name, because a container's address can change.
         default peer_listen "0.0.0.0:$port" # the name may not resolve yet
         default key_file "$run/peer.key"
     fi
@@ -126,7 +128,7 @@ run_mount()
     copy_secrets
     [ ! -f "$secrets/mount.key" ] || options+=(-o "key=$run/mount.key")
     [ -z "${QUORUMFS_OPTIONS:-}" ] || options+=(-o "$QUORUMFS_OPTIONS")
-    # This fails on the dead mount of a container that was killed, which quorumfs removes.
+    # mkdir fails if a killed container has left a dead mount here. quorumfs removes that mount.
     mkdir -p "$tree" 2>/dev/null || true
     exec quorumfs --foreground "${options[@]}" "$@" "$QUORUMFS_SERVERS" "$tree"
 }

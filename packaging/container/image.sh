@@ -9,7 +9,7 @@ set -eu
 here=$(dirname "$0")
 architecture=${QUORUMFS_CROSS:-$(dpkg --print-architecture)}
 : "${IMAGE:=localhost/quorumfs}" "${ENGINE:=$(command -v podman || command -v docker || true)}"
-# The packages need the libraries of the release that built them.
+# The base image must be the Debian release that built the packages, because they need its libraries.
 : "${BASE:=docker.io/library/debian:$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)-slim}"
 
 if [ -z "$ENGINE" ]; then

@@ -1,9 +1,9 @@
 # shellcheck shell=sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# Functions for up.sh and down.sh. A part is a replica (1 2 3: files in $RUN/1) or a mount (a b: files
-# beside its folder). A part's pid file holds the pid and the start time of the process, so that a
-# reused pid is never mistaken for ours.
+# Functions for up.sh and down.sh. A "part" is a replica (1, 2 or 3) or a mount (a or b). The files of replica 1 are in
+# $RUN/1, and those of a mount are beside its mount point. The pid and the start time of each part's process are
+# recorded, so that a reused pid is never mistaken for that process.
 
 fail()
 {
@@ -19,8 +19,7 @@ file_of()
     esac
 }
 
-# The start time of a process in clock ticks; nothing if there is no such process, or if it is
-# a zombie.
+# Prints the start time of a process in clock ticks. Prints nothing if the process does not exist or is a zombie.
 started()
 {
     # The name, which may hold blanks, ends at the last parenthesis.
@@ -39,7 +38,7 @@ is_running()
 
 is_mounted()
 {
-    # Octal escapes as in /proc/mounts; does not access the mount, which might hang.
+    # Search /proc/mounts, which uses octal escapes. Accessing the mount itself might hang.
     point=$(printf '%s/%s' "$RUN" "$1" | sed 's/\\/\\134/g; s/ /\\040/g; s/\t/\\011/g')
     cut -d ' ' -f 2,3 /proc/mounts | grep -qxF "$point fuse.quorumfs"
 }

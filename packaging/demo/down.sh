@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# Stops what up.sh started, and nothing else, for `make down`. Environment: RUN (run).
+# Implements `make down`: stops only the processes that up.sh started. $RUN is the demo's folder (default: run).
 set -eu
 
 : "${RUN:=run}"

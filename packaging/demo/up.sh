@@ -1,9 +1,11 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# Starts three replicas and two mounts on this machine, for `make up`. Environment: QUORUMFS_BIN
-# (folder of the programs), RUN (run), PORT (2181, the first client port; the replicas use
-# PORT+707 and the next two ports among themselves, and the three after those for browsers).
+# Implements `make up`: starts three replicas and two mounts on this machine. Environment:
+#   QUORUMFS_BIN   the folder of the programs
+#   RUN            the folder of the demo (default: run)
+#   PORT           the first client port (default: 2181). The replicas talk to each other on PORT+707 to PORT+709, and
+#                  serve HTTP on the next three ports.
 set -eu
 
 : "${QUORUMFS_BIN:?}" "${RUN:=run}" "${PORT:=2181}"
@@ -38,7 +40,7 @@ if [ "$found" -eq 5 ]; then
     exit 0
 fi
 
-# Parts that were killed are started again. If nothing was running before, a failure stops everything again.
+# If up.sh fails and nothing was running before it started, stops everything that it has started.
 clean_up()
 {
     if [ "$1" -ne 0 ] && [ "$found" -eq 0 ]; then

@@ -22,7 +22,7 @@ file=$1
 shift
 minute=${MINUTE:-$(date -u +%Y-%m-%dT%H:%MZ)}
 
-# The expression compares as text: these names sort as the minutes do.
+# The minutes are compared as text, which works because their names sort in chronological order.
 # shellcheck disable=SC2016 # to be expanded by the inner shell
 exec quorumctl lock "$file" -- sh -c '
     file=$1 minute=$2

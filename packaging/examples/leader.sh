@@ -34,5 +34,5 @@ while :; do
     quorumctl=$!
     trap 'kill "$quorumctl"; wait "$quorumctl" || :; exit 0' INT TERM HUP
     wait "$quorumctl" || :
-    sleep 1 # A service that ends at once must not keep the hosts busy.
+    sleep 1 # Avoid a busy loop if the service exits at once.
 done

@@ -32,7 +32,7 @@ shift 2
 
 case $what in
 put)
-    # One entry of the log: nobody sees the job without its data.
+    # The job is created with its data in one log entry, so no worker sees an empty job.
     mkdir -p "$folder"
     quorumctl create --sequential "$folder/job-" "$1" >/dev/null
     ;;

@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Measures file operations in a folder of any file system: `bench_files FOLDER`. One line of key=value, in microseconds
- * per operation: cat (open, read to the end, close) and stat of a file that was read before, enoent (stat of a name
- * that is not there), ls of a folder with 100 entries, create+write+close of new files, rewrite of one, cycle (create,
- * write, close, unlink).
+ * `bench_files FOLDER` measures file operations in a folder of any file system. It prints one line of key=value pairs,
+ * in microseconds per operation. The operations are:
+ *
+ *   - cat (open, read to the end, close) and stat of a file that was read before
+ *   - stat of a name that does not exist (enoent)
+ *   - ls of a folder with 100 entries
+ *   - creating, writing and closing a new file
+ *   - rewriting an existing file
+ *   - a cycle of create, write, close and unlink
  */
 #include <dirent.h>
 #include <errno.h>
@@ -116,7 +121,7 @@ static double measure_creates(const char *folder)
     return begin;
 }
 
-/* `age_s`: the age of the files when they are read; a mount may treat fresh files differently. */
+/* `age_s` is the age of the files when they are read. It matters because a mount may treat fresh files differently. */
 int main(int argc, char **argv)
 {
     char folder[4000];

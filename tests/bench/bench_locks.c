@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench_locks SERVERS flock|range COUNT [PID]...: many locks of one session, over the native protocol.
+ * bench_locks SERVERS flock|range COUNT [PID]...: measures many locks of one session, over the native protocol.
  *
- * Creates COUNT nodes and locks each with its own owner. Then as many owners wait for one more lock. Each releases it
- * at once, and they must get it in the order in which they asked. Finally all wait for a read lock and get it together.
- * Prints one line of key=value: the times, and the memory of the replicas with these pids at the start, with the locks
- * held, and with the owners waiting. Exits with 1 if the order was wrong or a call failed.
+ * Creates COUNT nodes and locks each with its own owner. Then COUNT owners queue for one further lock, and each
+ * releases it as soon as it is granted. The grants must come in request order. Finally all owners wait for a read lock
+ * and get it together. Prints one line of key=value pairs with the times and the memory of the replicas PID. The memory
+ * is measured at the start, while the locks are held, and while the owners wait. Exits with 1 if the order was wrong or
+ * a call failed.
  */
 #include <err.h>
 #include <inttypes.h>
@@ -16,9 +17,9 @@
 #include "common/logging.h"
 #include "tests/lib/load.h"
 
-#define COUNT_MAX   30000u /* twice as many stay below LOCKS_PER_SESSION_MAX */
+#define COUNT_MAX   30000u /* twice this number is below LOCKS_PER_SESSION_MAX */
 #define OUTSTANDING 200u   /* calls in flight */
-#define SILENCE_MS  60000u /* without an answer, after which the program gives up */
+#define SILENCE_MS  60000u /* the program gives up after this long without an answer */
 
 /* Owners 1 to count hold a lock each. The contenders, numbered from 0 to count, share one more lock. */
 static struct {
@@ -27,7 +28,7 @@ static struct {
     struct client *client;
     Wire__LockSpace space;
     uint64_t count;
-    uint64_t inos[COUNT_MAX + 1];    /* the last one has the contended lock */
+    uint64_t inos[COUNT_MAX + 1];    /* the last node has the contended lock */
     uint64_t tickets[COUNT_MAX + 1]; /* by contender */
 
     /* The state of call_all(). */
@@ -40,7 +41,7 @@ static struct {
     bool is_shared;
     uint64_t granted;
     uint64_t granted_ns;
-    double slowest_ms; /* from one exclusive grant to the next */
+    double slowest_ms; /* longest time between two exclusive grants */
 } locks;
 
 static double memory_mib(char *const *pids)
@@ -81,7 +82,8 @@ static void on_created(void *ino, enum err err, const Wire__Answer *answer)
     *(uint64_t *)ino = answer->attr->ino;
 }
 
-/* `ticket` is NULL if the lock must be free. */
+/* Handles the answer to a lock request. `ticket` is NULL if the request must be granted at once. Otherwise the request
+ * must wait, and its ticket is stored there. */
 static void on_locked(void *ticket, enum err err, const Wire__Answer *answer)
 {
     continue_calls(err);
@@ -178,7 +180,8 @@ static double call_all(void (*send)(uint64_t number), uint64_t count)
     return load_ms_since(begin_ns) / 1e3;
 }
 
-/* The holder unlocks, and all waiters get the lock: one after the other, or together. */
+/* Releases the holder's lock and waits until all waiters have got the lock: together if `is_shared`, else one after
+ * another. */
 static double grant_all(uint64_t holder, bool is_shared)
 {
     uint64_t begin_ns = uv_hrtime();

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Thousands of mounts as the ensemble sees them, in one process: each is a client of fs/client with a key, a session,
- * an open file that all have, and a lock. Each line on stdin, from tests/bench/mounts.sh, starts one step. Prints a
- * line of key=value for each step:
+ * Simulates thousands of mounts in one process. Each is a client of fs/client with a key, a session and a lock, and all
+ * have the same file open. tests/bench/mounts.sh starts each step with a line on stdin. Each step prints a line of
+ * key=value pairs:
  *
- *   open       all have the file and their lock
- *   told       a file was changed 21 times: when the last client knew it
- *   returned   (a replica was just killed) all have a confirmed answer and their promises again
+ *   open       all clients open the file and take their locks
+ *   told       the file is changed 21 times; measures the time until the last client is notified
+ *   returned   a replica was just killed; measures the time until all clients have a confirmed answer and their cache
+ *              promises again
  */
 #include <err.h>
 #include <inttypes.h>
@@ -19,11 +20,12 @@
 #include "common/logging.h"
 #include "tests/lib/load.h"
 
-#define MOUNTS_MAX    20000u
-#define IN_LOOP_MAX   250u /* each client looks at every turn of its loop */
+#define MOUNTS_MAX 20000u
+/* Most clients per event loop. The number is limited because each turn of a loop runs all its clients. */
+#define IN_LOOP_MAX   250u
 #define LOOPS_MAX     (MOUNTS_MAX / IN_LOOP_MAX)
-#define COMING_MAX    200u /* clients that connect at once: hosts do not start all at once */
-#define LOCKS_IN_FILE 100u /* of bytes, one each */
+#define COMING_MAX    200u /* most clients that connect at once; real hosts start gradually */
+#define LOCKS_IN_FILE 100u /* clients that share a file, each locking one byte */
 #define CHANGES       21u
 #define SERVERS       3u
 #define PATIENCE_MS   120000
@@ -43,7 +45,7 @@ struct mount {
 
 static struct {
     struct group groups[LOOPS_MAX];
-    struct pollfd wakes[LOOPS_MAX + 1]; /* the first one: standard input */
+    struct pollfd wakes[LOOPS_MAX + 1]; /* element 0 is standard input */
     size_t group_count;
     uint64_t lines;        /* read from standard input */
     char *server[SERVERS]; /* their addresses */
@@ -54,8 +56,8 @@ static struct {
     uint64_t answer_ino; /* of the newest answer with a node */
     uint64_t ready;      /* connections so far */
     uint64_t answered;
-    uint32_t version; /* of the file, after the change at hand */
-    uint64_t told;    /* clients that know this version */
+    uint32_t version; /* the file's version after the current change */
+    uint64_t told;    /* number of clients that have seen this version */
     uint64_t reclaimed;
     uint64_t sessions_lost;
     uint64_t locks_lost;
@@ -126,7 +128,7 @@ static void ask(struct mount *mount, Wire__Request *request, client_answer_fn *d
 
 /* ---- connecting ---- */
 
-/* Also gets the events of a RESYNC, after a change of the replica. */
+/* Handles an event. After a change of replica, the events of the RESYNC arrive here too. */
 static void on_event(void *arg, const Wire__Event *event)
 {
     struct mount *mount = arg;
@@ -142,7 +144,7 @@ static void on_event(void *arg, const Wire__Event *event)
 static void on_reclaimed(void *arg, enum err err)
 {
     (void)arg;
-    bench.reclaimed += err == ERR_OK ? 1 : 0; /* else the connection broke again */
+    bench.reclaimed += err == ERR_OK ? 1 : 0; /* an error means that the connection broke again */
 }
 
 static void on_state(void *arg, enum client_state state)
@@ -157,8 +159,8 @@ static void on_state(void *arg, enum client_state state)
     }
 }
 
-/* The clients use all orders of the replicas equally, like mounts of different hosts (servers_spread), although all run
- * on this host. */
+/* Connects one client. The clients are spread evenly over all orderings of the replica list, as mounts on different
+ * hosts would be (servers_spread). */
 static void connect_one(size_t number)
 {
     struct mount *mount = &bench.mounts[number];
@@ -176,7 +178,7 @@ static void connect_one(size_t number)
 
 /* ---- the steps ---- */
 
-/* Asks as the first client and waits. */
+/* Sends a request through the first client, and waits for the answer. */
 static uint64_t ask_one(Wire__Request *request)
 {
     ask(&bench.mounts[0], request, on_answer);
@@ -312,7 +314,8 @@ int main(int argc, char **argv)
             (struct pollfd){.fd = uv_backend_fd(&bench.groups[i].loop), .events = POLLIN};
     }
     for (uint64_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
-        while (bench.lines < i) { /* The clients go on pinging. */
+        /* Keep the clients pinging while waiting for the next input line. */
+        while (bench.lines < i) {
             turn();
         }
         steps[i]();

@@ -17,7 +17,7 @@
 #define ADDRESSES_MAX   64u
 #define DIRECTORY_NODES 1000u /* nodes in one directory */
 
-/* Latencies are counted in classes: 32 for each power of two of nanoseconds. */
+/* Latencies are counted in histogram classes, 32 for each power of two of nanoseconds. */
 #define CLASSES_PER_POWER 32u
 #define CLASSES           (64u * CLASSES_PER_POWER)
 
@@ -75,7 +75,7 @@ static unsigned class_of(uint64_t ns)
     return power * CLASSES_PER_POWER + (unsigned)(ns >> power);
 }
 
-/* The upper end of a class, in microseconds. */
+/* Returns the upper bound of a latency histogram class, in microseconds. */
 static double class_us(unsigned number)
 {
     if (number < 2 * CLASSES_PER_POWER) {
@@ -207,7 +207,7 @@ static void connect_all(char *list, const struct tls_psk *key, bool spread)
     }
 }
 
-/* The directory may exist already. */
+/* Creates the directory unless it exists. */
 static void make_directory(const char *path)
 {
     bench.op = OP_FILL;
@@ -236,7 +236,7 @@ static void prepare(enum op op)
 
 static void measure(enum op op)
 {
-    /* Only set and get can go on for ever. */
+    /* Only set and get can run without a limit on the number of operations. */
     uint64_t limit = bench.ops != 0 ? bench.ops : op > OP_GET ? bench.nodes : UINT64_MAX;
     double seconds = run(op, limit, bench.seconds == 0 && limit == UINT64_MAX ? 5 : bench.seconds);
 

@@ -14,15 +14,16 @@
 #include "tests/lib/connect.h"
 #include "tests/lib/load.h"
 
-#define PINGERS_MAX    30000u
-#define TIMEOUT_MS     40000u
-#define CONNECT_BYTES  49u /* with its length; the answer is shorter */
+#define PINGERS_MAX 30000u
+#define TIMEOUT_MS  40000u
+/* size of a connect request with its length prefix; the answer is shorter */
+#define CONNECT_BYTES  49u
 #define ANSWER_BYTES   20u
 #define PING_NUMBER    0xfffffffeu /* -2 */
 #define PING_TYPE      11u
 #define PASSWORD_BYTES 16u
 
-/* Returns the session's socket. */
+/* Opens a session and returns its socket. */
 static int session_open(const char *address)
 {
     const int one = 1;
@@ -41,7 +42,7 @@ static int session_open(const char *address)
     return fd;
 }
 
-/* Takes the answers that have come, and sends the next ping. Returns the bytes of the answers. */
+/* Reads the answers that have arrived, and sends the next ping. Returns the number of bytes read. */
 static size_t session_ping(int fd)
 {
     uint8_t packet[12];

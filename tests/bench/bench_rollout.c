@@ -3,8 +3,8 @@
  * The two loads of tests/bench/rollout.sh. Both run until they are killed.
  *
  *   bench_rollout hosts KEY N ADDRESS...    N hosts, web0 and so on, watch /config/main. Each has its own connection and
- *                                           session, and asks what `quorumctl watch --exec` asks: the state that it may
- *                                           take, then the data. Then it reports. Prints "ready" when all have reported.
+ *                                           session. Like `quorumctl watch --exec`, it reads which state it may install,
+ *                                           reads the data, and sends a report. Prints "ready" when all have reported.
  *   bench_rollout writes KEY RATE ADDRESS   writes /other RATE times a second, without waiting for the answers. Prints
  *                                           for each write when it was due (us since 1970) and how long it took (us).
  */
@@ -20,10 +20,11 @@
 #include "fs/client/watch.h"
 #include "tests/lib/load.h"
 
-#define HOSTS_MAX   20000u
-#define IN_LOOP_MAX 250u /* each client runs in every turn of its loop */
+#define HOSTS_MAX 20000u
+/* Most clients per event loop. The number is limited because each turn of a loop runs all its clients. */
+#define IN_LOOP_MAX 250u
 #define LOOPS_MAX   (HOSTS_MAX / IN_LOOP_MAX)
-#define COMING_MAX  200u /* hosts that start at the same time */
+#define COMING_MAX  200u /* most hosts that start at the same time */
 #define WATCHED     "/config/main"
 #define AT_WATCHED  AT_PATH(WATCHED, sizeof WATCHED - 1)
 
@@ -123,7 +124,7 @@ static void host_start(struct host *host, size_t number, uv_loop_t *loop, char *
     load_check(client_watch(host->client, &options, &host->watch));
 }
 
-/* Waits for input, and runs the loops that have some, or a timer that is due. */
+/* Waits for input, and runs each loop that has input or a due timer. */
 static void turn(uv_loop_t *loops, size_t count)
 {
     struct pollfd wakes[LOOPS_MAX];

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Figures of the store beside those of a bare map in memory, as `key=value` lines on stdout: the cost of overlay,
- * freezing and RocksDB for the loop. Operations per second; a ratio is store / map.
+ * Compares the store with a plain in-memory map, to show what the overlay, its freezing and RocksDB cost the event loop.
+ * Prints `key=value` lines with operations per second. Each ratio is store / map.
  *
- *   bench_store [rows]      in a temporary folder; 100000 rows
+ *   bench_store [rows]      runs in a temporary folder; the default is 100000 rows
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -22,7 +22,7 @@
 #define ROWS_MAX         100000000u
 #define ROW_BYTES        200u /* a node with a short name and a small file */
 #define NAMES_PER_FOLDER 100u
-#define POLL_EVERY       64u /* entries of one turn of the loop */
+#define POLL_EVERY       64u /* entries in one turn of the event loop */
 #define PUT_LOG_BYTES    300u
 
 struct bench {
@@ -37,7 +37,8 @@ static double now_s(void)
     return (double)clock_monotonic_ns() / 1e9;
 }
 
-/* A key as the tree has them: 'N' be64(folder) name. Numbers are spread, as are those of a tree. */
+/* Builds a key in the tree's format: 'N' be64(folder) name. Consecutive numbers are scattered over the key space, as in
+ * a real tree. */
 static size_t make_key(const struct bench *bench, uint64_t number, uint8_t key[32])
 {
     uint64_t spread = number * 2654435761u % bench->rows;
@@ -116,7 +117,7 @@ static bool count_row(void *arg, const uint8_t *key, size_t key_len, const uint8
     return true;
 }
 
-/* One scan for each folder; figures are rows. */
+/* Scans each folder once. The reported rates count rows, not scans. */
 static void bench_scan(struct bench *bench)
 {
     struct kv *kv = &bench->fixture.kv;

@@ -33,13 +33,13 @@
 #include "tests/lib/load.h"
 
 #define HOSTS_MAX   8u
-#define IN_FLIGHT   1024u /* of one session; a power of two */
+#define IN_FLIGHT   1024u /* most requests in flight per session; a power of two */
 #define READ_BYTES  (64u * KIB)
 #define BYTES_MAX   (1u * MIB)
 #define NODES_MAX   100000000u
-#define FILL_BYTES  (512u * KIB) /* of a transaction that makes many nodes */
+#define FILL_BYTES  (512u * KIB) /* size of a transaction that creates many nodes */
 #define OPENING_MAX 128u         /* connections that are opened at once */
-#define AGAIN_MS    20u          /* a refused connection is tried again */
+#define AGAIN_MS    20u          /* delay before retrying a refused connection */
 #define GIVE_UP_MS  120000u
 #define TYPE_CREATE 1
 #define TYPE_EXISTS 3
@@ -57,7 +57,7 @@
 enum state {
     STATE_CLOSED,
     STATE_CONNECTING,
-    STATE_ASKED, /* a ConnectRequest is out */
+    STATE_ASKED, /* a ConnectRequest has been sent */
     STATE_OPEN,
 };
 
@@ -67,7 +67,7 @@ struct session {
     size_t host;
     uint64_t id;
     uint8_t password[16];
-    uint64_t again_ns; /* closed: connects then */
+    uint64_t again_ns; /* when a closed session reconnects */
     uint64_t ping_ns;
     struct buffer in;
     struct buffer out;
@@ -83,12 +83,12 @@ static struct {
     size_t host_count;
     const char *what;
     uint64_t session_count;
-    uint64_t in_flight; /* of each session */
+    uint64_t in_flight; /* requests in flight per session */
     uint64_t duration_ns;
-    clockid_t clocks[HOSTS_MAX]; /* of the processes of --pids */
+    clockid_t clocks[HOSTS_MAX]; /* CPU-time clocks of the processes given by --pids */
     size_t clock_count;
     uint64_t nodes;
-    uint64_t folders; /* for creates; 0: they go to FOLDER itself */
+    uint64_t folders; /* number of directories for creates; 0 uses FOLDER itself */
     uint64_t bytes;
     uint64_t timeout_ms;
     int pid; /* makes new names unique */
@@ -101,7 +101,7 @@ static struct {
     uint64_t done;
     uint64_t events;
     uint64_t errors;
-    int32_t code; /* of the last answer */
+    int32_t code; /* error code of the last answer */
     uint64_t expired;
     uint64_t created;
     struct buffer latencies; /* u32 microseconds */
@@ -534,7 +534,7 @@ static void run_load(void)
         }
         flush(&bench.sessions[i]);
     }
-    poll_for(bench.duration_ns / 4); /* warms up both sides */
+    poll_for(bench.duration_ns / 4); /* warms up the client and the servers */
     bench.measures = true;
     bench.done = 0;
     uint64_t begun_ns = clock_monotonic_ns();
@@ -559,7 +559,8 @@ static double list_ms(void)
     return load_ms_since(begun);
 }
 
-/* How long a client waits for the names of all nodes: at first, again, and when there is one more. */
+/* Measures the time to list all nodes: the first listing, a repeated listing, and a listing after one more node was
+ * created. */
 static void run_list(void)
 {
     double first_ms = list_ms();
@@ -572,7 +573,7 @@ static void run_list(void)
                  again_ms, list_ms());
 }
 
-/* Prints a line, after which the script measures the server. */
+/* Prints a line that tells the calling script to measure the server. */
 static void tell(const char *what, uint64_t since_ns)
 {
     (void)printf("%s ms=%.0f\n", what, load_ms_since(since_ns));
@@ -613,7 +614,8 @@ static void run_watch(void)
     tell("fired", begun);
 }
 
-/* The script kills the first host, and then writes a line. */
+/* Measures how long sessions take to reconnect. The calling script kills the first server, and then writes a line to
+ * stdin. */
 static void run_return(void)
 {
     (void)getchar();

@@ -3,7 +3,8 @@
 #
 # `tests/bench/catchup.sh [ENTRIES]`: a replica that has missed ENTRIES entries (1,000,000), or has lost its disk,
 # returns while clients write at full speed. Measures its time to catch up, the write rate meanwhile, and the leader's
-# memory. Runs once from the log (log_keep_mib = 256, the default) and once from a snapshot (16). Part of `make bench`.
+# memory. The replica catches up once from the log (log_keep_mib = 256, the default) and once from a snapshot
+# (log_keep_mib = 16). Part of `make bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -15,7 +16,7 @@ now_ms() { date +%s%3N; }
 # is_near I: replica 3 is at most 1,000 entries behind replica I.
 is_near() { [ "$(applied 3)" -gt 0 ] && [ $(($(applied 3) + 1000)) -ge "$(applied "$1")" ]; }
 
-# measure NAME FAULT: one round.
+# measure NAME FAULT: measures one catch-up of replica 3. Unless FAULT is `away`, the replica also loses its data.
 measure()
 {
     local name=$1 fault=$2 leader=1 target begin away_begin away before_mib after_mib took

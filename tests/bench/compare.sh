@@ -2,11 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # `tests/bench/compare.sh QUORUMD...`: compares builds of quorumd, to show what a change gains. Each build runs an
-# ensemble of three, and the ensembles get each load in turns. The rounds are many and short, because the speed of a
+# ensemble of three, and each load alternates between the ensembles. There are many short rounds, because the speed of a
 # virtual machine drifts within seconds. Prints medians, and the median change against the previous build in the same
 # round.
 #
-# ROUNDS=25, MS=200 for each, BYTES=1024, LOADS="set:1 set:64 set:256 create:64" (request:in flight).
+# Defaults: ROUNDS=25, MS=200 (length of a round), BYTES=1024, LOADS="set:1 set:64 set:256 create:64". Each load has the
+# form REQUEST:NUMBER_IN_FLIGHT.
 set -eu
 
 if [ $# -eq 0 ]; then
@@ -22,7 +23,7 @@ read -ra LOADS <<<"${LOADS:-set:1 set:64 set:256 create:64}"
 
 ADDRESSES=() SERVER_PIDS=() # by build
 
-# start NUMBER: an ensemble of that build, in a folder of its own.
+# start NUMBER: starts an ensemble of the build with this number, in its own folder.
 start()
 {
     local T=$T/$1 PIDS=()
@@ -42,7 +43,7 @@ start()
     SERVER_PIDS[$1]=${PIDS[*]}
 }
 
-# change KEY NEW OLD: the median change between the same lines of two files.
+# change KEY NEW OLD: prints the median change of KEY, in percent, between corresponding lines of the two files.
 change()
 {
     paste <(all_values "$1" <"$2") <(all_values "$1" <"$3") |
@@ -67,7 +68,8 @@ done
 printf '%-11s %-16s %10s %8s %8s %8s %8s %8s\n' load build "per second" "" "cpu us" "" "p50 us" "p99 us"
 for load in "${LOADS[@]}"; do
     for ((round = 0; round < ROUNDS; round++)); do
-        # A new order in each round: background work of one ensemble must not always hit the same other one.
+        # Shuffle the builds in each round, so that the background work of one ensemble does not always slow the same
+        # other ensemble.
         for build in $(shuf -e "${!BUILDS[@]}"); do
             run_load "${ADDRESSES[build]}" "${SERVER_PIDS[build]}" "$load" --ms "$MS" --bytes "$BYTES" \
                 >>"$T/$load-$build"

@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/encrypted.sh [ROUNDS]`: set and get by TCP on three replicas, without and with a key. Both ways take
-# turns of a second, so that they see the same machine. Part of `make bench`.
+# `tests/bench/encrypted.sh [ROUNDS]` measures set and get over TCP on three replicas, with and without a key. The two
+# variants alternate every second, so that both run under the same machine load. Part of `make bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -12,8 +12,9 @@ ROUNDS=${1:-5}
 start_ensemble 3
 add_key bench
 
-# load SUM WHAT IN-FLIGHT OPTION...: runs the load for a second, and adds its operations to $SUM and the replicas'
-# processor time to $SUM_ticks. The nodes belong to the measuring client, which without a key is the user nobody.
+# load SUM WHAT IN-FLIGHT OPTION...: runs the load for a second. Adds the number of operations to $SUM, and the
+# replicas' processor time to $SUM_ticks. The nodes belong to the measuring client. A client without a key acts as the
+# user `nobody`.
 load()
 {
     local -n sum=$1 ticks=$1_ticks

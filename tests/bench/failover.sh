@@ -1,10 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/failover.sh [ROUNDS]`: the longest time without an answered write when the leader is killed, when it is
-# frozen, when a follower is killed (for a client of another one), and without a fault, as a baseline. The faults take
-# turns, so that all see the same machine. The median must be within the limit; status 1 if one is not. Part of `make
-# bench`.
+# `tests/bench/failover.sh [ROUNDS]` measures the longest time without an answered write in four cases: the leader is
+# killed, the leader is frozen, a follower that the client does not use is killed, and no fault (the baseline). The
+# cases alternate, so that all run under the same machine load. Exits with status 1 if the median of a case exceeds its
+# limit. Part of `make bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -14,7 +14,7 @@ ROUNDS=${1:-20}
 
 start_ensemble 3
 
-# gap FAULT: runs one round and appends the gap in ms to $T/FAULT.
+# gap FAULT: runs one round, and appends the longest time without an answered write, in ms, to $T/FAULT.
 gap()
 {
     local leader follower i
@@ -41,7 +41,7 @@ gap()
     done
 }
 
-# show FAULT LIMIT
+# show FAULT LIMIT: prints the times measured for FAULT, and compares their median with LIMIT.
 show()
 {
     local median verdict=ok

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The smallest file system that libfuse can serve with the caching of the mount: no FUSE file system can be faster. In
- * memory, one thread, for mount.sh only: `floor_fs MOUNTPOINT` (foreground; ends with umount). Nothing that was removed
- * is freed: programs may have it open still.
+ * A minimal libfuse file system with the same caching as a quorumfs mount. It is the baseline for mount.sh, because no
+ * FUSE file system can be faster. It keeps its data in memory and has one thread. `floor_fs MOUNTPOINT` runs in the
+ * foreground until it is unmounted. Removed nodes are never freed, because programs may still have them open.
  */
 #define FUSE_USE_VERSION 314
 #include <errno.h>
@@ -27,13 +27,13 @@ struct place {
     char name[NAME_BYTES];
 };
 
-/* nodeid = place in the array; 1 is the root. */
+/* A node. Its FUSE nodeid is its index in the node array; the root is 1. */
 struct node {
     UT_hash_handle hh;
     struct place at;
     mode_t mode;
     struct timespec mtime;
-    char *data; /* of a symlink: its target */
+    char *data; /* file content, or the target of a symlink */
     size_t len;
 };
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The floor for writes: the fastest ensemble that this machine's disk and processors allow. A leader and two followers,
- * each a process, pass every write on, sync it, and answer once two of them have it. They speak just enough of
- * ZooKeeper's protocol for bench_zookeeper. There are no elections, no tree, no encryption and no checksums.
+ * The baseline for writes: the fastest ensemble that this machine's disk and processors allow. A leader and two
+ * followers, each a process, replicate and sync every write, and answer once two of them have it. They speak just
+ * enough of ZooKeeper's protocol for bench_zookeeper. There are no elections, no tree, no encryption and no checksums.
  *
  *     floor_write FOLDER PORT PORT PORT     the first port is the leader's; prints the pids, and serves until killed
  */
@@ -28,7 +28,7 @@
 
 #define SERVERS      3u
 #define LEADER       0u
-#define CONNS_MAX    64u /* the first SERVERS lead to the other servers */
+#define CONNS_MAX    64u /* the first SERVERS slots are for the other servers */
 #define READ_BYTES   (256u * KIB)
 #define SECTOR_BYTES 512u
 #define FILE_BYTES   (64 * (off_t)MIB)
@@ -37,7 +37,7 @@
 #define TYPE_SET     5
 
 enum kind {
-    KIND_WRITE,    /* to the leader: forwarded; from the leader: the next entry */
+    KIND_WRITE,    /* a write forwarded to the leader, or the leader's next entry */
     KIND_PROGRESS, /* the sender's durable index and commit index */
 };
 
@@ -45,8 +45,8 @@ enum kind {
 struct message {
     enum kind kind;
     uint32_t len;
-    uint32_t origin; /* the server that answers */
-    uint32_t conn;   /* of the client there */
+    uint32_t origin; /* the server that will answer the client */
+    uint32_t conn;   /* the client's connection on that server */
     uint64_t durable;
     uint64_t commit;
 };
@@ -71,7 +71,7 @@ struct server {
     int log;
     off_t log_end;
     struct buffer group;   /* entries that are not written yet */
-    struct buffer pending; /* of struct pending, by index */
+    struct buffer pending; /* array of struct pending, sorted by index */
     uint64_t last;
     uint64_t commit;
     uint64_t durable[SERVERS];
@@ -136,7 +136,7 @@ static void answer_committed(struct server *server)
 
 /* ---- replication ---- */
 
-/* The leader sends to both followers, a follower to the leader. */
+/* Sends from the leader to both followers, or from a follower to the leader. */
 static void send_to_peers(struct server *server, const struct message *message, const void *request)
 {
     for (size_t i = 0; i < SERVERS; i++) {
@@ -186,7 +186,8 @@ static void commit(struct server *server)
     for (size_t i = 0; i < SERVERS; i++) {
         server->commit = larger(server->commit, smaller(durable[i], durable[(i + 1) % SERVERS]));
     }
-    /* Followers compute the commit index themselves up to the leader's durable index. */
+    /* Send the commit index only if it exceeds the leader's durable index. Up to that index, followers compute the
+     * commit index themselves. */
     progress.commit =
         server->self == LEADER && server->commit > progress.durable ? server->commit : 0;
     if (progress.durable > server->reported.durable || progress.commit > server->reported.commit) {
@@ -198,7 +199,8 @@ static void commit(struct server *server)
 
 /* ---- input ---- */
 
-/* These two handle the frame at the start of the bytes and return its length; 0: it is incomplete. */
+/* take_request and the next function each handle the frame at the start of `bytes`. They return its length, or 0 if it
+ * is incomplete. */
 static size_t take_request(struct server *server, uint32_t from, const uint8_t *bytes, size_t len)
 {
     if (len < 12 || len - 4 < get_be32(bytes)) {

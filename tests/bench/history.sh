@@ -3,9 +3,10 @@
 #
 #   history.sh [writes|versions]
 #
-# The cost of a history, beside the same load in a directory without one. For docs/performance.md.
-#   writes     three replicas; ROUNDS rounds (7) of SECONDS_EACH (2), in turns
-#   versions   one replica that keeps VERSIONS (1,000,000): memory, start, reads, and the longest turns of its loop
+# Measures the cost of a history, compared with the same load in a directory without one. For docs/performance.md.
+#   writes     three replicas; alternates between the directories for ROUNDS rounds (7) of SECONDS_EACH seconds (2)
+#   versions   one replica that keeps VERSIONS versions (1,000,000); measures memory, startup, reads, and the longest
+#              turns of its event loop
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -13,13 +14,13 @@ cd "$(dirname "$0")/../.."
 . tests/lib/turns.bash
 : "${ROUNDS:=7}" "${SECONDS_EACH:=2}" "${VERSIONS:=1000000}"
 
-# sets FOLDER IN_FLIGHT SECONDS: prints the rate.
+# sets FOLDER IN_FLIGHT SECONDS: writes to nodes in FOLDER and prints the writes per second.
 sets()
 {
     native set --server "$(servers 1)" --folder "$1" --nodes 1000 --outstanding "$2" --seconds "$3" | value ops_per_s
 }
 
-# ms COMMAND...: the median time of five runs.
+# ms COMMAND...: runs the command five times and prints the median time in milliseconds.
 ms()
 {
     local i begin

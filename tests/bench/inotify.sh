@@ -15,7 +15,7 @@ mount_tree b 2 3 1
 mkdir "$T/a/d" "$T/local" "$T/a/quiet"
 echo text >"$T/a/quiet/f"
 
-# latency FROM TO: from close() in one directory to the event in the other.
+# latency FROM TO: measures the time from a close() in directory FROM until its inotify event in directory TO.
 latency()
 {
     python3 - "$1" "$2" <<'PYTHON'
@@ -46,7 +46,8 @@ print('%.2f %.2f' % (times[500] * 1e3, times[990] * 1e3))
 PYTHON
 }
 
-# reader FILE SECONDS: open, read, close by one process; per second, median and p99 in us.
+# reader FILE SECONDS: one process repeats open, read and close. Prints the rate per second, and the median and p99 in
+# us.
 reader()
 {
     python3 - "$1" "$2" <<'PYTHON'
@@ -76,7 +77,7 @@ read -r p50 p99 < <(latency "$T/a/d" "$T/b/d")
 echo "from close() to the event of another mount: p50 $p50 ms, p99 $p99 ms" \
     "(on the disk of this machine itself: $local_p50 and $local_p99 ms)"
 
-# A burst of changes of nodes that the other mount holds.
+# Measure a burst of changes to nodes that the other mount has cached.
 for i in $(seq 200); do echo "$i" >"$T/a/d/n$i"; done
 sync "$T/b"
 ls -l "$T/b/d" >"$T/list"
@@ -90,18 +91,18 @@ end=$(date +%s%N)
 echo "replays: $(awk -v n="$(($(figure replayed) - before))" -v ns="$((end - begin))" \
     'BEGIN { printf "%d of 1000 changes, %.0f", n, n / ns * 1e9 }') a second, with the changes themselves"
 
-# The storm: sets at full speed of nodes that the other mount holds.
+# Measure a storm: writes at full speed to nodes that the other mount has cached.
 native set --server "$(servers 1)" --folder /storm --outstanding 64 \
     --nodes 100 --ops 200 >"$T/load.out"
 sync "$T/b"
 storm=$(dirname "$(find "$T/b/storm" -type f | head -n 1)")
 echo text >"$storm/still"
 find "$T/b/storm" -ls >"$T/list"
-sleep 61 # a file that has not changed for a minute is cached whole
+sleep 61 # the mount caches a whole file only if it has not changed for a minute
 for file in "$T/b/quiet/f" "$storm/still"; do
     where=$([ "$file" = "$storm/still" ] && echo "the same directory" || echo "another directory")
     read -r calm_rate calm_p50 calm_p99 < <(reader "$file" "$STORM_SECONDS")
-    # The storm in /elsewhere, which the mount does not cache, shows the cost of sharing the processors alone.
+    # The mount does not cache /elsewhere, so a storm there shows only the cost of competing for the processors.
     for folder in /elsewhere /storm; do
         in_background "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers 1)" --folder $folder \
             --outstanding 64 --nodes 100 --seconds $((STORM_SECONDS + 2)) >"$T/load.out"

@@ -1,10 +1,11 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Measures file operations in one run: on a tmpfs, on the smallest file system that libfuse can serve with the same
-# caching (floor_fs.c), on a mount with three replicas, and through an NFS server on the replicas' disk. Part of `make
-# bench`. FILES=10000: small files in the archive that is unpacked; AGE=0: the age of the files in seconds when they are
-# read.
+# Measures file operations on four file systems in one run: a tmpfs, a minimal libfuse file system with the same caching
+# (floor_fs.c), a mount with three replicas, and an NFS server on the replicas' disk. Part of `make bench`.
+#
+# FILES (10000) is the number of small files in the archive that is unpacked. AGE (0) is the age of the files in seconds
+# when they are read.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -15,8 +16,8 @@ trap 'umount "$T/floor" "$T/tmpfs" 2>/dev/null || true; finish' EXIT
 
 # ---- programs ----
 
-# make_sources: an archive of $FILES files of 1,000 bytes, a hundred in each directory; 1,000 of them as files, and as
-# a repository.
+# make_sources: creates an archive of $FILES files of 1,000 bytes, a hundred per directory. Also provides 1,000 of these
+# files unpacked, and as a git repository.
 make_sources()
 {
     mkdir "$T/source"
@@ -47,7 +48,7 @@ run_rsync() { rsync -a "$T/some/" "$1/rsync"; }
 
 run_clone() { git clone -q "$T/repository" "$1/clone"; }
 
-# us COMMAND...: prints its duration in microseconds.
+# us COMMAND...: runs the command and prints its duration in microseconds.
 us()
 {
     local begin=${EPOCHREALTIME/[.,]/}
@@ -55,7 +56,7 @@ us()
     echo $((${EPOCHREALTIME/[.,]/} - begin))
 }
 
-# Prints the number of log entries, including those that other clients have just added.
+# Prints the number of log entries, including the entries that other clients have just added.
 entries()
 {
     sync "$T/a"

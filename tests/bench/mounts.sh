@@ -1,10 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/mounts.sh [MOUNTS]`: measures the cost of MOUNTS mounts for three replicas, the time until all know of a
-# change to a file that they have open, and the time until all continue after the leader's death. The mounts have a key,
-# and so encrypt; they are in one process (bench_mounts.c). Status 1 if a session or a lock is lost. Part of `make
-# bench`.
+# `tests/bench/mounts.sh [MOUNTS]` measures what MOUNTS mounts cost three replicas. It also measures the time until all
+# mounts learn of a change to a file that they have open, and the time until all continue after the leader dies. The
+# mounts are simulated in one process (bench_mounts.c). They have a key, so their traffic is encrypted. Exits with
+# status 1 if a session or a lock is lost. Part of `make bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -15,7 +15,7 @@ COUNT_MOUNTS=${1:-10000}
 start_ensemble 3
 add_key many
 
-# of_each TOTAL: prints the share of one mount.
+# of_each TOTAL: prints TOTAL divided by the number of mounts.
 of_each() { awk -v total="$1" -v count="$COUNT_MOUNTS" 'BEGIN { printf "%.2f", total / count }'; }
 
 before=$(rss_kib "${PIDS[@]}")

@@ -1,10 +1,11 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/move.sh [NODES...]`: import and export of NODES nodes (100,000 and 1,000,000): time and peak memory of
-# quorumctl, from and to files, beside Apache ZooKeeper that loads the same snapshot; then from and to a running server,
-# which answers one request of a client after the other, so only with up to RUNNING=100000 nodes. One replica, so that
-# the move has the processors to itself. Part of `make bench`; needs the package zookeeper.
+# `tests/bench/move.sh [NODES...]` measures the time and peak memory of quorumctl for importing and exporting NODES nodes
+# (100,000 and 1,000,000). It first uses files, and compares with Apache ZooKeeper loading the same snapshot. It then
+# uses a running server, but only for up to RUNNING=100000 nodes, because the server answers a client's requests one at
+# a time. There is only one replica, to leave the processors to the import. Part of `make bench`; needs the package
+# zookeeper.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -18,7 +19,7 @@ ZOOKEEPER_OPTIONS=(-Xmx4g -Dzookeeper.jmx.log4j.disable=true -Dorg.slf4j.simpleL
 
 row() { printf '%-44s %9s %8s %12s\n' "$@"; }
 
-# move NAME ARGUMENTS...: a run of quorumctl.
+# move NAME ARGUMENTS...: runs quorumctl and prints its time and memory in a row labelled NAME.
 move()
 {
     local figures
@@ -30,7 +31,8 @@ move()
     row "$1" $figures
 }
 
-# Starts ZooKeeper on the files in a folder, or empty, and sets ZOOKEEPER. Prints its start time and memory.
+# start_peer LABEL FOLDER: starts ZooKeeper on the files in FOLDER, or with an empty tree if FOLDER is "", and sets
+# ZOOKEEPER. Prints the startup time and memory, unless LABEL is "".
 start_peer()
 {
     local begin
@@ -45,8 +47,8 @@ start_peer()
         "$(ratio "$(cpu_ticks "${ZOOKEEPER_PIDS[1]}")" 100)" "$(mib VmHWM "${ZOOKEEPER_PIDS[1]}")"
 }
 
-# Measures how long clients wait after they have left the source, while --follow checks each node once more. The only
-# client is a session that this function opens.
+# Measures the final pass of `import --follow`, which rechecks each node after the last client has left the source.
+# Clients have to wait for this pass. The only client is a session that this function opens.
 last_look()
 {
     local client follow begin

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# `plot.py FOLDER`: draws the tables of sweep.sh that are there, and prints them with ratios. If the folder is that of
-# docs/performance.md, the tables go in there, too: between `<!-- NAME -->` and `<!-- end -->`.
+# `plot.py FOLDER`: plots the tables that sweep.sh has written to FOLDER, and prints them with ratios. If FOLDER is
+# docs/performance, also inserts the tables into docs/performance.md, between `<!-- NAME -->` and `<!-- end -->`.
 #
-# The pictures have a background of their own, so that they are legible on any page; its colour follows the reader's.
+# The pictures have their own background, so that they are legible on any page. Its colour follows the reader's theme.
 import math
 import os
 import re

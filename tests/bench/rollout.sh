@@ -1,9 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/rollout.sh [HOSTS]`: the time from a change until `quorumctl rollout wait` has the reports of all
-# watching hosts, and the latency of other writes in that time. The hosts have a key, and so encrypt; they are in one
-# process (bench_rollout.c). Part of `make bench`.
+# `tests/bench/rollout.sh [HOSTS]` measures the time from a change until `quorumctl rollout wait` has the reports of all
+# watching hosts, and the latency of other writes during that time. The hosts are simulated in one process
+# (bench_rollout.c). They have a key, so their traffic is encrypted. Part of `make bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."

@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `make bench`: three replicas and a mount on this machine, each figure beside its peer or limit of
-# the same run. For docs/performance.md.
+# Implements `make bench`: measures three replicas and a mount on this machine. Each figure is printed beside a
+# competitor's figure or a lower bound from the same run. For docs/performance.md.
 set -eu
 
 cd "$(dirname "$0")/../.."

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
 [ $# -gt 0 ] || set -- 100000 1000000
 
-# measure NAME COMMAND...: prints its seconds and its peak memory.
+# measure NAME COMMAND...: runs the command and prints its duration in seconds and its peak memory.
 measure()
 {
     local seconds mib
@@ -17,7 +17,7 @@ measure()
     printf '%9s  %-42s %8s s %6s MiB\n' "$NODES" "$1" "$seconds" "$mib"
 }
 
-# sets SECONDS: p50 and p99 of single writes.
+# sets SECONDS: runs a write load and prints its figures, including the p50 and p99 latency.
 sets() { native set --server "$(servers 1)" --outstanding 8 --seconds "$1" --folder /set --nodes 1000; }
 
 # Measures writes with and without snapshots being saved in a loop.

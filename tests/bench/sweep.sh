@@ -1,13 +1,13 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/sweep.sh`: how throughput and p99 change with the size of the tree, the number of sessions, the size of
-# values and the number of replicas, beside Apache ZooKeeper in turns. Writes a table for each series into
-# docs/performance, draws them, and renews the tables in docs/performance.md (plot.py). Takes about ten minutes on two
-# processors. Part of `make bench`; without the package zookeeper only our side.
+# `tests/bench/sweep.sh` measures how throughput and p99 change with the size of the tree, the number of sessions, the
+# size of values and the number of replicas. It alternates between quorumfs and Apache ZooKeeper, or measures only
+# quorumfs if the package zookeeper is missing. It writes a table for each series into docs/performance. plot.py then
+# draws the tables and updates docs/performance.md. Takes about ten minutes on two processors. Part of `make bench`.
 #
-# ONLY="cache replicas": these series. NODES, REPLICAS: only these sizes. QUICK=1: small numbers, to try it out;
-# docs/ stays as it is. FOLDER: another folder for the results.
+# ONLY="cache replicas" selects series. NODES and REPLICAS select sizes. QUICK=1 uses small numbers for a trial run and
+# leaves docs/ unchanged. FOLDER names another folder for the results.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -24,19 +24,20 @@ if [ -n "${QUICK:-}" ]; then
 fi
 : "${FOLDER:=docs/performance}"
 
-# As it is installed: the compiler of Java at work, every write synced. Only the memory is for 5 million nodes, and the
-# packets for values of 1 MiB.
+# ZooKeeper runs as installed: Java's optimising compiler is on, and every write is synced. Only two limits are raised:
+# the heap, for 5 million nodes, and the packet size, for values of 1 MiB.
 JAVA=(java)
 ZOOKEEPER_OPTIONS=(-Xmx8g -Djute.maxbuffer=4194304 -Dzookeeper.jmx.log4j.disable=true
     -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
 
-# ask ADDRESSES ARGUMENTS...: the last line of the load; nothing without a server.
+# ask ADDRESSES ARGUMENTS...: runs bench_zookeeper and prints its last line. Does nothing if ADDRESSES is empty.
 ask()
 {
     [ -z "$1" ] || "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$1" --seconds $TIME "${@:2}" | tail -n 1
 }
 
-# start N: replaces the servers by N new ones of each system, whose addresses are in OURS and THEIRS.
+# start N: replaces the servers with N new quorumfs replicas and N new ZooKeeper servers. Sets OURS and THEIRS to their
+# addresses.
 start()
 {
     local what
@@ -47,7 +48,7 @@ start()
     [ -e /usr/share/java/zookeeper.jar ] || return 0
     start_zookeeper "$1"
     THEIRS=$ZOOKEEPER
-    # The compiler of Java needs some ten thousand requests.
+    # Warm up Java's JIT compiler, which takes tens of thousands of requests.
     for what in set get; do
         ask "$THEIRS" --sessions 16 --in-flight 16 $what >/dev/null
     done
@@ -56,7 +57,7 @@ start()
 # Prints a row, and appends it to the table.
 row() { (IFS=$'\t' && echo "$*") | tee -a "$FOLDER/$SERIES.tsv"; }
 
-# compare X OPTIONS...: sets and gets at both, one after the other.
+# compare X OPTIONS...: measures set and get on quorumfs and then on ZooKeeper, and prints rows labelled X.
 compare()
 {
     local what ours theirs
@@ -87,7 +88,7 @@ nodes()
     done
 }
 
-# A node takes 300 bytes of the tree: from a quarter of the block cache (16 MiB) to sixteen times as much.
+# Grows the tree from a quarter of the block cache (16 MiB) to sixteen times the cache. A node takes 300 bytes.
 cache()
 {
     local count

@@ -2,12 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # `tests/bench/zookeeper.sh [SECONDS]`: compares three replicas with three servers of Debian's Apache ZooKeeper and
-# with the floor (floor_write.c). All get the same loads in turns, and all sync every write. Then measures the cost of
-# 10,000 sessions, of 10,000 and 100,000 watches, and of a leader's death with 1,000 clients. Part of `make bench`.
-# Without the package zookeeper it measures only quorumfs and the floor.
+# with a baseline (floor_write.c). The loads alternate between these systems, and all sync every write. Then measures
+# the cost of 10,000 sessions, of 10,000 and 100,000 watches, and of a leader's death with 1,000 clients. Part of
+# `make bench`. Without the package zookeeper it measures only quorumfs and the baseline.
 #
-# Each load takes SECONDS=3 in ROUNDS=5. SIZES="1024 100" of values, LOADS="set:1 set:64 ..."
-# (request:in flight). QUICK=1: a tenth of the sessions. ONLY_LOADS=1: ends after the loads.
+# Each load runs for SECONDS (3) seconds, split into ROUNDS (5) rounds. SIZES="1024 100" sets the sizes of the values.
+# LOADS="set:1 set:64 ..." sets the loads, as REQUEST:NUMBER_IN_FLIGHT. QUICK=1 uses a tenth of the sessions.
+# ONLY_LOADS=1 stops after the loads.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -21,7 +22,7 @@ read -ra LOADS <<<"${LOADS:-$(echo {set,get,create}:{1,64,256})}"
 MANY=$((10000 / (${QUICK:+9} + 1)))
 BACK=$((MANY / 10))
 
-# As Debian installs it: Java's optimising compiler is on, and every write is synced.
+# ZooKeeper runs as Debian installs it: Java's optimising compiler is on, and every write is synced.
 JAVA=(java)
 ZOOKEEPER_OPTIONS=(-Dzookeeper.jmx.log4j.disable=true -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
 
@@ -37,13 +38,13 @@ start_floor()
     SERVER_PIDS[floor]=$(<"$T/floor")
 }
 
-# measure SYSTEM LOAD BYTES MS
+# measure SYSTEM LOAD BYTES MS: runs the load on that system for MS milliseconds, with values of BYTES bytes.
 measure()
 {
     run_load "${ADDRESSES[$1]}" "${SERVER_PIDS[$1]}" "$2" --bytes "$3" --ms "$4"
 }
 
-# compare LOAD BYTES: prints the medians of each system, and our rate as a multiple of its rate.
+# compare LOAD BYTES: prints the medians of each system, and the rate of quorumfs as a multiple of that system's rate.
 compare()
 {
     local load=$1 bytes=$2 systems=(quorumfs ${THEIRS:+zookeeper}) system round rate ours
@@ -63,8 +64,8 @@ compare()
     done
 }
 
-# ZooKeeper gets each kind of request for WARM_UP_MS before it is measured with it. Reads find the values that the
-# writes before them left.
+# Before ZooKeeper is measured with a kind of request, it is warmed up with that kind for WARM_UP_MS. The read loads use
+# the values that the preceding write loads have stored.
 compare_all()
 {
     local load bytes warm=
@@ -81,7 +82,7 @@ compare_all()
     done
 }
 
-# on_both FUNCTION ARGUMENT...: calls it for each system, with `name`, `servers`, `pids` and `leader_pid` set.
+# on_both FUNCTION ARGUMENT...: calls FUNCTION for each system, with `name`, `servers`, `pids` and `leader_pid` set.
 on_both()
 {
     local system name servers pids leader_pid

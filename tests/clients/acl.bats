@@ -33,7 +33,7 @@ acl() { getfattr --absolute-names --only-values -n user.znode.acl "$1"; }
     echo text >"$A/g"
     ctl 1 create --mode 600 --plain /p secret
     [ "$(stat -c %a "$A/p")" = 600 ]
-    for node in f g p; do # a node without an ACL shows the open one
+    for node in f g p; do # a node without an ACL reports the open ACL
         [ "$(acl "$A/$node") $(ctl 1 acl "/$node")" = "world:anyone:cdrwa world:anyone:cdrwa" ]
     done
     [ "$(ctl 1 --json acl /g | jq .of_mode)" = true ]
@@ -70,7 +70,7 @@ denied(zk.delete, "/made"); denied(zk.create, "/made/x")'
     chmod 700 "$A/app/closed"
     zk 'assert zk.get("/app/x")[0] == b"2" and zk.get("/app/file")[0] == b"y\n"
 denied(zk.create, "/app/closed/x")'
-    chmod 700 "$A" # clients keep their own nodes; all others are closed
+    chmod 700 "$A" # Clients can still use the nodes that they created, but no others.
     zk 'zk.set("/app/x", b"3"); zk.create("/app2"); zk.delete("/app2")
 denied(zk.get, "/app/file"); denied(zk.get, "/made"); assert zk.exists("/none") is None'
     chmod 777 "$A"

@@ -119,7 +119,8 @@ def kafka():
     yield ask('broker1', *(fenced(1, create(path, b'', op='create')) for path in parents(state)),
               fenced(1, create(state, b'{"leader":1}', op='create')), fenced(1, ('setData', (state, b'{"leader":2}', 0))))
     yield ask('broker2', ('getChildren', ('/brokers/ids', True)), ('getChildren', ('/brokers/topics', True)))
-    # The controller is slow: it deletes its node, another one is elected, and its later writes are refused.
+    # The controller is slow. It deletes its node, another broker is elected, and the old controller's later writes are
+    # refused.
     yield ask('broker1', fenced(1, ('delete', ('/controller', -1))))
     yield ask('broker2', elect(2, 2, 0), elect(2, 2, 1))
     yield ask('broker1', fenced(1, ('setData', (state, b'{"leader":1}', -1))), fenced(1, ('delete', (state, -1))))
@@ -166,11 +167,11 @@ def hadoop():
     yield ask('nn1', create(lock, b'nn1', flags=EPHEMERAL, op='create'))
     yield ask('nn2', create(lock, b'nn2', flags=EPHEMERAL, op='create'), ('exists', (lock, True)))
     yield ask('nn1', ('getData', (crumb, False)), create(crumb, b'nn1', op='create'), ('exists', (lock, True)))
-    # The active one dies without removing the breadcrumb.
+    # The active NameNode dies without removing its breadcrumb node.
     yield from leave('nn1')
     yield ask('nn2', create(lock, b'nn2', flags=EPHEMERAL, op='create'), ('getData', (crumb, False)),
               ('setData', (crumb, b'nn2', 0)), ('exists', (lock, True)))
-    # The second one steps down cleanly.
+    # The second NameNode steps down cleanly.
     yield ask('nn2', ('getData', (crumb, False)), ('delete', (crumb, 0)), ('delete', (crumb, 1)), ('delete', (lock, -1)))
     yield from leave('nn2')
 

@@ -5,13 +5,13 @@
 
 load ../lib/clients
 
-# The line of replica I in /zookeeper/config.
+# Prints the expected line of replica I in /zookeeper/config.
 line_of()
 {
     echo "server.$1=127.0.0.1:${PEER_PORTS[$1]}:0:${2:-participant};127.0.0.1:${CLIENT_PORTS[$1]}"
 }
 
-# The lines of these replicas.
+# Prints the expected lines of these replicas in /zookeeper/config.
 lines_of()
 {
     local i
@@ -38,7 +38,7 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
         [ "$(grep '^server' "$T/out")" = "$(lines_of 1 2 3)" ]
         text=$(sed -n 's/^version=//p' "$T/out")
         grep -qx "mZxid = 0x$text" "$T/out"
-        # The client addresses, as a client that follows the ensemble reads them, in any order.
+        # Check the client addresses that a client tracking the configuration would read. Their order does not matter.
         grep "^$text 127" "$T/out" | cut -d ' ' -f 2 | tr , '\n' | sort >"$T/addresses"
         diff <(printf '127.0.0.1:%d\n' "${CLIENT_PORTS[@]:1}" | sort) "$T/addresses"
     done
@@ -99,7 +99,8 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     session 2 "$SUPER" 'addWatch -m PERSISTENT /zookeeper/config' \
         "reconfig -add $(line_of 4 observer)" 'reconfig -remove 4' 'getAcl /'
     [ "$(grep -c '^Committed' "$T/out")" = 2 ]
-    # At least two: a new member's client address may be published a moment after the member.
+    # There may be more than two events, because a new member's client address may be published just after the member is
+    # added.
     [ "$(grep -c 'type:NodeDataChanged path:/zookeeper/config' "$T/out")" -ge 2 ]
 }
 

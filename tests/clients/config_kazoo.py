@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# kazoo's reconfig and watches on /zookeeper/config. Arguments: the servers of an ensemble of three, the line of a
-# fourth that waits to be added, and its client address.
+# Tests kazoo's reconfig and watches on /zookeeper/config. The arguments are the servers of an ensemble of three, the
+# configuration line of a fourth replica that waits to be added, and that replica's client address.
 import queue
 import sys
 

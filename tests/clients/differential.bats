@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Sends the same requests to Apache ZooKeeper and to quorumfs, and compares every answer and event (differential.py).
-# SEED=n OPS=n for another sequence; with KEEP=folder the transcripts stay there.
+# SEED=n and OPS=n select another sequence. KEEP=folder saves the transcripts in that folder.
 
 load ../lib/clients
 
@@ -10,7 +10,7 @@ SERVER_JARS=$ZOOKEEPER_JARS_39
 
 : "${SEED:=1}" # fixed, so that make check is repeatable; set SEED to search for new differences
 : "${OPS:=800}"
-ENFORCE_QUOTA=true # zkcli.bats runs without it
+ENFORCE_QUOTA=true # zkcli.bats covers the case without enforcement
 
 # Records the answers of Apache ZooKeeper.
 setup_file()

@@ -171,7 +171,7 @@ class Run:
 
     def step_ask(self, step):
         session = self.sessions[step.session]
-        # The server may have closed it because of an earlier request.
+        # The server may have closed the connection because of an earlier request.
         if not session.connection:
             self.handshake(session, zxid=session.zxid, session=session.id, password=session.password)
         if not session.connection:
@@ -420,7 +420,7 @@ def by_session(step):
 def field_differences(name, a, b):
     """(name of the field, one side, other side) of every leaf that differs."""
     if isinstance(a, dict) and isinstance(b, dict):
-        # If the error codes differ, the other fields are not reported too.
+        # If the error codes differ, report only that difference.
         if 'err' in a and 'err' in b and a['err'] != b['err']:
             yield (f'{name}err', a['err'], b['err'])
             return

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# fifo.py HOSTS COUNT: a session on each host sends COUNT requests of all kinds on a node of its own, many at a time,
-# and reads the answers more slowly than they could come. Each read must show the writes sent before it and none sent
-# after it. An event must come between the answer to the read that set its watch and the answer to the write that fired
-# it. Zxids never decrease, and none belongs to a later write.
+# fifo.py HOSTS COUNT: a session on each host sends COUNT pipelined requests of all kinds for its own node, and reads the
+# answers slowly. Each read must show all writes sent before it and no write sent after it. An event must arrive after
+# the answer to the read that set the watch, and before the answer to the write that fired the watch. The zxids in the
+# answers must never decrease, and must not be those of later writes.
 import functools
 import random
 import socket

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # garbage.py ADDRESS SEED SECONDS PID: sends bytes that no ZooKeeper client would send, on many connections at once.
-# Real clients work on the same server meanwhile: each of their operations must succeed in time, in their first session.
-# The memory of the server PID must stay bounded.
+# Real clients use the same server meanwhile. Their operations must succeed in time, and they must keep their sessions.
+# The memory of the server process PID must stay bounded.
 import random
 import socket
 import struct

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# hop.py HOSTS HOPS: sessions that track some nodes by watches move from host to host, HOPS times each, while another
-# session changes these nodes. No session may see an older state than before, or get an event for a change that did not
-# happen. At the end each must know the current state, so it has missed nothing while it was away.
+# hop.py HOSTS HOPS: sessions watch some nodes and move from host to host, HOPS times each, while another session changes
+# these nodes. No session may see an older state than before, or get an event for a change that did not happen. At the
+# end each session must know the current state, which shows that it missed no event while it was disconnected.
 import random
 import sys
 import threading

@@ -32,7 +32,7 @@ setup()
     AUTH=(--auth digest:jan:secret)
 }
 
-# at_source STATEMENTS: runs them with a kazoo client of ZooKeeper.
+# at_source STATEMENTS: runs the Python statements with a kazoo client that is connected to the ZooKeeper server.
 at_source() { SERVERS=$ZOOKEEPER zk "$1"; }
 
 # ctl_in_background ARGUMENT...: runs quorumctl; its pid is in CTL_PID, its output in $T/ctl.out and $T/ctl.err.
@@ -42,7 +42,7 @@ ctl_in_background()
     CTL_PID=$!
 }
 
-# ctl_ends_with STATUS: waits for that quorumctl.
+# ctl_ends_with STATUS: waits for the background quorumctl and checks its exit status.
 ctl_ends_with()
 {
     local status=0
@@ -60,7 +60,7 @@ same_trees()
     diff "$T/first" "$T/second"
 }
 
-# number KIND: prints the summary's count of a kind: nodes, ephemeral nodes, ACLs.
+# number KIND: prints the count of KIND (nodes, ephemeral nodes or ACLs) from the summary in $T/out.
 number() { grep -oE "[0-9]+ $1" "$T/out" | cut -d' ' -f1; }
 
 @test "a tree is the same, node by node, after an import from ZooKeeper and an export back" {
@@ -121,7 +121,8 @@ number() { grep -oE "[0-9]+ $1" "$T/out" | cut -d' ' -f1; }
     ctl 1 --json import "${AUTH[@]}" "zk://$ZOOKEEPER/app" >"$T/wet"
     jq -e -s '.[0] as $dry | .[1] as $wet | ["nodes", "bytes", "acls", "skipped_ephemerals"] |
         all($dry[.] == $wet[.] and $wet[.] > 0)' "$T/dry" "$T/wet"
-    # Two nodes that are too large for ZooKeeper: one byte more than a packet, and more than the export reads.
+    # Create two nodes that are too large for ZooKeeper. The first exceeds a packet by one byte, and the second exceeds
+    # what the export reads.
     head -c 1048576 /dev/zero | ctl 1 create /app/large -
     ctl 1 create /app/larger ""
     head -c 1048577 /dev/zero | ctl 1 set /app/larger -
@@ -168,7 +169,7 @@ is_special()
     [ "$(ctl 1 --json stat "$1/mortal" | jq .ttl_ms)" = 3600000 ]
 }
 
-# Only the files reveal containers, times to live, and ACLs without a password.
+# An import can get containers, TTLs, and ACLs for which it has no password only from the server's files.
 @test "the files of a ZooKeeper server can be imported, and a new server starts from exported files" {
     py migration special "$ZOOKEEPER"
     ctl 1 import --files "$BATS_FILE_TMPDIR/zookeeper/data" /app >"$T/out"
@@ -193,7 +194,7 @@ is_special()
     address=127.0.0.1:$(sed -n 's/^clientPort=//p' "$T/zookeeper1/zoo.cfg")
     wait_for 60 zookeeper_serves "$address"
     same_trees "$OURS" /app "$address" /again stamps
-    # A backup: one packed snapshot, without a log.
+    # Import a backup that consists of one compressed snapshot and no log.
     mkdir "$T/backup"
     cp "$T/zookeeper1/data/version-2/"snapshot.*.snappy "$T/backup"
     ctl 1 import --files "$T/backup" /again /saved
@@ -202,7 +203,7 @@ is_special()
 
 @test "an import authenticates with the running server although other servers are down" {
     local proofs=()
-    # The maximum number of credentials: the library receives them while it still looks for a server.
+    # Pass the maximum number of credentials. The client library receives them while it is still looking for a server.
     for i in {1..63}; do
         proofs+=(--auth "digest:$i:x")
     done
@@ -241,7 +242,7 @@ nodes_at() { [ "$(ctl "$1" status | awk '/^nodes / { print $2 }')" -gt "$2" ]; }
     ctl "$((old % 3 + 1))" --json import "${AUTH[@]}" --merge "zk://$ZOOKEEPER/large" >"$T/again"
     jq -e -s '.[0].complete and .[0].nodes > 2000 and .[1].unchanged == .[0].nodes and
         .[1].nodes + .[1].changed == 0' "$T/out" "$T/again"
-    # Each node was created once.
+    # The sequence counter shows that each node was created only once.
     [ "$(ctl "$((old % 3 + 1))" create -s --plain /large/a/n)" = /large/a/n0000000667 ]
 }
 
@@ -265,7 +266,7 @@ nodes_at() { [ "$(ctl "$1" status | awk '/^nodes / { print $2 }')" -gt "$2" ]; }
     says "import /none: ZooKeeper: no such node (NO_NODE)"
 }
 
-# This test ends the builder, the last client of the source, so the tests that need it come first.
+# This test stops the client that built the source tree, so all tests that need that client must come first.
 @test "--follow copies changes and removals until the last client has left the source" {
     at_source 'for name in "ours", "data", "acl", "anew", "removed/below":
     zk.create(f"/live/{name}", name.encode(), makepath=True)'
@@ -303,7 +304,7 @@ is_anew() { [ "$(ctl 1 get /app/a/n000000)" = anew ]; }
 @test "--follow waits for a source that is down, and continues after its restart" {
     ln -s "$(readlink "$BATS_FILE_TMPDIR/zookeeper")" "$T/zookeeper1"
     kill -9 "$ZOOKEEPER_PID" 2>/dev/null || true
-    # --follow waits longer than --timeout, after which an import without --follow fails.
+    # An import with --follow keeps waiting after --timeout. An import without --follow fails at that point.
     ctl_in_background --timeout 5 import --follow "${AUTH[@]}" "zk://$ZOOKEEPER/app"
     wait_for 20 grep -q 'no server of the source answers; waiting for it' "$T/ctl.err"
     run -1 ctl 1 --timeout 6 import --merge "zk://$ZOOKEEPER/large"

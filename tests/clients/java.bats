@@ -19,7 +19,7 @@ setup_file()
 
 teardown_file() { rm -rf "$CLASSES"; }
 
-# java_client CLASS REPLICAS
+# java_client CLASS REPLICAS: starts that many replicas and runs the Java class against them.
 java_client()
 {
     start_servers "$2"

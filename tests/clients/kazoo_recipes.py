@@ -148,7 +148,7 @@ class Recipes(unittest.TestCase):
         with self.assertRaises(LockTimeout):
             second.acquire(timeout=0.2)
         wait_until(lambda: lock.contenders() == ['holder'])
-        # A waiter that is cancelled, and one that gets it when the holder's session ends.
+        # One waiter is cancelled. Another waiter gets the lock when the holder's session ends.
         cancelled = []
 
         def wait():

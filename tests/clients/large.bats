@@ -9,7 +9,7 @@ load ../lib/clients
 @test "nodes of several MiB can be created, set and read, also in a transaction" {
     SETTINGS='jute_maxbuffer = 4M' start_servers 3
     py large "$SERVERS"
-    # An import handles them too, also when it is repeated.
+    # An import handles large nodes too, even when it is repeated.
     for _ in 1 2; do
         ctl 1 --json import --merge "zk://$SERVERS/config" /copy >"$T/json"
     done

@@ -23,7 +23,7 @@ hosts = sys.argv[1].split(',')
 one, other = kazoo(hosts[0], timeout=20), kazoo(hosts[-1], timeout=20)
 first, second = random.Random(1).randbytes(3 * MIB + 1), random.Random(2).randbytes(3 * MIB // 2)
 
-# Sent without waiting: the server handles them in order.
+# Send the requests without waiting for answers. The server handles them in order.
 asked = [one.create_async('/config', first), one.get_async('/config'), one.set_async('/config', second, 0),
          one.create_async('/config', first), one.create_async('/config/small', b's')]
 assert asked[1].get(60)[0] == first

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # listing.py ADDRESS PID COUNT: creates COUNT children and lists them while another session creates and deletes some.
-# Each answer must have as many names as its own stat counts, and the last one exactly the known names. Then many clients
-# ask at once and read late; the memory of the replica PID must not grow by the size of their answers.
+# Each answer must have as many names as its own stat reports, and the last answer must have exactly the expected names.
+# Then many clients request the list at once and delay reading it. The memory of the replica PID must not grow by the
+# size of their answers.
 import os
 import random
 import sys

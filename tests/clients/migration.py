@@ -48,7 +48,7 @@ def build(address):
     zk.ask_all([create('/app/protected', b'p', [JAN]), create('/app/protected/below', b'b'), create('/app/empty'),
                 create('/app/ü ñ.x', 'é'.encode()), create('/app/null', None), create('/app/queue'),
                 create('/app/election'), create('/app/live', flags=EPHEMERAL)])
-    # These sequence counters are ahead of the children that an import copies.
+    # Advance the sequence counters beyond the numbers of the children that an import will copy.
     jobs = zk.ask_all([create('/app/queue/job-', flags=SEQUENTIAL)] * 250)
     zk.ask_all(('delete', (job['path'], -1)) for job in jobs[:240])
     zk.ask_all([create('/app/election/c-', flags=EPHEMERAL_SEQUENTIAL)] * 3)
@@ -62,7 +62,7 @@ def special(address):
     zk = login(address)
     zk.create('/app/container', b'c', flags=CONTAINER, op='createContainer')
     zk.ask('createTTL', '/app/mortal', b'm', WORLD, TTL, 3600000)
-    # ZooKeeper also logs the good parts of a transaction that fails.
+    # ZooKeeper also logs the valid operations of a transaction that fails.
     good = [('setData', ('/app/a', b'lost', -1)), ('delete', ('/app/b/n000001', -1)), create('/app/lost')]
     for bad in (('check', ('/app/a', 99)), create('/app/a'), ('delete', ('/app/none', -1)),
                 ('setData', ('/app/a', b'', 99))):
@@ -113,7 +113,8 @@ def follow(before, after):
     assert zk.exists(zk.create('/app/first-after')).czxid > seen
     seen = zk.last_zxid
     zk.stop()
-    # A client with a zxid from either ensemble is accepted; one with a higher zxid is sent to another replica.
+    # A client whose last zxid is from either ensemble is accepted. A client with a higher zxid is disconnected, so that
+    # it tries another replica.
     Session(after, zxid=seen)
     refused(Closed, Session, after, zxid=seen + (1 << 32))
 

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# modes.py HOSTS MOUNT [all|few]: a ZooKeeper client may do exactly what the user nobody may do in the mount. Varies the
-# modes of a file, its directory and the directory above: all rights of each of owner, group and others (the default),
-# all modes, or a few. Runs several processes, because most of the time is spent waiting for the disk.
+# modes.py HOSTS MOUNT [all|few]: a ZooKeeper client may do exactly what the user `nobody` may do in the mount. The test
+# varies the modes of a file, its directory and the directory above. By default it tries all permissions for each of
+# owner, group and others; `all` tries all modes, and `few` only a few. It runs several processes, because most of the
+# time is spent waiting for the disk.
 import os
 import sys
 
@@ -42,7 +43,7 @@ def open_and_close(path, flags):
     os.close(os.open(path, flags, 0o666))
 
 
-# Each operation, as done in the mount and by a client. Both start from the same state.
+# Each operation as a pair: a system call on the mount, and a ZooKeeper request. Both start from the same state.
 OPERATIONS = {
     'stat': (lambda at: os.stat(at + FILE), lambda zk: zk.exists_async(FILE)),
     'read': (lambda at: open_and_close(at + FILE, os.O_RDONLY), lambda zk: zk.get_async(FILE)),

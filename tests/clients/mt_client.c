@@ -3,11 +3,11 @@
  * Uses all of ZooKeeper's C client (libzookeeper_mt): the synchronous and the asynchronous functions, multi, watches,
  * ACLs, and a session that outlives its replica.
  *
- *   mt_client HOSTS           all but the last; prints what was done, ends with 1 at the first failure
- *   mt_client HOSTS survive   keeps an ephemeral node and a watch over the death of the replica that
- *                             it is connected to: prints `ready PORT`, waits for the reconnect,
- *                             prints `reconnected`, waits until /survive says "go on"
- *   mt_client HOSTS read      in a session that may only read, as there is no majority
+ *   mt_client HOSTS           tests all of these but the last, printing each step; exits with 1 at the first failure
+ *   mt_client HOSTS survive   checks that an ephemeral node and a watch survive the death of the connected replica.
+ *                             Prints `ready PORT`, waits for the reconnect, prints `reconnected`, and waits until
+ *                             /survive contains "go on"
+ *   mt_client HOSTS read      tests a read-only session while there is no majority
  */
 #include <pthread.h>
 #include <stdbool.h>
@@ -19,14 +19,14 @@
 #include <arpa/inet.h>
 #include <netinet/in.h>
 
-/* Declares the synchronous functions. */
+/* THREADED makes zookeeper.h declare the synchronous functions. */
 #define THREADED
 #include <zookeeper/zookeeper.h>
 
 enum {
     WAIT_S = 20,
     ASYNC_COUNT = 1000,
-    WATCH_COUNT = 8000, /* on paths of 200 bytes: more than a packet of 1 MiB */
+    WATCH_COUNT = 8000, /* with paths of 200 bytes, these exceed a packet of 1 MiB */
     EVENTS_MAX = 16,
     SESSION_TIMEOUT_MS = 10000,
 };
@@ -40,7 +40,7 @@ struct seen {
     int failures;
     int event_count;
     int event_types[EVENTS_MAX];
-    char event_path[256]; /* of the last */
+    char event_path[256]; /* path of the last event */
 };
 
 static struct seen seen = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
@@ -119,7 +119,7 @@ static void on_data(int rc, const char *value, int length, const struct Stat *st
     pthread_mutex_unlock(&seen.lock);
 }
 
-/* Waits until *counter has come to count. */
+/* Waits until *counter has reached `count`. */
 static void wait_for(const int *counter, int count, int line)
 {
     struct timespec end;
@@ -175,7 +175,7 @@ static void sync_session(zhandle_t *zh)
     WAIT_FOR(seen.answers, answers + 1);
 }
 
-/* One level of children is all that these tests leave. */
+/* Removes a node and its children. It need not recurse, because these tests leave only one level of children. */
 static void remove_tree(zhandle_t *zh, const char *root)
 {
     struct String_vector children = {0, NULL};
@@ -261,7 +261,7 @@ static void test_asynchronous(zhandle_t *zh)
         snprintf(path, sizeof(path), "/async/%d", i);
         EXPECT(ZOK, zoo_acreate(zh, path, "0123456789", lengths[i], &ZOO_OPEN_ACL_UNSAFE, 0,
                                 on_string, NULL));
-        /* In order: the read finds the result of the write before it. */
+        /* Requests run in order, so the read sees the preceding write. */
         EXPECT(ZOK, zoo_aget(zh, path, 0, on_data, &lengths[i]));
     }
     WAIT_FOR(seen.answers, answers + 2 * ASYNC_COUNT);
@@ -306,7 +306,7 @@ static void test_watches(zhandle_t *zh, const char *hosts)
     struct String_vector children;
 
     seen.event_count = 0;
-    sync_session(other); /* that /mt is there */
+    sync_session(other); /* so that the other session sees /mt */
     EXPECT(ZNONODE, zoo_exists(zh, "/mt/w", 1, &stat));
     EXPECT(ZOK, zoo_create(other, "/mt/w", "", 0, &ZOO_OPEN_ACL_UNSAFE, 0, NULL, 0));
     EXPECT_EVENT(ZOO_CREATED_EVENT, "/mt/w");
@@ -325,7 +325,7 @@ static void test_watches(zhandle_t *zh, const char *hosts)
     puts("watches");
 }
 
-/* The port of the server that the session is with. */
+/* Returns the port of the server to which the session is connected. */
 static int port_of(zhandle_t *zh)
 {
     struct sockaddr_in address;
@@ -387,7 +387,7 @@ static void survive(zhandle_t *zh)
     WAIT_FOR(seen.connects, connects + 1);
     printf("reconnected %d\n", port_of(zh));
     fflush(stdout);
-    /* The client has set its watches again by itself. */
+    /* The client library has restored its watches automatically. */
     EXPECT_EVENT(ZOO_CHANGED_EVENT, "/survive");
     length = sizeof(data);
     EXPECT(ZOK, zoo_get(zh, "/survive", 0, data, &length, &stat));

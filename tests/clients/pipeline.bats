@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Demanding sessions: many requests at a time, also while leaders are killed, many connections in a row, much to read,
-# and more ephemeral nodes than fit in one entry.
+# Sessions under heavy use: pipelined requests (also while leaders are killed), repeated reconnects, large reads, and
+# more ephemeral nodes than fit in one log entry.
 
 load ../lib/clients
 

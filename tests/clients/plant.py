@@ -91,5 +91,5 @@ whole = load(sys.argv[1])
 expect(0, lambda transcript: None, whole)
 for fault in version, zxid, error, child, swap, lost, more, closed:
     expect(1, fault, whole[-600:])
-# No allowed difference hides a wrong answer to an application.
+# The list of allowed differences must not hide a wrong answer to an application's request.
 expect(len(APPLICATIONS), applications, whole, sys.argv[2])

@@ -21,7 +21,7 @@ setup()
 
 has_counts() { [ "$(ctl "$1" get "/$STATS")" = "$2" ]; }
 
-# counts TEXT: all replicas and both mounts have these counts.
+# counts TEXT: checks that all replicas and both mounts report the quota counts TEXT.
 counts()
 {
     local i
@@ -32,7 +32,7 @@ counts()
     [ "$(<"$A/$STATS") $(<"$B/$STATS") $(stat -c %s "$B/$STATS")" = "$1 $1 ${#1}" ]
 }
 
-# fails TEXT COMMAND...
+# fails TEXT COMMAND...: checks that the command fails and prints TEXT.
 fails()
 {
     run ! env LC_ALL=C "${@:2}"
@@ -51,7 +51,7 @@ fails()
     ln -s to "$A/q/l"
     counts count=4,bytes=10
     ctl 3 run --register /q/d/e -- true
-    counts count=4,bytes=10 # its session has ended
+    counts count=4,bytes=10 # the registered node was removed with its session
     rm "$B/q/l"
     # A change of the counts fires no ZooKeeper watch, but does fire an inotify watch.
     in_background inotifywait -t 20 -e modify "$B/$STATS" >"$T/modified" 2>"$T/watching"
@@ -60,7 +60,7 @@ fails()
     : >"$A/q/g"
     wait "$i"
     grep -q MODIFY "$T/modified"
-    # A file is renamed across the quota. A directory cannot be, so mv(1) copies it.
+    # A file can be renamed out of a quota. A directory cannot, so mv(1) copies it.
     mkdir "$A/p"
     mv "$A/q/f" "$A/p/f"
     counts count=3,bytes=0

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# ZooKeeper clients that log in by SASL: Java's with a password (DIGEST-MD5), and with Kerberos from a server of
-# its own on loopback.
+# ZooKeeper's Java client logs in by SASL: with a password (DIGEST-MD5), and with a ticket from a private Kerberos
+# server on loopback.
 
 load ../lib/clients
 
@@ -17,7 +17,7 @@ login()
     run zkcli "localhost:${CLIENT_PORTS[1]}" -waitforconnection < <(printf '%s\n' "${@:3}")
 }
 
-# by_password USER PASSWORD COMMAND...
+# by_password USER PASSWORD COMMAND...: runs the commands after a SASL login with a password.
 by_password() { login org.apache.zookeeper.server.auth.DigestLoginModule "username=\"$1\" password=\"$2\"" "${@:3}"; }
 
 @test "a user with a password owns the nodes that it creates" {
@@ -29,7 +29,7 @@ by_password() { login org.apache.zookeeper.server.auth.DigestLoginModule "userna
     [ "$(ctl 1 acl /mine)" = sasl:bob:cdrwa ]
     zk 'denied(zk.get, "/mine")'
     by_password alice other 'get /mine'
-    grep -x m <<<"$output" # no ACL binds zk_super_user
+    grep -x m <<<"$output" # ACLs do not restrict zk_super_user
     ctl 1 acl --set sasl:bob:cdrwa,world:anyone:r /mine
     zk 'assert zk.get("/mine")[0] == b"m"'
 }
@@ -46,7 +46,7 @@ by_password() { login org.apache.zookeeper.server.auth.DigestLoginModule "userna
     grep -q 'event=login_unknown' "$T/1/log"
 }
 
-# A Kerberos server on loopback with keys for our service and for a broker, and the files of both.
+# Starts a Kerberos server on loopback, and creates the keys and files for the quorumfs service and for a broker.
 start_kerberos()
 {
     local port

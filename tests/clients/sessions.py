@@ -50,7 +50,7 @@ def read_slowly():
     session.connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 20000)
     session.create('/large', bytes(size))
     session.create('/mine', flags=EPHEMERAL)
-    # The reads wait for the write, so that all are answered at once.
+    # The reads queue behind the write, so the server answers all of them at once.
     session.send(('setData', ('/mine', b'', -1)), *[('getData', ('/large', False))] * reads)
     begin, received, pings = time.monotonic(), 0, 0
     while received < reads * size:

@@ -10,11 +10,11 @@ import jute
 from jute import (ADMIN, ALL, CONTAINER, CREATE, DELETE, EPHEMERAL, EPHEMERAL_SEQUENTIAL, PERSISTENT, READ, SEQUENTIAL,
                   TTL, TTL_SEQUENTIAL, WORLD, WRITE)
 
-# `kind` names a method step_KIND of differential.py. If `unordered` is true, the peer sends the events of the step in
-# the order of a hash table.
+# `kind` names a method step_KIND of differential.py. If `unordered` is true, the order of the step's events is
+# arbitrary, because the server under comparison sends them in hash table order.
 Step = namedtuple('Step', 'kind session args unordered', defaults=(None, False))
-# `what` is 'created' (the path of the sequential create `number` steps back, followed by `more`), 'zxid' (the last one
-# that the session saw) or 'zxid at drop'.
+# A reference to a value that is known only at run time. `what` is 'created' (the path of the sequential create `number`
+# steps back, followed by `more`), 'zxid' (the last zxid that the session saw) or 'zxid at drop'.
 Ref = namedtuple('Ref', 'what number more', defaults=(0, ''))
 
 HOUR_MS = 3600 * 1000
@@ -128,10 +128,10 @@ def opening():
     yield Step('close', 'T')
     yield Step('attach', 'T', {})
     yield ask('A', *look('/opened'), ('delete', ('/opened', -1)))
-    # A ping between others.
+    # A ping is sent between other requests.
     yield ask('A', create('/ping'), ('ping', ()))
     yield ask('A', ('delete', ('/ping', -1)))
-    # Requests after the end of a session are ignored.
+    # Send nothing after a close, because whether ZooKeeper still answers depends on the timing of its threads.
     yield Step('open', 'T', {})
     # Send nothing after a close: whether the peer still answers depends on the timing of its threads.
     yield ask('T', ('ping', ()), ('close', ()))
@@ -177,15 +177,16 @@ def creating():
                       ('getChildren2', ('/f', False)))
             yield ask('A', ('exists', (f'/f/{op}-{flags}', False)), create(f'/f/{op}-{flags}/c'))
     for flags in (-1, 0, 1, 2, 3, 4, 5, 6, 7):
-        # An invalid time to live (negative for a flag without one, or longer than 2^40 - 1 ms) would end the peer for
-        # good: it cannot start from its log then.
+        # Avoid an invalid TTL (negative with a flag that takes none, or above 2^40 - 1 ms). It would crash ZooKeeper,
+        # which then cannot restart from its log.
         for ttl in (HOUR_MS, 0, 1 << 39, (1 << 40) - 1) + ((-1, -1 << 40) if flags in (5, 6) else ()):
             name = f'/f/ttl-{flags}-{ttl}'
             yield ask('A', create_ttl(name, ttl, flags), ('exists', (name, False)))
     yield ask('A', ('getChildren2', ('/f', False)), ('getEphemerals', ('/f',)),
               ('getEphemerals', ('/f/create-',)), ('getEphemerals', ('/',)),
               ('getAllChildrenNumber', ('/f',)))
-    # The number of a sequential node counts the creates, whatever was deleted since.
+    # The number of a sequential node counts all earlier creates in its directory, even of nodes that were deleted
+    # since.
     yield ask('A', create('/s'), create('/s/n-', flags=SEQUENTIAL), create('/s/plain'),
               ('delete', ('/s/plain', -1)), create('/s/n-', flags=SEQUENTIAL, op='create'),
               create('/s/', flags=SEQUENTIAL), create('/s/e', flags=EPHEMERAL_SEQUENTIAL),
@@ -217,7 +218,7 @@ def creating():
               ('getEphemerals', ('',)), ('getEphemerals', (None,)))
     yield Step('close', 'B', None, True)
     yield ask('A', ('exists', ('/e', False)))
-    # A container disappears after its last child, and a node with a time to live after that time.
+    # A container disappears when its last child is deleted. A node with a TTL disappears when the TTL has passed.
     yield ask('A', create('/container', op='createContainer', flags=CONTAINER),
               create('/container/c'), ('delete', ('/container/c', -1)))
     yield Step('gone', 'A', '/container')
@@ -281,7 +282,7 @@ def access():
     yield ask('F', ('setData', ('/acl/secret', b's', -1)), create('/acl/secret/c'),
               ('getACL', ('/acl/secret',)), ('delete', ('/acl/secret/c', -1)),
               ('delete', ('/acl/secret', -1)))
-    # A failed proof of an identity ends the connection.
+    # A failed authentication closes the connection.
     for scheme, proof in (('digest', b'ann'), ('nonsense', b''), ('world', b'anyone'), ('', b''),
                           ('auth', b''), ('digest', b''), ('digest', None), ('sasl', b''),
                           ('super', b'x'), (None, b'')):
@@ -320,7 +321,7 @@ def watching():
                        ('delete', ('/w', -1)), create('/w')):
             yield ask('B', (op, ('/w', True)))
             yield ask('A', change)
-    # All kinds on one node, in one session.
+    # One session sets every kind of watch on one node.
     everything = [(op, ('/w', True)) for op in ('exists', 'getData', 'getChildren')]
     for watches in (everything, [('addWatch', ('/w', ADD_PERSISTENT))],
                     [('addWatch', ('/w', ADD_RECURSIVE))]):
@@ -328,7 +329,7 @@ def watching():
             yield ask('B', *watches)
             yield ask('A', *change)
         yield ask('B', *(('removeWatches', ('/w', REMOVE_ANY)) for _ in range(2)))
-    # In 3.8 the second kind on one node replaces the first (ZOOKEEPER-4466).
+    # In ZooKeeper 3.8, a second kind of watch on a node replaces the first kind (ZOOKEEPER-4466).
     yield ask('B', ('addWatch', ('/both', ADD_PERSISTENT)), ('addWatch', ('/both', ADD_RECURSIVE)))
     yield ask('A', create('/both'))
     yield ask('A', create('/both/c'))
@@ -342,7 +343,7 @@ def watching():
     yield ask('B', ('getData', ('/w', True)), ('setData', ('/w', b'own', -1)),
               ('getData', ('/w', True)), ('getChildren', ('/w', True)), create('/w/own'),
               ('delete', ('/w/own', -1)), ('delete', ('/w', -1)), create('/w'))
-    # A recursive watch on the root, and one below another.
+    # A recursive watch on the root, with a second recursive watch nested below it.
     yield Step('attach', 'B', {})
     yield ask('B', ('addWatch', ('/', ADD_RECURSIVE)), ('addWatch', ('/w', ADD_RECURSIVE)),
               ('getChildren', ('/w/a', True)))
@@ -358,7 +359,7 @@ def watching():
             yield ask('A', ('setData', ('/w', b'', -1)), create('/w/x'), ('delete', ('/w/x', -1)),
                       create('/x'), ('delete', ('/x', -1)))
             yield Step('attach', 'B', {})
-    # The peer answers yes if any session has such a watch.
+    # ZooKeeper answers yes if any session has such a watch.
     yield ask('B', ('getData', ('/w', True)))
     yield ask('A', ('checkWatches', ('/w', REMOVE_DATA)))
     yield ask('B', *(('addWatch', ('/w', mode)) for mode in (2, -1, 7)))
@@ -421,7 +422,7 @@ def many():
         yield ask('A', ('multi', [bad]), ('multiRead', [bad]), ('exists', ('/', False)),
                   ('getChildren2', ('/m', False)))
         yield ask('A', *(('delete', (f'/m/{name}', -1)) for name in ('first', 'last', 'x')))
-    # The flags and the operation of a part decide the kind of node and the fields of the answer.
+    # The flags and the operation of each part of a multi determine the kind of node and the fields of the answer.
     for flags in (-1, 0, 1, 2, 3, 4, 5, 6, 7, 9):
         for made in (create('/m/x', flags=flags, op='create'), create('/m/x', flags=flags),
                      create('/m/x', flags=flags, op='createContainer'), create_ttl('/m/x', HOUR_MS, flags)):
@@ -468,7 +469,7 @@ def quotas():
               ('multi', [create('/q/m', b'1'), ('setData', ('/q/m', b'333', -1)), ('delete', ('/q/c', -1))]),
               *counts('/q'), ('multi', [create('/q/n', b'1'), ('delete', ('/none', -1))]), *counts('/q'),
               ('delete', ('/q/m', -1)), *counts('/q'))
-    # Ephemerals and the end of their session.
+    # Ephemeral nodes count towards the quota until their session ends.
     yield Step('open', 'E', {})
     yield ask('E', create('/q/e', b'e', flags=EPHEMERAL), create('/q/e-', b'ee', flags=EPHEMERAL_SEQUENTIAL),
               *counts('/q'))
@@ -478,7 +479,7 @@ def quotas():
     yield ask('A', *set_quota('/late', b'count=3,bytes=20'), *counts('/late'), create('/late', b'123'),
               create('/late/a'), *counts('/late'), ('delete', ('/late/a', -1)), ('delete', ('/late', -1)),
               *counts('/late'), create('/late'), *counts('/late'))
-    # Quotas below each other: a new one counts all, afterwards the deepest one counts.
+    # Nested quotas: a new quota counts all existing nodes below it. Later changes count only towards the deepest quota.
     yield ask('A', create('/q/0/x', b'1'), *set_quota('/q/0', b'count=9,bytes=9'), *counts('/q', '/q/0'),
               create('/q/0/y', b'22'), create('/q/z', b'333'), *counts('/q', '/q/0'),
               ('delete', (quota('/q/0', 'zookeeper_limits'), -1)), create('/q/0/z', b'4444'),
@@ -492,7 +493,8 @@ def quotas():
     # Without zookeeper_stats nothing is counted.
     yield ask('A', ('delete', (quota('/late', 'zookeeper_stats'), -1)), create('/late/c'),
               ('getChildren2', (quota('/late'), False)), *counts('/late'))
-    # The counts have more digits than the initial data, which shows in the length of the new node.
+    # The counts are longer than the initial data of the stats node, which affects the data length that its create
+    # reports.
     yield ask('A', create('/many'), *(create(f'/many/{i}', b'x' * 100) for i in range(12)),
               *set_quota('/many', b'count=-1,bytes=-1', 'create2'), *counts('/many'))
     # Hard limits.
@@ -547,7 +549,7 @@ def breaking():
     yield from on_its_own(('create', path + b'\0\0\0\0\x7f\xff\xff\xff'))
     yield from on_its_own(('exists', path + b'\0 and more than that'))
     yield from on_its_own(('getData', path + b'\2'))
-    # The longest request, one byte more, and far more.
+    # Send the longest allowed request, a request one byte longer, and much longer ones.
     least = 8 + len(jute.encode(jute.CREATE_REQUEST, ('/large', b'', WORLD, 0)))
     for size in (0xfffff - least, 0xfffff - least + 1, 0x100000, 0x100000 + 1000):
         yield from on_its_own(create('/large', bytes(size)))
@@ -568,7 +570,8 @@ class Random:
 
     def __init__(self, seed, count):
         self.random, self.count, self.versions = random.Random(seed), count, {}
-        # Paths with a persistent watch: no one-shot one there, which would replace it in 3.8.
+        # The paths that have a persistent watch. They get no one-shot watch, because that would replace the persistent
+        # watch in ZooKeeper 3.8.
         self.persistent = {name: set() for name in self.SESSIONS}
         self.session = None
 
@@ -606,8 +609,8 @@ class Random:
         return self.random.choice((b'', b'1', bytes([self.random.randrange(256)] * 20), b'x' * 1500))
 
     def creation(self):
-        # Containers have their own paths, below which nothing is deleted, so no container disappears between two steps.
-        # Nothing there is sequential, because a Ref might delete it.
+        # Containers get separate paths, and nothing below them is deleted, so no container disappears between two
+        # steps. No node there is sequential, because a later step might delete such a node through a Ref.
         if self.random.random() < 0.06:
             path = '/k' + self.random.choice('123')
             return self.random.choice([

@@ -10,7 +10,7 @@ load ../lib/clients
     py words compare "$(address 1)" "$ZOOKEEPER"
 }
 
-# row I KEY: the value of a key in what replica I answers to mntr.
+# row I KEY: prints the value of KEY in the answer of replica I to `mntr`.
 row() { four_letters "$(address "$1")" mntr | sed -n "s/^zk_$2\t//p"; }
 
 # first_of MODE ADDRESSES: prints the first address whose server is in this mode.

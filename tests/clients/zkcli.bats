@@ -1,12 +1,12 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# ZooKeeper's own shell: the commands of zkcli.txt, whose answers must be those written there, as
-# Apache ZooKeeper gives them (CLIENTS_AGAINST=zookeeper).
+# Runs the commands of zkcli.txt in ZooKeeper's own shell, and compares the answers with those in that file. Apache
+# ZooKeeper gives the same answers (check with CLIENTS_AGAINST=zookeeper).
 
 load ../lib/clients
 
-# A line that zkCli.sh prints for `get /mark` shows where the answer of a command ends.
+# Each command is followed by `get /mark`. This answer of zkCli.sh then marks the end of the command's output.
 MARK='Node does not exist: /mark'
 
 commands()
@@ -15,9 +15,9 @@ commands()
     echo quit
 }
 
-# answers TRANSCRIPT SAID: formats the output like zkcli.txt, with each answer below its command and zxids and times
-# masked. The watcher thread prints at any time, even within a line, so its events move to the end. Its event for the
-# close is dropped, because it may come too late.
+# answers TRANSCRIPT SAID: formats the output like zkcli.txt, with each answer below its command, and with zxids and
+# times masked. Watch events are moved to the end, because the watcher thread prints them at any time, even within a
+# line. The event for the close is dropped, because it may come too late.
 answers()
 {
     # shellcheck disable=SC2016 # the dollars are awk's
@@ -44,7 +44,7 @@ shell_answers()
 {
     local transcript=$BATS_TEST_DIRNAME/zkcli.txt
     start_servers "$1"
-    commands "$transcript" | zkcli "$SERVERS" >"$T/said" || true # its status is that of the last command
+    commands "$transcript" | zkcli "$SERVERS" >"$T/said" || true # zkcli exits with the status of its last command
     answers "$transcript" "$T/said" >"$T/answers"
     diff -u <(grep -v '^#' "$transcript") "$T/answers"
 }

@@ -26,7 +26,7 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     # The replica refuses to start with the diverged tree.
     refuses 1 "quorumd: $T/3/data/diverged exists: *; move the data folder away*" daemon 3 --check
     fails 1 "*$stderr*" daemon 3
-    # With an empty data folder it rejoins.
+    # The replica rejoins with an empty data folder.
     rm -rf "$T/3/data"
     revive 3
     check_load 3 x
@@ -37,7 +37,7 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     configure 2 feature_level 1
     start_replicas
     ctl 1 create /a x
-    sleep 2.5 # the level is looked at once a second
+    sleep 2.5 # the feature level is checked once a second
     [ "$(level 1)" = 1 ]
     [ "$(level 2)" = 1 ]
     # Upgrade replica 2: now all replicas support the level.
@@ -49,7 +49,7 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     done
     ctl 2 set /a y
     newest=$(newest 1)
-    # Downgrade it: it must stop, because it cannot apply the new entries.
+    # Downgrade replica 2. It must stop, because it cannot apply the new entries.
     stop_replica 2
     configure 2 feature_level 1
     : >"$T/2/log"

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# bad_bytes.py MAKE_FRAME CLIENT UNIX PEER LOG: sends bytes that no client or replica would send; each connection must
-# be closed, with exactly one more line in the log: the first one from its address that says so.
+# bad_bytes.py MAKE_FRAME CLIENT UNIX PEER LOG: sends bytes that no client or replica would send. The replica must close
+# each connection and log exactly one line for it: the first line that reports a close for the connection's address.
 # Connections to the unix socket have no address. MAKE_FRAME gives frames a valid checksum, so that the replica parses
 # their content.
 import itertools

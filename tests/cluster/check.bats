@@ -20,7 +20,8 @@ files()
     find "$T/1/data" -type f -size -10M -exec sha1sum {} + 2>/dev/null | sort
 }
 
-# both_refuse WORDS [CONF]: --check and a start fail with the same status and message, which contains WORDS.
+# both_refuse WORDS [CONF]: checks that `quorumd --check` and a real start fail with the same status and the same
+# message, and that the message contains WORDS.
 both_refuse()
 {
     local words=$1 conf=${2:-$T/1/conf} before checked=0 started=0
@@ -38,7 +39,7 @@ both_refuse()
 # with KEY VALUE: writes the configuration to $T/bad with KEY set to VALUE.
 with() { sed "s|^$1 = .*|$1 = $2|" "$T/1/conf" >"$T/bad"; }
 
-# both_refuse_value KEY VALUE WORDS
+# both_refuse_value KEY VALUE WORDS: runs both_refuse on a configuration in which KEY has this value.
 both_refuse_value()
 {
     with "$1" "$2"
@@ -83,7 +84,7 @@ undo_damage() { rm -rf "$data" && cp -a "$T/good" "$data"; }
     both_refuse "has no identity"
     undo_damage
     rm "$data/log/vote"
-    check # A single replica needs no vote.
+    check # A single replica can start without its vote file.
     undo_damage
     rm "$data"/log/*
     both_refuse "is empty, but the identity file says that it held data"
@@ -93,7 +94,7 @@ undo_damage() { rm -rf "$data" && cp -a "$T/good" "$data"; }
     both_refuse "the log is damaged"
 }
 
-# Like both_refuse, for errors that a start reports in its log.
+# Like both_refuse, for errors that the daemon reports in its log at startup.
 both_refuse_tree()
 {
     local before
@@ -140,7 +141,7 @@ while True: u.accept()' "$T/taken" "${CLIENT_PORTS[1]}" "${PEER_PORTS[1]}"
     both_refuse_value socket "$T/taken" "taken: Address already in use"
     both_refuse_value socket "$T/key" "key: File exists"
     both_refuse_value socket "$T/none/none/sock" "sock: No such file or directory"
-    AS=(unshare -n) # Without a network no name server is asked.
+    AS=(unshare -n) # Without a network, the daemon queries no name server.
     both_refuse_value peer_listen no-such-host.invalid "cannot listen on no-such-host.invalid:2888: "
 }
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Wall clocks of replicas jump by days and hours while clients write. Files get the date of a majority, and nothing else
-# depends on these clocks (docs/consensus.md, "Dates and clocks").
+# The wall clocks of replicas jump by days and hours while clients write. Files get the date on which a majority of the
+# replicas agrees. Nothing else depends on the wall clocks (docs/consensus.md, "Dates and clocks").
 
 load ../lib/cluster
 load ../lib/load
@@ -49,7 +49,7 @@ born_now()
     find_roles
     before=$(leaderships)
     start_load x "$FOLLOWER"
-    start_history 60 # a day would end the sessions at once
+    start_history 60 # If session timeouts used the wall clock, a jump of a day would expire these sessions at once.
     jump "$FOLLOWER" +3600
     goes_on x 50
     born_now /follower

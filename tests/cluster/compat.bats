@@ -29,7 +29,7 @@ start_on_level()
     rm -r "$T/a/etc" "$T/a/zk"
 }
 
-# serves_all LEVEL: for the levels that also store links, ACLs and keys.
+# serves_all LEVEL: tests the old folder of a feature level that also stores links, ACLs and keys.
 serves_all()
 {
     start_on_level "$1" extended
@@ -65,8 +65,8 @@ assert codes == [0, -103], codes
 PYTHON
 }
 
-# write_all NAME: creates the directory NAME and writes, through each replica, more entries than lie between two
-# digests. Prints the access that a ZooKeeper client has to root's files.
+# write_all NAME: creates the directory NAME. Through each replica, writes more entries than the interval between two
+# digests. Prints which access a ZooKeeper client has to root's files.
 write_all()
 {
     mkdir -m 777 "$T/a/$1"

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Bash completion for the three programs. It parses their --help, so new options need no change in it.
+# Tests the bash completion of the three programs. The completion parses their --help, so it needs no list of options.
 
 setup()
 {
@@ -22,7 +22,7 @@ offers()
     printf '%s\n' "${COMPREPLY[@]}" | sort
 }
 
-# The long options that begin a line of a help.
+# Prints the long options that start a line of the help text on standard input.
 long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
 
 @test "all commands and their options are offered, and no others" {

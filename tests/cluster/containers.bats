@@ -45,7 +45,7 @@ teardown()
 
 compose() { on_host podman-compose --project-name q "$@" &>>"$T/compose.log"; }
 
-# An application without privileges, which binds the folder above the mount.
+# Starts an unprivileged application container that bind-mounts the parent of the mount point.
 start_application() { podman run -d --name app --network none -v /mnt/quorumfs:/q:rslave "$IMAGE" sleep infinity; }
 
 in_application() { podman exec app sh -ec "$1"; }
@@ -87,7 +87,7 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
     [ "$(podman exec quorumfs-3 quorumctl get /conf)" = v2 ]
 }
 
-# start_pod MANIFEST NAME
+# start_pod MANIFEST NAME: runs a container with the options that the Kubernetes manifest specifies.
 start_pod()
 {
     local options
@@ -101,7 +101,7 @@ probe_of() { python3 "$BATS_TEST_DIRNAME/pod.py" "$FILES/kubernetes/$1.yaml" "$2
 # answers PORT/PATH: the pod at $ADDRESS answers this probe.
 answers() { on_host curl -fsS "$ADDRESS:$1"; }
 
-# make_secret NAME FILE GROUP: from standard input, as the kubelet stores it.
+# make_secret NAME FILE GROUP: stores standard input as a secret, in the layout that the kubelet uses.
 make_secret()
 {
     on_host sh -ec 'mkdir -p "/run/$1/..data"; cd "/run/$1"; cat >"..data/$2"; ln -s "..data/$2" .

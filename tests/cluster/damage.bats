@@ -8,7 +8,7 @@ load ../lib/cluster
 
 SETTINGS=$SMALL_SEGMENTS
 
-# vote I: prints the term and vote of replica I; fails if its two slots differ.
+# vote I: prints the term and vote of replica I. Fails if the two slots of its vote file differ.
 vote()
 {
     local first second
@@ -44,7 +44,8 @@ starts_and_ends()
 
 health_says() { { ctl "$1" --timeout 1 status || true; } | grep "^health .*$2"; }
 
-# Starts a single voter with /a = old, copies its data folder to $T/copy, and adds two more voters. Then /a is new.
+# Starts a single voter, sets /a to `old`, and copies the data folder to $T/copy. Then adds two more voters and sets /a
+# to `new`.
 grow_to_three()
 {
     local i
@@ -82,7 +83,7 @@ grow_to_three()
     fails 1 '*quorumd: *has lost its vote; move the data folder away*' daemon 2
     rm "$file"
     fails 1 '*quorumd: *has lost its vote; move the data folder away*' daemon 2
-    # The others rebuild it.
+    # The other replicas rebuild replica 2 from an empty data folder.
     rm -r "$T/2/data"
     revive 1 2 3
 }
@@ -139,7 +140,8 @@ grow_to_three()
     ! grep "event=entries_lost" "$T/1/log"
 }
 
-# Leaves replica 1 stopped, with a log that has lost the entries that added two voters. Only `end` and `vote` are new.
+# Leaves replica 1 stopped, with an old copy of its log that lacks the entries that added two voters. Only the files
+# `end` and `vote` are up to date.
 grow_and_lose_the_members()
 {
     grow_to_three
@@ -203,7 +205,7 @@ grow_and_lose_the_members()
     mv "$T/copy" "$T/$FOLLOWER/data"
     : >"$T/$FOLLOWER/log"
     start_replica "$FOLLOWER"
-    # On a slow machine the leader has stepped down meanwhile, and its vote request reveals the loss.
+    # On a slow machine the leader has already stepped down. Its vote request then reveals the loss, with leader=0.
     logs "$FOLLOWER" "level=error .*event=entries_lost .*leader=($LEADER|0) "
     # The replica catches up and has the lost entries again.
     wait_for 20 serves "$FOLLOWER"

@@ -18,7 +18,7 @@ setup()
 teardown()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || return 0
-    if [ -n "${RUN:-}" ]; then # Without it down.sh ends what runs in ./run.
+    if [ -n "${RUN:-}" ]; then # Without RUN, down.sh would stop the demo in ./run.
         down >/dev/null || true
         [ -n "${BATS_TEST_COMPLETED:-}" ] || tail -n 5 "$RUN"/*/log "$RUN"/*.log 2>/dev/null || true
     fi
@@ -39,7 +39,8 @@ down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
     kill -9 "$(cat "$RUN/1/pid")"
     echo v2 >"$RUN/a/conf"
     wait_for 5 prints v2 cat "$RUN/b/conf"
-    # make up restarts killed replicas, also one that died before its start time was recorded. The others keep running.
+    # make up restarts killed replicas, even one that died before its start time was recorded. The other replicas keep
+    # running.
     pid=$(cat "$RUN/3/pid")
     kill -9 "$pid"
     : >"$RUN/3/started"
@@ -67,7 +68,7 @@ down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
     while read -r command; do
         case $command in
         mkdir*) not sh -ec "$command" ;; # The second mkdir has to fail.
-        *) wait_for 5 sh -ec "$command" ;; # another replica may apply it a moment later
+        *) wait_for 5 sh -ec "$command" ;; # retry, because another replica may lag behind
         esac
         sync "$RUN/b" "$RUN/a"
     done <"$T/commands"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Full disks: data folders on small file systems of their own (ext4 in an image), filled to the last block while clients
-# write, and emptied again. No replica exits and none needs a restart (docs/consensus.md, "Disk space").
+# Full disks. Each data folder is on its own small ext4 image, which is filled to the last block while clients write, and
+# then emptied again. No replica may exit or need a restart (docs/consensus.md, "Disk space").
 
 load ../lib/cluster
 load ../lib/load
@@ -60,7 +60,7 @@ make_leader()
     fill 2
     logs 2 "event=disk_low "
     goes_on x 75
-    goes_on y 75 # its clients are served, here or elsewhere
+    goes_on y 75 # The clients of replica 2 are still served, by it or by another replica.
     [ "$(leaderships)" -le "$before" ]
     make_room 2
     logs 2 "event=disk_has_space "
@@ -174,7 +174,7 @@ make_leader()
 @test "the leader's disk hangs: another replica leads, and clients wait only briefly" {
     start_on_small_disks 1
     make_leader 1
-    start_load x 2 # not on replica 1: it cannot apply, and so cannot answer, while its disk hangs
+    start_load x 2 # The load avoids replica 1, which cannot apply entries or answer while its disk hangs.
     goes_on x 75
     start_history 60
     fsfreeze --freeze "$T/disk1"

@@ -11,7 +11,7 @@
 #include "server/store/store.h"
 #include "server/tree/tree_node.h"
 
-#define DIGEST_OFFSET 25u /* in the state row, see tree.c */
+#define DIGEST_OFFSET 25u /* offset of the digest in the state row; see tree.c */
 
 static void wake(void *arg)
 {

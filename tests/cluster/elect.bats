@@ -7,7 +7,8 @@ load ../lib/cluster
 load ../lib/shared
 load ../lib/programs
 
-# candidate N OPTION...: leads until it is killed; writes `FENCE N` into $T/leaders. $! is the launcher.
+# candidate N OPTION...: starts a candidate that, once elected, appends `FENCE N` to $T/leaders and leads until it is
+# killed. $! is the pid of quorumctl.
 candidate()
 {
     local n=$1

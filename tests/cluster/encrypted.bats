@@ -6,7 +6,7 @@
 load ../lib/cluster
 load ../lib/netns
 
-# on_wire TEXT: true if TEXT passed between the replicas in clear.
+# on_wire TEXT: true if TEXT appears unencrypted in the captured traffic between the replicas.
 on_wire() { grep -qaF -- "$1" "$T/packets"; }
 
 @test "neither contents nor names nor the key pass between replicas in clear, also in a snapshot" {
@@ -51,7 +51,7 @@ reload()
             ctl "$i" --timeout 5 set /a $((++count))
         done
     done
-    stop_replica 1 # it needs the new key to come back
+    stop_replica 1 # The replica can rejoin only with the new key.
     revive 1
     holds /a 6 1 2 3
     not grep -h event=peer_refused "$T"/?/log
@@ -82,7 +82,7 @@ shows_another() { [ "$(serial 1)" != "$1" ]; }
     stop_replica 1
     rm -f "$T/1/sock"
     start_replica 1
-    until [ -S "$T/1/sock" ]; do :; done # from here on it opens its data
+    until [ -S "$T/1/sock" ]; do :; done # the replica opens its data after it has created the socket
     kill -HUP "${PIDS[1]}"
     logs 1 event=reloaded
     wait_for 20 serves 1

@@ -23,7 +23,7 @@ load ../lib/history
     start_ensemble 3
     start_load x 1
     start_load y 2
-    for i in 1 2 3; do # one of them leads when its turn comes
+    for i in 1 2 3; do # at least one of the killed replicas is the leader
         kill_replica "$i"
         start_timer
         wait_for 10 has_leader_but "$i"

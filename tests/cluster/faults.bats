@@ -8,9 +8,9 @@ load ../lib/cluster
 load ../lib/netns
 load ../lib/history
 
-: "${FAULT_SECONDS:=6}" # of each kind; for minutes: make soak-faults
+: "${FAULT_SECONDS:=6}" # duration of each kind of fault; for a long run use make soak-faults
 
-# history_with COMMAND: runs the clients, and COMMAND again and again meanwhile.
+# history_with COMMAND: records a history of client operations, and runs COMMAND repeatedly meanwhile.
 history_with()
 {
     start_history "$FAULT_SECONDS"

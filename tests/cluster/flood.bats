@@ -43,8 +43,8 @@ peaks_below()
     done
 }
 
-# flood LEAST I ARGUMENT...: floods replica I until at least LEAST requests were sent. Fewer would prove nothing, and a
-# busy machine needs several rounds.
+# flood LEAST I ARGUMENT...: floods replica I until at least LEAST requests were sent, because fewer would prove
+# nothing. On a busy machine this takes several rounds.
 flood()
 {
     local said sent=0 try

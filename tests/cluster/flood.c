@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Clients that send at full speed and never read: `flood ADDRESS read|write PATH BYTES CONNECTIONS SECONDS`. Each opens
- * a session (and reads only those answers), then sends one request after the other: reads of the node PATH, or writes
- * of BYTES bytes to it. The caller checks the memory of the replicas.
+ * `flood ADDRESS read|write PATH BYTES CONNECTIONS SECONDS` runs clients that send at full speed and never read. Each
+ * client opens a session, and then sends requests without reading their answers. The requests either read the node PATH
+ * or write BYTES bytes to it. The caller checks the memory of the replicas.
  *
- * Prints one line of key=value: requests and MiB that the replica took from the sockets, and the
+ * Prints one line of key=value pairs: the requests and MiB that the replica read from the sockets, and the number of
  * connections that it closed.
  */
 #include <errno.h>
@@ -27,7 +27,7 @@
 #include "tests/lib/messages.h"
 
 #define CONNECTIONS_FLOOD_MAX 512u
-#define ANSWER_WAIT_MS        10000u /* for the session */
+#define ANSWER_WAIT_MS        10000u /* longest wait for the session to open */
 #define RECEIVED_BYTES        65536u
 
 /* One client. */
@@ -35,7 +35,7 @@ struct flooder {
     int fd;            /* -1: closed by the replica */
     uint64_t sequence; /* of the newest request */
     struct buffer out; /* one frame */
-    size_t sent;       /* bytes of `out` */
+    size_t sent;       /* bytes of `out` that have been sent */
 };
 
 struct flood {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * For the shell's free_ports (tests/lib/ensemble.bash): `free_ports PID COUNT [OFFSET...]` prints COUNT ports of the
- * loopback, each free together with those at the offsets from it. A process that stays behind keeps them bound until
- * PID ends, so that no other test gets them. It does not listen, so a server with SO_REUSEADDR can still bind them.
+ * Implements free_ports of tests/lib/ensemble.bash. `free_ports PID COUNT [OFFSET...]` prints COUNT free loopback ports.
+ * For each, port + OFFSET is free too. A background process keeps the ports bound until PID exits, so that no other test
+ * gets them. That process does not listen, so a server with SO_REUSEADDR can still bind them.
  */
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -19,7 +19,8 @@
 #include "common/parse.h"
 
 enum {
-    /* Below the kernel's ephemeral ports, one of which a connection could take before the replica does. */
+    /* Stay below the kernel's ephemeral ports, because an outgoing connection could take such a port before the replica
+     * binds it. */
     PORT_MIN = 10000,
     PORT_END = 32000,
     PORTS_MAX = 64,
@@ -33,7 +34,7 @@ static uint16_t number(const char *text, uint64_t max)
     return (uint16_t)value;
 }
 
-/* The socket that keeps the port, or -1. */
+/* Returns a socket that reserves the port, or -1 on failure. */
 static int keep(uint16_t port)
 {
     const struct sockaddr_in address = {
@@ -52,7 +53,7 @@ static int keep(uint16_t port)
     return fd;
 }
 
-/* Keeps the port and those at the offsets from it, or none of them. */
+/* Reserves the port and the ports at these offsets from it. Reserves none if one is in use. */
 static bool keep_all(uint16_t port, const uint16_t *offsets, int count)
 {
     int fds[PORTS_MAX];
@@ -68,7 +69,8 @@ static bool keep_all(uint16_t port, const uint16_t *offsets, int count)
     return true;
 }
 
-/* In a process of its own, which holds none of the caller's files. */
+/* Runs in the background process: detaches from the caller's standard streams, and waits until the process behind this
+ * pidfd exits. */
 static void stay_until_end_of(int process)
 {
     struct pollfd end = {.fd = process, .events = POLLIN};

@@ -17,7 +17,7 @@ load ../lib/programs
     start_load x "$FOLLOWER"
     before=$(leaderships)
     kill -STOP "${PIDS[FOLLOWER]}"
-    goes_on x 50 # its session has moved
+    goes_on x 50 # The client's session has moved to another replica.
     sleep 4
     kill -CONT "${PIDS[FOLLOWER]}"
     wait_for 10 leader_by "$FOLLOWER"
@@ -27,7 +27,8 @@ load ../lib/programs
     stop_history
     no_gap 1000
     # The frozen follower caused no election, not even when it resumed.
-    [ "$(leaderships)" -lt "$before" ] # Its own stall is subtracted from the count.
+    # The count is lower, not equal, because the follower's own stall is subtracted from it.
+    [ "$(leaderships)" -lt "$before" ]
     check_load "$FOLLOWER" x
 }
 

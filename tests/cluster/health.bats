@@ -23,15 +23,16 @@ has_metric() { get "$1" /metrics | grep -E "^quorumfs_$2\$"; }
 
 tells() { ctl "$1" --timeout 1 status | grep -E "^health +$2"; }
 
-# json_says I STATE PATTERN: both quorumctl and the page's data have this verdict.
+# json_says I STATE PATTERN: true if both quorumctl and /status report the health STATE, with a summary that matches
+# PATTERN.
 json_says()
 {
     { ctl "$1" --timeout 1 --json status || true; get "$1" /status; } |
         jq -se "map(.health | select(.state == \"$2\" and (.summary | test(\"$3\")))) | length == 2"
 }
 
-# says I STATE PATTERN: all sources of replica I have this state, and their summary matches. The cheapest source is
-# polled first, because a state may take many seconds to appear.
+# says I STATE PATTERN: checks that every health report of replica I shows STATE and a summary that matches PATTERN. The
+# cheapest report is polled first, because a state may take many seconds to appear.
 says()
 {
     wait_for 30 tells "$1" "$3" || { ctl "$1" --timeout 1 status && false; }
@@ -166,7 +167,7 @@ has_locks() { gives "[.sessions[] | select(.locks == 1)] | length == $1" get 1 /
 
 @test "session kill accepts a session id from the page's data, and a decimal one" {
     start_ensemble 1
-    for i in {1..8}; do # Small numbers look the same in both notations.
+    for i in {1..8}; do # Small ids look the same in hexadecimal and decimal.
         ctl 1 create "/$i"
     done
     for i in 1 2 3; do

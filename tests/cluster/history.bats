@@ -9,7 +9,8 @@ export TZ=UTC
 
 q() { ctl 1 "$@"; }
 
-# One replica, and /config with a history and one file. FIRST is the zxid of that state.
+# Starts the ensemble (one replica by default), and creates /config with a history and one file. Sets FIRST to the zxid
+# of that state.
 start()
 {
     start_ensemble "${1:-1}"
@@ -22,7 +23,7 @@ start()
 user()
 {
     chmod 755 "$T" "$T/1"
-    [ -e "$T/quorumctl" ] || cp "$QUORUMFS_BIN/quorumctl" "$T" # The user may be unable to reach the build.
+    [ -e "$T/quorumctl" ] || cp "$QUORUMFS_BIN/quorumctl" "$T" # The test user may have no access to the build folder.
     setpriv --reuid 1234 --regid 1234 --clear-groups "$T/quorumctl" --server "unix:$T/1/sock" "$@"
 }
 
@@ -324,7 +325,7 @@ END
     q create /config/other old
     before=$(applied 1)
     q set /config/app.conf broken
-    q create /config/marker # Only the transaction names this path.
+    q create /config/marker # Of the restore's requests, only its transaction names this path.
     # The proxy holds back the transaction until both files have changed.
     python3 "$BATS_TEST_DIRNAME/hold_request.py" "$T/proxy" "$T/1/sock" /config/marker \
         "quorumctl --server unix:$T/1/sock set /config/app.conf fast &&
@@ -348,9 +349,9 @@ END
     [[ $(q log /config/a/b/file) == *'a/b/file  '*'changed, 3 bytes'*'exchanged with a/b/' ]]
     fails 1 '/config/a/b/file: data 3 -> 3 bytes' q diff -q --at "$before" /config/a/b
     q restore --replace "$T/snapshot" /config/run/sub
-    q quota --nodes 100 /config/a # a quota below a history
+    q quota --nodes 100 /config/a # a quota below a directory with a history
     q restore --replace "$T/snapshot" /config/a/b
-    q quota --nodes 100 /config # and above a setting
+    q quota --nodes 100 /config # a quota above a directory with a history setting
     q restore --replace "$T/snapshot" /config/run/sub
     for directory in /config /config/run; do
         fails 1 "*$directory: has a history setting*restore what it contains*" \

@@ -1,17 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Clients that write and read registers while a test kills, stops or partitions replicas; at the end their history is
- * checked: linearizable, every acknowledged append present once, none twice.
+ * Clients write and read registers while a test kills, stops or partitions replicas. At the end their history must be
+ * linearizable, every acknowledged append must be present, and no append may be present twice.
  *
  *     history --server ADDR[,ADDR] [--clients N] [--registers N] [--seconds N] [--seed N]
  *             [--timeout MS]
  *
- * Says `began` when all have a session. Each client begins with another of the addresses. --timeout is the session
- * timeout. SIGTERM ends the writing before its time. The clients rest as tests/lib/pace.h says.
+ * Prints `began` when all clients have a session. Each client starts with a different address. --timeout is the session
+ * timeout. SIGTERM ends the run early. tests/lib/pace.h describes when the clients pause.
  *
- * Prints one line of key=value: failed counts the writes that were surely not done, unknown those that may be, unread
- * the reads that failed; gap_ms is the longest time in which no write of any client was answered, lost the sessions
- * that expired. Ends with status 1 and a message if the history is invalid.
+ * Exits with status 1 and a message if the history is invalid. Prints one line of key=value pairs, including:
+ *
+ *     failed    writes that certainly had no effect
+ *     unknown   writes whose outcome is unknown
+ *     unread    reads that failed
+ *     gap_ms    the longest time in which no write of any client was answered
+ *     lost      sessions that expired
  */
 #include <getopt.h>
 #include <inttypes.h>
@@ -35,20 +39,20 @@
 #define REGISTERS_MAX   64u
 #define WRITE_MS        5000u
 #define READ_MS         5000u
-#define SETTLE_MS       30000u /* the time that pending requests get after the end */
+#define SETTLE_MS       30000u /* longest wait for pending requests at the end */
 #define APPENDS_MAX     60000u /* lines of the log, which must fit into one node */
 #define APPEND_PER_CENT 10
 #define LINE_BYTES      32u
 
 enum step {
     STEP_WRITE,
-    STEP_SYNC, /* a strict read: the barrier, ... */
-    STEP_READ, /* ... then the read */
+    STEP_SYNC, /* first step of a strict read: the barrier */
+    STEP_READ, /* second step of a strict read */
     STEP_APPEND,
 };
 
 enum fate {
-    FATE_NONE, /* surely not done */
+    FATE_NONE, /* the operation certainly had no effect */
     FATE_DONE,
     FATE_UNKNOWN,
 };
@@ -75,8 +79,8 @@ struct history {
     uint64_t registers;
     uint64_t seconds;
     uint64_t seed;
-    uint64_t timeout_ms; /* of the sessions; 0: default */
-    char folder[32];     /* of this run */
+    uint64_t timeout_ms; /* session timeout; 0 selects the default */
+    char folder[32];     /* the directory of this run */
     char log[40];        /* the path of the node that gets the appends */
     uv_loop_t loop;
     uv_signal_t stop;
@@ -89,7 +93,7 @@ struct history {
     size_t capacity;
     enum fate append[APPENDS_MAX];
     size_t appends;
-    uint64_t answered_ns; /* of the newest write */
+    uint64_t answered_ns; /* when the newest write was answered */
     uint64_t gap_ns;
     uint64_t unknown;
     uint64_t failed;
@@ -303,7 +307,7 @@ static void on_made(void *arg, enum err err, const Wire__Answer *answer)
     worker->busy = false;
 }
 
-/* The list of servers beginning with number `by`. */
+/* Writes the list of servers to `out`, rotated so that it starts at server number `by`. */
 static void rotate(const char *servers, uint64_t by, struct buffer *out)
 {
     const char *first = servers;

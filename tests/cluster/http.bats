@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The HTTP port of replicas: health checks, figures, ZooKeeper's AdminServer, the page.
+# The HTTP port of replicas: health checks, metrics, ZooKeeper's AdminServer, and the status page.
 
 load ../lib/cluster
 load ../lib/shared
@@ -88,7 +88,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     mount_tree a 1
     echo x >"$T/a/known" # a latency metric appears only after its first request
     for i in 1 2 3; do
-        get "$i" /metrics # the leader has more
+        get "$i" /metrics # the leader has additional metrics
         grep -o '^quorumfs_[a-z_]*' <<<"$BODY"
         sed -n 's/^# TYPE \(.*\) gauge$/\1/p' <<<"$BODY" # A gauge of paths may have no value yet.
     done >"$T/figures"

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# `make install` and `make uninstall`, by the script that does their work.
+# Tests packaging/install.sh, which implements `make install` and `make uninstall`.
 
 setup()
 {
@@ -21,7 +21,7 @@ links_of_this_machine() { ls -l /sbin/mount.quorumfs /sbin/mount.fuse.quorumfs 2
     [ "$(stat -c %a "$T/root/usr/local/share/man/man8/quorumd.8")" = 644 ]
     [ -e "$T/root/usr/local/lib/systemd/system/quorumd.service" ]
     touch "$T/root/usr/local/bin/other"
-    ln -sf /usr/bin/quorumfs "$T/root/sbin/mount.fuse.quorumfs" # of another installation
+    ln -sf /usr/bin/quorumfs "$T/root/sbin/mount.fuse.quorumfs" # this link belongs to another installation
     DESTDIR=$T/root packaging/install.sh uninstall
     run find "$T/root" ! -type d
     [ "$(sort <<<"$output")" = "$T/root/sbin/mount.fuse.quorumfs
@@ -43,7 +43,7 @@ $T/root/usr/local/bin/other" ]
     run find "$T/opt" ! -type d
     [ -z "$output" ]
 
-    # An ordinary user may own the PREFIX in which root's installation would put units.
+    # A user other than root must not install systemd units, even into a writable /usr/local.
     mkdir "$T/bin"
     printf '#!/bin/sh\necho 1000\n' >"$T/bin/id"
     chmod +x "$T/bin/id"

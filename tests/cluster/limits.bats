@@ -45,7 +45,7 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     ctl 1 --json top -n 1 -d 1 >"$T/top"
     jq -e 'length == 2 and .[0].changes_per_second > 10 and .[1].program == "quorumctl" and
         .[1].changes_per_second < 1' "$T/top"
-    # Another replica applies the same changes; it knows nothing of reads.
+    # Another replica reports the same changes, but cannot see the session's reads.
     ctl 2 --json top -n 1 -d 1 -s changes | jq -e '.[0].changes_per_second > 10 and .[0].is_here == false'
     run -2 ctl 1 top -s nonsense
     ctl 1 slow | head -n 1 | grep -q "LEADER.*DISKS.*APPLY"
@@ -126,7 +126,7 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     fails 1 '*(QUOTA)*' ctl_any create /q/c
     head -c 1015 /dev/zero | tr '\0' x >"$T/data"
     fails 1 '*(QUOTA)*' ctl_any set /q/b - <"$T/data"
-    # A subdirectory reports the quota of its nearest ancestor.
+    # A subdirectory reports the quota of the nearest ancestor that has one.
     [ "$(ctl_any --json quota /q/in | jq -c '[.set_here, .nodes, .nodes_max, .bytes, .bytes_max]')" = \
         '[false,3,3,10,1024]' ]
     ctl_any quota --nodes 0 /q

@@ -153,7 +153,7 @@ lock() { ctl_any lock "$@"; }
     under lock /old -- touch "$T/passed"
     wait_for 5 waiters 5
     kill "$old"
-    # This waiter is last in the old queue: when it runs, all earlier waiters are in the new queue.
+    # The waiter on /old is last in the old queue. Once it has run, all earlier waiters have moved to the new queue.
     wait_for 10 test -e "$T/passed"
     under lock /l -- sh -c "$turn" 4 "$T/order" "$T/end"
     launchers+=($!)
@@ -272,7 +272,8 @@ begin_family()
     wait_for 10 test -e "$1.ready"
 }
 
-# check_next FILE KILLED: the next holder runs right after the time KILLED, and no process in FILE is alive by then.
+# check_next FILE KILLED: checks that the next holder gets the lock soon after the time KILLED, and that all pids in
+# FILE are dead by then.
 check_next()
 {
     lock -w 8 /l -- sh -c 'date +%s%N
@@ -339,7 +340,7 @@ check_next()
     run -122 lock --nowait /l -- true
     kill -0 "$(cat "$T/in")"
     [ ! -e "$T/got" ]
-    # The keeper must release the lock even if its replica was the killed one.
+    # The keeper process must release the lock even if it was connected to the killed replica.
     kill "$holder"
     ends_with 143 "$holder"
     ends_with 0 "$waiter"
@@ -389,7 +390,7 @@ check_next()
 }
 
 @test "lock: if launcher and keeper are frozen, the fence rises, and the program is killed when they resume" {
-    # No process can kill the program in time; the fence exists for this case.
+    # Nothing can kill the program before its lock expires. The fencing token exists for this case.
     under lock --session-timeout 3 /l -- sh -c 'echo "$QUORUMFS_FENCE" >"$0"; exec sleep 1000' "$T/in"
     launcher=$!
     wait_for 5 test -s "$T/in"
@@ -416,7 +417,7 @@ check_next()
     kill -CONT "${PIDS[@]}"
     is_gone "$(cat "$T/in")"
     [ -s "$T/term" ]
-    is_within 8000 "$begun" "$(cat "$T/term")" # 6,000, plus one lease check and the delay of the shell
+    is_within 8000 "$begun" "$(cat "$T/term")" # 6,000 ms, plus one lease check and the shell's delay
     is_within 8000 "$begun" "$(date -r "$T/alive" +%s%N)"
 }
 
@@ -461,7 +462,7 @@ check_next()
             wait "$launcher" || true
         done
     done
-    # Every number was written once, in the order of the fences; a killed holder may not have logged its number.
+    # Every number was written once, in the order of the fencing tokens. A killed holder may not have logged its number.
     awk '$1 <= fence || $2 <= n { bad = 1 } { fence = $1; n = $2 } END { exit bad || NR < 10 }' "$T/log"
     [ "$(cat "$T/counter")" -ge "$(tail -n 1 "$T/log" | cut -d ' ' -f 2)" ]
 }

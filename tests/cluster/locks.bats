@@ -1,7 +1,8 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Many locks, and many waiters for one lock: checks the order and prints figures. For the long form: LOCKS=10000.
+# Tests many locks, and many waiters for one lock. Checks the order of the grants and prints timings. For a long run, set
+# LOCKS=10000.
 
 load ../lib/cluster
 load ../lib/shared

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Members that come and go, and replicas that need a snapshot: real processes, real disks
+# Adding and removing members, and replicas that need a snapshot, with real processes and disks
 # (docs/consensus.md, "Members" and "Snapshots").
 
 load ../lib/cluster
@@ -19,7 +19,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     wait_for 20 has_role 3 3 voter
     grep "event=member_wiped peer=3" "$T"/*/log
     [ "$(ctl 3 get /a)" = x ]
-    # Its vote counts: there is a majority without replica 1.
+    # Replica 3 votes again, so there is a majority without replica 1.
     kill_replica 1
     wait_for 20 ctl 2 --timeout 5 set /a y
     holds /a y 3
@@ -32,7 +32,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     stop_replica 1
     wipe 3
     start_replica 3
-    sleep 2 # This is time for several elections.
+    sleep 2 # long enough for several elections
     run -1 ctl 2 --timeout 1 set /a lost
     [ "$(ctl 2 get /a)" = x ]
     start_replica 1
@@ -107,7 +107,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     in_background quorumd --config "$T/copy/conf" 2>"$T/copy/log"
     wait_for 10 grep 'event=refused_by_peer peer=1 reason=".*another id.*members add' "$T/copy/log"
     wait_for 10 grep 'event=refused_by_peer peer=3' "$T/copy/log"
-    ctl 1 create /a # the leader would have changed the members by now
+    ctl 1 create /a # Any membership change by the leader would be committed before this write.
     [ "$(ctl 1 members | grep -c 'voter *yes')" = 3 ]
     [ "$(grep -c 'event=stranger_refused peer=2 reason="a replica with this id is already running' "$T/1/log")" = 1 ]
     not grep member_wiped "$T"/?/log

@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Bad networks between the replicas, one kind per test, while clients write through all of them: the history is
-# linearizable, no session expires, and writes never stop (docs/consensus.md, "Elections").
+# Each test causes one kind of network fault between the replicas, while clients write through all replicas. The history
+# must be linearizable, no session may expire, and writes must never stop (docs/consensus.md, "Elections").
 
 load ../lib/cluster
 load ../lib/netns

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The Debian packages, made of the programs that are built already, and the RPM specification.
+# Tests the Debian packages, built from the existing binaries, and the RPM spec file.
 
 bats_require_minimum_version 1.5.0
 load ../lib/packages

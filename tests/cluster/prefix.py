@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Checks, node by node, that a tree shows a single moment:
-#   prefix.py write ADDRESS    5,000 numbered changes a second, in order, until standard input ends
-#   prefix.py check ADDRESS    the tree is the result of exactly the first N changes
-# Each change leaves its number somewhere, so the highest one that is found is N.
+# Checks, node by node, that a tree shows the state of a single moment:
+#   prefix.py write ADDRESS    makes 5,000 numbered changes a second, in order, until standard input ends
+#   prefix.py check ADDRESS    checks that the tree is the result of exactly the first N changes
+# Each change stores its number in the tree, so N is the highest number found there.
 import os
 import select
 import sys

@@ -28,7 +28,8 @@ ensemble_of() { ctl "$1" status | awk '$1 == "ensemble" { print $2 }'; }
     [ "$(voters 3)" = 3 ]
     [ "$(ensemble_of 3)" != "$before" ]
     ctl 3 set /a y
-    # A replica of the old ensemble is refused, and alone it is no majority of the old ensemble either.
+    # A replica of the old ensemble is refused. It cannot serve alone either, because it is not a majority of the old
+    # ensemble.
     start_replica 1
     wait_for 20 grep event=stranger_refused "$T/3/log" "$T/1/log"
     run -1 ctl 1 --timeout 2 status
@@ -69,7 +70,7 @@ ensemble_of() { ctl "$1" status | awk '$1 == "ensemble" { print $2 }'; }
     for i in 1 2 3; do
         [ "$i" = "$survivor" ] || kill_replica "$i"
     done
-    # Some writes are in flight at any time: they are now in the log, but unanswered.
+    # The load always has writes in flight. Those writes are now in the survivor's log, but unanswered.
     run -1 ctl "$survivor" --timeout 1 create /b
     kill_replica "$survivor"
     start_recovered "$survivor"
@@ -90,7 +91,7 @@ ensemble_of() { ctl "$1" status | awk '$1 == "ensemble" { print $2 }'; }
     end_replicas
     cp -a "$T/2/data" "$T/before"
     daemon 2 --recover-alone --yes
-    # Only the first step is on disk.
+    # Simulate a crash after the first step of the recovery: only the identity file has changed.
     cp "$T/2/data/identity" "$T/before/identity"
     rm -rf "$T/2/data"
     mv "$T/before" "$T/2/data"

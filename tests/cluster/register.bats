@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl run --register: nodes that live with a program.
+# quorumctl run --register: nodes that exist as long as a program runs.
 
 load ../lib/cluster
 load ../lib/shared
@@ -13,12 +13,13 @@ setup()
     ctl_any create --dir /svc
 }
 
-# is_there PATH DATA: an ephemeral node with this data.
+# is_there PATH DATA: true if PATH is an ephemeral node with this data.
 is_there() { prints "$2" ctl_any get "$1" && [ "$(field owner ctl_any --json stat "$1")" -ne 0 ]; }
 
 is_not_there() { ! ctl_any stat "$1"; }
 
-# serve PATH=DATA OPTION...: a program that is registered and runs until it is killed; $! is the launcher.
+# serve PATH=DATA OPTION...: starts a program under `quorumctl run --register` that runs until it is killed. $! is the
+# pid of quorumctl.
 serve()
 {
     rm -f "$T/in"

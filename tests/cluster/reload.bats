@@ -16,11 +16,11 @@ setup()
 
 keep_history() { wait_for 10 ctl 1 history --keep 1d /config; }
 
-# Commands that append the state that they got to $T/HOST.runs. They fail if it has the word "bad".
+# Commands for --exec that append the data they receive to $T/HOST.runs. They fail if the data contains the word "bad".
 FILE='echo "$(cat "$QUORUMFS_FILE")" >>"$T/$QUORUMFS_HOST.runs"; ! grep -H bad "$QUORUMFS_FILE"'
 DIR='cd "$QUORUMFS_DIR" && echo $(cat *) >>"$T/$QUORUMFS_HOST.runs" && ! grep -r bad "$QUORUMFS_DIR"'
 
-# watch HOST ARGUMENT...: its pid is in $WATCHER.
+# watch HOST ARGUMENT...: starts `quorumctl watch` under the name HOST, and sets $WATCHER to its pid.
 watch()
 {
     in_background quorumctl --server "${SERVER:-$(servers)}" watch --debounce 0 --name "$@" \
@@ -34,7 +34,7 @@ end_watch()
     wait "$WATCHER"
 }
 
-# ran HOST STATES: the host has run exactly these, separated by commas.
+# has_run HOST STATES: true if the host has run its command for exactly these comma-separated states.
 has_run()
 {
     local IFS=, states
@@ -51,7 +51,7 @@ refused() { run -3 ctl 1 rollout wait -w 20 /config; }
     watch web -r /config --check 'test -s "$QUORUMFS_DIR/sites/a"' \
         --exec 'cd "$QUORUMFS_DIR"; echo $(stat -c %a .. sites/a) $(cat sites/a) ${QUORUMFS_FILE-none} >>"$T/web.runs"'
     ran web "700 640 text none"
-    # Without a history each change runs the command, even if it changes no data.
+    # Without a history, each change runs the command, even if the data is unchanged.
     ctl 1 set /config/sites/a text
     ran web "700 640 text none,700 640 text none"
     end_watch
@@ -276,7 +276,7 @@ PYTHON
         ran "web$i" v1,v2
     done
     has_run slow v1
-    # Eight random times lie within a tenth of their range once in a million runs.
+    # The eight random start times must be spread out. This check fails by chance about once in a million runs.
     cat "$T"/web?.time | sort -n | awk 'NR == 1 { first = $1 } END { exit $1 - first < 0.2 }'
 }
 

@@ -67,7 +67,7 @@ load ../lib/cluster
 }
 
 @test "quorumctl: a change with an unknown outcome fails with TIMEOUT" {
-    SETTINGS='feature_level = 11' start_ensemble 1 # rm -r then sends a request for each node
+    SETTINGS='feature_level = 11' start_ensemble 1 # at this level, rm -r sends one request per node
     ctl 1 create -p /d/marker
     # The proxy freezes the replica just before the removal of this node reaches it.
     fails 1 '*(TIMEOUT)*' python3 "$BATS_TEST_DIRNAME/hold_request.py" "$T/proxy" "$T/1/sock" marker \

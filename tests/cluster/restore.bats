@@ -44,7 +44,7 @@ tree_of()
     cmp "$T/a/d/large" "$T/a/e/large"
     cmp "$T/a/d/larger" "$T/a/e/larger"
     [ "$(ctl 1 acl /e/zk)" = "$(ctl 1 acl /d/zk)" ]
-    [ "$(field of_mode ctl 1 --json acl /e/1)" = true ] # Its mode still restricts ZooKeeper clients.
+    [ "$(field of_mode ctl 1 --json acl /e/1)" = true ] # The restored node's mode still restricts ZooKeeper clients.
     [ "$(ctl 1 quota /e)" = "$(ctl 1 quota /d)" ]
 }
 
@@ -148,7 +148,7 @@ is_clean() { ! ctl 1 ls / | grep restore; }
     start_ensemble 1
     ctl 1 create -d /d
     ctl 1 snapshot save "$T/snapshot"
-    # The snapshot never ends.
+    # The snapshot is a FIFO that never reaches end of file.
     mkfifo "$T/slow"
     start_ctl 1 restore "$T/slow" /d /e
     pid=$!

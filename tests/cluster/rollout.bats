@@ -28,8 +28,9 @@ teardown()
     ensemble_teardown
 }
 
-# host NAME [OPTION...]: a host that installs /config/app as $T/NAME. It refuses data with "bad" or "not-NAME", and its
-# command waits while $T/NAME.slow exists. NAME ends with the number of its replica.
+# host NAME [OPTION...]: starts a simulated host that installs /config/app as $T/NAME. The host refuses data that
+# contains "bad" or "not-NAME", and its command waits while $T/NAME.slow exists. The last digit of NAME selects the
+# replica.
 host()
 {
     local name=$1
@@ -52,11 +53,11 @@ three_hosts()
     wait_for_hosts -n 3
 }
 
-# counts: applied, refused, waiting, pinned and away of /config.
+# counts: prints how many hosts of the rollout of /config are in each state: applied, refused, waiting, pinned, away.
 counts() { ctl 1 rollout status /config | awk '$1 == "/config" && $2 != "is" { print $3, $4, $5, $6, $7 }'; }
 has_counts() { [ "$(counts)" = "$*" ]; }
 
-# runs DATA NAME...: these hosts have installed the data.
+# runs DATA NAME...: true if all named hosts have installed DATA.
 runs()
 {
     local name
@@ -167,7 +168,7 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && jq -e "$2" "$T/body"; }
     rm "$T/db3.slow"
 }
 
-# The fourth session is that of the waiter. It has begun to poll after its third read.
+# The fourth session belongs to the waiting quorumctl, which starts to poll after its third read.
 has_polled() { page_has status '.sessions[3].reads > 3'; }
 
 @test "an undo is not undone, and a host that never worked causes none" {
@@ -241,7 +242,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     ctl 1 rollout all /config/'a"\b'
     ctl 1 create --dir --mode 0700 /config/closed
     ctl 1 create /config/closed/secret
-    # The page may still show a survey from before the directory was closed.
+    # The status page may still show rollout data that was collected before the private directory was created.
     wait_for 10 page_has status '.rollouts | length == 1 and .[0].applied == 2 and .[0].refused == 1
         and (.[0].refusals[0] | .host == "web2" and .output == null)'
     page_has histories '.histories[0].changes[0].path == "/config/closed"'
@@ -259,7 +260,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     ! grep secret "$T/all"
 }
 
-# Long patterns make the pages short. HOSTS=1000 is the long form.
+# The long host pattern makes few reports fit on a page. For a long run, set HOSTS=1000.
 @test "the reports of many hosts are added up over several pages" {
     count=${HOSTS:-200}
     ctl 1 create /config/main

@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# `quorumctl setup` on fresh hosts: namespaces with a network, processes and files of their own. A stand-in for
-# systemctl starts the replica.
+# `quorumctl setup` on fresh hosts. Each host has its own network, pid and mount namespaces. A stand-in for systemctl
+# starts the replica.
 
 load ../lib/cluster
 load ../lib/netns
@@ -14,7 +14,7 @@ setup()
     ensemble_setup
     needs_root
     netns_setup 3
-    HOST=() # by number: the process that holds its namespaces
+    HOST=() # for each host number, the pid of the process that holds the host's namespaces
     mkdir "$T/bin"
     cat >"$T/bin/systemctl" <<'SCRIPT'
 #!/bin/sh
@@ -42,7 +42,7 @@ SCRIPT
 
 teardown()
 {
-    kill -9 "${HOST[@]}" # all that runs there goes with it
+    kill -9 "${HOST[@]}" # this also kills all processes in the hosts' namespaces
     cluster_teardown
 }
 
@@ -50,7 +50,7 @@ teardown()
 on_host()
 {
     local pid
-    read -r pid <"/proc/${HOST[$1]}/task/${HOST[$1]}/children" || true # without an end of line
+    read -r pid <"/proc/${HOST[$1]}/task/${HOST[$1]}/children" || true # the file has no final newline
     PATH=$T/bin:$PATH ${AS:-} nsenter --target "$pid" --net --mount --pid --no-fork "${@:2}"
 }
 
@@ -91,7 +91,7 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
         on_host "$i" bash -c 'cat /etc/quorumfs/*' | cmp - "$T/before"
     done
     [ "$(on_host 2 quorumctl get /a)" = from-1 ]
-    # An editor may save the same configuration in another way.
+    # Setup accepts the same configuration in another spelling, as an editor might save it.
     on_host 2 sed -i '1s/^/\xef\xbb\xbf/; s/^id/ID/; s/members/Members/; s/:2888//; s/$/\r/' /etc/quorumfs/quorumd.conf
     on_host 2 quorumctl setup $HOSTS_ARE </dev/null
 }

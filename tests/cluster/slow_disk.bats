@@ -90,7 +90,7 @@ others_are_served()
     load=$!
     sleep 1
     touch "$T/slow"
-    others_are_served 4 # the first read of the disk may be on the loop
+    others_are_served 4 # the first disk read may block the event loop
     wait "$load"
     cat "$T/load"
 }
@@ -103,7 +103,7 @@ others_are_served()
     mkdir "$T/a/few"
     touch "$T/a/few/"{1..50}
     umount "$T/a"
-    stop_replica 1 # so that all is on the disk
+    stop_replica 1 # flushes all rows to disk
     start_replica 1
     wait_for 20 takes_changes 1
     mount_tree m 1
@@ -114,5 +114,5 @@ others_are_served()
     others_are_served 6
     wait "$reads"
     [ "$(stat -c %s "$T/read")" -eq 6141 ]
-    [ $((${EPOCHREALTIME/./} - begin)) -ge 1500000 ] # the disk was slow
+    [ $((${EPOCHREALTIME/./} - begin)) -ge 1500000 ] # proves that the disk was slow
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A slow network for replicas in network namespaces: `slow_net NAMESPACE...`. Makes the interface
- * eth0 in each (10.77.0.I in the I-th) and carries IP packets between them, each after a delay, in
- * the order of each link. Not every kernel has netem; all have /dev/net/tun.
+ * `slow_net NAMESPACE...` is a slow network for replicas in network namespaces. It creates the interface eth0 in each
+ * namespace, with the address 10.77.0.I in the I-th. It forwards IP packets between them with a delay, and keeps the
+ * packets of each link in order. It uses /dev/net/tun, because not every kernel has netem.
  *
- * The delay is zero at first. A line `MIN_MS JITTER_MS` on stdin changes it for the packets from now
- * on; the end of stdin ends the program. `ready` on stdout: all interfaces are there.
+ * Prints `ready` when all interfaces exist. The delay is zero at first. A line `MIN_MS JITTER_MS` on stdin sets the
+ * delay of later packets. The program exits at the end of stdin.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -27,8 +27,8 @@
 
 #define PORTS_MAX      9u
 #define PACKET_BYTES   2048u  /* more than the MTU */
-#define QUEUED_MAX     20000u /* packets under way; above: lost, as a real network does it */
-#define DESTINATION_AT 19u    /* last byte of the destination in an IPv4 header */
+#define QUEUED_MAX     20000u /* most packets in transit; more are dropped, as in a real network */
+#define DESTINATION_AT 19u    /* offset of the destination's last byte in an IPv4 header */
 #define DELAY_MS_MAX   10000u
 
 struct packet {
@@ -41,12 +41,12 @@ struct packet {
 /* One direction between two ports. */
 struct way {
     TAILQ_HEAD(, packet) packets;
-    uint64_t last_due_ms; /* no packet overtakes another one of the same way */
+    uint64_t last_due_ms; /* delivery time of the newest packet; keeps packets in order */
 };
 
 struct net {
     size_t count;
-    int fd[PORTS_MAX + 1]; /* from 1, as the last byte of the addresses */
+    int fd[PORTS_MAX + 1]; /* indexed by the last byte of the address, from 1 */
     struct way way[PORTS_MAX + 1][PORTS_MAX + 1];
     size_t queued;
     uint64_t min_ms;
@@ -149,7 +149,7 @@ static int deliver_all(struct net *net)
 
 /* ---- the loop ---- */
 
-/* False: stdin has ended. */
+/* Reads a command from stdin. Returns false at the end of stdin. */
 static bool take_command(struct net *net)
 {
     char line[64];
@@ -201,7 +201,7 @@ int main(int argc, char **argv)
         (void)fputs("usage: slow_net NAMESPACE...\n", stderr);
         return 2;
     }
-    /* A line at a time, so that poll and the buffer of stdin do not disagree. */
+    /* Make stdin unbuffered, so that no line waits in a buffer where poll cannot see it. */
     CHECK(setvbuf(stdin, NULL, _IONBF, 0) == 0);
     net.count = (size_t)argc - 1;
     for (size_t from = 1; from <= net.count; from++) {

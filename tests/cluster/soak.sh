@@ -26,11 +26,11 @@ exec 3>/dev/null
 
 LENGTH=${1:-300}
 if [ "$LENGTH" -ge 60 ]; then
-    export LOAD_STEADY=1 # there are no other tests beside it
+    export LOAD_STEADY=1 # no other tests run at the same time
 fi
 SEED=${2:-$((RANDOM * 32768 + RANDOM))}
 REPLICAS=${SOAK_REPLICAS:-3}
-BACK_SECONDS=60 # after a fault all replicas must be back within this
+BACK_SECONDS=60 # all replicas must recover from a fault within this time
 DISK_MIB=512    # of the one small disk
 
 quit()
@@ -49,7 +49,8 @@ quit()
 # say TEXT...: prints the text with the elapsed seconds.
 say() { printf '%4d s  %s\n' $((($(date +%s%3N) - BEGIN) / 1000)) "$*"; }
 
-# draw N: sets DRAWN to a random number below N. Not with $(...), whose subshell would not advance RANDOM.
+# draw N: sets DRAWN to a random number below N. It does not print the number, because the subshell of $(...) would not
+# advance RANDOM.
 draw()
 {
     DRAWN=$((RANDOM % $1))
@@ -69,7 +70,7 @@ draw_replicas()
     fi
 }
 
-# Up to two seconds.
+# Sleeps for a random time of up to two seconds.
 pause()
 {
     draw 20
@@ -112,7 +113,7 @@ data_of() { sed -n 's/^data = //p' "$T/$1/conf"; }
 
 is_voter() { ctl_any members | grep -q "^$1 *voter"; }
 
-# A fault that is over when it returns.
+# Injects a fault that has ended when this function returns.
 short_fault()
 {
     local i
@@ -131,7 +132,7 @@ short_fault()
         for ((i = 1; i <= REPLICAS; i++)); do
             wait "${PIDS[i]}" || true
             start_replica "$i"
-        done 2>/dev/null # bash says who was killed
+        done 2>/dev/null # hide bash's messages about killed jobs
         ;;
     2)
         say "restart of $ONE"
@@ -157,7 +158,7 @@ short_fault()
     esac
 }
 
-# A fault that lasts until all_is_well.
+# Injects a fault that lasts until all_is_well is called.
 long_fault()
 {
     draw_replicas
@@ -246,7 +247,7 @@ round()
     case $DRAWN in
     0 | 1 | 2 | 3) short_fault ;;
     4 | 5 | 6) long_fault ;;
-    7 | 8) # both: the short one within the long one
+    7 | 8) # a short fault during a long fault
         long_fault
         short_fault
         ;;

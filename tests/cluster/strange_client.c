@@ -23,8 +23,8 @@
 
 #define DEPTH_MAX       4u
 #define REPEATED_MAX    3u
-#define CONN_MESSAGES   300u  /* then another connection */
-#define ANSWER_WAIT_MS  5000u /* for the session */
+#define CONN_MESSAGES   300u  /* messages sent on each connection */
+#define ANSWER_WAIT_MS  5000u /* longest wait for the session to open */
 #define RECEIVED_BYTES  65536u
 #define WIRE_TYPE_BYTES 2u
 #define TREE_OPS        5u /* create, write, setattr, remove, rename */
@@ -78,7 +78,7 @@ static void append_bytes(struct buffer *to, uint32_t field, const void *bytes, s
     append(to, bytes, len);
 }
 
-/* Mostly small numbers, which match existing inos, kinds, flags and versions. */
+/* Returns a random number. Most are small, so that they match existing inos, kinds, flags and versions. */
 static uint64_t strange_number(struct strange *strange)
 {
     static const uint64_t limits[] = {0x7f,
@@ -132,7 +132,8 @@ static void append_field(struct strange *strange, const ProtobufCFieldDescriptor
     struct buffer inner = {0};
 
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-        if (field->descriptor != &wire__members_change__descriptor) { /* It may remove a replica. */
+        /* Leave a membership change empty, because it might remove a replica. */
+        if (field->descriptor != &wire__members_change__descriptor) {
             append_message(strange, field->descriptor, depth + 1, &inner);
         }
         append_bytes(to, field->id, inner.data, inner.len);
@@ -151,7 +152,7 @@ static void append_field(struct strange *strange, const ProtobufCFieldDescriptor
     }
 }
 
-/* Most of the fields, and one of a oneof. */
+/* Appends a random message of this type. Most of its fields are set, but only one field of a oneof. */
 static void append_message(struct strange *strange, const ProtobufCMessageDescriptor *type,
                            unsigned depth, struct buffer *to)
 {
@@ -197,7 +198,7 @@ static void receive(struct strange *strange, int wait_ms)
     }
 }
 
-/* Hangs up when the other side has. */
+/* Sends the message, and closes the connection if the replica has closed its side. */
 static void send_message(struct strange *strange, const struct buffer *message)
 {
     struct buffer frame = {0};
@@ -268,7 +269,7 @@ static void introduce(struct strange *strange, const char *address)
     buffer_done(&message);
 }
 
-/* A write whose numbers are in order, so that it is admitted. */
+/* Appends a write request with valid sequence numbers, so that the replica admits it. */
 static void append_write(struct strange *strange, struct buffer *message)
 {
     struct buffer request = {0};
@@ -276,7 +277,7 @@ static void append_write(struct strange *strange, struct buffer *message)
 
     if (one_in(strange, 20)) {
         append_message(strange, &wire__op__descriptor, 0, &op);
-    } else { /* the first of them change the tree, the others are refused */
+    } else { /* only the first TREE_OPS operations change the tree; others are refused */
         append_field(strange, &wire__op__descriptor.fields[next_random(strange) % TREE_OPS], 0,
                      &op);
     }

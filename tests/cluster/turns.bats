@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # A replica serves one request at a time, so no turn of its event loop may take 20 ms of processor time, whatever
-# clients do. The long form of the last test is SESSIONS=9000 PING_SECONDS=10.
+# clients do. For a long run of the last test, set SESSIONS=9000 PING_SECONDS=10.
 
 load ../lib/cluster
 load ../lib/turns
@@ -47,7 +47,7 @@ write_and_remove()
 
 load_replica() { "$PYTHON" -S "$BATS_TEST_DIRNAME/turns.py" "127.0.0.1:${CLIENT_PORTS[1]}" "$@"; }
 
-# Measures from the moment when the clients are ready.
+# Runs a load that needs preparation. The measurement starts when its clients are ready.
 load_prepared()
 {
     coproc LOAD { load_replica "$@"; }
@@ -101,7 +101,7 @@ transaction()
 
 no_staging_place() { ! ctl 1 ls / | grep -F .quorumctl-restore; }
 
-# Also waits until the replaced tree is removed.
+# Restores /fill from the snapshot, and waits until the replaced tree is removed.
 restore()
 {
     ctl 1 restore --replace "$T/snapshot" /fill
@@ -120,7 +120,8 @@ restore()
     [ "$(stat -c %i "$T/a/fill/large")" != "$inode" ]
 }
 
-# Sessions send pings at a fixed rate, however fast the replica answers. Measures once all of them are connected.
+# Makes sessions send pings at a fixed rate, regardless of how fast the replica answers. The measurement starts when all
+# sessions are connected.
 ping()
 {
     coproc LOAD {
@@ -136,7 +137,7 @@ ping()
     wait "$pid"
 }
 
-# On a busy machine the first sessions expire before the last one is connected.
+# Tagged `timed`, because on a busy machine the first sessions would expire before the last one is connected.
 # bats test_tags=timed
 @test "turns stay short while sessions send 80,000 pings a second" {
     turns_stay_short ping

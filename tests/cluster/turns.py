@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# turns.py ADDRESS LOAD COUNT: loads of ZooKeeper clients for the event loop of a replica. The loads are the functions
-# below; turns.bats measures their effect. A load that has to prepare something says `ready`, and waits for a line.
+# turns.py ADDRESS LOAD COUNT: ZooKeeper clients put load on the event loop of a replica. LOAD names one of the functions
+# below, and turns.bats measures its effect. A load that needs preparation prints `ready` and waits for an input line.
 import os
 import socket
 import struct
@@ -174,7 +174,7 @@ def words(address, count):
 def main():
     address, load, count = sys.argv[1:]
     globals()[load](address, int(count))
-    # Close the sessions: the test would need one run of quorumctl for each that remains.
+    # Close the sessions here. Otherwise the test would have to run quorumctl once for each remaining session.
     for session in Session.opened:
         session.send('close', b'')
     for session in Session.opened:

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl watch: streams of changes from any replica, and the reloader on top of them.
+# quorumctl watch: streams of changes from any replica, and the commands that --exec runs on each change.
 
 load ../lib/cluster
 load ../lib/load
@@ -15,10 +15,10 @@ watch()
     WATCHER=$!
 }
 
-# sees NAME COUNT: waits until the watcher has printed so many lines.
+# sees NAME COUNT: waits until watcher NAME has printed COUNT lines.
 sees() { wait_for 10 has_lines "$T/$1.lines" "$2"; }
 
-# events NAME: the lines without zxids.
+# events NAME: prints the output of watcher NAME without the zxids.
 events() { cut -d ' ' -f 2- "$T/$1.lines"; }
 
 # Prints the current zxid of replica 1, for --since.
@@ -73,7 +73,7 @@ END
     [ "$(events all | tail -n 1)" = "removed /w 0" ]
     sees plain 12
     diff <(events plain) <(events all | grep -v 'a.x20name')
-    # The zxids never fall.
+    # The zxids never decrease.
     sort -c -s -n -k 1,1 "$T/all.lines"
     end_watch
     [ ! -s "$T/all.err" ]
@@ -215,7 +215,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     wait_for 5 loaded second
     [ "$(grep -c '^600$' "$T/loaded")" -eq 2 ]
     [ "$(awk '$1 == "/conf" && $2 == 1 { print $3 }' "$T/loaded")" -ge "$(field mzxid ctl 1 --json stat /conf)" ]
-    # The node is removed, and returns by a rename.
+    # The node is removed, and then recreated by a rename.
     ctl 1 rm /conf
     wait_for 5 grep -q "the node does not exist" "$T/exec.err"
     ctl 1 create /new third
@@ -250,14 +250,14 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     watch exec 1 --debounce 50 /conf \
         --exec 'echo begin >>"$LOADED"; while [ -e "$HOLD" ]; do sleep 0.05; done; cat "$QUORUMFS_FILE" >>"$LOADED"; echo >>"$LOADED"; echo end >>"$LOADED"'
     wait_for 5 loaded end
-    # Changes that never pause for 50 ms do not starve it ...
+    # Changes that arrive less than 50 ms apart must not postpone the command forever.
     for i in $(seq 1 50); do
         ctl 1 set /conf "$i"
         sleep 0.01
     done
     [ "$(grep -c begin "$T/loaded")" -ge 2 ]
     wait_for 5 loaded 50
-    # ... and changes during a run lead to one more run, with the newest data.
+    # Changes during a run of the command cause one more run, with the newest data.
     touch "$HOLD"
     runs=$(grep -c begin "$T/loaded")
     ctl 1 set /conf held
@@ -351,7 +351,7 @@ serves_text() { [ "$(curl -s -m 5 "http://127.0.0.1:$PORT_NGINX/")" = "$1" ]; }
     done
     wait_for 10 serves_text "good 40"
     wait_for 10 grep -x "good 40" "$T/seen"
-    kill "$poller" # It would have exited after a failed request.
+    kill "$poller" # The poller must still be running: a failed request would have ended it.
     not grep -v '^good ' "$T/seen"
     [ "$(sort -u "$T/seen" | wc -l)" -ge 3 ]
     # The running nginx never got a configuration that it could not load.

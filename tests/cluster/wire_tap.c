@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Records the traffic of the network namespace that a test has made for it: `wire_tap FILE`, until it is ended. Only
- * the contents of TCP segments, in order of arrival. `ready` on stdout: it listens.
+ * `wire_tap FILE` records the traffic of a test's own network namespace until it is killed. It writes only the TCP
+ * payloads, in order of arrival. Prints `ready` when it has started to listen.
  */
 #include <arpa/inet.h>
 #include <linux/if_ether.h>
@@ -17,7 +17,7 @@
 
 #define QUEUE_BYTES (64 * (int)MIB)
 
-/* The content of a TCP segment within an IPv4 packet. */
+/* Writes the TCP payload of an IPv4 packet to `to`. */
 static void write_content(const uint8_t *bytes, size_t len, FILE *to)
 {
     size_t head = len >= sizeof(struct iphdr) ? (size_t)(bytes[0] & 15u) * 4u : len;

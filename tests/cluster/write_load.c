@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A load that can be checked afterwards: `write_load SERVERS FOLDER NAME IN_FLIGHT`. One session creates the sequential
- * nodes FOLDER/NAME-N-, N = 1 2 3 ..., IN_FLIGHT at a time, whatever happens to the replicas. On SIGTERM it waits for
- * the writes in flight and exits. It rests as tests/lib/pace.h says.
+ * `write_load SERVERS FOLDER NAME IN_FLIGHT` is a write load whose result can be checked afterwards. One session creates
+ * the sequential nodes FOLDER/NAME-N- for N = 1, 2, 3 ..., IN_FLIGHT at a time, and continues when replicas fail. On
+ * SIGTERM it waits for the writes in flight and exits. tests/lib/pace.h describes when it pauses.
  *
- * One line on stdout for each answer, written at once: name of the node, milliseconds. One line on
- * stderr for each error. So each name on stdout is a node that must be there, and no two nodes may
- * have the same N: a write that was done twice would have made a second one. Exit status 1: some
- * write failed.
+ * For each answer it immediately prints a line with the node's name and the milliseconds on stdout. For each error it
+ * prints a line on stderr. Every node named on stdout must exist. No two nodes may have the same N, because that means
+ * that a write was applied twice. Exits with status 1 if a write failed.
  */
 #include <signal.h>
 #include <stdio.h>

@@ -69,7 +69,7 @@ static void take_stream(const uint8_t *data, size_t size)
     }
 }
 
-/* The first two bytes tell where the raw bytes begin. */
+/* Wraps the input in a valid frame. Its first two bytes select where the message ends and the raw bytes begin. */
 static void take_framed(const uint8_t *data, size_t size)
 {
     struct buffer bytes = {0};

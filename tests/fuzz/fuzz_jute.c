@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzzes the ZooKeeper port of an ensemble of one. The replica must send back only whole packets. The first byte
- * says how the connection begins:
+ * Fuzzes the ZooKeeper port of a single replica. The replica must send back only whole packets. The first byte of the
+ * input selects how the connection behaves:
  *
- *     bit 0  with a good ConnectRequest, so that the bytes are requests of a session
- *     bit 1  with a four-letter word
- *     bit 2  the client reads slowly: answers wait for room now and then
+ *     bit 0  it begins with a valid ConnectRequest, so that the input becomes requests of a session
+ *     bit 1  it begins with a four-letter word
+ *     bit 2  the client reads slowly, so answers sometimes wait for buffer space
  *
- * The rest is cut into packets as the environment does. The corpus has one packet of each type.
+ * The rest of the input is split into packets as the real network code would. The corpus has one packet of each type.
  */
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzzes large requests of a ZooKeeper client. The input arrives in pieces, whose size the first byte sets. The
- * parser never passes on more bytes than it received, and the request ends.
+ * Fuzzes large requests of a ZooKeeper client. The input arrives in pieces; its first byte sets their size. The parser
+ * must never output more bytes than it received, and must finish the request.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzzes the TLS handshake. The first byte chooses between random bytes to one side and changed bytes between two
- * valid sides. A side never accepts a peer without the key, and delivers only bytes that the peer has sent.
+ * Fuzzes the TLS handshake. Depending on its first byte, the input is either fed to one endpoint, or used to corrupt
+ * the traffic between two valid endpoints. An endpoint must never accept a peer without the key, and must deliver only
+ * bytes that the peer has sent.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -43,7 +44,8 @@ static void take_alone(struct tls *tls, const uint8_t *data, size_t size)
     tls_free(tls);
 }
 
-/* Each change takes three bytes: the distance from the previous change, and the value. */
+/* Changes to the bytes in transit. Each change is encoded in three bytes: its distance from the previous change, and a
+ * value. */
 struct member_changes {
     const uint8_t *data;
     size_t size;

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs a fuzzer without libFuzzer, so that `make check` does it with the programs as they are built:
- * the inputs of its corpus, then for some seconds inputs made from those. Each is a function of its
- * number alone:
+ * Runs a fuzz target without libFuzzer, so that `make check` can fuzz with the normal build. It runs the inputs of the
+ * corpus, and then mutations of them for some seconds. Each input is determined by its number alone:
  *
- *     try_jute            writes TAP; an input that ends the process is named
- *     try_jute NUMBER     only that one, for a debugger
+ *     try_jute            writes TAP, and names an input that crashes the process
+ *     try_jute NUMBER     runs only that input, for a debugger
  */
 #include <dirent.h>
 #include <signal.h>
@@ -72,7 +71,7 @@ static void read_corpus(const char *program)
     }
     (void)closedir(corpus);
     CHECK(seed_count != 0);
-    /* The order of a directory differs from disk to disk. */
+    /* Sort the seeds, because the order of directory entries differs between file systems. */
     qsort(seeds, seed_count, sizeof seeds[0], by_bytes);
 }
 

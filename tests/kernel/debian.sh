@@ -14,26 +14,26 @@ set -eu
 cd "$(dirname "$0")/../.."
 
 : "${QUORUMFS_BIN:?run by make check}"
-# A test costs ten times as much here, so those with the tag `uml_long` run only in `make soak`.
+# Tests are ten times slower here, so those with the tag `uml_long` run only in `make soak`.
 case_step=1 crowd_reads=1000 share=false
 if [ $# -eq 0 ]; then
     tags=uml share=true
     if [ -z "${SOAK:-}" ]; then
         tags='uml,!uml_long'
-        case_step=5 # still every way to read, every pair of lengths and every kind of change
+        case_step=5 # this subset still covers every way to read, pair of lengths and kind of change
         crowd_reads=300
     fi
     mapfile -t files < <(grep -l '^# bats .*_tags=.*uml' tests/mount/*.bats)
     set -- -t "$tags" "${files[@]}"
 fi
 
-# Debian 12 has it installed; on other releases packaging/deps.sh unpacks it.
+# Debian 12 has this kernel installed. On other releases packaging/deps.sh unpacks it.
 unpacked=/usr/local/lib/quorumfs-tests/linux-6.1
 [ -e "$unpacked" ] || unpacked=
 kernel=$unpacked/usr/bin/linux.uml
 [ -x "$kernel" ] || { echo "linux.uml is not installed: packaging/deps.sh" >&2 && exit 1; }
 
-# Not below /dev, where run.sh puts its folders: the guest kernel has its own /dev.
+# Avoid /dev, where run.sh puts its folders, because the guest kernel has its own /dev.
 case ${TMPDIR:-} in
 "" | /dev/*) TMPDIR=/tmp ;;
 esac
@@ -41,7 +41,7 @@ work=$(mktemp -d "$TMPDIR/quorumfs-kernel.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 printf '%q ' "$@" >"$work/arguments"
 
-# The first process. /proc/sysrq-trigger ends the kernel, whatever still runs.
+# The init script of the guest. It powers off through /proc/sysrq-trigger, even if processes are still running.
 cat >"$work/init" <<INIT
 #!/bin/bash
 mount -t proc proc /proc

@@ -21,7 +21,8 @@ teardown() { ensemble_teardown; }
 # start_as ours|other I
 start_as() { QUORUMFS_BIN=${PROGRAMS[$1]} start_replica "$2"; }
 
-# write_files NAME: more entries than lie between two digests, and a file that RocksDB keeps apart from its keys.
+# write_files NAME: writes more entries than the interval between two digests, and a file so large that RocksDB stores
+# it separately from its key.
 write_files()
 {
     mkdir "$T/expected/$1"

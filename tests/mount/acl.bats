@@ -98,7 +98,7 @@ overlay()
     [ "$(stat -c '%F %t:%T' "$B/upper/gone" "$B/upper/moved" | uniq)" = "character special file 0:0" ]
 }
 
-# The kernel can drop all names of a mount at once, which an overlay would not survive.
+# The mount must not make the kernel drop all its dentries at once, because that would break an overlay.
 @test "overlays with layers in the tree keep working when a node changes its type or the mount is killed" {
     mkdir -p "$A/lower/dir"
     echo text | tee "$A/lower/file" >"$A/lower/dir/file"

@@ -77,7 +77,7 @@ def overtaken_while_open():
     file = os.open(FILE, O_RDWR | O_TRUNC)
     os.write(file, b'mine')
     assert os.pread(file, 9, 0) == b'mine' and os.fstat(file).st_size == 4
-    assert get() == 'start' # Nobody else sees it before it is decided.
+    assert get() == 'start' # Others do not see the write before the version condition is checked.
     in_thread(put, 'other')
     fails(ESTALE, os.write, file, b'more')
     fails(ESTALE, os.ftruncate, file, 0)

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Cached data costs no request from the kernel, as counted by the line `requests` of the mount's status. Before Linux
-# 6.16 the kernel asks for each name and the mount answers from memory. There the tests count `calls` instead, the
-# requests to the replica.
+# Reading cached data must cause no FUSE request, as counted by the line `requests` of the mount's status. Before Linux
+# 6.16, the kernel sends a lookup for each name, which the mount answers from memory. On those kernels the tests count
+# `calls` instead, which are the requests to the replica.
 
 # bats file_tags=kernel
 
@@ -89,7 +89,7 @@ def calls_for(mode):
     if mode:
         os.fchmod(fd, mode)
     return figure(B, 'calls') - before
-# Retry: the saving applies only within 10 ms of the creation, and other processes may add requests.
+# Retry: a chmod to the same mode is free only within 10 ms of the creation, and other processes may add requests.
 wait_until(lambda: calls_for(None) == calls_for(0o600) == calls_for(0o640) - 1)
 PYTHON
 }

@@ -35,13 +35,13 @@ record_outage()
     wait_for 20 serves "$old"
 }
 
-# count KIND ROUNDS
+# count KIND ROUNDS: runs the counter program with this kind of lock, and injects faults meanwhile.
 count()
 {
     local line changes=0 pid every=$(($2 < 3 * EVERY ? $2 / 3 : EVERY))
     mkfifo "$T/told"
-    # Run in a new session. Otherwise an outside process would adopt a mkdir whose worker was killed, and would count as
-    # the parent that owns the lock.
+    # Run in a new session. Otherwise, when a worker is killed, an outside process would adopt its mkdir child and be
+    # taken for the parent that owns the lock.
     (cd "$T" && exec setsid "$QUORUMFS_TESTS/mount/counter" "$1" "$2" "$every" $((1000 + BUSY_MS)) "$A" "$B") \
         >"$T/told" </dev/null 3>&- 8>&- &
     pid=$!

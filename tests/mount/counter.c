@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * counter KIND ROUNDS EVERY WAIT_MS DIR DIR: eight processes on two mounts of one tree add one to the number
- * in the file `counter` until it is ROUNDS, each time holding the lock of this kind, while one of them
- * after the other is killed with SIGKILL, every second time the one that holds the lock.
+ * counter KIND ROUNDS EVERY WAIT_MS DIR DIR: eight processes on two mounts of one tree increment the number in the file
+ * `counter` until it reaches ROUNDS. Each increment is made under a lock. Meanwhile the processes are killed with
+ * SIGKILL one after another, and every second kill hits the lock holder. KIND selects the lock:
  *
- *     flock, fcntl   of the file `lock`
- *     mkdir          the directory `locks/lock`, made by mkdir(1), so that it goes with its parent if
- *                    `locks` has the lifetime `parent`
- *     ctl            the file `lock`, by $QUORUMCTL through $SERVERS, which runs `counter add DIR`;
- *                    either of the two is killed
+ *     flock, fcntl   a lock on the file `lock`
+ *     mkdir          the directory `locks/lock`. mkdir(1) creates it, so it is removed when the parent of mkdir(1)
+ *                    exits, if `locks` has the lifetime `parent`
+ *     ctl            a lock on the file `lock`, taken by $QUORUMCTL through $SERVERS. quorumctl runs
+ *                    `counter add DIR`, and either of these two processes is killed
  *
- * One publish of the file holds the number and the fence of the holder who counted. The number is exact if it is the
- * count of publishes, which the tree keeps as the version of the data: it would be too small if an increment was lost
- * or two had the lock at once. A killed holder has counted or not, both are right. Each holder checks this, that its
- * fence is larger than all that were seen before, and that the previous holder has released the lock or was killed.
+ * A holder publishes the number and its fencing token together. The number must equal the count of publishes, which is
+ * the data version of the file. The number would be too small if an increment were lost or two processes held the lock
+ * at once. A killed holder may or may not have incremented. Each holder checks the number, checks that its token is
+ * larger than all earlier tokens, and checks that the previous holder has released the lock or was killed.
  *
- * Prints `progress N` every EVERY rounds, at which the caller makes a fault. A file `outages` in the working directory
- * has a line `FROM TO` for each time without a leader, in seconds of /proc/uptime: these times do not count towards the
- * wait for a killed holder. One line of figures in the end; status 1 if anything was wrong, or a killed holder was
- * waited for longer than WAIT_MS.
+ * Prints `progress N` every EVERY rounds, so that the caller can inject a fault. The file `outages` in the working
+ * directory has a line `FROM TO`, in seconds of /proc/uptime, for each period without a leader. These periods do not
+ * count towards the wait for a killed holder's lock. Prints one line of statistics at the end. Exits with status 1 if a
+ * check failed, or if the wait for a killed holder's lock exceeded WAIT_MS.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -43,28 +43,28 @@
 #include "common/parse.h"
 
 #define WORKERS      8
-#define LIVES_MAX    100000u     /* workers that were started, one after the other */
-#define ORPHANS_MAX  100000u     /* killed holders whose lock another one got */
-#define KILL_ROUNDS  10u         /* at most, from one kill to the next */
-#define KILL_NS      300000000u  /* even without a round */
-#define STILL_NS_MAX 30000000000 /* without a round: something hangs */
+#define LIVES_MAX    100000u     /* most workers that are started in one run */
+#define ORPHANS_MAX  100000u     /* killed holders whose lock another worker acquired */
+#define KILL_ROUNDS  10u         /* most rounds between two kills */
+#define KILL_NS      300000000u  /* most time between two kills, even if no round completes */
+#define STILL_NS_MAX 30000000000 /* this long without a round means a hang */
 #define RETRY_NS     2000000
 #define TICK_NS      1000000
 #define LINE_BYTES   42 /* %020u %020u\n */
 
-/* From the kill of a holder to the next holder. */
+/* The time span from killing a lock holder until the next process acquires the lock. */
 struct orphan {
     uint64_t killed_ns;
     uint64_t taken_ns;
 };
 
-/* All processes map this from the file `shared` in the first one's working directory. */
+/* The state that all processes share. They map it from the file `shared` in the first process's working directory. */
 struct shared {
     uint64_t rounds;
-    uint64_t version;            /* of the file when its number was 0 */
-    atomic_uint_fast64_t holder; /* the life of the worker that holds the lock, or 0 */
+    uint64_t version;            /* the file's version when the counter was 0 */
+    atomic_uint_fast64_t holder; /* serial number of the worker that holds the lock, or 0 */
     atomic_uint_fast64_t holder_pid;
-    atomic_uint_fast64_t fence; /* the newest that was seen */
+    atomic_uint_fast64_t fence; /* the newest fencing token seen */
     atomic_uint_fast64_t value;
     atomic_uint_fast64_t wrong;
     atomic_uint_fast64_t orphans;
@@ -81,12 +81,12 @@ struct counter {
     const char *kind;
     uint64_t every;
     const char *dirs[2];
-    bool is_ctl; /* a life is one round */
+    bool is_ctl; /* KIND is ctl, so each worker exits after one round */
     struct shared *shared;
     struct worker worker[WORKERS];
     uint64_t lives;
     uint64_t kills;
-    uint64_t seen; /* the newest number, and the time of its arrival */
+    uint64_t seen; /* the newest counter value; moved_ns is when it appeared */
     uint64_t moved_ns;
 };
 
@@ -135,7 +135,7 @@ static void wrong(struct shared *shared, const char *what, uint64_t found, uint6
     (void)atomic_fetch_add(&shared->wrong, 1);
 }
 
-/* Records that `life` has the lock with this fence. */
+/* Records that the worker with the serial number `life` holds the lock with this fencing token. */
 static void note_holder(struct shared *shared, uint64_t life, uint64_t fence)
 {
     uint64_t now = now_ns();
@@ -156,7 +156,8 @@ static void note_holder(struct shared *shared, uint64_t life, uint64_t fence)
     }
 }
 
-/* Adds one under the held lock, if rounds are left. Returns true if none are. */
+/* Increments the counter unless all rounds are done. The caller holds the lock. Returns true if all rounds were already
+ * done. */
 static bool add_one(struct shared *shared, uint64_t fence)
 {
     char line[LINE_BYTES + 1] = {0};
@@ -180,7 +181,8 @@ static bool add_one(struct shared *shared, uint64_t fence)
     if (fence <= fence_before) {
         wrong(shared, "a fence in the file", fence_before, fence);
     }
-    atomic_store(&shared->value, value); /* The last writer may have been killed at once. */
+    /* The previous holder may have been killed between its write and its update of shared->value. */
+    atomic_store(&shared->value, value);
     if (value == shared->rounds) {
         return true;
     }
@@ -223,7 +225,7 @@ static void take_directory(void)
             break;
         }
         while (access(name, F_OK) == 0) {
-            pause_ns(RETRY_NS); /* The kernel answers this from its cache. */
+            pause_ns(RETRY_NS); /* The kernel answers access() from its cache. */
         }
     }
     CHECK(posix_spawn_file_actions_destroy(&quiet) == 0);
@@ -331,7 +333,7 @@ static int victim(const struct counter *counter)
     return number;
 }
 
-/* Kills the process that quorumctl runs, if it still has the lock. */
+/* Kills the program that quorumctl runs, if that program still holds the lock. */
 static void kill_program(const struct counter *counter, const struct worker *worker)
 {
     struct shared *shared = counter->shared;
@@ -397,7 +399,7 @@ static void kill_all(const struct counter *counter)
     }
 }
 
-/* Prints the progress. Returns false if there was none for a long time. */
+/* Prints the progress. Returns false if the counter has not advanced for a long time. */
 static bool tell(struct counter *counter)
 {
     uint64_t value = atomic_load(&counter->shared->value);
@@ -440,7 +442,8 @@ static void run(struct counter *counter)
 
 /* ---- results ---- */
 
-/* Returns the milliseconds between the kill and the next holder during which there was a leader. */
+/* Returns the milliseconds from the kill of a holder until the lock was acquired again, minus the time without a
+ * leader. */
 static double orphan_ms(const struct orphan *orphan, FILE *outages)
 {
     double killed = (double)orphan->killed_ns * 1e-9;

@@ -19,7 +19,7 @@ teardown()
     ensemble_teardown
 }
 
-# ask LINE ANSWER: the write of the line succeeds, and this answer follows.
+# ask LINE ANSWER: writes LINE to the ctl file, and checks that the reply is ANSWER.
 ask()
 {
     echo "$1" >&7
@@ -27,7 +27,7 @@ ask()
     equals "$REPLY" "$2"
 }
 
-# refused LINE ANSWER: the write of the line fails, and this answer follows.
+# refused LINE ANSWER: checks that writing LINE to the ctl file fails, and that the reply is ANSWER.
 refused()
 {
     ! echo "$1" >&7 2>"$T/error" || false
@@ -157,7 +157,7 @@ def transfer(mount):
     os.chdir(f'{mount}/q')
     ctl, moved = os.open(f'{mount}/.quorumfs/ctl', O_RDWR), 0
     while moved < 20:
-        # If the other host changes a file after this, the commit fails and the loop retries.
+        # If the other host changes a file after its version is read, the commit fails and the loop retries.
         vx, vy = (os.getxattr(name, 'user.znode.version') for name in 'xy')
         x, y = int(read('x')), int(read('y'))
         lines = b'multi\nset -v %s /q/x %d\nset -v %s /q/y %d\ncommit\n' % (vx, x - 1, vy, y + 1)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Directories of any size: listed in pages, renamed in one entry. ENTRIES=1000000 for the long form.
+# A directory of any size is listed in pages, and is renamed with one log entry. For a long run, set ENTRIES=1000000.
 
 load ../lib/mounts
 own_replicas

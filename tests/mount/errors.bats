@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The rows of ERRORS in quorumfs(8) that no other test reaches: limits, and times without a replica.
+# Tests the errors in the ERRORS section of quorumfs(8) that no other test causes: exceeded limits, and outages of the
+# replicas.
 
 load ../lib/mounts
 own_replicas
@@ -28,7 +29,7 @@ root = os.open("t", O_RDONLY)
 fails(ETIMEDOUT, os.fsync, root)
 assert time.monotonic() - begin < 10
 signal.signal(signal.SIGALRM, lambda number, frame: None)
-signal.setitimer(signal.ITIMER_REAL, 0.5, 0.5) # again and again: the first may come before the call
+signal.setitimer(signal.ITIMER_REAL, 0.5, 0.5) # repeat the signal, because the first may arrive before the call
 fails(EINTR, os.mkdir, "h/new")
 signal.setitimer(signal.ITIMER_REAL, 0) # Python no longer handles signals while it exits
 PYTHON
@@ -39,7 +40,7 @@ PYTHON
 
 @test "no EINTR: a handled signal does not interrupt a request to a busy replica" {
     kill -STOP "${PIDS[1]}"
-    # The pause is longer than the grace period for signals, but too short for the replica to count as silent.
+    # The replica stays frozen for longer than the grace period for signals, but too briefly to count as unresponsive.
     in_background sh -c 'sleep 0.4 && kill -CONT "$0"' "${PIDS[1]}"
     python <<'PYTHON'
 import signal
@@ -59,7 +60,7 @@ PYTHON
     for signal in TERM ABRT; do
         in_background env -C "$A" /usr/bin/mkdir "waits-$signal"
         pid=$!
-        pause 0.3 # it is in the call
+        pause 0.3 # let mkdir block in its system call
         kill -s "$signal" "$pid"
         ! wait "$pid" || false
     done
@@ -134,7 +135,7 @@ fails(ENOMEM, os.write, files[4], b"x")
 os.ftruncate(files[0], 0)
 os.write(files[4], b"x")
 for file in files:
-    os.ftruncate(file, 0) # 256 MiB for the log otherwise
+    os.ftruncate(file, 0) # Otherwise the closes would write 256 MiB to the log.
     os.close(file)
 PYTHON
 }

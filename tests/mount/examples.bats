@@ -11,7 +11,8 @@ setup()
     PATH="$(cd "$BATS_TEST_DIRNAME/../../packaging/examples" && pwd):$QUORUMFS_BIN:$PATH"
 }
 
-# run_all N COMMAND...: runs N processes at once, each with its mount in MOUNT and its number in N. All must succeed.
+# run_all N COMMAND...: runs N copies of the command at once, and fails if one fails. Each copy finds its mount in
+# $MOUNT and its number in $N.
 run_all()
 {
     local n=$1 i pids=()
@@ -77,7 +78,7 @@ kill_tree()
     wait_for 10 test -e "$T/began"
     kill -9 $!
     run_all 2 roll
-    # A host that does not come up stops the others.
+    # If one host does not come up again, the other hosts do not restart.
     PATIENCE=1 run ! rolling-restart.sh "$A/restart/web" 2 true false
     : >"$T/turns"
     MOUNT=$B run ! roll
@@ -86,7 +87,7 @@ kill_tree()
     run_all 2 roll
 }
 
-# has_services NAME...: both mounts list these, with their data.
+# has_services NAME...: true if both mounts list these services, each with its address.
 has_services()
 {
     local mount name
@@ -165,7 +166,7 @@ leads() { [ "$(tail -n 1 "$T/leaders" | cut -d ' ' -f 2)" = "$1" ]; }
     run -1 ctl_any elect /election
 }
 
-# Kills the service below a leader.sh.
+# Kills the service that was started by the leader.sh with this pid.
 kill_service() { kill -9 "$(program_of "$(pgrep -P "$1")")"; }
 
 @test "work-queue: several workers run each job once, in order" {
@@ -189,7 +190,7 @@ kill_service() { kill -9 "$(program_of "$(pgrep -P "$1")")"; }
     in_background work-queue.sh work "$A/jobs" sh -c 'cat >"$T/began"; exec sleep 1000'
     local worker=$! command
     wait_for 10 grep -q hard "$T/began"
-    # No other worker gets the job, even if its worker is dead while the command still runs.
+    # No other worker gets the job while its command runs, even after the job's worker is killed.
     command=$(pgrep -P "$worker")
     work-queue.sh work "$B/jobs" sh -c 'touch "$T/twice"'
     kill -9 "$worker"

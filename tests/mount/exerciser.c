@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * exerciser SEED SECONDS BYTES FILE [FILE]: random operations on a file against a model in memory, in the manner of
- * fsx. With two names of the same file on two mounts, one does some operations and closes the descriptors that it wrote
- * through, the other passes a read barrier (fsync of the directory) and must see exactly the model, then they change
- * roles. The names may also be hard links. Environment CORRUPT_AFTER=N: the model is damaged from the N-th operation
- * on, which must be found (to test the tester).
+ * exerciser SEED SECONDS BYTES FILE [FILE]: makes random operations on a file and compares it with a model in memory,
+ * like fsx. Two FILE arguments name the same file on two mounts, or are hard links. The first side makes some
+ * operations and closes the descriptors that it wrote through. The second side then passes a read barrier (fsync of the
+ * directory) and must see exactly the model. Then the sides swap roles. To test the exerciser itself, set
+ * CORRUPT_AFTER=N: the model is damaged from the N-th operation on, and the exerciser must detect that.
  *
- * A difference ends it with status 1 and the last operations. One line of figures on stdout.
+ * On a difference, prints the last operations and exits with status 1. Prints one line of statistics on stdout.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -39,11 +39,11 @@ struct state {
     int name_count;
     int now; /* the index of the name in use */
     int handle[HANDLES];
-    uint8_t *kept; /* a mapping of bytes_max bytes that outlives changes of the length; or NULL */
+    uint8_t *kept; /* a mapping of bytes_max bytes, kept when the length changes; or NULL */
     bool append[HANDLES];
     uint8_t *model;
     size_t len;
-    time_t mtime; /* as it was set after the last change; 0: unknown */
+    time_t mtime; /* the mtime set since the last change, or 0 if unknown */
     uint8_t *buffer;
     uint64_t count;
     uint64_t corrupt_after;
@@ -212,7 +212,8 @@ static void do_read(void)
     size_t offset = below(state.bytes_max);
     size_t len = 1 + below(PIECE_BYTES);
     note("read", offset, len);
-    /* A descriptor that only reads keeps its version. The old ones stay open beside it. */
+    /* A read-only descriptor keeps seeing the version that it opened, so read through a new one. The old descriptors
+     * stay open. */
     int fd = below(2) == 0 ? open(path(), O_RDONLY) : dup(any_handle(O_RDWR));
     stop_if(fd < 0, "open", 0);
     read_at(fd, offset, len);
@@ -252,7 +253,7 @@ static void do_map(bool writes)
     (void)munmap(map, state.len);
 }
 
-/* Pages after the end of the file are mapped, but must not be touched. */
+/* Uses a long-lived mapping. It extends beyond the end of the file, where its pages must not be touched. */
 static void do_kept_map(void)
 {
     if (state.kept == NULL) {
@@ -311,7 +312,7 @@ static void do_times(void)
     state.mtime = time;
 }
 
-/* A child writes to a file that its parent has opened for it, and has perhaps closed meanwhile. */
+/* A child writes to a file that its parent has opened. The parent may already have closed its own descriptor. */
 static void do_program(void)
 {
     size_t len = below(PIECE_BYTES / 4);
@@ -347,7 +348,7 @@ static void do_program(void)
 
 /* ---- changes of which only some are published ---- */
 
-/* Far above what any ensemble allows, and below what the kernel refuses by itself. */
+/* An offset far above the file size limit of any ensemble, but below the kernel's own limit. */
 #define FAR_AWAY ((off_t)1 << 40)
 
 static bool is_on_quorumfs(void)
@@ -367,11 +368,11 @@ static void expect_refused(bool is_refused, const char *what)
     stop_if(!is_refused || errno != EFBIG, what, 0);
 }
 
-/* A program fails to replace the content, which stays as it was. */
+/* A program fails to replace the content of the file. The old content must remain. */
 static void do_refused(void)
 {
     if (!is_on_quorumfs()) {
-        return; /* A local disk has lost the old content by then. */
+        return; /* A local file system would discard the old content before the refusal. */
     }
     size_t len = below(PIECE_BYTES);
     bool is_length = below(4) == 0;
@@ -389,7 +390,8 @@ static void do_refused(void)
     stop_if(goes_on && write(fd, "more", 4) != 4, "write after a refused one", 0);
     expect_refused(close(fd) < 0, "close that forgot a refused write");
     state.mtime = 0;
-    check_size(); /* Until the next stat the kernel maps only the length of the lost content. */
+    /* Until the next stat, the kernel still uses the length of the discarded content for mappings. */
+    check_size();
 }
 
 /* One of the concurrent writers. Exits with 0 if its change is in the tree. */
@@ -409,8 +411,8 @@ static _Noreturn void race(const char *name, int go, const char *version, size_t
     _exit(is_written && is_closed ? 0 : errno == ESTALE ? 1 : 2);
 }
 
-/* Two programs replace the content. If both set if-version to the same version, one wins. If only the first sets it,
- * the file ends up with the content of the second. */
+/* Two programs race to replace the content. If both set if-version to the same version, exactly one succeeds. If only
+ * the first sets if-version, the file ends up with the content of the second. */
 static void do_race(void)
 {
     char version[32] = "";
@@ -467,7 +469,7 @@ static void do_rename(void)
             "rename back", flags);
 }
 
-/* A file keeps its capabilities until the next write, even if it is open for writing all the time. */
+/* A file keeps its capabilities until the next write, even if the file is already open for writing. */
 static void do_capability(void)
 {
     static const uint32_t none[] = {0x02000000, 0, 0, 0, 0}; /* struct vfs_cap_data, of version 2 */
@@ -519,7 +521,7 @@ static void do_allocate(void)
     state.mtime = 0;
 }
 
-/* Another file gets the same content: by copy_file_range, or before it has a name. */
+/* Copies the content to another file, either with copy_file_range or into a file that has no name yet. */
 static void do_copy(void)
 {
     char other[4096];
@@ -599,7 +601,7 @@ static void do_one(void)
     operations[i].run();
 }
 
-/* The other mount continues, after a read barrier. */
+/* Switches to the other mount, after a read barrier. */
 static void change_roles(void)
 {
     char folder[4096];
@@ -607,7 +609,7 @@ static void change_roles(void)
     close_all();
     state.now = 1 - state.now;
     (void)snprintf(folder, sizeof folder, "%s", path());
-    /* Sync the directory: without the barrier the file may still have its other name here. */
+    /* Sync the directory as a read barrier. Otherwise this mount may still know the file under its other name. */
     int fd = open(dirname(folder), O_RDONLY);
     stop_if(fd < 0 || fsync(fd) != 0 || close(fd) != 0, "barrier", 0);
     check_size();

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Hosts without quorumfs use the tree through servers for NFS and Samba, as docs/operations.md says.
+# Hosts without quorumfs access the tree through NFS and Samba servers, as described in docs/operations.md.
 
 load ../lib/mounts
 load ../lib/samba

@@ -243,7 +243,7 @@ os.write(fd, f'since {ARGS[0]}\n'.encode())
 assert b' renamed ' in os.read(fd, 10000)
 for text in b'since x', b'more', b'since 1' * 20:
     fails(EINVAL, os.write, os.open(events, O_WRONLY), text)
-# A reader that waits can be killed.
+# A blocked reader can be killed.
 reader = fork(lambda: (signal.alarm(1), os.read(os.open(events, O_RDONLY), 10)))
 assert os.waitpid(reader, 0)[1] == signal.SIGALRM
 PYTHON

@@ -4,7 +4,7 @@
 
 load ../lib/mounts
 
-: "${RACES:=2}" "${COUNTS:=10}" "${LOST:=30}" # The long form has 200, 300 and 1000.
+: "${RACES:=2}" "${COUNTS:=10}" "${LOST:=30}" # A long run uses 200, 300 and 1000.
 
 setup()
 {
@@ -131,7 +131,7 @@ while not os.path.exists(f'{T}/stop'):
 PYTHON
 }
 
-# check_acked NAME MOUNT: the mount has each acknowledged write of this writer, and no line twice.
+# check_acked NAME MOUNT: checks that the mount has each acknowledged write of writer NAME, and no line twice.
 check_acked()
 {
     sync "$2"
@@ -184,10 +184,10 @@ within()
     [ $(((${EPOCHREALTIME/./} - begin) / 1000)) -lt "$1" ]
 }
 
-# at_once COMMAND...: the command does not wait for `timeo`, which is 3 s.
+# at_once COMMAND...: checks that the command ends before the mount's `timeo` of 3 s.
 at_once() { within 2900 "$@"; }
 
-# put TEXT FILE: unlike a redirection of this shell, a failure does not end the test.
+# put TEXT FILE: writes TEXT to FILE from a child shell, so that a failed redirection does not end the test.
 put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
 
 # bats test_tags=timed
@@ -218,7 +218,8 @@ put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
 
 # bats test_tags=timed
 @test "without replicas cached reads work at once on any kernel, writes get EROFS, lookups wait in parallel" {
-    ctl 1 create --dir /d # A mount that has made a directory knows all its names, and would not ask.
+    # Create it with quorumctl. A mount that created the directory would know all its names and never ask a replica.
+    ctl 1 create --dir /d
     ctl 3 sync
     for kernel in "" 6.1; do
         QUORUMFS_KERNEL=$kernel OPTIONS="-o timeo=3" mount_tree "a$kernel" 3 1 2
@@ -336,7 +337,7 @@ PYTHON
     start_replica 1
     start_replica 2
     wait_for 20 sync "$B"
-    # If the create was applied, the cancel that follows it undoes it.
+    # If the create was applied, the following cancel request undoes it.
     wait_for 10 test ! -e "$B/y"
 }
 

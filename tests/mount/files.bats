@@ -5,7 +5,7 @@
 load ../lib/mounts
 
 : "${REPLICAS:=2}"
-: "${FILES:=250}" # in one directory; the long form has FILES=20000 REWRITES=40
+: "${FILES:=250}" # files in one directory; a long run uses FILES=20000 REWRITES=40
 
 @test "cp -a of /etc/ssl on one mount is the same tree on the other" {
     cp -a /etc/ssl "$A/ssl"
@@ -54,7 +54,7 @@ by_python() { python3 -S -c 'import sys; open(sys.argv[2], "wb").write(open(sys.
         done
     done
     echo text >"$A/f"
-    # The program ends with the file open in a child, which has not written yet.
+    # The program exits while its child still has the file open and has not written yet.
     mkfifo "$T/go"
     python <<'PYTHON'
 import subprocess
@@ -111,7 +111,7 @@ other = Program()
 first = open(f'{B}/f', 'r+b')
 first_pages = mmap.mmap(first.fileno(), 0)
 other.does("file = open(f'{B}/f', 'r+b'); pages = mmap.mmap(file.fileno(), 0)")
-# The kernel sends all pages through the file that was mapped last.
+# The kernel writes back all dirty pages through the open file that was mapped last.
 last = open(f'{B}/f', 'r+b')
 last_pages = mmap.mmap(last.fileno(), 0)
 other.does("pages[4:5] = b'x'; pages.close(); file.close()")
@@ -276,7 +276,7 @@ with open(f'{A}/gone', 'w+b') as file:
     file.write(b'still here')
     file.seek(0)
     assert file.read() == b'still here'
-# A reader keeps its version.
+# A reader keeps seeing the version of the file that it opened.
 write(f'{A}/log', b'1' * 200000)
 sync(B)
 with open(f'{B}/log', 'rb', buffering=0) as reader:

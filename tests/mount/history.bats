@@ -25,7 +25,7 @@ start()
     ctl 1 history --keep 30d /config
 }
 
-# fill DIR: a tree with every kind of thing that a copy must keep.
+# fill DIR: creates a tree with every kind of node and metadata that a copy must preserve.
 fill()
 {
     mkdir -p "$1/sub/empty"
@@ -41,7 +41,7 @@ fill()
     setfacl -d -m u:1001:rx "$1/sub/empty"
 }
 
-# describe DIR: the metadata of all below it.
+# describe DIR: prints the metadata of everything below DIR.
 describe()
 {
     cd "$1" || return
@@ -139,7 +139,7 @@ describe()
     commit "delete /config/name-"{0..99}
     diff <(printf '%s\n' first name-{0..399} | sort) <(ls "$AT/$many")
     [ "$(find "$AT/$many" -empty | wc -l)" = 401 ]
-    # Here whole pages of the replica have no name of then.
+    # At this zxid, whole pages of the replica's listing contain no name that existed yet.
     [ "$(ls "$AT/$few")" = first ]
 }
 
@@ -260,7 +260,7 @@ END
     done
 }
 
-# Starts a history three days ago. `f` was written then and now.
+# Creates a history that began three days ago. The file `f` has one version from that time and one from now.
 start_days_ago()
 {
     can_jump || skip "needs faketime, which does not work with sanitizers"
@@ -282,7 +282,7 @@ time_name() { date -u -d "$1" +%FT%TZ; }
         now=$((EPOCHSECONDS / 3600))
         listed=$(ls "$AT")
     done
-    # The midnight of the first day may lie on either side of the start.
+    # Ignore the midnight of the first day, which may be before or after the start of the history.
     for ((hour = now - 70; hour <= now; hour++)); do
         if ((hour % 24 == 0 || hour > now - 24)); then TZ=UTC printf '%(%FT%TZ)T\n' $((hour * 3600)); fi
     done >"$T/expected"
@@ -333,7 +333,7 @@ shadow:sort = desc"
         [ -s "$T/lines" ]
         [ "$(grep -vc " 1000 $1 " "$T/lines")" = 0 ]
     }
-    logs rm first # before any answer has told the mount of the history
+    logs rm first # The mount does not know yet that the directory has a history.
     logs mkdir d
     logs touch f
     logs truncate -s 10 f

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Programs that others wrote change files that have a history: quorumctl log names their user once, and quorumctl
-# restore gives back each byte. RESTORE_SEED=N and RESTORE_ROUNDS=1000 for other and longer random tests.
+# Third-party programs change files that have a history. quorumctl log must name their user once, and quorumctl restore
+# must restore every byte. Set RESTORE_SEED=N for other random tests, and RESTORE_ROUNDS=1000 for longer ones.
 
 load ../lib/mounts
 own_replicas
@@ -15,7 +15,7 @@ setup()
     start_ensemble 1
     mount_tree a 1
     chmod 755 "$T/1"
-    cp "$QUORUMFS_BIN/quorumctl" "$T" # The user may be unable to reach the build.
+    cp "$QUORUMFS_BIN/quorumctl" "$T" # The test user may have no access to the build folder.
     export HOME=$T/home GIT_CONFIG_NOSYSTEM=1
     C=$T/a/config
     install -d -o 1234 -g 1234 "$C" "$HOME"
@@ -31,7 +31,7 @@ teardown()
 
 user() { as 1234 "$@"; }
 
-# lines_since ZXID PATH...: prints the user, program, event and path of each later line in the log of each path.
+# lines_since ZXID PATH...: prints the user, program, event and path of each change after ZXID in the log of each PATH.
 lines_since()
 {
     for path in "${@:2}"; do
@@ -40,7 +40,8 @@ lines_since()
         '.changes[] | select(.zxid > $zxid) | "\(.writer | sub("^[^ ]* "; "")) \(.what) \(.path)"'
 }
 
-# saves PROGRAM EVENT COMMAND...: the user's command changes app.conf in one line, and the user gets it back.
+# saves PROGRAM EVENT COMMAND...: runs the command as the test user to change app.conf. Checks that the history logs the
+# change as one line, and that the user can restore the old file.
 saves()
 {
     local line="1234 $1 $2 /config/app.conf" before
@@ -132,7 +133,7 @@ END
     sync .
     has sites/old/web.conf one
     [ "$(stat -c %i sites/old/web.conf)" = "$inode" ]
-    # The restore has renamed two directories above the file in one entry.
+    # The log follows the file, although the restore renamed two of its ancestor directories in one entry.
     [ "$(lines_since 0 /config/sites/old/web.conf | head -n 1)" = '1234 sh created /config/sites/old/web.conf' ]
     [ "$(lines_since 0 /config/sites/old/web.conf | wc -l)" = 7 ]
 }

@@ -18,7 +18,7 @@ prepare()
     chmod 755 g
 }
 
-# As rm -r, in an order that does not depend on the file system.
+# Like rm -r, but removes the files in an order that does not depend on the file system.
 remove() { find "$1" -depth | sort -r | xargs -d '\n' rm -d; }
 
 # Normalizes events: drops opens and reads, keeps a CLOSE_WRITE only after a MODIFY of the same file, and merges
@@ -33,8 +33,8 @@ normalize()
         { line = event path; if (line != last) print line; last = line }'
 }
 
-# compare_events LAST IGNORED <<OPERATIONS: runs each line in $T/local and in $A/w, and gives the watchers time to see
-# it. Then both must have reported the same events up to LAST, except for paths that match IGNORED.
+# compare_events LAST IGNORED <<OPERATIONS: runs each line in $T/local and in $A/w, with a pause for the watchers. Both
+# watchers must report the same events up to the event LAST, except for paths that match IGNORED.
 compare_events()
 {
     local line side
@@ -71,7 +71,7 @@ watch_both()
 # bats test_tags=kernel
 @test "54 operations give the events that they give on a tmpfs, in a watched tree" {
     watch_both -r .
-    # A recursive watcher hears late, or never, of files that are created in a new directory.
+    # A recursive watcher may get late events, or none, for files that are created in a new directory.
     compare_events 'DELETE,ISDIR ./copy' '/(m|a|copy|z)/' <<'END'
 echo more >f
 echo more >>f
@@ -201,7 +201,8 @@ PYTHON
 # bats test_tags=kernel
 @test "a directory that another host moves into a watched one can be used at once" {
     mkdir "$A/w" "$A/w/from" "$A/w/to"
-    ls "$B/w/to" # not the source directory: this host must not know the moved directories
+    # Do not list the source directory, because mount B must not have cached the directories that will be moved.
+    ls "$B/w/to"
     watch "$B/w/to" "$T/events" -e moved_to .
     local i
     for i in {1..25}; do

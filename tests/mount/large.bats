@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Files above 1 MiB, where the ensemble allows them: published whole or not at all.
+# Files above 1 MiB, in an ensemble that allows them. Each must be published completely or not at all.
 
 load ../lib/mounts
 
-: "${LARGEST:=20}" # MiB; in full 64
+: "${LARGEST:=20}" # in MiB; a full run uses 64
 SETTINGS="file_bytes_max = ${LARGEST}M"
 
-# random MIB FILE
+# random MIB FILE: fills FILE with MIB MiB of random bytes.
 random() { head -c "$1"M /dev/urandom >"$2"; }
 
 @test "files up to the size limit reach other hosts whole; a larger size gives EFBIG and changes nothing" {
@@ -27,7 +27,7 @@ random() { head -c "$1"M /dev/urandom >"$2"; }
     cp "$T/f" "$A/f"
     before=$(figure "$A" calls)
     cp "$A/f" "$A/copy"
-    [ $(($(figure "$A" calls) - before)) -lt 16 ] # The data alone would be 16 parts.
+    [ $(($(figure "$A" calls) - before)) -lt 16 ] # Sending the data would take 16 calls.
     python <<'PYTHON'
 fd = os.open(A, O_TMPFILE | O_WRONLY, 0o600)
 with open(f'{T}/f', 'rb') as source:
@@ -107,8 +107,9 @@ PYTHON
     cmp "$T/f" "$A/f"
 }
 
-# hold_and_write FILE WRITER: takes the lock and, on a line in $T/go, writes all of $T/f and exits. The opening process
-# writes, and its close publishes. With WRITER=child a child writes and is the last to close the file.
+# hold_and_write FILE WRITER: starts a process that locks FILE, waits for a line in $T/go, copies $T/f into FILE and
+# exits. Normally the process that opened the file writes, and its close publishes the data. With WRITER=child, a child
+# process writes and is the last to close the file.
 hold_and_write()
 {
     in_background bash -c 'exec 9<>"$1"

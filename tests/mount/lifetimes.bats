@@ -36,7 +36,7 @@ script()
 
 microseconds() { echo "${EPOCHREALTIME/./}"; }
 
-# goes PATH...: these paths disappear within a second, or within WITHIN milliseconds.
+# goes PATH...: checks that the paths disappear within WITHIN milliseconds (default 1000).
 goes()
 {
     local path end=$((${EPOCHREALTIME/./} + (${WITHIN:-1000} + BUSY_MS) * 1000))
@@ -48,8 +48,8 @@ goes()
     done
 }
 
-# let_others_go MOUNT FOLDER: creates short-lived nodes through the mount and waits for their removal. Any older node
-# that still exists afterwards has no removal pending.
+# let_others_go MOUNT FOLDER: creates short-lived nodes through the mount and waits for their removal. Any earlier
+# removal has then been applied too.
 let_others_go()
 {
     local i
@@ -77,7 +77,7 @@ for word in b'', b'Parent', b'parent\n', b'parents', b'ttl 5', b'container':
 write('file')
 fails(EINVAL, os.setxattr, 'file', NAME, b'fd')
 assert os.getxattr('file', NAME) == b'persistent'
-# Only the owner and root may set it, as with chmod; write permission is not enough.
+# Only the owner and root may set the lifetime, as with chmod. Write permission is not enough.
 os.umask(0)
 os.chmod('.', 0o777)
 os.mkdir('open')
@@ -130,7 +130,7 @@ PYTHON
     kill -9 "$owner"
     goes "$B/f/one"
     kill -9 "$reader"
-    # A copy of the descriptor in a child does keep it alive.
+    # A child that has inherited the descriptor does keep the file alive.
     script 'exec 9>"$A/f/two"; bash -c '\''echo $$ >"$T/child"; read -r _ <>"$T/never"'\'' &
         until [ -s "$T/child" ]; do sleep 0.01; done'
     owner=$!
@@ -156,8 +156,8 @@ PYTHON
     wait_for 2 is_figure "$A" kept_nodes 0
 }
 
-# check_owners SHELL: runs the callers of the table in quorumfs(8) from a script in SHELL, and checks the owner of
-# each node. Another process leads the script's group.
+# check_owners SHELL: a script in SHELL creates nodes in each way that the table in quorumfs(8) lists. Checks the owner
+# of each node. The script is not the leader of its process group.
 check_owners()
 {
     rm -f "$T/ready"
@@ -305,14 +305,15 @@ PYTHON
     [ "$(awk '$2 == "removed" { print $1 }' "$T/events" | sort -u | wc -l)" = 1 ]
     [ "$(awk '$2 == "removed" { print $3 }' "$T/events" | tail -n 1)" = /p/lock ]
     [ "$(grep -c removed "$T/events")" = 4 ]
-    # Another host may remove the directory with rm -r; the mount then stops watching its owner.
+    # Another host may remove the directory with rm -r. The mount then stops watching the process that owns the
+    # directory.
     script 'mkdir "$A/p/other" && echo x >"$A/p/other/file"'
     is_figure "$A" kept_by 1
     rm -r "$B/p/other"
     goes "$A/p/other"
     wait_for 2 is_figure "$A" kept_nodes 0
     is_figure "$A" kept_by 0
-    mkdir "$A/p/lock" # by this shell, which lives on
+    mkdir "$A/p/lock" # This shell owns the node and keeps running.
     rmdir "$A/p/lock"
 }
 
@@ -348,7 +349,7 @@ JOB
     done
     prints 0 znode "$B/process/dir/sub" owner
     prints 0 znode "$B/persistent/file" owner
-    prints 0 znode "$B/fd/file" owner # it was not made by opening it
+    prints 0 znode "$B/fd/file" owner # no owner, because no open() created this file
     wait_for 2 is_figure "$A" kept_nodes 4
     is_figure "$A" kept_by 1
     # Another host may remove a node; the mount then stops tracking it.
@@ -447,7 +448,7 @@ PYTHON
     kill_replica 2
     kill_replica 3
     kill -9 "$holder"
-    wait_for 5 is_figure "$A" kept_nodes 0 # it has been noticed
+    wait_for 5 is_figure "$A" kept_nodes 0 # the mount has noticed the owner's death
     start_replica 2
     start_replica 3
     WITHIN=20000 goes "$B/p/lock"
@@ -455,7 +456,8 @@ PYTHON
     is_figure "$A" lost_sessions 0
 }
 
-# The promise is the session timeout plus one second. With other tests running, SLACK seconds are allowed instead.
+# quorumfs promises the release within the session timeout plus one second. The test allows SLACK seconds instead of
+# one, because other tests run at the same time.
 @test "the nodes and locks of a killed mount are released within a second after its session timeout, not before" {
     local timeout_us=2000000 slack_us=$((${SLACK:-5} * 1000000)) begin waiter us leaders
     folder p parent
@@ -475,9 +477,9 @@ PYTHON
     WITHIN=12000 goes "$B/p/lock"
     goes "$B/s/node" "$B/f/file"
     us=$(($(microseconds) - begin))
-    # A leader whose disk is slow hands over, and the next one gives every session its whole timeout again.
+    # A leader with a slow disk transfers its leadership, and the new leader restarts the timeout of every session.
     [ "$(cat "$T"/*/log | grep -c role=leader)" -eq "$leaders" ] || slack_us=$((slack_us + timeout_us))
-    # The last ping may be a third of the timeout old.
+    # The timeout runs from the last ping, which may have been sent a third of the timeout before the kill.
     [ "$us" -gt $((timeout_us / 2)) ]
     [ "$us" -lt $((timeout_us + slack_us)) ]
     echo "# its nodes were gone $((us / 1000)) ms after the kill" >&3
@@ -543,7 +545,7 @@ PYTHON
     inner=$(cat "/proc/${OTHERS[-1]}/task/${OTHERS[-1]}/children")
     nsenter -t "${inner% }" -p mkdir "$T/c/p/three"
     bash -c 'mkdir "$T/c/p/one" "$T/c/p/two"; exec 9>"$T/c/f/file"; until [ -e "$B/f/file" ]; do sleep 0.01; done'
-    goes "$B/f/file" # it needs no process
+    goes "$B/f/file" # The lifetime of this file does not depend on identifying a process.
     let_others_go c f
     [ -d "$B/p/one" ]
     [ -d "$B/p/three" ]

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Files with several names on two hosts, and the programs that lock by link(2). posix.bats compares the single calls
-# with ext4. `LINK_ROUNDS=200 LINK_PROCESSES=40` for more locks.
+# Hard links on two hosts, and programs that lock with link(2). posix.bats compares the individual calls with ext4. For a
+# longer run, set `LINK_ROUNDS=200 LINK_PROCESSES=40`.
 
 load ../lib/mounts
 
@@ -76,7 +76,8 @@ by_ln() { echo "$1" >"tmp.$1" && ln "tmp.$1" lock.lock; }
 # Like shlock(1) of INN: the result of the link decides.
 by_shlock() { echo $$ >"shlock$1" && { ln "shlock$1" lock.lock; local status=$?; rm "shlock$1"; return $status; }; }
 
-# rounds [COMMAND]: with each tool, processes on two hosts try once to get a lock while the command runs. One wins.
+# rounds [COMMAND]: for each locking tool, processes on two hosts each try once to get a lock while COMMAND runs.
+# Exactly one must succeed.
 rounds()
 {
     local round tool i pids

@@ -12,7 +12,7 @@ setup()
     wait_for 5 test -e "$B/file"
 }
 
-# locks PATH COMMAND...: quorumctl lock by the path of a mounted file.
+# locks PATH COMMAND...: runs `quorumctl lock` on a path in a mount.
 locks() { "$QUORUMFS_BIN/quorumctl" lock "$@"; }
 
 is_refused() { ! locks --nowait "$@" -- true; }
@@ -87,7 +87,7 @@ $(tail -n 1 "$T/out")" ]
             wait "$i" || true
         done
     done
-    # A killed process may have counted without logging it.
+    # A killed process may have incremented the counter without recording that in $T/done.
     sync "$A/counter"
     [ "$(cat "$A/counter")" -ge "$(wc -l <"$T/done")" ]
     [ "$(cat "$A/counter")" -le $(($(wc -l <"$T/done") + 1)) ]
@@ -116,7 +116,7 @@ has_locks() { "$QUORUMFS_BIN/quorumctl" locks "$A/file" | prints "$1" grep -cE '
     query '.locks[].since_ns' | while read -r since; do
         ((since >= begin - 1000000000 && since <= $(now)))
     done
-    # An fcntl lock, and a directory as a lock.
+    # Also check the listing of an fcntl lock, and of a directory that serves as a lock.
     start_python <<<"fcntl.lockf(os.open(f'{B}/file', O_RDWR), LOCK_EX, 10, 5); time.sleep(1000)"
     local other=$!
     wait_for 10 has_locks 4

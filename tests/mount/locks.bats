@@ -12,7 +12,7 @@ setup()
     wait_for 5 test -e "$B/file"
 }
 
-# hold FILE [FLOCK'S OPTIONS]: a process that holds the lock until it is killed; $! is its id.
+# hold FILE [FLOCK'S OPTIONS]: starts a process that holds the lock until it is killed. $! is its pid.
 hold()
 {
     local file=$1
@@ -75,7 +75,7 @@ hold()
     hold "$B/file"
     local holder=$! waiter until
     exec 9<>"$T/c/file"
-    # flock(1) with a name would open the file anew after EIO.
+    # Lock a descriptor, because flock(1) with a file name would reopen the file after EIO.
     in_background bash -c 'exec 9<>"$1" && flock 9 && echo mine >"$2"' wait "$T/c/file" "$T/got"
     waiter=$!
     wait_for 10 waiters 2
@@ -130,7 +130,7 @@ assert b.tries('lockf(f, EX, 1, 0)') == EDEADLK
 b.does('lockf(f, UN, 10, 10)')
 assert a.result() == 0
 
-# The first close of the file by a process releases all its locks on the file. So does its death.
+# A process loses all its locks on a file when it closes any descriptor of the file, or when it dies.
 a.does("os.close(os.open(f'{A}/file', O_RDWR))")
 wait_until(lambda: b.tries('lockf(f, EX | NB)') == 0, seconds=8)
 kill(b.pid)
@@ -164,7 +164,7 @@ PYTHON
     wait_for 10 test -e "$T/unlocking"
     pause 0.3
     kill -9 "$holder"
-    pause 0.3 # the mount ignores a signal for this long
+    pause 0.3 # the mount ignores a signal to a waiting caller for this long
     kill -CONT "${PIDS[2]}" "${PIDS[3]}"
     flock -w 8 "$B/file" true
 }
@@ -191,7 +191,7 @@ PYTHON
     local took=$((SECONDS - begin))
     kill -CONT "${PIDS[2]}" "${PIDS[3]}"
     echo "took $took s"
-    [ "$took" -lt 15 ] # timeo and a little, not eight times that
+    [ "$took" -lt 15 ] # slightly more than one timeo, not one timeo for each of the eight files
     python <<'PYTHON'
 for i in range(8):
     fd = os.open(f'{B}/many/{i}', O_RDWR)
@@ -314,8 +314,8 @@ for line in open(reports):
         kill(workers[victim])
         workers[victim] = fork(work, (A, B)[victim % 2])
 kill(*workers)
-# A process that is killed between the rename and its report has counted too, so numbers may be missing. No number may
-# repeat or decrease.
+# Numbers may be missing, because a process may be killed between its rename and its report. No number may repeat or
+# decrease.
 assert seen == sorted(set(seen)), seen
 PYTHON
     flock -w 8 "$A/file" cat "$A/counter"
@@ -444,13 +444,13 @@ PYTHON
     wait_for 10 test -e "$T/written"
     kill -9 "$holder"
     wait "$holder" || true
-    read_figure "$T/c" session # Its answer follows the close of the file.
+    read_figure "$T/c" session # The mount answers this read only after it has handled the close of the file.
     kill -STOP "${MOUNT_PIDS[c]}"
     kill -CONT "${PIDS[2]}" "${PIDS[3]}"
     wait_for 10 ctl_any session kill "$session"
     wait_for 10 flock -n "$B/file" sh -c 'printf theirs >"$1"' sh "$B/file"
     kill -CONT "${MOUNT_PIDS[c]}"
-    # On a slow machine both lines waited, and were lost together with the session.
+    # On a slow machine both written lines were still unpublished, and were lost together with the session.
     wait_for 10 grep -qE "event=lost_write .*error=(LOCK_LOST|SESSION_EXPIRED)" "$T/c.log"
     wait_for 10 is_figure "$T/c" unpublished 0
     has "$B/file" theirs

@@ -18,7 +18,8 @@ AHEAD_MAX = 4       # names that one of a pair may be ahead of the other
 NONE, UNDER_WAY, ANSWERED = 0, 1, 2
 PROCESSES = [(pair, side) for pair in range(PAIRS) for side in (0, 1)]
 
-# For each process: its state, the number of its name; then for each name errno + 1.
+# TABLE has a record for each process: its state, the number of the name that it is creating, and then errno + 1 for
+# each name.
 STATE = 16
 TABLE = mmap.mmap(-1, PAIRS * 2 * (STATE + NAMES_MAX))
 
@@ -84,7 +85,7 @@ children = {at: fork(make, *at) for at in PROCESSES}
 lost = rounds = slowest = 0
 try:
     while lost < WANTED:
-        # The caller kills at once, so a mkdir that still waits afterwards was in flight.
+        # The calling test kills immediately, so a mkdir that is still waiting afterwards was in flight during the kill.
         print('kill', flush=True)
         assert sys.stdin.readline() == 'killed\n'
         waiting = under_way()
@@ -100,7 +101,7 @@ finally:
 
 names = made = errors = 0
 for pair in range(PAIRS):
-    # The last ones may have been cut off by the end.
+    # Skip the last names, because the workers may have been killed while creating them.
     for number in range(min(get(pair, side)[1] for side in (0, 1)) - 1):
         answers = [answer_of(pair, side, number) for side in (0, 1)]
         check(pair, number, [children[pair, side] for side in (0, 1)])

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Files that programs have mapped: no request waits for a page that waits for the request.
-# ROW_SECONDS=10 WAL_SECONDS=60 EXERCISE_SECONDS=60 for the long form.
+# Memory-mapped files must not deadlock: a request must never wait for a page while the page waits for that request.
+# For a long run, set ROW_SECONDS=10 WAL_SECONDS=60 EXERCISE_SECONDS=60.
 
 # bats file_tags=kernel
 

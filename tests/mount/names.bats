@@ -7,7 +7,7 @@ load ../lib/mounts
 
 : "${REPLICAS:=1}"
 
-# name_of LENGTH LETTER
+# name_of LENGTH LETTER: prints a name of LENGTH characters that ends in LETTER.
 name_of() { printf '%*s%s' $(($1 - 1)) '' "$2" | tr ' ' x; }
 
 @test "programs use names of 1,024 bytes like others" {

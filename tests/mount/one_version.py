@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# one_version.py CASE [NUMBER]: programs read files on B while A, or B itself, changes them. Each of them must get one
-# version. The cases are the functions below whose names begin with `case_`.
+# one_version.py CASE [NUMBER]: programs read files on mount B while mount A, or B itself, changes the files. Each reader
+# must get a single version of a file, not a mixture. The cases are the functions below whose names begin with `case_`.
 from mounts import *
 
 LENGTHS = [(100, 3000), (3000, 100), (5000, 9000), (9000, 5000), (4000, 200000), (200000, 10), (600, 600)]
@@ -16,7 +16,7 @@ def bind(path):
     return target
 
 
-# Ways to read an open file. Each calls `meanwhile` in the middle.
+# Ways to read an open file. Each function calls `meanwhile` halfway through its read.
 
 def as_cat(fd, meanwhile):
     data = os.read(fd, 131072)
@@ -110,7 +110,7 @@ def case_bind_mount():
         assert kept.read() == content and os.stat(bound).st_size == len(content)
 
 
-# Each version consists of one byte, which tells its length.
+# Each version repeats a single byte value, which also determines the length of the version.
 def version(number):
     return bytes([number]) * (10 + number * number % 9000)
 

@@ -190,7 +190,7 @@ FSTAB
 }
 
 @test "a mount whose process was killed is replaced by mounting again, also if stat of it fails" {
-    OPTIONS="-o consistency=linearizable" mount_tree m 1 # the kernel keeps no attributes of its root
+    OPTIONS="-o consistency=linearizable" mount_tree m 1 # so that the kernel does not cache the root's attributes
     echo x >"$T/m/f"
     exec 9<"$T/m/f"
     kill_mount m
@@ -228,7 +228,7 @@ PYTHON
     run -1 timeout 20 "$QUORUMFS_BIN/quorumfs" "unix:$T/none" "$T/m"
     [ "${#lines[@]}" -eq 1 ]
     [[ $output == *"unix:$T/none"* ]]
-    gone() { ! pgrep -f "unix:$T/none"; } # a moment after its parent
+    gone() { ! pgrep -f "unix:$T/none"; } # the child process exits shortly after its parent
     wait_for 10 gone
 }
 

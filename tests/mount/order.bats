@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The order of answers: the holder of a lock sees all changes of earlier holders, although both kernels cache what they
-# can. TURNS=20000 LISTING_SECONDS=600 for the long form.
+# Tests ordering: the holder of a lock sees all changes of earlier holders, although the kernel caches as much as it can
+# for both mounts. For a long run, set TURNS=20000 LISTING_SECONDS=600.
 
 # bats file_tags=kernel
 

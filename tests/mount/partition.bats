@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Hosts that are cut off while they hold locks. In full, on a machine that does nothing else: ROUNDS=100
-# SLACK=1, about eight minutes.
+# Hosts are cut off from the network while they hold locks. For the full test, set ROUNDS=100 SLACK=1 on an otherwise
+# idle machine; it takes about eight minutes.
 
 load ../lib/mounts
 load ../lib/netns
 own_replicas
 
 : "${ROUNDS:=1}"
-# In seconds. The promise is 1. On a busy machine the leader may change, which restarts the session timeouts.
+# Seconds allowed between the end of the session timeout and the next grant. quorumfs promises 1, but on a busy machine
+# the leader may change, which restarts the session timeouts.
 : "${SLACK:=15}"
 
-SESSION_S=6 # a quarter of it lies between the end of the lease and the grant
+# A quarter of this session timeout passes between the end of a holder's lease and the next grant of its lock.
+SESSION_S=6
 
 teardown()
 {

@@ -50,7 +50,7 @@ def lock_again(file, _):
     fcntl.flock(file, LOCK_EX)
 
 
-# The holders, each of which keeps using its file until it fails: name, lock, use.
+# The lock holders, as (name, lock function, use function). Each holder keeps using its file until a call fails.
 HOLDERS = [
     ('flock-write', fcntl.flock, write_number),
     ('flock-read', fcntl.flock, read_number),
@@ -60,7 +60,7 @@ HOLDERS = [
     ('flock-flush', fcntl.flock, write_and_close_copy),
     ('fcntl-fsync', fcntl.lockf, write_and_publish),
 ]
-SLOW = 0.2 # A use that takes longer waits for the ensemble.
+SLOW = 0.2 # Seconds. A call that takes longer is assumed to be waiting for the ensemble.
 
 
 def child(work, *arguments):
@@ -90,7 +90,7 @@ def hold(told, name, lock, use):
         if number_of_error == EIO:
             break
         time.sleep(0.002)
-    # The error is permanent, and the close gets it too.
+    # The error is permanent: every later call fails, including close().
     for last in (lambda: os.pread(file, 1, 0), lambda: os.pwrite(file, b'late', 0),
                  lambda: os.fsync(file), lambda: os.close(file)):
         os.write(told, b'%d\n' % error_of(last))
@@ -194,7 +194,8 @@ def check(name, told, cut, grant, fence, timeout):
     uses, rest = told[:-4], told[-4:]
     assert int(uses[-1][0]) == EIO, (name, told)
     assert [int(line[0]) for line in rest] == [EIO] * 4, (name, rest)
-    # A use that was waiting at the cut must also get EIO before the grant, and may succeed only before that.
+    # A call that was blocked when the network was cut must also get EIO before the lock is granted to another host. No
+    # call may succeed after that EIO.
     answered = float(uses[-1][1])
     assert answered < float(now), f'{name}: EIO {answered - float(now)} s after the grant'
     if name == 'fcntl-fsync':
@@ -221,7 +222,7 @@ def play():
     shell('CUT')
     grants = [told.readline() for _, told in waiters]
     assert all(grants), grants
-    # A leader whose disk is slow hands over, and the next one gives every session its whole timeout again.
+    # A leader with a slow disk transfers its leadership, and the new leader restarts the timeout of every session.
     timeout = TIMEOUT if figure(WAITER_DIR, 'leader') == leader else 2 * TIMEOUT
     shell('HEAL')
     end_waiting(*waiting, lost_sessions)

@@ -30,7 +30,7 @@ setup()
         while read -r line; do
             grep -qE "$line" "$T/different" || { echo "does not differ any more: $line"; return 1; }
         done <"$T/known"
-        # Both outputs list the same calls.
+        # Unmount, or this mount would replay the calls that the next iteration makes on its own mount.
         diff <(sed 's/: .*//' "$T/expected") <(sed 's/: .*//' "$T/found")
         umount "$T/a$kernel" # An idle mount would replay the calls on the next one.
     done

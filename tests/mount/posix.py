@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# posix.py DIRECTORY: makes the calls that POSIX specifies, below DIRECTORY, as root and as two users, and prints one
-# line for each: `who/case: result`. The result is `ok` with the comparable values, or the name of the errno. Nothing in
-# it depends on time or on the numbers of inodes, so that the lines of two file systems can be compared with diff(1).
+# posix.py DIRECTORY: makes the calls that POSIX specifies, below DIRECTORY, as root and as two users. Prints one line
+# for each call: `who/case: result`. The result is `ok` with the returned values, or the name of the errno. The output
+# contains no times or inode numbers, so that the outputs for two file systems can be compared with diff(1).
 import ctypes
 import socket
 
@@ -322,7 +322,7 @@ def links():
     if who == 'root':
         case('links/removed file by descriptor', removed, EMPTY_PATH)
 
-    # A change through one name shows at all names.
+    # A change made through one hard link is visible through all links.
     case('links/write', with_fd, 'd/g', O_WRONLY | O_TRUNC, os.write, b'through')
     show('links/written', [read(name) for name in ('f', 'd/g', 'h')])
     case('links/append', with_fd, 'h', O_WRONLY | O_APPEND, os.write, b'+')

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Third-party programs run on the mount as on a local disk, and each mount sees the other's changes. STRESS_ROUNDS=100
-# for the long form of stress-ng.
+# Third-party programs run on the mount as on a local disk, and each mount sees the other's changes. For a long run of
+# stress-ng, set STRESS_ROUNDS=100.
 
 load ../lib/mounts
 
@@ -9,7 +9,7 @@ load ../lib/mounts
 
 export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 GIT_{AUTHOR,COMMITTER}_{NAME=test,EMAIL=test@example.org}
 
-# same_attributes DIRECTORY DIRECTORY: the times of directories are not compared.
+# same_attributes DIRECTORY DIRECTORY: compares the attributes in two trees, except for the times of directories.
 same_attributes() { diff <(attributes "$1" | without_times) <(attributes "$2" | without_times); }
 without_times() { sed -E 's/(\|d\|[^|]*\|[^|]*)\|.*/\1/'; }
 

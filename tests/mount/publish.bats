@@ -8,7 +8,7 @@ load ../lib/mounts
 : "${REPLICAS:=2}"
 SETTINGS='file_bytes_max = 1M'
 
-# keeps COMMAND...: the command fails with "File too large", and both hosts still see the old content.
+# keeps COMMAND...: checks that the command fails with "File too large", and that both hosts still see the old content.
 keeps()
 {
     echo good >"$A/f"
@@ -72,7 +72,7 @@ fails(EFBIG, os.pwrite, fd, b'xy', LIMIT - 1)
 os.ftruncate(fd, 5)
 os.close(fd)
 expect(b'01234')
-# A refused ftruncate counts too, unless the program then writes without it.
+# A refused ftruncate also prevents the publish, unless the program then writes data.
 fd = begin()
 fails(EFBIG, os.ftruncate, fd, LIMIT + 1)
 fails(EFBIG, os.close, fd)
@@ -89,7 +89,7 @@ os.close(fd)  # Otherwise this process would get the error of the refused write.
 child.does("os.write(fd, b'half'); fails(EFBIG, os.pwrite, fd, b'xy', LIMIT - 1)")
 kill(child.pid)
 expect(b'good')
-# Lines that other descriptors appended stay; writes in place behave as on a local disk.
+# A failed append does not discard the lines that other descriptors appended. In-place writes behave as on a local disk.
 half = bytes(LIMIT // 2)
 fd = begin(O_APPEND, half)
 line = os.open(path, O_WRONLY | O_APPEND)

@@ -116,7 +116,7 @@ os.write(file, b'z' * 3000)
 fails(EDQUOT, os.write, file, b'z' * 8000)
 fails(EDQUOT, os.close, file)
 assert open('old').read() == 'y' * 10000
-# A shorter write in place of the refused one does not complete the content.
+# Replacing the refused write with a shorter write does not make the content complete.
 file = os.open('old', O_WRONLY | O_TRUNC)
 os.write(file, b'z' * 3000)
 fails(EDQUOT, os.write, file, b'z' * 8000)
@@ -134,7 +134,7 @@ os.close(file)
 assert open('old').read() == 'z' * 11000
 os.truncate('old', 4000)
 os.setxattr('.', 'user.znode.quota.bytes', b'10000')
-# Space counts as free if another file will release it before this one is published.
+# Space counts as free if another open file will release it before this file is published.
 old = os.open('old', O_WRONLY)
 os.ftruncate(old, 0)
 file = os.open('new', O_WRONLY)
@@ -174,7 +174,7 @@ fails(EDQUOT, os.close, file)
 os.unlink('rest')
 file = os.open('old', O_WRONLY | O_SYNC)
 fails(EDQUOT, os.pwrite, file, b'x' * 5000, 6000)
-os.pwrite(file, b'y' * 6000, 0) # as long as before
+os.pwrite(file, b'y' * 6000, 0) # succeeds, because the file does not grow
 os.close(file)
 fails(EDQUOT, os.truncate, 'old', 10001)
 os.truncate('old', 10000)
@@ -204,7 +204,7 @@ PYTHON
     mv "$A/d" "$A/q/d"
     is_usage "$A/q" "nodes 1 2 bytes 0 -"
     set_znode "$A/q" lifetime process
-    : >"$A/q/mine" # of this shell
+    : >"$A/q/mine" # this shell owns the node
     is_usage "$A/q" "nodes 2 2 bytes 0 -"
     rm "$A/q/mine"
     bash -c ': >"$1"' make "$A/q/other"

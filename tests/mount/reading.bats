@@ -131,7 +131,7 @@ for name in range(60):
     writer.begins(f"with open('{A}/{name}', 'wb') as file: time.sleep({name % 3 / 200}); file.write(b'token')")
     while not os.path.exists(f'{B}/{name}'):
         time.sleep(0.0002)
-    # The file is empty only if its writer is held up for a second.
+    # The file may be empty only if its writer was delayed for more than a second.
     assert read(f'{B}/{name}') == b'token' or time.time() - os.stat(f'{B}/{name}').st_atime > 1, name
     assert writer.result() == 0
 writer.ends()
@@ -145,7 +145,7 @@ PYTHON
     sync "$B"
     [ -z "$(cat "$B/closed" "$B/locked" "$B/open")" ]
     [ "$(znode "$B/closed" version)" = 0 ]
-    # Reads no longer wait for these files: 60 waits would take two minutes.
+    # Reads of these files must no longer wait. If the 60 reads waited, they would take two minutes.
     timeout 20 cat $(printf "$B/closed $B/locked $B/open %.0s" {1..20})
     exec 7>&- 9>&-
     run ! sh -c "set -C; : >'$B/open'"

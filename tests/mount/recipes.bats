@@ -64,7 +64,8 @@ nginx_config()
     wait_for 10 answers v3
 }
 
-# Creates the repository $T/work: 1.3 MB that cannot be compressed, in more files than git unpacks by itself.
+# Creates the repository $T/work with 1.3 MB of incompressible data. It has so many files that git keeps a received pack
+# instead of unpacking it.
 make_repository()
 {
     git config --global pack.window 0 # Random data has no deltas, and the search for them is slow.
@@ -103,7 +104,7 @@ make_repository()
     two_hosts
     follow GnuPG 1
     mkdir "$T/home-a" "$T/home-b"
-    # The agents end with this namespace.
+    # The gpg agents are killed when this pid namespace ends.
     T=$T timeout 120 unshare --mount --pid --fork --kill-child --mount-proc bash -ex <<'SCRIPT'
 # These copies of the mounts of other tests would outlive their unmount.
 findmnt -rn -o TARGET -t fuse.quorumfs | grep -v "^$T/" | xargs -r umount -lc || true
@@ -166,7 +167,7 @@ SCRIPT
     [ "$(echo "$B"/*)" = "$B/without-1 $B/without-2" ]
 }
 
-# updatedb reads no other configuration than that in /etc.
+# updatedb reads its configuration only from /etc, so bind-mount the test's configuration there.
 indexed()
 {
     unshare --mount sh -ec 'mount --bind "$1/etc/updatedb.conf" /etc/updatedb.conf

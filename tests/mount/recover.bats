@@ -9,7 +9,7 @@ load ../lib/mounts
 # Prints the pid of the process that now serves $T/NAME; it changes with each restart.
 server_of() { xargs <"/proc/${HOLDERS[$1]}/task/${HOLDERS[$1]}/children"; }
 
-# kill_server NAME: kills only the serving process, not its holder.
+# kill_server NAME: kills the process that serves the mount, but not its parent, which keeps the mount open.
 kill_server() { kill -9 "$(server_of "$1")"; }
 
 @test "a mount whose program is killed works again by itself, each time" {
@@ -91,7 +91,8 @@ kill_server() { kill -9 "$(server_of "$1")"; }
         timeout 10 mkdir "$T/c/$i"
     done
     kill "${OTHERS[-1]}"
-    before=$(grep -c event=mount_again "$T/c.log") || true # none, if each kill met a renewal
+    # The count is 0 if every kill coincided with a restart by SIGHUP.
+    before=$(grep -c event=mount_again "$T/c.log") || true
     wait_for 10 kill_server c
     pauses() { [ "$(grep -c event=mount_again "$T/c.log")" -gt "$before" ]; }
     wait_for 10 pauses
@@ -111,7 +112,8 @@ kill_server() { kill -9 "$(server_of "$1")"; }
 
 @test "a remount stays in effect, whether the next program takes the mount over or mounts again" {
     local kernel
-    mkdir "$A/d" # not below the mount point, where nothing is mounted for a moment
+    # The test writes into a subdirectory, so that it cannot hit the bare mount point while nothing is mounted there.
+    mkdir "$A/d"
     remount() { "$QUORUMFS_BIN/quorumfs" -o "remount,$1" "$(servers 1)" "$T/c"; }
     refuses() { ! touch "$T/c/d/f" 2>"$T/error" && grep -q "Read-only" "$T/error"; }
     for kernel in 6.1 ""; do
@@ -196,7 +198,7 @@ PYTHON
     timeout 20 flock "$B/lock" true
     us=$((${EPOCHREALTIME/./} - begin))
     [ "$us" -lt $((3000000 + BUSY_MS * 1000)) ]
-    # The first mount no longer counts the lock as held either.
+    # The first mount also no longer considers the lock held.
     run -0 timeout 10 flock -n "$A/lock" true
 }
 

@@ -99,7 +99,7 @@ fails(EIO, os.read, status, 10)
 os.close(status)
 fails(EIO, os.close, locked)
 
-# Remote changes are visible, whether made during the restart or after it.
+# The open descriptor still reads its old version.
 write(f'{B}/d/read', 'three')
 sync(A)
 assert read('read') == b'three'

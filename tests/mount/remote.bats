@@ -21,7 +21,7 @@ start()
     HOSTS=$((6 - $1)) SETTINGS=${2:-} netns_configs "$1"
     PREFIX=in_netns
     start_netns_replicas
-    wait_for 20 ctl 1 key ls # until the feature level has risen
+    wait_for 20 ctl 1 key ls # wait until the feature level supports keys
     add_key web
 }
 
@@ -73,7 +73,8 @@ is_refused()
     mount_at 4 a 10.77.0.1 "key=$T/users.key"
     mount_at 5 b 10.77.0.1 "key=$T/web.key"
     chmod 1777 "$B"
-    mkdir -m 777 "$B/shared" # in a sticky one only owners may open with O_CREAT (fs.protected_regular)
+    # Not sticky: in a sticky directory, only a file's owner may open it with O_CREAT (fs.protected_regular).
+    mkdir -m 777 "$B/shared"
     (umask 077 && echo secret >"$B/root" && mkdir "$B/closed" && echo inside >"$B/closed/f")
     (umask 022 && echo open >"$B/open")
     install -m 660 -o 1001 -g 2000 /dev/null "$B/shared/group"
@@ -93,7 +94,7 @@ is_refused()
     setpriv --reuid=1000 --regid=1000 --groups=2000 sh -c "echo ours >'$A/shared/group'"
     wait_for 5 has "$B/shared/group" ours
 
-    # Files of other users and of root are refused. Root counts as nobody, even for cached files.
+    # Access to files of other users and of root is denied. Root is mapped to the user `nobody`, even for cached files.
     local user file
     for user in 1001 0; do
         for file in root own/f closed/f; do
@@ -119,7 +120,7 @@ is_refused()
     kill_replica 1
     echo two >"$A/f"
     wait_for 5 has "$B/f" two
-    kill_replica 2 # its own one; reads go on without a majority
+    kill_replica 2 # Kill the mount's current replica. Reads continue without a majority.
     has "$B/f" two
     start_replica 1
     wait_for 20 sh -c "echo three >'$B/f'"
@@ -157,7 +158,7 @@ is_refused()
     chmod 644 "$T/wrong"
     run -1 ctl_at 4 --server 10.77.0.1 --key "$T/wrong" status
     [ "$output" = "quorumctl: $T/wrong: mode 0644 lets other users access it: run chmod 600" ]
-    # The mounts retry slowly: only a few attempts in the ten seconds of each.
+    # The mounts retry slowly: each makes only a few attempts in its ten seconds.
     [ "$(grep -c event=client_refused "$T/1/log")" -lt 30 ]
 }
 

@@ -66,7 +66,8 @@ def run():
     try:
         subprocess.run([f], check=True)
     except OSError as error:
-        assert error.errno == errno.ETXTBSY, error # as on a disk, while it is written
+        # as on a local disk, a file that is open for writing cannot be executed
+        assert error.errno == errno.ETXTBSY, error
 
 replace()
 os.system(f'sync {a}')
@@ -196,7 +197,7 @@ def of_descriptor(descriptor):
     F_OFD_SETLK = 37
     fcntl.fcntl(descriptor, F_OFD_SETLK, struct.pack('hhqqi4x', fcntl.F_RDLCK, 0, 0, 0, 0))
 
-# Each takes the name d/sub/lock away, and returns where the file is now.
+# Each of these functions removes the name d/sub/lock, and returns the file's new location.
 def remove(d):
     os.unlink(a + d + '/sub/lock')
 
@@ -245,7 +246,7 @@ for lock in flock, of_process, of_descriptor:
                             os.path.samestat(os.stat(b + d + '/sub/lock'), os.fstat(descriptor)))
                 assert is_named or (not has_lock and mode == os.O_RDONLY), what
                 os.close(descriptor)
-            if where: # By its new name it can be locked at once.
+            if where: # The file can be locked at once under its new name.
                 sync()
                 descriptor = os.open(b + where, mode)
                 lock(descriptor)
@@ -309,7 +310,7 @@ is_forgotten() { [ "$(content_bytes)" -eq 0 ]; }
         sync "$A"
         [ "$(cat "$T/bound")" = old ]
         [ "$(stat -c %h "$T/bound")" -eq 0 ]
-        # The replica keeps the data for a minute; the mount has a copy by then.
+        # The replica keeps the data of a removed file for a minute. The mount must copy the data within that time.
         wait_for 10 is_copied
         kill_replica 1
         start_replica 1

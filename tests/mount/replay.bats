@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Replay under stress: many changes at full speed, local programs in between, killed processes, and links and other file
-# systems put in the way. CHANGES=2000 TURNS=60 for the long form.
+# Tests the replay of remote changes for inotify under stress: many changes at full speed, concurrent local programs,
+# killed processes, and symlinks or other file systems on the replayed paths. For a long run, set CHANGES=2000 TURNS=60.
 
 load ../lib/mounts
 
 : "${REPLICAS:=2}"
-: "${CHANGES:=40}" # of each kind
+: "${CHANGES:=40}" # changes of each kind
 : "${TURNS:=20}"   # rounds of putting a link in the way
 
 teardown()
@@ -15,7 +15,7 @@ teardown()
     ensemble_teardown
 }
 
-# watch_b ARGUMENT...: waits until $B shows all changes, and then writes its events into $T/events.
+# watch_b ARGUMENT...: waits until $B shows all changes, then starts writing the inotify events of $B to $T/events.
 watch_b()
 {
     sync "$B"
@@ -24,7 +24,7 @@ watch_b()
 
 is_idle() { is_figure "$B" replay_waiting 0; }
 
-# has_events COUNT START: at least so many events begin with this text.
+# has_events COUNT START: true if at least COUNT events begin with START.
 has_events() { [ "$(grep -c "^$2" "$T/events")" -ge "$1" ]; }
 
 # bats test_tags=kernel
@@ -98,7 +98,7 @@ PYTHON
     diff <(find "$A/d" -type f -printf '%P %m %s\n' | sort) <(find "$B/d" -type f -printf '%P %m %s\n' | sort)
 }
 
-# No process of this test hangs in the kernel, where it cannot be killed.
+# True if no process of this test is in uninterruptible sleep.
 nothing_hangs() { ! ps -eo stat=,args= | grep -q "^D.*$T"; }
 
 @test "workers, their parent and the mount itself are killed while they replay: nothing hangs" {
@@ -251,7 +251,7 @@ PYTHON
     kill -CONT $(pgrep -P "$zygote")
     wait_for 120 has_events 1 'ATTRIB,ISDIR a dir/$'
     [ "$(figure "$B" replay_dropped)" -gt 0 ]
-    # On a busy machine the stopped workers time out, which is a loss too.
+    # On a busy machine the stopped workers time out, which also loses events (reason EIO).
     grep -qE "event=event_lost path=$B/a.x20dir/f[0-9]* reason=(too_many|EIO)" "$T/b.log"
     [ "$(grep -c event=event_lost "$T/b.log")" -lt 100 ]
 }

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# restore_at.py DIRECTORY SEED ROUNDS QUORUMCTL...: changes DIRECTORY, which is on a mount and has a history, at random.
-# After each round it restores a random earlier moment. Then names, data, rights, attributes and hard links must be
-# those of that moment, and a second restore must find nothing to do. Runs as root or as an ordinary user.
+# restore_at.py DIRECTORY SEED ROUNDS QUORUMCTL...: makes random changes in DIRECTORY, which is on a mount and has a
+# history. After each round it restores the state of a random earlier moment. Names, data, permissions, attributes and
+# hard links must then match that moment, and a second restore must find nothing to do. Runs as root or as an ordinary
+# user.
 import errno
 import json
 import os

@@ -8,7 +8,8 @@ own_replicas
 stop_all() { for i in 1 2; do stop_replica "$i"; done; }
 start_all() { for i in 1 2; do start_replica "$i"; done; }
 
-# Copies the data folders, makes changes that will be lost, and puts the copies back. Leaves the replicas stopped.
+# Copies the data folders, makes changes, and restores the copies, which discards those changes. Leaves the replicas
+# stopped.
 restore_under_a_mount()
 {
     start_ensemble 2
@@ -24,7 +25,7 @@ restore_under_a_mount()
     wait_for 20 writes new file
     wait_for 20 writes lost lost
     [ "$(cat "$A/file" "$A/kept" "$A/lost" | xargs)" = "new kept lost" ]
-    # The mount has heard of the newest entry.
+    # Wait until the mount has seen the newest entry.
     heard() { [ "$(ctl 1 get /file)" = new ] && is_figure "$A" lag 0; }
     wait_for 10 heard
     if [ "$1" = with_lock ]; then
@@ -55,13 +56,13 @@ goes_on()
     restore_under_a_mount with_lock
     start_all
     goes_on
-    # The lock belongs to the lost history.
+    # The restore has discarded the lock, so a write through its descriptor fails.
     run -1 sh -c 'echo x >&9'
     exec 9>&-
     flock --nonblock "$A/lock" true
 }
 
-# A program that has a file open and, when told, tries to read and to write it.
+# Keeps a file open and, when the test signals it, tries to read and write the file.
 keep_open()
 {
     exec 8<>"$A/open"
@@ -73,7 +74,7 @@ keep_open()
     : >"$T/tried"
 }
 
-# Creates nodes that reuse the numbers of the lost files.
+# Creates nodes that reuse the inode numbers of the lost files.
 make_others()
 {
     wait_for 20 serves 1
@@ -82,7 +83,7 @@ make_others()
     done
 }
 
-# A program that has a lost file open neither reads nor writes the new nodes.
+# Checks that a program whose open file was lost in the restore can neither read nor write the new nodes.
 others_are_safe()
 {
     : >"$T/go"

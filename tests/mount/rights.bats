@@ -12,7 +12,7 @@ entries()
     figure "$A" zxid
 }
 
-# print_tree FOLDER: names, modes, owners, times and content below it.
+# print_tree FOLDER: prints the names, modes, owners, times and checksums of everything below FOLDER.
 print_tree()
 {
     (cd "$1" && find . -printf '%P %m %U %G %y ' \( -type f -printf '%s %T@' -o -true \) -printf '\n' | sort &&
@@ -29,7 +29,7 @@ make_source()
     done
     install -m 640 /dev/null "$T/source/empty"
     head -c 300000 /dev/urandom >"$T/source/long"
-    head -c 1300000 /dev/urandom >"$T/source/longer" # goes in parts
+    head -c 1300000 /dev/urandom >"$T/source/longer" # large enough to be sent in parts
     chown 1000:1001 "$T/source/"{private,fixed,long,longer}
     chown :1001 "$T/source/shared"
     touch -d '2001-02-03 04:05:06.789' "$T/source/"*
@@ -113,7 +113,7 @@ os.umask(0)
 
 @test "no other host sees the content with more rights than were asked for" {
     python <<'PYTHON'
-# Added rights are published with the content.
+# Added permissions are published only together with the content.
 fd = begin("given")
 assert look(A, "given") == PUBLISHED
 assert look(B, "given") == PRIVATE
@@ -122,7 +122,8 @@ assert look(B, "given") == PRIVATE
 os.close(fd)
 assert on_both("given") == (0o640, 1000, 1001, 4)
 
-# Removed rights are published at once. Otherwise a user could open the file now and read the content later.
+# A chmod that removes permissions is published at once. Otherwise a user could open the file now and read the content
+# later.
 fd = make("taken", 0o644)
 os.fchmod(fd, 0o600)
 assert look(B, "taken") == PRIVATE
@@ -130,7 +131,7 @@ os.write(fd, b" and more")
 os.close(fd)
 assert on_both("taken") == (0o600, 0, 0, 13)
 
-# Rights are removed after others were added.
+# Permissions are removed while added permissions are still unpublished.
 fd = make("both", 0o644)
 os.fchmod(fd, 0o666)
 assert look(A, "both")[0] == 0o666 and look(B, "both")[0] == 0o644
@@ -140,7 +141,7 @@ assert look(B, "both") == PRIVATE
 os.close(fd)
 assert on_both("both") == (0o600, 0, 0, 4)
 
-# Once content is published, added rights are published at once too.
+# After the first publish of the content, added permissions are published at once too.
 fd = make("seen")
 os.fsync(fd)
 os.write(fd, b"more")
@@ -148,7 +149,7 @@ os.fchmod(fd, 0o644)
 assert look(B, "seen") == (0o644, 0, 0, 4)
 os.close(fd)
 
-# The other host removes rights meanwhile: its newer change wins.
+# The other host removes permissions meanwhile. Its change is newer and takes precedence.
 fd = make("elsewhere", 0o640)
 os.fchmod(fd, 0o644)
 sync(B)
@@ -302,7 +303,8 @@ for number in range(rounds):
         for fd, place in zip(fds, places):
             change(fd, place)
         here, there = look(A, name), look(B, name)
-        if "-1 -1" not in " ".join(done): # which takes set-user-ID away on a local disk
+        # Skip the comparison after chown(-1, -1), which clears set-user-ID on a local disk.
+        if "-1 -1" not in " ".join(done):
             expect(here, look(local, name), done)
         same = here[1:3] == there[1:3]
         assert there[0] & 0o77 & ~(here[0] if same else 0) == 0, (seed, done, here, there)
@@ -325,7 +327,8 @@ fill()
 fails(EDQUOT, os.close, fd)
 assert on_both("d/new") == PRIVATE
 
-# A mode that is published at once includes the pending owner; set-user-ID would otherwise apply to root.
+# A mode change that is published at once must include the pending owner change. Otherwise the file would be set-user-ID
+# root.
 os.unlink(f"{B}/d/full")
 fd = make("d/setuid")
 os.fchown(fd, 1000, 1001)

@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The recipes of docs/recipes.md that report back. Their commands and scripts are read from that page. Each host has a
-# folder $T/webN for its /etc, /run and /var.
+# Tests the recipes of docs/recipes.md in which hosts report the result of a rollout. The commands and scripts are read
+# from that page. Each host has a folder $T/webN for its /etc, /run and /var.
 
 load ../lib/mounts
 load ../lib/netns
 load ../lib/recipes
 own_replicas
 
-: "${REQUEST_RATE:=30}" # each second, for each nginx
+: "${REQUEST_RATE:=30}" # requests per second to each nginx
 
 setup()
 {
@@ -19,7 +19,7 @@ setup()
     PATH=$T/bin:$QUORUMFS_BIN:$PATH
     start_ensemble 1
     mount_tree a 1
-    wait_for 10 grep -q 'event=feature_level_raised' "$T/1/log" # Histories need it.
+    wait_for 10 grep -q 'event=feature_level_raised' "$T/1/log" # Histories need the raised level.
     follow 'Reloads that report back' 1
     recipe 'Reloads that report back' 2 | script reload-workers
 }
@@ -33,7 +33,7 @@ teardown()
     netns_teardown
 }
 
-# start_watch N COMMAND: host N runs this watch under its own name, and in its own network if it has one.
+# start_watch N COMMAND: runs the watch command as host N, in that host's network namespace if it has one.
 start_watch()
 {
     local network=()
@@ -42,20 +42,20 @@ start_watch()
     WATCHERS[$1]=$!
 }
 
-# watch_as N SECTION
+# watch_as N SECTION: runs, as host N, the watch command from that section of the recipes.
 watch_as() { start_watch "$1" "$(ROOT=$T/web$1 recipe "$2" 1)"; }
 
-# hosts_have N PATH
+# hosts_have N PATH: waits until N hosts have installed the current state of PATH.
 hosts_have() { ctl 1 rollout wait -n "$1" -w 30 "$2"; }
 
 # ---- nginx ----
 
 nginx_site() { printf 'server { listen 80; %s return 200 %s; }\n' "${2:-}" "$1"; }
 
-# serves_text N TEXT: the latest answer that host N has given to its client.
+# serves_text N TEXT: true if the latest answer of host N to its client was TEXT.
 serves_text() { [[ $(tail -n 1 "$T/answers$1") == *" $2" ]]; }
 
-# start_host N TEXT: its nginx starts with the local files, which serve TEXT. A client keeps asking it.
+# start_host N TEXT: starts nginx on host N with local files that serve TEXT, and a client that polls it.
 start_host()
 {
     local network=(nsenter --net="/run/netns/$NETNS-$1")
@@ -77,7 +77,8 @@ stop_host()
 
 roll_out() { follow 'nginx with includes' 2; }
 
-# is_undone REASON HOSTS: a host refuses the change for this reason. Then the tree and all hosts have the old files.
+# is_undone REASON HOSTS: checks that a host refuses the change with REASON, and that the tree and all hosts then have
+# the old files again.
 is_undone()
 {
     local i
@@ -120,7 +121,7 @@ SCRIPT
     nginx_site bad 'include tls.conf;' >"$site"
     is_undone '"/config/nginx/tls.conf" failed (2: No such file' 2
 
-    # The host returns with its old files, and takes the change that it has missed.
+    # The host returns with its old files, and installs the change that it has missed.
     start_host 3 v1
     hosts_have 3 /config/nginx
     wait_for 10 serves_text 3 v2

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Everything at once on two mounts: the exerciser with its mappings, and the filesystem stressors of stress-ng. No call
-# fails, no byte is wrong, and no process hangs.
+# Runs the exerciser, with its memory mappings, and the filesystem stressors of stress-ng on two mounts at the same time.
+# No call may fail, no byte may be wrong, and no process may hang.
 #
-# STRESS_SECONDS=600 for the long form, which has all stressors. On a machine that does other things too:
+# STRESS_SECONDS=600 selects the long run, which uses all stressors. On a machine with other load, use:
 #
 #     OPTIONS='-o session_timeout=60,timeo=60' STRESS_SECONDS=600 ONLY=mount/stress nice -n -10 make mount-tests
 
@@ -42,7 +42,7 @@ choose_stressors()
     stressor sendfile:10 --sendfile-size 4m
 }
 
-# One round, on both mounts.
+# Runs one round of stress-ng on both mounts.
 stress()
 {
     local mount jobs=()
@@ -69,5 +69,5 @@ stress()
         stress || { cat "$T"/stress-[ab] && return 1; }
     done
     wait_all "${exercisers[@]}"
-    umount "$A" "$B" # which would be busy if a process were left
+    umount "$A" "$B" # fails with EBUSY if a process is left
 }

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * turns LOCK MODE TURNS DIR DIR: two processes, each on its own mount of one tree, count up the number
- * in the file `state`, taking turns under a lock: `mkdir` of the directory `lock`, `flock` or `fcntl` of
- * the file `lock`. MODE is how the file is replaced: `rename` (a new file in the same directory takes its
- * name) or `rewrite` (in place).
+ * turns LOCK MODE TURNS DIR DIR: two processes, each on its own mount of one tree, take turns to increment the number
+ * in the file `state` under a lock. LOCK is `mkdir` (of the directory `lock`), or `flock` or `fcntl` (on the file
+ * `lock`). MODE is how `state` is replaced: `rename` (of a new file in the same directory) or `rewrite` (in place).
  *
- * The holder of the lock must read the number that was written last, which both know by shared memory: anything else is
- * a stale read, and another host's update would be lost. So that the kernels have the file cached, each also reads it
- * without the lock, where an old number is allowed, but none that was never written. One line of figures on stdout;
- * status 1 after a wrong read.
+ * The lock holder must read the number that was written last, which both processes know from shared memory. Any other
+ * number is a stale read, which would lose the other host's update. Each process also reads the file without the lock,
+ * so that the kernel caches it. Such a read may return an old number, but not a number that was never written. Prints
+ * one line of statistics on stdout. Exits with status 1 after a wrong read.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -31,7 +30,7 @@
 #define LOOKS_OUTSIDE 3
 
 struct shared {
-    atomic_uint_fast64_t written; /* by the holder of the lock */
+    atomic_uint_fast64_t written; /* the last number that a lock holder wrote */
     atomic_uint_fast64_t turns;
     atomic_uint_fast64_t wrong;
 };
@@ -44,7 +43,7 @@ static void fail_if(bool has_failed, const char *what)
     }
 }
 
-/* Reads the number in `state`. Returns false if the file is not whole. */
+/* Reads the number in the file `state`. Returns false if the file is incomplete. */
 static bool look(uint64_t *out)
 {
     char text[32];

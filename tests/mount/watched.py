@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# watched.py LOCAL [CASE]: watches below B get the same events for changes through A as watches in the local directory
-# LOCAL get for the same operations. Before each operation B's kernel forgets all names that nobody uses: an inotify
-# watch holds only the watched inode, and none of the directories above.
+# watched.py LOCAL [CASE]: changes made through mount A must cause the same inotify events on mount B as the same
+# operations cause in the local directory LOCAL. Before each operation, B's kernel drops all unused dentries. This
+# matters because an inotify watch pins only the watched inode, not the directories above it.
 #
-# Cases in which a file is watched run twice more, with the operations on A and on B, while programs read all files.
-# Then the name of a changed file leads to another kernel inode than the watched one.
+# Cases that watch a file run twice more, with the operations on A and on B, while programs read all files. In these
+# runs, the name of a changed file refers to a different kernel inode than the watched one.
 import select
 
 from mounts import *
@@ -78,7 +78,7 @@ class Watcher:
         self.fd = libc('inotify_init1', os.O_NONBLOCK)
         self.paths = {libc('inotify_add_watch', self.fd, f'{root}/{path}', MASK): path for path in paths}
 
-    # Changes of one file by one operation count once.
+    # Returns the pending events. Several changes that one operation makes to one file count as one event.
     def events(self):
         found = []
         while select.select([self.fd], [], [], 0)[0]:

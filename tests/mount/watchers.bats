@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Debian's programs that wait for inotify on one mount are woken by changes made on another. Only tail polls, as it does
-# on every FUSE mount.
+# Programs from Debian that wait for inotify events on one mount are woken by changes made on another mount. The
+# exception is tail, which polls on every FUSE mount.
 
 load ../lib/mounts
 load ../lib/programs
@@ -24,13 +24,13 @@ setup()
         echo "line $i" >>"$A/d/f"
         wait_for 5 has_lines "$T/out" $((i + 1))
     done
-    # A log that is rotated.
+    # Rotate the log file.
     mv "$A/d/f" "$A/d/f.1"
     echo "line 6" >"$A/d/f"
     wait_for 5 has_lines "$T/out" 7
     echo "line 7" >>"$A/d/f"
     wait_for 5 has_lines "$T/out" 8
-    # A log that is replaced.
+    # Replace the log file.
     echo "line 8" >"$A/d/new"
     mv "$A/d/new" "$A/d/f"
     wait_for 5 has_lines "$T/out" 9
@@ -45,11 +45,12 @@ setup()
     diff "$T/out" <(seq -f 'line %g' 0 10)
 }
 
-# watches PID FILE: the program has an inotify watch on the file that has the name now.
+# watches PID FILE: true if the process has an inotify watch on the inode that FILE currently names.
 watches() { grep -qs "inotify .* ino:$(printf %x "$(stat -c %i "$2")") " "/proc/$1/fdinfo/"*; }
 
-# entr_waits PID FILE: entr watches the file and blocks in poll(2) without a timeout. Even on a tmpfs, entr misses
-# changes in the 50 ms after each run of its command and while it starts to watch a replaced file.
+# entr_waits PID FILE: true if entr watches the file and is blocked in poll(2) without a timeout. Tests must wait for
+# this state. Even on a tmpfs, entr misses changes in the 50 ms after each run of its command, and while it starts to
+# watch a replaced file.
 entr_waits() { watches "$@" && grep -q '^7 0x[0-9a-f]* 0x[0-9a-f]* 0xffffffff* ' "/proc/$1/syscall"; }
 
 @test "entr runs its command for each change of a file, by > and by rename, and for a new file with -d" {

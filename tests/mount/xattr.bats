@@ -127,7 +127,7 @@ PYTHON
     echo two >"$A/f"
     sync "$B"
     has "$B/f" two
-    fails_with "Stale file handle" setfattr -n user.znode.if-version -v "$version" "$A/f" # It has changed.
+    fails_with "Stale file handle" setfattr -n user.znode.if-version -v "$version" "$A/f" # The write has changed the version.
     # Another host writes between the check and the write.
     setfattr -n user.znode.if-version -v $((version + 1)) "$A/f"
     echo other >"$B/f"
@@ -137,7 +137,7 @@ os.write(fd, b'lost\n')
 fails(ESTALE, os.close, fd)
 PYTHON
     has "$A/f" other
-    echo three >"$A/f" # the condition is used up
+    echo three >"$A/f" # The if-version condition applied to one write only.
     sync "$B"
     has "$B/f" three
     setfattr -n user.znode.if-version -v "$(znode "$A/f" version)" "$A/f"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Measures how long an ensemble is without a leader after the leader was killed. Its connections break, a message
- * takes up to one millisecond, and a sync of the disk up to five.
+ * Measures how long an ensemble is without a leader after the leader is killed. The kill breaks the leader's
+ * connections. A message takes up to 1 ms, and a disk sync up to 5 ms.
  */
 #include <inttypes.h>
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs ensembles of cores at random, with lost, doubled and reordered messages, partitions, crashes and slow disks.
- * raft_ensemble_rules.c checks the rules of Raft at every step. At the end the faults stop, and the nodes must agree.
+ * Runs ensembles of Raft cores with random faults: lost, duplicated and reordered messages, partitions, crashes and slow
+ * disks. raft_ensemble_rules.c checks the rules of Raft at every step. At the end the faults stop, and the nodes must
+ * agree.
  *
  * RAFT_SEED=n runs one seed and prints its trace. RAFT_SEEDS=n runs that many seeds.
  */
@@ -21,7 +22,7 @@ static struct ensemble *e;
 
 static struct run {
     uint64_t random;
-    uint64_t loss; /* chances in a thousand */
+    uint64_t loss; /* probability, in thousandths */
     uint64_t doubled;
     uint64_t reordered;
     uint64_t crash;
@@ -57,7 +58,7 @@ static uint64_t any_node(void)
     return 1 + draw(e->count);
 }
 
-/* A read must see every entry that was committed anywhere when it began. */
+/* Checks that each read sees every entry that was committed on any node when the read began. */
 static void check_reads(uint64_t id)
 {
     struct ensemble_node *node = &e->node[id];
@@ -126,7 +127,7 @@ static void do_crash(uint64_t id)
     }
 }
 
-/* Chooses other voters, and sometimes leaves one node out. */
+/* Proposes a random new set of voters, and sometimes removes one node from the members. */
 static void do_change(uint64_t id)
 {
     struct raft_members wanted = ensemble_members(e->count);
@@ -309,7 +310,7 @@ TEST(the_rules_of_raft_hold_in_random_runs)
         if (only != UINT64_MAX && seed != only) {
             continue;
         }
-        /* A broken rule aborts. The last line before the abort names the seed. */
+        /* Print the seed first, so that it is the last line if a violated rule aborts the run. */
         fprintf(stderr, "RAFT_SEED=%" PRIu64 "\n", seed);
         run_seed(seed, only != UINT64_MAX);
         committed += e->committed_count;

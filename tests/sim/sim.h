@@ -1,14 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The simulator: a whole ensemble with its clients in one thread, in virtual time, from one seed.
- * Real replica, core, log and tree; network, disk, clock and RocksDB are replaced. A failed
- * check prints the seed and ends the process.
+ * The simulator runs a whole ensemble with its clients in one thread, in virtual time, from one seed. The replica, the
+ * Raft core, the log and the tree are the real code. The network, disk, clock and RocksDB are simulated. A failed check
+ * prints the seed and ends the process.
  *
- * sim_world.c time, random numbers, faults · sim_net.c between replicas · sim_node.c, sim_save.c, sim_store.c a
- * replica, its log and its store · sim_serve.c between clients and replicas · sim_client.c, sim_load.c, sim_lock.c,
- * sim_key.c, sim_history.c a client and its requests · sim_model.c, sim_model_*.c the model of the log · sim_check.c invariants of
- * the replicas · sim_restore.c older copies of all data folders · sim_damage.c a disk that returns other bytes than
- * were written.
+ *     sim_world.c                           time, random numbers, faults
+ *     sim_net.c                             connections between replicas
+ *     sim_node.c, sim_save.c, sim_store.c   a replica, its log and its store
+ *     sim_serve.c                           connections between clients and replicas
+ *     sim_client.c                          a client
+ *     sim_load.c, sim_lock.c, sim_key.c,
+ *     sim_history.c                         the requests of a client
+ *     sim_model.c, sim_model_*.c            the model of the log
+ *     sim_check.c                           invariants of the replicas
+ *     sim_restore.c                         restores of all data folders from older copies
+ *     sim_damage.c                          a disk that returns other bytes than were written
  */
 #pragma once
 
@@ -31,25 +37,26 @@
 struct sim_rates {
     uint32_t loss_ppm; /* loss of messages between replicas */
     uint32_t duplicate_ppm;
-    uint32_t split_ppm;       /* an append is split in two, and one half may be lost */
-    bool in_order;            /* messages between two replicas do not overtake each other */
-    uint64_t delay_us_max;    /* delay of a message */
-    uint64_t batch_us_max;    /* how long a replica gathers events before its turn */
-    uint64_t sync_us_max;     /* duration of a write to disk */
-    uint32_t depose_ppm;      /* a new leader crashes soon */
-    uint64_t lead_us_max;     /* how long such a leader leads before it crashes */
-    uint64_t restart_us_max;  /* time that a crashed replica is down */
-    uint64_t crash_every_us;  /* mean time between crashes; 0: never (as for all *_every_us) */
-    uint64_t cut_every_us;    /* changes of the partition */
-    uint64_t break_every_us;  /* broken connections between replicas */
-    uint64_t pause_every_us;  /* pauses of a replica */
-    uint32_t stall_ppm;       /* a replica pauses just when it is asked to take over */
+    uint32_t split_ppm;      /* an append is split in two, and one half may be lost */
+    bool in_order;           /* messages between two replicas do not overtake each other */
+    uint64_t delay_us_max;   /* longest delay of a message */
+    uint64_t batch_us_max;   /* how long a replica gathers events before its turn */
+    uint64_t sync_us_max;    /* duration of a write to disk */
+    uint32_t depose_ppm;     /* chance that a new leader crashes soon */
+    uint64_t lead_us_max;    /* how long such a leader leads before it crashes */
+    uint64_t restart_us_max; /* time that a crashed replica is down */
+    uint64_t crash_every_us; /* mean time between crashes; 0: never (as for all *_every_us) */
+    uint64_t cut_every_us;   /* changes of the partition */
+    uint64_t break_every_us; /* broken connections between replicas */
+    uint64_t pause_every_us; /* pauses of a replica */
+    /* chance that a replica pauses just when it is asked to become leader */
+    uint32_t stall_ppm;
     uint64_t full_every_us;   /* periods in which a store accepts no writes */
-    uint64_t hand_every_us;   /* leaders that are told to hand over */
+    uint64_t hand_every_us;   /* leaders that are told to transfer leadership */
     uint64_t error_every_us;  /* failing file calls */
     uint64_t flush_every_us;  /* flushes of a store */
     uint64_t clock_every_us;  /* wall clocks that jump by days, and back */
-    uint64_t wipe_at_us;      /* one replica loses its folder; 0: none */
+    uint64_t wipe_at_us;      /* when one replica loses its folder; 0: never */
     uint64_t change_every_us; /* changes of the members */
     uint64_t log_keep_bytes;
     size_t segment_bytes;
@@ -58,7 +65,7 @@ struct sim_rates {
     uint32_t close_ppm;    /* per tick: a client closes its session */
     uint32_t away_ppm;     /* per tick: a client stays away until its session is about to expire */
     uint64_t copy_at_us;   /* all data folders are copied, to be put back later; 0: never */
-    uint64_t damage_at_us; /* the disk of one replica is damaged, or goes back in time; 0: never */
+    uint64_t damage_at_us; /* when one disk is damaged or reverts to an old copy; 0: never */
 };
 
 /* The history of the ensemble, as the checks remember it. */
@@ -75,7 +82,7 @@ struct sim {
     uint64_t seed;
     uint64_t random;
     bool trace;
-    enum plant plant; /* a planted bug of the environment */
+    enum plant plant; /* the bug that is planted in the simulated environment */
     bool healing;     /* no more faults */
     uint64_t healed_us;
     bool quiet; /* no more requests */
@@ -95,8 +102,7 @@ struct sim {
     struct sim_client client[SIM_CLIENTS];
     struct client_conn *conns;
     struct sim_model *model;
-    uint64_t
-        level_zxid; /* the entry that raised the level to FEATURE_ZOOKEEPER; UINT64_MAX: none */
+    uint64_t level_zxid; /* the entry that enabled FEATURE_ZOOKEEPER, or UINT64_MAX */
     struct sim_known known;
     struct sim_damage *damage; /* the disk fault in progress; NULL: none */
 };
@@ -130,8 +136,8 @@ void sim_copy_all(struct sim *sim, void *arg);
 
 /* An event: one disk gets a bad sector, zeros at the end of its log, or is replaced by an older copy. */
 void sim_damage_begin(struct sim *sim, void *arg);
-/* True if a message that arrives now is lost, because an older copy has not met its witness yet. `message` is NULL
- * for messages that are not for the Raft core. */
+/* True if a message that arrives now must be dropped, because the replica with an older copy has not yet been contacted
+ * by its witness (see sim_damage.c). `message` is NULL for messages that are not for the Raft core. */
 bool sim_damage_drops(struct sim *sim, uint64_t from, uint64_t to,
                       const struct raft_message *message);
 
@@ -143,8 +149,9 @@ void sim_only_one(struct sim *sim, struct omap *map, uint64_t key, uint64_t valu
 void sim_check_node(struct sim_node *node);
 /* Fails unless the entry, which some replica has applied, is durable in the logs of a majority. */
 void sim_check_majority(struct sim *sim, uint64_t index, uint64_t hash);
-/* A replica has become leader: it may be about to crash (sim_world.c). */
+/* Called when a replica has become leader. May schedule its crash (sim_world.c). */
 void sim_new_leader(struct sim_node *node);
-/* A replica is asked to take over: it may pause, and take over after the others have moved on. */
+/* Called when a replica is asked to become leader. The replica may be paused, so that it acts on the request too
+ * late. */
 void sim_asked_to_lead(struct sim_node *node);
 void sim_check_end(struct sim *sim);

@@ -15,7 +15,8 @@
 #include "tests/sim/sim.h"
 
 #define DATE_NEAR_NS INT64_C(30000000000)
-#define SERVED       10u /* writes due per client after healing; each takes up to 0.2 s */
+/* Number of writes that each client must complete after the faults end. Each write takes up to 0.2 s. */
+#define SERVED 10u
 
 void sim_only_one(struct sim *sim, struct omap *map, uint64_t key, uint64_t value, const char *what)
 {
@@ -39,7 +40,8 @@ static bool is_in(const struct sim_durable *durable, uint64_t index, uint64_t ha
     return index <= durable->count && durable->hash[index - 1] == hash;
 }
 
-/* A log that the disk has lost still counts, because the replica is not at fault. */
+/* True if the member has stored the entry. An entry that a damaged disk has lost still counts, because the replica is
+ * not at fault. */
 static bool holds(const struct sim *sim, const struct raft_member *member, uint64_t index,
                   uint64_t hash)
 {
@@ -64,8 +66,9 @@ static const struct sim_node *newest_leader(const struct sim *sim)
     return leader;
 }
 
-/* Counts by the leader's members; in joint consensus both sets need a majority. Skips entries from before these
- * members, because the replicas that stored them may no longer be voters. */
+/* Checks that a majority of the leader's voters has stored the entry. In joint consensus both sets of voters need a
+ * majority. Skips entries older than the current member list, because the replicas that stored them may no longer be
+ * voters. */
 void sim_check_majority(struct sim *sim, uint64_t index, uint64_t hash)
 {
     const struct sim_node *leader = newest_leader(sim);
@@ -98,7 +101,7 @@ void sim_check_majority(struct sim *sim, uint64_t index, uint64_t hash)
 
 /* ---- after each turn ---- */
 
-/* Passes the entries that were applied since the last call to the model. */
+/* Feeds the model with the entries that the node has applied since the last call. */
 static void show_applied(struct sim_node *node)
 {
     struct raft_entry *entries[512];
@@ -106,7 +109,7 @@ static void show_applied(struct sim_node *node)
     uint64_t index = node->applied_seen == 0 ? 1 : node->applied_seen + 1;
     uint64_t first = log_index_of_bytes(node->log, UINT64_MAX);
     if (index < first && node->applied_seen == 0) {
-        /* Earlier entries came with a snapshot, or were passed on before a restart. */
+        /* Earlier entries came with a snapshot, or were given to the model before a restart. */
         index = first;
     }
     while (index <= applied) {
@@ -115,7 +118,8 @@ static void show_applied(struct sim_node *node)
         if (entry != NULL) {
             entries[0] = raft_entry_ref(entry);
         } else {
-            sim_disk_fail_at(node->disk, 0, 0); /* This read is the checker's, not the replica's. */
+            /* Cancel any injected disk error, because the checker makes this read, not the replica. */
+            sim_disk_fail_at(node->disk, 0, 0);
             CHECK(log_read(node->log, index, 1u << 20, 512, entries, &count) == ERR_OK);
         }
         for (size_t i = 0; i < count; i++, index++) {
@@ -127,8 +131,8 @@ static void show_applied(struct sim_node *node)
     }
 }
 
-/* A leader has every entry that was committed in earlier terms. A node that learns late of its election may lack
- * entries that a newer leader has committed since. */
+/* Checks that a leader has every entry that was committed in earlier terms. A node that learns of its election late may
+ * lack entries that a newer leader has committed in the meantime. */
 static void check_complete(const struct sim_node *node, uint64_t term)
 {
     struct sim *sim = node->sim;
@@ -231,7 +235,7 @@ static void check_creates(struct sim *sim, struct sim_node *node)
     omap_free(found.once);
 }
 
-/* A session lives exactly as long as its client uses it. */
+/* Checks that a session exists exactly as long as its client uses it. */
 static void check_sessions(struct sim *sim)
 {
     uint64_t session = sim_model_session(sim, 0);
@@ -246,7 +250,7 @@ static void check_sessions(struct sim *sim)
     }
 }
 
-/* The members as the leader knows them. */
+/* Returns the member list of the current leader. */
 static const struct raft_members *members_in_the_end(struct sim *sim)
 {
     for (size_t i = 0; i < sim->node_count; i++) {
@@ -257,7 +261,7 @@ static const struct raft_members *members_in_the_end(struct sim *sim)
     sim_failed(sim, "nobody leads in the end", sim->node_count, 0);
 }
 
-/* A node that knows that it was a member also knows that it was removed. */
+/* Checks that a removed node does not still consider itself a member. */
 static void check_left_out(const struct sim_node *node)
 {
     const struct replica *replica = node->replica;
@@ -268,7 +272,7 @@ static void check_left_out(const struct sim_node *node)
     }
 }
 
-/* Clocks were wrong by days, but have been right since the faults ended. */
+/* Checks the date of the tree. Clocks may have been wrong by days, but have been correct since the faults ended. */
 static void check_date(struct sim *sim, const struct sim_node *node)
 {
     int64_t ahead_ns =

@@ -4,11 +4,11 @@
  * one. It may close or forget its session. Its requests are in sim_load.c.
  *
  * Checks (a violation calls sim_failed):
- *   1. A confirmed ping was sent on this connection, and its session lived on for its whole timeout.
- *   2. States shown on one connection never go back.
- *   3. A replica welcomes no client before it has the newest state that any client had seen at its start.
- *   4. A session that is used is never told that it has expired while all is well.
- *   5. A client is told that data was restored exactly when it has seen an entry that is gone.
+ *   1. A confirmed ping was sent on this connection, and the session lasted for its whole timeout after that ping.
+ *   2. The zxids that a client sees on one connection never decrease.
+ *   3. A replica sends no Welcome until it has applied all that any client had seen when the replica started.
+ *   4. In the absence of faults, a session that is in use never expires.
+ *   5. A client is told about a restore if and only if it has seen an entry that the restore discarded.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -18,16 +18,19 @@
 #include "tests/lib/messages.h"
 #include "tests/sim/sim.h"
 
-#define TICK_US     20000u
-#define PING_US     200000u
-#define LEAVE_US    700000u  /* an attached client leaves a replica silent for this long */
-#define ATTACH_US   1000000u /* a client leaves a replica if not attached by then */
+#define TICK_US 20000u
+#define PING_US 200000u
+/* an attached client leaves a replica that has been silent this long */
+#define LEAVE_US    700000u
+#define ATTACH_US   1000000u /* a client leaves a replica if attaching takes longer than this */
 #define TIMEOUT_US  (SIM_SESSION_MS * 1000u)
-#define ROUNDING_US 2000u    /* clocks of replicas count whole milliseconds */
-#define WELL_US     2500000u /* no session may expire later than this after the healing */
-#define WHIMS_US    2000000u
-#define AWAY_US     3000000u /* longest absence of a client that is cut off */
-#define RETURN_US   200000u  /* the leader ends a session at most this long after its timeout */
+#define ROUNDING_US 2000u /* clocks of replicas count whole milliseconds */
+/* Sessions may still expire for this long after the faults have ended. */
+#define WELL_US  2500000u
+#define WHIMS_US 2000000u
+#define AWAY_US  3000000u /* longest time that a client stays cut off */
+/* longest delay from a session's timeout until the leader ends the session */
+#define RETURN_US 200000u
 
 /* ---- connections ---- */
 
@@ -55,12 +58,13 @@ static void say_hello(struct sim_client *client)
     if (!sim_node_is_running(node)) {
         return;
     }
-    /* A client that knows the members asks no other nodes, and at the end all members answer. */
+    /* After the faults end, pick only serving members, as a client that knows the members would. Before that, avoid
+     * only the replica that did not answer last time. */
     if (sim->healing ? !replica_is_serving(node->replica)
                      : node->id == client->silent && sim->node_count > 1) {
         return;
     }
-    client->silent = node->id; /* until the replica answers */
+    client->silent = node->id; /* cleared when the replica answers */
     client->conn = sim_serve_accept(client, node);
     client->hello_us = sim->now_us;
     client->ping = 0;
@@ -68,7 +72,8 @@ static void say_hello(struct sim_client *client)
                    TO_REPLICA(HELLO, hello, WIRE(ClientHello, client_hello, .version = 1)));
 }
 
-/* Opens a session or attaches to the client's own. After an unanswered attempt it sometimes reuses the nonce. */
+/* Opens a new session or attaches to the client's existing session. After an unanswered attempt, sometimes reuses the
+ * nonce. */
 static void ask_session(struct sim_client *client)
 {
     struct sim *sim = client->sim;
@@ -93,7 +98,7 @@ static void ask_session(struct sim_client *client)
 
 /* ---- session ---- */
 
-/* The session is gone, or this client forgets it. The outcome of unanswered writes stays unknown. */
+/* Called when the session has ended or the client abandons it. The outcome of unanswered writes stays unknown. */
 static void session_lost(struct sim_client *client)
 {
     sim_trace(client->sim, "client %" PRIu64 " is without session %" PRIu64, client->id,
@@ -110,7 +115,7 @@ static void session_lost(struct sim_client *client)
     memset(client->cached, 0, sizeof client->cached);
 }
 
-/* True if the state that the client has seen is no longer in the history of the ensemble. */
+/* True if the client has seen a state that is no longer in the ensemble's log, as after a restore. */
 static bool knows_more(const struct sim_client *client)
 {
     return sim_model_hash(client->sim, client->zxid_seen) != client->seen_hash;
@@ -155,7 +160,8 @@ static void take_mark(struct sim_client *client, uint64_t zxid, uint64_t mark)
     }
 }
 
-/* The state that the client has seen is gone. So is its session, even if the older data still has it. */
+/* Called when a restore has discarded a state that the client has seen. The client abandons its session, even if the
+ * restored data still contains it. */
 static void begin_anew(struct sim_client *client)
 {
     sim_trace(client->sim, "client %" PRIu64 " hears that entry %" PRIu64 " is gone", client->id,
@@ -191,7 +197,7 @@ static void opened(struct sim_client *client, const Wire__Opened *answer)
         begin_anew(client);
     }
     if (client->conn == NULL) {
-        return; /* The client starts again on another connection. */
+        return; /* The client will start again on another connection. */
     }
     CHECK(answer->password.len == PASSWORD_BYTES);
     client->session = answer->session;
@@ -236,8 +242,8 @@ static void ponged(struct sim_client *client, const Wire__Pong *pong)
 
 /* ---- messages ---- */
 
-/* Records that the connection has shown the state `zxid`. `now` is true for the current state, false for a past
- * state. */
+/* Records that the client has seen the state `zxid` on its connection. `now` is true for the current state, false for a
+ * past state. */
 static void shown(struct sim_client *client, uint64_t zxid, bool now)
 {
     struct sim *sim = client->sim;
@@ -325,7 +331,7 @@ void sim_client_cut_off(struct sim_client *client)
     client->away_until_us = sim->now_us + sim_random(sim, AWAY_US);
 }
 
-/* Spontaneous actions of clients. */
+/* Lets the client take random actions, such as changing its replica or closing its session. */
 static void whims(struct sim_client *client)
 {
     struct sim *sim = client->sim;
@@ -340,7 +346,7 @@ static void whims(struct sim_client *client)
     } else if (sim_chance(sim, sim->rates.close_ppm) && client->attached && !client->closing) {
         sim_load_close(client);
     } else if (sim_chance(sim, sim->rates.away_ppm) && client->attached && !sim->healing) {
-        /* The client returns just in time or too late: its attach races with the leader's close. */
+        /* The client returns at about its timeout, so its attach races with the leader's close of the session. */
         sim_client_leave(client);
         client->away_until_us = sim->now_us + TIMEOUT_US + sim_random(sim, RETURN_US);
     }

@@ -25,13 +25,14 @@ struct client_conn {
     struct sim_client *owner;
     struct sim_node *node;
     uint64_t node_life;
-    struct client *server; /* NULL: not accepted, or gone */
-    bool closed;           /* by the client */
-    uint64_t to_node_us;   /* time of the last delivery so far; keeps messages in order */
+    /* NULL if the replica has not accepted the connection, or has dropped it */
+    struct client *server;
+    bool closed;         /* the client has closed it */
+    uint64_t to_node_us; /* time of the last delivery so far; keeps messages in order */
     uint64_t to_client_us;
-    uint64_t zxid;       /* the newest state that this connection has shown */
+    uint64_t zxid;       /* the newest zxid that the client has seen on this connection */
     uint64_t event_zxid; /* zxid of the newest event */
-    uint64_t zxid_floor; /* the Welcome must show at least this zxid */
+    uint64_t zxid_floor; /* the Welcome must carry at least this zxid */
 };
 
 enum sim_write_kind {
@@ -41,7 +42,7 @@ enum sim_write_kind {
     SIM_WRITE_STAGE,  /* stages a part of the register's next value */
     SIM_WRITE_COMMIT, /* sets the register from its staged parts */
     SIM_WRITE_DROP,   /* drops the staged parts after some came too late */
-    SIM_WRITE_MULTI,  /* creates a sequential node and sets the register, or does neither */
+    SIM_WRITE_MULTI,  /* atomically creates a sequential node and sets the register */
     SIM_WRITE_XATTR,  /* sets or removes an attribute of the register */
     SIM_WRITE_LINK,   /* gives the register a second name */
     SIM_WRITE_UNLINK, /* removes the second name */
@@ -63,7 +64,8 @@ struct sim_write {
     uint64_t sequence; /* 0: this slot is free */
     enum sim_write_kind kind;
     uint64_t value;
-    Wire__LockSpace space; /* for locks; `value` is then the end or the ticket */
+    /* For lock operations, whose `value` is the end of the lock's range or a ticket. */
+    Wire__LockSpace space;
     Wire__LockType type;
     bool wait;
 };
@@ -78,7 +80,7 @@ enum sim_lock_state {
     SIM_LOCK_NONE,
     SIM_LOCK_ASKED, /* a write for this lock is in flight */
     SIM_LOCK_WAITS,
-    SIM_LOCK_HELD, /* trusted while the lease lasts */
+    SIM_LOCK_HELD, /* valid only while the lease lasts */
 };
 
 /* A client's knowledge of its lock of one kind. */
@@ -91,7 +93,7 @@ struct sim_lock {
     uint64_t call;  /* call number of the LockRead in flight; 0: none */
 };
 
-/* A client's cached copy of a register, under a promise. */
+/* A client's cached copy of a register. The replica has promised to report changes to the register. */
 struct sim_cached {
     bool valid;
     uint64_t ino;
@@ -103,7 +105,7 @@ struct sim_client {
     struct sim *sim;
     uint64_t id;
     struct client_conn *conn;
-    uint64_t silent; /* the replica asked last, until it sends a Welcome; else 0 */
+    uint64_t silent; /* The replica whose Welcome the client is waiting for, or 0. */
     bool promises;
     bool attached;
     bool reclaiming;  /* the cache is not yet known to be fresh */
@@ -119,23 +121,23 @@ struct sim_client {
     struct sim_cached cached[SIM_CLIENTS];
     bool has_lock;
     struct sim_lock lock[SIM_LOCK_KINDS];
-    uint64_t dir_ino; /* the client's ephemeral directory; 0: none known */
+    uint64_t dir_ino; /* the client's ephemeral directory, or 0 if unknown */
     uint64_t last_call;
     uint64_t read_call; /* call number of the read in flight; 0: none */
     uint64_t read_of;   /* the client whose register is being read */
     uint64_t read_floor;
     uint64_t zxid_seen;
     uint64_t seen_hash;   /* sim_model_hash of entry zxid_seen */
-    uint64_t marked_zxid; /* the newest entry whose mark it knows; 0: none */
+    uint64_t marked_zxid; /* The newest entry whose mark the client knows, or 0. */
     uint64_t mark;
     uint64_t hello_us;
-    uint64_t away_until_us; /* does not connect earlier, unless faults have ended */
+    uint64_t away_until_us; /* the client stays away until then, unless the faults end */
     uint64_t last_heard_us;
     uint64_t ping; /* number of the last ping on this connection */
     uint64_t ping_at_us;
     uint64_t ping_us[SIM_PINGS];
     uint64_t lease_us; /* send time of this session's last confirmed message */
-    uint64_t setup;    /* setup writes done */
+    uint64_t setup;    /* number of setup writes done */
     uint64_t values;   /* the last value used for a write */
     uint64_t writes_done;
     uint64_t reads_done;
@@ -156,7 +158,8 @@ void sim_serve_post(struct client_conn *conn, const Wire__ToReplica *message); /
 void sim_client_init(struct sim *sim, struct sim_client *client, uint64_t id);
 void sim_client_receive(struct client_conn *conn, const Wire__ToClient *message); /* NULL: closed */
 void sim_client_leave(struct sim_client *client);
-/* Call this before all replicas get older data. The client loses its connection, and later its lease. */
+/* Call this before all replicas are restored from older copies. The client loses its connection, and later its
+ * lease. */
 void sim_client_cut_off(struct sim_client *client);
 bool sim_client_has_lease(const struct sim_client *client);
 
@@ -168,14 +171,14 @@ void sim_load_resend(struct sim_client *client);
 void sim_load_answered(struct sim_client *client, const Wire__Answer *answer);
 void sim_load_event(struct sim_client *client, const Wire__Event *event);
 void sim_load_reclaim(struct sim_client *client);
-/* The connection has shown the state `zxid`: the cache must be at least as fresh. */
+/* Checks that the client's cache is at least as fresh as the state `zxid`, which the client has just seen. */
 void sim_load_shown(struct sim_client *client, uint64_t zxid);
 void sim_load_close(struct sim_client *client);
 
 /* ---- their keys (sim_key.c) ---- */
 
-/* Sets the connection's key for this message: the client's key if it exists and the message is a request with an
- * identity, else none. */
+/* Chooses the connection's key for this message. A request with an identity uses the client's key, if that key exists.
+ * All other messages use no key. */
 void sim_key_use(struct sim_node *node, struct client_conn *conn, const Wire__ToReplica *message);
 
 /* ---- the history of the root (sim_history.c) ---- */
@@ -194,9 +197,9 @@ void sim_lock_fill(const struct sim_write *write, Wire__LockOp *out);
 void sim_lock_answered(struct sim_client *client, const struct sim_write *write,
                        const Wire__Answer *answer);
 void sim_lock_granted(struct sim_client *client, const Wire__Event *event);
-/* The client has attached to its session again. */
+/* Call this after the client has reattached to its session, to resume its lock requests. */
 void sim_lock_ask_again(struct sim_client *client);
 /* Returns false if the answer is not for a LockRead. */
 bool sim_lock_read_answered(struct sim_client *client, const Wire__Answer *answer);
-/* No two clients believe that they hold conflicting locks. */
+/* Checks that no two clients consider themselves holders of conflicting locks. */
 void sim_lock_check(struct sim_client *client);

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The disk of one replica, the victim, returns other bytes than were written (docs/consensus.md,
- * "Damaged and old disks"). Often it happens at the worst time:
+ * Damages the disk of one replica, the victim, so that it returns other bytes than were written (docs/consensus.md,
+ * "Damaged and old disks"). The damage often happens at the worst time, in these steps:
  *
  *     begin     a minority is switched off and falls behind; the victim's folder may be copied
- *     strike    the victim gets a bad sector, loses the end of its log, or gets the copy back
- *     meet      an older copy meets its witness
- *     finish    the minority returns, and all others that have the lost entries are switched off
+ *     strike    the victim gets a bad sector, loses the end of its log, or has its folder replaced by the older copy
+ *     meet      a victim with an older copy is contacted by the witness (see below)
+ *     finish    the minority returns, and all other replicas that have the lost entries are switched off
  *
- * Replicas can notice all of these faults. The file `end` has been synced before sectors go bad.
- * An older copy is noticed by the witness, a leader that knows every entry that the victim had. Until the
- * witness has reached it, all other messages of the victim are lost; if that takes too long, the victim
- * gets its true folder back.
+ * Replicas can detect all of these faults. The file `end` has been synced before sectors go bad. An older copy is
+ * detected by the witness, a leader that knows every entry that the victim had. Until the witness has contacted the
+ * victim, all other messages of the victim are dropped. If the contact takes too long, the victim gets its real folder
+ * back.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -20,12 +20,12 @@
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
 
-#define AGAIN_US  2000u   /* interval of checks for the right moment */
-#define LOOK_US   200u    /* interval of checks while the victim waits for its witness */
-#define BEHIND_US 600000u /* longest delay from `begin` to the first try of `strike` */
-/* enough for a leader without a majority to step down and ask for votes */
+#define AGAIN_US  2000u   /* interval of checks whether the next step can start */
+#define LOOK_US   200u    /* polling interval while the victim waits for its witness */
+#define BEHIND_US 600000u /* longest delay from the step `begin` to the first try of `strike` */
+/* Longest wait for the witness. It suffices for a leader without a majority to step down and request votes. */
 #define MEET_US    1500000u
-#define OFF_US     1200000u /* enough for the election of a wrong leader */
+#define OFF_US     1200000u /* Downtime that is long enough for a wrong leader to be elected. */
 #define WORST_PPM  700000u
 #define SECTOR_PPM 400000u
 
@@ -33,8 +33,9 @@ struct sim_damage {
     struct sim_node *victim;
     bool is_behind[SIM_NODES_MAX];
     bool has_copy;
-    struct sim_node copy; /* the older folder; the true folder while the victim uses the older */
-    const struct sim_node *witness; /* NULL: the victim waits for none */
+    /* The older copy of the victim's folder. While the victim runs on that copy, this field holds its real folder. */
+    struct sim_node copy;
+    const struct sim_node *witness; /* the leader that the victim waits for, or NULL */
     uint64_t witness_life;
     uint64_t term;
     enum raft_message_type awaited;
@@ -58,7 +59,8 @@ static void switch_off(struct sim_node *node)
     }
 }
 
-/* Saves the log of the stopped victim. The checks treat these entries as stored there, even after it loses them. */
+/* Records the log of the stopped victim. The checks count these entries as stored on the victim, even after it loses
+ * them. */
 static void give_credit(struct sim_node *victim, const struct sim_durable *durable)
 {
     victim->is_damaged = true;
@@ -83,7 +85,7 @@ static void finish(struct sim *sim)
 
 /* ---- an older copy ---- */
 
-/* The victim, which is down, and the copy exchange their folders. */
+/* Swaps the folder of the stopped victim with the saved copy. */
 static void exchange(struct sim_damage *damage)
 {
     struct sim_node other;
@@ -143,7 +145,7 @@ static void meet(struct sim *sim, void *arg)
     }
 }
 
-/* True if the node leads the victim's term and knows every entry that the victim has. */
+/* True if the node is the leader of the victim's term and has every entry that the victim has. */
 static bool is_witness(const struct sim_node *node, const struct sim_node *victim)
 {
     struct raft_status status;
@@ -160,7 +162,7 @@ static bool is_witness(const struct sim_node *node, const struct sim_node *victi
     return false;
 }
 
-/* Gives the victim its older folder. Returns false if there is no witness now. */
+/* Replaces the victim's folder with the older copy. Returns false if there is currently no witness. */
 static bool put_copy_back(struct sim *sim)
 {
     struct sim_damage *damage = sim->damage;
@@ -181,7 +183,8 @@ static bool put_copy_back(struct sim *sim)
     give_credit(victim, &damage->copy.durable);
     sim_node_start(victim);
     if (victim->log_state.last_index >= victim->credit.count) {
-        take_back(sim); /* The victim may have forgotten only votes, which no replica can notice. */
+        /* The copy lacks no entries. It may lack only votes, and no replica can detect that, so undo the fault. */
+        take_back(sim);
     } else {
         meet(sim, NULL);
     }

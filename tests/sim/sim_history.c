@@ -3,10 +3,11 @@
  * Histories in the simulator. In three of four seeds the root gets a history, and clients also rewrite large data.
  *
  * Checks (a violation calls sim_failed):
- *   1. Every replica shows an earlier state as the first replica showed it then, until the history says that it has
- *      expired.
- *   2. A history that keeps a minute, longer than a run, drops nothing, whatever the clocks do.
- *   3. In the end, a history that keeps a second has dropped something, and a small one is within its size.
+ *   1. Reading an earlier state on any replica returns what the first replica showed at that time, until the history
+ *      reports that the state has expired.
+ *   2. A history with an age limit of one minute, which is longer than a run, drops nothing, even if clocks jump.
+ *   3. At the end, a history with an age limit of one second has dropped something, and a history with a small size
+ *      limit is within that limit.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -21,7 +22,8 @@
 #define SAMPLE_EACH 4u /* a state is sampled once in this many entries */
 #define LARGE_BYTES (DATA_INLINE_BYTES_MAX + 100u)
 #define SMALL_BYTES (64u * KIB)
-#define STATE_KEY   (1ull << 62) /* added to a zxid, among the keys of known.digests */
+/* Added to a zxid to form the key of a tree state in known.digests. */
+#define STATE_KEY (1ull << 62)
 
 enum limit {
     LIMIT_NO_HISTORY,
@@ -66,7 +68,7 @@ void sim_history_send(struct sim_client *client, const struct sim_write *write)
                          WIRE(HistoryOp, history_op, .at = AT("/"),
                               .keep_ms = limit == LIMIT_SECOND ? 1000 : 60000,
                               .bytes_max = limit == LIMIT_BYTES ? SMALL_BYTES : 0)));
-    } else { /* The model ignores the data of a directory. */
+    } else { /* Write to /q: the model ignores a directory's data. */
         sim_load_send(client, write,
                       REQUEST_WRITE(AT("/q"), .truncate = write->value % 5 == 0, .n_ranges = 1,
                                     .ranges = &range)
@@ -110,8 +112,8 @@ static uint64_t hash_node(struct tree *tree, const char *path, uint64_t zxid, ui
     return attr.creates;
 }
 
-/* Hashes the registers under both names, and the directory with its newest and its next sequential name. `zxid` 0 means
- * the current state. */
+/* Hashes the tree at `zxid`, or the current tree if `zxid` is 0. The hash covers both names of each register, the
+ * directory /q, and the newest and the next sequential name in /q. */
 static uint64_t hash_state(struct tree *tree, uint64_t zxid)
 {
     uint64_t hash = 0;

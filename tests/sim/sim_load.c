@@ -4,11 +4,12 @@
  * Unanswered writes are sent again under the same numbers after a change of replica.
  *
  * Checks (a violation calls sim_failed):
- *   1. Every answer is that of the model at its zxid (sim_model.c).
- *   2. A read shows at least the state that this client has seen before (reads never go back, own writes are
- *      read), and after a barrier at least the state that any client had seen when the barrier was requested.
- *   3. A cached register whose change was not announced has not changed in any state shown since.
- *   4. Nobody gets the lock while another holds it in its lease.
+ *   1. Every answer equals the model's answer at the same zxid (sim_model.c).
+ *   2. A read never shows an older state than this client has seen or written. After a barrier, a read never shows an
+ *      older state than any client had seen when the barrier was requested.
+ *   3. If a client got no event for a cached register, the register is unchanged in every state that the client has
+ *      seen since it cached the register.
+ *   4. No client gets the lock while another client holds it with a valid lease.
  * The client records the data of acknowledged creates. At the end, each must be in the tree exactly once.
  */
 #include <inttypes.h>
@@ -90,7 +91,7 @@ static void send_set(struct sim_client *client, const struct sim_write *write, c
         REQUEST_WRITE(AT(path), .truncate = true, .append = wire_bytes(data, (size_t)len))->op);
 }
 
-/* Returns the number of parts of a value: one digit is a part, and any other digits are a second part. */
+/* Returns the number of parts in which a value is staged: one for a single digit, otherwise two. */
 static uint32_t parts_of(uint64_t value)
 {
     return value < 10 ? 1 : 2;
@@ -122,7 +123,7 @@ static void send_drop(struct sim_client *client, const struct sim_write *write)
     sim_load_send(client, write, REQUEST_STAGE(write->value, .drop = true)->op);
 }
 
-/* Sets the attribute; every fourth value removes it. */
+/* Sets the extended attribute, or removes it for every fourth value. */
 static void send_xattr(struct sim_client *client, const struct sim_write *write, const char *path)
 {
     uint8_t value[8];
@@ -135,7 +136,7 @@ static void send_xattr(struct sim_client *client, const struct sim_write *write,
     sim_load_send(client, write, OP(XATTR, xattr, xattr));
 }
 
-/* Sends a create and a set as one transaction. Every fourth value adds a condition that fails. */
+/* Sends a create and a set as one transaction. For every fourth value, adds a condition that fails. */
 static void send_multi(struct sim_client *client, const struct sim_write *write, const char *path)
 {
     char data[48];
@@ -187,7 +188,8 @@ static void send_close(struct sim_client *client, const struct sim_write *write)
                   OP(SESSION_CLOSE, session_close, WIRE(SessionCloseOp, session_close_op, )));
 }
 
-/* Adds the key; every second value removes it. The key may already be in that state. */
+/* Adds the client's key if the write's value is odd, and removes the key otherwise. The key may already be in that
+ * state. */
 static void send_key(struct sim_client *client, const struct sim_write *write)
 {
     const uint8_t secret[KEY_SECRET_BYTES] = {(uint8_t)write->value};
@@ -219,7 +221,7 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
     (void)snprintf(other, sizeof other, "/l%" PRIu64, client->id);
     switch (write->kind) {
     case SIM_WRITE_SETUP:
-    case SIM_WRITE_OUTSIDE: /* Its value is never 0. */
+    case SIM_WRITE_OUTSIDE: /* write->value is never 0 for this kind. */
         send_create(client, write, write->value == 0 ? "/q" : path);
         break;
     case SIM_WRITE_CREATE:
@@ -323,7 +325,7 @@ static size_t free_writes(const struct sim_client *client)
     return count;
 }
 
-/* Sends the next value in parts, all at once, so that some may arrive too late. */
+/* Sends the next value in parts without waiting for answers, so some parts may arrive after the commit. */
 static void begin_staged(struct sim_client *client)
 {
     uint64_t value = client->values + 1;
@@ -337,7 +339,8 @@ static void begin_staged(struct sim_client *client)
     begin(client, SIM_WRITE_COMMIT, value);
 }
 
-/* Ephemeral nodes: a directory, files in it, and its removal before the session ends. */
+/* Starts a write that creates an ephemeral directory, creates a file in it, or removes the directory before the session
+ * ends. */
 static void begin_ephemeral(struct sim_client *client)
 {
     if (is_under_way(client, SIM_WRITE_DIR) || is_under_way(client, SIM_WRITE_SWEEP)) {
@@ -381,7 +384,7 @@ static void begin_write(struct sim_client *client)
             begin(client, SIM_WRITE_LOCK, ++client->values);
         }
     } else if (dice < 76 && client->sim->level_zxid != UINT64_MAX) {
-        /* All replicas know the level, so every entry that they apply from now on comes after it. */
+        /* These operations need the new feature level. All replicas know that level, so later entries can use it. */
         if (dice < 70) {
             sim_lock_begin(client);
         } else if (dice < 72) {
@@ -432,7 +435,7 @@ static void write_answered(struct sim_client *client, struct sim_write *write,
     }
     write->sequence = 0;
     if (err == ERR_UNSUPPORTED && answer->zxid < client->sim->level_zxid) {
-        return; /* Not all replicas have reported that they know the level. */
+        return; /* Some replicas have not yet reported support for the feature level. */
     }
     sim_model_check_write(client, done.sequence, answer);
     client->writes_done++;
@@ -496,7 +499,7 @@ static void read_answered(struct sim_client *client, const Wire__Answer *answer)
     }
     if (err == ERR_OK && answer->attr == NULL) {
         client->zxid_seen = answer->zxid > client->zxid_seen ? answer->zxid : client->zxid_seen;
-        send_read(client, false); /* The barrier is passed: now the read itself. */
+        send_read(client, false); /* The barrier has completed, so send the read itself. */
         return;
     }
     if (err != ERR_OK && err != ERR_NO_NODE) {
@@ -534,7 +537,7 @@ void sim_load_answered(struct sim_client *client, const Wire__Answer *answer)
 void sim_load_event(struct sim_client *client, const Wire__Event *event)
 {
     struct client_conn *conn = client->conn;
-    /* A Reclaim reports the missed changes, in their current state. */
+    /* Events that answer a Reclaim describe the current state of changed nodes, not a new change. */
     bool is_change = !client->reclaiming && event->kind != WIRE__EVENT_KIND__EVENT_RESYNC &&
                      event->kind != WIRE__EVENT_KIND__EVENT_REVOKED;
     if (event->zxid < conn->event_zxid || (is_change && event->zxid <= conn->zxid)) {
@@ -572,7 +575,7 @@ void sim_load_reclaim(struct sim_client *client)
     Wire__Reclaim reclaim = WIRE__RECLAIM__INIT;
     client->reclaiming = false;
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
-        client->cached[i].grant = 0; /* Numbers of grants begin anew with each connection. */
+        client->cached[i].grant = 0; /* Grant numbers restart with each connection. */
         if (client->cached[i].valid) {
             wire__reclaim__one__init(&known[i]);
             known[i].ino = client->cached[i].ino;
@@ -588,7 +591,8 @@ void sim_load_reclaim(struct sim_client *client)
     sim_serve_post(client->conn, TO_REPLICA(RECLAIM, reclaim, &reclaim));
 }
 
-/* The kernel has dropped a node: the client returns its promise, unless a newer answer races with that. */
+/* Drops a random register from the cache, as a kernel would, and releases its promise. The replica ignores the release
+ * if it has since renewed the promise in a newer answer. */
 static void forget(struct sim_client *client)
 {
     struct sim_cached *cached = &client->cached[sim_random(client->sim, SIM_CLIENTS)];

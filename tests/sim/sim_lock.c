@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The locks that simulated clients ask for: an flock and a semaphore of the root, with or without waiting, released
- * or cancelled. A client has one request for each at a time.
+ * The locks of simulated clients: an flock and a semaphore, both on the root. Clients request them with or without
+ * waiting, and release or cancel them. A client has at most one request for each lock at a time.
  *
  * Checks (a violation calls sim_failed):
- *   1. No two clients believe in locks that exclude each other. A client believes while its lease
- *      lasts, as it measures it itself (docs/consensus.md, "Leases").
- *   2. A granted lock is held since the entry that the model names. A client that is told to wait waits in the model.
+ *   1. No two clients consider themselves holders of conflicting locks. A client considers itself a holder until its
+ *      lease ends by its own clock (docs/consensus.md, "Leases").
+ *   2. A lock was granted by the same log entry as in the model. A client that is told to wait also waits in the model.
  */
 #include <inttypes.h>
 
@@ -54,7 +54,7 @@ void sim_lock_check(struct sim_client *client)
     }
 }
 
-/* The client learns that it has the lock. */
+/* Called when the client learns that it holds the lock. */
 static void held(struct sim_client *client, enum sim_lock_kind kind)
 {
     struct sim *sim = client->sim;
@@ -66,7 +66,7 @@ static void held(struct sim_client *client, enum sim_lock_kind kind)
         return; /* Another client may hold the lock by now. */
     }
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
-        /* A later grant may have been reported earlier. */
+        /* Count only earlier grants, because another client may already have learned of a later grant. */
         const struct sim_client *other = &sim->client[i];
         others += believes(other, kind) && other->lock[kind].since < lock->since;
     }
@@ -139,7 +139,8 @@ void sim_lock_answered(struct sim_client *client, const struct sim_write *write,
         lock->ticket = answer->zxid;
     }
     if (err != ERR_OK || write->kind == SIM_WRITE_GIVE) {
-        lock->state = SIM_LOCK_NONE; /* locked by others, cancelled, released */
+        /* the request was refused or cancelled, or the lock was released */
+        lock->state = SIM_LOCK_NONE;
     } else if (answer->queued) {
         lock->state = SIM_LOCK_WAITS; /* an event will report the grant */
     } else {

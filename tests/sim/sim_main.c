@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The program `sim`: `sim SEEDS [FIRST]` runs that many seeds, the last one twice; writes TAP.
- * `sim --seed N` replays one with a trace. sim_teeth.c shows that the simulator finds bugs.
+ * The program `sim`. `sim SEEDS [FIRST]` runs SEEDS seeds, repeats the last one, and writes TAP. `sim --seed N` replays
+ * one seed with a trace. sim_teeth.c shows that the simulator finds bugs.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -14,7 +14,7 @@
 #include "common/parse.h"
 #include "tests/sim/sim.h"
 
-static char running[64]; /* printed after a failed CHECK of the server */
+static char running[64]; /* the TAP line to print if a CHECK in the server fails */
 
 static void on_abort(int signal_number)
 {

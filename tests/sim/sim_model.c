@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The simplest possible model of the log: a map of paths, the sessions and the answers that each
- * command must get. Fed with every entry by the first replica that applies it; later ones must
- * apply the same bytes. Knows only the operations that simulated clients use.
+ * The simplest possible model of the log: a map of paths, the sessions, and the expected answer of each command. The
+ * first replica that applies an entry passes it to the model. All other replicas must apply the same bytes. The model
+ * supports only the operations that simulated clients use.
  *
  * Checks (a violation calls sim_failed):
  *   1. An index holds the same entry on all replicas, before and after crashes.
  *   2. An applied entry is durable in the logs of a majority (sim_check.c).
  *   3. Answers of writes and reads are those of the model at their zxid.
- *   4. A session lives for its whole timeout after the last thing that was confirmed to its client.
- *   5. After each entry the tree has as many nodes as the model, and its locks; in the end it is the
- *      model. So ephemeral nodes and locks are there exactly as long as their session.
+ *   4. A session lasts for at least its timeout after its client sent the last confirmed message.
+ *   5. After each entry, the tree has the model's locks and number of nodes. At the end the tree equals the model. So
+ *      ephemeral nodes and locks exist exactly as long as their session.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -50,7 +50,7 @@ struct model_session {
     uint64_t closed_us; /* UINT64_MAX: still open */
 };
 
-/* The front of a node's value in `nodes`; its data follows. */
+/* The header of a value in `nodes`. The node's data follows the header. */
 struct model_node {
     uint64_t ino;
     uint64_t owner;
@@ -201,7 +201,8 @@ static enum err session_attach(struct sim_model *model, const Wire__SessionAttac
     return ERR_OK;
 }
 
-/* Check 4. It does not apply to a client that closed or forgot its session. */
+/* Checks that the session did not expire before its client's lease ended (check 4 above). A client that closed or
+ * forgot its session is exempt. */
 static void check_lease(struct sim *sim, uint64_t session)
 {
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
@@ -213,7 +214,7 @@ static void check_lease(struct sim *sim, uint64_t session)
     }
 }
 
-/* Removes the parts of a stage, or (stage 0) of all stages of the session. */
+/* Removes the parts of one stage, or of all the session's stages if `stage` is 0. */
 static void parts_drop(struct sim_model *model, uint64_t session, uint64_t stage)
 {
     uint8_t prefix[16];
@@ -286,7 +287,7 @@ static bool count_create(struct sim_model *model, const char *path, uint64_t *ou
     *out_number = 0;
     *out_session = 0;
     if (slash == path) {
-        return true; /* Nothing is sequential below the root. */
+        return true; /* Clients create no sequential nodes directly in the root. */
     }
     const struct omap_entry *entry = omap_get(model->nodes, path, (size_t)(slash - path));
     if (entry == NULL) {
@@ -468,7 +469,8 @@ static enum err remove_node(struct sim_model *model, uint64_t session, const Wir
     return ERR_OK;
 }
 
-/* Applies both changes of send_multi, or neither if a third part follows: that condition never holds. */
+/* Applies both changes of a transaction from send_multi. If the transaction has a third part, applies neither, because
+ * that part is a condition that always fails. */
 static enum err multi(struct sim_model *model, uint64_t index, const Wire__Command *command,
                       struct outcome *outcome)
 {
@@ -711,7 +713,7 @@ static void take_xattr(void *arg, const uint8_t *name, size_t name_len, const ui
     *(uint64_t *)arg = is_ours ? get_be64(value) : UINT64_MAX;
 }
 
-/* The value of the attribute of a node; 0: none. */
+/* Returns the value of the node's extended attribute, or 0 if the node has none. */
 static uint64_t xattr_of(struct tree *tree, const struct tree_address *at)
 {
     struct tree_identity trusted = {.trusted = true};

@@ -26,9 +26,9 @@ void sim_model_applied(struct sim_node *node, struct raft_entry *entry);
 /* Drops the entries after the first `count`, with their effects. */
 void sim_model_cut(struct sim *sim, uint64_t count);
 uint64_t sim_model_count(const struct sim *sim);
-/* Returns sim_entry_hash of the entry applied at `index`; 0: none was applied. */
+/* Returns sim_entry_hash of the entry applied at `index`, or 0 if none was applied. */
 uint64_t sim_model_hash(const struct sim *sim, uint64_t index);
-/* Returns the first applied entry that `durable` lacks; 0: none is missing. */
+/* Returns the index of the first applied entry that `durable` lacks, or 0 if none is missing. */
 uint64_t sim_model_missing(const struct sim *sim, const struct sim_durable *durable);
 uint64_t sim_entry_hash(const struct raft_entry *entry);
 /* Fails unless the answer equals the model's result for the command at its zxid. */
@@ -36,22 +36,22 @@ void sim_model_check_write(struct sim_client *client, uint64_t sequence,
                            const Wire__Answer *answer);
 /* Fails unless the answer shows the register as it is at its zxid. */
 void sim_model_check_read(struct sim_client *client, const Wire__Answer *answer);
-/* Returns the newest zxid <= `zxid` that changed the register of client `of`; 0: none. */
+/* Returns the newest zxid <= `zxid` that changed the register of client `of`, or 0 if there is none. */
 uint64_t sim_model_register_zxid(const struct sim *sim, uint64_t of, uint64_t zxid);
-/* Returns when the session's close was first applied; UINT64_MAX: not yet. */
+/* Returns the time at which the session's close was first applied, or UINT64_MAX if it has not been applied yet. */
 uint64_t sim_model_closed_us(const struct sim *sim, uint64_t session);
 /* Compares the tree of a replica that has applied everything with the model. */
 void sim_model_check_tree(struct sim_node *node);
 const struct sim_locks *sim_model_locks(const struct sim *sim);
 /* Makes the comparisons that are possible after each entry. The replica must have applied every entry of the model. */
 void sim_model_check_step(struct sim_node *node);
-/* The next living session after `after`; 0: none. */
+/* Returns the next live session after `after`, or 0 if there is none. */
 uint64_t sim_model_session(const struct sim *sim, uint64_t after);
 
 /* ---- its registers with two names (sim_model_link.c) ---- */
 
 size_t sim_register_of(const Wire__Address *at);
-/* Copies the new value at `changed` to the register's other name. */
+/* Copies the new value of the register at `changed` to its other hard link. */
 void sim_links_follow(struct omap *nodes, const Wire__Address *changed);
 enum err sim_links_add(struct omap *nodes, const Wire__LinkOp *op, char *name, size_t name_bytes);
 size_t sim_links_count(const struct omap *nodes);
@@ -64,14 +64,14 @@ enum err sim_locks_apply(struct sim_locks *locks, uint64_t index, uint64_t sessi
                          const Wire__LockOp *op, bool *out_queued);
 /* Drops the locks of a session that ends at `index`. */
 void sim_locks_drop(struct sim_locks *locks, uint64_t index, uint64_t session);
-/* Returns the index of the entry that granted the request `ticket`; 0: not granted. */
+/* Returns the index of the entry that granted the request `ticket`, or 0 if it was not granted. */
 uint64_t sim_locks_granted(const struct sim_locks *locks, uint64_t ticket);
-/* True if the request `ticket` still waited after entry `zxid`. */
+/* True if the request `ticket` was still waiting after entry `zxid`. */
 bool sim_locks_waited(const struct sim_locks *locks, uint64_t ticket, uint64_t zxid);
 void sim_locks_check(struct sim_node *node, const struct sim_locks *locks);
 
 /* ---- keys (sim_key.c): the id of each client's key ---- */
 
 enum err sim_keys_change(uint64_t keys[SIM_CLIENTS], uint64_t index, const Wire__KeyOp *op);
-/* The result of an operation outside the key's directory. */
+/* Returns the expected result of an operation outside the key's directory. */
 enum err sim_keys_outside(const uint64_t keys[SIM_CLIENTS], uint64_t key);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Registers with two names, in the map of paths of the model: /r0, /r1 ..., and perhaps /l0, /l1 ... too. In
- * sim_model.c each name is a node with data of its own.
+ * Hard links in the model. The registers /r0, /r1 ... may have second names /l0, /l1 ... The path map of sim_model.c
+ * stores each name as a separate node with its own data.
  *
  * Invariant: both names of a register have the same value.
  */

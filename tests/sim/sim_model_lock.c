@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The simplest possible model of locks: a list of all requests, in order. It knows only the requests of simulated
- * clients: one owner each, which asks for no second lock of a kind while it has one.
+ * The simplest possible model of locks: an ordered list of all requests. It supports only what simulated clients do:
+ * each client is one lock owner, and never requests a second lock of a kind that it already has.
  *
- * Check (a violation calls sim_failed): the locks of a tree are those of the list, held and waiting,
- * since the same entries, in the same order.
+ * Check (a violation calls sim_failed): a tree has the same held and waiting locks as the list, in the same order and
+ * with the same zxids.
  */
 #include <stdlib.h>
 
@@ -16,10 +16,11 @@
 #include "tests/sim/sim.h"
 
 struct model_lock {
-    struct tree_lock lock; /* its zxid is the grant, or the ticket while it waits */
+    /* Its zxid is that of the grant, or the ticket while the request waits. */
+    struct tree_lock lock;
     enum lock_space space;
     uint64_t ticket;  /* the entry that requested the lock */
-    uint64_t granted; /* the entry that granted it; 0: none has */
+    uint64_t granted; /* the entry that granted the lock, or 0 while it waits */
     uint64_t ended;   /* the entry that released or cancelled it; UINT64_MAX: none */
 };
 
@@ -56,7 +57,7 @@ static bool conflict(const struct model_lock *a, const struct model_lock *b)
            (a->lock.type == LOCK_WRITE || b->lock.type == LOCK_WRITE);
 }
 
-/* True if the lock can be granted now: few enough others hold it, and no earlier request waits. */
+/* True if the lock can be granted now: the current holders leave room for it, and no earlier request waits. */
 static bool fits(const struct sim_locks *locks, const struct model_lock *wanted)
 {
     uint64_t held = 0;

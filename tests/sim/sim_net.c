@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The network between the simulated replicas: connections that break and come back, messages that
- * are delayed, lost, doubled and overtake each other.
+ * The network between the simulated replicas. Connections break and are reopened. Messages are delayed, lost,
+ * duplicated and reordered.
  *
- * Invariant: a message sent on one connection, or to one life of a node, never reaches a later one.
+ * Invariant: a message is never delivered on a later connection, or to a node that has restarted since it was sent.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -40,14 +40,15 @@ static void meet_later(struct sim_node *a, struct sim_node *b, uint64_t after_us
     sim_at(a->sim, a->sim->now_us + after_us, run, meeting);
 }
 
-/* `to` receives the hello of `from`. Returns false if `to` takes it for a stranger. */
+/* Delivers the hello of `from` to `to`. Returns false if `to` rejects the sender as a stranger to its ensemble. */
 static bool hello(struct sim_node *to, const struct sim_node *from)
 {
     struct replica_hello hello;
     sim_node_time(to);
     replica_own_hello(from->replica, &hello);
     enum err err = replica_peer_hello(to->replica, &hello, /* why */ NULL);
-    /* An added node may be refused until the next turn. A removed node refuses all others. */
+    /* Two refusals are legitimate: a newly added node may be refused until the next turn, and a removed node refuses
+     * all others. */
     if (err != ERR_OK && !members_has_left(to->replica) && from->id <= from->sim->founders &&
         raft_members_find(members_now(to->replica), from->id) != NULL) {
         sim_failed(to->sim, "a hello was judged wrongly", from->id, (uint64_t)err);
@@ -185,8 +186,8 @@ static void hand_over(struct sim_node *node, struct packet *packet)
     bool told_other = err == ERR_STRANGER && node->credit_incarnation != 0;
     bool removed = err == ERR_MALFORMED && peers_find(node->replica->peers, packet->from) == NULL;
     if (told_other || removed) {
-        /* The receiver was told to join by a node that did not know the ensemble itself when they met; or the sender
-         * is no longer a member. */
+        /* Two errors are expected. The receiver was told to join by a node that did not yet know its own ensemble when
+         * they connected. Or the sender is no longer a member. */
         sim_net_break(node->sim, node, &node->sim->node[packet->from - 1]);
     } else if (err != ERR_OK) {
         sim_failed(node->sim, "a replica refused a message of another", packet->from,
@@ -267,7 +268,8 @@ static struct packet *packet_raft(struct sim_node *from, const struct raft_messa
     return packet;
 }
 
-/* A node votes once a term, also across crashes. A node that has lost its folder counts as another voter. */
+/* Checks that a node votes at most once per term, even across crashes. A node that has lost its folder counts as a new
+ * voter. */
 static void check_votes(struct sim_node *node, const struct raft_message *message)
 {
     struct sim *sim = node->sim;
@@ -279,7 +281,8 @@ static void check_votes(struct sim_node *node, const struct raft_message *messag
     }
 }
 
-/* A node sends messages of a term only when that term is durable. A pre-vote names a future term. */
+/* Checks that a node sends messages of a term only after that term is durable. Pre-votes are exempt, because they name
+ * a future term. */
 static void check_term(struct sim_node *node, const struct raft_message *message)
 {
     bool to_come = message->type == RAFT_MSG_PREVOTE ||

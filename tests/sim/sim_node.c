@@ -125,7 +125,8 @@ static void disk_space(void *context, uint64_t *out_total, uint64_t *out_free)
     *out_free = 0;
 }
 
-/* All nodes are always dialed, but the connection to a dropped node ends. */
+/* Called when the members change. Breaks the connections to nodes that are not members. New members need no action,
+ * because the simulator always tries to connect all nodes. */
 static void members(void *context, const struct raft_members *members)
 {
     struct sim_node *node = context;
@@ -174,7 +175,7 @@ static void node_replica_new(struct sim_node *node)
         .log_keep_bytes = sim->rates.log_keep_bytes,
         .feature_level = FEATURE_LEVEL_MAX,
         .reap_ms = 1000,
-        .file_bytes_max = FILE_BYTES_LIMIT, /* so that writes can be staged */
+        .file_bytes_max = FILE_BYTES_LIMIT, /* large enough for writes that are staged in parts */
         .seed = sim_random(sim, 0),
     };
     options.join = node->id > sim->founders;

@@ -37,7 +37,7 @@ struct sim_save {
     struct log_save work; /* holds references to its entries */
 };
 
-/* Hashes of the entries that lie durably in a log, from index 1 on. */
+/* Hashes of the durable entries of a log, starting at index 1. */
 struct sim_durable {
     uint64_t *hash;
     size_t count;
@@ -47,7 +47,7 @@ struct sim_durable {
 struct sim_node {
     struct sim *sim;
     uint64_t id;
-    uint64_t life; /* counts starts and crashes: events for an old life are dropped */
+    uint64_t life; /* incremented by each start and crash; events with an older value are dropped */
     bool up;
     bool failed; /* will crash at the end of this turn, sends nothing any more */
     uint64_t paused_until_us;
@@ -59,24 +59,29 @@ struct sim_node {
     int64_t wrong_ns;  /* additional offset while its wall clock is wrong; else 0 */
     struct replica *replica;
     struct replica_identity identity; /* durable */
-    bool start_due;                   /* formed: replica_start in the next turn */
+    /* The ensemble has formed, so the next turn calls replica_start. */
+    bool start_due;
     struct sim_disk *disk;
     struct log_io io;
     struct log *log;
     struct log_state log_state;
     struct sim_durable durable;
-    struct sim_durable credit;   /* its acknowledged log before it lost its folder or entries */
-    uint64_t credit_incarnation; /* the incarnation that had `credit`; 0: nothing was lost */
-    bool is_damaged;             /* its disk may have lost acknowledged entries */
-    bool has_saved_loss; /* another replica has reported the loss, and the node has saved that */
+    /* The log that the node had acknowledged before it lost its folder or entries. */
+    struct sim_durable credit;
+    /* The node's incarnation when it had the log in `credit`, or 0 if the node has lost nothing. */
+    uint64_t credit_incarnation;
+    bool is_damaged; /* its disk may have lost acknowledged entries */
+    /* The node has saved another replica's report that the node lost entries. */
+    bool has_saved_loss;
     uint64_t term_durable;
     uint64_t vote_durable;
-    struct omap *rows;           /* all rows, as the tree sees them */
-    struct omap *flushed;        /* the rows that survive a crash */
-    struct kv kv;                /* the interface to `rows` */
-    struct buffer state_before;  /* the state row one entry ago, for a planted bug */
-    bool giving[SIM_PEERS];      /* a snapshot to that node is in flight */
-    bool installing;             /* the rows come from a snapshot: the log must follow them */
+    struct omap *rows;          /* all rows, as the tree sees them */
+    struct omap *flushed;       /* the rows that survive a crash */
+    struct kv kv;               /* the interface to `rows` */
+    struct buffer state_before; /* the state row one entry ago, for a planted bug */
+    bool giving[SIM_PEERS];     /* a snapshot to that node is in flight */
+    /* A snapshot has replaced the rows, and the log must still be adjusted to it. */
+    bool installing;
     struct sim_durable incoming; /* while installing: the entries that the snapshot covers */
     uint64_t full_until_us;
     uint64_t sync_us_max;
@@ -84,19 +89,20 @@ struct sim_node {
     struct sim_save **saves_end;
     bool saving;
     uint64_t turn_at_us;   /* the wake-up time that the last turn asked for */
-    uint64_t soon_at_us;   /* time of the turn scheduled for new events; 0: none */
-    uint64_t shown_before; /* the newest state that clients had seen when it started */
+    uint64_t soon_at_us;   /* time of the turn scheduled for new events, or 0 */
+    uint64_t shown_before; /* the newest zxid that any client had seen when the node started */
     uint64_t applied_seen;
     uint64_t commit_seen;
     uint64_t term_seen;
     bool led;
 };
 
-/* The connection of two nodes. */
+/* A connection between two nodes. */
 struct sim_link {
     bool up;
-    uint64_t number;     /* counts connections; messages of an earlier one are lost */
-    uint64_t last_us[2]; /* with in_order: time of the last delivery to the lower, higher id */
+    uint64_t number; /* connection number; messages of earlier connections are dropped */
+    /* Used with in_order: the time of the last delivery to the node with the lower id [0] and the higher id [1]. */
+    uint64_t last_us[2];
 };
 
 /* Copies the first `count` hashes. The caller frees `hash`. */
@@ -116,13 +122,14 @@ void sim_net_break(struct sim *sim, struct sim_node *a, struct sim_node *b);
 
 void sim_node_init(struct sim *sim, struct sim_node *node, uint64_t id);
 void sim_node_start(struct sim_node *node);
-void sim_node_start_at(struct sim_node *node, uint64_t at_us); /* only if it is down then */
+/* starts it at that time, if it is down */
+void sim_node_start_at(struct sim_node *node, uint64_t at_us);
 void sim_node_crash(struct sim_node *node);
-void sim_node_stop(struct sim_node *node); /* does nothing if it is down; it restarts later */
+void sim_node_stop(struct sim_node *node); /* stops the node, if it is up; it restarts later */
 void sim_node_wipe(struct sim_node *node);
 void sim_node_pause(struct sim_node *node, uint64_t until_us);
 void sim_node_done(struct sim_node *node); /* frees the memory of a stopped node */
-/* A copy of a stopped node's folder and of the simulator's facts about it. Put it back once, or free it. */
+/* Copies a stopped node's folder and the simulator's records about it. Either put the copy back once, or free it. */
 void sim_node_copy(struct sim_node *to, const struct sim_node *from);
 void sim_node_put_back(struct sim_node *node, const struct sim_node *copy);
 bool sim_node_is_running(const struct sim_node *node);
@@ -143,18 +150,19 @@ uint64_t sim_save_index_of_bytes(void *context, uint64_t bytes);
 void sim_save_compact(void *context, uint64_t index);
 /* Returns false if the log refuses to open because its disk is damaged. */
 bool sim_save_open(struct sim_node *node);
-/* A snapshot has replaced the rows: the log continues after it. */
+/* Call this after a snapshot has replaced the rows. Makes the log continue after the snapshot. */
 void sim_save_fit(struct sim_node *node);
 void sim_save_found(struct sim_node *node, const struct replica_identity *identity);
 void sim_save_crash(struct sim_node *node);
 
 /* ---- the disk of a node that is down (sim_sectors.c) ---- */
 
-/* One sector of some file becomes zeros or random bytes, or one of its bits changes. */
+/* Corrupts one sector of a random file with zeros, random bytes or one flipped bit. */
 void sim_sectors_spoil_one(struct sim_node *node);
 /* The last written sectors of the log become zeros, or are cut off. */
 void sim_sectors_lose_end(struct sim_node *node);
-/* Checks on a copy of the disk that the log notices a changed bit in its last group, whatever the crash has left. */
+/* Checks, on a copy of the disk, that the log detects a flipped bit in its last group of entries, in any state that a
+ * crash has left. */
 void sim_sectors_check_last_group(struct sim_node *node);
 
 /* ---- store of a node (sim_store.c) ---- */
@@ -165,7 +173,7 @@ void sim_store_poll(void *context, uint64_t now_ms, uint64_t log_bytes);
 /* Makes *to a copy of `from`. */
 void sim_store_copy(struct omap **to, const struct omap *from);
 void sim_store_flush(struct sim_node *node);
-/* With PLANT_SNAPSHOT_TWICE, sets the applied index in `rows` back. Returns by how many entries. */
+/* If PLANT_SNAPSHOT_TWICE is planted, lowers the applied index in `rows`. Returns the number of entries subtracted. */
 uint64_t sim_store_tear(struct sim_node *node, struct omap *rows);
 void sim_store_crash(struct sim_node *node);
 void sim_store_wipe(struct sim_node *node);

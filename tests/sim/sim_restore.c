@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Operators stop all replicas and copy their data folders; later they put the copies back, while clients
- * live on. The entries in between are gone, and other entries get the same numbers.
+ * Simulates operators who stop all replicas, copy their data folders, and later restore the copies while the clients
+ * keep running. The entries written after the copy are lost, and new entries reuse their indexes.
  *
- * Only the history of the checks is copied: the model is made anew from the entries that are left
- * (sim_model_cut). sim_client.c checks that clients learn of the restore.
+ * The history that the checks have recorded is copied too. The model is not copied, but rebuilt from the remaining
+ * entries (sim_model_cut). sim_client.c checks that clients learn of the restore.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -13,8 +13,8 @@
 #include "tests/sim/sim.h"
 
 #define COPY_AGAIN_US 100000u
-#define LOST_US       200000u  /* the least history that a restore loses */
-#define LOST_MORE_US  2000000u /* the most that it loses in addition */
+#define LOST_US       200000u  /* a restore loses at least this much history */
+#define LOST_MORE_US  2000000u /* a restore loses up to this much more history */
 
 struct copies {
     struct sim_node node[SIM_NODES_MAX];

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The log of a simulated replica: the real one over a virtual disk, with the work of its thread in virtual time.
+ * The log of a simulated replica. It is the real log code on a virtual disk; the work of the log thread runs in virtual
+ * time.
  *
  * Invariants:
- *   1. Saves are done in order; saves of an earlier life of a node are dropped.
+ *   1. Saves are done in order. Saves that were queued before the node's last crash are dropped.
  *   2. node->durable holds the entries that survive a crash of the worst kind.
  */
 #include <errno.h>
@@ -318,7 +319,7 @@ uint64_t sim_save_index_of_bytes(void *context, uint64_t bytes)
     return log_index_of_bytes(node->log, bytes);
 }
 
-/* A pending compaction. The log thread compacts between two groups. */
+/* A pending compaction. The log thread compacts between two groups of saves. */
 struct compaction {
     struct sim_node *node;
     uint64_t life;
@@ -410,12 +411,14 @@ bool sim_save_open(struct sim_node *node)
          state->vote != node->vote_durable)) {
         sim_failed(sim, "a crash took a durable vote", node->id, state->term);
     }
-    node->term_durable = state->term; /* The term may have become durable during the crash. */
+    /* A newer term may have reached the disk just before the crash. */
+    node->term_durable = state->term;
     node->vote_durable = state->vote;
     return true;
 }
 
-/* The first entry of a new ensemble. It replaces the entry of an interrupted attempt to form one. */
+/* Writes the first entry of a new ensemble. It replaces any entry left by an interrupted attempt to form the
+ * ensemble. */
 void sim_save_found(struct sim_node *node, const struct replica_identity *identity)
 {
     struct buffer members = {0};
@@ -439,7 +442,7 @@ void sim_save_found(struct sim_node *node, const struct replica_identity *identi
     buffer_done(&members);
 }
 
-/* The save that was being written is torn: it stops at some file call. */
+/* Simulates a crash during the current save, which stops at a random file operation. */
 static void tear(struct sim_node *node)
 {
     struct sim *sim = node->sim;

@@ -36,7 +36,7 @@ static void note_newest(void *arg, const char *name)
     }
 }
 
-/* Each file has the same chance. */
+/* Picks one of the visited files, each with the same probability. */
 static void note_any(void *arg, const char *name)
 {
     struct choice *choice = arg;
@@ -78,7 +78,8 @@ void sim_sectors_spoil_one(struct sim_node *node)
     struct sim *sim = node->sim;
     struct choice file = choose(sim, node->disk, note_any);
     uint64_t len = 0;
-    if (sim_chance(sim, 500000)) { /* Old segments are many, and all fail alike. */
+    /* Favor the newest segment, because there are many old segments and they all fail in the same way. */
+    if (sim_chance(sim, 500000)) {
         file = choose(sim, node->disk, note_newest);
     }
     if (sim_chance(sim, 300000)) {

@@ -58,7 +58,8 @@ static void arrives_at_client(struct sim *sim, void *arg)
     letter_free(letter);
 }
 
-/* PLANT_EVENT_LATE: later messages overtake events. PLANT_RESYNC_LOST is planted here too. */
+/* Injects the planted bugs that affect events, and returns true if it has consumed the message. PLANT_EVENT_LATE lets
+ * later messages overtake an event. PLANT_RESYNC_LOST drops RESYNC events. */
 static bool is_spoilt(struct sim_node *node, struct client_conn *conn,
                       const Wire__ToClient *message)
 {
@@ -134,7 +135,7 @@ static void arrives_at_node(struct sim *sim, void *arg)
             if (err != ERR_OK) {
                 sim_failed(sim, "a replica refused a client's message", (uint64_t)err, node->id);
             }
-            conn->server->origin.key = 0; /* reads that wait must run without the key */
+            conn->server->origin.key = 0; /* deferred reads must run without the key */
             wire_free(message);
         }
         sim_node_soon(node);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store of a simulated replica, in memory. It has the rows that the tree sees, and the rows that survive a
- * crash. The latter are a consistent older state, as in RocksDB without its write-ahead log.
+ * The in-memory store of a simulated replica. It holds two sets of rows: those that the tree sees, and those that
+ * survive a crash. The surviving rows are a consistent older state, as in RocksDB without its write-ahead log.
  */
 #include <string.h>
 
@@ -53,7 +53,7 @@ static void state_changes(struct sim_node *node, const uint8_t *row)
     }
 }
 
-/* PLANT_INDEX_APART: the rows are flushed, the applied index in them stays as it was. */
+/* Implements PLANT_INDEX_APART: flushes the rows, but leaves the old applied index among them. */
 static void flush_apart(struct sim_node *node)
 {
     struct buffer state = {0};
@@ -110,7 +110,7 @@ static void scan(void *context, const void *from, size_t from_len, size_t prefix
     node->kv.scan(node->kv.context, from, from_len, prefix_len, each, arg);
 }
 
-/* Reports some rows as cold, so that their reads finish later. */
+/* Reports some rows as not cached, so that their reads finish later. */
 static bool is_cached(void *context, const void *key, size_t key_len, size_t prefix_len)
 {
     const struct sim_node *node = context;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The program `sim-teeth`: shows that the simulator finds bugs. `sim-teeth SEEDS [FIRST]` plants one bug of
- * common/plant.h after the other and runs seeds until one fails; a bug that survives SEEDS seeds fails the test.
- * Writes TAP. `sim-teeth SEEDS FIRST NAME` plants only that bug, `sim-teeth --plant NAME --seed N` shows with a
- * trace how a seed meets it. Built with QUORUMFS_PLANTS, see `make sim-teeth`.
+ * The program `sim-teeth` shows that the simulator finds bugs. `sim-teeth SEEDS [FIRST]` plants each bug of
+ * common/plant.h in turn and runs seeds until one fails. The test fails if a bug goes undetected for SEEDS seeds. The
+ * output is TAP. `sim-teeth SEEDS FIRST NAME` plants only the named bug. `sim-teeth --plant NAME --seed N` prints the
+ * trace of one seed with that bug. The program is built with QUORUMFS_PLANTS; see `make sim-teeth`.
  *
- * Each seed runs in a process of its own, each bug has a process that counts. A seed that fails
- * without the bug, too, has found something else and does not count.
+ * Each bug has a process that counts the seeds, and each seed runs in its own process. A seed that also fails without
+ * the bug has found a different problem and does not count.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -111,7 +111,8 @@ static _Noreturn void run_in_child(enum plant plant, uint64_t seed, int out)
     _exit(0);
 }
 
-/* The message of the failed check, without the seed: `... us: what (a, b)` or a line of on_abort. */
+/* Shortens the output of a failed run to the message of the failed check, without the seed. The input is `... us: what
+ * (a, b)` or a line from on_abort. */
 static void shorten(char *text)
 {
     char *from = strstr(text, " us: ");
@@ -175,7 +176,7 @@ static bool hunt(enum plant plant, uint64_t seeds, uint64_t first, char line[sta
     return false;
 }
 
-/* Runs the same build without a bug: if that failed, every bug would seem to be found. */
+/* Runs the same build with no bug planted. These runs must pass, or every bug would falsely seem to be found. */
 static bool graze(uint64_t first, char line[static TEXT_BYTES])
 {
     char why[TEXT_BYTES];
@@ -234,7 +235,7 @@ static bool job_end(struct job *jobs, size_t count, size_t number)
     return is_ok;
 }
 
-/* Tests the bugs in [plant, end). */
+/* Tests the planted bugs from `plant` up to, but not including, `end`. */
 static int test(uint64_t seeds, uint64_t first, int plant, int end)
 {
     struct job jobs[JOBS_MAX] = {0};
@@ -265,7 +266,7 @@ static int test(uint64_t seeds, uint64_t first, int plant, int end)
 
 /* ---- */
 
-/* Ends the program if there is no such bug. */
+/* Returns the planted bug with this name. Exits if there is none. */
 static int plant_of(const char *name)
 {
     int plant = 0;

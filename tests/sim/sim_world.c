@@ -24,7 +24,8 @@
 #define FAULTS_UNTIL_US 8000000u
 #define QUIET_US        13000000u
 #define END_US          14500000u
-/* More time for the last entries of the leader itself. An append that overtakes another is sent again within 5 s. */
+/* Extra time at the end of a run, so that all replicas can apply the leader's own last entries. An append that arrived
+ * out of order is resent within 5 s. */
 #define LAST_ENTRY_US 6000000u
 #define PAUSE_US      3000000u
 #define FULL_US       500000u
@@ -148,7 +149,8 @@ static void crash_some(struct sim *sim, void *arg)
     if (sim->healing) {
         return;
     }
-    uint64_t count = sim_chance(sim, 200000) ? sim->node_count : 1; /* sometimes the power fails */
+    /* sometimes all nodes crash, as in a power failure */
+    uint64_t count = sim_chance(sim, 200000) ? sim->node_count : 1;
     uint64_t first = sim_random(sim, sim->node_count);
     for (uint64_t i = 0; i < count; i++) {
         sim_node_stop(&sim->node[(first + i) % sim->node_count]);
@@ -321,7 +323,8 @@ static void fail_some(struct sim *sim, void *arg)
     sim_at(sim, next_fault(sim, sim->rates.error_every_us), fail_some, NULL);
 }
 
-/* With fewer than three voters, losing a folder would lose the majority. */
+/* True if a voter may be removed. Runs that wipe or damage a data folder keep at least three voters, because with fewer
+ * the loss of one folder would lose the majority. */
 static bool may_lose_voter(const struct sim *sim, const struct raft_members *members)
 {
     size_t voters = 0;
@@ -355,7 +358,7 @@ static bool draw_change(struct sim *sim, const struct sim_node *leader, Wire__Me
     return true;
 }
 
-/* A change of the members as an operator asks for it. */
+/* Requests a random membership change, as an operator would. */
 static void change_some(struct sim *sim, void *arg)
 {
     (void)arg;
@@ -483,7 +486,8 @@ static void draw_rates(struct sim *sim)
     rates->close_ppm = sim_chance(sim, 500000) ? (uint32_t)sim_random(sim, 10000) : 0;
 }
 
-/* Replicas and clients return just after the others have moved on, or just before. */
+/* Draws the rates of two faults that make replicas and clients return just before or just after the others give up on
+ * them. */
 static void draw_late(struct sim *sim)
 {
     struct sim_rates *rates = &sim->rates;
@@ -491,8 +495,9 @@ static void draw_late(struct sim *sim)
     rates->away_ppm = sim_chance(sim, 300000) ? (uint32_t)sim_random(sim, 10000) : 0;
 }
 
-/* Leaders die before they replicate much, so logs get many different ends (figure 8 of the Raft paper). Some live
- * long enough to replicate their end to a majority, which takes one refused and one accepted append. */
+/* Makes leaders crash before they replicate much, so that the logs end differently (figure 8 of the Raft paper). Some
+ * leaders live long enough to replicate their last entries to a majority, which takes one refused and one accepted
+ * append. */
 static void draw_churn(struct sim *sim)
 {
     struct sim_rates *rates = &sim->rates;
@@ -511,8 +516,8 @@ static void draw_churn(struct sim *sim)
     rates->wipe_at_us = 0;
 }
 
-/* The log keeps all entries: a client that was away for longer than the log reaches back could not be told of the
- * restore. */
+/* Decides whether this run restores older copies of all folders. If so, the log keeps all entries, because a replica
+ * could not detect the restore for a client whose last entry was already compacted. */
 static void draw_copy(struct sim *sim)
 {
     struct sim_rates *rates = &sim->rates;
@@ -522,7 +527,8 @@ static void draw_copy(struct sim *sim)
     }
 }
 
-/* At most one disk fails in a run, and the other replicas must form a majority. */
+/* Decides whether this run damages a disk. At most one disk fails in a run, and the other replicas must form a
+ * majority. */
 static void draw_damage(struct sim *sim)
 {
     struct sim_rates *rates = &sim->rates;
@@ -608,7 +614,7 @@ static void sim_done(struct sim *sim)
         }
         sim_node_done(&sim->node[i]);
     }
-    /* Queued events own memory: run them against the stopped nodes. */
+    /* Queued events own memory, so run them against the stopped nodes to free it. */
     while (sim->heap_count > 0) {
         struct sim_event event = take_next(sim);
         event.run(sim, event.arg);
@@ -624,7 +630,7 @@ static void sim_done(struct sim *sim)
     free(sim);
 }
 
-/* True if an entry is on its way: one running member has applied more than another. */
+/* True if one running member has applied more entries than another. */
 static bool is_applying(const struct sim *sim)
 {
     const struct sim_node *first = NULL;

@@ -27,7 +27,7 @@ count()
     done
 }
 
-# Waits until both loads together have written more entries than lie between two digests.
+# Waits until the two loads together have written more entries than the interval between two digests.
 all_write()
 {
     local from
@@ -36,7 +36,7 @@ all_write()
     wait_for 20 has_answers y $((from + 520))
 }
 
-# replace I old|new stop|kill: the replica starts again with these programs, and leads for a while.
+# replace I old|new stop|kill: restarts replica I with the old or the new programs, and makes it the leader for a while.
 replace()
 {
     "$3_replica" "$1"
