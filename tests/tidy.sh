@@ -306,6 +306,8 @@ check_scripts()
     find tests -name '*.bats' -print0 | xargs -0 awk '
         negated && $0 != "}" { print FILENAME ":" FNR - 1 ": this check cannot fail: append || false" }
         { negated = /^ *! / && !/\|\| |[\\|&]$/ && previous !~ /[\\|&]$/; previous = $0 }'
+    # jq 1.6 succeeds without any input, unless it slurps (-s) or calls `input` (-n).
+    grep -rnE --include='*.bats' --include='*.bash' 'jq -e [^-]' tests | sed 's/$/: passes on empty input: use is_true/'
     if ! command -v shellcheck >/dev/null; then
         echo "shellcheck is missing"
         return

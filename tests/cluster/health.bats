@@ -182,7 +182,7 @@ has_locks() { gives "[.sessions[] | select(.locks == 1)] | length == $1" get 1 /
     done
     ctl 1 session kill "$id"
     wait_for 10 has_locks 2
-    get 1 /status | jq -e '[.locks[].path] | sort == ["/1", "/3"]'
+    get 1 /status | is_true '[.locks[].path] | sort == ["/1", "/3"]'
     ctl 1 session kill "$(field id ctl 1 --json session ls)"
     wait_for 10 has_locks 1
 }

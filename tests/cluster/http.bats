@@ -29,7 +29,7 @@ get()
 responds() { get 1 "${@:2}" && matches "$STATUS $BODY" "$1"; }
 
 # shows PATH FILTER [JQ_OPTION...]: the filter is true for this document of replica 1.
-shows() { get 1 "$1" && jq -e "${@:2}" "$T/body"; }
+shows() { get 1 "$1" && is_true "${@:2}" "$T/body"; }
 
 @test "a replica without a majority is healthy and not ready; with one it is both" {
     responds '200 ok' /health
@@ -123,15 +123,15 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
 @test "the page gets the first part of a long text in whole characters, and the size of that part" {
     for i in 0 1 2; do # shifts the cut through the three bytes of a character
         { head -c "$i" /dev/zero | tr '\0' x && yes € | head -n 30000 | tr -d '\n'; } | ctl 1 create "/long$i" -
-        shows "/tree?path=/long$i" --argjson i "$i" '.bytes == 90000 + $i and .shown_bytes == (.data | utf8bytelength)
-            and .shown_bytes > 65536 - 3 and .shown_bytes <= 65536'
+        shows "/tree?path=/long$i" '.bytes == 90000 + $i and .shown_bytes == (.data | utf8bytelength)
+            and .shown_bytes > 65536 - 3 and .shown_bytes <= 65536' --argjson i "$i"
     done
 }
 
 @test "names chosen by users reach the page as text" {
     name='<img src=x onerror=alert(1)>'
     ctl 1 create "/$name" '<script>'
-    shows '/tree?path=/' --arg name "$name" '.children | map(.name) | index($name) != null'
+    shows '/tree?path=/' '.children | map(.name) | index($name) != null' --arg name "$name"
     get 1 / -D "$T/headers"
     grep -q "Content-Security-Policy: default-src 'none'" "$T/headers"
     ! grep -E 'innerHTML|insertAdjacentHTML|document.write|eval\(' server/http/page.js

@@ -43,7 +43,7 @@ zxid() { field "$1" ctl 2 --json stat "$2"; }
     ln "$T/a/x/one" "$T/a/x/two"
     echo 1 >"$T/a/x/other"
     ctl 1 --json export --files "$T/files" /x >"$T/out"
-    jq -e '.links_lost == 2 and [.examples.links_lost[].path] == ["/x/one", "/x/two"]' "$T/out"
+    is_true '.links_lost == 2 and [.examples.links_lost[].path] == ["/x/one", "/x/two"]' "$T/out"
 }
 
 @test "a dry run without a replica names the server and the reason, and reports no unknown outcome" {

@@ -21,7 +21,7 @@ secret() { sed -n 's/^secret = //p' "$1"; }
 name = web1" ]
     [ "$(secret "$T/web1.key" | base64 -d | wc -c)" = 32 ]
     remote --key "$T/web1.key" --json status |
-        jq -e '.health.state != null and .health.reasons == [] and .members == []' # The key has a path limit.
+        is_true '.health.state != null and .health.reasons == [] and .members == []' # The key has a path limit.
     ctl 1 key add ops@office.example --admin >"$T/ops.key"
     [ "$(secret "$T/web1.key")" != "$(secret "$T/ops.key")" ]
 

@@ -43,10 +43,10 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     wait_for 10 ctl_any stat /idle
     start_load a 1
     ctl 1 --json top -n 1 -d 1 >"$T/top"
-    jq -e 'length == 2 and .[0].changes_per_second > 10 and .[1].program == "quorumctl" and
+    is_true 'length == 2 and .[0].changes_per_second > 10 and .[1].program == "quorumctl" and
         .[1].changes_per_second < 1' "$T/top"
     # Another replica reports the same changes, but cannot see the session's reads.
-    ctl 2 --json top -n 1 -d 1 -s changes | jq -e '.[0].changes_per_second > 10 and .[0].is_here == false'
+    ctl 2 --json top -n 1 -d 1 -s changes | is_true '.[0].changes_per_second > 10 and .[0].is_here == false'
     run -2 ctl 1 top -s nonsense
     ctl 1 slow | head -n 1 | grep -q "LEADER.*DISKS.*APPLY"
     fails 1 '*NOT_ADMIN*' remote slow

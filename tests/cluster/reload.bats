@@ -145,7 +145,7 @@ PYTHON
     OTHERS+=("$(cat "$T/pid")")
     refused
     run -3 ctl 1 --json rollout status /config
-    jq -e '.. | objects | select(.host == "web") |
+    is_true '.. | objects | select(.host == "web") |
         .exit_status == 7 and (.output | contains("error in /config/a") and contains("20000") and length <= 400)' <<<"$output"
     seq 20000 | cmp - "$T/web.out"
     grep "^error in $TMPDIR/" "$T/web.log"
@@ -238,7 +238,7 @@ PYTHON
     applied_by 1
     has_run web v1
     end_watch
-    ctl 1 --json rollout status /config | jq -e '[.. | objects | select(has("away")) | .away] == [1]'
+    ctl 1 --json rollout status /config | is_true '[.. | objects | select(has("away")) | .away] == [1]'
 }
 
 @test "a report that the ensemble refuses does not stop the watch" {

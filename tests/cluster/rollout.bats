@@ -66,7 +66,7 @@ runs()
     done
 }
 
-page_has() { curl -sf "$PAGE/$1" >"$T/body" && jq -e "$2" "$T/body"; }
+page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
 
 @test "a change goes to two hosts, then to all, and is taken back, as described in the manual" {
     three_hosts
@@ -119,7 +119,7 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && jq -e "$2" "$T/body"; }
     ctl 1 rollout status -n 66% /config
     run -4 ctl 1 rollout status -n 67% /config
     run -4 ctl 1 --json rollout wait -w 1 --long /config
-    jq -e '.result == "incomplete" and [.hosts[] | .host, .state] ==
+    is_true '.result == "incomplete" and [.hosts[] | .host, .state] ==
         ["db3", "waiting", "web1", "applied", "web2", "applied"]' <<<"$output"
     rm "$T/db3.slow"
     wait_for_hosts
@@ -143,7 +143,7 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && jq -e "$2" "$T/body"; }
     ctl 1 rm /config/app
     run wait_for_hosts
     [[ $output =~ "web1 refused /config/app at zxid "[0-9]+" and runs zxid "[0-9]+.*"the node does not exist" ]]
-    ctl 1 --json rollout status /config | jq -e '.hosts[0] | .state == "refused" and .exit_status == null'
+    ctl 1 --json rollout status /config | is_true '.hosts[0] | .state == "refused" and .exit_status == null'
     end_process "$watch"
     wait_for 10 fails 4 '*all hosts are away*' ctl 1 rollout status /config
 }
@@ -163,7 +163,7 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && jq -e "$2" "$T/body"; }
     wait_for 10 has_polled
     ctl 1 set /config/app bad
     wait "$waiter" || [ $? -eq 3 ]
-    jq -e '.result == "refused" and .undo[0].result == "changed"' "$T/waited"
+    is_true '.result == "refused" and .undo[0].result == "changed"' "$T/waited"
     [ "$(ctl 1 get /config/app)" = bad ]
     rm "$T/db3.slow"
 }
@@ -182,9 +182,9 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     ctl 1 set /config/app not-web2
     host web1
     wait_for 10 has_counts 1 1 0 0 0
-    ctl 1 --json rollout wait --undo /config | jq -e '.undo[0].result == "restored"'
+    ctl 1 --json rollout wait --undo /config | is_true '.undo[0].result == "restored"'
     wait_for 10 has_counts 1 1 0 0 0
-    ctl 1 --json rollout wait --undo /config | jq -e '.undo[0].result == "already_undone"'
+    ctl 1 --json rollout wait --undo /config | is_true '.undo[0].result == "already_undone"'
     [ "$(ctl 1 get /config/app)" = not-web1 ]
 }
 

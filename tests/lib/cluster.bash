@@ -62,8 +62,11 @@ refuses()
 # not COMMAND...: the command fails. Unlike `!`, this ends the test if the command succeeds.
 not() { ! "$@"; }
 
+# is_true FILTER [OPTION...] [FILE]: the jq filter is true for the file or the standard input. Empty input fails.
+is_true() { jq -en "input | $1" "${@:2}"; }
+
 # gives FILTER COMMAND...: the jq filter is true for the output of the command, whatever its exit status is.
-gives() { { "${@:2}" || true; } | jq -en "input | $1"; }
+gives() { { "${@:2}" || true; } | is_true "$1"; }
 
 # holds PATH DATA I...: these replicas have the data after a sync.
 holds()
