@@ -53,3 +53,10 @@ add_unstable_test() { add_test "$1" '' "[ -e $1.ran ] || { touch $1.ran; false; 
     [ "$(xargs <order)" = "other other other in out in out in 6.1 out" ]
     [ "${lines[-1]}" = "6 passed, 0 failed" ]
 }
+
+@test "a signal during the first test fails all tests of the file" {
+    add_test a '' 'read -r _ _ _ parent _ </proc/$BASHPID/stat; kill "$parent"'
+    add_test a '' true
+    run ! tests/bats.bash tests/mount/a.bats
+    [ "$(grep -c '^not ok' <<<"$output")" -eq 2 ]
+}

@@ -38,7 +38,7 @@ ensemble_teardown()
 {
     local i name
     if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
-        tail -n 5 "$T"/*/log "$T"/*.log 2>/dev/null || true
+        tail -n 5 "$T"/[0-9]*/log "$T"/*.log 2>/dev/null || true
     fi
     if [ ${#MOUNTS[@]} -ne 0 ]; then
         umount "${MOUNTS[@]/#/$T/}" 2>/dev/null || umount -l "${MOUNTS[@]/#/$T/}" 2>/dev/null || true

@@ -155,6 +155,7 @@ os.write(fd, text)
 with mmap.mmap(fd, len(text)) as pages:
     pages[:4] = b'TEXT'
 os.setxattr(fd, 'user.kind', b'whole')
+fails(EINVAL, os.setxattr, fd, 'user.', b'no name')
 os.fsync(fd)
 fails(EDQUOT, give_name, fd, f'{A}/q/f')
 fails(EXDEV, give_name, fd, f'{A}/locks/f')
