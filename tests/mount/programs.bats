@@ -66,11 +66,12 @@ make_tree()
     (cd "$T/source" && git init -q && git add . && git commit -qm all)
     git clone -q "file://$T/source" "$A/clone"
     prints '' git -C "$A/clone" status --porcelain
-    make -C "$A/clone" -j2 "${objects[@]}"
+    make -C "$A/clone" -j2 BUILD=build/release "${objects[@]}"
+    make -C "$T/source" -j2 BUILD=build/release "${objects[@]}"
     sync "$B"
-    diff <(symbols "$B/clone") <(symbols "$QUORUMFS_BIN/../../..")
+    diff <(symbols "$B/clone") <(symbols "$T/source")
     # A second make rebuilds nothing, so all files exist and their times are in order.
-    run -0 make -C "$A/clone" "${objects[@]}"
+    run -0 make -C "$A/clone" BUILD=build/release "${objects[@]}"
     [[ $output != *' CC '* ]]
 }
 
