@@ -228,6 +228,8 @@ fi
 results=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-check.XXXXXX") || exit 1
 trap 'rm -rf "$results"' EXIT
 export UBSAN_OPTIONS="${UBSAN_OPTIONS:-print_stacktrace=1}"
+# Some tests preload a library into a replica, which AddressSanitizer refuses by default.
+export ASAN_OPTIONS="verify_asan_link_order=0:${ASAN_OPTIONS:-}"
 
 # Sorts test files: first those in $longest, in that order, then the others.
 longest_first()
