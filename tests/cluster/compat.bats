@@ -17,7 +17,7 @@ start_on_level()
     mount_tree a 1
     python3 "$old/dump.py" "$T/a" "${@:2}" >"$T/found"
     xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
-    wait_for 20 has_level 1 $(($1 + 1))
+    wait_for 20 has_level 1 12
 }
 
 @test "a data folder of feature level 4 is served with all that was stored in it" {
@@ -48,6 +48,19 @@ serves_all()
 
 @test "a data folder of feature level 11 is served with all that was stored in it" {
     serves_all 11
+}
+
+@test "a data folder of feature level 12 is served with its history and its pin" {
+    serves_all 12
+    prints v1 ctl 1 get --at 695 /config/app
+    prints old ctl 1 get --at 701 /config/gone
+    TZ=UTC ctl 1 log /config | tail -n +3 | diff - <(printf '%s\n' \
+        '695   2026-12-26 02:51:59  web1 0 quorumctl  app   created, 2 bytes' \
+        '698   2026-12-26 02:51:59  web1 0 quorumctl  gone  created, 3 bytes' \
+        '701   2026-12-26 02:51:59  web1 0 quorumctl  app   changed, 2 bytes' \
+        '704   2026-12-26 02:51:59  web1 0 quorumctl  gone  removed' \
+        '712   2026-12-26 02:52:00  web1 0 quorumctl  app   changed, 2 bytes')
+    gives '.paths[0].pin | .only == "web1" and .zxid == 707' ctl 1 --json rollout status /config
 }
 
 @test "a check outside of a transaction is answered, as by earlier releases" {
