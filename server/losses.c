@@ -2,13 +2,12 @@
  *
  * Handles the loss of acknowledged data from this replica's disk (docs/consensus.md, "Damaged and old disks").
  *
- * If log entries were lost, the replica votes only for candidates that have those entries. If it is the only voter, it
- * continues without them.
+ * If log entries were lost, the replica votes only for candidates that have those entries. If the term and the vote
+ * were lost, it does not start.
  *
- * If the term and the vote were lost, the replica does not start. If it is the only voter, it continues, because it has
- * always voted for itself.
- *
- * A replica that may have lost a membership change is not treated as the only voter.
+ * Neither rule applies to a replica that is the only voter. It continues without the lost entries, and its lost vote
+ * does not matter because it has always voted for itself. But if the lost entries may include a membership change, the
+ * replica cannot know that it is the only voter, so both rules apply.
  */
 #include <inttypes.h>
 
@@ -69,8 +68,8 @@ bool losses_end_older_copy(const struct replica *replica, const struct replica_h
     struct raft_status status;
 
     replica_raft_status(replica, &status);
-    /* A membership change cannot be committed without the only voter, so its log should contain every such change. A
-     * peer with a newer member list therefore proves that this log is an old copy. */
+    /* If this replica really were the only voter, no membership change could have been committed without it. So a peer
+     * with a newer member list proves that our log is an old copy. */
     if (replica->raft == NULL || status.lacks_entries ||
         hello->members_index <= status.members_index ||
         !newest_members_is_only_voter(members_now(replica), &replica->identity)) {

@@ -17,7 +17,7 @@
 #include "server/zk/zk.h"
 
 #define TURN_CHANGES 5000u /* changes per turn: about 5 ms */
-#define WATCHERS     8u    /* this many watch events cost as much as one change */
+#define WATCHERS     8u    /* sending this many watch events costs as much as one change */
 
 /* Records a directory's number of children in the list of the largest directories. */
 static void note_directory(struct stats *stats, uint64_t ino, uint64_t children)
@@ -57,7 +57,8 @@ static void notify_change(struct replica *replica, const struct notifier *notifi
 {
     const struct tree_result *result = &notifier->result;
 
-    if (result->changes[at].only_finished) { /* Only mounts need this change. */
+    /* Only the flag `unfinished` has changed, which concerns mounts only. */
+    if (result->changes[at].only_finished) {
         native_event(replica, &result->changes[at], notifier->maker);
         return;
     }

@@ -399,7 +399,8 @@ static void follow_serving(struct replica *replica)
     }
 }
 
-/* Also detects that this process was stalled. A stall must neither start an election nor expire sessions. */
+/* Besides setting the time, this detects that the process was stalled. It then tells Raft and postpones the session
+ * deadlines, so that the stall neither starts an election nor expires sessions. */
 void replica_time(struct replica *replica, uint64_t now_ms)
 {
     uint64_t late = now_ms > replica->loop->deadline_ms ? now_ms - replica->loop->deadline_ms : 0;

@@ -44,10 +44,10 @@ uint64_t replica_applied(const struct replica *replica, uint64_t *out_term);
 /* Fills in this replica's hello. */
 void replica_own_hello(const struct replica *replica, struct replica_hello *out);
 
-/* Handles the hello of a replica that has proved that it has the key. Returns ERR_STRANGER if the caller must close the
- * connection. That is the case if the peer belongs to another ensemble, or if it is not a member and has no newer
- * member list than ours. A peer is a member only if its incarnation is in the member list. After a refusal, *out_why
- * gets the reason and advice for the operator. `out_why` may be NULL. */
+/* Handles the hello of a peer that has proved that it has the key. Fails with ERR_STRANGER if the peer is refused, and
+ * the caller must then close the connection. A peer is refused if it belongs to another ensemble, or if another running
+ * replica has its id. A peer that is not in our member list is refused too, unless its own list is newer than ours.
+ * *out_why gets the reason and advice for the operator. `out_why` may be NULL. */
 enum err replica_peer_hello(struct replica *replica, const struct replica_hello *hello,
                             const char **out_why);
 

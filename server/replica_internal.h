@@ -53,8 +53,9 @@ enum err losses_check(const struct replica *replica, const struct log_state *sta
                       const struct newest_members *newest, struct raft_start *start);
 /* Logs a loss of entries that the leader has reported. */
 void losses_log_reported(const struct replica *replica, const struct raft_effects *effects);
-/* Stops this replica permanently if it acts as the only voter although a peer of its ensemble has a newer member list.
- * Such a replica may have written entries that no other replica has. Returns true if the replica was stopped. */
+/* Detects that this replica was started from an old copy of its data folder: it believes that it is the only voter, but
+ * a peer of the same ensemble has a newer member list. The replica may then have written entries that no other replica
+ * has, so this function stops it permanently and returns true. */
 bool losses_end_older_copy(const struct replica *replica, const struct replica_hello *hello);
 
 /* ---- notify.c ---- */

@@ -69,8 +69,9 @@ static enum err refuse(struct peer *peer, uint64_t id, const char *why, const ch
     return ERR_STRANGER;
 }
 
-/* True if another incarnation with this id is still connected. A replica with an empty folder may replace a member that
- * lost its data. It must not replace a running member, which could happen if a configuration file was copied. */
+/* True if another incarnation with the same id is still connected. A new incarnation may replace a member that has lost
+ * its data, but not one that is still running. Two replicas can run with one id if, for example, a configuration file
+ * was copied. */
 static bool is_id_in_use(const struct replica *replica, const struct peer *peer,
                          const struct replica_hello *hello)
 {
@@ -147,7 +148,8 @@ void replica_peer_closed(struct replica *replica, uint64_t id)
     struct peer *peer = peers_find(replica->peers, id);
 
     if (peer != NULL) {
-        /* The peer may reconnect with an older release that sends no reports. */
+        /* Forget the version. If the peer comes back with an older release, it sends no report that would overwrite
+         * it. */
         peer->version[0] = '\0';
     }
     replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = id});
@@ -217,7 +219,8 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
         proposals_take_refusal(replica, from, message->forward_refused);
         return ERR_OK;
     case WIRE__PEER_MESSAGE__BODY_TOUCH:
-        replica_follow_role(replica); /* An event of this turn may have ended the leadership. */
+        /* Update the role first: we may have lost leadership in this turn. */
+        replica_follow_role(replica);
         leases_take_touch(replica, from, message->touch);
         return ERR_OK;
     case WIRE__PEER_MESSAGE__BODY_TOUCHED:

@@ -115,7 +115,7 @@ struct replica_env {
     void (*client_close)(void *context, struct client_conn *conn, const char *reason);
     /* Resumes reading from a client that is below its limits again. */
     void (*client_resume)(void *context, struct client_conn *conn);
-    /* The log (log_thread_submit, log_read). */
+    /* Access to the log. The first two correspond to log_thread_submit and log_read. */
     enum err (*log_submit)(void *context, const struct log_save *save);
     enum err (*log_read)(void *context, uint64_t index, size_t bytes_max, size_t count_max,
                          struct raft_entry **out, size_t *out_count);
@@ -124,7 +124,7 @@ struct replica_env {
      * snapshot transfer needs. */
     uint64_t (*log_index_of_bytes)(void *context, uint64_t bytes);
     void (*log_compact)(void *context, uint64_t index);
-    /* The store (store_is_full, store_poll, store_disk_space). */
+    /* These three correspond to store_is_full, store_poll and store_disk_space. */
     bool (*store_is_full)(void *context);
     void (*store_poll)(void *context, uint64_t now_ms, uint64_t log_bytes);
     void (*disk_space)(void *context, uint64_t *out_total, uint64_t *out_free);

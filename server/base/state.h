@@ -49,7 +49,7 @@ struct upkeep {
     bool refuses_growth;    /* this leader's disk is low, and no replica with space can lead */
     uint64_t slow_ms;       /* when leadership was last handed over because of a slow disk, or 0 */
     uint64_t leader_commit; /* the commit index at the last check */
-    uint64_t stuck_index;   /* the applied index, unchanged since stuck_ms */
+    uint64_t stuck_index;   /* applied_index has had this value since stuck_ms */
     uint64_t stuck_ms;
 };
 
@@ -114,7 +114,7 @@ struct replica {
      * clients. */
     bool is_free_of_modes;
 
-    struct replica_loop *loop; /* server/replica_internal.h */
+    struct replica_loop *loop; /* private to the files in server/ (replica_internal.h) */
 };
 
 /* The clock for metrics only; all decisions use now_ms. */
@@ -128,8 +128,8 @@ void replica_read_ends(struct replica *replica, unsigned kind, uint64_t begin_us
 
 /* ---- access to the consensus core ---- */
 
-/* The smallest step back in time that is allowed between two consecutive entries. If the clock has gone back by less,
- * the new entry gets the time of the previous entry (raft_event). */
+/* Normally an entry never has an earlier time than the previous entry: if the clock has gone back, the previous time is
+ * reused. Only if the clock has gone back by this much or more does the entry get the earlier time (raft_event). */
 #define TIME_BACK_NS INT64_C(1000000000)
 
 /* The purpose of a read index request, stored in the top byte of its context. */

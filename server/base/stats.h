@@ -20,8 +20,8 @@
 struct stats_slow {
     uint64_t at_ms;      /* monotonic; 0: none */
     uint64_t us;         /* time from the request's arrival to its answer */
-    uint64_t offered_us; /* the part of `us` before the change reached a leader */
-    /* the next part of `us`, until this replica knew that a majority had saved the change */
+    uint64_t offered_us; /* time from the arrival until the change was offered to a leader */
+    /* time from that offer until this replica knew that a majority had saved the change */
     uint64_t agreed_us;
     uint64_t ino;       /* the changed node */
     uint32_t operation; /* field number of the operation in message Op (wire.proto) */

@@ -99,9 +99,9 @@ static uint64_t bytes_of_write(struct replica *replica, const Wire__WriteOp *op)
     return bytes < touched ? bytes : touched;
 }
 
-/* True if a transaction is too large to hold in memory as a whole. From FEATURE_POSIX on, the tree limits the size of
- * transactions, identically on all replicas. At lower feature levels the replica that receives the request must check
- * the size, because 4,096 small patches could need 4 GiB. */
+/* True if a transaction would need too much memory. Its size in the request does not show this: 4,096 small patches can
+ * rewrite 4 GiB. The check is needed only below FEATURE_POSIX, because from that level on the tree itself limits
+ * transactions. */
 static bool is_too_large_for_memory(struct replica *replica, const Wire__Op *op)
 {
     uint64_t bytes = 0;
@@ -123,8 +123,9 @@ enum err command_check_op(struct replica *replica, const Wire__Op *op)
     if (tree_op_makes_name(op, is_reserved)) {
         return ERR_BAD_NAME;
     }
-    /* Refuse staged data if large files are not configured. From FEATURE_LARGE on this check is skipped, because
-     * transactions use stages too, and the tree validates the final write. */
+    /* Below FEATURE_LARGE, only large files use staged data, so refuse it if large files are not configured. From that
+     * level on, transactions use staged data too, so it is accepted here and the tree checks the size of the final
+     * write. */
     if (level >= FEATURE_FILES && level < FEATURE_LARGE && op->body_case == WIRE__OP__BODY_STAGE &&
         !op->stage->drop && command_file_bytes_max(replica) <= FILE_BYTES_MAX) {
         return ERR_FILE_TOO_BIG;
@@ -145,7 +146,8 @@ static enum err add(struct replica *replica, const struct proposal *proposal)
     if (!tree_command_is_known(entry->data, entry->len, tree_feature_level(replica->tree))) {
         return ERR_UNSUPPORTED;
     }
-    /* A reconnected client may resend a command while its old connection is still open. */
+    /* A reconnected client may resend a command while its old connection is still open. The new proposal then replaces
+     * the first one, which must no longer count against the old connection. */
     const struct proposal *first = proposals_find(replica->proposals, &proposal->key);
     struct client *first_client = first != NULL ? first->client : NULL;
     size_t first_bytes = first != NULL ? first->entry->len : 0;
@@ -335,8 +337,8 @@ static void session_opened(struct replica *replica, struct client *client,
         client->session = result->session;
         client->epoch = result->epoch;
         client->sequence = 0;
-        /* Disconnect the session's previous client, if there still is one. Normally the new epoch has already done so,
-         * but a resent open or attach keeps the epoch. */
+        /* Disconnect the session's previous client. An attach normally starts a new epoch, which has disconnected that
+         * client already. But a resent open or attach keeps the epoch, so the client may still be here. */
         if (session->client != NULL && session->client != client) {
             session->client->session = 0;
             client_end(replica, session->client, "session attached again");
@@ -361,8 +363,8 @@ static void complete(struct replica *replica, const struct proposal_key *key,
     uint64_t call = proposal->call;
     bool tell_me = proposal->tell_me;
     size_t bytes = proposal->entry->len;
-    /* Ignore a result from another epoch than the client's. A command from an old epoch may have been resent with the
-     * same sequence number. */
+    /* Ignore the result if it belongs to another epoch. It is then the result of an older command, which only happens
+     * to have the same sequence number as this proposal. */
     if (key->kind == PROPOSAL_COMMAND && client->epoch != result->epoch) {
         return;
     }

@@ -52,7 +52,7 @@ struct change {
     uint64_t answered_below; /* the client has the replies to all lower sequence numbers */
     uint64_t call;           /* identifies the request in the reply */
     bool tell_me;            /* the client wants the events of its change */
-    bool is_checked;         /* command_check_op has already checked the changes being staged */
+    bool is_checked;         /* skip command_check_op: the caller has already checked the changes */
     /* The requesting program on the client's host. Empty if the client acts for itself. */
     ProtobufCBinaryData program;
     uint32_t program_uid;

@@ -16,14 +16,15 @@
 
 #define TOUCH_MS  100u /* interval at which active sessions are reported to the leader */
 #define EXPIRE_MS 100u /* interval between deadline checks */
-/* retry interval for one part of a close, which a leader change may lose */
+/* A large session is closed in several steps. A step is proposed again after this time, because a change of leader may
+ * have lost it. */
 #define ENDING_AGAIN_MS    1000u
 #define ENDING_PAUSE_MS    5u /* pause between the parts of a close, to let other commands in */
 #define TOUCH_SESSIONS_MAX 8192u
 #define TOUCH_ROUNDS_MAX   256u
 
-/* A touch, which is a replica's list of active sessions, that the leader has received. It is confirmed after a quorum
- * round. */
+/* A touch that the leader has received. A touch is one replica's list of active sessions. The leader confirms it after
+ * a majority has confirmed that it is still the leader. */
 struct touch_round {
     uint64_t replica; /* the sender; 0: free */
     uint64_t batch;
@@ -58,9 +59,9 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
 
 /* ---- touches ---- */
 
-/* The leader does not confirm a session whose close may already be in the log, because a confirmed session must live
- * for its whole timeout. The leader can recognize every such session: it applies the closes of earlier leaders before
- * leader_ready is set, and it marks each session that it proposes to close. */
+/* A confirmation promises that the session lives for another full timeout. So the leader must not confirm a session
+ * whose close may already be in the log. It knows all these sessions: the closes from earlier leaders are applied
+ * before leader_ready is set, and it marks each session for which it proposes a close itself. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch)
 {
     if (!replica->leader_ready) {
@@ -111,8 +112,9 @@ void leases_confirmed(struct replica *replica, uint64_t number, enum err err)
     if (round->replica == replica->identity.id) {
         leases_take_touched(replica, &touched);
     } else if (touched.n_except == 0 || tree_feature_level(replica->tree) >= FEATURE_ZOOKEEPER) {
-        /* Below FEATURE_ZOOKEEPER a replica may ignore `except`, so an answer that lists exceptions is not sent. The
-         * live sessions are then confirmed with the next touch. */
+        /* Below FEATURE_ZOOKEEPER, the receiver might ignore `except` and treat those sessions as confirmed. So an
+         * answer with exceptions is not sent at that level. The other sessions of the batch are confirmed with the next
+         * touch instead. */
         replica->env.peer_send(replica->env.context, round->replica,
                                WIRE_TO_PEER(TOUCHED, .touched = &touched));
     }

@@ -3,8 +3,9 @@
  * Holds the commands of this replica's clients until they are applied, and offers them to the leader, local or
  * remote. On the leader, accepts the commands that other replicas forward.
  *
- * A session relies on the order of its commands, so a leader that refuses one refuses all later ones. Both sides
- * identify a command by its round and offer number. A new round begins whenever an offer may have been lost.
+ * A session relies on the order of its commands, so a leader that refuses one must refuse all later ones until they are
+ * offered again. To tell a repeated offer from an old one that is still in flight, each offer carries a "round" number
+ * besides its own number. The sender begins a new round whenever an offer may have been lost or refused.
  *
  * Invariants:
  *   1. The hash table keeps the order of admission (uthash iterates in order of insertion).
@@ -105,7 +106,8 @@ enum err proposals_add(struct proposals *proposals, const struct proposal *propo
 
     if (row != NULL) {
         release(proposals, row);
-        /* The replaced row may be anywhere in the table, so the next turn must scan from the start. */
+        /* The new proposal has not been offered, but it takes over a row that may be anywhere in the table. So the next
+         * turn must scan the table from the start. */
         proposals->unsent_from = proposals->all;
     } else if ((row = row_new(proposals, &proposal->key)) == NULL) {
         return ERR_MEMORY;
@@ -180,9 +182,9 @@ bool proposals_any_new(const struct proposals *proposals)
 
 /* ---- on the leader ---- */
 
-/* After one refusal, all later commands of the round are refused too, because commands must stay in order. If a new
- * lock request were applied before the preceding unlock, the lock would end up without a holder. Reordered commands of
- * a ZooKeeper client would be delayed by OFFER_AGAIN_MS. */
+/* Once a command is refused, all later commands of the same round are refused too, so that none overtakes it. For
+ * example, if a lock request overtook the preceding unlock, the unlock would release the new lock. For a ZooKeeper
+ * client the tree enforces the order, but a command that came too early would be retried only after OFFER_AGAIN_MS. */
 enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
                                 const Wire__Forward *forward)
 {

@@ -2,12 +2,12 @@
  *
  * The most recent changes, with their paths.
  *
- * A change names its directory by inode number. A small cache holds the paths of recently used
- * directories, so the tree is asked only once for each. A write then costs one lookup and one copy.
+ * The tree identifies the directory of a change by inode number, but a record needs its path. A small cache holds the
+ * paths of recently used directories, so recording a write usually costs only one cache lookup and one copy.
  *
  * Invariants:
- *   1. The ring holds the records in (zxid, number) order. Record `at`, with first <= at < end, is in slot at %
- *      slots.
+ *   1. The ring holds the records in (zxid, number) order. Records have running indexes from `first` to `end` - 1,
+ *      and record i is in ring[i % slots].
  *   2. `begin` is after every dropped record and before every record in the ring.
  *   3. A cached path is correct as of the last applied entry, unless its directory was removed. This holds because
  *      inode numbers are never reused, and a rename of a directory clears the cache.
@@ -169,7 +169,8 @@ void recent_changes_free(struct recent_changes *recent)
 
 /* ---- paths ---- */
 
-/* The changes of one entry. A later change may remove a directory that an earlier one refers to. */
+/* The changes of one log entry. They are needed together, because building the path of one change may require a
+ * directory that a later change has removed. */
 struct entry {
     struct recent_changes *recent;
     struct tree *tree;
@@ -237,7 +238,8 @@ static enum err path_from_tree(const struct entry *entry, size_t from, uint64_t 
     while (err == ERR_STALE) {
         const struct tree_change *removal = removal_of(entry, from, at);
         if (removal == NULL) {
-            break; /* The directory is unknown. A gap in the records is better than a crash. */
+            /* The directory is unknown. Fail instead of crashing; readers will see a gap in the changes. */
+            break;
         }
         from = (size_t)(removal - entry->changes) + 1;
         err = prepend(&below, removal->name.bytes, removal->name.len);

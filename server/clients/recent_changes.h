@@ -51,7 +51,8 @@ void recent_changes_add(struct recent_changes *recent, struct tree *tree,
 /* Adds the record of an entry that has set or removed the pin of a path. */
 void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct node_name path);
 
-/* Returns the record of the most recently added change, or NULL if memory ran out for that change or an earlier one. */
+/* Returns the record of the change that was just added. Returns NULL if the list is empty, because memory ran out while
+ * the changes of that log entry were added. */
 const struct change_record *recent_changes_newest(const struct recent_changes *recent);
 
 /* The position at which the list begins. Earlier changes are unknown. */

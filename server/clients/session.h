@@ -57,7 +57,7 @@ void session_touch(struct sessions *sessions, struct session *session);
 size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
                            uint64_t *out_batch);
 
-/* Session ids in the order of their batch. */
+/* Some of the session ids of one batch, in the same order as in the batch. */
 struct session_ids {
     const uint64_t *ids;
     size_t count;

@@ -43,7 +43,7 @@ struct wait {
     bool is_sync;    /* started by wait_for_ensemble */
     uint64_t number; /* ascending in order of arrival */
     uint64_t zxid;   /* the entry to wait for */
-    /* NULL: always WAIT_READY. */
+    /* Optional. If it is NULL, the wait has no obstacles. */
     enum wait_obstacle (*check)(struct replica *replica, struct client *client, struct wait *wait);
     void (*over)(struct replica *replica, struct client *client, struct wait *wait);
 };

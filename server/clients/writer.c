@@ -29,8 +29,8 @@ static bool changes_node(const Wire__Op *op)
            body == WIRE__OP__BODY_STAMP;
 }
 
-/* True if the tree stores the writer of this operation. A node stores the writer of its data, and a history stores the
- * writer of every change. */
+/* True if the tree will store who made this operation. That is the case if the operation writes a node's data, or if it
+ * is any other change that a history may record. */
 static bool is_writer_stored(const struct tree *tree, const Wire__Op *op)
 {
     return tree_feature_level(tree) >= FEATURE_WRITERS &&

@@ -5,10 +5,12 @@
  *
  * Digests. Each replica notes the digest of its tree at every DIGEST_EVERY-th entry and sends it to all others. If
  * a majority of the voters has the same digest at an index and this replica has another one, this replica has
- * diverged: it stops, and its data folder is never served again. Digests travel on a timer and not in the messages
- * of the core, as nothing in consensus depends on them. The digest is a chain over all writes, so one difference
- * stays visible at every later index. It covers the writes of entries, not the stored rows: a row damaged on disk
- * shows only when an entry derives another row from it.
+ * diverged: it stops, and its data folder is never served again. Digests are sent on a timer and not in Raft messages,
+ * because consensus does not depend on them.
+ *
+ * Each write updates the previous digest, so a difference stays visible at every later index. The digest covers what
+ * entries write, not what is stored on disk. So a damaged row is detected only when an entry reads it and writes a
+ * wrong result.
  *
  * Levels. Each replica announces its highest level in its hello. When all members have announced a higher one than
  * the tree has, the leader raises it by a log entry. A replica that finds a level above its own in its tree stops:
@@ -75,7 +77,8 @@ static void compare_digest(const struct replica *replica, struct peer *peer, uin
         replica->env.fail(replica->env.context, ERR_CORRUPT, "state differs from the majority's");
         return;
     }
-    /* The first alarm may be logged before all voters have sent their digests. A more severe alarm may follow. */
+    /* Log each alarm only once, but allow a more severe one to follow. The first alarm may be raised before all voters
+     * have sent their digests. */
     enum peer_alarm alarm =
         supporters(replica, index, own->digest) >= majority ? PEER_DIVERGED : PEER_DIFFERS;
     if (peer->alarm >= alarm) {

@@ -3,12 +3,13 @@
  * The leader changes the members, at the request of an operator or a ZooKeeper client, or on its own
  * (docs/consensus.md, "Members").
  *
- * A new replica is added as a learner whose incarnation is unknown. When its hello arrives, it becomes a joining
- * learner. When it has caught up, it becomes a voter. A voter whose data folder was wiped is first demoted to a
- * learner, and then takes the same steps.
+ * A new replica becomes a voter in three steps. First it is added as a learner whose incarnation is unknown. When its
+ * hello arrives, it becomes a joining learner. When it has caught up, it becomes a voter. Each step is one membership
+ * change, made by whichever replica is the leader at that time.
  *
- * Each step is one membership change, made by whichever replica is the leader at that time. The demotion happens only
- * if the old incarnation is silent. If both incarnations are running, an operator has given one id to two processes.
+ * A voter that comes back with a wiped data folder has a new incarnation. It is demoted to a learner, and then takes
+ * the same steps. The demotion happens only if the old incarnation is silent, because otherwise no data was lost: an
+ * operator has given one id to two processes.
  *
  * Invariant: a new id must be higher than all earlier ones, so no id is used twice.
  */
@@ -225,7 +226,8 @@ static enum err try_parts(const struct replica *replica, Wire__MembersChange *co
     }
     const struct raft_member *self = raft_members_find(&members, replica->identity.id);
     if (self == NULL || !self->voter) {
-        handover(replica, &members); /* The next leader makes the change. */
+        /* This replica would no longer be a voter, so the next leader must make the change. */
+        handover(replica, &members);
         return ERR_MEMBERS_BUSY;
     }
     return change(replica, &members);
@@ -294,8 +296,8 @@ static bool step(const struct replica *replica, const struct raft_status *status
 {
     const struct peer *peer = peers_find(replica->peers, member->id);
     const struct raft_peer_status *known = status_of(status, member->id);
-    /* Do not require the peer's folder to be empty. An earlier leader may have started to fill it, and then failed
-     * before its membership change was committed. */
+    /* True if the member has come back with another data folder. That folder need not be empty, because an earlier
+     * leader may have begun to fill it and then failed before its membership change was committed. */
     bool is_other = peer != NULL && peer->known && peer->incarnation != member->incarnation &&
                     replica_is_connected(replica, member->id);
 

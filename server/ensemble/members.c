@@ -4,12 +4,12 @@
  * removed (docs/consensus.md, "Members"). Membership changes are made in member_changes.c.
  *
  * Invariants:
- *   1. A vote or an acknowledgement is valid only from the incarnation in the member list. Answers from another
- *      incarnation never reach the core. Requests from a leader or candidate always reach it, because a lagging replica
- *      does not know the current members and would never catch up if it refused such requests.
- *   2. A removed replica keeps voting, and leads if it must, until it knows that its removal is committed. Until then
- *      the others may need its vote. It usually learns of the commit from a hello, because the others send it no other
- *      messages.
+ *   1. A vote or an acknowledgement reaches the Raft core only if it comes from the incarnation in the member list.
+ *      Requests from a leader or candidate are not filtered in this way, because our member list may be outdated, and
+ *      we would never catch up if we refused them.
+ *   2. A removed replica keeps voting, and leads if it must, until it knows that its removal is committed, because the
+ *      others may need its vote for that commit. They then stop sending it Raft messages, so it usually learns of the
+ *      commit from a hello.
  */
 #include "server/ensemble/members.h"
 
@@ -153,7 +153,8 @@ static void leave(struct replica *replica, uint64_t index)
     }
     log_warn("replica", "removed", "index=%" PRIu64 " action=\"stops serving clients\"", index);
     replica->members.has_left = true;
-    replica->members.peers_changed = true; /* This replica no longer dials any peer. */
+    /* Makes members_turn rebuild the peers, so that none is dialed. */
+    replica->members.peers_changed = true;
 }
 
 /* True if the committed member list in the local log no longer includes this replica. Ids are never reused, so a
@@ -202,7 +203,7 @@ void members_turn(struct replica *replica)
         members_follow(replica, status.members_index);
     }
     if (status.role != RAFT_LEADER && is_left_out(replica, &status)) {
-        /* A removed leader gets here only after it has handed over leadership. */
+        /* A removed leader does not leave until it has handed over leadership. */
         leave(replica, status.members_index);
     }
 }

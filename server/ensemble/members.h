@@ -22,7 +22,8 @@ enum peer_alarm {
     PEER_DIVERGED, /* the peer's digest differs from ours, and ours has a majority */
 };
 
-/* A recent last index of the leader's log. A follower, or the commit index, is expected to reach this index soon. */
+/* Detects that a follower's log, or the commit index, falls behind. The leader notes its own last log index here, and
+ * counts how long it takes the follower or the commit index to get there. */
 struct goal {
     uint64_t index;
     uint64_t rounds; /* report rounds that have passed without reaching it */
@@ -50,17 +51,18 @@ struct peer {
     bool refuses_growth;   /* the peer is the leader and refuses writes that need space */
     /* reports.c */
     uint64_t heard_ms; /* time of its last sign of life, or when it became a peer */
-    /* empty if the peer has reported neither its version nor its disk space */
+    /* The peer's release. If it is empty, the peer has not reported it, and the two disk sizes are unknown too. */
     char version[VERSION_BYTES];
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
-    bool lacks_entries; /* see raft_status */
+    bool lacks_entries; /* its disk has lost log entries, and it has not caught up yet */
     struct goal goal;
     /* agreement.c */
     enum peer_alarm alarm;
     struct digest_note digests[DIGEST_NOTES];
     /* proposal.c */
-    /* The peer must resend its commands of this round, starting at refused_first. 0 if no command was refused. */
+    /* The last refusal of this peer's forwarded commands: the round of offers (0: none), and the first offer that was
+     * refused. The peer must resend its commands from that offer on. */
     uint64_t refused_round;
     uint64_t refused_first;
 };

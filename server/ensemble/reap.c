@@ -65,7 +65,8 @@ static void expire_histories(struct replica *replica)
         !tree_history_due(replica->tree, reaper->expire_ino, expire.age_ms, &expire.ino)) {
         return;
     }
-    /* The age must differ from the tree's, because its change shows that the operation was applied. */
+    /* The proposed age must differ from the tree's, because the leader waits for the tree's age to change as the sign
+     * that the operation was applied. */
     expire.age_ms += expire.age_ms == reaper->age_ms ? 1 : 0;
     if (replica_propose_op(replica, WIRE_OP(EXPIRE, .expire = &expire)) == ERR_OK) {
         reaper->expire_ino = expire.ino + 1;

@@ -27,7 +27,8 @@ static enum err read_published(const struct replica *replica, struct buffer *tex
     }
     buffer_done(&error);
     if (err == ERR_INVALID) {
-        out_servers->count = 0; /* Another program wrote the text; it will be rewritten. */
+        /* Treat a text that we cannot parse as empty. It comes from another program, and the leader will replace it. */
+        out_servers->count = 0;
         err = ERR_OK;
     }
     return err;

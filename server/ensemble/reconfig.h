@@ -2,11 +2,12 @@
  *
  * Publishes the members of the ensemble to ZooKeeper clients as text in /zookeeper/config.
  *
- * The leader writes this text with a separate command. The Raft configuration entries that store the members cannot do
- * it, because only commands can change the tree. Those entries also lack the client addresses, which each replica
- * announces itself. The leader compares the expected text (quorum_text.h) with the text in the tree, and proposes a
- * ConfigOp if they differ. This works for any kind of membership change, and a new leader completes the work of the
- * previous one. An ensemble that never had more than one member publishes nothing, like a standalone ZooKeeper.
+ * The members are stored in Raft configuration entries, but applying such an entry cannot update the text. Only
+ * commands can change the tree, and the text also needs the client addresses, which each replica announces separately.
+ *
+ * So the leader regularly compares the expected text (quorum_text.h) with the text in the tree, and proposes a ConfigOp
+ * if they differ. This covers every kind of membership change, even one that was made by a previous leader. An ensemble
+ * that never had more than one member publishes nothing, like a standalone ZooKeeper.
  *
  * Event loop thread only.
  */

@@ -3,8 +3,8 @@
  * Sends and receives the status reports that replicas exchange. Older releases read only the two disk space flags of a
  * report, and send a report only when their disk is nearly full.
  *
- * Invariant: delays are counted in rounds, not in time, so a leader that was paused does not report its followers as
- * late.
+ * Invariant: the leader measures a follower's lag by counting its own report rounds, not by the clock. Otherwise a
+ * leader that was paused would report its followers as late.
  */
 #include "server/ensemble/reports.h"
 
@@ -67,8 +67,8 @@ static void take_round(const struct replica *replica)
     }
 }
 
-/* Treats a peer that is not expected to send messages as alive while it is connected. Followers of older releases send
- * each other no messages, and neither do replicas before the ensemble has formed. */
+/* Prevents a connected peer from being reported as unreachable when it has no reason to send anything. That applies
+ * between followers of older releases, and to all replicas before the ensemble has formed. */
 static void reset_silence(const struct replica *replica, struct peer *peer)
 {
     bool should_send = peer->version[0] != '\0' || peer->id == replica->leader ||

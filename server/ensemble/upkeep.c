@@ -33,7 +33,8 @@ static void compact(struct replica *replica)
     uint64_t durable =
         PLANT(COMPACT_UNFLUSHED, replica->applied_index, tree_durable_index(replica->tree));
 
-    /* An entry may be durable but not yet count as applied while its notifications are being sent (server/notify.c). */
+    /* Do not compact past applied_index either. The tree can be one entry ahead of it, because an entry counts as
+     * applied only when all its notifications are sent (server/notify.c). */
     durable = durable < replica->applied_index ? durable : replica->applied_index;
     replica->env.log_compact(replica->env.context, index <= durable ? index : durable + 1);
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Checks that a configuration will work for the systemd service. Its paths are first checked against the restrictions
- * in packaging/systemd/quorumd.service, and then accessed as the service's user. Files that the unit will chown to that
- * user (owner.h) only have to be reachable.
+ * in packaging/systemd/quorumd.service, and then accessed as the service's user. A file that the unit will chown to
+ * that user (owner.h) need not be readable yet; the user only has to be able to reach it.
  */
 #include "server/host/as_service.h"
 

@@ -50,8 +50,8 @@ static void write_bytes(struct writing *writing, const void *bytes, size_t len)
     }
 }
 
-/* True while the disk has ample room. A backup gives up long before the log runs low on space, because the ensemble
- * would then refuse changes. */
+/* True while the disk has ample room. A backup must give up long before the disk is nearly full, because the log is on
+ * the same disk and the ensemble would begin to refuse changes. */
 static bool has_room(const struct writing *writing)
 {
     struct statvfs disk;

@@ -65,8 +65,8 @@ void config_default(struct config *config)
 
 /* ---- lines ---- */
 
-/* Older releases used the whole value as the path, including quotes and a trailing comment. If a file with that literal
- * path exists, it is still preferred to the parsed value. */
+/* Returns the value of the line. For a path, older releases took the text literally, including quotes and a trailing
+ * comment. So that such a configuration keeps working, the literal text is returned if a file of that name exists. */
 static const char *value_of(const struct ini_line *line, const struct config_key *key)
 {
     bool is_old = key->is_literal && line->literal[0] != '\0' &&

@@ -232,7 +232,7 @@ static const char *take_super_user(struct setting *setting)
     return has_scheme && value[5] != '\0' ? take_text(setting) : "must be sasl:USER or x509:NAME";
 }
 
-/* Validates the ACL, but stores it as text, because a replica without ZooKeeper clients never uses it. */
+/* Checks that the ACL is valid, and stores it as text. The replica parses it again when it is created. */
 static const char *take_default_acl(struct setting *setting)
 {
     struct buffer list = {0};

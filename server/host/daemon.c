@@ -660,7 +660,8 @@ static void run(struct daemon *daemon)
     uint64_t watchdog_us = 0;
 
     if (sd_watchdog_enabled(0, &watchdog_us) > 0) {
-        /* The watchdog is notified from the loop, which runs at least one turn per second. */
+        /* Notify the watchdog four times per timeout. This needs no timer, because the loop runs at least one turn per
+         * second. */
         daemon->watchdog_ms = watchdog_us / 4000 + 1;
     }
     uv_prepare_start(&daemon->prepare, turn);

@@ -136,9 +136,11 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
     return data_check_vote(data, error);
 }
 
-/* Resets the log so that it starts after a snapshot. The old entries are either in the snapshot, or conflict with it
- * and were never committed. Fails with ERR_CORRUPT if the log starts after the snapshot's last entry, because the
- * replica has then acknowledged entries that the snapshot lacks. snapshots_compactable prevents this case. */
+/* Resets the log so that it starts after a snapshot. No committed entry is lost, because each old entry is either
+ * contained in the snapshot or conflicts with it.
+ *
+ * That is not true if the log starts after the snapshot's last entry: the replica has then acknowledged entries that
+ * the snapshot lacks. This should not happen (see snapshots_compactable), and fails with ERR_CORRUPT. */
 static enum err restart_log(struct data *data, uint64_t index, uint64_t term)
 {
     struct log_state *state = &data->log_state;

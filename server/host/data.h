@@ -38,7 +38,7 @@ void data_close(struct data *data);
 
 enum data_log_flag {
     DATA_LOG_READ_ONLY = 1,       /* recover in memory, and change no file */
-    DATA_LOG_GIVE_UP_DAMAGED = 2, /* see struct log_options */
+    DATA_LOG_GIVE_UP_DAMAGED = 2, /* accept a damaged log (see struct log_options) */
 };
 
 /* The file operations for DATA_LOG_READ_ONLY. */

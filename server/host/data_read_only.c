@@ -6,8 +6,8 @@
 
 #include "server/host/data.h"
 
-/* Opens a file so that the log's recovery, which rewrites the end of the log, cannot change anything. Files to be
- * created or truncated are replaced by /dev/null, and all others are opened read-only. */
+/* Opens a file for a recovery that must not change anything, although it tries to rewrite the end of the log. If the
+ * caller wants to create or truncate a file, it gets /dev/null instead. Any other file is opened read-only. */
 static int pretend_open(void *context, const char *path, int flags, mode_t mode)
 {
     bool is_written = (flags & (O_CREAT | O_TRUNC)) != 0;

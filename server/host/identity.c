@@ -386,9 +386,9 @@ static bool has_comment(const char *entry, const char *name)
     return blanks > 0 && entry[len + blanks] == '#';
 }
 
-/* Refuses to start with an empty folder if a folder with the same name plus a comment exists. Older releases treated a
- * comment after `data = FOLDER` as part of the name, so the data would be in that other folder after the operator
- * removes the comment. */
+/* Refuses to start with an empty folder "q" if there is a replica in a folder such as "q # tree" beside it. Older
+ * releases created such folders, because they treated a comment after `data = q` as part of the name. An operator who
+ * later removes the comment would otherwise start the replica without its data. */
 static enum err refuse_commented_name(const char *data, struct buffer *error)
 {
     char folder[DATA_PATH_BYTES];
@@ -429,7 +429,7 @@ static enum err check_unused(const char *data, struct buffer *error)
     return refuse_commented_name(data, error);
 }
 
-/* Reads DATA/identity and checks its id. ERR_NO_NODE: there is no such file. */
+/* Reads DATA/identity and checks its id. Fails with ERR_NO_NODE if the file does not exist. */
 static enum err read_own(const char *data, uint64_t id, struct replica_identity *out,
                          struct buffer *error)
 {

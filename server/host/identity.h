@@ -9,7 +9,8 @@
  *     DATA/store/      server/store
  *
  * The identity file is written to a temporary file, synced, renamed, and its folder synced. A folder with a log or a
- * store but without an identity is refused, because a new identity would forget a vote. Any thread.
+ * store but without an identity is refused, because the replica may have voted under its old identity and must not
+ * forget that vote. Any thread.
  */
 #pragma once
 

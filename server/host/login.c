@@ -332,8 +332,8 @@ static bool is_own_realm(const char *text, size_t len)
            memcmp(text + 1, service.realm, realm_len) == 0;
 }
 
-/* A client may ask to be authorized only as itself. The Java client appends its realm to the requested name, while
- * libsasl2 omits it from the authenticated name. */
+/* Allows a client to act only as the user that it has authenticated as. The two names may still differ in a trailing
+ * @REALM, because the Java client appends the realm to `wanted` but libsasl2 omits it from `proved`. */
 /* NOLINTNEXTLINE(readability-function-size): libsasl2 wants these parameters */
 static int on_authorize(sasl_conn_t *sasl, void *context, const char *wanted, unsigned wanted_len,
                         const char *proved, unsigned proved_len, const char *realm,

@@ -66,8 +66,8 @@ static uint64_t limit_of_group(const char *root, const char *names, char *group)
             limit = lower(limit, read_limit(root, "", group, "memory.max"));
             limit = lower(limit, read_limit(root, "", group, "memory.high"));
         } else {
-            /* A hierarchy with several controllers is mounted under their combined names. The single names are only
-             * symlinks to it, and may be missing. */
+            /* Try two mount points. A hierarchy with several controllers is mounted under their combined names, such as
+             * "cpu,memory". The name "memory" is then only a symlink, which may be missing. */
             limit = lower(limit, read_limit(root, names, group, old));
             limit = lower(limit, read_limit(root, "memory", group, old));
         }

@@ -53,13 +53,13 @@ static int chown_entry(const char *path, const struct stat *found, int kind, str
     if (place->level == 0) {
         walk.device = found->st_dev;
     }
-    /* Skip other filesystems, but compare the devices of folders only. FTW_MOUNT would skip too much, because on
-     * overlayfs a file's device differs from its folder's. */
+    /* Do not descend into another filesystem. Only folders are checked for this, because on overlayfs a file has a
+     * different device than its folder. For the same reason, FTW_MOUNT cannot be used. */
     if (kind == FTW_D && found->st_dev != walk.device) {
         return FTW_SKIP_SUBTREE;
     }
-    /* Use the name relative to the current folder, because the running replica could replace a folder in the full path
-     * with a symlink. */
+    /* Chown the last component only, relative to the folder that nftw has entered. The full path would be unsafe,
+     * because the running replica could replace one of its folders with a symlink. */
     return chown_one(path, path + place->base, found) ? FTW_CONTINUE : FTW_STOP;
 }
 
@@ -113,8 +113,8 @@ static enum err chown_tree(const char *path)
     return ERR_IO;
 }
 
-/* Fails if a replica is running as another user. A replica installed by `make install` runs as root without
- * capabilities, so after the chown it would lose access to its files and exit. */
+/* Fails if a replica is running on the folder as another user, because that replica would lose access to its files and
+ * exit. This applies even to root, since a replica installed by `make install` runs as root without capabilities. */
 static enum err refuse_running(const struct config *config)
 {
     struct identity_found found;
@@ -158,7 +158,7 @@ static enum err chown_data(const char *data)
     if (owner_makes_folder(data) && mkdir(data, 0700) != 0 && errno != EEXIST) {
         return EXPLAIN(walk.error, ERR_IO, "cannot make %s: %s", data, strerror(errno));
     }
-    /* The folder may be a link to another disk. */
+    /* Resolve the path first, because the folder may be a symlink to another disk. */
     if (realpath(data, real) == NULL || lstat(real, &found) != 0) {
         if (errno == ENOENT) {
             return refuse_missing(data);

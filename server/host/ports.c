@@ -13,7 +13,8 @@
 #include "server/host/identity.h"
 #include "server/net/listener.h"
 
-/* A collision is tested this many times, because another program may be using the test port on the second address. */
+/* The overlap test is repeated this many times, because a single bind may also fail when another program happens to use
+ * the test port. */
 #define TRIES 3u
 
 /* ---- overlapping addresses ----

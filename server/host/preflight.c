@@ -24,8 +24,8 @@
 
 /* ---- addresses ---- */
 
-/* True if the replica running on the data folder listens on this port. Older releases did not record their ports, so
- * for them every port matches. */
+/* True if a replica is running on the data folder and listens on this port. An older release does not record its ports,
+ * so it is assumed to listen on any port. */
 static bool has_port(const struct identity_found *found, uint16_t port)
 {
     char text[16];

@@ -326,8 +326,8 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
                        struct buffer *text, struct buffer *error)
 {
     const struct data *data = &survivor->data;
-    /* If the only voter is marked as diverged, its data is an old copy from an ensemble that has grown since. It needs
-     * recovery in order to leave that ensemble. */
+    /* Being the only voter is not enough if the folder is marked as diverged. The folder is then an old copy, and its
+     * ensemble has gained members since. Recovery is needed to separate the replica from that ensemble. */
     bool is_alone = newest_members_is_alone(&survivor->newest, &data->log_state, &data->identity) &&
                     !data_has(data->folder, "diverged");
 

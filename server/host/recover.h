@@ -13,8 +13,8 @@
  * majority and does no harm, and running the command again completes the recovery. At the first start after step 3 the
  * replica elects itself. This commits its whole log, including entries that no majority ever had.
  *
- * A replica refuses to start with a damaged log. After step 1, recovery truncates such a log at the point of damage,
- * even if the replica is already the only voter.
+ * Recovery is also the way to repair a damaged log, with which a replica refuses to start. The log is truncated at the
+ * point of damage, between steps 1 and 2. This is done even if the replica is already the only voter.
  */
 #pragma once
 

@@ -23,7 +23,8 @@
 #include "server/store/snapshot.h"
 
 #define ABANDONED_MS 30000u /* a client that has not polled for this long is gone */
-/* This timeout replaces ABANDONED_MS while another client is waiting. Clients poll ten times a second. */
+/* Another client may take over a save whose client has not polled for this long. Clients normally poll ten times a
+ * second. */
 #define SILENT_MS 1000u
 
 enum saver_state {
@@ -173,7 +174,8 @@ static enum err begin(struct saver *saver, const Wire__Save *wanted)
         atomic_store(&saver->stop, true);
         saver->must_restart = true;
     } else {
-        discard(saver); /* A client that is still copying the file has it open, so this is safe. */
+        /* It is safe to delete the old file, because a client that is still copying it has it open. */
+        discard(saver);
         err = start(saver);
     }
     if (err == ERR_OK) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reports on the directories that have a history. /histories?after=COOKIE lists them with their latest changes, and the
- * metrics show their sizes. A change is shown only if an anonymous client could list its directory at the time of the
- * change, and is not denied access to that directory now.
+ * metrics show their sizes. A change is shown only if an anonymous client was allowed to list its directory at the time
+ * of the change. Even then it is hidden if the directory denies access to such a client now.
  */
 #include <stdlib.h>
 #include <string.h>

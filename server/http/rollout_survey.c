@@ -14,7 +14,7 @@
 
 #define PAGE_PAUSE_MS   5u
 #define SURVEY_PAUSE_MS 1000u
-/* pause after a survey for each page read; limits surveys to 1 % of a CPU */
+/* The pause after a survey grows by this much per page that it read, so that surveys use at most 1 % of a CPU. */
 #define PAUSE_PER_PAGE_MS   200u
 #define PATHS_SHOWN         200u
 #define PATH_BYTES_SHOWN    256u
@@ -116,7 +116,7 @@ static bool add_page(struct rollout_survey *survey, struct tree *tree)
     struct tree_rollout_page *page = NULL;
 
     if (tree_rollout_read(tree, read, &reader, &page) != ERR_OK) {
-        return true; /* There is no history. */
+        return true; /* There is no rollout state to read, so the survey ends. */
     }
     for (size_t i = 0; i < page->rollout_count; i++) {
         add_rollout(row_of(survey->partial, page->rollouts[i]->path), page->rollouts[i]);

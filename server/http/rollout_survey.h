@@ -12,8 +12,8 @@
 
 struct replica;
 
-/* Must start zeroed. A result maps each path to its row, as /status shows it. The paths that an anonymous client may
- * not read, and those beyond a limit, share one row with an empty path. */
+/* Must start zeroed. `result` and `partial` are JSON objects with one row per path, in the form that /status shows.
+ * Paths that an anonymous client may not read, or that exceed a limit, are added up in one row with an empty path. */
 struct rollout_survey {
     json_t *result;  /* the last complete survey; NULL: none */
     json_t *partial; /* the survey in progress; NULL: none */

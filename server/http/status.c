@@ -120,7 +120,8 @@ static json_t *time_series_json(const struct time_series *series)
 
 /* ---- sessions and their locks ---- */
 
-/* Without the prefix 0x, quorumctl would parse the digits as the decimal id of another session. */
+/* Formats a session id in hexadecimal. The prefix 0x is needed because users copy the id to quorumctl, which would
+ * otherwise read it as a decimal number. */
 static json_t *session_id_json(uint64_t id)
 {
     return json_sprintf("0x%" PRIx64, id);

@@ -140,8 +140,8 @@ void answer_write(struct replica *replica, struct client *client, uint64_t call,
         .removed_nodes = result->removed_nodes, .removed_ino = result->removed ? result->ino : 0);
     Wire__Attr attrs[4];
 
-    /* A client that asked for events does not cache the answer, so it gets no promises. A transaction is an exception,
-     * because the client may have to watch the nodes that it created. */
+    /* A client that asked for events does not cache the answer, so it gets no promises. For a transaction it gets them
+     * anyway, because it may have to watch the nodes that the transaction created. */
     answer->grant = tell_me && result->part_count == 0 ? 0 : answer_grants(client);
     if (result->has_attr) {
         answer->attr = answer_node(replica, client, answer, &result->attr, &attrs[0]);

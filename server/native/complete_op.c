@@ -24,8 +24,8 @@ struct complete_change {
     };
 };
 
-/* Fills in the fields of a write. A write in a transaction (`is_part`) never gets the flag keeps_face, because no
- * kernel has checked the node's type for it. Below FEATURE_POSIX such a write gets no size limit of its own either. */
+/* Fills in the fields of a write. There are two exceptions for a write in a transaction (`is_part`). It never gets
+ * keeps_face, because no kernel has checked the node's type for it. And below FEATURE_POSIX it gets no bytes_max. */
 static Wire__WriteOp complete_write(const struct op_context *context, const Wire__WriteOp *asked,
                                     bool is_part)
 {
@@ -40,18 +40,21 @@ static Wire__WriteOp complete_write(const struct op_context *context, const Wire
     return write;
 }
 
-/* Appends the client's key id to the text that describes a lock's holder. That id determines who may see the text, so
- * the client must not be able to choose it. */
+/* Appends the client's key id to the text that describes a lock's holder. An id that the client has appended itself is
+ * cut off, because the id determines who may see the text. */
 static ProtobufCBinaryData complete_holder(const struct op_context *context,
                                            const ProtobufCBinaryData *asked,
                                            char text[static HOLDER_BYTES_MAX])
 {
     if (asked->len > HOLDER_BYTES_MAX || asked->len == 0) {
-        return *asked; /* The tree refuses a text that is too long. */
+        /* An empty text needs no key id, and the tree will refuse one that is too long. */
+        return *asked;
     }
     size_t len = strnlen((const char *)asked->data, asked->len);
     if (context->is_admin && len < asked->len && context->level >= FEATURE_WRITERS) {
-        return *asked; /* quorumctl restore supplies the original key. */
+        /* The text already ends with a key id. An admin may supply one, so that quorumctl restore can keep the original
+         * id. */
+        return *asked;
     }
     if (context->key == 0 || context->level < FEATURE_WRITERS) {
         return wire_bytes(asked->data, len);
@@ -117,7 +120,7 @@ static enum err complete_parts(const struct op_context *context, struct complete
     const Wire__MultiOp *asked = complete_op->op.multi;
 
     if (asked->stage != 0) {
-        /* Staged parts arrived earlier as raw bytes, so their fields were never filled in. */
+        /* Refuse staged parts. They were sent earlier as raw bytes, so there was no chance to fill in their fields. */
         return ERR_UNSUPPORTED;
     }
     complete_op->pointers = calloc(asked->n_parts + 1, sizeof(Wire__Part *));
@@ -128,7 +131,8 @@ static enum err complete_parts(const struct op_context *context, struct complete
         struct complete_change *change = &complete_op->changes[i];
         change->part = *asked->parts[i];
         if (change->part.body_case != WIRE__PART__BODY__NOT_SET) {
-            /* Every member of the union is a pointer to a message, here and in an Op. */
+            /* `create` stands for any kind of part here. That works because every member of the union is a pointer to a
+             * message. The same holds for the union in an Op. */
             change->part.create =
                 complete(context, change->part.create, /* is_part */ true, change);
         }

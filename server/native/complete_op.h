@@ -14,10 +14,12 @@ struct op_context {
     /* The default ACL that ZooKeeper clients see on new nodes. May be empty. */
     const struct buffer *acl;
     uint64_t file_bytes_max;
-    uint64_t fence;  /* Request.fence: the zxid of the lock under which the client writes */
-    uint64_t key;    /* id of the client's key; 0: none */
-    bool is_admin;   /* the client may specify which key created a restored node */
-    bool keeps_face; /* the client's kernel keeps an open node's type (file or directory) */
+    uint64_t fence; /* Request.fence: the zxid of the lock under which the client writes */
+    uint64_t key;   /* id of the client's key; 0: none */
+    bool is_admin;  /* the client may specify which key created a restored node */
+    /* A write must not change whether a node is shown as a file or a directory, because the client's kernel cannot
+     * change the type of an open node. */
+    bool keeps_face;
     /* The client is an older mount. A node that it shows as a file may have become a directory. */
     bool is_old;
 };

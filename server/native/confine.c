@@ -3,10 +3,10 @@
  * The output filter for clients whose key is bound to a directory (server/tree/tree_client_key.h).
  *
  * "Inside" and "outside" refer to that directory. Requests for nodes outside are refused earlier (read.c,
- * server/tree/tree_scope.c). This module filters events, nodes that have since moved out of the directory, and other
- * nodes that an answer mentions (the directory's own parent, a quota above it). A node that leaves the directory
- * appears removed, and one that enters appears created. A promise on a node outside is revoked at the node's next
- * change.
+ * server/tree/tree_scope.c). But an event or an answer can still mention a node outside, such as a node that has moved
+ * out, the directory's own parent, or an ancestor with a quota. This module hides those nodes. A node that leaves the
+ * directory appears removed, and one that enters appears created. A promise on a node outside is revoked at the node's
+ * next change.
  */
 #include "server/base/state.h"
 #include "server/native/native.h"
@@ -53,8 +53,8 @@ static Wire__Attr *answer_attr(struct replica *replica, const struct client *cli
     return own;
 }
 
-/* Rewrites a quota that is set above the client's directory. Such a quota limits the client too, so the client learns
- * how much is left, but not how much others use. */
+/* Rewrites a quota that is set on an ancestor of the client's directory. The client is told how much is left, because
+ * the quota limits it too. It is not told how much others use. */
 static void hide_quota(struct replica *replica, const struct client *client, Wire__Quota *quota)
 {
     if (is_inside(replica, client, quota->ino)) {
@@ -124,7 +124,8 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
         answer.name = wire_bytes(NULL, 0);
     }
     if (answer.attr == NULL || answer.attr->parent == ROOT_INO) {
-        /* It could be the name of a directory outside the client's scope. */
+        /* Hide the name if the node or its parent is outside the client's scope, because it could reveal the name of a
+         * directory outside. */
         answer.whole_name = wire_bytes(NULL, 0);
     }
     hide_path(replica, client, &answer);
@@ -263,8 +264,9 @@ static void send_linked(struct replica *replica, struct client *client, uint64_t
     }
 }
 
-/* True if the event's name is inside the client's directory. For a node that still has links, the check uses the link's
- * parent and not the node, because a file with several links gets one event for each link. */
+/* True if the name in the event is inside the client's directory. A file with hard links gets one event per link, and
+ * some of these links may be outside. So this checks the directory that holds the link. Only if the node has no links
+ * left is the node itself checked. */
 static bool is_name_inside(struct replica *replica, const struct client *client,
                            const Wire__Event *event)
 {
@@ -298,8 +300,8 @@ static void send_change(struct replica *replica, struct client *client, const Wi
         send_linked(replica, client, event->zxid, event->left_attr);
         revoke_if_outside(replica, client, event->zxid, event->left_attr->ino);
     }
-    /* If the rename replaced a node inside the client's directory, that node's promise need not be revoked. The client
-     * has already been told that the node is gone. */
+    /* Revoke the promises on those of the event's nodes that are now outside. Skip a node that the rename has replaced
+     * inside the client's directory, because the client has already been told that it is gone. */
     bool is_replaced_inside = is_to_inside && !event->exchanged;
     const uint64_t inos[] = {event->ino, event->parent, event->to_parent,
                              is_replaced_inside ? ROOT_INO : event->replaced_ino};

@@ -72,7 +72,8 @@ uint64_t native_maker(struct replica *replica, const struct tree_result *result)
     struct proposal_key key = {
         .kind = PROPOSAL_COMMAND, .a = result->session, .b = result->sequence};
     const struct proposal *proposal = proposals_find(replica->proposals, &key);
-    /* A session needs the events of its own change if its kernel did not make the change. */
+    /* In these two cases the session's kernel did not make the changes, so the session needs the events like any
+     * other. */
     bool wants_events = result->session_closed || (proposal != NULL && proposal->tell_me);
 
     return wants_events ? 0 : result->session;
@@ -93,7 +94,8 @@ void native_grants(struct replica *replica, const struct tree_result *result)
         const struct tree_grant *granted = &result->grants[i];
         const struct session *session = sessions_find(replica->sessions, granted->session);
         if (session == NULL || session->client == NULL) {
-            /* The client is connected to another replica, or will ask for the lock's state when it reconnects. */
+            /* The client is not connected to this replica. Either its own replica notifies it, or it asks for the
+             * lock's state when it reconnects. */
             continue;
         }
         native_send_event(replica, session->client,

@@ -5,12 +5,13 @@
  * A stream is only a position in the list of recent changes (recent_changes.h), so a slow reader costs no memory. If
  * that list drops changes that a reader has not seen, the reader is notified of a gap.
  *
- * Streams with Watch.rollouts, which hosts use to reload their services, are "paced", which means that they share a
- * rate limit. Each message on such a stream makes the host send reads and a report, and thousands of hosts doing so at
- * once would make all other clients wait.
+ * Hosts use streams with Watch.rollouts to reload their services. Each message on such a stream makes the host send
+ * reads and a report, and thousands of hosts doing so at once would make all other clients wait. So these streams are
+ * "paced": they share a rate limit.
  *
  * Invariants:
- *   1. All matching changes before `at` have been reported, either as changes or as a gap.
+ *   1. All changes that match a stream and come before its position (feed->at) have been reported, either as changes or
+ *      as a gap.
  *   2. A message with changes or a gap is sent only if a WatchMore arrived since the last such message.
  *   3. native_of(client)->feeds holds the client's feed_count streams, at most WATCHES_PER_CONNECTION_MAX.
  */
@@ -31,12 +32,13 @@
 #define WORK_BYTES      64u    /* sending this many bytes costs 1 */
 #define WORK_RIGHTS     32u    /* cost of a permission check */
 
-/* The rate limit of paced streams, in credits. Examining a stream costs 1 credit. */
+/* The rate limit of paced streams, in credits. Sending a message costs MESSAGE_CREDIT, and visiting a stream that has
+ * nothing to send costs 1. */
 #define MESSAGE_CREDIT 64u
 #define CREDIT_PER_MS  48u /* 750 messages a second */
 #define CREDIT_MAX     (32u * MESSAGE_CREDIT)
-#define PROGRESS_MS_PER_PACED \
-    10u /* each paced stream adds this to the PROGRESS_MS of all paced streams */
+/* Progress messages get rarer with more paced streams: each stream adds this many ms to PROGRESS_MS. */
+#define PROGRESS_MS_PER_PACED 10u
 
 struct feed {
     TAILQ_ENTRY(feed) link;
@@ -254,8 +256,8 @@ static bool may_list(struct replica *replica, const struct client *client, uint6
                          &attr, &end) == ERR_OK;
 }
 
-/* True if the client may see `path`, a name in the directory `dir`. If the client's key is bound to a directory and
- * `path` is an ancestor of that directory, *path is replaced by the bound directory's path. */
+/* True if the client may see `path`, whose parent is the directory `dir`. May modify *path: if its key is bound to /a/b
+ * and the change concerns the ancestor /a, *path is set to /a/b. */
 static bool may_see(struct replica *replica, const struct client *client, uint64_t dir,
                     ProtobufCBinaryData *path)
 {
@@ -365,7 +367,8 @@ static void gather(struct replica *replica, struct feed *feed)
     if (record != NULL) {
         reached = (struct change_position){.zxid = record->zxid - 1, .skip = record->number - 1};
     }
-    /* The client may have asked for a future position. */
+    /* Never move the stream backwards. It may be ahead of `reached` if the client asked to start at a future
+     * position. */
     if (change_position_is_before(&feed->at, &reached)) {
         feed->at = reached;
     }
@@ -380,7 +383,8 @@ static bool feed_turn(struct replica *replica, struct feed *feed, uint64_t progr
     struct change_position begin = recent_changes_begin(replica->recent_changes);
     Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
     if (change_position_is_before(&feed->at, &begin)) {
-        /* The list of recent changes has dropped the stream's next changes, or never had them. */
+        /* Report a gap, because the stream's next changes are not in the list of recent changes. They were dropped from
+         * the list, or happened before it began. */
         changes.gap = true;
         changes.gap_from = feed->at.zxid + 1;
         changes.gap_to = begin.zxid + (begin.skip > 0 ? 1 : 0);

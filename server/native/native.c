@@ -18,9 +18,10 @@
 #include "server/native/feed.h"
 
 #define PROTOCOL_VERSION 1u
-/* ping rate per ms that the replica requests from all its clients together */
-#define PINGS_IN_MS     2u
-#define CONFIRMED_PARTS 4u /* confirmations sent to a client per session timeout */
+/* The clients' ping interval is chosen so that the replica gets at most this many pings per ms in total. */
+#define PINGS_IN_MS 2u
+/* A client is told about this many times per session timeout that its pings are confirmed. */
+#define CONFIRMED_PARTS 4u
 
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message)
 {
@@ -121,8 +122,9 @@ static void send_pong(struct replica *replica, struct client *client)
     native_send(replica, client, WIRE_TO_CLIENT(PONG, .pong = pong));
 }
 
-/* Normally the confirmation is sent with the next Pong. If the client's lease would be too close to expiry by then,
- * this function sends a Pong at once. */
+/* Records that the leader has confirmed a ping, which extends the client's lease. The client normally learns of this
+ * from the Pong to its next ping. But if it has had no confirmation for a while, it gets a Pong at once, so that its
+ * lease does not run out. */
 static void ping_confirmed(struct replica *replica, struct client *client, uint64_t ping)
 {
     struct native_client *native = native_of(client);
@@ -162,9 +164,9 @@ static void send_opened(struct replica *replica, struct client *client, enum err
         opened.password = wire_bytes(result->password, PASSWORD_BYTES);
         opened.epoch = result->epoch;
         opened.timeout_ms = result->timeout_ms;
-        /* Report the newest applied entry, not the entry that opened the session. If the client resends its request
-         * after a restart, the opening entry may be so old that a copy of the data folder contains it too, and a
-         * restore from that copy would go unnoticed. */
+        /* The client uses this zxid and mark to detect a later restore from an older copy, so they should be as new as
+         * possible. The entry that opened the session would not do: if the request was resent after a restart, that
+         * entry may be old enough to be in the copy too. */
         opened.zxid = replica->applied_index;
         opened.mark = restored_mark(replica);
         opened.restored = restored;
@@ -212,8 +214,9 @@ static void opened(struct replica *replica, struct client *client, const struct 
     }
     send_opened(replica, client, result->err, result, restored);
     if (restored && result->session_attached && client->session != 0) {
-        /* The ensemble was restored from a copy made during this session, so the session's sequence numbers no longer
-         * match the client's. Close the session. If the close is refused, the session expires. */
+        /* The ensemble was restored from a copy that contains this session, but with older sequence numbers than the
+         * client has. So the session is unusable and must be closed. An error can be ignored, because the session then
+         * expires. */
         (void)command_close(replica, client, /* call */ 0);
     }
 }

@@ -112,8 +112,8 @@ static enum err read_data(struct read *read)
     struct node_attr attr;
     struct buffer data = {0};
 
-    /* The file's owner may continue to read through a mount even if the mode has changed since the open. The mount's
-     * kernel checked the mode when the file was opened. */
+    /* Skip the permission check if the file's owner reads through a mount. The mount's kernel checked the mode at the
+     * open, and a later chmod must not affect the open file. */
     bool is_opened =
         !read->who.trusted && native_of(read->client)->promises && read->at.path_len == 0;
     if (is_opened && tree_lookup(read->tree, &read->at, &read->who, &attr, NULL) == ERR_OK) {
@@ -194,7 +194,8 @@ static enum err read_sync(struct read *read)
 /* Checks that the client's key covers all addresses in the request. */
 static enum err check_nodes(const struct read *read)
 {
-    /* Every member of the union is a pointer to a message. */
+    /* `lookup` stands for any kind of request here. That works because every member of the union is a pointer to a
+     * message. */
     return tree_scope_check_all(read->tree, read->client->origin.key,
                                 (const void *)read->request->lookup);
 }
@@ -211,8 +212,8 @@ static enum err check_data(const struct read *read)
     return is_known ? ERR_OK : err;
 }
 
-/* Like check_nodes, but refuses a request for a past state. The node that had the path in the past may since have moved
- * to a directory that the client cannot access. */
+/* Like check_nodes, but refuses a request for a past state. Such a request could reveal a node that has since moved to
+ * a directory that the client cannot access. */
 static enum err check_present(const struct read *read)
 {
     return read->at.zxid != 0 ? ERR_INVALID : check_nodes(read);

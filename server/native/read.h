@@ -15,10 +15,11 @@ struct read {
     const Wire__Request *request;
     struct tree_address at; /* the node that the request names, if any */
     struct tree_identity who;
-    Wire__Answer
-        answer; /* preset with call and zxid, and with grant and past if the read grants promises */
-    Wire__Attr attr;   /* room for answer.attr */
-    Wire__Quota quota; /* room for answer.quota */
+    /* The caller has already set `call` and `zxid`. For a kind of read that grants promises, it has also set `grant`
+     * and `past`. */
+    Wire__Answer answer;
+    Wire__Attr attr;   /* storage that answer.attr points to */
+    Wire__Quota quota; /* storage that answer.quota points to */
 };
 
 /* Executes a read of the tree at its present state and sends the Answer, with promises. */

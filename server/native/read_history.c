@@ -117,8 +117,8 @@ static bool could_list(struct page *page, ProtobufCBinaryData path, uint64_t zxi
                          /* past the last child */ UINT64_MAX, NULL, NULL, &attr, &end) == ERR_OK;
 }
 
-/* True if the client could list the parent directory of `path` before or after the change. If the client's key is bound
- * to a directory and `path` is an ancestor of that directory, *path is replaced by the bound directory's path. */
+/* True if the client was allowed to list the parent directory of `path` before or after the change. May modify *path:
+ * if the client's key is bound to /a/b and the change concerns the ancestor /a, *path is set to /a/b. */
 static bool may_see(struct page *page, ProtobufCBinaryData *path, uint64_t zxid)
 {
     const uint8_t *bytes = path->data;

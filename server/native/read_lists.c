@@ -75,7 +75,8 @@ enum err read_xattrs(struct read *read)
     struct node_attr attr;
     bool is_of_mode = false;
 
-    /* The ACL is meant for ZooKeeper clients, so read it with the free_of_modes setting that applies to them. */
+    /* The answer includes the ACL as ZooKeeper clients see it. That depends on whether file modes restrict those
+     * clients, so read with their setting. */
     read->who.free_of_modes = read->replica->is_free_of_modes;
     enum err err = tree_xattrs(read->tree, &read->at, &read->who, xattr_add, &list, &attr, &holder);
     err = err == ERR_OK ? list.err : err;
@@ -87,8 +88,8 @@ enum err read_xattrs(struct read *read)
                            : tree_path(read->tree, attr.ino, &path);
     }
     if (err == ERR_OK) {
-        /* A failure to read the writer must not fail the request, because the kernel needs the POSIX ACLs even if the
-         * user may not read the node. */
+        /* Ignore an error here. tree_writer fails for a user who may not read the node, but the kernel still needs the
+         * POSIX ACLs in this answer. */
         if (tree_writer(read->tree, &read->at, &read->who, &writer, &answer->written_ns) ==
             ERR_OK) {
             answer->writer = writer_shown(read->client, &writer);

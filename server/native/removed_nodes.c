@@ -59,7 +59,8 @@ static bool take(void *context, const struct node_attr *attr, const uint8_t *sma
     size_t len = small_data != NULL ? (size_t)attr->data_bytes : 0;
     struct removed_node *entry = entry_find(removed, attr->ino);
     if (entry != NULL) {
-        /* Left over from a transaction that removed the node and then failed. */
+        /* The node is already in the table if an earlier transaction removed it and then failed. Discard that outdated
+         * copy. */
         entry_free(removed, entry);
     }
     if (!watch_is_promised(removed->watches, attr->ino)) {
@@ -124,8 +125,8 @@ void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms)
 {
     removed->now_ms = now_ms;
     if (tree_waits(removed->tree)) {
-        /* Wait while an entry is half applied. The nodes that it removes still exist, so dropping them now would not
-         * free them. */
+        /* Drop nothing while a log entry is half applied. The nodes that this entry removes are already in our table,
+         * but they still exist in the tree, so the tree could not free their data yet. */
         return;
     }
     for (unsigned i = 0; i < DROPPED_MAX && removed->entries != NULL; i++) {

@@ -37,7 +37,8 @@ static enum wait_obstacle find_obstacle(struct replica *replica, struct client *
 {
     const struct replica_env *env = &replica->env;
     struct native_wait *wait = (struct native_wait *)over;
-    /* Many waits may end at once. A client that reads its answers too slowly gets them later. */
+    /* Many waits may end at once, and their answers could overfill the send queue. So hold this answer back until the
+     * client has read the earlier ones. */
     if (!env->client_has_room(env->context, client->conn, /* for_large */ false)) {
         return WAIT_NO_ROOM;
     }

@@ -204,7 +204,8 @@ static void fill_in(struct replica *replica, Wire__Session *row, const struct cl
         row->is_here = true;
         row->address = wire_text(client->origin.address);
         row->reads = client->reads;
-        /* A connected client's name is known even if its session was opened before the tree stored names. */
+        /* Prefer the name from the connection, because the tree has no name for a session that was opened under an
+         * older release. */
         name = &client->name;
     }
     row->host = wire_text(name->host);
@@ -230,9 +231,10 @@ enum err read_sessions(struct read *read)
     return err;
 }
 
-/* The killed session's client normally notices at once, because it loses its connection. An unreachable client,
- * however, believes that it holds its locks until its lease ends, although other clients may already hold them. A fence
- * (the zxid of a lock) distinguishes the old holder from the new one. */
+/* Closes a session at once, without waiting for its lease to end. Its client normally notices this, because it loses
+ * its connection. But an unreachable client believes that it holds its locks until the lease ends, while other clients
+ * may already have taken them. Programs can tell the old lock holder from the new one by the fence, which is the zxid
+ * of the lock. */
 enum err admin_kill_session(struct read *read)
 {
     const struct session *session =

@@ -6,8 +6,8 @@
  *   1. conn->client is not NULL from the accept until client_closed. client_closed is called once, and never from
  *      within a call into the replica.
  *   2. A struct client_conn is freed only by the last callback of its stream.
- *   3. At the connection limit, the oldest connection that has not sent a message yet is closed to make room. Such a
- *      connection never causes a new one to be refused, because its protocol and limits are unknown.
+ *   3. A connection that has not sent a message yet never keeps a new client out. At the connection limit, the oldest
+ *      such connection is closed to make room.
  */
 #include "server/net/client_conn.h"
 
@@ -34,7 +34,8 @@
 #define LEFT_MS    10000u /* time allowed to close the session of a disconnected client */
 /* limit on the bytes read from a client that is refused as unencrypted */
 #define PLAIN_BYTES_MAX 1024u
-/* a message above this size is always a reply that the client requested */
+/* A message above this size counts as a large reply (client_conn_has_room). Only replies to a client's requests get
+ * this large. */
 #define LARGE_BYTES (1u * MIB)
 
 enum protocol {
@@ -114,8 +115,8 @@ static void refuse_too_large(struct client_conn *conn)
 {
     unsigned max = zk_packet_bytes_max(conn->conns->replica);
 
-    /* Log the limit that was exceeded. If the packet is within `max`, it was refused because its fields other than long
-     * data exceed ZK_PACKET_BYTES_MAX. */
+    /* Two limits can make a packet too large, so log the one that it exceeded. The whole packet must be within `max`,
+     * and its fields other than long data must be within ZK_PACKET_BYTES_MAX. */
     refusal_log("net", "client_refused", "client", conn->origin.address, "a packet is too large",
                 "bytes=%u bytes_max=%u action=closed", (unsigned)conn->too_large,
                 conn->too_large > max ? max : ZK_PACKET_BYTES_MAX);
@@ -207,7 +208,8 @@ static enum frame_state cut_packet(struct client_conn *conn, const uint8_t *byte
     if (conn->set_watches.left != 0) {
         return set_watches_cut(&conn->set_watches, bytes, len, out);
     }
-    /* The first packet of a connection has no type field, so it is never treated as a SetWatches. */
+    /* is_silent is true for the first packet of a connection. That packet has no type field, so it must not be mistaken
+     * for a SetWatches. */
     if (!conn->is_silent && has_head && set_watches_is_next(bytes)) {
         return set_watches_begin(&conn->set_watches, bytes, len, out);
     }

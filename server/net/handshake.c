@@ -78,8 +78,9 @@ static enum err prove(const struct handshake *handshake, const struct handshake_
     return err;
 }
 
-/* Appends a frame with one proof for each of our keys, the newest first. A peer of an older release, which does not
- * encrypt, accepts only one proof. It gets only the proof for the older key, since that is the key it has. */
+/* Appends a frame with one proof for each of our keys, the newest first. The exception is a peer of an older release,
+ * recognized by its lack of encryption. Such a peer accepts only one proof and has only the older key, so it gets the
+ * proof for that key alone. */
 static enum err append_proofs(const struct handshake *handshake, const struct handshake_self *self,
                               struct buffer *out)
 {

@@ -9,8 +9,8 @@
  * cover both hellos, so an intermediary cannot alter them, for example to turn off encryption. If both sides encrypt,
  * TLS follows. Its secret is derived in the same way, with a different role byte.
  *
- * A replica may have a second, older key, so that the key can be rotated host by host. It sends a proof for each key.
- * Among the keys that both sides have, they use the one that is newest for the dialer. Not thread safe.
+ * A replica may have a second, older key, so that the key can be rotated host by host. It then sends a proof for each
+ * key. If the two sides have both keys in common, they use the dialer's newer key. Not thread safe.
  */
 #pragma once
 

@@ -214,7 +214,8 @@ static enum frame_state take_field(const struct cutting *cutting)
 
 /* ---- pieces, and the rest ---- */
 
-/* Returns `bytes` in *out as a frame. The frame consumes the parsed input and `extra` more bytes. */
+/* Returns `bytes` in *out as a frame. The frame tells the caller to discard the input that was parsed so far, plus
+ * `extra` bytes. */
 static void yield(struct large_request *request, const uint8_t *bytes, size_t len, size_t extra,
                   struct frame *out)
 {

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Splits a ZooKeeper request that does not fit in one log entry. Such a request is a create, a set or a transaction
- * with long data. The data is passed on in pieces as it arrives, so that a long request needs neither much memory nor a
- * long turn of the event loop. The remaining fields (the "rest") follow as a packet that refers to the pieces. The rest
- * of a long transaction is split too, into packets that hold whole parts. All of these packets but the last have
- * ZK_CONTINUES in their type. Pure.
+ * Splits a ZooKeeper request that does not fit in one log entry: a create, a set or a transaction with long data. The
+ * data is passed on in pieces as it arrives, so that a long request needs neither much memory nor a long turn of the
+ * event loop. The request's other fields (the "rest") follow in a packet that refers to the pieces.
+ *
+ * In a long transaction, even the rest may be too large. It is then split into several packets, each with a whole
+ * number of the transaction's operations ("parts"). All packets but the last have ZK_CONTINUES in their type.
+ *
+ * This module does no I/O.
  */
 #pragma once
 
@@ -31,7 +34,7 @@ struct large_request {
     bool is_rest_sent;  /* the content of `rest` has been passed on */
     /* the last frame was a piece of long data, not a packet built from `rest` */
     bool is_piece;
-    uint32_t data;    /* number of the connection's newest long data field */
+    uint32_t data;    /* counts this connection's long data fields; identifies the current one */
     uint32_t pieces;  /* pieces of that field passed on so far */
     size_t data_left; /* bytes of that field still to pass on */
 };
@@ -47,8 +50,8 @@ bool large_request_is_long(const uint8_t *bytes);
 void large_request_begin(struct large_request *request, const uint8_t *bytes, bool is_in_packets);
 
 /* Returns the next frame in *out. It is either a piece of long data (ZK_PIECE_BYTES long, except for the last piece) or
- * a packet with the remaining fields. A packet that exceeds ZK_PACKET_BYTES_MAX is reported as FRAME_MALFORMED too.
- * *out is valid until the next call. */
+ * a packet with the remaining fields. Returns FRAME_MALFORMED if the request is invalid, or if such a packet would
+ * exceed ZK_PACKET_BYTES_MAX. *out is valid until the next call. */
 enum frame_state large_request_cut(struct large_request *request, const uint8_t *bytes, size_t len,
                                    struct frame *out);
 

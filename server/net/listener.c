@@ -22,7 +22,8 @@
 #include "common/disk.h"
 #include "common/logging.h"
 
-/* The Linux maximum. When a replica dies, all its mounts connect to the others at once. */
+/* This is the maximum on Linux. A long queue is needed because, when a replica dies, all its mounts connect to the
+ * other replicas at once. */
 #define BACKLOG              4096
 #define WHAT_BYTES           300u /* buffer size for an address in an error message */
 #define PAUSE_MS             100u

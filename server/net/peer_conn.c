@@ -109,8 +109,9 @@ static void send_frame(struct stream *stream, const Wire__PeerMessage *message, 
 
 /* ---- closing ---- */
 
-/* Records why a dial failed. A close during the handshake does not overwrite the reason "wrong key". The side that
- * first detects a wrong key closes the connection, possibly before it has sent its own proof. */
+/* Records why a dial failed. If the reason is already "wrong key", a close during the handshake does not replace it,
+ * because the close has the same cause: a peer that detects the wrong key first may close the connection before it
+ * sends its own proof. */
 static void note_trouble(const struct peer_conn *conn, const char *reason)
 {
     struct dialed *dialed = conn->dialed;
@@ -236,8 +237,8 @@ static void replace_older(struct peer_conn *conn)
     }
 }
 
-/* Refuses a peer. If the peer dialed us, sends it the reason so that it can log it. This replica has already logged the
- * reason once. */
+/* Refuses a peer. If the peer dialed us, it is sent the reason for its own log. Nothing is logged here, because
+ * replica_peer_hello has already done so. */
 static void refuse_peer(struct peer_conn *conn, const char *why)
 {
     Wire__PeerRefused *refused = WIRE(PeerRefused, peer_refused, .reason = wire_text(why));
@@ -710,7 +711,8 @@ static void keep_dialed(struct peer_conns *conns, const struct raft_member *memb
     uint16_t port = 0;
 
     if (parse_address(member->address, 0, host, sizeof(host), &port) != ERR_OK) {
-        /* Not expected, because addresses are validated on input and only this replica may lack an address. */
+        /* This should not happen. Addresses are validated on input, and the only member that may have no address is
+         * this replica, which is never dialed. */
         return;
     }
     if (dialed != NULL && (dialed->port != port || strcmp(dialed->host, host) != 0)) {

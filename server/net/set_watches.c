@@ -175,7 +175,8 @@ enum frame_state set_watches_begin(struct set_watches *request, const uint8_t *b
     if (state == FRAME_WHOLE) {
         out->total_len += SET_WATCHES_HEAD_BYTES;
     } else {
-        request->left = 0; /* the next call parses the head again */
+        /* No input was consumed, so the request must begin again when more bytes arrive. */
+        request->left = 0;
     }
     return state;
 }

@@ -122,9 +122,9 @@ static void on_removed(uv_work_t *work, int status)
     reset(receiver);
 }
 
-/* Removes the received files. This is slow, so it runs on the thread pool. The marker file that a failed sync may have
- * left is removed too. Otherwise a later start would install the snapshot although the log no longer has the entries
- * that follow it. */
+/* Removes the received files. This is slow, so it runs on the thread pool. A failed sync may have left the file that
+ * marks the snapshot as complete, so that file is removed too. Otherwise a later start would install the snapshot, when
+ * the log may no longer have the entries that follow it. */
 static void discard(struct snapshot_receiver *receiver)
 {
     close_conn(receiver);
@@ -361,7 +361,7 @@ enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t fr
     bool is_other = receiver->from != from && !receiver->is_open;
     bool is_newer = receiver->from == 0 || is_other || offer->index > receiver->snapshot.index;
 
-    /* Ignore a repeated offer, and any offer while the thread pool is busy: the sender offers again. */
+    /* Ignore the offer if it cannot be handled now. Nothing is lost, because the sender repeats it. */
     if (receiver->stopped || receiver->is_complete || receiver->is_busy) {
         return ERR_OK;
     }

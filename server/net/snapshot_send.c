@@ -98,7 +98,8 @@ static void remove_folder(uv_work_t *work)
 {
     const struct snapshot_sender *sender = work->data;
 
-    (void)disk_remove_folder(sender->folder); /* open files stay readable */
+    /* Reads in progress can finish: their files are open. */
+    (void)disk_remove_folder(sender->folder);
 }
 
 static void on_removed(uv_work_t *work, int status);
@@ -167,7 +168,8 @@ static void checkpoint_failed(struct snapshot_sender *sender, enum err err)
             end_receiver(sender, &sender->receiver[i], 0);
         }
     }
-    /* Needed if the last receiver ended while the checkpoint was being made. */
+    /* Ending the last receiver drops the snapshot. But no receiver may have been left to end above, so drop it here
+     * too. */
     drop_snapshot(sender);
 }
 
