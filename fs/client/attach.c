@@ -5,11 +5,11 @@
  *
  * Invariants:
  *   1. `link` is NULL exactly in PHASE_IDLE.
- *   2. A client belongs to one ensemble. An ensemble with another id has a different history under
- *      the same inode numbers and zxids (quorumd --recover-alone), which must not be mixed with our
- *      state or the kernel's cache.
- *   3. The lease counts from the send time of the last confirmed ping, or of the answered OpenSession. A quorum round
- *      confirms a ping (docs/consensus.md, "Leases").
+ *   2. A client never switches to an ensemble with another id, such as one made by quorumd --recover-alone. That
+ *      ensemble uses the same inode numbers and zxids for different things, so our state and the kernel's cache would
+ *      be wrong there.
+ *   3. The lease is measured from the time when we sent a message, not when its answer arrived. That message is the
+ *      OpenSession at first, and later the newest ping that a quorum has confirmed (docs/consensus.md, "Leases").
  */
 #include <stdlib.h>
 #include <string.h>
@@ -25,8 +25,8 @@
 #define NONCE_BYTES   16u
 #define DOUBLINGS_MAX 3u /* maximum number of times that failures double a timeout */
 #define SLOW_PONGS    4u /* a pong may take this many times as long as recent pongs */
-/* If a pong is this many times later than pong_limit_ms allows, the client disconnects from the replica even if no
- * other replica answers. */
+/* When a pong has taken this many times pong_limit_ms, the client disconnects from the replica, even if no other
+ * replica answers. */
 #define OVERDUE_PONGS_MAX 4u
 
 static void phase_set(struct client *client, enum phase phase)
@@ -53,10 +53,10 @@ static uint64_t within_timeout(const struct client *client, uint64_t ms, uint32_
 
 /* ---- sending ---- */
 
-/* Scales a timeout. The timeout grows in proportion to the ping interval that the replica requests under load. It also
- * doubles with each failure, until a connection has lasted for good_ms. The reason is that a replica is slow when
- * thousands of clients connect at once. If they all gave up early and retried, none would get in, and the load would
- * only move from one replica to the next. */
+/* Lengthens a timeout when the replicas seem overloaded, as when thousands of clients connect at once. If all these
+ * clients gave up early and retried, none would get in, and the load would only move from one replica to the next.
+ * There are two signs of overload. If the replica requests a longer ping interval, the timeout grows in proportion. It
+ * also doubles with each failure, until a connection has lasted for good_ms. */
 static uint64_t scaled_ms(const struct client *client, uint64_t ms)
 {
     uint64_t loaded_ms = ms * client->asked_ping_ms / client->timers.ping_ms;
@@ -272,14 +272,14 @@ static void set_leader(struct client *client, uint64_t leader)
     note_stale(client);
     if (client->leaderless_ms == 0) {
         client->leaderless_ms = now_ms;
-        /* A client whose session is not attached starts probing other replicas sooner. It still waits long enough for
-         * an election to finish. */
+        /* Schedule the first probe. If the session is not attached yet, use the shorter delay, which is still long
+         * enough for an election to finish. */
         uint32_t wait_ms =
             client->phase == PHASE_OPENED ? client->timers.probe_after_ms : client->timers.probe_ms;
         client->probe_next_ms = now_ms + scaled_ms(client, wait_ms);
     }
-    /* A client that already has a session can read from this replica before the session is attached here. Its writes
-     * wait for the attach. */
+    /* Without a leader the session cannot be attached here, but this replica can still answer reads. So a client that
+     * already has a session reports that it is ready. Its writes wait for the attach. */
     if (client->session != 0 && client->phase != PHASE_OPENED && client->state != CLIENT_READY) {
         client_notify_state(client, CLIENT_READY);
     }
@@ -412,8 +412,8 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     if (client->phase != PHASE_OPENING) {
         attach_leave(client, "unexpected answer to a session request", LEAVE_FOR_NEXT);
     } else if (err == ERR_SESSION_EXPIRED || err == ERR_BAD_PASSWORD) {
-        /* Our password is correct. If the ensemble rejects it, our session has expired and its id now belongs to
-         * another client. */
+        /* ERR_BAD_PASSWORD also means that our session has expired. We always send the password that we were given, so
+         * the id must now belong to another client's session. */
         attach_expired(client);
     } else if (err == ERR_NO_LEADER) {
         phase_set(client, PHASE_WELCOMED);
@@ -425,7 +425,8 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     } else if (opened->restored && client->session != 0) {
         state_restored(client, opened);
         phase_set(client, PHASE_OPENED);
-        attach_expired(client); /* The replica closes the old session. */
+        /* The restored ensemble is closing our old session, so treat it as expired. */
+        attach_expired(client);
     } else {
         if (opened->restored) {
             state_restored(client, opened);
@@ -456,8 +457,8 @@ static bool lease_renew(struct client *client, uint64_t confirmed_ping)
 
 static void on_pong(struct client *client, const Wire__Pong *pong)
 {
-    /* A replica also sends an unrequested pong when the leader changes. Such a pong carries the number of the newest
-     * ping, or 0 if there was none. */
+    /* A pong must not refer to a ping that we have not sent. It may repeat an old number, though: when the leader
+     * changes, a replica sends an extra pong with the number of the newest ping, or with 0 if there was none. */
     if (pong->ping > client->last_ping || pong->confirmed_ping > client->last_ping) {
         attach_leave(client, "malformed pong", LEAVE_FOR_NEXT);
         return;
@@ -474,8 +475,9 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
     }
     client->status.replica_zxid = pong->applied_zxid;
     if (client->phase == PHASE_OPENED) {
-        /* Record the mark only after the attach. Until the attach has checked the replica, its log may differ from the
-         * log that this client has seen. */
+        /* Record the replica's mark (the hash of a log entry) only if the session is attached. The attach verifies that
+         * the replica's log agrees with what this client has seen; before that, the mark could be from a different
+         * history. */
         note_mark(client, pong->applied_zxid, pong->mark);
     }
     if (pong->file_bytes_max != 0) { /* An older replica does not send it. */
@@ -571,15 +573,17 @@ static uint64_t silence_due_ms(const struct client *client)
     uint64_t limit_ms = pong_limit_ms(client);
 
     if (client->is_pong_overdue) {
-        /* Half the session timeout is reserved for attaching elsewhere before the session expires. */
+        /* Wait for at most half the session timeout, so that there is time to attach to another replica before the
+         * session expires. */
         limit_ms = within_timeout(client, OVERDUE_PONGS_MAX * limit_ms, 2);
     }
     return client->silent_since_ms + limit_ms;
 }
 
-/* Marks the replica as suspect because its pong is late. All replicas may be overloaded, so the client stays connected
- * until another replica answers (probe.c) or a longer time limit expires. Returns false if the client must disconnect
- * now, because that limit has expired or no other replica can be probed. */
+/* Marks the replica as suspect because its pong is late. The client does not disconnect yet, because the other replicas
+ * may be just as overloaded. It stays until another replica answers a probe (probe.c) or a longer time limit expires.
+ * Returns false if the client must disconnect now, either because that limit has expired or because there is no other
+ * replica to probe. */
 static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
 {
     uint64_t spread_ms = pong_limit_ms(client);
@@ -617,7 +621,8 @@ static void welcomed_tick(struct client *client, uint64_t now_ms)
 
 static void connecting_tick(struct client *client, uint64_t now_ms)
 {
-    /* Extend the deadline only if the host has answered. A dead host is not worth waiting for. */
+    /* When the connect deadline passes, extend it once, but only if the host has answered. Such a host may just be
+     * overloaded, whereas a dead host is not worth waiting for. */
     if (now_ms >= client->deadline_ms && !client->is_deadline_extended &&
         stream_is_reached(client->link->stream)) {
         client->is_deadline_extended = true;
@@ -651,7 +656,8 @@ uint64_t attach_due_ms(const struct client *client)
         return client->deadline_ms;
     }
     if (client->silent_since_ms != 0) {
-        due = silence_due_ms(client); /* No ping is due meanwhile. */
+        /* A ping is unanswered, so no further ping is due. Wake up when the wait for its pong ends. */
+        due = silence_due_ms(client);
     }
     if (client->phase == PHASE_OPENING && client->leader != 0) {
         due = MIN(due, client->deadline_ms);
@@ -668,7 +674,8 @@ void attach_shift(struct client *client, uint64_t gap_ms)
     if (client->silent_since_ms != 0) {
         client->silent_since_ms += gap_ms;
     }
-    if (client->probe != NULL) { /* The probe's answer may have arrived during the stall. */
+    /* Extend the probe's deadline too, because its answer may have arrived during the stall. */
+    if (client->probe != NULL) {
         client->probe_next_ms += gap_ms;
     }
 }

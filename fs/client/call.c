@@ -163,7 +163,8 @@ static enum err downgrade(const struct client *client, Wire__Request *request)
                                : request->body_case >= WIRE__REQUEST__BODY_HISTORY;
 
     if (client->replica_level < FEATURE_HISTORY && needs_history) {
-        return ERR_OLD_REPLICAS; /* The replica would close the connection. */
+        /* Do not send the request, because an old replica would close the connection. */
+        return ERR_OLD_REPLICAS;
     }
     return client->replica_level == 0 && is_op ? downgrade_op(request->op) : ERR_OK;
 }
@@ -175,8 +176,8 @@ static uint64_t answered_below(const struct client *client)
     return client->sent_writes != NULL ? client->sent_writes->sequence : client->next_sequence;
 }
 
-/* True if the session's window of unanswered writes has a free slot for the next write. Each write in flight reserves a
- * second slot, for the request that may cancel it. */
+/* True if the next write can be sent without exceeding the session's window of unanswered writes. Ordinary writes may
+ * fill only half of the window, so that there is always room to cancel each of them. */
 static bool call_window_is_open(const struct client *client)
 {
     bool is_cancel = client->waiting_writes != NULL && client->waiting_writes->target != NULL;
@@ -195,7 +196,7 @@ static bool may_send(const struct client *client, bool write)
         return client->phase == PHASE_OPENED && client->leader != 0 && call_window_is_open(client);
     }
     /* Reads wait until the session is attached, because only then does the replica promise to report changes of the
-     * nodes read. Without a leader the attach may never finish, so in that case reads are sent anyway and get no
+     * nodes read. But without a leader the attach may never finish, so reads are then sent anyway and get no
      * promise. */
     return !client->options.session || client->phase == PHASE_OPENED || client->leader == 0;
 }
@@ -242,8 +243,9 @@ static enum err call_repack(struct client *client, struct call *call)
     return err;
 }
 
-/* Moves a waiting call to the list of sent calls, and gives it a sequence number if it is a write. On ERR_OLD_REPLICAS
- * the call has been ended with that error. On ERR_MEMORY the call is still waiting. */
+/* Moves a waiting call to the list of sent calls, and gives it a sequence number if it is a write. If the replica is
+ * too old for the request, ends the call and returns ERR_OLD_REPLICAS. If memory runs out, leaves the call waiting and
+ * returns ERR_MEMORY. */
 static enum err call_number(struct client *client, struct call *call)
 {
     struct call **list = call_list(client, call);
@@ -303,8 +305,8 @@ void calls_resend(struct client *client)
             giveup_write(client, call, ERR_OLD_REPLICAS);
         }
     }
-    /* Move the waiting cancel requests to the sent writes first. The loop below does not resend a write whose cancel is
-     * sent, which gives the cancel a chance to prevent the write. */
+    /* Mark the waiting cancel requests as sent before resending anything. The loop below then skips the writes that
+     * they cancel, so a write that the ensemble has not received yet is never applied. */
     while (client->waiting_writes != NULL && client->waiting_writes->target != NULL &&
            call_window_is_open(client) && call_number(client, client->waiting_writes) == ERR_OK) {
     }
@@ -370,7 +372,8 @@ static enum err call_admit(const struct client *client, Wire__Request *request)
 static enum err call_early_error(const struct client *client, bool write, uint32_t timeout_ms)
 {
     if (write && client->is_restored) {
-        return ERR_SESSION_EXPIRED; /* The write's inode number may now belong to another node. */
+        /* After the restore, an inode number in this write may belong to another node. */
+        return ERR_SESSION_EXPIRED;
     }
     return write && client->no_leader_failed && timeout_ms != 0 ? ERR_NO_LEADER : ERR_OK;
 }

@@ -29,7 +29,8 @@ struct call;
 
 enum client_state {
     CLIENT_CONNECTING, /* no replica is connected; the client tries the servers in turn */
-    CLIENT_READY,      /* a replica answers; the session (if wanted) is attached */
+    /* A replica answers. The session, if wanted, is attached, unless the replica has no leader. */
+    CLIENT_READY,
     /* The session has expired. The client opens a new one and then reports CLIENT_READY with the new id. */
     CLIENT_LOST,
 };
@@ -52,9 +53,9 @@ struct client_options {
     bool session;        /* if false, the client opens no session and can only read */
     bool promises;       /* for mounts: receive pushed changes and discover the other replicas */
     uint32_t timeout_ms; /* session timeout; 0 selects the default */
-    /* If not NULL, the client attaches to this session instead of opening a new one. The session must belong to a
-     * process that has ended. The client can close the session but cannot write in it, because the sequence numbers of
-     * the earlier writes are unknown. If the session has expired, the client reports CLIENT_LOST. The key is copied. */
+    /* If not NULL, the client attaches to this session instead of opening a new one. This is meant for closing the
+     * session of a process that has ended. The client cannot write in that session, because it does not know which
+     * sequence numbers were used. If the session has expired, the client reports CLIENT_LOST. The struct is copied. */
     const struct client_key *resume;
     /* newest zxid that an earlier client saw; this client reads no older state */
     uint64_t zxid_seen;
@@ -81,7 +82,7 @@ void client_close(struct client *client, void (*done)(void *arg), void *arg);
 /* Called exactly once for each call. `err` is ERR_OK, an error from the replica, or one of these errors of the client:
  *   ERR_NO_LEADER        There was no leader until the deadline. The write was certainly not applied, because it was
  *                        never sent or its cancel was applied first.
- *   ERR_TIMEOUT          The outcome is unknown, because the cancel got no answer in time either.
+ *   ERR_TIMEOUT          No answer came in time. For a write, the cancel got none either, so the outcome is unknown.
  *   ERR_CANCELED         client_cancel was called, and the write was certainly not applied.
  *   ERR_SESSION_EXPIRED  The session has expired. Writes also get this error after the ensemble was restored from an
  *                        older copy, until client_reclaim has finished.
@@ -96,13 +97,14 @@ struct call_options {
 };
 
 /* Sends a request, after filling in its `call`, `sequence`, `answered_below` and `zxid_seen`. The request is serialized
- * at once, so the client keeps no pointer into it. Writes need a session. Returns a handle that is valid until `done`
- * is called. On failure, returns NULL, sets *out_err to ERR_MEMORY, ERR_LIMIT or ERR_OLD_REPLICAS, and never calls
- * `done`.
+ * at once, so the client keeps no pointer into it. Returns a handle that is valid until `done` is called.
  *
- * While no replica is connected, calls wait in order. Writes also wait while too many writes are unanswered. After a
- * write has failed with ERR_NO_LEADER, further writes fail at once until a Pong or Welcome names a leader. Writes with
- * a timeout_ms of 0 wait instead. */
+ * On failure, returns NULL and never calls `done`. *out_err is then ERR_MEMORY, ERR_LIMIT, ERR_TOO_BIG,
+ * ERR_OLD_REPLICAS, ERR_CLOSED, or ERR_INVALID for a write by a client that uses no session.
+ *
+ * While no replica is connected, calls wait in order. Writes also wait while too many writes are unanswered. Once a
+ * write has failed with ERR_NO_LEADER, further writes that have a timeout fail at once, until a replica names a leader
+ * again. Writes without a timeout keep waiting. */
 struct call *client_call(struct client *client, Wire__Request *request,
                          const struct call_options *options, enum err *out_err);
 
@@ -116,9 +118,9 @@ void client_cancel(struct client *client, struct call *call);
 void client_forget(struct client *client, uint64_t ino, uint64_t grant);
 
 /* Asks the replica to renew its promises (to report changes of cached nodes) after a reconnect. Each promise is a pair
- * of an inode number and the newest zxid known for it. `done` is called when the replica has answered for all promises,
- * and after the resulting RESYNC events. If `done` gets ERR_CLOSED, the connection broke again, and the caller must
- * reclaim again after the next state callback. */
+ * of an inode number and the newest zxid known for it. `done` is called once the replica has answered for all promises
+ * and any resulting RESYNC events have been delivered. If `done` gets ERR_CLOSED, the connection broke again, and the
+ * caller must repeat the reclaim after the next state callback. */
 struct client_promise {
     uint64_t ino;
     uint64_t zxid;

@@ -73,12 +73,12 @@ struct reclaim {
 };
 
 /* Invariants:
- *   1. sent_writes is ordered by sequence number. Any number below next_sequence that is not in the list belongs to an
- *      answered write. So the head of the list determines answered_below.
- *   2. next_sequence <= answered_below + SESSION_WINDOW, so the session's slot for a new write is free. Writes other
- *      than cancels use at most WRITES_IN_FLIGHT_MAX slots, so a cancel can always be sent.
- *   3. A write gets its sequence number when it is first sent, so that a write that fails while waiting leaves no gap.
- *      The number stays in use until the write is answered, even if the caller got ERR_TIMEOUT long before.
+ *   1. sent_writes is ordered by sequence number. A number below next_sequence that is not in this list belongs to a
+ *      write that was answered. So answered_below, the lowest unanswered number, is found at the head of the list.
+ *   2. next_sequence <= answered_below + SESSION_WINDOW, because the ensemble stores only that many answers for a
+ *      session. Ordinary writes use at most WRITES_IN_FLIGHT_MAX of these slots, so a cancel can always be sent.
+ *   3. A write gets its sequence number only when it is first sent. Otherwise a write that fails while waiting would
+ *      leave a gap. The number stays in use until the write is answered, even after the caller got ERR_TIMEOUT.
  *   4. Once lease_until_ms has passed, only an attach may extend it (docs/consensus.md, "Leases").
  */
 struct client {
@@ -110,7 +110,8 @@ struct client {
     uint64_t deadline_ms;
     bool is_deadline_extended; /* the connect deadline has been extended */
     uint64_t good_ms;          /* when `failures` may be reset; UINT64_MAX while not attached */
-    struct link *probe;        /* asks another server for a leader while our replica knows none */
+    /* connection that asks another server for a leader (probe.c), or NULL */
+    struct link *probe;
     size_t probe_server;
     uint64_t probe_next_ms;
     uint64_t leaderless_ms; /* when the leader was lost, or 0 while a leader is known */
@@ -250,8 +251,8 @@ void promises_send(struct client *client);
 void watches_changes(struct client *client, const Wire__WatchChanges *message);
 /* Call when the link is gone, so that the watches are registered again on the next link. */
 void watches_detached(struct client *client);
-/* Restarts all watches, for which the replica then reports a gap. Call this after the ensemble was restored from an
- * older copy. */
+/* Call this after the ensemble was restored from an older copy, because the zxids of the watches are then meaningless.
+ * Resets each watch to zxid 0, so that the replica reports a gap to it. */
 void watches_restored(struct client *client);
 /* Sends the watches that the replica of this link does not have yet. */
 void watches_send(struct client *client);

@@ -2,13 +2,14 @@
  *
  * Ends calls that have no answer yet, because their deadline has passed or the caller has canceled them.
  *
- * To give up a write that was already sent, the client sends a CancelOp, which has its own sequence number
- * (docs/consensus.md, "Exactly once"). From then on the write is not resent. Its own answer is ignored, because the
- * cancel may undo the write. The answer to the cancel is either ERR_CANCELED (the write has no effect and never will)
- * or the answer to the write.
+ * A write that was already sent may still be applied, so the client cannot simply forget it. Instead it sends a
+ * CancelOp, which has its own sequence number (docs/consensus.md, "Exactly once"), and stops resending the write. The
+ * answer to the cancel decides the outcome. It is either ERR_CANCELED (the write has no effect and never will) or the
+ * write's result. An answer to the write itself is ignored, because the cancel may still undo a lock or a create.
  *
- * While the cancel is still unsent because there is no leader, the write's own answer ends the call. There is one
- * exception: if the write succeeded but its caller has already received an error, only the cancel may end the call.
+ * Without a leader, the cancel may still be unsent when the write's answer arrives. The cancel is then dropped, and
+ * that answer ends the call. But if the write succeeded and its caller has already got ERR_TIMEOUT, the cancel is
+ * still sent, because the caller may otherwise hold a lock without knowing it.
  */
 #include <stdlib.h>
 #include <utlist.h>
@@ -95,8 +96,8 @@ bool giveup_may_end(struct client *client, struct call *call, enum err err)
 
 /* ---- deadlines ---- */
 
-/* Tells the caller that the outcome is unknown. A copy of the call without `done` keeps the
- * sequence number in use until the ensemble has answered the cancel. */
+/* Ends a write with ERR_TIMEOUT, because its outcome is unknown. Its sequence number must stay in use until the
+ * ensemble has answered the cancel, so a copy of the call, without `done`, takes its place in sent_writes. */
 static void end_with_timeout(struct client *client, struct call *call)
 {
     struct call *copy = calloc(1, sizeof *copy);
@@ -128,7 +129,8 @@ static void deadline_passed(struct client *client, struct call *call)
     if (!call->write) {
         call_end(client, call, ERR_TIMEOUT);
     } else if (call->state == CALL_WAITING) {
-        /* A session that is not attached cannot reach a leader. */
+        /* Make further writes fail at once if no leader can be reached. A session that is not attached cannot reach one
+         * either. */
         if (client->leader == 0 || client->phase != PHASE_OPENED) {
             client->no_leader_failed = true;
         }
@@ -147,7 +149,8 @@ void calls_expire(struct client *client, uint64_t now_ms)
     struct call *call = NULL;
     struct call *after = NULL;
 
-    /* Start with no wake-up time. deadline_passed lowers calls_wake_ms again for each new deadline that it sets. */
+    /* Recompute calls_wake_ms from scratch. The loop lowers it for each remaining deadline, and deadline_passed does so
+     * for each new one. */
     client->calls_wake_ms = UINT64_MAX;
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         DL_FOREACH_SAFE(lists[i], call, after)

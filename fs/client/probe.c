@@ -36,8 +36,8 @@ void probe_learn_servers(struct client *client)
     bool is_local = strncmp(client_server(client)->address, "unix:", 5) == 0;
     enum err err = ERR_OK;
 
-    /* The local replica identifies users through its Unix socket, whereas other replicas trust a mount only if it has a
-     * key. So a mount that uses the local socket and has no key does not look for other replicas. */
+    /* A mount that uses the local Unix socket and has no key does not look for other replicas, because they would not
+     * trust it. Only the local replica can identify it without a key, through that socket. */
     if (client->options.promises && uv_now(client->loop) >= client->learn_ms &&
         (!is_local || client->options.key != NULL)) {
         client->learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;
@@ -71,7 +71,8 @@ void probe_message(struct client *client, const Wire__ToClient *message)
     struct link *probe = client->probe;
 
     if (message->body_case == WIRE__TO_CLIENT__BODY_HEALTH) {
-        return; /* The probed server's Welcome may still arrive. */
+        /* Ignore the health report and keep the probe open, because its Welcome may still arrive. */
+        return;
     }
     if (message->body_case == WIRE__TO_CLIENT__BODY_WELCOME &&
         message->welcome->version == PROTOCOL_VERSION && message->welcome->leader != 0 &&

@@ -27,7 +27,8 @@ void client_forget(struct client *client, uint64_t ino, uint64_t grant)
         size_t capacity = client->forget_capacity == 0 ? 64 : client->forget_capacity * 2;
         Wire__Forget__One *forgets = realloc(client->forgets, capacity * sizeof *client->forgets);
         if (forgets == NULL) {
-            /* Drop the Forget. The replica just keeps reporting changes of a node that is no longer cached. */
+            /* Without memory, drop the Forget. That is harmless: the replica just keeps reporting changes of a node
+             * that is no longer cached. */
             return;
         }
         client->forgets = forgets;

@@ -162,7 +162,7 @@ bool servers_all_refuse(const struct servers *servers)
 
 void server_note(struct server *server, const char *reason)
 {
-    /* These messages of libc and libuv mean little to a user who has mistyped an address. */
+    /* Replace some messages of libc and libuv, because they would mean little to a user who has mistyped an address. */
     static const struct {
         const char *library;
         const char *plain;

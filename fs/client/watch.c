@@ -6,10 +6,10 @@
  * is registered again from its current position.
  *
  * Invariants:
- *   1. The position (zxid, skip) is after the last delivered change and before all other matching
- *      changes. It covers every change up to zxid and the first `skip` of zxid + 1.
+ *   1. The position (zxid, skip) separates the delivered changes from those still to come. Delivered are all changes up
+ *      to log entry `zxid`, and the first `skip` changes of entry zxid + 1.
  *   2. `asked` is true exactly if the Watch was sent on this link.
- *   3. A batch is delivered only after client_watch_more: the replica sends none before.
+ *   3. A batch is delivered only after client_watch_more, because the replica sends no batch until it is asked.
  */
 #include "fs/client/watch.h"
 
@@ -179,7 +179,7 @@ static void move(struct client_watch *watch, const Wire__WatchChanges *message)
     const Wire__Change *last =
         message->n_changes > 0 ? message->changes[message->n_changes - 1] : NULL;
 
-    /* The message ends in the middle of an entry. */
+    /* If the message has only some of the changes of its last log entry, the position is inside that entry. */
     if (last != NULL && last->zxid > message->zxid) {
         watch->zxid = last->zxid - 1;
         watch->skip = last->number;
@@ -187,8 +187,8 @@ static void move(struct client_watch *watch, const Wire__WatchChanges *message)
         watch->zxid = message->zxid;
         watch->skip = 0;
     } else {
-        /* The position is unchanged. Do not raise zxid_seen to it, because the position may still be the owner's
-         * since_zxid, which may not exist. */
+        /* The message did not move the position. Return without raising zxid_seen, because the position may still be
+         * the since_zxid that the owner passed in, and the ensemble may not have reached that zxid. */
         return;
     }
     watch->has_position = true;

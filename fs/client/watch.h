@@ -20,13 +20,15 @@ struct client_watch_options {
     /* If true, the watch covers the path and everything below it. If false, it covers the path and its direct
      * children. */
     bool recursive;
-    bool rollouts;  /* also deliver a change with `rollout` set when a pin of the path changes */
-    bool has_since; /* if false, the watch starts at the first call of `progress` */
+    bool rollouts; /* also deliver a change with `rollout` set when a pin of the path changes */
+    /* If false, since_zxid is ignored and the watch starts now. The first call of `progress` reports the starting
+     * zxid. */
+    bool has_since;
     uint64_t since_zxid; /* deliver all changes with a greater zxid */
     uint32_t since_skip; /* but skip this many changes of entry since_zxid + 1 */
     /* Delivers the next changes, at least one, in commit order. They are valid only during the callback. A rename is
-     * included if either of its paths matches, or if it moves an ancestor of the watched path. Until the next
-     * client_watch_more, only `progress` and `failed` are called. */
+     * included if either of its paths matches, or if it moves an ancestor of the watched path. No further changes or
+     * gaps are delivered until the owner calls client_watch_more again. */
     void (*changes)(void *arg, Wire__Change *const *changes, size_t count);
     /* Reports that the changes of the log entries `from` to `to` cannot be delivered. Either the replica was started
      * after them, or the client was too slow. Some changes of entry `to` may still follow. The owner must call

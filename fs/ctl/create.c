@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl create: makes a node, as one entry of the log.
+ * quorumctl create: creates a node together with its data, atomically.
  */
 #include <string.h>
 

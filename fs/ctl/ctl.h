@@ -26,7 +26,7 @@ enum ctl_exit {
     CTL_BROKEN = 125,       /* quorumctl failed before the program ran, or while supervising it */
     CTL_NOT_RUN = 126,      /* the program exists but cannot be run */
     CTL_NOT_FOUND = 127,    /* there is no such program */
-    /* base for signals: add the number of the signal that ended the program or the wait */
+    /* If a signal ended the program or the wait, the exit code is this value plus the signal's number. */
     CTL_SIGNAL = 128,
 };
 

@@ -76,8 +76,8 @@ static enum ctl_exit show(struct ctl *ctl, const struct buffer *path)
         data.len--;
     }
     if (ctl->json && (err == ERR_OK || err == ERR_NO_NODE)) {
-        /* "leader" stays null if there is no leader. It also stays null if the data is not UTF-8 and is therefore
-         * printed as "leader_hex". */
+        /* The first field sets "leader" to null, and the second overwrites it if there is a leader. If the leader's
+         * data is not UTF-8, the second field is named "leader_hex" instead, so "leader" stays null. */
         ctl_json_print(
             OBJECT(FIELD("leader", json_null()), FIELD_IF(err == ERR_OK, "leader", data)));
     } else if (err == ERR_OK) {

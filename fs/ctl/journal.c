@@ -17,8 +17,8 @@
 
 /* ---- renamed directories ---- */
 
-/* True if the rename only replaces the content at its target path, so the journal must stay at that path. This applies
- * to an exchange and to the last step of restoring a snapshot. */
+/* True if the rename only puts new content at its target path, as an exchange or the last step of restoring a snapshot
+ * does. The journal does not follow such a rename, because the user wants the earlier history of the target path. */
 static bool is_new_content(const Wire__LoggedChange *rename)
 {
     static const char staging[] = "/.quorumctl-restore-";
@@ -29,8 +29,9 @@ static bool is_new_content(const Wire__LoggedChange *rename)
                                                         staging, strlen(staging)) != NULL);
 }
 
-/* If the change is a rename that gave the scope its current path, switches the scope to the old path and sets
- * journal->rename. */
+/* The journal reads backwards in time. If this change renamed a directory at or above journal->scope, older changes
+ * were recorded under the old path. In that case, sets journal->scope to the old path and journal->rename to this
+ * change. */
 static enum err follow_rename(struct journal *journal, const Wire__LoggedChange *logged)
 {
     ProtobufCBinaryData scope = wire_bytes(journal->scope, strlen(journal->scope));
@@ -67,8 +68,9 @@ static bool is_same_rename(const Wire__LoggedChange *a, const Wire__LoggedChange
            ctl_is_equal(a->to_path, b->to_path);
 }
 
-/* Finishes one log entry: reverses the order of its pending changes and includes them in journal->count. Stops after a
- * rename that changes journal->scope. */
+/* Call this when all changes of a log entry have been read. Reverses them, so that the newest is first, and adds them
+ * to journal->count. If one of them is a rename that changes journal->scope, the older ones are dropped, because they
+ * must be read again under the old path. */
 static enum err end_entry(struct journal *journal)
 {
     struct journal_change *entry = journal->changes + journal->count;
@@ -76,7 +78,8 @@ static enum err end_entry(struct journal *journal)
     size_t count = journal->pending;
     enum err err = ERR_OK;
 
-    /* Drop the rename and the later changes of the same log entry. They were already read under the new path. */
+    /* If this log entry is being read again under the old path, drop the rename and the changes after it, because they
+     * were already read under the new path. */
     for (size_t i = 0; rename != NULL && i < count; i++) {
         count = is_same_rename(entry[i].logged, rename) ? i : count;
     }
@@ -162,7 +165,8 @@ enum err journal_read(struct journal *journal, size_t count)
     while (err == ERR_OK && !journal->is_complete && journal->count < count) {
         err = read_page(journal);
     }
-    /* The old path may be in a directory that the user cannot read, or that no longer has a history. */
+    /* After following a rename, we may reach an old path that the user cannot read or that no longer has a history.
+     * That is not an error: the journal just ends there. */
     if (journal->rename != NULL && (err == ERR_ACCESS || err == ERR_NO_HISTORY)) {
         journal->is_complete = true;
         return ERR_OK;

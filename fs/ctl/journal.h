@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the changes at and below a path from its history, newest first. If the path or one of its ancestors was
- * renamed, the changes before the rename are read under the old path.
+ * Reads the changes at and below a path from its history, newest first. If a directory at or above the path was
+ * renamed, the changes from before the rename are read under the old path.
  */
 #pragma once
 
@@ -20,7 +20,8 @@ struct journal {
     const char *scope;
     const Wire__History *history;   /* set when the first page is read */
     struct journal_change *changes; /* newest first, also within one log entry */
-    /* number of changes; covers only log entries that were read completely */
+    /* Number of usable elements in `changes`. The changes of a log entry are counted only when all of them have been
+     * read. */
     size_t count;
     bool is_complete; /* the history has no older change */
     /* Private. */
@@ -29,7 +30,7 @@ struct journal {
     uint64_t next_zxid;
     uint32_t next_skip;
     const Wire__LoggedChange *rename; /* the last rename that changed the scope */
-    unsigned renames; /* number of times that the log entry of `rename` has changed the scope */
+    unsigned renames; /* number of renames that were followed in the same log entry as `rename` */
     struct answers pages;
     struct buffer scopes; /* the earlier values of `scope`, as an array of owned strings */
 };

@@ -3,8 +3,8 @@
  * Holds the session and supervises the program: signals, terminal and lease. See keeper.h.
  *
  * Invariants:
- *   1. While the program runs and needs the session, the launcher has a deadline at which it considers
- *      the keeper frozen. That deadline is earlier than the session can expire.
+ *   1. While a program that needs the session is running, the keeper keeps extending a deadline that the launcher
+ *      watches. If the keeper freezes, the launcher kills it at that deadline, before the session can expire.
  *   2. Once `is_killing` is set, no lock or node is released until the program and all its descendants are gone.
  */
 #include "fs/ctl/keeper.h"
@@ -28,15 +28,15 @@ static void kill_all(struct keeper *keeper)
     family_kill(&keeper->family);
 }
 
-/* True if the launcher is a job that a shell can continue after a stop. That is not the case in the process group of a
- * session leader, for which the kernel ignores ^Z. */
+/* True if the launcher is a job that a shell can continue after a stop. If the launcher is in the process group of its
+ * terminal session's leader, there is no such shell, and the kernel ignores ^Z for that group. */
 static bool is_job(const struct launcher *launcher)
 {
     return getsid(launcher->pid) != launcher->group;
 }
 
-/* Stops the launcher after the program was stopped by ^Z or by a terminal read in the background. The shell waits for
- * the launcher, so it would not notice the stop otherwise. */
+/* Stops the launcher after the program was stopped by ^Z or by a terminal read in the background. This is needed
+ * because the shell watches only the launcher, and would not notice that the program has stopped. */
 static void stop_launcher(const struct keeper *keeper, int number)
 {
     const struct launcher *launcher = &keeper->launcher;
@@ -72,7 +72,8 @@ static void on_child(struct keeper *keeper)
     }
     if (family->ended && !keeper->is_killing &&
         (WIFSIGNALED(family->status) || keeper->is_terminating)) {
-        /* Kill the remaining descendants: their work may be half done, or may depend on the lock. */
+        /* The program was killed or asked to end, so kill its remaining descendants too. Their work may be half done,
+         * or may depend on the lock. */
         kill_all(keeper);
     }
 }
@@ -236,7 +237,7 @@ static void on_state(void *arg, enum client_state state)
 
 /* ---- setup and waiting ---- */
 
-/* These calls fail only if memory runs out. */
+/* Initializes the keeper's libuv handles. Errors are ignored, because these calls fail only if memory runs out. */
 static void handles_open(struct keeper *keeper)
 {
     uv_loop_t *loop = &keeper->ctl->loop;

@@ -29,7 +29,8 @@ struct keeper {
     void (*turn)(struct keeper *keeper);
 
     /* Updated by events from the ensemble. */
-    bool attached;           /* the client has (re)attached; cleared before each request */
+    /* Set when the client has (re)attached its session. Code that must notice the next reconnect clears this flag. */
+    bool attached;
     uint64_t losses;         /* number of sessions lost so far */
     uint64_t granted_ticket; /* ticket of the newest LOCK_GRANTED event, or 0 */
     uint64_t granted_zxid;

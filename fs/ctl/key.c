@@ -202,7 +202,7 @@ static enum ctl_exit run(struct ctl *ctl)
     if (!ctl_open(ctl, ctl->given[PATH] ? ctl->value[PATH] : "/", /* session */ !lists)) {
         return CTL_FAILED;
     }
-    /* An older replica ends the connection when it is asked for keys. */
+    /* Check the feature level first, because an older replica closes the connection when it is asked for keys. */
     enum err err = ctl_require_level(ctl, FEATURE_KEYS);
     if (err != ERR_OK) {
         return ctl_fail(ctl, NULL, err);

@@ -18,7 +18,8 @@
 #include "fs/ctl/family.h"
 
 #define WAIT_MS_MAX 3600000u /* longest wait for a signal */
-#define REAP_MS     100u     /* longest wait for SIGCHLD before the family is killed again */
+/* While processes of the family survive, the launcher kills them again at least this often. */
+#define REAP_MS 100u
 
 #define END_SESSION_MS 3000u /* time to reach the ensemble and close the session */
 
@@ -164,7 +165,8 @@ static pid_t fork_keeper(struct launcher *launcher, int *out_alive_end)
     pid_t keeper = fork();
     if (keeper == 0) {
         (void)close(ends[1]);
-        (void)setpgid(0, 0); /* The keeper must not read what is typed at the terminal. */
+        /* Leave the launcher's process group, so that ^C and ^Z at the terminal do not signal the keeper directly. */
+        (void)setpgid(0, 0);
         launcher->alive = ends[0];
         return 0;
     }

@@ -33,8 +33,8 @@
 #define LAUNCHER_SIGNALS 10u
 extern const int launcher_signal_numbers[LAUNCHER_SIGNALS];
 
-/* State that the keeper shares with the launcher in memory. The keeper sends SIGCHLD to wake the launcher
- * after a change. */
+/* State that the keeper shares with the launcher in memory. If the keeper moves kill_at_ms to an earlier time, it wakes
+ * the launcher with SIGCHLD. */
 struct launcher_shared {
     /* Deadline (CLOCK_BOOTTIME) at which the launcher considers the keeper frozen, or UINT64_MAX for no deadline. The
      * keeper extends the deadline regularly. */

@@ -60,7 +60,8 @@ static bool is_one_action(const Wire__LoggedChange *a, const Wire__LoggedChange 
             (uint64_t)later->time_ns - (uint64_t)earlier->time_ns <= PAUSE_MAX_NS);
 }
 
-/* Returns the newest line of the path, if the current change may continue it. */
+/* Returns the newest line for this path, if the change being processed belongs to the same action and so may be merged
+ * into that line. Otherwise returns NULL. */
 static struct log_line *continued_line(const struct joining *joining, ProtobufCBinaryData path)
 {
     const struct omap_entry *entry = omap_get(joining->newest, path.data, path.len);
@@ -143,8 +144,8 @@ static void arrive(struct joining *joining, ProtobufCBinaryData path, bool repla
     }
     line->has_content = joining->change->data_bytes != 0;
     if (line->other.len != 0 && !journal_is_within(line->other, joining->scope)) {
-        /* Do not show the path of the backup file. It is outside the path being followed, so we would not see if the
-         * backup was removed. */
+        /* The old file was renamed to a backup outside the path being followed. Do not show the backup's path, because
+         * we cannot see whether the backup was removed later. */
         line->other.len = 0;
     }
 }
@@ -241,8 +242,8 @@ static void take_change(struct joining *joining)
 
 /* ---- the result ---- */
 
-/* True if the temporary file of this line was part of saving another file, that is, if a nearby line of another kind
- * belongs to the same action. The temporary file's line is not printed in that case. */
+/* True if the temporary file of this line was only a step in saving another file, so that its line need not be printed.
+ * We assume this if the same action has also produced a nearby line that is not about a temporary file. */
 static bool is_part_of_save(const struct joining *joining, size_t index)
 {
     const struct log_line *line = &joining->lines[index];

@@ -27,7 +27,7 @@ struct moment {
 bool moment_parse(const struct ctl *ctl, char option, struct moment *out);
 
 /* Finds the moment in the history of `path`. If the user gave no WHEN, the moment is the newest state. On failure,
- * prints an error that calls the path `argument`, and returns false. */
+ * prints an error and returns false. `argument` is the path as the user typed it, for that message. */
 bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argument,
                  struct moment *moment);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl mv: gives a node another name or another parent, as one entry of the log.
+ * quorumctl mv: renames a node or moves it to another directory, atomically.
  */
 #include "fs/ctl/node.h"
 
@@ -21,8 +21,8 @@ static enum ctl_exit move(struct ctl *ctl, const struct buffer *to)
         ctl_json_print(
             OBJECT(FIELD("from", ctl->path), FIELD("path", *to), FIELD("zxid", answer->zxid)));
     }
-    /* Choose the path for the error message. ERR_NO_NODE refers to the source, unless the source exists; then it refers
-     * to the parent directory of TO. */
+    /* Decide which of the two paths the error message should name. ERR_NO_NODE can mean either: if the source exists,
+     * the missing node must be the parent directory of TO. */
     bool is_about_to = err == ERR_EXISTS || err == ERR_NOT_EMPTY ||
                        (err == ERR_NO_NODE && node_stat(ctl, AT_TARGET(ctl), &attr) == ERR_OK);
     return ctl_end(ctl, ctl->argv[is_about_to ? 1 : 0], err);

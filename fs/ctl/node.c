@@ -204,7 +204,8 @@ void list_done(struct list *list)
     *list = (struct list){0};
 }
 
-/* Concatenated protobuf messages parse as one message with their lists merged. */
+/* Each operation is packed as a MultiOp of its own. This works because protobuf parses concatenated messages as one
+ * message, and joins their lists. */
 enum err node_pack_part(Wire__Part *part, struct buffer *packed)
 {
     return wire_pack(&WIRE(MultiOp, multi_op, .parts = &part, .n_parts = 1)->base, packed);

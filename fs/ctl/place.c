@@ -109,7 +109,7 @@ static enum err find_real(struct buffer *path, struct mounted *out, bool *out_fo
     if (err == ERR_OK) {
         err = append_last((const char *)path->data, &real);
     }
-    /* Another filesystem may be mounted further down. */
+    /* Check the full path again, because another filesystem may be mounted inside the quorumfs mount. */
     *out_found = err == ERR_OK && *out_found && find_mount(&real, out);
     buffer_done(path);
     *path = real;

@@ -2,10 +2,10 @@
  *
  * Acquires and releases a keeper's lock. See queue.h.
  *
- * A lock belongs to the node, not to its path. If the node is removed and recreated, two queues
- * could each admit a holder. A new holder therefore checks that the path still names the same node,
- * and otherwise queues at the new node. It releases the old lock only after it has queued there, so that the other
- * waiters enter the new queue in the same order.
+ * A lock belongs to the node, not to its path. If the node is removed and recreated, one client could lock the old node
+ * while another locks the new one. So a client that is granted the lock checks that the path still names the same node.
+ * If it does not, the client queues at the new node, and only then releases the old lock. The next waiter then does the
+ * same, so the waiters keep their order.
  */
 #include "fs/ctl/queue.h"
 
@@ -104,8 +104,9 @@ static enum err check_path(struct ctl *ctl, uint64_t ino)
     return err == ERR_NO_NODE || (err == ERR_OK && attr.ino != ino) ? ERR_STALE : err;
 }
 
-/* Makes one attempt to acquire the lock. After ERR_SESSION_EXPIRED or ERR_STALE the caller starts over. If old->ino is
- * not 0, *old is a lock on the node that previously had the path, and this function releases that lock. */
+/* Makes one attempt to acquire the lock. After ERR_SESSION_EXPIRED or ERR_STALE the caller starts over. ERR_STALE means
+ * that the lock was granted, but the path no longer names the locked node. That lock is then stored in *old, and the
+ * next attempt releases it after requesting the new one. old->ino is 0 if there is no such lock. */
 static enum err try_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
                             struct queue_lock *old, struct queue_lock *lock)
 {

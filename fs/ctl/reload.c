@@ -3,19 +3,19 @@
  * quorumctl watch --exec: runs a command for each new state of a node.
  *
  * A round reads the state that this host is allowed to apply, runs the commands once and reports the result. A round
- * starts when no change has arrived for a while. A change during a round causes another round.
+ * starts after a change, once no further change has arrived for a while. A change during a round causes another round.
  *
  * Invariants:
  *   1. Commands run one after the other, and none is left running.
- *   2. A round never reads a state older than the newest change that triggered it, unless the host is pinned. This
- *      holds because a client's reads wait for the changes that its watch has delivered.
- *   3. `pending` is cleared only by a state that includes the newest change.
- *   4. A host never applies a state newer than the one it is pinned to, because it queries the pin after reading the
- *      current state.
- *   5. If the path has a history, every new state is reported, even if no command ran. `rollout wait` waits for that
- *      report.
- *   6. `running_content` is set only if the last command has succeeded. A failed command may have installed half of
- *      its state. So the command must run for the next state, even if that state equals the last one that worked.
+ *   2. Unless the host is pinned, a round reads a state that includes the change that triggered it. This holds because
+ *      a client never reads a state older than the changes that its watch has delivered.
+ *   3. `pending` stays cleared only if the round has read a state that includes the newest change.
+ *   4. A host never applies a state newer than the one it is pinned to. This holds because it reads the current state
+ *      first and queries the pin afterwards, so it sees any pin that was set before that state.
+ *   5. If the path has a history, every new state is reported, even if no command ran, because `rollout wait` waits for
+ *      that report.
+ *   6. `running_content` is cleared when the --exec command fails, because it may have installed half of the new state.
+ *      The command therefore runs for the next state, even if that state equals the last one that worked.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -55,7 +55,7 @@ struct rounds {
 
     struct report report; /* result of the last round */
     int status;           /* exit status of the last --exec command */
-    /* state.version of the last state if that state must not be tried again, otherwise 0 */
+    /* state.version of a refused state that must not be tried again, or 0 */
     uint64_t refused_version;
     /* hash of the content (state.content) that the host runs; 0 if unknown */
     uint64_t running_content;
@@ -115,7 +115,8 @@ static void take_rollout(struct rounds *rounds, const Wire__Answer *answer)
     rounds->pinned_zxid = answer->allowed_zxid;
     rounds->is_waiting = own == NULL || own->state == WIRE__HOST_STATE__HOST_WAITING;
     if (report->running_zxid > answer->zxid) {
-        report->running_zxid = 0; /* The ensemble was restored from an older copy. */
+        /* We run a state that the ensemble does not have, so it was restored from an older copy. Forget that zxid. */
+        report->running_zxid = 0;
     }
     if (report->running_zxid == 0 && own != NULL) {
         /* Use what this host reported before this process started. */
@@ -131,7 +132,8 @@ static enum err ask_rollout(struct rounds *rounds)
     Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
                                    .host = wire_bytes(host, strlen(host)));
     Wire__Answer *answer = NULL;
-    /* An older replica ends the connection when it gets a request that it does not know. */
+    /* Check the feature level first, because an older replica closes the connection on a request that it does not
+     * know. */
     enum err err = rounds->has_level ? ERR_OK : ctl_require_level(ctl, FEATURE_HISTORY);
 
     if (err == ERR_OK) {
@@ -188,8 +190,8 @@ static enum err add_copy(struct rounds *rounds, struct state *state)
     return ERR_OK;
 }
 
-/* Reads the node in its pinned state, or in its current state if the host is not pinned. If the path has a history,
- * *out_zxid is the zxid of that state even after an error. */
+/* Reads the state of the node that this host may apply: the pinned state if the host is pinned, and otherwise the
+ * current one. If the path has a history, sets *out_zxid to the zxid of that state, even if the node cannot be read. */
 static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t *out_zxid)
 {
     struct ctl *ctl = rounds->ctl;
@@ -401,19 +403,21 @@ static enum round run_round(struct rounds *rounds, struct state *state)
 
 /* ---- between rounds ---- */
 
-/* True if a report may become due although the watch delivers no change. This happens when a history is enabled for the
- * path. It also happens when a directory is watched without -r and a node deeper than its children changes. */
+/* True if we must poll, because the ensemble may start to expect a report without our watch delivering a change. There
+ * are two such cases. If the path has no history, somebody may enable one. If a directory is watched without -r, a node
+ * deeper than its children may change. */
 static bool needs_polls(const struct rounds *rounds)
 {
     return rounds->report.zxid != 0 &&
            (!rounds->has_history || (rounds->is_directory && !rounds->ctl->given['r']));
 }
 
-/* Sends a report that has become due without a change (see needs_polls). Call this only while no change is pending. */
+/* Sends a report if the ensemble is waiting for one although no round was triggered (see needs_polls). Call this only
+ * while no change is pending. */
 static void poll_rollout(struct rounds *rounds)
 {
     struct report *report = &rounds->report;
-    /* No change that concerns the commands was made between the last round and this zxid. */
+    /* No change is pending, so the result of the last round still holds at the zxid that the watch has reached. */
     uint64_t zxid = client_watch_zxid(rounds->watching->watch);
 
     if (ask_rollout(rounds) != ERR_OK || !rounds->has_history || !rounds->is_waiting ||
@@ -507,8 +511,9 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
 {
     struct watching *watching = rounds->watching;
     const struct reload_options *options = rounds->options;
-    /* Skip the --splay delay in two cases. At startup the host needs its configuration at once. Before a retry, the
-     * delay has already been applied. */
+    /* Whether the next round waits for the random delay of --splay. The first round does not, except with --once,
+     * because a starting host needs its configuration at once. A retry of a failed round does not either, because that
+     * round has already waited. */
     bool splays = watching->once;
 
     for (;;) {

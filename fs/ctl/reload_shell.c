@@ -15,7 +15,8 @@
 
 #define STATUS_SIGNALS 128 /* as in the shell: 128 plus the number of the signal */
 #define STATUS_NOT_RUN 127 /* as in the shell: no such program */
-/* reads to empty the largest pipe; limited because a daemon may write for ever */
+/* Maximum number of reads when a pipe is drained. This is enough for the largest pipe. A limit is needed because a
+ * daemon may keep writing for ever. */
 #define DRAIN_READS 256u
 
 /* ---- output ---- */
@@ -27,7 +28,8 @@ static void forward(int to, const uint8_t *bytes, size_t len)
         if (count < 0 && errno == EAGAIN) {
             (void)poll(&(struct pollfd){.fd = to, .events = POLLOUT}, 1, -1);
         } else if (count < 0 && errno != EINTR) {
-            return; /* A closed log must not make a reload fail. */
+            /* Drop the output. A reload must not fail just because our own stdout or stderr was closed. */
+            return;
         } else if (count > 0) {
             bytes += count;
             len -= (size_t)count;

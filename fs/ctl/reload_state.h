@@ -12,7 +12,7 @@ struct state {
     Wire__Attr attr;
     struct buffer data;
     struct buffer file;   /* name of the private file with the data; empty if there is none */
-    struct checkout copy; /* its path is empty if there is no copy */
+    struct checkout copy; /* private copy of the directory; copy.path is empty if there is none */
     bool copy_failed;
     /* A hash of everything that is passed to the commands. It is 0 (unknown) if the node's children were not copied. */
     uint64_t content;

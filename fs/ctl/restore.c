@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl restore: atomically restores one directory or file of a snapshot into the running ensemble. The copy is
- * built in a staging directory (server/tree/tree_subtree.c) and then renamed into place. A replaced node moves to the
- * staging directory, which is removed with the session, however this command ends. For --at, see restore_past.h.
+ * quorumctl restore: atomically restores one directory or file of a snapshot into the running ensemble. For --at, see
+ * restore_past.h.
+ *
+ * The copy is built in a staging directory (server/tree/tree_subtree.c) and then renamed into place. If it replaces a
+ * node, that node moves into the staging directory. The ensemble removes the staging directory when our session ends,
+ * so nothing is left behind even if this command is killed.
  */
 #include <string.h>
 #include <sys/random.h>
@@ -52,8 +55,8 @@ static size_t parent_len(const struct ctl *ctl)
     return slash != path ? (size_t)(slash - path) : 1;
 }
 
-/* Finds the nearest directory that has a history setting. The search starts at the path made of the first `len` bytes
- * of the target's path, and goes upwards. Sets *out to 0 if there is no such directory. */
+/* Finds the nearest directory that has a history setting, searching upwards from an ancestor of the target. That
+ * ancestor is given by the first `len` bytes of ctl->path. Sets *out to 0 if there is no such directory. */
 static enum err find_setting(struct ctl *ctl, size_t len, uint64_t *out)
 {
     Wire__Answer *answer = NULL;
@@ -103,9 +106,10 @@ static enum err find_quota(struct ctl *ctl, uint64_t directory, uint64_t *out)
     return err;
 }
 
-/* Chooses the parent of the staging directory. A rename cannot enter or leave a directory that has a quota or a history
- * setting. So the parent is the target's nearest ancestor with one of these, or else the root. If ZooKeeper quotas
- * exist, the target's own parent is chosen, because those quotas count nodes by path. */
+/* Chooses where to create the staging directory. The copy is later renamed from there to the target, and a rename
+ * cannot enter or leave a directory that has a quota or a history setting. So we choose the target's nearest ancestor
+ * that has one of these, or the root if there is none. If any ZooKeeper quota exists, we choose the target's own parent
+ * instead, because those quotas count nodes by path. */
 static enum err choose_directory(const struct restore *restore, uint64_t *out)
 {
     static const char limits[] = "/zookeeper/quota";
@@ -125,7 +129,8 @@ static enum err choose_directory(const struct restore *restore, uint64_t *out)
         return err;
     }
     if (setting != 0 && quota_of_setting == *out) {
-        *out = setting; /* There is no quota between that directory and the target. */
+        /* No quota lies between the history's directory and the target, so that directory is the nearer one. */
+        *out = setting;
     }
     if (node_stat(ctl, AT_PATH(limits, strlen(limits)), &attr) == ERR_OK && attr.children != 0) {
         *out = restore->parent;

@@ -26,7 +26,7 @@ struct content {
     struct plan_node *node;
     const struct subtree_node *past;
     const struct subtree_node *today; /* NULL if the plan creates the node */
-    /* an operation of the plan has cleared set-user-ID and capabilities */
+    /* True if a planned write or change of owner will clear the node's set-user-ID bit and file capabilities. */
     bool loses_privileges;
 };
 
@@ -245,8 +245,8 @@ static bool is_cleared(const struct content *content, const Wire__Xattr *xattr)
 }
 
 /* Adds the operations that restore the extended attributes. Returns true if any attribute changes. `today` is NULL for
- * a new node. The sorted names are processed in reverse, so that an access ACL is set after the `user.` attributes. The
- * ACL may remove the write permission that setting those attributes needs. */
+ * a new node. The attributes are set in reverse order of their names, so that `user.*` comes before the access ACL
+ * (`system.*`). Otherwise the ACL could take away the write permission that is needed to set `user.*`. */
 static bool add_xattrs(const struct content *content, const Wire__Answer *past,
                        const Wire__Answer *today)
 {
@@ -345,7 +345,8 @@ static void restore_mode(const struct content *content)
     }
 }
 
-/* A new directory inherits the lifetime of its parent, so the past lifetime is always set explicitly on it. */
+/* Restores a directory's lifetime. A directory that the plan creates would inherit the lifetime of its parent, so its
+ * own lifetime is always set explicitly. */
 static void restore_lifetime(const struct content *content)
 {
     Wire__Lifetime lifetime = content->past->attr.lifetime;

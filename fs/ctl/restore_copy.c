@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Copies a subtree of a snapshot into the ensemble; see restore_copy.h. Nodes are batched into transactions, directory
- * by directory, parents first. A directory's metadata is restored only after all nodes exist. Otherwise each new child
- * would change it, and a default ACL or a lifetime would affect the children.
+ * by directory, parents first. A directory's metadata is restored only after all nodes exist, for two reasons. Creating
+ * a child would change that metadata again, and the child would inherit the directory's default ACL and lifetime.
  *
  * Several transactions are in flight at once. They may be applied in any order, because they are resent after a change
- * of leader. A step that depends on earlier ones therefore waits for all of them (drain).
+ * of leader. So a step that depends on an earlier transaction first waits for all of them (drain).
  *
  * Memory holds all directories, one page of children, the hard-linked files and the transactions.
  */
@@ -276,9 +276,9 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
 
 /* ---- nodes ---- */
 
-/* Reads a node's ZooKeeper ACL. If the node's mode applies to ZooKeeper clients, the copy gets no ACL, because an open
- * ACL would admit every client. For other nodes even an open ACL is sent explicitly, because the replica would
- * otherwise apply its default ACL. */
+/* Reads the ZooKeeper ACL for the copy of a node into work->acl. A node may have no ACL, so that its mode decides what
+ * ZooKeeper clients may do. Its copy must not get an ACL either, because the open ACL would admit every client. Any
+ * other node's ACL is sent even if it is the open one, because the replica would otherwise apply its default ACL. */
 static enum err read_acl(struct work *work, const struct tree_address *from)
 {
     struct node_attr attr;
@@ -461,8 +461,9 @@ static enum err make_children(struct work *work, const struct dir *dir)
     return err;
 }
 
-/* Sets a directory's quota. Each quota is first set without limits, so that its usage is counted as the nodes are
- * created and no node is refused. Counting the whole subtree at the end would take too long. */
+/* Sets a directory's quota. This is called twice for each quota. The first call sets no limits and comes before the
+ * children are created. The usage is then counted node by node, which avoids a slow count of the whole subtree, and no
+ * node is refused. The second call sets the real limits at the end. */
 static enum err set_quota(struct work *work, uint64_t made, const struct tree_quota *quota)
 {
     enum err err = drain(work);
@@ -514,7 +515,8 @@ static bool add_session_id(void *arg, const struct tree_session *session)
     return buffer_append_be64(&work->data, session->id) == ERR_OK;
 }
 
-/* True if any session in the snapshot holds locks. If none does, the copy can skip a slow lookup for each node. */
+/* True if any session in the snapshot holds locks. If there are no locks, the copy need not look for them at each node,
+ * which is slow. */
 static bool has_locks(struct work *work)
 {
     bool is_any = false;

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Matches past names with current nodes in four passes; see restore_match.h. Directories are matched first, because a
- * name is not looked up by its path but in the directory that was matched with its parent. The roots of the two
- * subtrees match only each other, because nothing outside the subtrees may change.
+ * Matches past names with current nodes; see restore_match.h. There are four passes: directories, nodes that have not
+ * moved, nodes that have moved, and the rest.
+ *
+ * Directories come first, because a directory may have been renamed. Its past children must then be looked up in the
+ * matching current directory, not under their old paths. The roots of the two subtrees are matched only with each
+ * other, because nothing outside the subtrees may change.
  */
 #include "fs/ctl/restore_match.h"
 
@@ -122,8 +125,8 @@ static bool is_substitute(const struct matching *matching, size_t index)
         return false;
     }
     const struct subtree_node *today = &matching->today->nodes[namesake];
-    /* Only root can chown. For any other user, a file that was theirs and now has another owner must be created
-     * anew. */
+    /* If a file belonged to the user and its namesake has another owner, only root can change the owner back. Any other
+     * user must create the file anew. */
     bool is_foreign = !user->is_root && !subtree_is_dir(past) && past->attr.uid == user->uid &&
                       today->attr.uid != user->uid;
     bool is_needed_elsewhere = index != 0 && may_have_children(today) &&

@@ -10,10 +10,12 @@
 
 struct restore_match {
     size_t today; /* index of the current node to reuse; SUBTREE_NONE if one must be created */
-    /* Index of the node's primary name, which may be this name itself. Of a node's hard links, the primary name is the
-     * one that is matched with an existing node or, failing that, is created first. */
+    /* Index of the primary name of this past node. If the node has several names (hard links), the primary one is the
+     * name that is matched with an existing node or, failing that, is created first. Otherwise it is this name
+     * itself. */
     size_t first;
-    /* a node that the history does not record (subtree.h) occupies this name or an ancestor's name */
+    /* True if this name is not restored, because it or an ancestor is now taken by a node that the history does not
+     * record (subtree.h). */
     bool is_skipped;
 };
 

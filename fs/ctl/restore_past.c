@@ -33,13 +33,13 @@ struct restore {
 
 /* ---- unseen directories ----
  *
- * A directory is unseen if it existed at the moment, but is missing from the history. It had its own history setting,
- * which was removed later. A restore must not mistake it for a newer directory and delete it. A directory may also be
- * missing from the past subtree because it had another path at that time; the journal has that path.
+ * A directory is "unseen" if it existed at the moment to restore, but the history does not show it. This happens if it
+ * had a history setting of its own then, which was removed later. A restore must not mistake such a directory for a
+ * newer one and delete it. A directory that merely had another path at that moment is not unseen.
  */
 
-/* Follows the renames of a path back to `zxid`, and sets *out if the history has no node at the old path at that
- * zxid. */
+/* Sets *out to true if the directory at `path` is missing from the history at `zxid`. The directory may have been
+ * renamed since, so the journal is used to find the path that it had then. */
 static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool *out)
 {
     struct journal journal = {.ctl = ctl, .scope = path};
@@ -297,7 +297,8 @@ static bool check_target(const struct restore *restore, Wire__Attr *out_above)
         out_above->kind != WIRE__KIND__KIND_PLAIN) {
         err = ERR_NOT_DIR;
     } else if (restore->today.count != 0 && err == ERR_ACCESS) {
-        /* The client's key is confined to the restored directory, so it cannot read the parent. */
+        /* Ignore the error. The client's key may be confined to the directory being restored, and then it cannot read
+         * the parent. */
         err = ERR_OK;
     }
     if (err == ERR_NO_NODE) {

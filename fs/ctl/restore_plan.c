@@ -172,8 +172,8 @@ static void mark_kept(struct plan *plan)
     }
 }
 
-/* Removes the unneeded nodes, children first. The plan never moves such a node to another directory, so the order of
- * plan->today still has parents before children. */
+/* Removes the unneeded nodes, children first. Walking plan->today backwards gives that order even after some renames,
+ * because the plan never moves an unneeded node to another directory. */
 static void remove_unneeded(struct plan *plan)
 {
     mark_kept(plan);
@@ -191,8 +191,9 @@ static void remove_unneeded(struct plan *plan)
     }
 }
 
-/* Tells the user what happens to a node that did not exist in the past. If the node is a directory that is not removed,
- * also undoes any change that plan_permit made to its mode. */
+/* Finishes a node that did not exist in the past, and describes its fate for the user. Normally the node has been
+ * removed. But a directory stays if it contains nodes that the history does not record. Such a directory gets its mode
+ * back, in case plan_permit has changed it. */
 static void finish_unneeded(struct plan *plan, size_t index)
 {
     const struct plan_node *node = &plan->nodes[index];
@@ -235,8 +236,9 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
                   .no_replace = true));
 }
 
-/* Finds the node in the directory `parent` that now occupies the name of the past node. Only a node that exists
- * already, and that the plan has not moved, can occupy the name. */
+/* Returns the node in the directory `parent` that occupies the name which the past node needs, or SUBTREE_NONE. It is
+ * enough to check the node that had this name before the restore, and whether the plan has moved or removed it
+ * since. */
 static size_t find_occupant(struct plan *plan, size_t past, size_t parent)
 {
     const struct subtree_node *wanted = &plan->past->nodes[past];

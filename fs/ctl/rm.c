@@ -2,9 +2,9 @@
  *
  * quorumctl rm: removes a node or, with -r, its whole subtree, children first.
  *
- * Normally the replicas remove the subtree, one batch of nodes for each log entry. If their feature level is below
- * FEATURE_SUBTREES, this command lists the subtree and removes each node itself. It pipelines the requests for each
- * directory, so that they do not each wait for a disk flush.
+ * Normally the replicas remove the subtree themselves, one batch of nodes for each log entry. Replicas below the
+ * feature level FEATURE_SUBTREES cannot do that, so this command then lists the subtree and removes the nodes one by
+ * one. It sends the requests for a directory without waiting for their answers, so that they can share a disk flush.
  */
 #include "common/limits.h"
 #include "common/version.h"

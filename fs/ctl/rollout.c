@@ -19,7 +19,7 @@
 /* The number of hosts that must have a change. */
 struct goal {
     uint64_t hosts;   /* 0: `percent` decides */
-    uint64_t percent; /* percentage of the hosts that are neither away nor pinned */
+    uint64_t percent; /* required percentage of hosts; hosts that are away or pinned do not count */
 };
 
 /* ---- the verdict ---- */
@@ -50,8 +50,8 @@ static uint64_t hosts_with_newest(const struct rollout_table *table)
     return count;
 }
 
-/* Returns the exit status. Success requires that at least one host has applied the change, even if no host is still
- * waiting for it. */
+/* Returns the exit status for the current table. A table in which no host is waiting is not enough for success: at
+ * least one host must also have applied the newest change. */
 static enum ctl_exit verdict(const struct rollout_table *table, const struct goal *goal)
 {
     bool is_done = hosts_with_newest(table) >= (goal->hosts != 0 ? goal->hosts : 1);
@@ -65,8 +65,8 @@ static enum ctl_exit verdict(const struct rollout_table *table, const struct goa
     return is_done ? CTL_OK : CTL_INCOMPLETE;
 }
 
-/* If no host can apply the change, prints a hint on how to fix that, and returns true. The table would not show the
- * cause. */
+/* If no host is able to apply the change, prints the reason with a hint, and returns true. This is needed because the
+ * table alone would not show why nothing happens. */
 static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *table)
 {
     const char *why = "no host runs 'quorumctl watch --exec' on this path or below it; "
@@ -113,8 +113,8 @@ static bool parse_goal(const struct ctl *ctl, struct goal *out)
     return false;
 }
 
-/* Connects, and waits until the replica has caught up with the leader. The change may have been made through another
- * replica a moment ago. */
+/* Connects, and waits until the replica has caught up with the leader. Otherwise we could miss a change that the user
+ * made through another replica a moment ago. */
 static bool open_synced(struct ctl *ctl, const char *argument, bool session)
 {
     if (!ctl_open(ctl, argument, session)) {
@@ -134,8 +134,8 @@ static ProtobufCBinaryData variable(const char *name)
     return wire_bytes(value, value != NULL ? strlen(value) : 0);
 }
 
-/* Reads the table. If this command was started by a `watch --exec`, the table omits that watch, because the watch can
- * report only after this command has ended. */
+/* Reads the table. If a `watch --exec` has started this command, that watch is left out of the table. Otherwise we
+ * would wait for it in vain, because it can report only after this command has ended. */
 static enum err read_table(struct ctl *ctl, struct rollout_table *table)
 {
     return rollout_table_read(
@@ -235,7 +235,8 @@ static void warn_if_missing(struct ctl *ctl)
     }
 }
 
-/* Sets or removes the pin, then shows the pins that apply. A pin above or below the path may remain. */
+/* Sets or removes the pin of a path. Then shows all pins that still affect the path, because ancestors and descendants
+ * may have pins of their own. */
 static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryData only)
 {
     struct rollout_table table = {.row_count = 0};

@@ -2,8 +2,9 @@
  *
  * Reads the pages of a RolloutRead and merges them into one table.
  *
- * Invariant: a host is counted as "applied" or "refused" only if its report covers the newest change on any page. The
- * pages can disagree, because a path may change between the reads of two pages.
+ * A path may change between the reads of two pages, so the pages can disagree about which change is the newest.
+ *
+ * Invariant: a host counts as "applied" or "refused" only if its report covers the newest change that any page shows.
  */
 #include "fs/ctl/rollout_table.h"
 

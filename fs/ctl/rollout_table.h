@@ -35,8 +35,8 @@ json_t *rollout_json(const struct rollout_table *table);
 
 /* ---- rollout_undo.c ---- */
 
-/* Restores each path of the table whose change a host has refused, unless the path has changed again after
- * `begin_zxid`. Prints the outcome for each path. If `json` is not NULL, adds the outcomes to it as the list "undo"
- * instead. The client must have a session. */
+/* Undoes the changes that hosts have refused, by restoring each affected path of the table. A path that has changed
+ * again since `begin_zxid` is left alone. Prints the outcome for each path or, if `json` is not NULL, adds the outcomes
+ * to it as the list "undo". The client must have a session. */
 void rollout_undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
                   json_t *json);

@@ -66,9 +66,9 @@ static bool is_by_undo(const Wire__LoggedChange *change)
            memcmp(change->writer.data + change->writer.len - len, PROGRAM, len) == 0;
 }
 
-/* Returns false if the path has changed since the wait began, or if its last change is an undo. The restore calls this
- * function after reading the current state. If an affected node is written even later, the restore's transaction
- * fails. */
+/* Returns false if the path has changed since the wait began, or if its last change is an undo. A write that comes
+ * after this check is not overwritten either: the restore has already read the current state, and its transaction fails
+ * if an affected node has changed since. */
 static bool may_restore(struct ctl *ctl, void *arg)
 {
     struct undo *undo = arg;

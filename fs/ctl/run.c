@@ -66,7 +66,7 @@ static enum ctl_exit register_and_run(struct keeper *keeper)
         err = register_all(running);
     }
     if (err != ERR_OK && keeper_stop_code(keeper) == CTL_NOT_ACQUIRED) {
-        /* Another session still owns the node. */
+        /* The wait has timed out, which means that another session still owns the node. */
         return ctl_fail(keeper->ctl, running->failed, ERR_EXISTS);
     }
     if (err != ERR_OK) {
@@ -113,7 +113,8 @@ static enum ctl_exit run(struct ctl *ctl)
         return ctl_usage(ctl, "missing program after --");
     }
     for (size_t i = 0; code == CTL_OK && i < ctl->list_count; i++) {
-        /* If a host has died, its ephemeral node remains until its session times out, so wait that long. */
+        /* If a host has died, its ephemeral node remains until its session times out. Wait that long for the path to
+         * become free. */
         running.list[i].wait_ms_max = running.keeper.session_ms + WAIT_MS_MAX;
         code = ctl_end(ctl, ctl->list[i], take_registration(ctl, ctl->list[i], &running.list[i]));
     }

@@ -40,8 +40,8 @@ struct saved {
     uint64_t bytes;
     struct buffer blocks; /* array of struct block */
     struct buffer keys;
-    /* Read buffers for `get`. The first byte of the key selects the buffer, because the rows of each kind are read in
-     * order. */
+    /* Read buffers for `get`, selected by the first byte of the key, which is the kind of row. Rows of one kind tend to
+     * be read in order, so with a buffer for each kind the next row is usually in memory already. */
     struct window for_get[WINDOWS];
     struct window for_scan;
     struct tree *tree;

@@ -29,7 +29,7 @@ struct setup {
 /* Prints "quorumctl: setup: ..." on stderr. Returns false. */
 bool setup_complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* Writes setup->key to the key file. False: reported on stderr. */
+/* Writes setup->key to the key file. On failure, prints an error and returns false. */
 bool setup_write_key(struct setup *setup);
 
 /* ---- setup_key.c ---- */

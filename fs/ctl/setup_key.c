@@ -333,7 +333,8 @@ static void serve(struct key_server *key_server, int listener, const char *membe
     }
     set_timeout(exchange.fd, EXCHANGE_MS);
     if (recv(exchange.fd, &first, 1, MSG_PEEK) == 1 && first != TLS_FIRST_BYTE) {
-        /* This is not TLS, so the peer may be a replica that is already running. */
+        /* The peer does not speak TLS, so it is not `quorumctl setup`. It may be the replica of a host that is already
+         * set up, so check which hosts run one. */
         look_for_replicas(key_server->setup);
     } else if (first != 0 && (exchange.tls = tls_new_server(&server)) != NULL) {
         send_key(key_server, &exchange, members);

@@ -19,8 +19,8 @@
 
 #define COPY_BYTES (256u * KIB)
 #define LINE_BYTES 256u
-/* Number of attempts while another client is saving, with one ctl_pause between attempts. The total time is longer than
- * a replica needs to abandon the save of a killed client. */
+/* Number of attempts while another client is saving, with one ctl_pause between attempts. If that client was killed,
+ * the replica abandons its save before these attempts run out. */
 #define BUSY_TRIES 30u
 
 static enum ctl_exit complain(const char *what, const char *path, const char *why)
@@ -97,8 +97,8 @@ static bool rename_durably(int file, const char *name, const char *path)
     return is_durable;
 }
 
-/* The file gets its final name only when complete. Its temporary name contains the `id` of this
- * save, because other hosts may save to the same path on a shared disk. */
+/* Stores the snapshot under a temporary name, and renames it to `path` when it is complete. The temporary name contains
+ * the `id` of this save, because other hosts may save to the same path on a shared disk. */
 static enum ctl_exit store_in_file(struct ctl *ctl, uint64_t id, int from, const char *path)
 {
     char *name = NULL;
@@ -149,7 +149,8 @@ static enum ctl_exit store_in_special(struct ctl *ctl, int from, const char *pat
     return code;
 }
 
-/* True if the file has the reported size. Another replica on this host may be saving to the same path. */
+/* True if the file has the size that the replica reported. If it does not, the file was probably written by another
+ * replica that uses the same path on this host. */
 static bool has_saved_size(int file, const Wire__Saved *saved)
 {
     struct stat attr;

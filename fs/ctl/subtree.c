@@ -76,8 +76,8 @@ static enum err mark(struct subtree *subtree, struct subtree_node *node)
     return err == ERR_NO_HISTORY ? ERR_OK : err;
 }
 
-/* True if the node's children must be listed. A directory is always listed, because its count of children may be from
- * another moment. */
+/* True if the node's children must be listed. A directory is listed even if its count of children is 0, because that
+ * count may have been read at a different moment. */
 static bool has_children(const struct subtree_node *node)
 {
     return subtree_is_dir(node) ||

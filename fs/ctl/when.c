@@ -162,7 +162,8 @@ static bool take_date(const char **at, struct tm *out)
         return false;
     }
     *out = (struct tm){.tm_year = year - YEAR_ZERO, .tm_mon = month - 1, .tm_mday = day};
-    (void)timegm(out); /* timegm moves an invalid day, such as April 31, into another month. */
+    /* Reject an invalid day, such as April 31. timegm moves such a day into another month. */
+    (void)timegm(out);
     return out->tm_mon == month - 1;
 }
 
@@ -258,7 +259,8 @@ enum err when_parse(const char *text, int64_t now_ns, struct when *out)
         !parse_date(text, &time_ns)) {
         return ERR_INVALID;
     }
-    /* The field must be positive. Clamping is harmless, because no history reaches back to 1970. */
+    /* struct when needs a positive time, so a time before 1970 becomes 1 ns. That is harmless, because no history is
+     * that old. */
     *out = (struct when){.time_ns = time_ns > 0 ? time_ns : 1};
     return ERR_OK;
 }

@@ -40,9 +40,10 @@ struct migrate_dir {
     SLIST_ENTRY(migrate_dir) link;
     struct buffer from; /* source path; `to` is the target path */
     struct buffer to;
-    struct buffer names;     /* as in migrate_node */
-    size_t at;               /* offset of the next child in `names` */
-    uint64_t more_names;     /* as in migrate_node, but 0 while the next page is being fetched */
+    struct buffer names; /* children's names, encoded as in migrate_node */
+    size_t at;           /* offset of the next child in `names` */
+    /* cursor for the next page of names; 0 if there is none or it is being fetched */
+    uint64_t more_names;
     size_t pending;          /* tasks in progress */
     uint64_t creates;        /* next sequence number at the source */
     uint64_t target_creates; /* next sequence number at the target */
@@ -96,7 +97,7 @@ static int64_t ns_of_ms(int64_t ms)
 struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ctime_ms,
                                    int64_t mtime_ms)
 {
-    /* The versions of /zookeeper/config are -1, because no client has set that node. */
+    /* Negative versions become 0. They occur for /zookeeper/config, which has -1 because no client has set it. */
     return (struct migrate_stamp){.version = version > 0 ? (uint32_t)version : 0,
                                   .aversion = aversion > 0 ? (uint32_t)aversion : 0,
                                   .birth_ns = ns_of_ms(ctime_ms),
@@ -116,7 +117,7 @@ static bool is_quota_named(const struct buffer *path, const char *name)
     return is_quota(path) && strcmp(strrchr(text(path), '/'), name) == 0;
 }
 
-/* True if the import runs in the passes of enum migrate_pass. */
+/* True for an import from "/" to "/". Only such an import needs the extra passes of enum migrate_pass. */
 static bool has_passes(const struct migration *migration)
 {
     return migration->imports && migration->from[1] == '\0' && migration->to[1] == '\0';
@@ -138,8 +139,8 @@ static bool is_in_other_pass(const struct migrate_task *task)
     return task->migration->dry && is_open_quota(task);
 }
 
-/* True for a node that is not copied because each ensemble maintains its own version of it. Quotas are copied only by
- * an import whose source and target paths are the same. */
+/* True for /zookeeper and the nodes below it, which are not copied because each ensemble maintains its own. The quotas
+ * there are an exception, but only in an import whose source and target paths are the same. */
 static bool is_per_ensemble(const struct migration *migration, const char *from, const char *to)
 {
     if (migration->imports && strcmp(from, to) == 0) {
@@ -327,7 +328,7 @@ static void keep_system_node(struct migrate_task *task)
     skip_node(task);
 }
 
-/* Counts a copied node and continues with its children. The next import of --follow skips it if it is unchanged. */
+/* Counts a copied node and continues with its children. Remembers the node, so that --follow can skip it later. */
 static void count(struct migrate_task *task)
 {
     struct migration *migration = task->migration;
@@ -431,7 +432,7 @@ static void after_read_target(struct migrate_task *task)
 {
     bool sets_limits = task->migration->pass == PASS_LIMITS;
 
-    /* A quota's limits node without data was created by PASS_QUOTAS of this import, so count it as new. */
+    /* PASS_QUOTAS has created the limits nodes without data. So one that is still empty counts as new. */
     task->existed = !sets_limits || task->there.data.len > 0;
     if (task->err == ERR_OK && sets_limits && task->existed && !task->migration->merge) {
         keep_system_node(task);
@@ -455,8 +456,8 @@ static void after_make(struct migrate_task *task)
     bool may_be_there =
         migration->merge || task->uncertain || task->dir == NULL || migration->pass == PASS_LIMITS;
     bool is_system = strcmp(task->path, SYSTEM_PATH) == 0 || strcmp(task->path, QUOTA_PATH) == 0;
-    /* The parent can be missing for two reasons. It was removed from the target, or the quota was created at the source
-     * after PASS_QUOTAS. */
+    /* Skip the node if its parent is missing. Either a client has removed the parent from the target, or the parent is
+     * a quota that was created at the source after PASS_QUOTAS. */
     bool lacks_parent =
         err == ERR_NO_NODE && (migration->follows || migration->pass == PASS_LIMITS);
 
@@ -603,7 +604,7 @@ static void begin_child(struct migrate_task *task)
         migrate_no_memory(migration);
         task_end(task);
     } else if (is_per_ensemble(migration, text(&task->from), text(&task->to))) {
-        /* In PASS_LIMITS, do not record again what PASS_QUOTAS has recorded. */
+        /* PASS_LIMITS meets the same nodes as PASS_QUOTAS did, so it must not record them again. */
         if (migration->pass != PASS_LIMITS) {
             migrate_note_loss(migration, LOST_SYSTEM, text(&task->from));
         }

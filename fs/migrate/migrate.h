@@ -43,7 +43,8 @@ struct migrate_node {
     bool container;
     bool ephemeral;      /* the node belongs to a session, and sessions cannot be copied */
     bool has_attributes; /* has user.* attributes, which ZooKeeper lacks */
-    bool has_mode;       /* has a mode and no ACL, so it is open to everybody in ZooKeeper */
+    /* only a mode protects the node; ZooKeeper has no modes, so there the node is open to everybody */
+    bool has_mode;
     bool linked;         /* has hard links */
     bool special;        /* a type that ZooKeeper lacks, such as a symbolic link or FIFO */
     struct buffer names; /* children's names, each as be16 length and bytes */
@@ -152,8 +153,9 @@ struct migrate_lost {
 };
 
 /* The passes of the tree walk. An import of a whole tree copies ZooKeeper's quotas in two extra passes. PASS_QUOTAS
- * runs first and creates the quotas without limits. They then count the nodes as these are created, so a large tree
- * never has to be recounted. PASS_LIMITS runs last and sets the limits, which may be lower than the usage. */
+ * runs first and creates the quotas without limits. The ensemble then counts each node as it is created, and never has
+ * to recount a large tree. The limits are set only at the end, in PASS_LIMITS, because the source's tree may already
+ * exceed them. */
 enum migrate_pass {
     PASS_TREE,
     PASS_QUOTAS, /* /zookeeper */
@@ -183,7 +185,7 @@ struct migration {
     bool without_limits;
     struct migrate_counts counts;
     struct migrate_lost lost[LOST_KINDS];
-    /* size of the largest packet needed by a node listed under LOST_DEFAULTS */
+    /* size of the largest packet that exceeds ZooKeeper's default limit (LOST_DEFAULTS), or 0 */
     uint64_t packet_bytes_max;
     struct migrate_seen seen; /* nodes copied so far; empty without --follow */
     struct buffer gone;       /* source paths that have disappeared, as consecutive C strings */
@@ -226,8 +228,8 @@ struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ct
 /* ---- migrate_follow.c ---- */
 
 /* Runs migrate_run and raises the ensemble's zxid above the source's zxid. If `follows` is set, keeps copying new
- * changes until the last client has disconnected from the source or a signal arrives. Writes that other clients make to
- * the target are preserved, unless the same node changes at the source. */
+ * changes until the last client has disconnected from the source or a signal arrives. Meanwhile other clients may write
+ * to the target. Such a write is overwritten only if the same node also changes at the source. */
 enum ctl_exit migrate_import(struct migration *migration);
 
 /* Records that a node is gone from the source. Its copy is removed after this import. */

@@ -91,8 +91,9 @@ static void on_looked(void *arg, enum err err, const Wire__Answer *answer)
 
 /* ---- OP_READ ---- */
 
-/* Stores the node's ACL. The ACL stays empty if the node's mode, not an ACL, controls the access of ZooKeeper clients.
- * The root is an exception: it is open to these clients whatever its mode. */
+/* Stores the node's ACL. If the node has no ACL, so that its mode decides what ZooKeeper clients may do, the stored ACL
+ * stays empty. The root is an exception: it gets the open ACL, because ZooKeeper clients may access it whatever its
+ * mode. */
 static void on_acl(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct migrate_task *task = arg;
@@ -150,8 +151,8 @@ static void on_data(void *arg, enum err err, const Wire__Answer *answer)
 
 /* ---- changes ---- */
 
-/* Ends the operation. If this answer is for dropping the stage after a failed write, task->err holds the error of that
- * write. */
+/* Ends the operation. This also handles the answer to dropping the stage after a failed write. In that case the
+ * operation must still fail, with the write's error, which was saved in task->err. */
 static void on_changed(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct migrate_task *task = arg;

@@ -233,7 +233,8 @@ static enum err make(struct files *files, const char *path, const struct migrate
                : ERR_INVALID;
 }
 
-/* The snapshot starts empty, and OP_MAKE writes each node in full, with its stamp and sequence number. */
+/* Handles an operation on the new snapshot. The snapshot starts empty, so OP_LOOK finds nothing. OP_MAKE writes each
+ * node in full, so OP_STAMP and OP_RAISE have nothing left to do. */
 static void target_start(struct migrate_task *task)
 {
     if (task->op == OP_MAKE) {

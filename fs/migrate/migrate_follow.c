@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs an import and raises the zxid. With --follow, repeats both until the source has no clients left.
+ * Runs an import and raises the ensemble's zxid. With --follow, repeats both until the source has no clients left.
  *
- * Each import copies the changes since the previous one and records the paths that have disappeared
- * from the source. These are removed between imports, children first. A node that another client
- * has created below them is kept, with its ancestors.
+ * Each import copies the changes since the previous one. It also records the paths that have disappeared from the
+ * source, and their copies are removed before the next import, children first. However, if another client has created
+ * a node below such a copy, that node and its ancestors are kept.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -62,8 +62,9 @@ void migrate_find_gone(const struct migrate_task *task)
     free(at_source.slots);
 }
 
-/* Removes the copied nodes at and below the target's `path`; `source` is the matching source path. Both buffers are
- * restored on return. */
+/* Removes the node at `path` from the target, together with those descendants that the import has copied. `source` is
+ * the same node's path at the source. The function extends both buffers as it descends, but leaves them as it found
+ * them. */
 static enum err remove_copied(struct migration *migration, struct buffer *path,
                               struct buffer *source, unsigned depth)
 {
@@ -157,9 +158,9 @@ static enum err ask_servers(struct migration *migration)
     return err;
 }
 
-/* Counts the source's clients, excluding the `own` connections of this import. Returns at least 1 if the source does
- * not answer. Also returns at least 1 for one session timeout after a server has started or stopped, because clients
- * may still reconnect. */
+/* Counts the source's clients, without the `own` connections that this import has opened. A result of 0 ends --follow,
+ * so the function returns 1 whenever it cannot be sure. That is the case if the source does not answer. It is also the
+ * case for one session timeout after a server has started or stopped, because clients may still be reconnecting. */
 static uint64_t count_clients(struct migration *migration, uint64_t own)
 {
     struct migrate_place *place = &migration->place;
@@ -185,8 +186,8 @@ static uint64_t count_clients(struct migration *migration, uint64_t own)
 
 /* ---- imports ---- */
 
-/* Raises the ensemble's zxid above the source's zxid. A ZooKeeper client refuses a server whose zxid is lower than the
- * last zxid that the client has seen. */
+/* Raises the ensemble's zxid above the source's zxid. Otherwise the source's clients could not move to the ensemble,
+ * because a ZooKeeper client refuses a server whose zxid is lower than the last one that it has seen. */
 static void raise_zxid(struct migration *migration)
 {
     enum err err = migration->has_zxid ? ERR_OK : ask_servers(migration);
@@ -212,7 +213,8 @@ static enum ctl_exit import_once(struct migration *migration)
     raise_zxid(migration);
     enum ctl_exit code = migration->failed ? CTL_FAILED : migrate_run(migration);
     if (code == CTL_OK && !migration->has_zxid) {
-        raise_zxid(migration); /* The source may have changed meanwhile. */
+        /* Raise the zxid again, because the source's zxid may have grown during the copy. */
+        raise_zxid(migration);
     }
     return migration->failed ? CTL_FAILED : code;
 }
@@ -234,7 +236,7 @@ enum ctl_exit migrate_import(struct migration *migration)
         }
         uint64_t changes = counts->nodes + counts->changed + counts->removed;
         clients = count_clients(migration, own);
-        /* Delay the quota limits while the source has clients, which may still exceed them. */
+        /* Do not set the quota limits while the source has clients, because later imports may need to exceed them. */
         migration->without_limits = clients > 0;
         /* Reset the list of what could not be copied, because each import builds it again. */
         migrate_lost_done(migration);

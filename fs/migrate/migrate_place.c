@@ -142,8 +142,8 @@ static uint64_t find_number(const char *answer, const char *word)
     return at != NULL ? strtoull(at + strlen(word), NULL, 10) : 0;
 }
 
-/* Detects whether a server has appeared, disappeared or restarted. A restart shows as a drop in its packet counter.
- * `answer` is NULL if the server did not answer. */
+/* Sets place->restarted_ms if server `i` has appeared, disappeared or restarted since the last query. A restart is
+ * recognized by a drop in the server's packet counter. `answer` is NULL if the server did not answer. */
 static void note_server(struct migrate_place *place, size_t i, const char *answer)
 {
     uint64_t received = answer != NULL ? find_number(answer, "Received: ") + 1 : 0;

@@ -10,7 +10,7 @@
 #define MIGRATE_HOSTS_MAX 32u /* maximum number of servers that are monitored for restarts */
 
 struct migrate_place {
-    struct buffer hosts; /* `hosts` and `path` are C strings; the owner frees them */
+    struct buffer hosts; /* the servers; this and `path` are C strings, freed by the caller */
     struct buffer path;
     uint64_t zxid;    /* the newest zxid of any server */
     uint64_t clients; /* number of clients, summed over all servers */
@@ -18,7 +18,7 @@ struct migrate_place {
     uint64_t received[MIGRATE_HOSTS_MAX];
     bool was_asked; /* the servers have been queried before */
     /* restarted_ms is when a server was last seen to appear, disappear or restart, or 0 if that never happened.
-     * reported_ms is the last value of restarted_ms that was reported to the user. */
+     * reported_ms is set to restarted_ms once the user has been told, so that each restart is reported once. */
     uint64_t restarted_ms;
     uint64_t reported_ms;
 };

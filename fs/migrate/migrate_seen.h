@@ -18,7 +18,7 @@ struct migrate_seen {
     uint64_t *slots;
 };
 
-/* False: no memory. */
+/* Adds a hash to the set. Returns false if memory runs out. */
 bool migrate_seen_add(struct migrate_seen *seen, uint64_t hash);
 bool migrate_seen_has(const struct migrate_seen *seen, uint64_t hash);
 void migrate_seen_drop(struct migrate_seen *seen, uint64_t hash);

@@ -69,7 +69,8 @@ static const char *advice(const struct migration *migration)
 void migrate_fail(struct migration *migration, const char *path, const char *side, enum err err,
                   const char *hint)
 {
-    /* A dry run changes nothing, so its outcome is never unknown. */
+    /* The usual text for ERR_TIMEOUT says that the outcome is unknown. That would be wrong for a dry run, which changes
+     * nothing. */
     const char *text = migration->dry && err == ERR_TIMEOUT ? "no answer in time" : err_text(err);
 
     if (migration->failed) {

@@ -3,11 +3,11 @@
  * A running ZooKeeper as source or target, through its C library.
  *
  * The library has two threads and calls back from one of them. A callback copies the answer to the
- * operation's output and queues the request for the loop. All other state is used only by the loop.
+ * operation's output and queues the request in `answered` for the loop. All other state is used only by the loop.
  *
  * Invariants:
- *   1. A request is in the list `sent` while the library is processing it, and while it waits in
- *      `answered`. At any other time it is in the list `lost`.
+ *   1. A request is in the list `sent` from when it is handed to the library until the loop has taken its answer.
+ *      Otherwise it is in the list `lost`, where it waits to be sent.
  *   2. An operation ends when its last request has ended.
  */
 #include <pthread.h>
@@ -36,7 +36,7 @@ struct request {
     LIST_ENTRY(request) in_sent;
     struct side *side;
     struct migrate_task *task;
-    bool reads_acl;        /* OP_READ has two requests: one for the data and one for the ACL */
+    bool reads_acl;        /* this request reads the ACL; OP_READ sends another one for the data */
     struct request *other; /* the operation's second request, while that is pending */
     int rc;
     enum err err;  /* error from copying the answer */
@@ -148,8 +148,8 @@ static void on_auth(int rc, const void *data)
 static void take_stat(const struct Stat *stat, struct migrate_node *out)
 {
     out->data_bytes = (uint64_t)stat->dataLength;
-    /* cversion can be negative, because a server's built-in nodes exist as children without ever having been
-     * created. */
+    /* ZooKeeper reports cversion = 2 * creates - numChildren, so solve that for `creates`. cversion can be negative,
+     * because a server's built-in nodes count as children although they were never created. */
     out->creates = ((uint32_t)stat->cversion + (uint32_t)stat->numChildren) / 2;
     out->ephemeral = stat->ephemeralOwner != 0;
     out->stamp = migrate_stamp(stat->version, stat->aversion, stat->ctime, stat->mtime);

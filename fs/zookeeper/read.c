@@ -149,8 +149,9 @@ static enum err refuse_gap(const char *folder, const struct found *log, const st
     return ERR_NO_NODE;
 }
 
-/* Warns if the last log of an epoch ends in an incomplete entry. This is not an error, because a crash also leaves such
- * an entry, and zxids do not show where an epoch ended. */
+/* Warns if `log` starts a new epoch and the log before it ended in an incomplete entry. The earlier log may have been
+ * truncated, but a crash leaves such an entry too. The zxids cannot tell these cases apart, because they do not show
+ * where an epoch ended. So this is only a warning. */
 static void warn_if_truncated(const char *folder, const struct found *log,
                               const struct image *image, struct buffer *message)
 {
@@ -246,8 +247,8 @@ enum err files_read(const char *folder, const char *log_folder, struct image *ou
     }
     uint64_t zxid = out->zxid;
     err = read_logs(logs, out, message);
-    /* Warn if no log follows the snapshot. A snapshot taken at the start of an epoch needs no log; new servers and
-     * write.c create such snapshots. */
+    /* Warn if no log follows the snapshot, unless the snapshot is from the very start of an epoch. New servers and
+     * write.c create such snapshots, and they are complete without a log. */
     if (err == ERR_OK && (uint32_t)zxid != 0 && out->logged_zxid < zxid) {
         buffer_clear(message);
         (void)buffer_printf(message,

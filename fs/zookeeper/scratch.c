@@ -18,8 +18,7 @@
 
 #include "common/check.h"
 
-/* ADDRESSES is the address space to reserve. It is this small because some arm64 kernels give a process only 512
- * GiB. */
+/* The address space to reserve. It cannot be much larger, because some arm64 kernels give a process only 512 GiB. */
 #define ADDRESSES      (sizeof(size_t) > 4 ? (size_t)1 << 37 : (size_t)1 << 30)
 #define GROWTH         (16u * 1024 * 1024)
 #define ALIGNMENT      16u
