@@ -137,8 +137,8 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     handle->flushes = (record->open_flags & FOPEN_NOFLUSH) == 0;
     handle->dead = record->locked != 0;
     if (handle_is_writer(handle) && inode->record->unpublished != 0) {
-        /* The unpublished writes are lost. An appender can continue after the error. Other writers cannot, because
-         * their data would follow a hole. */
+        /* The unpublished writes are lost. A program that appends gets the error once and can continue. Other writers
+         * keep getting it, because their further data would follow a hole. */
         handle->failed = ERR_IO;
         if ((handle->flags & O_APPEND) == 0) {
             handle->lost = ERR_IO;

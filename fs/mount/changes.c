@@ -155,7 +155,8 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
         }
         (void)inode_take(mount, event->attr, 0, false /* make */);
     } else {
-        if (inode->attr.azxid == 0) { /* changes_restored has reset azxid. */
+        /* After a restore (changes_restored resets azxid), a missing node may have been lost rather than removed. */
+        if (inode->attr.azxid == 0) {
             kill_handles(inode);
         }
         removed_note(mount, inode);
@@ -189,8 +190,8 @@ static void forget_gone(struct mount *mount, uint64_t ino)
     }
 }
 
-/* Drops all cached listings that contain a file whose link count has changed. The event does not say which directories
- * hold the file's other names. */
+/* If the event has changed a file's link count, drops all cached listings that contain the file. All listings are
+ * searched, because the event does not say which directories hold the file's other names. */
 static void link_count_changed(struct mount *mount, const Wire__Event *event)
 {
     bool is_linked = event->kind == WIRE__EVENT_KIND__EVENT_CREATED && event->attr != NULL &&
@@ -275,7 +276,8 @@ void changes_restored(struct mount *mount)
         listing_drop(mount, inode);
         names_forget_all(inode);
         if (inode->gone || !inode->promised) {
-            /* The remaining inodes are checked with the replica in changes_attached. */
+            /* changes_attached will ask the replica only about promised inodes that are not gone. Nothing confirms that
+             * this node still exists, so its open files must not be used. */
             kill_handles(inode);
         }
         next = inode->hh.next;
@@ -297,8 +299,8 @@ void changes_attached(struct mount *mount)
                 (struct client_promise){.ino = inode->ino, .zxid = inode->attr.azxid};
         }
     }
-    /* The reclaim fails with ERR_CLOSED if there is no leader. Only local reads work in that case, and the caches stay
-     * in use. */
+    /* If there is no leader, the reclaim fails with ERR_CLOSED. The mount then keeps using its caches, because only
+     * local reads work without a leader. */
     enum err err = client_reclaim(mount->client, promises, count, on_reclaimed, mount);
     mount->reclaiming = err == ERR_OK;
     if (!mount->reclaiming) {

@@ -123,7 +123,7 @@ pid_t holder_fork(void)
         (void)signal(SIGHUP, SIG_IGN); /* Ignore SIGHUP until life.c installs its handler. */
         (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     } else {
-        /* `killall quorumfs` should hit only the serving process. */
+        /* Rename the holder, so that `killall quorumfs` hits only the serving process. */
         (void)prctl(PR_SET_NAME, "quorumfs-holder");
     }
     return pid;
@@ -187,9 +187,9 @@ static void take_device(int device)
     holder.device = device;
 }
 
-/* True if the serving process was killed while one of its threads was invalidating a name in a directory. That thread
- * cannot exit until a request in the directory is answered, and only the next serving process can answer the request.
- * Until then the holder gets no SIGCHLD. */
+/* True if the serving process was killed but cannot finish exiting, so that the holder gets no SIGCHLD. This happens if
+ * one of its threads was invalidating a name in a directory. That thread waits until a request in the directory is
+ * answered, and only the next serving process can answer it. */
 static bool is_stuck(struct watch *watch)
 {
     bool was_ending = watch->is_ending;
@@ -272,7 +272,7 @@ static bool needs_restart(const struct watch *watch, bool is_killed, const char 
     }
     take_device(-1);
     if (watch->is_stuck) {
-        /* The stuck process still has the device open. */
+        /* Closing our descriptor has not ended the connection, because the stuck process still has the device open. */
         mountpoint_abort(mountpoint_minor(mountpoint));
     }
     if (watch->asked_to_end) {

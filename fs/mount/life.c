@@ -192,8 +192,8 @@ static void on_root_seen(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* A key grants access to whichever directory is currently at the key's path. If that directory has been replaced, the
- * mount restarts. The next process finds the new root and updates the names that the kernel has cached. */
+/* A key grants access to whichever directory is currently at the key's path. So if that directory has been replaced,
+ * the mount restarts. The next process finds the new root and updates the names that the kernel has cached. */
 static void look_for_root(uv_timer_t *timer)
 {
     struct life *life = timer->data;

@@ -23,7 +23,8 @@
 #include "fs/mount/remount.h"
 #include "fs/mount/replay/replayer.h"
 
-#define PARENT_NOTIFIED "=" /* first byte to the parent; distinguishes a report from a crash */
+/* The first byte of a report to the parent. If the parent reads none, the child has crashed. */
+#define PARENT_NOTIFIED "="
 
 static struct mount_options options;
 static struct buffer error;

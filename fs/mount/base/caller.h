@@ -31,8 +31,8 @@ void caller_unref(struct caller *caller);
      : (mount)->names_callers ? WIRE(Identity, identity, .uid = (attr)->uid, .gid = (attr)->gid) \
                               : NULL)
 
-/* True if the caller is root and the user `nobody` lacks the requested access. The kernel grants root any access, but
- * replicas treat root as `nobody`. Without this check root could read cached data, or change data that others are
- * writing. */
+/* True if the caller is root and the user `nobody` lacks the requested access. Replicas treat root as `nobody`, but the
+ * kernel grants root any access. So without this check root could read data from the cache, or change data that others
+ * are writing, before a replica could refuse it. */
 bool caller_is_squashed_root(const struct caller *caller, const Wire__Attr *attr, bool reads,
                              bool writes);

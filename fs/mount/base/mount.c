@@ -48,10 +48,12 @@ bool mount_is_without_replica(struct mount *mount)
 void mount_note_outage(struct mount *mount, enum err err)
 {
     if (err == ERR_NO_LEADER || err == ERR_TIMEOUT) {
-        /* The flags are only hints: each query checks them against the client's status. */
+        /* A flag may be set needlessly here. That is harmless, because the functions that read the flags also check the
+         * client's status. */
         mount->no_leader = true;
         mount->no_replica = err == ERR_TIMEOUT;
-    } else { /* Clear outdated flags, so that calls wait again in the next outage. */
+    } else {
+        /* These calls clear a flag if its outage is over, so that requests wait again in the next outage. */
         (void)mount_is_without_leader(mount);
         (void)mount_is_without_replica(mount);
     }

@@ -90,7 +90,8 @@ struct mount {
     bool statfs_in_flight;
     uint64_t statfs_asked_ms; /* time of the last request */
 
-    /* ops_moved.c: replay workers and name invalidations are paused */
+    /* The current pause of replay workers and name invalidations, which lets a program's retry after ESTALE succeed
+     * (ops_moved.c). */
     struct retry_pause {
         pid_t tid; /* the thread that the pause is for; -1 if there are several */
         uint64_t since_ms;

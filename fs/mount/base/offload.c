@@ -33,8 +33,9 @@ struct job {
 
 /* A thread and its job. Allocated on the heap, because an abandoned thread outlives the call. */
 struct worker {
-    atomic_int tid;         /* 0 until the thread has started */
-    pid_t process;          /* the process that owns the thread, which a fork does not copy */
+    atomic_int tid; /* 0 until the thread has started */
+    /* The process that started the thread. A forked child has another pid, and does not have the thread. */
+    pid_t process;
     pthread_cond_t changed; /* signalled when a job arrives or finishes */
     struct job *job;        /* NULL while idle */
 };

@@ -6,10 +6,11 @@
  * A pid can be reused as soon as it is free. So the pidfd of a parent or group leader is opened first, and is trusted
  * only if /proc still shows the same pid afterwards.
  *
- * A reader of /proc briefly holds a reference to the other process's memory (get_task_mm in fs/proc) or open file. If
- * that process exits just then, the reader has to tear down the mappings and waits for writeback of this mount's dirty
- * pages. This cannot happen with a thread that is blocked on this mount, because it keeps its own references. So only
- * such threads are inspected directly. All others are inspected on a helper thread (offload.h).
+ * Reading /proc can deadlock the event loop. The reader briefly holds a reference to the memory (get_task_mm in
+ * fs/proc) or to an open file of the inspected process. If that process exits just then, the reader drops the last
+ * reference. It must then tear down the mappings, and so waits for this very mount to write back their dirty pages. A
+ * thread that is blocked on this mount keeps its own references, so it is safe to inspect directly. All other threads
+ * are inspected from a helper thread (offload.h).
  */
 #include "fs/mount/base/process.h"
 

@@ -131,8 +131,9 @@ static bool applies_to_file(const struct condition *condition, const struct inod
            (len > 0 && inode_is_named(inode, condition->parent, condition->name, len));
 }
 
-/* True if `condition` replaces `old`. That is the case if the same thread has set both. It is also the case if the
- * process that set `old` has exited, and the ancestor that inherited `old` is in the lineage of `condition`. */
+/* True if `condition` replaces `old`. That is the case if the same thread has set both. It is also the case if an
+ * ancestor has inherited `old` from a process that exited, and `condition` comes from that ancestor or from one of its
+ * descendants. An example is a shell that runs setfattr(1) twice. */
 static bool replaces(const struct condition *condition, const struct condition *old)
 {
     const struct process_id *owner = owner_of(old);

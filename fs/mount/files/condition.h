@@ -2,14 +2,16 @@
  *
  * Conditions set with `user.znode.if-version`: the next change of a file succeeds only if its data has that version.
  *
- * A program sets the attribute by path, then opens the file and writes. So a condition belongs to the thread that
- * set it, with two extensions:
- * - Some languages move work between threads. A thread without a condition uses the newest one of its process.
- * - setfattr(1) has exited by the time the shell writes. The condition then passes to the nearest living ancestor
- *   (sudo(8) has exited too) and also applies to that ancestor's descendants.
+ * A program sets the attribute by path, then opens the file and writes. So a condition belongs to the thread that set
+ * it. It can apply to other threads in two cases:
+ * - A thread without a condition of its own uses the newest condition of its process, because some languages move work
+ *   between threads.
+ * - If the process that set the condition has exited, its nearest living ancestor inherits the condition, which then
+ *   also applies to that ancestor's descendants. This serves shell scripts, where setfattr(1) and any sudo(8) above it
+ *   have exited by the time the shell writes.
  *
- * One change consumes a condition. If another thread or a child consumed it, the condition still applies for a while to
- * the thread that set it, because the other change may have been unrelated.
+ * One change consumes a condition. But a change by another thread or by a child may have been unrelated. So after such
+ * a change, the condition still applies for a while to the thread that set it.
  */
 #pragma once
 

@@ -30,8 +30,8 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
         .opened_ms = uv_now(mount->loop),
         .opened_mark = mount->change_count,
         .opened_mzxid = inode->attr.mzxid,
-        /* Most readers need no FLUSH. Readers of a file with byte-range locks need it, because a process releases such
-         * locks at its first close(2). */
+        /* Request FLUSH for writers, and for readers of a file with byte-range locks. Those readers need it because a
+         * process releases such locks at its first close(2). */
         .flushes = handle_may_change(flags) || inode->has_range_locks,
         .opener_tid = tid,
         .opener = handle_may_change(flags) ? process_open(tid) : (struct process){.pidfd = -1},
@@ -188,8 +188,9 @@ void handle_note_page(struct inode *inode)
     }
 }
 
-/* True if this process or one of its children appears to have a copy of the descriptor. A copy is assumed if the number
- * of their descriptors that write the file exceeds the number of the process's other handles on the file. */
+/* True if this process or one of its children appears to have a copy of the handle's descriptor. /proc does not show
+ * which handle a descriptor belongs to. So a copy is assumed if they have more descriptors that write the file than the
+ * process's other handles on the file can account for. */
 static bool has_copy(const struct mount *mount, const struct handle *handle, pid_t tgid)
 {
     const struct inode *inode = handle->inode;
@@ -215,8 +216,8 @@ static bool is_last_copy_closed(const struct mount *mount, const struct handle *
            (parent == opener || (parent != 0 && !has_copy(mount, handle, parent)));
 }
 
-/* Returns false if the writer is exiting or has closed the file. Whether the writer has exited is checked last, because
- * /proc shows nothing about a process that has exited. */
+/* Returns false if the writer is exiting, has closed the file or has exited. The exit is checked last, because the
+ * first two checks read /proc and so prove nothing if the process exits meanwhile. */
 static bool may_write_more(const struct mount *mount, const struct handle *handle,
                            const struct process *writer)
 {

@@ -24,17 +24,20 @@ struct handle {
     uint64_t nodeid; /* the kinode that was opened (version.h), or 0 */
     /* True if this handle reads that kinode's version. False if it sees every change of the file. */
     bool keeps_version;
-    uint64_t contents_asked; /* kinode->contents at the opener's last GETATTR */
-    bool is_locker;          /* a lock was requested through this handle */
-    int flags;               /* open(2) flags */
-    uint64_t opened_ms;      /* loop time of the open */
-    uint64_t opened_mark;    /* mount->change_count at the open */
-    uint64_t opened_mzxid;   /* the file's mzxid at the open */
+    /* The value of kinode->contents at this reader's last GETATTR. If the two are still equal, the reader has already
+     * requested the length of the current version. */
+    uint64_t contents_asked;
+    bool is_locker;        /* a lock was requested through this handle */
+    int flags;             /* open(2) flags */
+    uint64_t opened_ms;    /* loop time of the open */
+    uint64_t opened_mark;  /* mount->change_count at the open */
+    uint64_t opened_mzxid; /* the file's mzxid at the open */
     /* True if this open created the file and readers on other hosts may be waiting for its content (unfinished.h). */
     bool owes_finish;
     /* Like owes_finish, for watchers on other hosts that are waiting for CLOSE_WRITE. */
     bool owes_close;
-    bool names_unchecked;  /* the path may have changed before the open (lock.c) */
+    /* The file's name may have changed before the open, so the first lock request must check it (lock.c). */
+    bool names_unchecked;
     bool path_is_doubtful; /* locks are refused, because a directory on the path had just moved */
     pid_t opener_tid;
     struct process opener;
@@ -110,11 +113,11 @@ struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *
 /* Decides whether a FLUSH publishes the file (docs/filesystem.md, "When a file is published"). If the result is false,
  * the file is published at RELEASE at the latest. This function has no side effects.
  *
- * The kernel sends a FLUSH for each close of each copy of a descriptor. Shells close a copy before anything is
- * written, and `{ cat a; cat b; } > f` closes a copy after each cat, so publishing every time would expose half-written
- * files. A file is complete when its opener closes it and no other writer of the descriptor still runs. A program that
- * passes the file to a child as output may close it before the child writes. In that case the file is complete when the
- * last copy is closed. */
+ * The kernel sends a FLUSH whenever any copy of a descriptor is closed. Publishing each time would expose half-written
+ * files: shells close a copy before anything is written, and `{ cat a; cat b; } > f` closes a copy after each cat. So a
+ * file counts as complete when its opener closes it and no other writer of the descriptor still runs. But an opener
+ * that passes the file to a child as output may close it before the child has written anything. In that case the file
+ * is complete when the last copy is closed. */
 bool publish_at_flush(const struct flush_facts *facts);
 
 /* Call when a local operation has removed or replaced a node, before the name is removed from the cached inode. If the

@@ -2,9 +2,10 @@
  *
  * Turns pages that the kernel writes back from mappings into pending changes, and can force that writeback.
  *
- * Invariant: inode->mapped exists while an open file can be mapped for writing. It records all pages that the kernel
- * has read since it was created, and pages cached before that are invalidated. If inode->mapped cannot be allocated,
- * whole pages are published.
+ * Invariant: inode->mapped exists while an open file can be mapped for writing. It holds a copy of every page that the
+ * kernel has read, so that only the changed bytes of a page are published. Pages that the kernel cached before
+ * inode->mapped existed have no copy, so they are invalidated. If inode->mapped cannot be allocated, whole pages are
+ * published.
  */
 #include "fs/mount/files/mapped.h"
 

@@ -27,10 +27,11 @@ enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset,
 bool mapped_is_written(const struct inode *inode);
 void mapped_note_published(struct inode *inode);
 
-/* These functions queue an invalidation, which makes the kernel write back and drop its cached pages (order.h). The
- * first two return false if the file has neither cached pages nor an invalidation in flight. mapped_forget acts on any
- * file. mapped_write_back_of acts only if the file may have a writable mapping. mapped_write_back acts on all files
- * that may have one. */
+/* These functions queue an invalidation, which makes the kernel write back and drop its cached pages (order.h):
+ * - mapped_forget does so for this file.
+ * - mapped_write_back_of does so for this file, but only if it may have a writable mapping.
+ * - mapped_write_back does so for all files that may have a writable mapping.
+ * The first two return true if the caller has an invalidation to wait for, whether new or already pending. */
 bool mapped_forget(struct mount *mount, struct inode *inode);
 bool mapped_write_back_of(struct mount *mount, struct inode *inode);
 void mapped_write_back(struct mount *mount);

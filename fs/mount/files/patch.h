@@ -56,9 +56,11 @@ uint64_t patch_length(const struct patch *patch, uint64_t base_bytes);
 /* The memory that the patch uses, in bytes. */
 uint64_t patch_bytes(const struct patch *patch);
 
-/* The three functions below clear `set_mtime`, so an explicit mtime is kept only if it is set after the last write.
- * After an error the patch yields the same data as before. They fail with ERR_FILE_TOO_BIG if the length would exceed
- * bytes_max, with ERR_LIMIT if there are too many ranges (see patch_collapse), or with ERR_MEMORY. */
+/* `base_bytes` is the length of the base, and `bytes_max` is the maximum length of the file.
+ *
+ * The three functions below clear `set_mtime`, so an explicit mtime is kept only if it is set after the last write.
+ * They fail with ERR_FILE_TOO_BIG if the length would exceed bytes_max, with ERR_LIMIT if there are too many ranges
+ * (see patch_collapse), or with ERR_MEMORY. After an error the patch yields the same data as before. */
 struct patch_place {
     uint64_t base_bytes;
     uint64_t bytes_max;

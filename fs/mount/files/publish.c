@@ -403,8 +403,9 @@ bool publish_is_guarded(const struct inode *inode)
     return inode->publish != NULL && inode->publish->pending.fence != 0;
 }
 
-/* Fences and session ids are both zxids, and a session's id is the zxid of its first log entry. So a fence belongs to
- * `session` if it is greater than the session id. */
+/* Clears only the fences of locks that `session` took, not those of earlier sessions. A fence is the zxid of a lock
+ * request, and a session's id is the zxid of its first log entry. So the fences of `session` are greater than its
+ * id. */
 void publish_unguard(struct inode *inode, uint64_t session)
 {
     struct publish *publish = inode->publish;

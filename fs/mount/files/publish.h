@@ -70,8 +70,10 @@ void publish_unguard(struct inode *inode, uint64_t session);
  * end of the file. The effect on the handle's earlier unpublished changes depends on their kind:
  * - If they replace the content, their publish fails with `err` too, unless the program later writes the missing part
  *   (refused.h).
- * - Appended bytes are dropped, unless other handles have appended too. `err` is reported once more.
- * - Changes in place are kept, because programs that make such changes have their own recovery. */
+ * - If they only append, they are dropped, and the program gets `err` a second time for them. They are kept if other
+ *   handles have appended too.
+ * - If they change the file in place, they are kept, because programs that make such changes have their own
+ *   recovery. */
 void publish_refuse_write(struct handle *handle, uint64_t offset, size_t len, enum err err);
 void publish_refuse_length(struct handle *handle, enum err err);
 
@@ -87,8 +89,8 @@ bool publish_has_other_writers(const struct inode *inode, const struct handle *h
 void publish_require_version(struct mount *mount, struct inode *inode, const struct handle *handle,
                              uint32_t version);
 
-/* Call before an unconditional change. Drops pending conditional changes of other handles, because the version will
- * no longer match. */
+/* Call before an unconditional change. That change will raise the file's version, so pending conditional changes of
+ * other handles can no longer succeed. They are dropped. */
 void publish_overtake(struct inode *inode, const struct handle *handle);
 
 /* Drops the pending changes of this handle, unless other handles have changed the file too. */

@@ -288,8 +288,8 @@ static void leave_queue(struct publish *publish)
     }
 }
 
-/* Sends the queued patches. They are sent in the order in which they were started, because an unlock may be waiting
- * only for the last one. */
+/* Sends the queued patches in the order in which they were started. The order matters, because an unlock may wait only
+ * for the last patch and rely on the earlier ones having been sent before it. */
 static void send_queued(struct mount *mount)
 {
     struct publishes *publishes = mount->publishes;

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Defers changes to the "rights" (owner, group and mode) of a new file that is still being written. They are
- * published in the same log entry as the content, so both take effect or neither.
+ * Defers changes to the "rights" (owner, group and mode) of a new file that is still being written. They are published
+ * in the same log entry as the content, so both take effect or neither.
  *
- * Until then other hosts check access against the rights that the file was created with. So a change is deferred
- * only if it takes no permission away. A user who can open the file on another host could then also do so with the new
- * rights.
+ * Until then, other hosts still check access against the rights that the file was created with. So a change is deferred
+ * only if it takes no permission away. That way the old rights never admit a user whom the new rights would refuse.
  */
 #pragma once
 
@@ -27,7 +26,8 @@ struct rights {
         uint32_t mode;
         uint32_t uid;
         uint32_t gid;
-        bool none_set; /* see none_set in wire.proto */
+        /* attr.rights_set was 0, so any owner, group or mode that has been set since is newer (wire.proto). */
+        bool none_set;
     } known;
 };
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Clears the "unfinished" mark of a new file that stays empty for now. No program waits for that request. A failure is
- * harmless, because readers stop waiting for the file after a timeout.
+ * Clears the "unfinished" mark of a new file that stays empty for now. The request that clears the mark is sent in the
+ * background. If it fails, readers just wait for the file until their timeout.
  */
 #include "fs/mount/files/unfinished.h"
 

@@ -44,8 +44,9 @@ enum err unnamed_set_xattr(const struct inode *inode, const char *name, const vo
 /* Returns the operation that creates the node, without its data. Returns NULL unless the file is being given a name.
  * The result is valid until the answer arrives. */
 const Wire__CreateOp *unnamed_create(const struct unnamed *unnamed);
-/* Turns the unnamed file into the node that was created. Fails with ERR_TIMEOUT if the mount already knows that node,
- * and the file then stays unnamed. This happens if, after a reconnect, a lookup was answered before the creation. */
+/* Turns the unnamed file into the node that was created. After a reconnect, a lookup of the new name may be answered
+ * before the creation, so the mount may already have another inode for that node. In that case this function fails with
+ * ERR_TIMEOUT, and the file stays unnamed. */
 enum err unnamed_created(struct publish *publish, const Wire__Answer *answer);
 /* Call when the creation failed. The sent changes become pending again. */
 void unnamed_refused(struct publish *publish);

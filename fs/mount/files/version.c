@@ -3,12 +3,14 @@
  * Creates, extends and ends the file versions that kernel inodes (kinodes) keep for their readers.
  *
  * Invariant 1: a kinode has a version exactly while it has readers. During that time it has no writers.
+ *
  * Invariant 2: the handover memory holds the length and hash of each version, so that the next mount process can check
  * whether the file still begins with that version.
- * Invariant 3: the kernel may cache the attributes of a version only after it has accepted the version's length. If an
- * invalidation overtakes a reply with attributes, the kernel ignores the reply and reads with its old length. Uncached
- * attributes need no invalidation, so this race cannot occur. The length is considered accepted once a reader has
- * requested it and has then either requested it again or closed the file.
+ *
+ * Invariant 3: the kernel may cache the attributes of a version only after it has accepted the version's length. The
+ * reason is that cached attributes have to be invalidated. If an invalidation overtook the reply that carries the
+ * length, the kernel would ignore that reply and read with its old length. The length counts as accepted once a reader
+ * has requested it, and has then either requested it again or closed the file.
  */
 #include "fs/mount/files/version.h"
 
@@ -132,8 +134,8 @@ void version_adopt(struct mount *mount, struct handle *handle, struct kinode *ki
     count_open(handle, kinode, keeps_version);
 }
 
-/* Records that the kernel has accepted the length of the version. This is certain once a reader that has requested the
- * length sends another request. */
+/* Records that the kernel has accepted the length of the version, if this reader has requested that length before. Call
+ * on the reader's next request, which proves that the kernel has processed the earlier reply. */
 static void note_length_is_known(struct kinode *kinode, const struct handle *handle)
 {
     if (handle->keeps_version && handle->contents_asked == kinode->contents) {

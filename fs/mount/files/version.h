@@ -14,10 +14,12 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/kinode.h"
 
-/* Registers a new open file with its kinode. A reader uses the kinode's version, or creates one, which requires the
- * committed content to be loaded. The reader gets the previous content if a writer began to replace the file after
- * `began_ns` (CLOCK_MONOTONIC), or if the writer has so far only emptied the file. If a writer has the kinode open, the
- * reader keeps no version and sees every change. Fails with ERR_MEMORY. */
+/* Registers a new open file with its kinode. Fails with ERR_MEMORY.
+ *
+ * If a writer has the kinode open, a reader keeps no version and sees every change. Otherwise the reader shares the
+ * kinode's version. If there is none yet, it is created, so the committed content must be loaded. A new version
+ * normally holds the file as it is now. It holds the previous content instead if a writer has so far only emptied the
+ * file, or began to replace it after `began_ns` (CLOCK_MONOTONIC). */
 enum err version_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
                       uint64_t began_ns);
 /* Like version_open, for an open file inherited from the previous mount process. The version has no content until
@@ -31,8 +33,8 @@ void version_leave(struct mount *mount, struct handle *handle);
 /* Makes all readers of the kinode see every change of the file from now on. */
 void version_end(struct mount *mount, struct inode *inode, struct kinode *kinode);
 
-/* True if the file may have grown with the version as its prefix. In that case it is worth fetching the content for
- * version_check. */
+/* True if the file may merely have grown, so that it still begins with the version. In that case it is worth fetching
+ * the content for version_check. */
 bool version_may_grow(const struct inode *inode, const struct kinode *kinode);
 /* Compares an unchecked version with the file, whose committed content must be loaded. If the version grows, the
  * kernel is told to drop its pages. */
@@ -47,9 +49,10 @@ bool version_is_growing(const struct mount *mount, struct kinode *kinode);
 void version_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
                           pid_t tid);
 
-/* Records a lookup of the file by this thread. nginx with open_file_cache keeps a file open with O_NONBLOCK, and takes
- * the length from stat(2) of the name. Such a program therefore sees every change from now on, unless it shares its
- * version with readers that lack O_NONBLOCK. Returns true if the kernel is told to drop its cached pages. */
+/* Records a lookup of the file by this thread. If the thread has an old version open with O_NONBLOCK, it sees every
+ * change from now on. This is for nginx with open_file_cache, which keeps a file open in that way but takes the length
+ * from stat(2) of the name. Nothing changes if readers without O_NONBLOCK share the version. Returns true if the kernel
+ * is told to drop its cached pages. */
 bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid);
 
 /* True if a program is reading an old version of any file. A new mount process could not fetch that version from the

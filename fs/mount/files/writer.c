@@ -14,8 +14,8 @@
 static enum err fail_conditional(struct handle *handle)
 {
     if (handle != NULL) {
-        /* If other writers have pending changes, any truncation by this handle is treated as part of their changes from
-         * now on. */
+        /* If other writers have pending changes, this handle gives up its share in them. A truncation that it has made
+         * then counts as a change of those writers. */
         bool has_other_writers = publish_has_other_writers(handle->inode, handle);
         handle->lost = ERR_BAD_VERSION;
         handle->is_conditional = false;
@@ -50,7 +50,8 @@ enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *h
         return fail_conditional(handle);
     }
     if (handle != NULL) {
-        handle->is_conditional = true; /* If this change fails, the next one is conditional too. */
+        /* Store the condition in the handle, so that the next change is conditional too if this one fails. */
+        handle->is_conditional = true;
         handle->version_wanted = version;
     }
     publish_require_version(mount, inode, handle, version);

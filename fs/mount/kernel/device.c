@@ -233,7 +233,7 @@ static ssize_t write_init(struct device *device, int fd, const struct iovec *iov
             out.flags != saved->flags || out.flags2 != (saved->flags2 & ~FUSE_2_HAS_RESEND);
         return (ssize_t)(iov[0].iov_len + iov[1].iov_len);
     }
-    /* The next process is offered the flags that this process has accepted. */
+    /* Save the negotiated flags in the copy of INIT, so that the next process negotiates the same flags. */
     saved->flags = out.flags;
     saved->flags2 = out.flags2 | (saved->flags2 & FUSE_2_HAS_RESEND);
     return writev(fd, patched, 2);

@@ -2,15 +2,16 @@
  *
  * The two invalidation queues and their threads.
  *
- * A queue is a hash table, which uthash keeps in insertion order, so duplicates merge into the waiting item.
+ * A queue is a hash table, so duplicates merge into the waiting item. uthash keeps the items in insertion order.
  * Invariant 1: an item is in the table exactly while it waits for its first attempt. The running item is not in the
  * table, so a newer change of the same inode or name creates a new item.
  * Invariant 2: items are numbered in the order in which they were queued; numbers in the table ascend.
  *
- * After we reply to a lookup, the kernel knows the inode only once the calling program has woken and consumed the
- * reply. Until then an invalidation fails with ENOENT, and afterwards the kernel trusts the old attributes. So such
- * invalidations are retried for a while. Replies wait only for the first few attempts, because the program may have
- * exited. The program may also just be slow, so order.c then makes all other programs look up the name again.
+ * An invalidation can overtake our reply to a lookup, because the kernel creates the inode only when the calling
+ * program wakes up and consumes the reply. The invalidation then fails with ENOENT, and the kernel goes on to cache the
+ * old attributes from the reply. So such an invalidation is retried for a while. Other replies wait only for the first
+ * few retries, because the program may have exited. In case the program is merely slow, order.c also makes all other
+ * programs look up the name again.
  */
 #include "fs/mount/kernel/inval.h"
 
@@ -34,8 +35,8 @@
 /* Maximum number of queued name invalidations. Beyond it, the kernel's whole name cache is invalidated at once. */
 #define NAMES_WAITING_MAX 4096u
 
-/* An invalidation is retried if the kernel does not know the inode. The delay doubles each time, up to 16 s in total.
- * Answers wait only for the first TRIES_AWAITED retries (127 ms). */
+/* If the kernel does not know the inode, an invalidation is retried up to TRIES_MAX times. The delay doubles each time,
+ * and all retries take 16 s in total. Replies to the kernel wait only for the first TRIES_AWAITED retries (127 ms). */
 #define TRIES_MAX     14u
 #define TRIES_AWAITED 7u
 

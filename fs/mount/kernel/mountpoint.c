@@ -81,7 +81,8 @@ void mountpoint_detach_dead(const char *path)
 {
     struct statvfs found;
     char *absolute = mountpoint_find(path);
-    /* stat(2) cannot detect a dead mount, because the kernel may still have the root's attributes cached. */
+    /* Use statvfs(3). stat(2) cannot detect a dead mount, because the kernel may still have the root's attributes
+     * cached. */
     if (absolute != NULL && statvfs(absolute, &found) != 0 &&
         (errno == ENOTCONN || errno == ECONNABORTED)) {
         mountpoint_detach(absolute, true /* force */);

@@ -326,7 +326,9 @@ void opened_answer(struct opened *opened, const struct iovec *iov, int count)
     const struct request *request = request_find(opened, header->unique);
     if (request != NULL && (header->unique & UNIQUE_RESENT) != 0 &&
         (header->error == -EEXIST || header->error == -ENOENT || header->error == -ENODATA)) {
-        header->error = -ETIMEDOUT; /* The previous process may have executed the request. */
+        /* The outcome is unknown, because the previous process may have executed the request and so caused this
+         * error. */
+        header->error = -ETIMEDOUT;
     }
     if (request != NULL && request->locks != NULL && header->error == 0) {
         lock_taken(opened, request);

@@ -3,13 +3,15 @@
  * Queues invalidations (inval.c) and holds replies back until the invalidations have taken effect.
  *
  * Invariant 1: waiters are sorted by ticket, which is the number of the last invalidation that they wait for.
+ *
  * Invariant 2: no reply waits for the invalidation of a name. That invalidation needs the directory lock, which the
- * kernel may be holding for the waiting operation itself. Instead the mount starts a new epoch, which invalidates all
- * cached names and needs no lock. The name invalidations still stay queued, because a listing in progress stamps its
- * possibly stale names with the new epoch. Only an invalidation removes those names: it takes the directory lock, and
- * so runs after the listing.
- * Invariant 3: a new epoch also covers old attributes in replies that the kernel has not consumed yet. After the epoch,
- * a program that uses such a name requests both the name and the attributes again.
+ * kernel may be holding for the waiting operation itself. Instead the mount starts a new "epoch", which invalidates all
+ * cached names and needs no lock. But an epoch misses the names of a listing in progress, because the kernel stamps
+ * them with the new epoch even if they are stale. So the name invalidations stay queued as well. They need the
+ * directory lock, so they run after the listing and remove those names.
+ *
+ * Invariant 3: a new epoch also protects against old attributes in a lookup reply that the kernel has not consumed yet.
+ * A program that uses the name after the epoch has to look it up again, and so gets fresh attributes.
  */
 #include "fs/mount/kernel/order.h"
 
@@ -23,8 +25,9 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 
-/* An invalidation counts as stuck after `timeo` plus this slack. A request may keep pages locked while its write waits
- * for a leader, and then while the write is canceled. */
+/* An invalidation counts as stuck after `timeo` plus this slack. It may legitimately have to wait that long for a page,
+ * because a write request keeps its pages locked for up to `timeo` while it waits for a leader, and then until it is
+ * canceled. */
 #define STUCK_SLACK_MS 5000u
 /* If an invalidation stays stuck for this much longer, the FUSE connection is aborted. */
 #define ABORT_MS 5000u
@@ -140,7 +143,8 @@ static void update_stuck_time(struct mount *mount, uint64_t *out_nodeid)
         client_status(mount->client, &status);
     }
     if (ms <= order->seen_ms || status.leader == 0 || status.replica == 0) {
-        order->stuck_for_ms = 0; /* The invalidation has ended, or there is an outage. */
+        /* Start counting anew, because the invalidation has ended or an outage explains its delay. */
+        order->stuck_for_ms = 0;
     } else {
         order->stuck_for_ms += MIN(ms - order->seen_ms, CHECK_GAP_MS_MAX);
     }

@@ -33,7 +33,7 @@
  *   RELEASE                          nothing; nobody waits for it          nothing
  *   STATFS, POLL                     nothing                               nothing
  *   FALLOCATE                        the node's lock                       nothing
- *   COPY_FILE_RANGE                  (not served: the kernel does it by READ and WRITE)
+ *   COPY_FILE_RANGE                  the lock of the target node           replica
  *
  * No thread waits for the lock of a node or directory while it has a page locked. A thread that needs both locks the
  * page last. tests/mount/mapped.py has calls for each row.
@@ -68,10 +68,11 @@ bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool a
 /* Cancels the wait. Does nothing if the waiter is not waiting. */
 void order_leave(struct order_waiter *waiter);
 
-/* Call when invalidations have finished, periodically while one is running, and after promises have been reclaimed. An
- * invalidation is stuck if it lasts longer than any reply of this mount can take. In that case all waiting replies are
- * sent, and lock requests get EIO. If the invalidation stays stuck, the FUSE connection is aborted so that no process
- * waits forever. The holder process then mounts again (holder.h). */
+/* Call when invalidations have finished, periodically while one is running, and after promises have been reclaimed.
+ *
+ * Also detects a stuck invalidation, which is one that lasts longer than any reply of this mount can take. The replies
+ * that wait for it are then sent anyway, except that lock requests get EIO. If the invalidation stays stuck, the FUSE
+ * connection is aborted, so that no process waits forever. The holder process then mounts again (holder.h). */
 void order_progress(struct mount *mount);
 
 /* Makes the kernel look up every cached name again. Takes no lock, so it may be called within an operation. */

@@ -103,7 +103,8 @@ bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid)
             continue;
         }
         tgid = tgid == 0 ? process_tgid(tid) : tgid;
-        /* A read-only handle records only the thread that opened it, not the process. */
+        /* Compare the thread too, because a read-only handle records only the thread that opened it, not the
+         * process. */
         if (tgid != 0 && (handle->opener.tgid == tgid || handle->opener_tid == tid)) {
             if (!handle->dead) {
                 return false;
@@ -150,7 +151,8 @@ static void kill_all(struct mount *mount)
 void lease_watch(struct mount *mount)
 {
     if (mount->lease->watched) {
-        return; /* The timer will notice a renewed lease. */
+        /* The timer is already set. If the lease has been renewed, the timer notices that when it fires. */
+        return;
     }
     struct client_status status = mount_status(mount);
     if (status.lease_valid) {

@@ -23,8 +23,8 @@ void lease_watch(struct mount *mount);
  * becomes dead, its unsent writes are dropped. */
 bool lease_is_dead(struct mount *mount, struct handle *handle);
 
-/* True if this thread's process has the file open and has lost every lock or ephemeral node that it held through the
- * file. Call before a change by path. */
+/* True if this thread's process held locks or an ephemeral node through open files of the inode, and all those open
+ * files are now dead. Call before a change by path. */
 bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid);
 
 /* Call when the ensemble refuses a change of the inode that was made under the lock with this fence. If that lock
@@ -47,7 +47,7 @@ struct lease {
     int fd;         /* timerfd; fires at the end of the lease, or at once */
     uv_poll_t poll; /* polls `fd` */
     bool watched;   /* the timer is set for the end of the lease */
-    /* The timer fires at once, because tasks may be waiting on a dead handle. */
+    /* True if the timer is set to fire at once, so that it fails the tasks of a handle that has just become dead. */
     bool fires_at_once;
     uint64_t lost_sessions;
     uint64_t lost_locks; /* number of open files whose locks were lost */

@@ -160,8 +160,8 @@ void lifetime_forget(struct mount *mount, struct inode *inode)
     lifetime_drop(mount, inode->owned);
 }
 
-/* If the replica had promised to report changes of the node, the removal event has already arrived, before the answer
- * to the operation. */
+/* This may repeat the work of the removal event. If the replica had promised to report changes of the node, that event
+ * has arrived before the answer to the operation. */
 void lifetime_removed(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = ino != 0 ? inode_find(mount, ino) : NULL;
@@ -276,7 +276,8 @@ void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *ha
 {
     struct owned *owned = inode->owned;
     if (owned == NULL || owned->list != NULL || owned->handle != NULL) {
-        /* The node has no owner to set. One such case is an open of the data of a directory that a process owns. */
+        /* The node needs no owner, or already has one. For example, a process may own the directory whose data is being
+         * opened. */
         return;
     }
     if (handle != NULL) {

@@ -4,15 +4,18 @@
  *
  * Invariant 1: a lock is recorded in its handle (a "note", owner.h) before it is requested. It is recorded again when
  * it is granted, because a close by another thread may have removed the note meanwhile. The note is dropped once the
- * ensemble has confirmed that the owner holds nothing. Only a lock that was reported to a program can be lost
- * (lease.h).
+ * ensemble has confirmed that the owner holds nothing. A note alone does not make the handle dead when the lease ends;
+ * for that, the program must have been told that it has the lock (lease.h).
+ *
  * Invariant 2: an owner's earlier locks are released before its next request is sent (release.c).
+ *
  * Invariant 3: a request that is queued in the ensemble (it has a "ticket") waits until the ensemble reports the
- * outcome or the session ends. A grant is accepted only while the lease is valid. A reconnect renews an expired lease,
- * and the ticket is then queried again.
- * Invariant 4: no lock is granted through a descriptor if another host had already removed the file's name when it was
- * opened. Opening a file for reading is not a read barrier unless the file is empty, so the first lock request acts as
- * the barrier.
+ * outcome or the session ends. A grant is accepted only while the lease is valid. If the lease has expired, the request
+ * waits until a reconnect renews the lease, and then queries its ticket again.
+ *
+ * Invariant 4: no lock is granted through a descriptor if another host had already removed the file's name when the
+ * descriptor was opened. To know that, the mount needs a read barrier. An open for reading runs none unless the file is
+ * empty, so the first lock request runs the barrier instead.
  */
 #include "fs/mount/locks/lock.h"
 
@@ -63,10 +66,11 @@ static bool owner_is_busy(const struct lock_task *lock)
     return release_is_in_flight(mount, lock->task.inode, lock->wanted.space, lock->wanted.owner);
 }
 
-/* True if the request need not wait for an unlock. An unlock of the same owner must finish first, because it would
- * otherwise release the new lock too. Unlocks of other owners must be sent first, because those owners have already
- * closed their files. A query could overtake even an unlock that was sent, so a query waits until all unlocks are
- * answered. */
+/* True if the request need not wait for any unlock of the file. A lock request waits for:
+ * - its own owner's unlocks until they are answered, because a late unlock would release the new lock too;
+ * - other owners' unlocks until they are sent, because those owners have already closed their files, and so their locks
+ *   must not block the request.
+ * A query waits until all unlocks are answered, because it could overtake even an unlock that was sent. */
 static bool has_turn(const struct lock_task *lock)
 {
     const struct task *task = &lock->task;
@@ -132,8 +136,9 @@ void lock_session_lost(struct mount *mount)
     }
 }
 
-/* Replies to a granted lock request. The grant is trusted only while the lease of the requesting session is valid,
- * because a replica also reports a request as "not queued" after its session has ended. */
+/* Replies to a granted lock request. A queued request counts as granted once the replica reports it as "not queued".
+ * But a replica reports the same after the session has ended. So the grant is trusted only while the lease of the
+ * requesting session is valid. */
 static void reply_granted(struct task *task)
 {
     const struct lock_task *lock = (void *)task;
@@ -212,8 +217,8 @@ void lock_granted(struct mount *mount, const Wire__Event *event)
     struct lock_task *lock = NULL;
     DL_SEARCH_SCALAR(mount->lock_tasks, lock, ticket, event->ticket);
     if (lock != NULL && waits(lock)) {
-        /* A task that is being canceled is skipped here. It learns of the grant from the answer to its cancel
-         * request. */
+        /* waits() is false for a task that is being canceled. Such a task learns of the grant from the answer to its
+         * cancel request instead. */
         on_granted(lock);
     }
 }
@@ -342,7 +347,7 @@ static void unlocked(struct task *task, enum err err)
 static void unlock(struct task *task)
 {
     struct release *release = task->release;
-    /* A program that got EINTR would believe that it still holds the lock. */
+    /* Ignore signals, because a program that got EINTR would believe that it still holds the lock. */
     task->uninterruptible = true;
     if (mount_is_without_leader(task->mount)) {
         task->release = NULL;
@@ -372,9 +377,10 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
 
 /* ---- requests ---- */
 
-/* True if the owner may still hold the lock after the task ends, and nothing else would release the lock. This happens
- * if an unlock has stopped waiting for a publish, or if a close has removed the record of a request whose outcome is
- * unknown. A lost lock has already been released together with its handle or its session. */
+/* True if the owner may still hold the lock after the task ends, and nothing else would release it. There are two such
+ * cases: an unlock gave up while it waited for a publish, or a close removed the record of a lock request whose outcome
+ * is unknown. The result is false if the handle is dead or the session has ended, because the lock was released
+ * then. */
 static bool may_leave_lock(const struct lock_task *lock)
 {
     return lock->task.req != NULL && lock->task.err != ERR_SESSION_EXPIRED &&
@@ -506,7 +512,8 @@ static void synced(struct task *task, enum err err, const Wire__Answer *answer)
 {
     (void)answer;
     if (err != ERR_OK) {
-        /* A sync changes nothing, so report a refusal rather than a timeout. */
+        /* ERR_TIMEOUT would mean that the outcome is unknown. But the lock has not been requested yet, so report a
+         * refusal. */
         task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     } else {
         /* After a reconnect, task_reply waits until the missed changes are known. */

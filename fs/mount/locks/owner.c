@@ -143,9 +143,9 @@ void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, 
     }
 }
 
-/* If the exited process could not be watched, this function checks whether its pid still exists. That check is skipped
- * for the requester's own handle: a lock on that handle may belong to the open file itself, which a child can still use
- * after the process has exited. */
+/* A process that is not watched counts as exited if its pid no longer exists. This test is not applied to locks taken
+ * through the requester's own handle. Such a lock may belong to the open file rather than to the process, and a child
+ * can still be using that open file. */
 void owner_end_gone(const struct handle *requester, uint64_t owner)
 {
     const struct handle *handle = NULL;
@@ -200,7 +200,8 @@ void owner_release_handle(struct handle *handle)
     while (handle->locks != NULL) {
         struct release *release = handle->locks;
         DL_DELETE2(handle->locks, release, previous, next);
-        /* The session of a dead handle may be lost, so its unlock does not publish the changes of other programs. */
+        /* The session of a dead handle may be lost. So the unlock of such a handle waits only for changes in flight,
+         * and does not publish the changes of other programs. */
         release_begin(release, handle->dead ? RELEASE_BEHIND_SENT : RELEASE_BEHIND_WRITES);
     }
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Records which lock owners may hold locks through which open files. Such a record is a "note". The kernel
- * identifies an owner, a process or an open file, by a number.
+ * Records which lock owners may hold locks through which open files. Such a record is a "note". An owner is either a
+ * process or an open file, and the kernel identifies it by a number.
  */
 #pragma once
 
@@ -20,10 +20,11 @@ struct release *owner_take(struct handle *handle, Wire__LockSpace space, uint64_
 /* True if a program has been told that it holds a lock through this handle. */
 bool owner_holds(const struct handle *handle);
 
-/* Call owner_guard after a change through this handle, to tie the change to a lock (Request.fence). It uses the newest
- * lock taken through the handle. If there is none, it uses any byte-range lock that the opener holds through another
- * descriptor. Call owner_guard_pages instead after the writeback of a mapped page, because the page may have come
- * through any handle. */
+/* These functions tie a change to a lock (Request.fence).
+ *
+ * Call owner_guard after a change through this handle. It uses the newest lock taken through the handle or, if there is
+ * none, a byte-range lock that the opener holds through another descriptor. Call owner_guard_pages after the writeback
+ * of a mapped page. It does the same for all O_RDWR handles, because any of them may have changed the page. */
 void owner_guard(const struct handle *handle);
 void owner_guard_pages(const struct inode *inode);
 

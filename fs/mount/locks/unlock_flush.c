@@ -6,17 +6,18 @@
  * 2. The kernel writes back and drops the pages of mappings.
  * 3. Those pages are published, and all publishes are awaited.
  *
- * A database writes data to one file with write(2) and then announces it in a mapped file. Other programs may read the
- * mapped file without a lock, so the data must be published first. The log entries of a session keep their order. So
- * between the phases the flush waits only for publishes that are sent in several parts.
+ * The order matters to databases, which write data to one file with write(2) and then announce it in a mapped file.
+ * Other programs may read the mapped file without a lock, so the data must be published first. Sending it first is
+ * usually enough, because the log entries of a session keep their order. But a publish that is sent in several parts
+ * could be overtaken, so the flush waits for such a publish before it starts the next phase.
  *
  * Two kinds of changes stay unpublished, because their writers are not finished and the lock does not cover them:
  * - new content that another program is writing, because no reader may see half of it;
  * - a change that is conditional on a version, or that is incomplete because a write was refused.
  *
- * Invariant 1: a patch is sent as soon as this module decides to publish it. If the patch had to wait for a publish in
- * flight, a program could start writing a new content into it meanwhile. So this module first awaits the publish in
- * flight, and examines the pending patch afterwards.
+ * Invariant 1: a patch is sent as soon as this module decides to publish it. Otherwise a program could start to write
+ * new content into the patch between the decision and the sending. So if another publish of the file is in flight, this
+ * module waits for that publish first, and decides afterwards.
  */
 #include "fs/mount/locks/unlock_flush.h"
 
@@ -141,7 +142,8 @@ static void file_done(struct publish_waiter *waiter, enum err err)
     struct unlock_flush *flush = file->flush;
     bool publishes_next = file->publishes_next;
     (void)err; /* The writer gets the error. */
-    /* The pending patch is published only once, because it holds all remaining writes from before the unlock. */
+    /* Publish only one more patch. It holds all remaining writes from before the unlock, so later patches need not be
+     * awaited. */
     file->publishes_next = false;
     if (!publishes_next || !file_publish(file)) {
         file_free(file);
@@ -238,7 +240,8 @@ static bool run(struct unlock_flush *flush)
 
 static void resume(struct unlock_flush *flush)
 {
-    /* A publish may complete inside the call that starts it; `runs` prevents re-entry. */
+    /* A publish may complete while run() is still starting it, and then calls this function. `runs` keeps run() from
+     * being entered twice. */
     if (!flush->runs && run(flush)) {
         flush->done(flush);
     }

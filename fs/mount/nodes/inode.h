@@ -46,7 +46,8 @@ struct inode {
     /* Loop time at which a replay worker last looked up the node by nodeid, or 0. */
     uint64_t visited_ms;
     uint64_t moved_mark; /* mount->change_count at moved_ms */
-    /* another name of the node was removed shortly before moved_ms (moved.c) */
+    /* True if the node had already lost a name shortly before moved_ms, so it was moved twice in quick succession
+     * (moved.c). */
     bool moves_often;
     uint64_t names_mark; /* mount->change_count when this directory's entries last changed */
     /* Key under which this directory's names are cached, or 0 if none are (names.c). */

@@ -229,7 +229,8 @@ static bool is_old_version_polled(const struct inode *inode)
 
 bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode)
 {
-    if (inode->attr.links > 1) { /* A lookup updates only one of the hard links. */
+    /* This lookup updates only one name, so make the kernel look up the other hard links again. */
+    if (inode->attr.links > 1) {
         kinode_drop_other_names(mount, inode, kinode);
     }
     const struct kinode *writers = kinode_of_writers(inode);
@@ -337,8 +338,8 @@ void kinodes_outdate(struct mount *mount, struct inode *inode)
 
 void kinodes_note_write(struct mount *mount, struct inode *inode)
 {
-    /* If the file has only one kinode, the kernel has seen the write. Other kinodes need only their attributes
-     * invalidated, because the kernel drops their pages when it sees the new mtime. */
+    /* If the file has a single kinode without a version, the reply to the write updates it. In all other cases,
+     * invalidate the attributes. That is enough, because the kernel drops the pages when it sees the new mtime. */
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
         bool is_updated_by_reply =
             inode->kinode.next == NULL && kinode->version.state == VERSION_NONE;

@@ -53,7 +53,7 @@ struct version {
     uint64_t bytes;
     int64_t mtime_ns;
     int64_t ctime_ns;
-    pid_t reader_tid; /* the last thread found not to be an NFS server */
+    pid_t reader_tid; /* The last reading thread that was checked and is not an NFS server. */
 };
 
 struct kinode {
@@ -65,7 +65,8 @@ struct kinode {
     uint32_t pollers; /* the readers with O_NONBLOCK (files/version.h) */
     uint32_t writers;
     struct version version;
-    enum purpose reserved_for; /* set between the LOOKUP and the OPEN of an open(2) */
+    /* The purpose of the open(2) for which the kinode is reserved between its LOOKUP and its OPEN. */
+    enum purpose reserved_for;
     uint64_t reserved_until_ms;
     bool has_cached_attr; /* the kernel may have cached the attributes */
     bool is_outdated;     /* the kernel may have the length or pages of an earlier content */

@@ -48,10 +48,10 @@ void listing_of_child_drop(struct mount *mount, const struct inode *child);
 /* Drops all cached listing pages that contain the file under any name. Call when the file's link count changes. */
 void listings_of_file_drop(struct mount *mount, uint64_t ino);
 
-/* Returns the cookie that the kernel gets for the position after this entry. The last entry gets a different cookie in
- * each reply, for this reason: kernel threads list a directory concurrently and assemble one cached listing from
- * replies of any age. With equal cookies, the end of a newer listing could follow the last entry of an older listing,
- * and the kernel would accept the stale listing as complete. */
+/* Returns the cookie that the kernel gets for the position after this entry. The last entry of a directory gets a
+ * different cookie in each reply. The reason is that the kernel assembles one cached listing from the replies to
+ * several threads, and matches those replies by cookie. With equal cookies, it could append the end of a newer listing
+ * to an older listing, and would then accept the stale listing as complete. */
 uint64_t listing_cookie(struct inode *inode, size_t index);
 
 /* Finds the index of the first entry after `cookie`. The index can equal `count` only on the last page (`end`). Returns
@@ -69,6 +69,7 @@ void listing_begun(struct inode *inode);
 void listing_outdated(struct inode *inode);
 bool listing_ended(struct inode *inode);
 
-/* True if a name changed during a recent listing of this directory. The mount then sends entries without attributes.
- * Attributes could be stale by the time the reading thread runs, and the kernel would still cache them as fresh. */
+/* True if a name changed during a recent listing of this directory. The mount then sends entries without attributes,
+ * because attributes could be stale by the time the reading thread runs, and the kernel would still cache them as
+ * fresh. */
 bool listing_is_changing(const struct inode *inode);

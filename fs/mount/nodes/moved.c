@@ -8,8 +8,9 @@
 /* Even on a busy machine, the kernel is assumed to resolve a path and to learn of a changed name within this time. */
 #define LATELY_MS 1000u
 
-/* If a rename precedes an open, its event is assumed to arrive within this time. A rename after the open is harmless,
- * because a lock on the file still excludes programs that open the file by its new name. */
+/* The event of a rename is assumed to arrive within this time. So if it arrives later than this after an open, the
+ * rename came after the open. Such a rename is harmless, because a lock on the file still excludes programs that open
+ * the file by its new name. */
 #define EVENT_DELAY_MS 10000u
 
 void moved_note(const struct mount *mount, struct inode *inode)

@@ -31,7 +31,9 @@ struct known_name {
 struct names {
     struct known_name *table;
     uint64_t numbers; /* the last names_number assigned */
-    uint64_t evicted; /* highest names_number among the evicted names */
+    /* The highest names_number among the evicted names. A directory with this number or a lower one may have lost a
+     * name, so its has_all_names cannot be trusted. */
+    uint64_t evicted;
 };
 
 static size_t key_set(struct name_key *key, const struct inode *dir, const void *name, size_t len)
@@ -105,12 +107,13 @@ bool names_find(const struct mount *mount, const struct inode *dir, const void *
     return is_known;
 }
 
-/* dir->has_all_names stays true if the name was cached. The name is always cached for a change made on this host,
- * because the kernel looks up a name before it changes it. */
+/* If the name was cached, it is only marked as changed, so that dir->has_all_names can stay true. This is always the
+ * case for a change made on this host, because the kernel looks up a name before it changes the name. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);
-    /* A long name can also be looked up by a shortened form, which the mount cannot compute. */
+    /* A change of a long name always clears has_all_names. Such a name can also be looked up by a shortened form, which
+     * the mount cannot compute and so cannot mark as changed. */
     dir->has_all_names = dir->has_all_names && known != NULL && len <= SHORT_NAME_BYTES_MAX;
     if (dir->has_all_names) {
         known->ino = CHANGED;

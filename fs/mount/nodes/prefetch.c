@@ -16,8 +16,9 @@
 
 #define PAGE_BYTES (64u * KIB)
 
-/* A prefetch starts after MISSES_MIN misses, each within MISS_MS of the previous one. A large directory needs one miss
- * per CHILDREN_PER_MISS children: listing it then costs about as much as the misses did. */
+/* A prefetch starts after MISSES_MIN cache misses, each within MISS_MS of the previous one. In a large directory it
+ * also takes at least one miss per CHILDREN_PER_MISS children, so that the listing costs no more than about what the
+ * misses have cost. */
 #define MISSES_MIN        32u
 #define MISS_MS           200u
 #define CHILDREN_PER_MISS 128u

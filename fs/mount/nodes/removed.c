@@ -86,7 +86,8 @@ static void forget_name(const struct mount *mount, const struct inode *inode)
 {
     if (mount->inval != NULL && !mount->names_promised && inode->name != NULL) {
         uint64_t dir = inode_nodeid(mount, inode->attr.parent, FACE_DIR);
-        /* If the queue is full, the file is copied as if it were in use. */
+        /* A failure is harmless. The kernel then keeps the inode, so the file's data is copied as if the file were in
+         * use. */
         (void)inval_name(mount->inval, dir, inode->name, strlen(inode->name));
     }
 }

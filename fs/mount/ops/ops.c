@@ -24,7 +24,8 @@ struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)
     enum face face = FACE_FILE;
     struct inode *inode = inode_of_nodeid(task_mount(req), nodeid, &face);
     if (view_has(nodeid)) {
-        /* A node of the view gets here as the second node of a link or rename. */
+        /* dispatch.c routes a request by its first node. So a node of the view can get here as the second node of a
+         * link or rename. */
         (void)fuse_reply_err(req, EROFS);
     } else if (inode == NULL) {
         (void)fuse_reply_err(req, inode_is_own(nodeid) ? EPERM : ESTALE);
@@ -157,7 +158,8 @@ static double learn_name(struct named_task *named)
     struct mount *mount = named->task.mount;
     struct inode *inode = named->task.inode;
     const struct inode *parent = named->parent;
-    /* The name may have changed again while the reply was waiting for invalidations. */
+    /* Cache the name only if the directory has not changed since the replica's answer. It may have changed while the
+     * reply was waiting for invalidations. */
     bool fresh = parent->promised && parent->names_mark <= named->task.mark;
     if (fresh && !named->is_data) {
         names_learn(mount, named->parent, named->name, named->name_len,
@@ -166,7 +168,8 @@ static double learn_name(struct named_task *named)
     if (fresh && !named->is_data && !named->no_node) {
         inode_set_name(inode, parent->ino, named->name, named->name_len);
     }
-    /* Any local write may make DATA_NAME appear or disappear. */
+    /* While the directory has unpublished changes, the kernel must not cache DATA_NAME, because any local write may
+     * make that name appear or disappear. */
     bool may_cache = fresh && mount->names_promised &&
                      !(named->is_data && parent->publish != NULL) &&
                      !replay_is_pending(mount, parent->ino, named->name, named->name_len);

@@ -26,7 +26,7 @@ struct attr_task {
     enum face face;
     struct stat stat; /* SETATTR */
     int valid;        /* SETATTR: FUSE_SET_ATTR_* */
-    bool is_touch;    /* SETATTR: see note_touch */
+    bool is_touch;    /* SETATTR: the request looks like part of a touch(1) (note_touch). */
 };
 
 /* ---- getattr ---- */
@@ -50,8 +50,8 @@ static void reply(fuse_req_t req, struct inode *inode, uint64_t nodeid, bool may
     if (kinode != NULL && kinode->version.state == VERSION_NONE) {
         show_length(inode, fuse_req_ctx(req)->pid, &stat);
     }
-    /* If the attributes are not cached, the kernel sends GETATTR before each read. That lets the mount return EIO for a
-     * descriptor that has lost its lock. */
+    /* Do not let the kernel cache the attributes if a descriptor has lost its lock. The kernel then sends GETATTR
+     * before each read, which lets the mount return EIO for that descriptor. */
     may_cache = may_cache && !lease_forbids_page_cache(inode);
     (void)fuse_reply_attr(req, &stat, may_cache ? timeout : 0.0);
 }
@@ -128,8 +128,9 @@ static bool sets(const struct attr_task *set, int flags)
     return (set->valid & flags) != 0;
 }
 
-/* Turns a failed version condition into EBUSY if the call is by path. After ESTALE the kernel would repeat such a call.
- * The second try would succeed, because the first try has consumed the condition (user.znode.if-version). */
+/* Turns a failed version condition (user.znode.if-version) into EBUSY if the call is by path. The usual ESTALE would
+ * make the kernel repeat such a call. The second try would then wrongly succeed, because the first try has consumed the
+ * condition. */
 static enum err error_by_path(const struct task *task, enum err err)
 {
     return task->handle == NULL && err == ERR_BAD_VERSION ? ERR_BUSY : err;
@@ -201,7 +202,7 @@ static void setattr_size(struct task *task)
     }
     owner_guard_path(inode, ops_tid(task));
     publish_note_author(inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
-    /* EINTR would wrongly tell the caller that nothing has changed. */
+    /* Ignore signals, because EINTR would wrongly tell the caller that nothing has changed. */
     task->uninterruptible = true;
     task_publish(task, setattr_published);
 }

@@ -18,8 +18,8 @@ static void barrier_passed(struct task *task)
     task_reply(task, task_reply_ok);
 }
 
-/* Returns and clears the error of earlier changes made through this open file. If the thread is exiting, it would not
- * see the error. The error is then kept for other processes that share the descriptor. */
+/* Returns and clears the error of earlier changes made through this open file. An exiting thread would not see the
+ * error, so for such a thread the error stays stored, and another process that shares the descriptor can get it. */
 static enum err take_error(struct handle *handle, pid_t tid)
 {
     bool reports_errors =
@@ -75,7 +75,7 @@ static void flush_start(struct task *task, bool publishes, bool sent)
     /* Ignore signals, so that a killed process does not lose what it has written. */
     task->uninterruptible = true;
     task->ended = release_locks;
-    /* A program gets only the errors of its own publishes. */
+    /* Report no error if this close has no publish to wait for, or if the program is exiting. */
     task->publish.ignores_error = !waits || process_is_ending(ops_tid(task));
     if (!waits || (task->publish.ignores_error && mount_is_without_leader(task->mount))) {
         flushed(task, ERR_OK);

@@ -124,7 +124,7 @@ static void unlink_known(struct named_task *named)
         task_fail_in_order(task, err);
         return;
     }
-    /* EINTR would wrongly tell the caller that nothing has changed. */
+    /* Ignore signals, because EINTR would wrongly tell the caller that nothing has changed. */
     task->uninterruptible = true;
     task_publish(task, emptied);
 }
@@ -161,7 +161,8 @@ static void moved(struct task *task, enum err err, const Wire__Answer *answer)
     lifetime_removed(mount, removed != NULL ? removed->ino : 0);
     (void)ops_take_answer(task, answer);
     ops_name_changed(mount, dir, name, strlen(name));
-    /* The kernel moves the source's inode to the new name, but that name now refers to another node. */
+    /* The kernel assumes that the source's inode now has the new name. But the data was copied to another node, so
+     * invalidate the name. */
     order_name(mount, inode_nodeid(mount, dir->ino, FACE_DIR), name, strlen(name));
     stale_data_name(mount, dir);
     stale_inode(mount, dir, false /* attr_only */);

@@ -274,8 +274,8 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
         fill_add(fill, child->name, &entry, cookie);
         return;
     }
-    /* Check for room first. If the inode were created but never referenced, freeing it would release the replica's
-     * promise to report its changes. */
+    /* Create the inode only if its entry fits into the reply. Otherwise the unreferenced inode would be freed again,
+     * and that would release the replica's promise to report its changes. */
     struct inode *inode = fill_has_room(fill, child->name)
                               ? inode_take(mount, &child->attr, listing->grant, true /* make */)
                               : NULL;

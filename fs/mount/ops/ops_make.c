@@ -119,7 +119,7 @@ static void parent_answered(struct task *task, enum err err, const Wire__Answer 
         (void)ops_take_answer(task, answer);
         make_in((void *)task);
     } else {
-        /* Nothing was changed, so report a refusal, not a timeout. */
+        /* ERR_TIMEOUT would mean that the outcome is unknown. But nothing was changed, so report a refusal. */
         task_fail_in_order(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     }
 }
@@ -202,8 +202,8 @@ void ops_create_open(struct task *task)
 
 #define CREATE_TRIES_MAX 20u
 
-/* The kernel checks no permissions on a file that CREATE returns. So CREATE may return an existing file only if the
- * caller owns it and its mode allows the access. */
+/* True if the caller owns the existing file and its mode allows the access. CREATE may return an existing file only in
+ * that case, because the kernel checks no permissions on a file that CREATE returns. */
 static bool may_open(const struct task *task, const struct inode *inode)
 {
     struct stat stat;

@@ -2,12 +2,13 @@
  *
  * Keeps programs from getting ESTALE when they find a directory that another host has moved.
  *
- * The kernel keeps one dentry per directory, and moves it when a lookup finds the directory elsewhere. The move
- * needs the filesystem's rename lock and the lock of the old parent. If either is taken, the kernel gives up with
- * ESTALE and walks the path once more. Replay workers and invalidations of names take those locks and may in turn be
- * waiting for the program, so the first try can fail. The second try must not fail. The thread's next lookups therefore
- * wait until workers and invalidations have released the locks. Workers and invalidations stay paused until the
- * thread has entered the directory.
+ * The kernel keeps one dentry per directory, and moves that dentry when a lookup finds the directory elsewhere. For
+ * this it needs the filesystem's rename lock and the lock of the old parent. If either lock is taken, the kernel walks
+ * the path once more. If the second try fails too, the program gets ESTALE.
+ *
+ * Replay workers and name invalidations take the same locks. The first try cannot wait for them, because they may in
+ * turn be waiting for the program. But the second try must not fail. So the mount pauses workers and invalidations, and
+ * delays the thread's lookups until the locks are free. The pause ends when the thread has entered the directory.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -18,8 +19,8 @@
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
-/* Limits how often a request pauses. The holder of the kernel lock may itself be waiting for the program, in a way that
- * the mount cannot see. */
+/* Limits how often a request pauses to wait for a kernel lock. A limit is needed because the holder of that lock may
+ * itself be waiting for the program, in a way that the mount cannot see. */
 #define PAUSES_MAX 100u
 
 /* Each lookup pauses workers and invalidations for RETRY_PAUSE_MS. Further lookups extend the pause to about
@@ -69,21 +70,22 @@ void ops_reply_found(struct task *task)
     pid_t tid = ops_tid(task);
     bool is_for_program = inode != NULL && !replay_is_worker(mount, tid);
     bool is_known_dir = is_for_program && inode->nlookup[FACE_DIR] > 0;
-    /* To replay a move, a worker gives the directory a dentry under its old name, even if the kernel has no dentry for
-     * it now. That may happen before the program has consumed this reply. */
+    /* A directory whose move awaits its replay needs the same care as one that the kernel knows. A worker gives it a
+     * dentry under its old name, possibly before the program has consumed this reply. */
     bool will_move = is_for_program && replay_will_move(mount, inode);
     bool is_moved = (is_known_dir || will_move) && may_be_elsewhere(mount, inode);
     bool may_be_retry = retry_is_possible(mount, tid);
     if (may_be_retry && !is_moved &&
         (moved_lately(mount, named->parent) || replay_will_move(mount, named->parent))) {
-        may_be_retry = false; /* The thread has entered the directory. */
+        /* The thread has entered the moved directory, so it needs the pause no longer. */
+        may_be_retry = false;
         if (mount->retry_pause.tid == tid) {
             set_pause(mount, 0);
         }
     }
-    /* While an older move of the directory awaits its replay, a lookup of the directory does not pause the workers.
-     * Only the lookups of its ancestors in a second try do. Otherwise a program that polls the directory would keep the
-     * workers from ever catching up. */
+    /* Pause the workers if this directory has just moved, or if a possible second try is passing through it. The second
+     * case excludes a directory whose own, older move still awaits its replay. Otherwise a program that polls that
+     * directory would keep the workers paused, and they would never catch up. */
     bool needs_pause = is_moved || (may_be_retry && is_known_dir && !will_move);
     if (needs_pause && ops_pause_for_retry(task, named->parent) && named->pauses++ < PAUSES_MAX) {
         task_pause(task, ops_reply_found);

@@ -113,8 +113,8 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
     if (names_find(mount, dir, rename->to_name, rename->to_name_len, &ino) &&
         ino != NAMES_NO_NODE) {
         struct inode *known = inode_find(mount, ino);
-        /* Check the cached link count. If the rename was committed while it was being canceled, the answer lacks
-         * replaced_attr even though other links may remain. */
+        /* The answer has no replaced_attr, which normally means that the node has no links left. But the field is also
+         * missing if the rename was committed while it was being canceled. So check the cached link count. */
         if (known != NULL && known->attr.links > 1) {
             inode_lose_name(known, dir->ino, rename->to_name, rename->to_name_len);
         } else {
@@ -122,7 +122,8 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
         }
         notify_other_kinodes(mount, inode_find(mount, ino), REPLAY_UNLINK);
     }
-    /* The cache still has the names from before the rename, so only the replaced file has this name. */
+    /* These calls find the node by its cached name. That is the replaced node, because the renamed node still has its
+     * old name in the cache. */
     handle_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
     lifetime_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
 }

@@ -2,16 +2,16 @@
  *
  * Handles OPEN, in these steps:
  *
- * 1. The kernel opens the file that it has cached for a name, but another host may just have removed or renamed that
- *    file. Data written to it would be lost, and a lock on it would exclude nobody. So an open for writing first runs
- *    a read barrier. So does an open of an empty file, which may be a lock file. If the name has changed, the kernel
- *    retries the open (retry.h). If the file found by the retry is gone too, it was removed during the call, and is
- *    opened with its last content (removed.h).
+ * 1. The name is checked. The kernel opens the file that it has cached for a name, but another host may just have
+ *    removed or renamed that file. Data written to it would be lost, and a lock on it would exclude nobody. So a read
+ *    barrier precedes every open for writing, and every open of an empty file, which may be a lock file. If the name
+ *    has changed, the kernel is made to retry the open (retry.h). If the file found by the retry is gone too, it was
+ *    removed during the open(2), and is opened with its last content (removed.h).
  * 2. A reader waits briefly if the content is being written.
  * 3. The content is fetched.
- * 4. If the kernel inode (kinode) does not suit the program, the kernel retries and gets another kinode. This does not
- *    work for a path that ends in a bind mount. In that case the open waits briefly for the other programs to close the
- *    file, and shares their kinode if they keep it open.
+ * 4. If the kernel inode (kinode) does not suit the program, the kernel is made to retry and gets another kinode. If
+ *    the path ends in a bind mount, the retry reaches the same kinode. The open then waits briefly for the other
+ *    programs to close the file, and shares their kinode if they keep it open.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -46,9 +46,9 @@ struct open_task {
 
 /* ---- the open file ---- */
 
-/* True if the open file bypasses the page cache, as writers normally do. Before Linux 6.6 such a file cannot be mapped,
- * so on those kernels O_RDWR uses the cache. Even there, the cache is bypassed during a conditional change, which other
- * programs must not see before it is committed. */
+/* True if the open file bypasses the page cache. Writers normally do. The exception is O_RDWR before Linux 6.6, because
+ * those kernels cannot map a file that bypasses the cache. The exception does not apply during a conditional change,
+ * which other programs must not see before it is committed. */
 static bool is_direct(const struct mount *mount, const struct inode *inode, int flags)
 {
     if (lease_forbids_page_cache(inode) || (flags & O_ACCMODE) == O_WRONLY) {
@@ -124,8 +124,8 @@ static bool needs_content(const struct inode *inode, int flags)
     if (!handle_may_change(flags)) {
         return publish_needs_base(inode, NULL) || publish_replaces_since_ns(inode) != 0;
     }
-    /* An appender normally needs no content. For a removed file it does, because the appended data exists only on this
-     * host. */
+    /* A program that only appends needs no content, unless the file has been removed. The appends to a removed file are
+     * applied on this host, which needs the old content for that. */
     bool appends = (flags & O_APPEND) != 0 && (flags & O_ACCMODE) == O_WRONLY && !inode->gone;
     return (flags & O_TRUNC) == 0 && !appends && publish_needs_base(inode, NULL);
 }
@@ -197,8 +197,8 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
         task_pause(task, open_start);
         return true;
     }
-    /* Replace the old version. Otherwise a program that keeps the file open would hide all changes from programs that
-     * open it later. */
+    /* The retry has reached the same kinode, so replace its old version. Otherwise a program that keeps the file open
+     * would hide all changes from programs that open it later. */
     if (purpose == FOR_READING && open->attempt == ATTEMPT_SAME_PATH &&
         kinode->version.state == VERSION_OLD && !publish_is_being_replaced(task->inode)) {
         version_replace(task->mount, task->inode, kinode);
@@ -255,14 +255,15 @@ static bool must_wait(const struct open_task *open)
     if (handle_may_change(task->fi.flags)) {
         return false;
     }
-    /* A replay opens the file for writing, and execve(2) would fail with ETXTBSY meanwhile. */
+    /* An execve(2) waits for a replay that opens the file for writing, because it would otherwise fail with ETXTBSY. */
     bool is_busy = handle_executes(task->fi.flags) && replay_will_open(task->mount, task->inode);
     return (is_busy || is_half_written(open) || unfinished_is_awaited(task->mount, task->inode)) &&
            may_wait(open);
 }
 
-/* True if the path may now resolve to another file. A reader does not retry while a directory on the path is being
- * moved back and forth, because the second try could fail. */
+/* True if the open should be retried, because the file or a directory above it has just moved and the path may now
+ * resolve to another file. If a directory above is moved often, the second try could fail. So for a reader of such a
+ * path (is_path_doubtful), only a move of the file itself counts. */
 static bool has_lost_path(const struct open_task *open)
 {
     const struct task *task = &open->task;
@@ -302,7 +303,7 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
 {
     (void)answer;
     if (err != ERR_OK && handle_may_change(task->fi.flags)) {
-        /* Nothing has changed, so report a refusal rather than a timeout. */
+        /* ERR_TIMEOUT would mean that the outcome is unknown. But nothing was changed, so report a refusal. */
         task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     } else {
         ((struct open_task *)(void *)task)->is_checked = err == ERR_OK;

@@ -96,8 +96,8 @@ static void check(struct task *task, enum err err)
 }
 
 /* True if the caller has requested a lock through this kinode. For fstat(2) the kernel does not say which open file is
- * used. In that case, if any open file has requested a lock, every thread counts as locking unless it is a known
- * reader. */
+ * used, so the answer is a guess: if any open file of the kinode has requested a lock, the result is true unless the
+ * calling thread is known to be a plain reader. */
 static bool is_caller_locker(struct task *task, const struct kinode *kinode)
 {
     const struct handle *handle = NULL;

@@ -47,7 +47,8 @@ static void fill_entry(fuse_req_t req, struct inode *inode, uint64_t nodeid,
         return;
     }
     if (op->what.kind == REPLAY_UNLINK && !inode->gone) {
-        /* The kernel decrements the link count, and removes the file's watches if it reaches zero. */
+        /* The file has other names left, so report one link more. The kernel subtracts one for the replayed unlink, and
+         * would remove the file's watches if the count reached zero. */
         out->attr.st_nlink++;
     }
     op->used_nodeid = inode == op->node ? nodeid : op->used_nodeid;
@@ -88,7 +89,8 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         return true;
     }
     if (op != NULL && op->is_moved && is_place(&op->order->to, parent, name)) {
-        /* Answer from the current state, so that the kernel finds the real directory there. */
+        /* The worker has finished the move. Let the normal lookup answer, so that the kernel finds the real directory
+         * under the new name. */
         return false;
     }
     struct inode *node = NULL;

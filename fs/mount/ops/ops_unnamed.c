@@ -98,9 +98,9 @@ void ops_tmpfile(fuse_req_t req, fuse_ino_t parent_nodeid, mode_t mode, struct f
         (void)fuse_reply_err(req, EPERM); /* as ext4 */
         return;
     }
-    /* overlayfs probes O_TMPFILE in its work directory at mount time, with mode 0 on both file and directory. If the
-     * probe succeeded, it would copy up through such files and keep using their original dentries, which have no name
-     * in the tree. After a refusal it copies up by rename. */
+    /* Refuse the probe by which overlayfs tests for O_TMPFILE at mount time. The probe has mode 0 on both the file and
+     * the work directory. If it succeeded, overlayfs would copy files up through O_TMPFILE and keep using their
+     * original dentries, which have no name in the tree. After a refusal, overlayfs copies up by rename instead. */
     if ((mode & 07777u) == 0 && parent->attr.mode == 0) {
         (void)fuse_reply_err(req, EOPNOTSUPP);
         return;

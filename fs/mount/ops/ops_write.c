@@ -135,7 +135,7 @@ static void write_end(struct task *task, enum err err)
         return;
     }
     note_write(task->req, task->handle, task->fi.writepage, task->kills_privilege);
-    /* Mappings may have read old pages again while the write waited. */
+    /* Drop the cached pages once more, because a mapping may have read old data into them while the write waited. */
     bool has_pages = forget_pages(task->mount, &task->fi);
     if (is_synchronous(task->mount, &task->fi)) {
         publish_mark_complete(task->handle);

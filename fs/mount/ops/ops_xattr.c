@@ -468,8 +468,8 @@ static void change_saved(struct task *task, enum err err)
 
 static void publish_first(struct task *task)
 {
+    /* Do not consume an error of the publish, because the writer must get it too. */
     task->publish.ignores_error = true;
-    /* An error of the publish is left for the writer to get too. */
     task_publish(task, change_saved);
 }
 

@@ -203,7 +203,8 @@ static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
             line->owned = NULL;
             inode_unref(ctl->mount, inode);
         }
-        /* If an earlier line created the removed node, no event will report the removal. So record it here. */
+        /* Record a removal here, because no event reports it if an earlier line of this transaction created the
+         * node. */
         lifetime_removed(ctl->mount, part->removed_ino);
     }
 }
@@ -302,7 +303,8 @@ static void policy_answered(struct task *task, enum err err, const Wire__Answer 
          * Otherwise the create will fail later. */
         err = ERR_OK;
     } else if (err == ERR_TIMEOUT) {
-        err = ERR_NO_LEADER; /* Nothing changed: report a refusal, not a timeout. */
+        /* ERR_TIMEOUT would mean that the outcome is unknown. But nothing was changed, so report a refusal. */
+        err = ERR_NO_LEADER;
     }
     if (err != ERR_OK) {
         ctl->failed_part = ctl->multi ? ctl->policy_at + 1 : 0;
@@ -322,7 +324,7 @@ static void placed(struct task *task, enum err err, const Wire__Answer *answer)
         err = ctl_line_place(&ctl->lines[i], (const char *)root.data, root.len);
     }
     if (err != ERR_OK) {
-        /* Nothing changed: report a refusal, not a timeout. */
+        /* ERR_TIMEOUT would mean that the outcome is unknown. But nothing was changed, so report a refusal. */
         task_fail_in_order(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     } else {
         ask_policies(ctl);
@@ -349,7 +351,8 @@ static void synced(struct task *task, enum err err, const Wire__Answer *answer)
     if (err == ERR_OK) {
         err = buffer_printf(&ctl->answer, "ok %llu\n", (unsigned long long)answer->zxid);
     } else if (err == ERR_NO_LEADER) {
-        err = ERR_TIMEOUT; /* A sync changes nothing: report a timeout, not a refusal. */
+        /* ERR_NO_LEADER means that a change was refused. A sync changes nothing, so report a timeout instead. */
+        err = ERR_TIMEOUT;
     }
     if (err != ERR_OK) {
         task_fail_in_order(task, err);

@@ -143,7 +143,7 @@ static enum err check_inside(const struct ctl_line *line, const struct buffer *n
     enum err err = line->verb == CTL_CREATE ? check_created(path, len, line->sequential)
                                             : path_check(path, len, NAME_BYTES_MAX);
     if (err == ERR_OK && len > PATH_BYTES_MAX) {
-        /* check_created checks only the directory part, without the name. */
+        /* The whole length is checked here, because check_created checks only the directory part of the path. */
         err = ERR_NAME_TOO_LONG;
     }
     *out_reason = err_text(err);
@@ -213,8 +213,8 @@ static enum err place(struct buffer *path, bool is_created, const char *root, si
         return ERR_NAME_TOO_LONG;
     }
     enum err err = buffer_append(&placed, root, root_len);
-    /* The path "/" becomes the root's path without a trailing slash. `create` keeps the slash, because it creates an
-     * entry inside the root. */
+    /* `path` is relative to the mount's root. If it is just "/", the result is `root` without a trailing slash. For
+     * `create` the slash is kept, because the new node goes inside `root`. */
     if (err == ERR_OK && (path->len > 1 || is_created)) {
         err = buffer_append(&placed, path->data, path->len);
     }

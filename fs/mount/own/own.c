@@ -30,8 +30,9 @@ static const struct own_file files[] = {
     {.name = "members", .mode = S_IFREG | 0444, .text = members_text},
     /* The mode is 0600 because this file shows changes in directories that other users may not be allowed to read. */
     {.name = "events", .mode = S_IFREG | 0600, .operations = &stream_operations},
-    /* All users may open this file, because permissions are checked for each line. Each lookup gets its own inode,
-     * because the kernel locks the inode during a write, and a write lasts until its command is done. */
+    /* All users may open this file, because permissions are checked for each line. The kernel locks an inode during a
+     * write, and a write to this file lasts until its command is done. So each lookup gets its own inode, and writers
+     * do not block each other. */
     {.name = "ctl", .mode = S_IFREG | 0666, .operations = &ctl_operations, .is_private = true},
 };
 

@@ -157,7 +157,7 @@ static bool take_change(struct stream *stream, const Wire__Change *change)
             stream->err = follow_root(stream, change);
             return false;
         }
-        /* The rename moved the root to its current path before it was mounted, so skip the change. */
+        /* Skip this rename. It moved the root to its current path, so it happened before the mount was made. */
         return true;
     }
     stream->err = watch_text_change(change, (const char *)stream->root.data, &stream->text);
@@ -220,7 +220,8 @@ static void stream_free(struct stream *stream)
     free(stream);
 }
 
-/* `statfs` is the answer that mount_root_path takes. */
+/* Begins the watch at the current path of the mount's root. `statfs` is the replica's answer with that path, or NULL
+ * (mount_root_path). */
 static void begin_at_root(struct stream *stream, const Wire__Answer *statfs)
 {
     const ProtobufCBinaryData root = mount_root_path(stream->mount, statfs);

@@ -287,7 +287,7 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error)
         op->is_moved = false;
         return;
     }
-    /* Do this before clearing op->order, which keeps other workers from taking `op`. */
+    /* Keep op->order set during this call, so that no other worker takes `op` meanwhile. */
     repeat_on_other_kinodes(replay->mount, op);
     op->order = NULL;
     if (error == 0 && !op->changed_here) {

@@ -41,9 +41,9 @@ struct replay_op {
     uint64_t used_nodeid; /* the nodeids of `node` and `other` that the worker has used */
     uint64_t other_used_nodeid;
     uint64_t ticket; /* the operation waits for the invalidations up to this number */
-    /* If not 0, the number of an empty stand-in directory (own_folder) that the worker moves instead of `node`. A
-     * stand-in is used when the kernel does not reference `node`. Moving the real directory would make the kernel
-     * reference it, and lookups of its new name would get ESTALE during the move. */
+    /* If not 0, the worker moves an empty stand-in directory with this number (own_folder) instead of `node`. This is
+     * done if the kernel does not reference `node`. Moving the real directory would make the kernel reference it, and
+     * programs that look up its new name during the move would then get ESTALE. */
     uint64_t stand_in;
     const struct replay_order *order; /* the order sent to a worker; NULL until then */
     unsigned failures;
@@ -51,7 +51,7 @@ struct replay_op {
     /* This operation compensates for lost events. If it is lost too, nothing compensates for it. */
     bool is_catch_up;
     bool is_moved; /* the kernel has already performed the rename */
-    /* This host has changed the name in the meantime, so the replay will fail. */
+    /* True if this host has changed the name since the operation was queued. The replay will then fail. */
     bool changed_here;
 };
 
@@ -99,8 +99,9 @@ bool replay_will_move(const struct mount *mount, const struct inode *dir);
 /* True if a worker is about to open the file for writing, or has it open. */
 bool replay_will_open(const struct mount *mount, const struct inode *file);
 
-/* True if a worker may be holding kernel locks for a name change and can finish without the lock of `dir`. In that case
- * a request that holds the lock of `dir` can wait for the worker without a deadlock. `dir` may be NULL. */
+/* True if a worker that is changing a name may hold kernel locks, and a request that holds the lock of `dir` can wait
+ * for that worker. A worker that needs the lock of `dir` does not count, because waiting for it would deadlock. `dir`
+ * may be NULL. */
 bool replay_holds_other_lock(const struct mount *mount, const struct inode *dir);
 /* Prevents workers from starting name changes before `until_ms` (clock_monotonic_ms). A value of 0 ends the pause. */
 void replay_pause(struct mount *mount, uint64_t until_ms);

@@ -371,9 +371,9 @@ static void replay_renamed(struct replay *replay, const Wire__Event *event, stru
     }
 }
 
-/* Handles the node that had the target name of a rename. That node may have a watcher even if the kernel does not
- * reference its directory. In that case the node needs a replay of its own, if it was replaced or was exchanged with a
- * node that the mount does not know. */
+/* Handles the node that had the target name of a rename, if the kernel does not reference the target directory. That
+ * node may still have a watcher of its own. So if it was replaced, its removal is replayed. If it was exchanged with a
+ * node that the mount does not know, its own move is replayed. */
 static void replay_other(struct replay *replay, const Wire__Event *event, bool is_node_known)
 {
     struct mount *mount = replay->mount;

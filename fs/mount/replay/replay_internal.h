@@ -34,9 +34,11 @@ struct worker {
     uv_poll_t poll;
     struct replay_op *op;
     struct replay_order order; /* the order sent for `op` */
-    uint64_t greeting;         /* number in the name of the worker's first lookup, or 0 before it */
-    bool greets;               /* the worker's identifying lookup is in progress */
-    uint64_t since_ms;         /* when `op` or the greeting started */
+    /* The random number in the name that the worker looks up to identify itself. It is 0 until that lookup is
+     * ordered. */
+    uint64_t greeting;
+    bool greets;       /* the worker's identifying lookup is in progress */
+    uint64_t since_ms; /* when `op` or the greeting started */
 };
 
 struct replay {
@@ -49,12 +51,13 @@ struct replay {
     struct process abandoned[REPLAY_ABANDONED_MAX];
     size_t abandoned_count;
     struct replay_op *queue;
-    struct pending *pending;  /* names that queued operations change */
-    struct lost *lost;        /* inodes whose watchers have missed events */
-    uint64_t last_moved;      /* last number given to a stand-in name or directory */
-    uint64_t paused_until_ms; /* see replay_pause */
-    size_t moves;             /* number of queued directory renames */
-    struct inode **pinned;    /* inodes that replay_resync.c holds a reference to, or NULL */
+    struct pending *pending; /* names that queued operations change */
+    struct lost *lost;       /* inodes whose watchers have missed events */
+    uint64_t last_moved;     /* last number given to a stand-in name or directory */
+    /* Workers start no change of a name before this time (replay_pause). */
+    uint64_t paused_until_ms;
+    size_t moves;          /* number of queued directory renames */
+    struct inode **pinned; /* inodes that replay_resync.c holds a reference to, or NULL */
     size_t pinned_count;
     unsigned listings; /* directory listings in progress */
     bool reclaiming;

@@ -237,7 +237,7 @@ void replay_workers_start(struct replay *replay)
             continue;
         }
         if (worker->greeting == 0) {
-            /* Start the worker's first lookup (the greeting) only when there is work. An unmount during that lookup
+            /* Delay the worker's first lookup (the greeting) until there is work, because an unmount during that lookup
              * would find the mount busy. */
             if (replay_next(replay) != NULL) {
                 greet(worker);

@@ -143,8 +143,8 @@ static int touch(int dir, const struct replay_order *order, bool both)
     return fd < 0 ? -1 : close_and_return(fd, utimensat(fd, "", times, AT_EMPTY_PATH));
 }
 
-/* Raises MODIFY with a call whose reply carries no file size. The kernel would treat a size in the reply as the newest
- * one, although another event may have changed the size since. */
+/* Raises MODIFY with fallocate(2), because its reply carries no file size. The kernel would treat a size in a reply as
+ * the newest one, although another event may have changed the size since. */
 static int modify(int fd)
 {
     return fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1);

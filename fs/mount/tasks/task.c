@@ -17,12 +17,13 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/device.h"
 
-/* Signals such as SIGCHLD and SIGURG also arrive as INTERRUPT, and many programs do not expect EINTR from mkdir or
- * open. So a request is not interrupted if it finishes within this time, or if a leader will soon complete it. */
+/* A request that is interrupted by a signal still gets this much time to finish, and more if a leader will soon
+ * complete it. The reason is that signals such as SIGCHLD and SIGURG also arrive as INTERRUPT, and many programs do not
+ * expect EINTR from mkdir or open. */
 #define INTERRUPT_GRACE_MS 100u
 
-/* A wait for another program's publish could last forever, so it times out after `timeo` plus this slack. The slack
- * exceeds the time that the client needs to cancel a write. */
+/* A task that waits for another program's publish times out after `timeo` plus this slack, because it could otherwise
+ * wait forever. The slack exceeds the time that the client needs to cancel a write. */
 #define DEADLINE_SLACK_MS 2500u
 
 #define PAUSE_MS 1u
@@ -279,9 +280,10 @@ static bool changes_data(const Wire__Op *op)
            (op->body_case == WIRE__OP__BODY_CREATE && op->create->kind == WIRE__KIND__KIND_FILE);
 }
 
-/* Adds the program and the user that make a change to the request, for user.znode.writer and for histories. They are
- * added to every change, because the mount learns of a new history only from an answer. If the replica is unlikely to
- * store the values, those from the thread's previous change are reused, which saves reading /proc. */
+/* Adds the author (program and user) of a change to the request, for user.znode.writer and for histories. Every change
+ * carries an author, because a history may have begun that the mount does not know of yet. But reading /proc each time
+ * is expensive. So if the replica is unlikely to store the author, the values of the thread's previous change are
+ * reused. */
 static void add_author(const struct task *task, Wire__Request *request)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(task->req);
@@ -345,7 +347,7 @@ static void barrier_answered(struct task *task, enum err err, const Wire__Answer
 {
     (void)answer;
     if (err != ERR_OK) {
-        /* A barrier changes nothing, so a missing leader counts as a timeout, not as a refusal. */
+        /* ERR_NO_LEADER means that a change was refused. A barrier changes nothing, so report a timeout instead. */
         task_fail(task, err == ERR_NO_LEADER ? ERR_TIMEOUT : err);
         return;
     }
@@ -471,8 +473,8 @@ static void task_interrupt(struct task *task)
         return;
     }
     if (task->hooks.give_up != NULL || (task->call == NULL && task->uninterruptible)) {
-        /* A close could wait forever, and so could a lock request whose cancel is never answered. So the task gets a
-         * deadline even on a `hard` mount. */
+        /* The signal cannot end this task yet: the task is uninterruptible, like a close, or its lock request must be
+         * canceled first. Either could wait forever, so set a deadline, even on a `hard` mount. */
         uint64_t until_ms = uv_now(mount->loop) + mount->options->timeo_ms;
         task->deadline_ms = task->deadline_ms != 0 ? task->deadline_ms : until_ms;
     }

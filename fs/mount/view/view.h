@@ -16,7 +16,7 @@
 /* Operations on nodeids for which view_has() is true. The table lacks all operations that change something. */
 extern const struct fuse_lowlevel_ops view_operations;
 
-/* Handles the LOOKUP by which a program enters the view of the past of `dir`. The name looked up is OWN_NAME in `dir`.
- * If `dir` is the root of the mount, the name is VIEW_MOMENTS_NAME among the mount's own files. Replies with ENOENT if
- * no history covers the directory. */
+/* Handles the LOOKUP by which a program enters the view of the past of `dir`. That is normally the lookup of OWN_NAME
+ * in `dir`. In the root of the mount OWN_NAME holds the mount's own files, so there it is the lookup of
+ * VIEW_MOMENTS_NAME inside OWN_NAME. Replies with ENOENT if no history covers `dir`. */
 void view_enter(fuse_req_t req, fuse_ino_t dir);

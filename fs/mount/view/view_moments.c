@@ -142,9 +142,9 @@ static void moment_answered(struct task *task, enum err err, const Wire__Answer 
     view_reply_entry(view, is_filled ? &entry : NULL);
 }
 
-/* The kernel checks the current permissions of the path down to DIR, and the past permissions of DIR and everything
- * below it. That misses the past permissions of the directories between the root of the history and DIR, which may have
- * denied access. So the replica checks those directories for the calling user. */
+/* Looks up DIR as it was at the moment. The user must have had access to DIR at that moment. The kernel cannot check
+ * that alone: for the directories above DIR it sees only today's permissions. So if DIR lies below the root of the
+ * history, the replica checks the past permissions of the directories in between, for the calling user. */
 static void look_up_moment(struct view_task *view, const Wire__History *history)
 {
     struct task *task = &view->task;

@@ -61,8 +61,8 @@ static void data_answered(struct task *task, enum err err, const Wire__Answer *a
     }
 }
 
-/* True if the directory that the replica searched is the one whose permissions the kernel checked. After a rename, the
- * path may resolve to a directory of another history. */
+/* True if the replica searched the same directory whose permissions the kernel checked. The two can differ after a
+ * rename, because the path may then resolve to a directory of another history. */
 static bool is_of_directory(const struct view_task *view, const Wire__Answer *answer)
 {
     const Wire__Attr *dir = answer->parent_attr;
