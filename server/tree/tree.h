@@ -113,7 +113,7 @@ struct tree_identity {
     const uint8_t *zookeeper;
     size_t zookeeper_len;
     bool free_of_modes; /* a ZooKeeper client that only ACLs restrict, never modes */
-    /* The connection's client key, or 0. Only operations are checked against this field (tree_scope.c). */
+    /* The connection's client key, or 0. Operations are checked against it; reads must call tree_scope_check. */
     uint64_t key;
     const uint8_t *writer; /* name to record as the writer of data; operations only */
     size_t writer_len;
@@ -123,9 +123,9 @@ struct tree_identity {
     const uint32_t *groups;
 };
 
-/* Fails with ERR_NO_NODE if a name is missing, ERR_STALE if the ino is, ERR_ACCESS without search permission,
- * ERR_NOT_DIR, ERR_BAD_NAME or ERR_NAME_TOO_LONG. parent_attr may be NULL. It is also set with ERR_NO_NODE, so that a
- * mount can cache the missing name. Its ino is UINT64_MAX if no parent was found. */
+/* Fails with ERR_NO_NODE for a missing name, ERR_STALE for a missing ino, ERR_ACCESS without search permission,
+ * ERR_NOT_DIR, ERR_BAD_NAME or ERR_NAME_TOO_LONG. parent_attr may be NULL. *parent_attr is set even after ERR_NO_NODE,
+ * so that a mount can cache the missing name. If no parent was found, its ino is UINT64_MAX. */
 enum err tree_lookup(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct node_attr *out,
                      struct node_attr *parent_attr);
@@ -158,9 +158,10 @@ enum err tree_writer(struct tree *tree, const struct tree_address *at,
 bool tree_ephemerals(struct tree *tree, uint64_t session, uint64_t ino,
                      bool (*each)(void *arg, uint64_t ino), void *arg);
 
-/* Calls each() for the children with a cookie above `cookie`, ascending, until it returns false. A cookie is a 63-bit
- * hash of the name, >= 16, and stable while the name exists. Children with equal cookies must stay in one page. So if
- * `same` says that the cookie equals the previous one, each() must accept the child. Sets *out_end at the end. */
+/* Calls each() for the children with a cookie above `cookie`, ascending, until it returns false. Sets *out_end after
+ * the last child. A cookie is a 63-bit hash of the name, >= 16, and stable while the name exists. `same` is true if a
+ * child has the same cookie as the previous one. each() must then accept the child, because the next page starts above
+ * that cookie and would miss it. */
 typedef bool tree_child_fn(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie,
                            bool same, const struct node_attr *attr);
 enum err tree_children(struct tree *tree, const struct tree_address *at,
@@ -210,8 +211,8 @@ struct tree_lock {
     uint64_t start;
     uint64_t end;     /* last byte */
     uint64_t zxid;    /* zxid of the grant; for a waiting request, its ticket */
-    uint64_t asked;   /* entry that requested exactly this held range; 0 if merged or split */
-    int64_t since_ns; /* time of entry `zxid`, or 0 below FEATURE_CLIENTS */
+    uint64_t asked;   /* log entry that requested exactly this held range; 0 once merged or split */
+    int64_t since_ns; /* time of the log entry `zxid`; 0 below FEATURE_CLIENTS */
     uint32_t pid;
 };
 
@@ -239,9 +240,9 @@ uint64_t tree_lock_fence(struct tree *tree, uint64_t ino);
  * ReapOp. From FEATURE_GUARDS on, a node's time to live is measured against this age. */
 uint64_t tree_age_ms(struct tree *tree);
 
-/* Calls each() for the nodes for which a ReapOp is due. `now` is the ensemble's age, or below FEATURE_GUARDS
- * the date in ns. Examines at most count_max containers and nodes with a time to live, in ino order, starting above
- * `after`. Returns the `after` for the next call, or 0 at the end. */
+/* Calls each() for the nodes for which a ReapOp is due. `now` is the ensemble's age (below FEATURE_GUARDS, the date in
+ * ns). One call examines at most count_max candidates (containers and nodes with a time to live), in ino order,
+ * starting above `after`. Returns the `after` for the next call, or 0 at the end. */
 uint64_t tree_due(struct tree *tree, uint64_t after, size_t count_max, int64_t now,
                   void (*each)(void *arg, uint64_t ino), void *arg);
 

@@ -130,8 +130,8 @@ void absent_missed(struct tree *tree, const struct row_key *key)
         absent->pause = NAMES_MAX;
     } else if (get_be64(key->bytes + 9) >= dir->known && tree->draft == NULL &&
                tree->multi == NULL) {
-        /* Names are never loaded during a transaction. The scan would miss the names that the transaction has removed,
-         * and those names return if it is rolled back. */
+        /* The condition excludes transactions. During a transaction the scan would miss the names that it has removed,
+         * and a rollback would bring those names back. */
         load_names(tree, dir);
     }
 }

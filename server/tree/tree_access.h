@@ -92,8 +92,9 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
 
 /* ---- tree_inherit.c ---- */
 
-/* Call when `successor` replaces the file `old`, which may already be removed. `acl` is the ACL of `old`, or empty. If
- * `old` belonged to a ZooKeeper application, `successor` inherits its properties. The caller must call node_store. */
+/* Call when `successor` replaces the file `old`, which may already be removed. If `old` belonged to a ZooKeeper
+ * application, `successor` inherits its ACL, `native` flag and kind. `acl` is the ACL of `old`, or empty. The caller
+ * must call node_store. */
 void inherit_from(const struct apply *apply, struct node_attr *successor,
                   const struct node_attr *old, const uint8_t *acl, size_t len);
 /* Call when `successor` takes a free name. Acts like inherit_from if a file of a ZooKeeper application was recently

@@ -2,8 +2,9 @@
  *
  * ZooKeeper ACLs of nodes, and the access of ZooKeeper clients to nodes without one. The rules are in tree_acl.h.
  *
- * Users of mounts are restricted only by modes. So the mode of a ZooKeeper client's node lets others read only while
- * its ACL lets everybody read. Otherwise a private node would be open to all users of mounts.
+ * ZooKeeper ACLs do not apply to users of mounts; only modes do. So for a node that a ZooKeeper client created, the
+ * mode follows the ACL: others may read only while the ACL lets everybody read. Otherwise a private node would be open
+ * to all users of mounts.
  *
  * Invariant: a node has an 'A' row exactly while has_acl is set. An open ACL is stored only where it has a different
  * effect from no ACL.
@@ -75,9 +76,9 @@ static bool others_may_search(const struct node_attr *attr)
     return (attr->mode & enters) != 0 || !node_may_have_children(attr);
 }
 
-/* Maps the mode bits for "others" to ACL permissions. Creating and deleting also need search permission. So does
- * writing a directory's data, which is treated like a file inside the directory. A sticky directory never allows
- * deleting, because a ZooKeeper client owns no nodes (unlink(2)). */
+/* Maps the mode bits for "others" to ACL permissions. Creating and deleting need both write and search permission.
+ * Writing a directory's data needs both too, because the data is treated like a file inside the directory. In a sticky
+ * directory only owners may delete (unlink(2)), so a ZooKeeper client, which has no uid, never may. */
 static uint32_t perms_of_mode(const struct node_attr *attr)
 {
     bool writes = (attr->mode & ACCESS_WRITE) != 0;
@@ -92,8 +93,8 @@ static uint32_t perms_of_mode(const struct node_attr *attr)
     return perms;
 }
 
-/* Like perms_of_mode, but the root grants more, so that ZooKeeper clients can manage their own nodes in it.
- * acl_check_removal restricts which nodes they may delete. */
+/* Like perms_of_mode, but the root grants more than its mode says, so that ZooKeeper clients can manage their own nodes
+ * in it. This includes DELETE, so acl_check_removal separately protects the native nodes in the root. */
 static uint32_t perms_of_node(const struct tree *tree, const struct node_attr *attr)
 {
     uint32_t more = ACL_CREATE | ACL_DELETE | ACL_WRITE;
@@ -227,8 +228,8 @@ static bool anyone_may_read(const uint8_t *list, size_t len)
 void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len)
 {
     struct row_key key = key_of(ACL_ROW, attr->ino);
-    /* An ACL that allows everything is stored only for a native node. On other nodes it has the same effect as no
-     * ACL. */
+    /* An open ACL, which allows everything, usually has the same effect as no ACL and is not stored. A native node is
+     * the exception, because without an ACL its mode would restrict ZooKeeper clients. */
     bool differs = tree->feature_level >= FEATURE_GUARDS && attr->native && len != 0;
 
     if (differs || !acl_is_open(list, len)) {
@@ -242,7 +243,8 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
     if (!attr->native && !anyone_may_read(list, len)) {
         attr->mode &= ~MODE_OTHERS_READ;
     } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
-        /* This is skipped if the node has a POSIX ACL, which only users may loosen. */
+        /* Everybody may read by the ZooKeeper ACL, so the mode allows it too. A node with a POSIX ACL is left alone,
+         * because only users may loosen such an ACL. */
         attr->mode |= MODE_OTHERS_READ;
     }
 }

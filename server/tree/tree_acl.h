@@ -5,8 +5,9 @@
  *   1. If a node has an ACL, only the ACL decides.
  *   2. A node without an ACL that a mount or quorumctl created grants the permissions of "others" in its mode.
  *   3. A node without an ACL that a ZooKeeper client or an import created grants everything.
- *   4. A directory of a mount hides its subtree from a client that has no right on it (by mode: no search permission).
- *      Other nodes hide nothing, and the root does not hide the nodes of ZooKeeper clients.
+ *   4. If a directory was created by a mount, a client with no right on it cannot access anything below it. Where the
+ *      mode decides, the required right is search permission. Other nodes never block access to their descendants, and
+ *      the root never blocks access to the nodes of ZooKeeper clients.
  *   5. If the root has no ACL, clients may always set its data and ACL, create nodes in it, and remove the nodes of
  *      ZooKeeper clients from it.
  *   6. An ACL that a ZooKeeper client set on the root applies in addition to the mode: it never grants more than rules

@@ -3,14 +3,14 @@
  * Exactly-once commands: each session keeps its answers in a ring of SESSION_WINDOW rows. Also cancels commands.
  *
  * Invariants:
- *   1. A slot holds the newest sequence number that was applied or canceled for it. That number never decreases. A
- *      repeated command therefore finds its own answer or a newer one. It is never applied twice, even if its client
- *      violated the window.
- *   2. An in-order session has one slot and never resends an answer. Its replica has either sent the result when the
- *      command was first applied, or lost the connection. The slot only suppresses duplicates and refuses commands that
- *      come too early.
- *   3. A saved answer records the action, not the state of the node. Attributes, and whether a lock request still
- *      waits, are read again.
+ *   1. Each slot of the ring holds the answer with the highest sequence number that was applied or canceled in that
+ *      slot. So a repeated command finds either its own answer or a newer one, and in both cases it is not applied
+ *      again. This holds even if the client has more than SESSION_WINDOW commands outstanding.
+ *   2. An in-order (ZooKeeper) session has only one slot, because it never needs an answer again: its replica either
+ *      sent the answer when the command was first applied, or has lost the connection. The slot serves only to suppress
+ *      duplicates and to refuse commands that arrive out of order.
+ *   3. A saved answer records what the command did, not the state of the node. A replay reads the node's current
+ *      attributes, and checks whether a lock request still waits.
  */
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_operation.h"

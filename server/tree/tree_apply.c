@@ -51,8 +51,8 @@ static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t featur
     if (err != ERR_OK) {
         return err;
     }
-    /* Refuse unknown fields exactly as an older replica would. Such a replica cannot unpack the command, so it does not
-     * learn the session either. */
+    /* Refuse a command with fields that this feature level does not define, exactly as an older replica would. Such a
+     * replica cannot unpack the command and never sees its session, so we do not return the command in *out either. */
     if (!tree_command_is_known(bytes, len, feature_level)) {
         wire_free(message);
         return ERR_MALFORMED;
@@ -209,8 +209,8 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
     tree->term = entry->term;
-    /* From FEATURE_GUARDS on, accept an earlier time too. The leader sets the time back only to correct a wrong
-     * clock. */
+    /* Below FEATURE_GUARDS, the tree's time never goes back. From that level on it may, because a leader sets the time
+     * back only to correct a wrong clock. */
     if (entry->time_ns > tree->time_ns || tree->feature_level >= FEATURE_GUARDS) {
         tree->time_ns = entry->time_ns;
     }

@@ -3,9 +3,9 @@
  * The setattr operation: chmod, chown, utimens, ACLs, and the lifetime of new nodes in a directory. The rules are those
  * of chmod(2), chown(2) and utimensat(2).
  *
- * The stamp operation gives an imported node the versions and times that it had elsewhere. Applications remember the
- * versions of ZooKeeper nodes and refuse to continue if they differ. For a node from a snapshot, the stamp restores
- * everything except data, extended attributes and ACL.
+ * The stamp operation gives an imported node the versions and times that it had elsewhere. This is needed because
+ * applications remember the versions of ZooKeeper nodes and refuse to continue if they differ. For a node from a
+ * snapshot, the stamp restores everything except data, extended attributes and ACL.
  */
 #include "server/tree/tree_operation.h"
 
@@ -180,9 +180,9 @@ bool setattr_is_valid(const void *message)
            (!op->set_mode || (op->mode & ~MODE_MASK) == 0) && !(op->of_data && sets_rights(op));
 }
 
-/* Removes from `op` each change of mode, owner or group that another client has set since this client read it. Also
- * removes changes that would alter nothing. Even a chown to the same owner would clear set-user-ID, which another
- * client may have set. */
+/* Removes from `op` a change of mode, owner or group if another client has set that value since this client read it.
+ * Also removes a change to the value that the node already has. Such a change is not harmless: a chown to the same
+ * owner would clear a set-user-ID bit that another client has set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
     const Wire__Rights *known = op->yields;

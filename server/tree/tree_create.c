@@ -98,7 +98,7 @@ static enum err check_session(const struct apply *apply, const Wire__CreateOp *o
 }
 
 /* Sets the session of a new node in `dir`, and the lifetime of its future children. A staging directory inherits
- * nothing from `dir`, so its contents get only the lifetimes and ACLs that are set on them. */
+ * nothing from `dir`, so that the nodes in it get only the lifetimes and ACLs that are explicitly set on them. */
 static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
                          const struct node_attr *dir, struct node_attr *attr)
 {
@@ -110,8 +110,8 @@ static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
     }
 }
 
-/* True if the new node counts as native. PLAIN nodes of an import are not native. They are recognised by their ACL,
- * which an import always supplies. */
+/* True if the new node counts as native (see node_attr.native). An import creates PLAIN nodes that must not be native.
+ * We recognise an import by the ACL, which it always supplies. */
 static bool is_native(const struct apply *apply, const Wire__CreateOp *op)
 {
     return op->kind != WIRE__KIND__KIND_PLAIN ||
@@ -184,7 +184,7 @@ static void insert(struct apply *apply, const struct node_attr *dir, struct node
     node_store_path(tree, node);
     ephemeral_added(tree, &node->attr);
     reapable_added(tree, &node->attr);
-    /* the data was already charged when it was written */
+    /* The data was already charged to the quotas when it was written, so charge only the node. */
     quota_charge(tree, node->attr.parent, 1, 0);
 }
 
@@ -197,8 +197,8 @@ static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct 
     if (err == ERR_OK) {
         err = place_find_dir(apply, op->at, ACL_CREATE, at, out);
     }
-    /* The path "/" names the root, which exists. But a sequential create appends a number, so its path may end in a
-     * slash. */
+    /* The path "/" names the root, which already exists. A sequential create is the exception: it appends a number to
+     * the path, so it creates a child of the root. */
     if (err == ERR_OK && op->at->path.len == 1 && !op->sequential) {
         err = ERR_EXISTS;
     }
@@ -215,16 +215,17 @@ static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct 
     if (at->has_node) {
         return ERR_EXISTS;
     }
-    /* A ZooKeeper client cannot create nodes in a mount's ephemeral directory. The new node would end with the mount's
-     * session, yet show `ephemeralOwner` 0. */
+    /* A ZooKeeper client cannot create nodes in a mount's ephemeral directory. Such a node would look persistent to the
+     * client (`ephemeralOwner` 0), but would be removed when the mount's session ends. */
     if (apply->who.zookeeper_len != 0 && ephemeral_session(apply->tree, &at->parent->attr) != 0) {
         return ERR_EPHEMERAL_CHILDREN;
     }
     return access_check(apply->tree, &at->parent->attr, &apply->who, ACCESS_WRITE);
 }
 
-/* True if the node is left over from a session that has ended. A later entry would remove the node (tree_session.c),
- * but a client that reconnects with a new session may create it again at once. */
+/* True if the node's session has ended, but the node is not removed yet (tree_session.c removes nodes in batches). A
+ * create may replace such a node, because a client that reconnects with a new session often creates it again at
+ * once. */
 static bool is_left_over(struct tree *tree, const struct node_attr *attr)
 {
     struct tree_session session;
@@ -282,8 +283,8 @@ bool create_is_valid(const void *message)
            (op->stage == 0 || (op->data.len == 0 && has_plain_data(op))) && content_is_valid(op);
 }
 
-/* Removes the node at tree->scratch.at, which is left over from an ended session. First checks that the create will
- * then succeed. */
+/* Removes the node at tree->scratch.at, which is left over from an ended session, so that the create can use its name.
+ * A failed create must change nothing, so the create's own checks run before the removal. */
 static enum err remove_left_over(struct apply *apply, const Wire__CreateOp *op,
                                  struct node_name *whole, int64_t bytes)
 {
@@ -318,8 +319,8 @@ enum err tree_create(struct apply *apply, const void *message)
     }
     const struct stage stage = plan.stage;
     err = find_free(apply, op, at, &name);
-    /* A create with long data does not replace a node that is left over from an ended session. The data is written over
-     * several turns, and nothing may change before the write is complete. */
+    /* Replace a node that is left over from an ended session, unless the create has long data. Such data is written
+     * over several turns, and the tree must not change before the last turn. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
         is_left_over(tree, &at->node->attr)) {
         err = remove_left_over(apply, op, &name, (int64_t)plan.bytes);

@@ -9,9 +9,9 @@
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
 
-/* The furthest that a directory's mtime normally runs ahead of the entry time. It gets ahead because entry times stand
- * still for up to a second when a new leader's clock is slow (TIME_BACK_NS). An mtime further ahead was set explicitly
- * or comes from a wrong clock. */
+/* How far a directory's mtime can normally be ahead of the time of the current log entry. If a new leader's clock is
+ * slow, entry times stand still for up to a second (TIME_BACK_NS), but each change must still advance the mtime. An
+ * mtime that is further ahead was set explicitly or comes from a wrong clock. */
 #define DIR_AHEAD_NS INT64_C(2000000000)
 
 void dir_time_moves(const struct apply *apply, struct node_attr *attr)
@@ -120,9 +120,9 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino)
     if (!place_load(tree, ino, at)) {
         return;
     }
-    /* Collect the subtree breadth-first and remove it in reverse order, so that children go before their parents. Nodes
-     * without children are not scanned. Closing a session removes thousands of them, and the scans would take most of
-     * the time. */
+    /* Collect the subtree breadth-first and remove it in reverse order, so that children are removed before their
+     * parents. Skip the scan for nodes without children: closing a session removes thousands of such nodes, and the
+     * empty scans would take most of the time. */
     const struct child top = {.ino = ino, .has_children = at->node->attr.children != 0};
     uint64_t names = at->node->attr.links;
     buffer_clear(list);

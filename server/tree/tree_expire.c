@@ -3,9 +3,10 @@
  * Drops the oldest entries of a history, by age and by size. An entry that overfills a history drops a batch itself;
  * the leader's ExpireOp does the rest.
  *
- * Age is that of the ensemble (tree_reap.c), so that a wrong clock drops nothing. Changes do not carry the age. Instead
- * an ExpireOp writes a "tick", a row that pairs the current age with the newest zxid. The entries up to that zxid
- * expire when the tick is keep_ms old. So they never expire early, and are late by at most the time between two ticks.
+ * Time is measured by the age of the ensemble (tree_reap.c), so that a wrong clock drops nothing. But ordinary log
+ * entries do not carry the age. So from time to time an ExpireOp writes a "tick", a row that pairs the current age with
+ * the newest zxid. When the tick is keep_ms old, all entries up to its zxid expire. Entries therefore never expire
+ * early, and expire late by at most the time between two ticks.
  *
  * Invariant: every state from since_zxid on is complete. So since_zxid is raised to an entry's zxid before any row of
  * that entry is removed.

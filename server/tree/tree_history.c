@@ -196,7 +196,8 @@ enum err history_find(struct tree *tree, const struct tree_address *at,
     while (err == ERR_OK && place->has_node) {
         size_t len = (size_t)(name.bytes - at->path) + name.len;
         if (history_has_setting(tree, place->node->attr.ino)) {
-            /* At the requested zxid, this path may have named another node. If so, the enclosing history applies. */
+            /* This directory has its own setting now. But if the enclosing history had a node at this path at the
+             * requested zxid, the caller means that earlier node, so the enclosing history applies. */
             if (*out != NULL && past_has_path(tree, *out, at, *out_dir_len, len)) {
                 break;
             }
@@ -208,8 +209,8 @@ enum err history_find(struct tree *tree, const struct tree_address *at,
         }
         err = place_step(tree, who, place, name);
     }
-    /* Ignore an error below the history's directory. It concerns the current tree, and the caller checks the
-     * permissions as of the requested zxid. */
+    /* Once a history is found, ignore any error from the rest of the path. The walk used the current tree, but the
+     * caller resolves the path and checks permissions as of the requested zxid. */
     if (*out != NULL && (*out)->state.is_on) {
         return ERR_OK;
     }
@@ -270,9 +271,10 @@ static bool visit_node(void *arg, const struct node_attr *attr)
     return true;
 }
 
-/* Separates a subtree from `outer`, the history that applied to it so far, which may be NULL. The subtree's changed
- * nodes are hidden in `outer`, which could otherwise still show them under a former name outside the subtree. Fails
- * with ERR_LIMIT if the subtree is too large, and with ERR_CROSS_HISTORY if a file also has a name outside it. */
+/* Separates a subtree from `outer`, the history that has applied to it so far, which may be NULL. `outer` saves no more
+ * old rows of the subtree, so it must not show its nodes any more. A node that has changed may have had a name outside
+ * the subtree earlier, so each such node is hidden individually. Fails with ERR_LIMIT if the subtree is too large, and
+ * with ERR_CROSS_HISTORY if a file also has a name outside it. */
 static enum err separate_subtree(struct tree *tree, uint64_t dir, const struct history *outer)
 {
     struct walk walk = {.tree = tree,
@@ -369,8 +371,8 @@ static enum err inherit(const struct apply *apply, const struct node_attr *attr)
     }
     const struct history *outer = attr->ino != ROOT_INO ? history_of_dir(tree, attr->parent) : NULL;
     if (outer != NULL) {
-        /* An excluded subtree is about to join the enclosing history. Check that it shares no hard-linked file with
-         * another excluded subtree. */
+        /* If this subtree was excluded, it now joins the enclosing history. All names of a file must belong to one
+         * history, so check that no file in the subtree also has a name outside it. */
         enum err err = history->state.is_on ? ERR_OK : separate_subtree(tree, attr->ino, NULL);
         if (err != ERR_OK) {
             return err;

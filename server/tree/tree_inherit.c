@@ -48,13 +48,14 @@ void inherit_from(const struct apply *apply, struct node_attr *successor,
         successor->kind = NODE_PLAIN; /* the application may want to create children under it */
         successor->face = FACE_AS_FILE;
     }
-    /* A conditional write with the old version must fail. */
+    /* Give the successor a higher version than the old file, so that a conditional write with the old version fails. */
     if (successor->version <= old->version) {
         successor->version = old->version + 1;
     }
     acl_store(apply->tree, successor, acl, len);
-    /* Undo acl_store's change of the mode, with one exception. If the ACL is restrictive, group and others keep read
-     * permission only if they had it on the old file. */
+    /* acl_store may have changed the mode, so restore the successor's own mode. But if the ACL does not let everybody
+     * read, the new file must not be more readable than the old one: group and others keep read permission only if they
+     * had it on the old file. */
     successor->mode = mode & (successor->mode | old->mode | ~MODE_OTHERS_READ);
 }
 

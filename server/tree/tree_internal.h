@@ -94,7 +94,7 @@ struct apply {
     struct tree_identity who;
     bool enforces_limits; /* hard limits of ZooKeeper's quotas are enforced */
     struct tree_result *out;
-    struct node_name note; /* saved with the answer (tree_subtree.c) */
+    struct node_name note; /* extra bytes to save with the answer (tree_subtree.c) */
 };
 
 /* ---- tree_event.c: the changes and the result that an entry reports ---- */
@@ -141,8 +141,8 @@ enum dir_step {
     DIR_REMOVED,
     DIR_REPLACED
 };
-/* Advances the directory's mtime, because make(1) and the kernel's readdir cache detect changes by it. Below
- * FEATURE_GUARDS the mtime always increases; from then on, an mtime far in the future is reset. */
+/* Advances the directory's mtime, because make(1) and the kernel's readdir cache detect changes by it. From
+ * FEATURE_GUARDS on, an mtime that is far in the future is set back to the current time instead. */
 void dir_time_moves(const struct apply *apply, struct node_attr *attr);
 /* Updates a directory's attributes after a name was added, removed, or given to another node. */
 void dir_changed(const struct apply *apply, struct node *dir, enum dir_step what, bool node_was_dir,
@@ -168,9 +168,9 @@ enum err ephemeral_check_room(struct tree *tree, uint64_t session);
 /* Updates rows and counts when a node with `owner` or `within` is created or removed. */
 void ephemeral_added(struct tree *tree, const struct node_attr *attr);
 void ephemeral_removed(struct tree *tree, const struct node_attr *attr);
-/* Checks that a node may move into the directory `to`. Fails with ERR_CROSS_EPHEMERAL if the move would tie the node or
- * a descendant to another session. Only a node with neither an owner nor children may change its session. May also fail
- * with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */
+/* Checks that a node may move into the directory `to`. Fails with ERR_CROSS_EPHEMERAL if the move would change the
+ * session that the node or a descendant ends with. Such a change is allowed only for a node that has no owner, no
+ * children and only one name. May also fail with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */
 enum err ephemeral_check_move(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
 /* Updates node->attr.within and the counts for a move into `to`. Call node_store next. */
@@ -197,8 +197,8 @@ void quota_charge(struct tree *tree, uint64_t dir, int64_t nodes, int64_t bytes)
 /* Charges the growth of a node's data by `bytes`. */
 void quota_charge_data(struct tree *tree, const struct node_attr *attr, int64_t bytes);
 /* Counts the subtree of a node. out->nodes excludes the node itself, but out->bytes includes its data. A hard-linked
- * file counts once per name, and each time its ino is appended to `linked`, unless that is NULL. Fails with ERR_LIMIT
- * if there are too many nodes to count in one entry. */
+ * file counts once per name. If `linked` is not NULL, the file's ino is appended to it for each name. Fails with
+ * ERR_LIMIT if there are too many nodes to count in one log entry. */
 enum err quota_count_below(struct tree *tree, const struct node_attr *attr, struct tree_quota *out,
                            struct buffer *linked);
 /* Removes a directory's quota, if it has one. */

@@ -134,8 +134,8 @@ void journal_note(struct tree *tree, struct tree_change *change)
     }
 }
 
-/* Handles the rename of a node that has no history. The rename is still logged if the replaced or exchanged node has
- * one. */
+/* Handles the rename of a node that has no history. If the rename replaces or exchanges a node that does have a
+ * history, the rename is logged in that history. */
 static void note_displaced(struct tree *tree, struct tree_change *change)
 {
     const struct history *history = past_history_of(tree, &change->replaced_attr);
@@ -150,7 +150,8 @@ static void note_displaced(struct tree *tree, struct tree_change *change)
 void journal_note_target(struct tree *tree, struct tree_change *change)
 {
     if (!change->is_logged && change->attr.within == 0) {
-        /* the node may have just been moved out of an ephemeral directory */
+        /* The change was not logged at its source if that was an ephemeral directory. The node is persistent now, so
+         * try again. */
         journal_note(tree, change);
     }
     if (!change->is_logged && (change->replaced || change->exchanged)) {
@@ -401,8 +402,8 @@ static bool take_newer(void *arg, const struct row *row)
     return false;
 }
 
-/* Finds the newest entry at or before `zxid` under one key of the index, and raises *newest to its zxid. Expired
- * entries sort last, so the scan stops before them. */
+/* Finds the newest log entry at or before `zxid` under one key of the index, and raises *newest to its zxid. The index
+ * sorts newest first, so the scan can stop at since_zxid, where the expired entries begin. */
 static void index_seek(struct tree *tree, const struct tree_history *history, enum index_kind kind,
                        struct node_name path, uint64_t zxid, uint64_t *newest)
 {

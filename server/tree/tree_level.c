@@ -3,10 +3,10 @@
  * Feature levels (docs/consensus.md, "Feature levels"): finds the level that a packed command needs, and raises the
  * level of the tree.
  *
- * The check reads the packed bytes, because an unpacked command does not show which fields were present. A field may be
- * encoded with its default value. An older replica would refuse it as unknown, a newer one would treat it as absent,
- * and their trees would diverge. A packed message is a sequence of fields, each a tag (varint of `field << 3 | wire
- * type`) and a value.
+ * The check reads the packed bytes, because an unpacked command does not show which fields were present. That matters
+ * if a new field is encoded with its default value. An older replica would refuse the field as unknown, but after
+ * unpacking a newer replica could not tell it from an absent field, so their trees would diverge. A packed message is a
+ * sequence of fields, each a tag (varint of `field << 3 | wire type`) and a value.
  */
 #include "server/tree/tree_operation.h"
 
@@ -180,7 +180,8 @@ bool level_is_valid(const void *message)
     return op->level != 0;
 }
 
-/* The state row is not part of the digest, so the level is added to the digest explicitly. */
+/* Raises the feature level. The level is stored in the state row, which the digest does not cover, so it is added to
+ * the digest explicitly. */
 enum err tree_level_raise(struct apply *apply, const void *message)
 {
     const Wire__FeatureLevelOp *op = message;

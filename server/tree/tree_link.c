@@ -145,7 +145,7 @@ void tree_names(struct tree *tree, uint64_t ino, tree_name_fn *each, void *arg)
         return;
     }
     size_t count = link_names(tree, &node);
-    /* take over the buffers, because each() may reuse tree->links */
+    /* Detach the buffers from the tree, because each() may call functions that overwrite tree->links. */
     struct buffer names = tree->links.names;
     struct buffer bytes = tree->links.bytes;
 
@@ -299,8 +299,8 @@ static enum err check(struct apply *apply, const struct place *from, const struc
 static void become_file(struct tree *tree, struct node_attr *attr)
 {
     if (attr->kind == NODE_PLAIN) {
-        /* The cached path may end at this node. Clear the cache now, because removing the node later as a FILE would
-         * not clear it. */
+        /* The path cache may hold this node as a directory. Clear the cache now, because it is not cleared when a FILE
+         * is removed later. */
         path_cache_clear(tree);
         attr->kind = NODE_FILE;
         attr->face = FACE_BY_CONTENT;

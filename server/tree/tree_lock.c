@@ -2,12 +2,13 @@
  *
  * Ensemble-wide locks: flock, byte ranges and semaphores.
  *
- * The queue is fair: a request waits for all earlier requests that conflict with it. An owner that already holds a lock
- * on the node skips the queue. An earlier request may be waiting for that lock, so queueing would deadlock.
+ * The queue is fair: a request waits for all earlier requests that conflict with it. The exception is an owner that
+ * already holds a lock on the node, which skips the queue. Otherwise it could end up waiting behind a request that in
+ * turn waits for the owner's lock, which would be a deadlock.
  *
  * Invariants:
- *   1. Overlapping held locks of different owners are all read locks. In LOCK_SLOTS, a lock is granted only while the
- *      number of other held locks is less than its `end`.
+ *   1. Overlapping held locks of different owners are all read locks. The exception is a semaphore (LOCK_SLOTS), where
+ *      `end` is the number of slots: a request is granted only if fewer than `end` other locks are held.
  *   2. The held locks of one owner do not overlap, and those of the same type are not adjacent.
  *   3. After each entry, every waiting request is blocked.
  */
@@ -344,8 +345,8 @@ bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only)
     struct of_session batch = {.waits_only = is_many || waits_only,
                                .count_max = is_many ? ENDING_LOCKS_MAX : SIZE_MAX};
 
-    /* If the locks need several batches, remove the waiting requests first. Otherwise releasing a lock could grant it
-     * to the same session again. */
+    /* If the session has too many locks for one batch, remove its waiting requests before its held locks. Otherwise
+     * releasing a held lock could grant one of the session's own requests. */
     lock_each_of_session(tree, session, gather_found, &batch);
     if (is_many && !waits_only && batch.found.len == 0) {
         batch.waits_only = false;
@@ -410,8 +411,9 @@ uint64_t tree_lock_fence(struct tree *tree, uint64_t ino)
     return newest;
 }
 
-/* A session's id is the zxid of the entry that opened it, so a smaller fence must come from an earlier session. The
- * fence is not compared with the lock's own zxid, because that changes whenever the lock is modified. */
+/* A fence is the zxid at which a lock was requested or granted, and a session's id is the zxid at which the session was
+ * opened. So a fence below the session's id belongs to a lock of an earlier session. Comparing the fence with the
+ * lock's own zxid would not work, because that zxid changes whenever the lock is modified. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence)
 {
     for (enum lock_space space = LOCK_FLOCK; space <= LOCK_SLOTS; space++) {

@@ -99,7 +99,7 @@ struct lock_spans {
     const struct buffer *list; /* must not change */
     struct span_place *places; /* sorted by start */
     uint32_t *place_of;        /* maps an index in `list` to an index in `places` */
-    struct span_node *writes;  /* two trees: one of the write locks, and one of all locks */
+    struct span_node *writes;  /* the tree of write locks; `all` is the tree of all locks */
     struct span_node *all;
     size_t leaves;
 };
@@ -125,8 +125,9 @@ bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_
 
 /* True if the session still holds a lock on the node, and the session was opened before the entry `fence`. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence);
-/* Withdraws the waiting request or held lock that the command's session asked for in entry `zxid`. Returns false if the
- * lock is gone or has changed since, or if the owner already held part of the range before that entry. */
+/* Undoes the lock request that the command's session made in log entry `zxid`, whether it still waits or was granted.
+ * Returns false if the lock is gone or has changed since, or if the owner already held part of the range before the
+ * request. */
 bool tree_lock_undo(struct apply *apply, uint64_t ino, enum lock_space space, uint64_t zxid);
 /* Releases the locks of an ending session, and grants the requests that waited for them. Returns true if some locks are
  * left for a later entry to release. */

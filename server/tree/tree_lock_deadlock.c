@@ -3,15 +3,16 @@
  * Deadlock detection for byte-range locks.
  *
  * The search goes from the wanted range to the owners that block it, then to the ranges that they wait for, and so on.
- * The locks of each node are read once. A blocking lock is visited only once, because its owner is then known. So
- * thousands of locks cost little more than reading them.
+ * The locks of each node are read once. Each blocking lock is visited only once, because a second visit would only find
+ * the same owner again. So thousands of locks cost little more than reading them.
  */
 #include "server/tree/tree_lock.h"
 
 #define OWNERS_MAX   1024u /* after examining this many owners, assume that there is no deadlock */
 #define OWNERS_SLOTS 4096u /* size of the hash table; a power of two */
 
-/* The locks of a node. Visited locks are removed from the spans. */
+/* The locks of one node. The search removes a lock from the spans when it visits the lock, so that it never finds the
+ * same lock twice. */
 struct node_locks {
     struct node_locks *next;
     struct lock_set set;

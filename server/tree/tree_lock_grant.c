@@ -2,10 +2,10 @@
  *
  * Grants waiting lock requests after a lock may have become free.
  *
- * Requests are granted in arrival order, and each grant may unblock an earlier request. All grants happen in one entry,
- * which blocks the event loop of every replica. So the held locks and the queue are read once for many grants. A lock
- * usually passes to just one waiter, so only the head of the queue is read at first. More is read when the head is used
- * up.
+ * Requests are granted in arrival order, but a grant may also unblock an earlier request that was skipped. All grants
+ * happen in one log entry, which blocks the event loop of every replica, so they must be fast. The held locks and the
+ * queue are therefore read once for many grants, not once per grant. Since a lock usually passes to just one waiter,
+ * only the head of the queue is read at first. More is read if all those requests have been handled.
  */
 #include "server/tree/tree_lock.h"
 

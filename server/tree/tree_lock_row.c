@@ -98,8 +98,8 @@ static struct row_key key_of_index(struct lock_set set, enum lock_state state,
 /* ---- the first row of a set ---- */
 
 /* A lock_front remembers the first live row of a lock set, so that scans can start there. Each handover of a lock
- * leaves a tombstone. A scan from the set's key prefix would have to skip all those tombstones, even for some time
- * after the store has flushed them. */
+ * leaves a tombstone in the store. Without the lock_front, every scan would have to skip all those tombstones, which
+ * remain for some time even after a flush. */
 
 static struct lock_front *front_of(struct tree *tree, enum lock_state state)
 {
@@ -143,7 +143,8 @@ bool lock_each(struct tree *tree, struct lock_set set, enum lock_state state, lo
         *front = (struct lock_front){.from = prefix, .prefix_len = prefix.len};
     }
     bool is_at_end = row_scan(tree, front->from, prefix.len, visit_lock, &visit);
-    /* The set is empty, so scans can start at its end until a row is stored. */
+    /* If visit.front is still set, the scan found no row. The set is then empty, so later scans can start at its end
+     * until a row is stored. */
     if (visit.front != NULL) {
         front->from = key_of_set(set, state, &(uint64_t){UINT64_MAX}, 1);
     }

@@ -33,7 +33,7 @@ struct tree_output {
     size_t change_count;
     size_t change_capacity;
     struct obstack names;    /* names in the changes and the result */
-    void *names_start;       /* NULL before the first entry */
+    void *names_start;       /* first object in `names`; NULL before the first log entry */
     struct buffer gone_acls; /* ACLs of the removed nodes */
     struct buffer grants;    /* array of struct tree_grant */
     struct tree_part *parts; /* results of the parts of a transaction */

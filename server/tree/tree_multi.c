@@ -54,7 +54,8 @@ static void counters_restore(struct tree *tree, const struct counters *counters)
     tree->locks_held = (struct lock_front){.prefix_len = 0};
     tree->locks_waiting = (struct lock_front){.prefix_len = 0};
     if (tree->quota_count != counters->quota_count) {
-        quotas_load(tree); /* a part removed a directory with a quota; parts never add one */
+        /* The count differs only if a part removed a directory with a quota, because parts never add a quota. */
+        quotas_load(tree);
     }
 }
 
@@ -246,7 +247,8 @@ static void copy_result(const struct apply *apply, const Wire__Part *part,
         .created = is_ok && result->created,
         .removed = is_ok && result->removed,
         .attr = result->attr,
-        .name = is_ok ? result->name : (struct node_name){.len = 0}, /* a rollback frees the name */
+        /* A failed part reports no name, because the rollback frees the name's memory. */
+        .name = is_ok ? result->name : (struct node_name){.len = 0},
         .kind = part->body_case,
     };
     if (out->created && apply->who.zookeeper_len != 0) {
@@ -335,8 +337,8 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
     return result.err;
 }
 
-/* True if all parts have been applied. Parts are left over if the transaction understated its part count, and it must
- * then fail as a whole. */
+/* True if every part in the stage and in `op` has been applied. Parts are left over if the transaction declared fewer
+ * parts than it has. Such a transaction must fail as a whole. */
 static bool is_complete(const Wire__MultiOp *op, const struct progress *progress)
 {
     const Wire__MultiOp *last = progress->staged != NULL ? progress->staged : op;
@@ -368,7 +370,8 @@ enum err tree_multi(struct apply *apply, const void *message)
     size_t work = 0;
 
     if (err != ERR_OK) {
-        stage_drop(tree, &progress.stage); /* the stage may exist with parts missing */
+        /* If the stage is incomplete, drop the parts that did arrive. */
+        stage_drop(tree, &progress.stage);
         return err;
     }
     while (progress.tried < count && err == ERR_OK) {

@@ -59,7 +59,8 @@ enum row_offset {
     ROW_CREATES = 112,
     ROW_CHILDREN = 120, /* the lower seven bytes of this word */
     ROW_NEW_FILE = 120, /* one byte: rights_set and NEW_UNFINISHED */
-    ROW_SUBDIRS = 128,  /* holds links - 1 instead if the node cannot have children */
+    /* number of subdirectories; for a node that cannot have children, its link count minus 1 */
+    ROW_SUBDIRS = 128,
     ROW_OWNER = 136,
     ROW_HOLDER_LEN = 144,
     ROW_HOLDER = 145, /* in ROW_FORMAT only */
@@ -69,7 +70,8 @@ enum row_offset {
 
 /* A mode has 12 bits. The other bits of ROW_MODE are flags. */
 enum mode_more {
-    MORE_ORIGIN = 0x8000,  /* `native` for a PLAIN node, `!native` for other kinds */
+    /* set for a PLAIN node that is native, and for a node of any other kind that is not native */
+    MORE_ORIGIN = 0x8000,
     MORE_FACE = 0x6000,    /* mask of the bits that hold an enum node_face */
     MORE_STAGING = 0x2000, /* node_attr.staging, for a DIR only */
     MORE_BINDS = 0x4000,   /* node_attr.mode_binds_too, for a DIR only */
@@ -477,7 +479,8 @@ static struct row_key key_of_node(const struct node *node)
                                        : key_of_child(node->attr.parent, node->name);
 }
 
-/* Saves the time of writing if the mtime is about to change. The row still has the old mtime. */
+/* In ROW_FORMAT_WRITER, the mtime also serves as the time of the last write. So if the mtime is about to change, this
+ * function first saves the old value, which is still in the row, in a field of its own. */
 static void keep_time_of_writer(const struct node_attr *attr, struct buffer *row)
 {
     int64_t time_ns = (int64_t)get_be64(row->data + ROW_MTIME);
@@ -596,8 +599,8 @@ void node_set_writer(struct node *node, const uint8_t *writer, size_t len, int64
     }
     row->data[ROW_VERSION_OF_FORMAT] = len != 0 ? ROW_FORMAT_WRITER : ROW_FORMAT_FLAGS;
     if (len != 0) {
-        put_be64(row->data + ROW_MTIME,
-                 (uint64_t)time_ns); /* node_store compares this with the new mtime */
+        /* Store the time of writing as the row's mtime. If attr.mtime_ns differs, node_store saves both times. */
+        put_be64(row->data + ROW_MTIME, (uint64_t)time_ns);
         row->data[at] = (uint8_t)len;
         memcpy(row->data + at + 1, writer, len);
     }

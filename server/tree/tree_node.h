@@ -70,8 +70,8 @@ void node_remove(struct tree *tree, const struct node *node);
 /* The inline data, or the holder, in the node's row; valid until the node is loaded again. */
 const uint8_t *node_inline_data(const struct node *node);
 struct node_name node_holder(const struct node *node);
-/* Returns the name of the last writer of the data, which is empty if unknown, and sets the time of that write. The name
- * is valid until the node is loaded again. */
+/* Returns the name of the last writer of the data, or an empty name if the writer is unknown. Sets *out_time_ns to the
+ * time of that write. The name is valid until the node is loaded again. */
 struct node_name node_writer(const struct node *node, int64_t *out_time_ns);
 /* Sets the name of the last writer in the row, or removes it if `len` is 0. The caller must call node_store. */
 void node_set_writer(struct node *node, const uint8_t *writer, size_t len, int64_t time_ns);
@@ -124,8 +124,8 @@ struct data_patch {
  * or the new length. Bytes that are neither preserved nor written become zeros. */
 void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *node, uint64_t kept,
                       uint64_t bytes);
-/* If the node has a history, saves the chunks that the patch truncates there. Call this before the first window.
- * Returns false if it stopped early because patch->touched reached touched_max. */
+/* If the node has a history, copies the chunks that the patch cuts off into that history. Call this before the first
+ * window. Returns false if it stopped early because patch->touched reached touched_max. */
 bool data_patch_save(struct data_patch *patch, size_t touched_max);
 /* Stores the current window and moves to the next. Returns false at the end: attr.data_bytes is then the new length,
  * and the caller must call node_store. */

@@ -2,15 +2,17 @@
  *
  * Keeps the rows that an entry overwrites below a history, and reads nodes as they were after an earlier entry.
  *
- * To read a row as of a zxid, take its first 'H' row with a higher zxid. If there is none, take the current row. An
- * empty 'H' row says that the row did not exist. Nodes of the past are found by path, so 'P' rows are not kept.
+ * An old version is kept as an 'H' row, under the zxid of the entry that overwrote it. So the value of a row as of some
+ * zxid is its first 'H' row with a higher zxid. If there is none, the row has not changed since, and its current value
+ * applies. An empty 'H' row means that the row did not exist. 'P' rows are not kept, because nodes of the past are
+ * found by path, never by ino.
  *
  * Invariants:
  *   1. An entry keeps a row at most once, before its first write.
- *   2. The directory with the history keeps its own row under an 'F' key, since its name belongs to the directory
- *      above.
- *   3. A node is never shown if its rows may have been overwritten without being kept. This applies to ephemeral nodes,
- *      directories with a setting, and nodes with an 'H' 'P' row (past_hide).
+ *   2. Old versions of the history's own directory are kept under an 'F' key (by ino), not by name, because its name
+ *      belongs to its parent, which is outside the history.
+ *   3. A past state never shows a node whose rows may have been overwritten without being kept. These are ephemeral
+ *      nodes, directories with their own history setting, and nodes that past_hide has marked with an 'H' 'P' row.
  */
 #include "common/path.h"
 #include "common/plant.h"
@@ -36,8 +38,8 @@ static void key_add(struct past_key *key, const uint8_t *bytes, size_t len)
     key->len += len;
 }
 
-/* Builds an 'H' key. The versions of one row are adjacent, because the first byte of a zxid is zero and no name
- * contains a zero byte. */
+/* Builds an 'H' key: 'H', the row's key, and the zxid. All versions of one row sort next to each other, even if its
+ * name is a prefix of another name. That is because a zxid starts with a zero byte, which no name contains. */
 static struct row_key key_of_version(struct past_key *out, struct row_key row, uint64_t zxid)
 {
     uint8_t number[ZXID_BYTES] = {0};
@@ -47,7 +49,8 @@ static struct row_key key_of_version(struct past_key *out, struct row_key row, u
     key_add(out, row.bytes, row.len);
     key_add(out, row.name.bytes, row.name.len);
     if (row.bytes[0] == DATA_ROW && row.len == NUMBER_PREFIX_BYTES) {
-        /* add the number 0, or this key would be a prefix of the other chunks' keys */
+        /* The key of chunk 0 has no chunk number. Add the number 0 here, because otherwise this key would be a prefix
+         * of the other chunks' keys. */
         key_add(out, number, 4);
     }
     put_be64(number, zxid);
@@ -111,8 +114,8 @@ struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
 }
 
 /* True if a directory's row changes only because an ephemeral child was added or removed. The history skips such
- * changes, or ephemeral lock nodes would fill it. A change to a persistent child is recognised because it has already
- * added a row to the history in this entry. */
+ * changes, because otherwise ephemeral lock nodes would fill it. If the child were persistent, the current log entry
+ * would already have saved the child's row, and histories.added would not be NULL. */
 static bool is_about_ephemeral_child(const struct tree *tree, const struct node_attr *attr,
                                      struct row_key key, const struct buffer *old_row)
 {

@@ -42,7 +42,7 @@ void stage_drop(struct tree *tree, const struct stage *stage);
 /* Removes all stages of a session. */
 void tree_stages_drop(struct tree *tree, uint64_t session);
 
-/* A write, with the sources of its data and the length of the data at each step. */
+/* The plan of a write: the sources of its data, and the length of the node's data after each step. */
 struct write_plan {
     const Wire__WriteOp *op;
     struct stage stage;
@@ -50,7 +50,7 @@ struct write_plan {
     uint64_t kept;           /* length of the old data that is preserved */
     uint64_t append_at;      /* length of the data just before the append */
     uint64_t bytes;          /* final length */
-    uint64_t saved;          /* number of truncated bytes that a history has to copy */
+    uint64_t saved;          /* number of cut-off bytes that must be copied into the history */
 };
 
 /* Plans a write to a node that has old_bytes of data. Finds the stage and the source node, and computes the lengths

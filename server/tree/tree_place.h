@@ -25,7 +25,7 @@ struct place {
 
 /* What the path cache knows about the ancestors of its directory. */
 struct path_above {
-    uint64_t moved; /* as in struct place */
+    uint64_t moved; /* the highest attr.moved along the path */
     bool is_open;   /* every ZooKeeper client may traverse all the ancestors */
 };
 
@@ -38,8 +38,8 @@ struct path_cache {
 
 /* Invalidates the path cache, because a node's path may have changed or vanished. */
 void path_cache_clear(struct tree *tree);
-/* Call whenever a node is stored. If the node is on the cached path, its new permissions may deny access to ZooKeeper
- * clients. */
+/* Call whenever a node is stored. If the node's permissions may block a ZooKeeper client, the cache stops assuming that
+ * its path is open to all, because the node could be on that path. */
 void path_cache_note_stored(struct tree *tree, const struct node_attr *attr);
 
 void place_init(struct place *place);

@@ -3,10 +3,11 @@
  * Removes containers that have lost their last child, and nodes whose time to live has expired. The leader finds the
  * due nodes and lists them in a ReapOp; only that entry removes them.
  *
- * A time to live is measured against the age of the ensemble, because a wrong clock or touch(1) can set a date to
- * anything. Leaders put the age, from their monotonic clocks, into each ReapOp. A node's "start" is the age at which
- * its time to live begins. A write clears the start, and the next ReapOp sets a new one. So writes need not carry the
- * age, and no node expires early.
+ * A time to live is measured against the age of the ensemble rather than the date, because a wrong clock or touch(1)
+ * can set a date to anything. The leader takes the age from its monotonic clock and puts it into each ReapOp. Other
+ * commands do not carry the age. So a write cannot record the node's "start", the age at which its time to live begins.
+ * Instead the write clears the start, and the next ReapOp sets a new one. A node may therefore expire late, but never
+ * early.
  *
  * Invariants:
  *   1. A node has a 'G' row exactly if it is a container or has a time to live.
@@ -106,8 +107,8 @@ static enum due due_of(struct tree *tree, const struct node_attr *attr, int64_t 
         return attr->children == 0 && attr->creates != 0 ? DUE_REMOVE : DUE_NOT;
     }
     if (tree->feature_level < FEATURE_GUARDS) {
-        /* Subtract from `now` to avoid an overflow. The mtime can have any value, while TTL_MS_MAX is far below 2^63
-         * ns. */
+        /* The node is due if mtime + ttl < now. That sum could overflow, because the mtime can have any value. So
+         * subtract the ttl from `now` instead, which is safe because TTL_MS_MAX is far below 2^63 ns. */
         return attr->children == 0 && now - (int64_t)attr->ttl_ms * NS_PER_MS > attr->mtime_ns
                    ? DUE_REMOVE
                    : DUE_NOT;

@@ -53,7 +53,7 @@ static enum err check_access(const struct apply *apply, const struct place *from
 static enum err check_replace(const struct node_attr *node, const struct node_attr *old)
 {
     if (!node_shows_as_dir(old)) {
-        /* A StampOp can make a PLAIN node with children look like a file. */
+        /* Even a node that appears as a file may have children: a StampOp can make a PLAIN node look that way. */
         enum err err = old->children != 0 ? ERR_NOT_EMPTY : ERR_OK;
         return node_shows_as_dir(node) ? ERR_NOT_DIR : err;
     }
@@ -63,8 +63,8 @@ static enum err check_replace(const struct node_attr *node, const struct node_at
     return old->children != 0 || old->data_bytes != 0 ? ERR_NOT_EMPTY : ERR_OK;
 }
 
-/* Resolves source and target, each with its parent. If they have the same parent, both point to one struct. With two
- * copies, storing the second would undo the changes to the first. */
+/* Resolves source and target, each with its parent. If they have the same parent, both places share one struct node for
+ * it. If each had its own copy, storing the second copy would undo the changes made to the first. */
 static enum err find_both(struct apply *apply, const Wire__RenameOp *op)
 {
     struct tree *tree = apply->tree;
@@ -287,7 +287,7 @@ static enum err leave_whiteout(struct apply *apply, const Wire__RenameOp *op, ui
     enum err err = tree_create(&one, create);
     if (err == ERR_OK) {
         apply->out->parent_attr = result.parent_attr;
-    } else { /* Nothing was renamed. */
+    } else { /* The rename is rolled back, so the result must not describe it. */
         apply->out->has_attr = false;
         apply->out->has_parent_attr = false;
         apply->out->has_to_parent_attr = false;

@@ -2,15 +2,16 @@
  *
  * The report operation, and the removal of old reports.
  *
- * Each new report advances a cursor over the next two stored reports, and removes them if they are no longer needed. So
- * one rollout cleans the whole list without a search.
+ * Old reports are removed incrementally. Each new report advances a cursor over the next two stored reports, and
+ * removes them if they are no longer needed. In a rollout every host sends a report, so the cursor then passes over the
+ * whole list.
  *
  * Invariants:
  *   1. There is at most one report per session, and at most one per name. Each 'Y' 'r' row has one 'Y' 'n' row that
  *      points to it.
- *   2. The row 'Y' 's' counts the reports. Above REPORTS_KEPT_MAX the cursor removes every report whose session has
- *      ended. The cursor visits twice as many reports as are added. So the count stays below REPORTS_KEPT_MAX +
- *      SESSIONS_MAX, and no report is refused.
+ *   2. The row 'Y' 's' counts the reports. The count stays below REPORTS_KEPT_MAX + SESSIONS_MAX, so no report has to
+ *      be refused. The bound holds because above REPORTS_KEPT_MAX the cursor removes every report whose session has
+ *      ended, and it visits reports twice as fast as they are added.
  */
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_pin.h"

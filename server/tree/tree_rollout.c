@@ -180,8 +180,8 @@ static bool shows_output(struct page *page, struct group *group, const struct re
 
 /* ---- groups ---- */
 
-/* Finds the history of a path. Returns false if the path no longer belongs to the history of `dir`. That happens, for
- * example, when a directory between them gets its own setting. */
+/* Finds the history of a path. Returns false if that is no longer the history of the directory `dir`. That happens, for
+ * example, when a directory between `dir` and the path gets its own history setting. */
 static bool find_history(struct tree *tree, struct node_name path, uint64_t dir,
                          struct tree_history *out)
 {
@@ -299,8 +299,8 @@ static Wire__HostState state_of(struct page *page, const struct group *group,
         return WIRE__HOST_STATE__HOST_AWAY;
     }
     uint64_t allowed = allowed_zxid(page, group, report->host);
-    /* The host is pinned if there is a change that it may not load. If the pin is older than the history, such a change
-     * may have expired, so assume that there is one. */
+    /* The host is pinned if the path has a change that the host may not load. If the pin is older than the history's
+     * oldest state, such a change may already have expired from the history, so assume that there is one. */
     if (allowed != 0 && (allowed < group->rollout.zxid || allowed < group->since_zxid)) {
         return WIRE__HOST_STATE__HOST_PINNED;
     }

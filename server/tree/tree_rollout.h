@@ -3,9 +3,9 @@
  * Reads which hosts run the newest change of the paths that they watch, one page at a time. A page
  * takes a few milliseconds at most.
  *
- * A reader sees the paths that it may read. A failed check may quote any file below its path, so the output of a report
- * is restricted. The reader sees the output if it may read all these files, or if the report was sent with the reader's
- * own key and uid.
+ * A reader sees only the paths that it may read. A report's output is restricted further, because the output of a
+ * failed check may quote any file below the path. So the reader sees the output only if it may read all these files, or
+ * if the report was sent with the reader's own key and uid.
  */
 #pragma once
 

@@ -218,8 +218,9 @@ bool row_is_cached(struct tree *tree, struct row_key key, size_t prefix_len)
     return tree->kv.is_cached(tree->kv.context, row.bytes, row.len, prefix_len);
 }
 
-/* Adds the size of a long row to draft_bytes, and subtracts the size of the value that it overwrites. Removing a row
- * subtracts nothing. The total must be equal on all replicas, and their removal hooks may remove different rows. */
+/* Adds the size of a long row to draft_bytes. If the row overwrites a long value in the draft, subtracts the size of
+ * that value. Removed rows are deliberately not subtracted: which rows are removed depends on each replica's removal
+ * hook, but draft_bytes must be equal on all replicas. */
 static void count_draft(struct tree *tree, const struct node_name *row, size_t len)
 {
     const struct omap_entry *old = omap_get(tree->draft, row->bytes, row->len);

@@ -181,7 +181,7 @@ uint64_t row_number(struct tree *tree, struct row_key key);
 /* Reads a row that row_put_numbered wrote. Sets *out_number to its be64 and replaces *out with the remaining bytes. */
 bool row_get_numbered(struct tree *tree, struct row_key key, uint64_t *out_number,
                       struct buffer *out);
-/* See kv.is_cached. */
+/* True if the row can be read without waiting for the disk. For prefix_len, see is_cached in kv.h. */
 bool row_is_cached(struct tree *tree, struct row_key key, size_t prefix_len);
 /* Calls each() in key order, starting at `from`, for the rows that share its first prefix_len bytes, until each()
  * returns false. Returns true if it reached the end. each() must not write rows, nor read any if `from` has a name. */
@@ -192,8 +192,8 @@ void row_scan_to(struct tree *tree, struct row_key from, struct row_key last, si
                  row_fn *each, void *arg);
 /* Scans the 'N' rows of a directory, from this cookie on. */
 bool row_scan_children(struct tree *tree, uint64_t dir, uint64_t cookie, row_fn *each, void *arg);
-/* Scans the keys that equal `from` except for their last number. Replaces *out with the first count_max of those last
- * numbers, each as be64. */
+/* Scans, starting at `from`, the keys that differ from it only in their last number. Replaces *out with those last
+ * numbers, each as be64, up to count_max of them. */
 void row_scan_numbers(struct tree *tree, struct row_key from, size_t count_max, struct buffer *out);
 /* True if the key of any row begins with `prefix`. */
 bool row_has_prefix(struct tree *tree, struct row_key prefix);

@@ -5,8 +5,8 @@
  * The check covers the addresses in a message. The table of operations says how each operation uses them. Address
  * fields are found by their protobuf type, so none can be forgotten.
  *
- * Invariant: tree->scope is up to date for the most recently used key. Each entry clears it, and a command cannot move
- * the directory of its own key.
+ * Invariant: tree->scope, which caches the directory of the most recently used key, is never stale. It is cleared for
+ * each log entry, and within an entry a command cannot move the directory of its own key.
  */
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
@@ -199,8 +199,8 @@ static bool is_release(const ProtobufCMessage *message)
            ((const Wire__RemoveOp *)(const void *)message)->owned;
 }
 
-/* True for a recursive removal. It may address the key's directory in order to empty it, because tree_subtree.c refuses
- * to remove that directory itself. */
+/* True for a recursive removal. Unlike a plain removal, it may address the key's own directory, so that a client can
+ * empty that directory. This is safe because tree_subtree.c never removes the key's directory itself. */
 static bool is_recursive(const ProtobufCMessage *message)
 {
     return message->descriptor == &wire__remove_op__descriptor &&

@@ -6,8 +6,8 @@
  *   1. A session's id is the index of the entry that opened it, so it is never reused.
  *   2. The epoch grows with every attach, and only then.
  *   3. Every session has one 'O' row, by which a repeated open finds it.
- *   4. A session belongs to the key of its last open or attach, and ends when that key is removed. Attaching with
- *      another key keeps it alive.
+ *   4. A session belongs to the client key of its last open or attach, and ends when that key is removed. So a client
+ *      can keep its session by attaching with another key before the old one is removed.
  *   5. No client can use an ending session. It has only ephemeral nodes and locks left, which successive
  *      SessionCloseOps remove.
  */
@@ -249,7 +249,8 @@ enum err tree_session_attach(struct apply *apply, const void *message)
         return ERR_KEY_REMOVED;
     }
     if (memcmp(session.nonce, op->nonce.data, NONCE_BYTES) == 0) {
-        /* a retry; a new epoch would lock out the client that sent it */
+        /* The same nonce means that this attach is a retry. Keep the epoch, because a new one would lock out the client
+         * that sent the attach. */
         apply->out->replayed = true;
     } else {
         session.info.epoch++;
@@ -259,7 +260,9 @@ enum err tree_session_attach(struct apply *apply, const void *message)
             tree_answer_restart(tree, session.info.id);
         }
         if (session.info.in_order && tree->feature_level >= FEATURE_POSIX) {
-            tree_stages_drop(tree, session.info.id); /* Stage numbers are per connection. */
+            /* A ZooKeeper connection numbers its stages from 1, so the stages of the previous connection must be
+             * dropped. */
+            tree_stages_drop(tree, session.info.id);
         }
         memcpy(session.nonce, op->nonce.data, NONCE_BYTES);
         session.info.key = op->key;
@@ -288,7 +291,8 @@ static bool drop_ephemerals(struct apply *apply, const struct session_row *sessi
                      has_max ? max + 1 : SIZE_MAX, &inos);
     bool is_more = has_max && inos.len / 8 > max;
     size_t bytes = PLANT(EPHEMERALS_STAY, 0, is_more ? 8 * batch : inos.len);
-    /* A directory is removed with its whole subtree, so check the batch limit again before each node. */
+    /* Removing a directory removes its whole subtree, which can fill the batch early. So check the batch limit before
+     * each node. */
     while (i < bytes && !(in_batches && tree->output.change_count >= batch) &&
            staging_drop(apply, get_be64(inos.data + i), batch)) {
         /* The node may already have been removed with an ancestor. */
@@ -317,8 +321,8 @@ enum err tree_session_close(struct apply *apply, const void *message)
         return ERR_SESSION_MOVED;
     }
     bool is_more = drop_ephemerals(apply, &session);
-    /* Release held locks only after the session's nodes are gone, so that the next lock holder cannot see those nodes.
-     * Waiting requests are dropped now. */
+    /* If some of the session's nodes remain for a later log entry, keep its held locks until then, so that the next
+     * lock holder cannot see those nodes. Its waiting requests are dropped now in any case. */
     bool keeps_locks = is_more && tree->feature_level >= FEATURE_PARTS;
     if (session.is_ending) {
         is_more = tree_locks_drop(apply, op->session, keeps_locks) || is_more;

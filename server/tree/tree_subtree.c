@@ -12,13 +12,15 @@
  *     else:                   the path of the refused node, relative to the top.
  *
  * Invariants:
- *   1. A batch that has removed a node succeeds. If it stopped at a refusal, the next batch returns the error.
- *   2. The cursor only changes the order: a scan that finds nothing after the cursor starts again at the first child.
+ *   1. A batch that has removed a node succeeds, even if it then stops at a node that it may not remove. The next batch
+ *      reaches that node again and returns the error.
+ *   2. The cursor never causes a node to be missed: if a scan finds nothing after the cursor, it starts again at the
+ *      first child.
  */
 #include "server/tree/tree_operation.h"
 
 #define COUNT_BYTES     8u
-#define CURSOR_BYTES    16u /* bytes per directory */
+#define CURSOR_BYTES    16u /* size of one directory's ino and cookie in the cursor */
 #define LEVELS_PER_WORK 8u  /* this many levels of depth cost as much as one node */
 
 /* A directory that is being emptied. */
@@ -182,7 +184,8 @@ static enum err descend(struct removal *removal, const struct node_attr *dir)
     enum err err = access_check(apply->tree, dir, &apply->who, ACCESS_READ);
 
     if (err == ERR_OK && removal->path.len > PATH_BYTES_MAX) {
-        err = ERR_NAME_TOO_LONG; /* bounds the depth, and so the work of one entry */
+        /* Limiting the path length also limits the depth, and therefore the work of one log entry. */
+        err = ERR_NAME_TOO_LONG;
     }
     if (err == ERR_OK) {
         append(&removal->levels, &level, sizeof(level));
@@ -295,14 +298,15 @@ enum err subtree_remove(struct apply *apply, const Wire__Address *at)
 /* ---- staging directories ---- */
 
 /* A session builds a subtree in a staging directory and then moves it out, so that the subtree appears at once. The
- * directory is ephemeral and has an owner. Its contents belong to no session, so a subtree of any size can be moved
- * out. Any remaining contents are removed with the session. They may be a million nodes, so each entry removes a batch.
- * The rows alone determine each batch, so all replicas remove the same nodes. */
+ * session owns the directory, but the nodes in it are not marked as the session's. Moving them out therefore changes
+ * none of them, and works for a subtree of any size. If the session ends while nodes are still inside, they are removed
+ * together with the directory. There may be a million of them, so each log entry removes only one batch. The choice of
+ * a batch depends only on the stored rows, so all replicas remove the same nodes. */
 
 /* A node to remove after its children. */
 struct stacked {
-    struct child child; /* has_children is set while children remain to be pushed */
-    bool is_begun;      /* some children were collected */
+    struct child child; /* child.has_children means that its children must be pushed next */
+    bool is_begun;      /* some of its children have already been pushed */
 };
 
 struct pushing {
@@ -362,7 +366,7 @@ bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max)
             next->is_begun = true;
             push_children(tree, child.ino, changes_max);
         } else if (next->is_begun && node_load(tree, child.ino, node) && node->attr.children != 0) {
-            next->child.has_children = true; /* The node has more children. */
+            next->child.has_children = true; /* Not all children were pushed, so push more. */
         } else if (child.ino == ino) {
             if (row_read(tree, DROPPED_KEY) != NULL) {
                 row_remove(tree, DROPPED_KEY);

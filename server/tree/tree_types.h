@@ -83,14 +83,15 @@ struct node_attr {
     /* A zookeeper_stats node (tree_zk_quota.c). Its data changes without updating mzxid. */
     bool counts;
     bool has_acl; /* has an ACL for ZooKeeper clients */
-    /* For the root only. A ZooKeeper client set the ACL, so the mode applies in addition to it. */
+    /* Used for the root only. True if a ZooKeeper client set the ACL, in which case the mode applies as well. */
     bool mode_binds_too;
     bool null_data; /* a ZooKeeper client set the data to null, which differs from empty */
     /* Created by a mount or quorumctl. If such a node has no ACL, its mode restricts ZooKeeper clients. */
     bool native;
     enum node_face face;
-    bool unfinished;    /* the creator is about to write the first content */
-    uint8_t rights_set; /* RIGHTS_SET_* bits; see Attr.rights_set in wire.proto */
+    bool unfinished; /* the creator is about to write the first content */
+    /* which of mode, owner and group were set before the first content (RIGHTS_SET_*) */
+    uint8_t rights_set;
 };
 
 enum change_kind { /* the numbers of wire.proto's EventKind */
@@ -133,15 +134,15 @@ struct tree_change {
     bool replaced;
     bool exchanged;
     bool only_finished; /* ATTR: only `unfinished` has changed */
-    bool only_times;    /* ATTR: no permission and no extended attribute was set */
+    bool only_times;    /* ATTR: neither permissions nor extended attributes were set */
     bool only_xattr;    /* ATTR: an extended attribute other than an ACL was set */
-    bool closed;        /* ATTR: see SetattrOp.closes in wire.proto */
+    bool closed;        /* ATTR: a program opened the file for writing and wrote nothing */
     bool truncated;     /* DATA: the file was truncated before the write */
     /* An exchanged node as it is after the change, or a replaced node as it was before. */
     struct node_attr replaced_attr;
     size_t acl_at;  /* offset in tree_result.acls of the removed or replaced node's ACL */
     size_t acl_len; /* length of that ACL, or 0 if there was none */
-    /* a history applies, so `history`, `path` and `to_path` are set (tree_journal.c) */
+    /* True if a history records this change. Only then are `history`, `path` and `to_path` set (tree_journal.c). */
     bool is_logged;
     uint64_t history;      /* ino of the directory with the history */
     struct node_name path; /* path relative to the directory `history` */
@@ -164,7 +165,8 @@ struct tree_part {
     struct node_attr attr; /* the node after this part, or as it is now if replayed */
     struct node_name name; /* create: the name, with its sequence number */
     struct node_name path; /* create by a ZooKeeper client: the requested path */
-    uint32_t kind;         /* field number in wire.proto's Part, or 0 if replayed */
+    /* the part's operation, as a field number of wire.proto's Part; 0 if replayed */
+    uint32_t kind;
 };
 
 /* A waiting lock request that has been granted. */
@@ -202,18 +204,20 @@ struct tree_result {
     struct node_attr to_parent_attr;
     struct node_attr replaced_attr;
     struct node_name name; /* create: the name, with its sequence number */
-    bool created;          /* `ino` was created, and nothing else was done */
-    bool removed;          /* the command only created `ino` */
-    /* Number of nodes that a recursive remove removed. After an error, `name` is the refused path. */
+    bool created;          /* the command only created `ino`, or a new name for it */
+    bool removed;          /* the command removed the node `ino` */
+    /* Number of nodes that a recursive removal removed. If it failed, `name` holds the path of the refused node. */
     uint64_t removed_nodes;
     uint8_t lock_space;  /* lock: the requested enum lock_space, else 0 */
     uint32_t timeout_ms; /* open, attach */
     uint8_t password[PASSWORD_BYTES];
-    uint8_t nonce[16];   /* open, attach: lets the sender recognise its answer */
+    /* open, attach: the command's nonce, by which the sender recognises this result */
+    uint8_t nonce[16];
     bool session_open;   /* the command was an open or attach, even if refused */
     bool session_opened; /* the command opened a new session */
     bool session_attached;
-    bool session_closed;           /* `session` has ended; see also tree_session_ending */
+    /* `session` has ended, though nodes may remain (tree_session_ending) */
+    bool session_closed;
     bool session_close;            /* the command was a close, even if refused */
     uint64_t key;                  /* open, attach: the session's client key, or 0 */
     uint64_t key_removed;          /* id of the client key that the command removed */
@@ -223,7 +227,7 @@ struct tree_result {
     const struct tree_change *changes; /* in order; valid until the next tree_apply */
     const uint8_t *acls;               /* ACLs of removed nodes; valid until the next tree_apply */
     struct tree_quota_excess over;     /* the last limit that this entry exceeded */
-    /* The lock request is waiting (if replayed, still waiting). `zxid` is its ticket. */
+    /* True if the lock request waits in the queue (for a replayed command, if it still waits). `zxid` is its ticket. */
     bool queued;
     struct node_name pin_path; /* the path whose pin a rollout has changed, or empty */
     size_t expired_rows;       /* number of rows that histories dropped, as a measure of work */

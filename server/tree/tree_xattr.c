@@ -391,8 +391,8 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
         replace(tree, &node->attr, merge_given(tree, ops, count));
         return;
     }
-    /* Below FEATURE_LARGE, write the row once per attribute. The digest covers every write, so it must match that of
-     * older replicas. */
+    /* Below FEATURE_LARGE, write the row once per attribute, as older replicas do. Every write changes the digest, so a
+     * single write would give this replica a different digest from theirs. */
     for (size_t i = 0; i < count; i++) {
         const struct xattr new = xattr_of(ops[i]);
         replace(tree, &node->attr, merge(tree, &node->attr, &new, /* remove */ false).count);

@@ -2,16 +2,16 @@
  *
  * ZooKeeper's quotas, which are stored as nodes below /zookeeper/quota.
  *
- * A quota applies to a path, whichever node has it. Its nodes are its only state and are looked up for each change, so
- * restarts, snapshots, renames and rollbacks need no special handling. The counts are the data of the zookeeper_stats
- * node, and change in the same entry as the counted nodes. As in ZooKeeper 3.8, such an update leaves version, mzxid
- * and mtime alone and fires no ZooKeeper watch. Mounts are notified, and detect the new data by azxid
- * (node_attr.counts).
+ * A quota applies to a path, not to a particular node. All its state is in the nodes below /zookeeper/quota, which are
+ * looked up for each change. So restarts, snapshots, renames and rollbacks need no special handling. The usage counts
+ * are the data of the zookeeper_stats node, and are updated in the same log entry as the nodes that they count. As in
+ * ZooKeeper 3.8, such an update leaves version, mzxid and mtime alone and fires no ZooKeeper watch. Mounts are still
+ * notified. Since mzxid does not change, they detect the new data by azxid (node_attr.counts).
  *
  * A hard-linked file counts as a node, with all its data, at each name, because ZooKeeper clients see a node at each.
  *
- * As in ZooKeeper, only the deepest quota of a place is charged, but a new zookeeper_stats counts the whole subtree,
- * including the parts under deeper quotas.
+ * As in ZooKeeper, if quotas are nested, a change is charged only to the deepest one. However, the initial count of a
+ * new zookeeper_stats covers the whole subtree, including the parts under deeper quotas.
  *
  * Invariant: while tree->zk_quota.is_known is set, tree->zk_quota.root is the ino of /zookeeper/quota if that node has
  * children, and 0 otherwise.

@@ -5,9 +5,10 @@
  * The member list has its own row, because /zookeeper/config need not exist: the first ZooKeeper session creates it,
  * and a mount may remove it. If the node exists, its data is the text of the list.
  *
- * A client from another ensemble has seen larger zxids than ours and would be refused. So the zxids jump above that
- * ensemble's before its first node is imported. The jump affects only new entries. Older zxids stay valid and later
- * entries still have larger ones, so all comparisons by clients hold across the jump, even in connected sessions.
+ * A server refuses a client that has seen a larger zxid than its own, which is likely for a client that moves over from
+ * another ensemble. So before an import, our zxids jump above those of that ensemble. Only new log entries get the
+ * higher zxids; older entries keep theirs. Zxids therefore still ascend, and clients can compare them across the jump,
+ * even if they stay connected.
  *
  * Invariant: each jump is an element of tree->zxid_bases, and both `from` and `added` ascend in that array.
  */
@@ -70,7 +71,7 @@ struct initial_node {
 };
 
 /* Creates one of the nodes that every ZooKeeper ensemble starts with. As in ZooKeeper, the node has czxid 0 and does
- * not increase its parent's `creates`. Does nothing if the name is taken or the create fails. */
+ * not advance its parent's sequence number. Does nothing if the name is taken or the create fails. */
 static void make(const struct apply *apply, const struct initial_node *first)
 {
     struct place *at = &apply->tree->scratch.at;

@@ -99,6 +99,6 @@ void zk_proposed(struct zk *zk, size_t bytes);
  * or are waiting for send buffer space. Returns true if more work is ready. */
 bool zk_turn(struct replica *replica);
 
-/* True while the replica must not apply log entries, which lasts a few turns. Without this pause, a read of large data
- * that keeps changing would restart forever. */
+/* True while the replica must not apply log entries, so that a read of large data can finish. Such a read restarts
+ * whenever the data changes, and could otherwise restart forever. The pause lasts a few turns. */
 bool zk_blocks_apply(const struct zk *zk);

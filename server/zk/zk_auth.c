@@ -235,7 +235,8 @@ static enum err take_line(const struct line *line, const struct zk_client *zk, s
     acl.id_len = (uint16_t)line->id.len;
     if ((acl_is_scheme(&acl, "sasl") && !zk->knows_sasl) ||
         (acl_is_scheme(&acl, "x509") && !zk->knows_x509)) {
-        return ERR_ACL_INVALID; /* as in ZooKeeper, since no client could authenticate as this id */
+        /* As in ZooKeeper, refuse a scheme that is not set up, because no client could authenticate with it. */
+        return ERR_ACL_INVALID;
     }
     return acl_is_allowed(&acl) ? acl_append(out, &acl) : ERR_ACL_INVALID;
 }

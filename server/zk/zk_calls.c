@@ -4,9 +4,10 @@
  *
  * Invariants:
  *   1. Answers are sent in request order.
- *   2. No read sees a write that its session sent later. No command is proposed after zk->barrier, the first call that
- *      could see it. A read before the barrier runs in the turn that applies the preceding command, so the call of an
- *      applied command is always at the head of the queue.
+ *   2. No read sees a write that its session sent later. zk->barrier is the first call that might see such a write, so
+ *      writes queued behind it are not proposed yet. Reads ahead of the barrier need no such protection, because each
+ *      runs as soon as the command before it is applied, in the same turn. As a result, when a command is applied, its
+ *      call is always at the head of the queue.
  *   3. A call in zk->calls is counted in client->waiting, with its bytes.
  *   4. Commands are numbered from 1, without gaps, in each epoch of the session.
  */
@@ -19,8 +20,8 @@
 
 #define KEEP_BYTES (64u * KIB) /* buffer capacity kept for the next answer */
 
-/* The maximum total answer size of a client's quick reads. Later commands may be proposed before a quick read runs, so
- * such a read cannot wait for the client to drain its send queue. */
+/* The maximum total answer size of a client's quick reads. A quick read must run before the client's later commands are
+ * applied, so it cannot wait for room in the send queue. This limit keeps such reads from overfilling the queue. */
 #define QUICK_BYTES_MAX (SEND_QUEUE_BYTES_MAX / 2)
 
 /* Approximate size of the deferred writes that are proposed in one turn: about 10 ms of work. */
@@ -242,8 +243,9 @@ static void answer_sync(struct replica *replica, struct client *client, const st
     zk_answer_send(replica, client, &out);
 }
 
-/* Refuses a change in a read-only session, which exists only while there is no leader. A closeSession only closes the
- * connection; if the ensemble knows the session, it expires later. Returns false if the call is not a change. */
+/* Refuses a change in a read-only session, which exists only while there is no leader. A closeSession is not refused,
+ * but it only closes the connection. If the ensemble knows the session, the session expires later. Returns false if the
+ * call is not a change. */
 static bool refuse_change(struct replica *replica, struct client *client,
                           const struct zk_call *call)
 {
@@ -316,9 +318,10 @@ static enum err propose(struct replica *replica, struct client *client, struct z
     return err;
 }
 
-/* True if the call is still a barrier. A read may have become a barrier only because too many reads were queued before
- * it. Such a read is classified again once the client has drained enough of its send queue. The first call in the queue
- * is never reclassified, because it is not waiting for a command. */
+/* True if the call must still hold up later writes. A read may have been made a barrier only because the reads before
+ * it had used up QUICK_BYTES_MAX. So a queued read is classified again once the client's send queue has room. This is
+ * skipped for the first call in the queue: a quick read runs when the command before it is applied, and the first call
+ * has no such command. */
 static bool remains_barrier(struct replica *replica, struct client *client, struct zk_call *call)
 {
     struct zk_client *zk = zk_of(client);
@@ -457,8 +460,8 @@ static enum err take_write(struct replica *replica, struct client *client, struc
 
     zk->written_bytes =
         TAILQ_EMPTY(&zk->calls) || bytes > zk->written_bytes ? bytes : zk->written_bytes;
-    /* Throttle the client by counting the long data of a deferred write as pending. The tree can stage little more than
-     * one request of the maximum size (STAGED_BYTES_MAX). */
+    /* The long data of a deferred write stays staged in the tree, which has room for little more than one request of
+     * the maximum size (STAGED_BYTES_MAX). So count that data as pending, which throttles the client. */
     header->pending_bytes = is_deferred ? zk->pieces.bytes : 0;
     zk_pieces_assign(zk, header);
     header->state = is_deferred ? CALL_DEFERRED : CALL_PROPOSED;
@@ -536,7 +539,8 @@ void zk_stalled_turn(struct replica *replica)
     all->has_deferred = false;
     all->cold_count = 0;
     all->is_resuming = true;
-    while (zk != NULL) { /* Clients that stall again are queued after `last`. */
+    /* Stop at `last`, because a client that stalls again is appended to the same list. */
+    while (zk != NULL) {
         struct zk_client *next = zk != last ? TAILQ_NEXT(zk, in_stalled) : NULL;
         set_stalled(all, zk, false);
         run_calls(replica, zk->client);

@@ -218,8 +218,9 @@ static void refuse_session(struct replica *replica, struct client *client)
     client_end(replica, client, "no such session");
 }
 
-/* Opens a read-only session, which exists only on this connection. A client that already has a session keeps its id.
- * Without a majority we cannot tell whether that session is still alive. The client finds out when it reconnects. */
+/* Opens a read-only session, which exists only on this connection. A client that already has a session keeps its id,
+ * although without a majority we cannot tell whether that session is still alive. The client finds out when it
+ * reconnects. */
 static void open_read_only(struct replica *replica, struct client *client, uint64_t session,
                            const struct jute_bytes *password)
 {
@@ -300,7 +301,7 @@ static enum err take_connect(struct replica *replica, struct client *client, con
 static void opened(struct replica *replica, struct client *client, const struct tree_result *result)
 {
     if (result->err == ERR_LIMIT) {
-        /* Just disconnect, so that the client retries. It would take "no session" as final. */
+        /* Disconnect without an answer, so that the client retries. If we answered "no session", it would give up. */
         client_end(replica, client, "too many sessions");
         return;
     }
@@ -476,7 +477,7 @@ static void track_leader(struct replica *replica)
     if (replica->now_ms - zk->leaderless_ms < LEADERLESS_MS) {
         return;
     }
-    /* Restart the wait, so that clients that connect from now on get a grace period too. */
+    /* Restart the timer. Otherwise a client that connects from now on would be disconnected in the very next turn. */
     zk->leaderless_ms = replica->now_ms;
     zk->serves_read_only = zk->options.read_only;
     close_unserved(replica, "no leader");

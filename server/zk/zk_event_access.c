@@ -17,9 +17,9 @@ static bool removes(const struct tree_change *change, uint64_t ino)
            (change->replaced && change->replaced_attr.ino == ino);
 }
 
-/* Finds the change that removed a node, or returns NULL. An entry may remove thousands of directories, deepest first.
- * The wanted change is usually near the previous hit or, for an ancestor, near the end of the list. So the search
- * proceeds from both positions. */
+/* Finds the change that removed a node, or returns NULL. One log entry may remove thousands of directories, deepest
+ * first. So the wanted change is usually just after the previous hit or, for an ancestor, near the end of the list. The
+ * search therefore runs forwards from the previous hit and backwards from the end at the same time. */
 static const struct tree_change *find_removal(const struct zk_event_node *subject, uint64_t ino)
 {
     const struct tree_change *changes = subject->result->changes;
@@ -74,8 +74,8 @@ static bool may_see(const struct zk_event_node *subject, const struct tree_ident
 
     is_allowed = is_allowed && tree_guard_grants(subject->tree, &guard, who, ACL_READ);
     while (is_allowed && ino != ROOT_INO) {
-        /* Use `dir` as the parent of `top`, but only once. A transaction may have moved `dir` below `top`, and the walk
-         * would then never end. */
+        /* When the walk reaches `top`, continue with `dir`, its parent at the time of the event. Do this only once: the
+         * same transaction may have moved `dir` below `top` afterwards, and the walk would then loop forever. */
         bool is_top = ino == subject->top && !is_placed;
         is_placed = is_placed || is_top;
         ino = is_top ? subject->dir : node.attr.parent;

@@ -6,12 +6,12 @@
 
 #include "server/zk/zk_internal.h"
 
-/* The node that an event is about. The caller supplies the node's location in `top` and `dir`, because the entry may
- * have moved the node since the event. */
+/* The node that an event is about. A later change in the same log entry may have moved the node. So the caller supplies
+ * `top` and `dir`, which say where the node was at the time of the event. */
 struct zk_event_node {
     struct tree *tree;
     const struct tree_result *result; /* result of the entry; describes the removed nodes */
-    /* Index in result->changes where the last search ended; initially 0. */
+    /* Points to the index in result->changes at which the last search for a removed node ended; initially 0. */
     size_t *gone_at;
     const struct node_attr *attr; /* state after the entry, or last state if it was removed */
     uint64_t top;                 /* the node or one of its ancestors */

@@ -2,10 +2,10 @@
  *
  * Builds the answers to multiRead, getEphemerals, getAllChildrenNumber, and getData of a large node, one page per turn.
  *
- * Each part of a multiRead shows its own state, never older than that of the previous part. A multiRead may name one
- * node any number of times, so its answer has a maximum size. A read of large data restarts if the node changes. After
- * repeated restarts, no entry is applied until the read ends (zk_blocks_apply). Descendants that are created or removed
- * during a count may or may not be counted.
+ * The parts of a multiRead may show different states of the tree, but never an older state than the previous part. The
+ * size of its answer is limited, because a request could name the same large node any number of times. A read of large
+ * data restarts if the node changes. After repeated restarts, no entry is applied until the read ends
+ * (zk_blocks_apply). Descendants that are created or removed during a count may or may not be counted.
  */
 #include <string.h>
 
@@ -280,8 +280,8 @@ static enum err gather_ephemerals(struct zk_listing *listing, bool *out_end)
 
 /* ---- getAllChildrenNumber ---- */
 
-/* A directory on the stack listing->dirs. For each level of depth, the stack holds only the non-empty subdirectories
- * found in one page of names. */
+/* A directory on the stack listing->dirs. After each page of names, the non-empty subdirectories in that page are
+ * counted before the next page is read. So the stack holds at most one page of directories per level of depth. */
 struct dir {
     uint64_t ino;
     uint64_t cookie; /* cookie of the last name counted; UINT64_MAX: all are counted */
@@ -333,7 +333,7 @@ static enum err count_page(struct zk_listing *listing)
     }
     enum err err = tree_children(listing->replica->tree, &(struct tree_address){.ino = dir.ino},
                                  &zk_trusted, dir.cookie, count_child, &page, &attr, &is_end);
-    /* The directory may have been removed meanwhile, or be a file now. */
+    /* An error means that the directory was removed or has become a file since it was pushed. Treat it as done. */
     dir.cookie = err != ERR_OK || is_end ? UINT64_MAX : page.cookie;
     memcpy(listing->dirs.data + top, &dir, sizeof dir);
     listing->count += page.count;

@@ -40,8 +40,8 @@ enum zk_call_state {
     CALL_WAITS,    /* waits for earlier calls */
     CALL_DEFERRED, /* a write, delayed so that earlier calls do not see it */
     CALL_PROPOSED, /* its command is proposed */
-    CALL_SYNCING,  /* waits for a read barrier */
-    CALL_SYNCED,   /* has passed the barrier; waits for earlier calls */
+    CALL_SYNCING,  /* a sync that waits for this replica to catch up */
+    CALL_SYNCED,   /* a sync that has caught up and waits for earlier calls */
     CALL_LISTING,  /* zk_list.c is producing the answer over several turns */
     CALL_RECONFIG, /* the call is changing the membership */
 };
@@ -53,18 +53,20 @@ struct zk_call {
     int32_t xid;
     int32_t type;
     enum zk_call_state state;
-    bool continues; /* the request continues in the next call, which answers both (ZK_CONTINUES) */
-    /* Later writes do not wait for this read. It runs even if the send queue is full. */
+    /* the next call holds the rest of this request and sends the answer (ZK_CONTINUES) */
+    bool continues;
+    /* True for a read that does not hold up later writes. Such a read runs even if the send queue is full. */
     bool is_quick;
     size_t quick_bytes;   /* estimated answer size; 0 unless is_quick */
-    size_t names_bytes;   /* growth of a listing by the names that the call creates */
+    size_t names_bytes;   /* bytes that the call's new names add to a directory listing */
     uint32_t data_from;   /* this call's long data fields are numbered from data_from + 1 */
     uint32_t data_to;     /* number of this call's last long data field */
     size_t pending_bytes; /* size of the body and long data, as given to client_add_pending */
     uint64_t arrived_ms;
-    uint64_t begin_us;   /* start time of a read, from replica_read_begins */
-    uint64_t number;     /* sequence number of the command in the epoch */
-    struct buffer stats; /* for a proposed transaction: as zk_pieces.stats */
+    uint64_t begin_us; /* start time of a read, from replica_read_begins */
+    uint64_t number;   /* sequence number of the command in the epoch */
+    /* proposed transaction: which parts are answered with a Stat (zk_pieces.stats) */
+    struct buffer stats;
     size_t len;
     uint8_t body[]; /* the request without its header; empty if no longer needed */
 };
@@ -90,14 +92,16 @@ struct zk_client {
     bool knows_sasl;         /* this replica has SASL users */
     bool knows_x509;         /* this replica has certificates */
     struct login *login;     /* the SASL login, or NULL if none has begun */
-    bool is_free_of_modes;   /* see struct tree_identity */
+    bool is_free_of_modes;   /* only ACLs restrict this client, never file modes */
     struct zk_watcher watcher;
     struct zk_counts counts;
     struct zk_last last;
-    uint64_t arrived_ms;        /* when the newest packet arrived; at first, the connection */
-    int64_t connected_ns;       /* wall-clock time of connecting */
-    struct zk_address *address; /* its per-address counter, or NULL if it is not counted */
-    struct zk_listing *listing; /* the first call's multi-turn read, or NULL */
+    /* arrival time of the newest packet; initially the time of connecting */
+    uint64_t arrived_ms;
+    int64_t connected_ns; /* wall-clock time of connecting */
+    /* connection counter of the client's address, or NULL if not counted */
+    struct zk_address *address;
+    struct zk_listing *listing; /* the long read that serves the first of `calls`, or NULL */
     struct zk_reconfig *reconfig;
     bool is_stalled; /* the client is in zk->stalled, waiting for send buffer space */
     TAILQ_ENTRY(zk_client) in_stalled;
@@ -211,7 +215,7 @@ void zk_client_end(struct replica *replica, struct client *client, const char *r
 /* Queues a request to be answered in order, and fills in the rest of `header`. May fail with ERR_MEMORY. */
 enum err zk_take_ordered(struct replica *replica, struct client *client, struct zk_call *header,
                          const uint8_t *body, size_t len);
-/* Completes the client's first call, a long read or a reconfig, after its answer was sent. */
+/* Call once a long read or a reconfig is answered. Removes it from the head of the queue and runs the next calls. */
 void zk_first_answered(struct replica *replica, struct client *client);
 void zk_calls_drop(struct replica *replica, struct zk_client *zk);
 /* Callback of client_protocol: a command of the client, or the close of its session, was applied. */
@@ -222,7 +226,7 @@ void zk_stalled_turn(struct replica *replica);
 
 /* ---- zk_report.c ---- */
 
-/* Call when a connection closes. The client may have requested a report, or a report may be about to list it. */
+/* Call when a connection closes. Frees the reports that it requested, and makes the other reports skip it. */
 void zk_reports_closed(struct replica *replica, const struct zk_client *zk);
 /* Call once a turn. Returns true if more work is ready. */
 bool zk_reports_turn(struct replica *replica);
@@ -256,8 +260,8 @@ enum err zk_put_data(struct replica *replica, struct client *client, const struc
 
 /* ---- zk_list.c ---- */
 
-/* Starts a long read for `call`, the client's first call, and calls zk_first_answered later. May fail with
- * ERR_MEMORY. */
+/* Starts a long read for `call`, the head of the client's queue. Calls zk_first_answered when the read is answered. May
+ * fail with ERR_MEMORY. */
 enum err zk_list_begin(struct replica *replica, struct client *client, struct zk_call *call);
 void zk_list_drop(struct zk *zk, struct zk_client *client);
 /* If a paged answer is being sent to the client, queues the packet behind it and returns true. */
@@ -272,8 +276,8 @@ bool zk_listings_turn(struct replica *replica);
 /* Checks that ZooKeeper clients may change the membership. Fails with ERR_RECONFIG_DISABLED if the option is off, or
  * with ERR_UNSUPPORTED if the ensemble has never had more than one member. */
 enum err zk_reconfig_check(struct replica *replica);
-/* Starts the reconfig in `call`, the client's first call, and calls zk_first_answered later. May fail with
- * ERR_MEMORY. */
+/* Starts the reconfig in `call`, the head of the client's queue. Calls zk_first_answered when the reconfig is answered.
+ * May fail with ERR_MEMORY. */
 enum err zk_reconfig_begin(struct replica *replica, struct client *client, struct zk_call *call);
 void zk_reconfig_drop(struct zk_client *client);
 /* Callback of client_protocol: the leader has started or refused the change. */

@@ -4,12 +4,13 @@
  * million names take seconds to read. Each turn therefore reads one page of one such read, while the tree keeps
  * changing and other clients are served.
  *
- * A getChildren answer is streamed, because it may exceed our memory and many clients may ask. A packet begins with its
- * length, so the names are counted first. The answer shows the state at the end of the count. At that moment the header
- * is sent and the watch is set. The names of that state follow in pages, as fast as the client reads them (zk_names.c).
+ * A getChildren answer is streamed rather than built in memory, because it can be huge and many clients may ask at
+ * once. But a packet begins with its length, so a first pass counts the names. The answer shows the state at the end of
+ * the count. At that moment the header is sent and the watch is set. The names of that state follow in pages, as fast
+ * as the client reads them (zk_names.c).
  *
- * Usually the names of such a directory are cached, or are loaded now (zk_dir_cache.c), and need no count. The answer
- * then shows the state when the header is sent, regardless of later changes.
+ * The counting pass is usually not needed, because the names of a large directory are in the cache, or are first loaded
+ * into it (zk_dir_cache.c). The answer then shows the state when the header is sent, regardless of later changes.
  *
  * The other answers are "gathered": built whole in memory (zk_gather.c), because their length is not known earlier.
  * Only one answer is gathered at a time, and none starts while LARGE_ANSWERS_BYTES_MAX bytes are unsent. Gathered
@@ -91,8 +92,8 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
     enum err err = ERR_OK;
 
     if (!listing->counts) {
-        /* Ask the cache to load a directory only once. If the entry has disappeared while this listing waited, the
-         * directory was too large or memory ran out. */
+        /* Ask the cache only once to load a directory. If we have asked before and the directory is no longer in the
+         * cache, it was too large or memory ran out. The names are then counted in the tree instead. */
         cached = zk_dir_cache_find(replica, dir, /* may_begin */ listing->awaited != dir->ino);
         listing->counts = cached == NULL;
         listing->awaited = dir->ino;

@@ -3,10 +3,11 @@
  * Reads the names of a changing directory in pages, without storing them.
  *
  * The read proceeds in cookie order, so each change is either behind the cursor or ahead of it.
- *   - Counting: a change behind the cursor adjusts the count at once, and the read will find a change ahead of it. The
- *     count is correct for the moment when the read ends.
- *   - Writing the names that existed at a past moment: a name added later is recognised by its row and
- *     skipped. If an older name is removed ahead of the cursor, it is written at once, because the read would miss it.
+ *   - Counting: a change behind the cursor adjusts the count at once. A change ahead of the cursor needs no action,
+ *     because the read will see it later. So the count is correct for the moment when the read ends.
+ *   - Writing the names that existed at a past moment: the read skips a name whose row shows that it was added after
+ *     that moment. If one of the wanted names is removed ahead of the cursor, it is written at once, because the read
+ *     would miss it.
  *
  * Invariant: when writing ends, exactly the names of that moment have been written.
  */
@@ -69,7 +70,8 @@ enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, 
 
     *left = page.left;
     if (err == ERR_NOT_DIR || (err == ERR_STALE && names->is_writing)) {
-        /* A file has no children. The names of a removed directory were already written. */
+        /* Neither case is an error. A file simply has no children. If the directory was removed during the read, each
+         * of its names was written at the moment when that name was removed. */
         err = ERR_OK;
         *out_end = true;
     }

@@ -7,13 +7,13 @@
 #include "common/jute.h"
 #include "server/tree/tree.h"
 
-/* A read of a directory's names. If only `ino` is initialised, the read just counts the names. When it ends, `count`
- * and `bytes` describe the directory at that moment. */
+/* The state of a read of a directory's names. A read either counts the names or writes them out. To start counting, set
+ * `ino` and zero the rest. When the count ends, `count` and `bytes` describe the directory as it is then. */
 struct zk_names {
     uint64_t ino;    /* the directory, or UINT64_MAX if no read is in progress */
     uint64_t cookie; /* cookie of the last name that was read */
     uint64_t count;  /* counting: names read so far; writing: names still to write */
-    uint64_t bytes;  /* counting: total size of the names in a packet */
+    uint64_t bytes;  /* counting: bytes that the names will take in the answer */
     bool is_writing;
     struct tree_moment moment; /* writing: the point in time to list */
     struct jute_out out;

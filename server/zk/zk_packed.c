@@ -151,8 +151,8 @@ static uint64_t cookie_of(const struct jute_bytes *entry)
     return zk_name_cookie(entry->data + LENGTH_BYTES, entry->len - LENGTH_BYTES);
 }
 
-/* Returns the cookie at which to split a part, or 0 if all its names have the same cookie. A client can choose such
- * names on purpose. */
+/* Returns the cookie at which to split a part, or 0 if all its names have the same cookie. That can happen, because a
+ * client can choose names with colliding hashes on purpose. */
 static uint64_t find_middle(const struct buffer *names)
 {
     uint64_t low = UINT64_MAX;

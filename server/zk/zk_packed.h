@@ -14,7 +14,7 @@ struct zk_packed {
     uint64_t highest;     /* highest cookie ever added */
     uint64_t count;
     size_t bytes;   /* total size of the names in an answer */
-    size_t *memory; /* memory counter shared by all zk_packed */
+    size_t *memory; /* counts the memory of all sets and views, which share it */
 };
 
 /* A snapshot of the names, in any order. */

@@ -2,14 +2,15 @@
  *
  * Stages the long data of large requests. The network layer cuts the data out and delivers it before the rest of the
  * request (server/net/large_request.h). Each piece is proposed at once as a part of a stage, and the request's command
- * later refers to that stage. A stage is invisible to clients, so a request takes its place in the order only when its
- * remaining fields arrive.
+ * later refers to that stage. Staged data is invisible to clients, so proposing it early does not affect the order of
+ * requests. A request takes its place in that order only when its remaining fields arrive.
  *
  * Invariant: the stage numbers of a connection are the numbers of its long data, from 1 without gaps. Stages up to
  * zk->pieces.assigned belong to requests that have arrived; higher ones belong to the request that is arriving.
  *
- * A long transaction works the same way. Its packets become the parts of one stage, numbered above all data, and the
- * last packet refers to that stage. The tree consumes the stage even if the transaction fails.
+ * A long transaction works the same way. Its packets become the parts of one stage, and the last packet refers to that
+ * stage. The stage's number is higher than any that long data can have. The tree consumes the stage even if the
+ * transaction fails.
  */
 #include <string.h>
 
@@ -56,7 +57,7 @@ void zk_pieces_assign(struct zk_client *zk, struct zk_call *call)
     zk->pieces.bytes = 0;
 }
 
-/* A refused command has not consumed its stages, so they must be dropped explicitly. */
+/* Drops the stages of a refused call. A command normally consumes its stages, but a refused one does not. */
 void zk_pieces_drop(struct replica *replica, struct client *client, const struct zk_call *call)
 {
     for (uint32_t data = call->data_from + 1; data <= call->data_to; data++) {

@@ -111,7 +111,8 @@ static enum err read_data(struct reading *reading, const struct jute_bytes *path
 {
     struct node_attr attr;
 
-    /* If later commands are already proposed, the read must finish in this turn. */
+    /* A read over several turns could see later writes of this client. So it is allowed only if none is proposed
+     * yet. */
     reading->is_long = zk_of(reading->client)->proposed == 0 &&
                        zk_look_up(reading->replica, reading->client, path, &attr) == ERR_OK &&
                        attr.data_bytes > ZK_DATA_TURN;
@@ -146,7 +147,8 @@ static enum err read_children(struct reading *reading, const struct jute_bytes *
     struct node_attr dir;
     enum err err = zk_find_dir(reading->replica, reading->client, path, &dir);
 
-    /* If later commands are already proposed, the read must finish in this turn. */
+    /* A read over several turns could see later writes of this client. So it is allowed only if none is proposed
+     * yet. */
     reading->is_long =
         err == ERR_OK && zk_of(reading->client)->proposed == 0 && dir.children > ZK_LISTING_PAGE;
     if (err != ERR_OK || reading->is_long) {
@@ -275,7 +277,7 @@ static enum err add_watch(struct reading *reading)
     if (reading->in.bad || path.is_null || (mode != 0 && mode != 1)) {
         return ERR_MALFORMED;
     }
-    /* An ErrorResponse follows the header. */
+    /* The body of this answer is an ErrorResponse, even on success. */
     jute_put_int(&reading->out, ZK_OK);
     return zk_watch_add(reading->replica, reading->client, &path,
                         mode == 0 ? WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT
@@ -283,7 +285,8 @@ static enum err add_watch(struct reading *reading)
 }
 
 /* Converts a Watcher.WatcherType to watch bits, or returns 0 for an unknown type. `current` holds the client's current
- * watches. Clients before 3.9 have no types for persistent watches and use Children and Data instead. */
+ * watches. Clients before 3.9 have no types for persistent watches. So Children and Data mean the one-shot watch if the
+ * client has one, and the persistent watches otherwise. */
 static unsigned bits_of_type(int32_t type, unsigned current)
 {
     static const unsigned persistent = WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT;
@@ -403,8 +406,8 @@ static enum err set_watches(struct reading *reading, size_t lists)
             err = set_watch(reading, &path, (enum watch_list)list, zxid);
         }
     }
-    /* Close the connection if the watch limit is reached. Clients ignore an error in this answer and would miss
-     * events. */
+    /* If the watch limit is reached, return ERR_TOO_BIG, which closes the connection. Clients ignore an error in this
+     * answer, so they would otherwise miss events without knowing it. */
     return err == ERR_LIMIT ? ERR_TOO_BIG : err;
 }
 

@@ -9,10 +9,10 @@
  *     |   +--(not begun)---+
  *     +--(refused, or timeout)--> answered
  *
- * The changes are the difference between the request and this replica's text. They apply only if the leader has the
- * same text, so they are atomic. The request is retried while a previous change is still ending, or while a leader that
- * is to be removed transfers its leadership. A new server joins as a learner (an observer, in ZooKeeper's terms). The
- * ensemble promotes it to participant when it has caught up.
+ * The changes are computed as the difference between the request and this replica's text. The leader accepts them only
+ * if it has the same text, so no other change can come in between. The request is retried while a previous change is
+ * still ending, or while a leader that is to be removed transfers its leadership. A new server joins as a learner (an
+ * observer, in ZooKeeper's terms). The ensemble promotes it to participant when it has caught up.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -192,7 +192,8 @@ static void plan_server(struct plan *plan, const struct quorum_server *known,
     if (known == NULL) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_ADD, wanted);
     }
-    /* Demote even a member that is still a learner, or it would be promoted later. */
+    /* A server that is to be an observer is demoted even if it is still a learner. Otherwise the ensemble would promote
+     * it once it has caught up. */
     if (!wanted->voter) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE, wanted);
     } else if (known != NULL && !known->voter) {
@@ -399,7 +400,7 @@ static void answer_if_done(struct replica *replica, struct zk_reconfig *reconfig
                  reconfig->client->origin.address);
         end(replica, reconfig, ERR_OK);
     } else if (is_late) {
-        /* The leader that accepted the change may have lost it. */
+        /* The change never appeared, perhaps because the leader accepted it and then lost it. */
         end(replica, reconfig, ERR_TIMEOUT);
     }
 }

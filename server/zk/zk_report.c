@@ -134,8 +134,8 @@ static bool step_watches(struct zk_report *report)
     bool is_by_path = report->kind == REPORT_WCHP;
     struct zk_watched watch;
 
-    /* A new cursor iterates over all paths. wchc lists watches by client, so it must first move the cursor to a
-     * client. */
+    /* A new cursor iterates over all paths, which is what wchp needs. wchc lists the watches by client, so it must not
+     * read from the cursor before the code below has moved the cursor to a client. */
     if ((is_by_path || report->cursor.path == NULL) && zk_cursor_next(&report->cursor, &watch)) {
         put_watch(report, &watch);
         return true;

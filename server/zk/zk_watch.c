@@ -10,7 +10,8 @@
  *   1. A watch is in its path's list, in its watcher's list, and in the table of pairs. Its bits are never 0.
  *   2. A path is in the table as long as it has watches.
  *   3. A client gets an event once, however many of its watches match.
- *   4. The sums are always up to date, so that no turn has to count 400,000 watches.
+ *   4. The totals in struct zk_watches are updated with every change, because counting up to 400,000 watches on demand
+ *      would take too long for one turn.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -451,8 +452,9 @@ static enum err gather_below(const struct zk_watches *watches, struct side sides
     return err;
 }
 
-/* Sends `event` (deleted or created) for a subtree whose root has the attributes `attr`. A node below that root gets an
- * event only if its own path is watched. `now` is the current location of the subtree. */
+/* Sends `event` (deleted or created) for one side of a rename. `attr` is the root of the renamed subtree. A node below
+ * that root gets an event only if its own path is watched. Such nodes are looked up under `now`, the subtree's current
+ * path. */
 static enum err subtree_event(const struct side *side, enum zk_event event,
                               const struct node_attr *attr, const struct watch_event *now)
 {
@@ -562,8 +564,8 @@ static enum err record_event(struct replica *replica, const struct tree_result *
     return ERR_OK;
 }
 
-/* Disconnects all clients that have watches. Called when there is no memory for an event. The clients then reconnect,
- * and their setWatches reports the events that they missed. */
+/* Disconnects all clients that have watches, because there is no memory to send them an event. They then reconnect and
+ * send setWatches, which makes the server send the events that they missed. */
 static void disconnect_watchers(struct replica *replica)
 {
     struct zk_client *zk = NULL;

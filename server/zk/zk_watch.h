@@ -44,7 +44,8 @@ struct zk_watch_cursor {
     LIST_ENTRY(zk_watch_cursor) link;
     const struct watched_path *path; /* NULL when iterating over one client */
     const struct zk_watch *watch;    /* the next watch to return */
-    uint64_t group;                  /* incremented at each new path or client */
+    /* changes whenever the cursor moves to another path or client */
+    uint64_t group;
 };
 
 /* A watch, as the iterator returns it. */
@@ -71,7 +72,7 @@ struct zk_watches {
     struct zk_watch_sums sums;
     uint64_t stamp; /* number of the newest event */
     size_t bytes;   /* sum of watches_bytes over all clients */
-    size_t gone_at; /* search position in the current entry; see struct zk_event_node */
+    size_t gone_at; /* index of the change in which a removed node was last found */
     LIST_HEAD(, zk_watch_cursor) cursors;
 };
 

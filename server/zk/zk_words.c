@@ -142,7 +142,7 @@ static void put_followers(const struct replica *replica, struct zk_text *out)
     put_row(out, "synced_non_voting_followers", 0);
     put_row(out, "synced_observers", learners - followers);
     put_row(out, "learners", learners);
-    put_row(out, "followers", learners); /* the name of "learners" before 3.6 */
+    put_row(out, "followers", learners); /* ZooKeeper's name for "learners" before 3.6 */
     put_row(out, "quorum_size", quorum);
     put_row(out, "pending_syncs", waits_count(replica));
     put_row(out, "leader_uptime", replica->now_ms - replica->zk->leads_since_ms);

@@ -62,7 +62,7 @@ size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len)
     struct jute_in in = jute_in(body, len);
 
     if (type == ZK_MULTI) {
-        return len; /* An upper bound, since each part contains its name. */
+        return len; /* This is an upper bound, because the request contains all the new names. */
     }
     return zk_is_create(type) ? ZK_TEXT_BYTES_MIN + jute_bytes(&in).len + SEQUENCE_BYTES : 0;
 }
@@ -171,7 +171,8 @@ static enum err take_create(struct jute_in *in, int32_t type, const struct zk_cl
     }
     enum err err = check_mode(mode, ttl_ms);
     if (part->is_in_multi && !is_with_ttl && err != ERR_OK) {
-        err = ERR_MALFORMED; /* if the multi gets this far, all of it fails */
+        /* If this part is reached, the whole multi is answered as malformed. */
+        err = ERR_MALFORMED;
     } else if (type == ZK_CREATE_TTL && !is_ttl(mode)) {
         err = ERR_INVALID; /* ZooKeeper itself accepts this and then crashes. */
     }
@@ -315,8 +316,8 @@ static enum err write_one(struct replica *replica, struct client *client, int32_
 
     if (type == ZK_RECONFIG) {
         err = zk_reconfig_check(replica);
-        /* The check failed when the request arrived, or we would not be here. If it passes now, refuse the request as
-         * busy. */
+        /* A reconfig gets here only if zk_reconfig_check refused it on arrival. Repeat the check to get the error. If
+         * the check passes now, refuse the request as busy. */
         refuse(&part, err != ERR_OK ? err : ERR_MEMBERS_BUSY);
     } else {
         take_part(in, type, zk_of(client), &part);

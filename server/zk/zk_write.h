@@ -22,12 +22,12 @@ struct zk_parts {
     enum err err;     /* the reason to refuse the transaction, or ERR_OK */
 };
 
-/* The long data of a connection. */
+/* The staged data of a connection's large requests (zk_pieces.c). Each long data field gets a number, from 1. */
 struct zk_pieces {
     uint32_t arrived;   /* number of the newest long data field */
     uint32_t assigned;  /* number of the newest field assigned to a request */
     size_t bytes;       /* size of the fields not yet assigned to a request */
-    size_t names_bytes; /* growth of a listing by the arriving transaction's new names */
+    size_t names_bytes; /* bytes that the arriving transaction's new names add to a listing */
     struct zk_parts parts;
     /* Byte N is 1 if part N of the arriving transaction is answered with a Stat. Trailing zeros are not stored. */
     struct buffer stats;
@@ -60,15 +60,15 @@ enum err zk_parts_attach(struct replica *replica, const struct client *client, c
 /* Ends the transaction, and drops its stage if the transaction was refused. May fail with ERR_MEMORY. */
 enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused);
 
-/* Proposes the client's next command. If the command is rejected, proposes a RefusedOp instead. For `is_checked` see
- * struct change. May fail with ERR_MEMORY. */
+/* Proposes the client's next command. If the command is rejected, proposes a RefusedOp instead. `is_checked` means that
+ * command_check_op has already checked the changes that `op` stages. May fail with ERR_MEMORY. */
 enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_checked);
 /* Turns a request into a command and proposes it. May fail with ERR_MEMORY. If call->continues is set, only stages the
  * parts of the transaction, and may also fail with ERR_MALFORMED. */
 enum err zk_write(struct replica *replica, struct client *client, const struct zk_call *call,
                   const uint8_t *body, size_t len);
 bool zk_is_create(int32_t type);
-/* Returns an upper bound on how many bytes a directory listing grows by the names that this request creates. */
+/* Returns an upper bound on the bytes that the names created by this request add to a directory listing. */
 size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len);
 /* Builds the answer in zk->out. For a create, `call` must still have its body. */
 struct jute_out zk_write_answer(struct replica *replica, const struct zk_call *call,
