@@ -76,8 +76,8 @@ static struct fake_replica *const third = &bench.fake[2];
         assert_int_equal(ending->err, result);    \
     } while (0)
 
-/* Waits for further requests at a replica, and compares all since the last comparison. Those with a sequence number
- * show it: "lookup; write 1; cancel 2 of 1". */
+/* Waits for further requests at a replica, and compares all requests since the last comparison with `text`. A request
+ * with a sequence number shows that number, as in "lookup; write 1; cancel 2 of 1". */
 #define expect_requests(replica, text)                      \
     do {                                                    \
         RUN_UNTIL(bench_has_requests(replica, text));       \

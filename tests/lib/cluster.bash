@@ -46,7 +46,8 @@ matches()
     return 1
 }
 
-# prints PATTERN COMMAND...: the command succeeds, and its standard output matches. Sets $output, as the next two do.
+# prints PATTERN COMMAND...: the command succeeds, and its standard output matches the pattern. Like `fails` and
+# `refuses`, it sets $output.
 prints() { run -0 --separate-stderr "${@:2}" && matches "$output" "$1"; }
 
 # fails STATUS PATTERN COMMAND...: the command exits with this status, and its output and errors together match.
@@ -80,7 +81,7 @@ holds()
 # has_logged I REGEX: the log of replica I has such a line now.
 has_logged() { grep -E -e "$2" "$T/$1/log"; }
 
-# logs I REGEX: waits until it has one.
+# logs I REGEX: waits until the log of replica I has a matching line.
 logs() { wait_for 20 has_logged "$@"; }
 
 # has_lines FILE COUNT: the file has at least so many lines.
@@ -90,7 +91,7 @@ has_lines()
     mapfile -n "$2" found <"$1" && [ ${#found[@]} -ge "$2" ]
 }
 
-# start_timer, then took_at_most MS. Sanitizers are slow, so the time is not checked with them.
+# start_timer starts a timer, and `took_at_most MS` checks it. The check is skipped under sanitizers, which are slow.
 start_timer() { TIMER_US=${EPOCHREALTIME/./}; }
 timer_ms() { echo $(((${EPOCHREALTIME/./} - TIMER_US) / 1000)); }
 
@@ -147,7 +148,7 @@ configure() { sed -i -e "${3:+1i $2 = $3}" -e "/^$2 = /d" "$T/$1/conf"; }
 # daemon I OPTION...: runs quorumd in the foreground with the configuration of replica I.
 daemon() { timeout 20 quorumd --config "$T/$1/conf" "${@:2}" </dev/null 3>&- 8>&-; }
 
-# remote COMMAND...: quorumctl over TCP to replica 1, which does not trust such a client unless it has a --key.
+# remote COMMAND...: runs quorumctl over TCP to replica 1. The replica trusts such a client only if it has a --key.
 remote() { quorumctl --server "127.0.0.1:${CLIENT_PORTS[1]}" "$@"; }
 
 # start_ctl I COMMAND...: starts quorumctl in the background; $! is its pid.
@@ -195,7 +196,7 @@ add_member()
     ctl "$2" members add "$1" "127.0.0.1:${PEER_PORTS[$1]}"
 }
 
-# create_texts I COUNT: creates /n1 with "text 1", and so on. Each is in a group of its own in the log.
+# create_texts I COUNT: creates /n1 with "text 1", and so on. Each create is written to the log in a separate group.
 create_texts()
 {
     local n

@@ -143,7 +143,7 @@ write_configs()
 start_replica()
 {
     local i=$1
-    # bats waits for descriptor 3. PREFIX names a function that prints a command prefix for the daemon.
+    # Descriptor 3 is closed, or bats would wait for the daemon. PREFIX names a function that prints a command prefix.
     # shellcheck disable=SC2086 # words are wanted
     ${PREFIX:+$($PREFIX "$i")} "$QUORUMFS_BIN/quorumd" --config "$T/$i/conf" >>"$T/$i/log" 2>&1 </dev/null 3>&- 8>&- &
     PIDS[i]=$!
@@ -192,7 +192,8 @@ kill_replica()
     unset "PIDS[$1]"
 }
 
-# Kills all replicas at once. With a PREFIX they stop cleanly, because faketime removes its files only then.
+# Kills all replicas at once. If PREFIX is set, it stops them cleanly instead, because faketime removes its files only
+# on a clean exit.
 end_replicas()
 {
     local i
@@ -224,7 +225,8 @@ ctl()
     "$QUORUMFS_BIN/quorumctl" --server "unix:$T/$i/sock" "$@"
 }
 
-# Uses quorumctl's own timeout: one second is too short for the kernel of kernel/debian.sh.
+# Waits inside quorumctl for up to 20 s, because the one second of `serves` is too short under the kernel of
+# kernel/debian.sh.
 takes_changes() { ctl "$1" --timeout 20 status; }
 
 serves()
@@ -239,7 +241,7 @@ leader_by()
     [[ $(ctl "$1" --timeout 1 status) =~ $line ]] && echo "${BASH_REMATCH[1]}"
 }
 
-# The leader, as some running replica sees it, within some seconds.
+# Prints the leader as any running replica sees it. Retries for a few seconds if there is none.
 leader()
 {
     local i tries
@@ -266,7 +268,7 @@ has_leader_but()
     now=$(leader) && [ "$now" != "$1" ]
 }
 
-# All replicas, for --server, beginning with the ones given.
+# servers [I...]: prints the addresses of all replicas for --server, beginning with the given replicas.
 servers()
 {
     local i list=""
@@ -282,7 +284,7 @@ servers()
     echo "${list#,}"
 }
 
-# ctl_any COMMAND...: through whatever replica answers.
+# ctl_any COMMAND...: runs quorumctl through any replica that answers.
 ctl_any()
 {
     "$QUORUMFS_BIN/quorumctl" --server "$(servers)" "$@"
@@ -345,11 +347,12 @@ mount_comes()
     wait_for 20 is_served "$1"
 }
 
-# Checks the process too: a dead mount may still be in place before the program has started.
+# is_served NAME: the mount exists and its process runs. The process is checked too, because a dead mount may still be
+# in place before the new program has started.
 is_served()
 {
     local pid=${HOLDERS[$1]} command=""
-    read -r "MOUNT_PIDS[$1]" <"/proc/$pid/task/$pid/children" || true # without an end of line
+    read -r "MOUNT_PIDS[$1]" <"/proc/$pid/task/$pid/children" || true # `read` fails because the line has no newline
     read -r command <"/proc/${MOUNT_PIDS[$1]:-none}/comm"
     [ "$command" = quorumfs ] && is_mounted "$1"
 }

@@ -35,14 +35,14 @@ struct fake_replica {
     bool old;        /* knows neither watches nor feature level 7 */
     uint64_t leader;
     uint8_t ensemble;  /* every byte of the ensemble's id */
-    int32_t hello_err; /* not 0: sent as an answer instead of the Welcome */
+    int32_t hello_err; /* if not 0, this error is sent instead of the Welcome */
     int32_t open_err;
-    bool restored;    /* has come back with an older copy of its data */
-    uint64_t session; /* given to OpenSession with session 0 */
+    bool restored;    /* reports that the ensemble was restored from an older copy */
+    uint64_t session; /* id returned when OpenSession asks for a new session */
     uint32_t timeout_ms;
     uint32_t ping_ms; /* the ping interval that it asks clients to use */
     uint64_t zxid;    /* zxid in answers; grows with each answer */
-    uint64_t mark;    /* mark of its newest entry; 0: not reported */
+    uint64_t mark;    /* hash of its newest log entry; 0 if it reports none */
 
     /* Records of the received messages. */
     size_t connections;

@@ -71,8 +71,9 @@ add_key()
     ctl 1 key add "$1" >"$T/$1.key"
 }
 
-# run_load ADDRESSES "PIDS" REQUEST:IN-FLIGHT OPTION...: prints the line of bench_zookeeper. 64 in flight are 8
-# sessions with 8 each, spread over all servers; a single session goes to the first address.
+# run_load ADDRESSES "PIDS" REQUEST:IN-FLIGHT OPTION...: runs bench_zookeeper and prints its result line. The number of
+# sessions is the square root of IN-FLIGHT, so 64 means 8 sessions with 8 requests each. The sessions are spread over
+# all servers. A single session uses the first address.
 run_load()
 {
     local sessions

@@ -12,7 +12,8 @@ static bool has_prefix(const struct omap_entry *row, const struct row_key *key)
     return row != NULL && row->key_len >= key->len && memcmp(row->key, key->bytes, key->len) == 0;
 }
 
-/* The keys of the copies begin with be64(directory of the history). */
+/* Copies the rows whose keys begin with `prefix` to `to`. Each copied key is prefixed with be64(top), the ino of the
+ * directory that has the history. */
 static void copy_rows(const struct omap *rows, struct row_key prefix, uint64_t top, struct omap *to)
 {
     for (const struct omap_entry *row = omap_seek(rows, prefix.bytes, prefix.len);
@@ -59,8 +60,8 @@ struct omap *history_rows_copy(struct tree_fixture *fixture)
     return rows;
 }
 
-/* True if a row shows the same past as the old one. Two changes need no copy: an append, and an ephemeral child that
- * comes or goes. */
+/* True if the row `now` shows the same past as the row `old`, so that the tree needs no copy of `old`. This also holds
+ * after an append, and after an ephemeral child was created or removed. */
 static bool shows_same(const struct omap_entry *old, const struct omap_entry *now)
 {
     struct link_row link;

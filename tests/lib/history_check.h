@@ -6,7 +6,8 @@
 
 #include "tests/lib/tree_fixture.h"
 
-/* Copies the rows of all nodes below a history, before an entry. NULL: there is no history. */
+/* Returns a copy of the rows of all nodes below a history, or NULL if there is no history. Call it before applying a
+ * log entry. */
 struct omap *history_rows_copy(struct tree_fixture *fixture);
 /* Fails the test if the entry has overwritten a row of `before` without keeping a copy. Frees `before`. */
 void history_rows_expect_kept(struct tree_fixture *fixture, struct omap *before);

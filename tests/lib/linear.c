@@ -99,7 +99,8 @@ static bool zones_fit(const struct zone *zones, size_t count, char *why, size_t 
     return true;
 }
 
-/* A write of unknown outcome that nobody has read need not have taken place. */
+/* True if the only operation on a value is a write whose outcome is unknown. No client has read that value, so the
+ * check may assume that the write never happened. */
 static bool is_mute(const struct linear_op *ops, size_t count)
 {
     return count == 1 && ops[0].is_write && ops[0].end == LINEAR_NEVER;

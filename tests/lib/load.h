@@ -29,7 +29,7 @@ size_t load_split(char *list, char **items, size_t max);
 
 void load_check(enum err err);
 void load_raise_file_limit(void);
-double load_ms_since(uint64_t begin_ns); /* of clock_monotonic_ns */
+double load_ms_since(uint64_t begin_ns); /* `begin_ns` is from clock_monotonic_ns */
 uint64_t load_resident_bytes(const char *pid);
 
 /* Reads a key file into static memory. Returns NULL if `path` is NULL. */

@@ -74,22 +74,24 @@ struct mount_fixture {
     bool inodes_missed; /* the kernel did not know an invalidated inode */
     uint64_t names_given;
     uint64_t names_done;
-    bool names_are_full; /* inval_name refuses */
+    bool names_are_full; /* if true, inval_name fails */
     uint64_t lasts_ms;   /* how long an invalidation of nodeid 4 has been running */
     size_t cuts;         /* how often the FUSE connection was cut */
     size_t epochs;
     uint64_t length_raised; /* the bytes of the last inval_extend */
     size_t names_dropped;
-    fuse_interrupt_func_t interrupt; /* of the newest request */
+    fuse_interrupt_func_t interrupt; /* interrupt callback of the newest request */
     void *interrupt_arg;
 
     /* The replica. */
     struct fixture_call call[FIXTURE_CALLS_MAX];
     size_t call_count;
-    enum err call_err;                                   /* not ERR_OK: calls are refused */
-    struct client_promise forgotten[FIXTURE_PUSHED_MAX]; /* returned promises; zxid is the grant */
+    /* if not ERR_OK, calls fail with this error */
+    enum err call_err;
+    /* promises that the mount has returned; their `zxid` holds the grant */
+    struct client_promise forgotten[FIXTURE_PUSHED_MAX];
     size_t forgotten_count;
-    struct client_status status; /* lease_until_ms 0: the lease has no end */
+    struct client_status status; /* a `lease_until_ms` of 0 means that the lease never ends */
     enum err reclaim_err;
     size_t reclaims;
     struct client_promise reclaimed[FIXTURE_CALLS_MAX];
@@ -104,7 +106,8 @@ extern struct inode *dir;  /* DIR_INO, at zxid 2 */
 extern struct inode *file; /* FILE_INO, at zxid 3 */
 static struct mount *const mount = &env.mount;
 
-/* cmocka's setup and teardown. A leader and a replica are up. The mount knows no node, `file`, or all three nodes. */
+/* cmocka's setup and teardown. A leader and a replica are up. Depending on the setup, the mount knows no node, only
+ * `file`, or `root`, `dir` and `file`. */
 int mount_setup_empty(void **state);
 int mount_setup_file(void **state);
 int mount_setup_tree(void **state);

@@ -35,13 +35,13 @@ mounts_setup()
 
 setup() { mounts_setup; }
 
-# tests/kernel/debian.sh starts one replica for all files.
+# Under tests/kernel/debian.sh, SHARED is already set and one replica serves all files, so a file starts none.
 if [ -n "${SHARED:-}" ]; then
     setup_file() { :; }
     teardown_file() { :; }
 fi
 
-# The tests of this file find no replicas and no mounts.
+# own_replicas: no replicas or mounts are started for the tests of this file, which start their own.
 # shellcheck disable=SC2317 # bats calls them
 own_replicas()
 {
@@ -106,7 +106,7 @@ python()
     REPLICA_PIDS="${PIDS[*]}" python3 -SP -c "from mounts import *"$'\n'"${PRELUDE:-}"$'\nexec(sys.stdin.read())' "$@"
 }
 
-# start_python ARGUMENT... <<SCRIPT: the same in the background, without PRELUDE; $! is its pid.
+# start_python ARGUMENT... <<SCRIPT: like `python`, but in the background and without PRELUDE; $! is its pid.
 start_python()
 {
     REPLICA_PIDS="${PIDS[*]}" in_background python3 -SP -c "from mounts import *"$'\n'"$(</dev/stdin)" "$@"
@@ -136,8 +136,9 @@ watch()
     wait_for 10 contains "$2.err" 'Watches established'
 }
 
-# rewrite SIZE SIZE FUNCTION...: each function rewrites $A/f at least REWRITES times, and a reader on $B always sees one
-# whole content. A function gets the file with the next content, which consists of `a` or `b`, and the round.
+# rewrite SIZE SIZE FUNCTION...: lets each function rewrite $A/f at least REWRITES times, and checks that a reader on $B
+# always sees a complete content. The two contents have the given sizes; one consists of `a`, the other of `b`. Each
+# function is called with the path of a file that holds the next content, and with the number of the round.
 rewrite()
 {
     local function round reader

@@ -111,7 +111,7 @@ netns_configs()
     done
 }
 
-# at_host I COMMAND...: in the network of a replica or host.
+# at_host I COMMAND...: runs the command in the network namespace of replica or host I.
 at_host()
 {
     nsenter --net="/run/netns/$NETNS-$1" "${@:2}"
@@ -138,7 +138,7 @@ start_netns_replicas()
     done
 }
 
-# part_from I J: replica I hears nothing from J. One way only.
+# part_from I J: drops all packets from J to replica I. Packets in the other direction still pass.
 part_from()
 {
     nft_at "$1" add rule inet faults input ip saddr "10.77.0.$2" drop

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Paces loads so that they leave processor time to other tests. At the start of each turn a program sends PACE_ASKS
- * requests at full speed, then rests until the next turn. All programs share the turns, so their requests collide as
- * often as without rests.
+ * Paces loads so that they leave processor time to other tests. Time is divided into turns. At the start of each turn
+ * a program sends PACE_ASKS requests at full speed, and then rests until the next turn. Turns begin at the same moment
+ * in all programs, so their requests collide as often as they would without rests.
  */
 #pragma once
 

@@ -28,7 +28,8 @@ CONF
     export CONTAINERS_CONF=$T/containers.conf CONTAINERS_STORAGE_CONF=$T/storage.conf
     # shellcheck disable=SC2016 # to be expanded by the inner shell
     in_background unshare --mount --net --pid --fork --kill-child --mount-proc bash -ec '
-        # These copies of the mounts of other tests would outlive their unmount.
+        # This namespace has copies of the mounts of other tests. Unmount the copies, or they would keep those mounts
+        # alive.
         findmnt -rn -o TARGET | grep "^${TMPDIR:-/tmp}/quorumfs-" | xargs -r umount -lc 2>/dev/null || true
         mkdir -p /var/lib/containers /etc/containers/networks
         for folder in /run /mnt /var/lib/containers /etc/containers/networks; do
@@ -43,7 +44,7 @@ CONF
         : >"$1"
         exec catatonit -P' - "$T/host-runs"
     wait_for 10 test -e "$T/host-runs"
-    read -r CONTAINER_HOST_PID <"/proc/$!/task/$!/children" || true # without an end of line
+    read -r CONTAINER_HOST_PID <"/proc/$!/task/$!/children" || true # `read` fails because the line has no newline
     export CONTAINER_HOST_PID
 }
 

@@ -6,7 +6,8 @@
 #   under lock /l -- sh -c 'touch "$0"; exec sleep 1000' "$T/in";  launcher=$!
 #   wait_for 5 test -e "$T/in";  kill -9 "$(keeper_of "$launcher")";  ends_with 137 "$launcher"
 
-# "At once" takes some hundredths of a second; the promise is one second.
+# The limit for an action that must happen "at once". It normally takes some hundredths of a second; one second is
+# promised.
 # shellcheck disable=SC2034 # for the bats files
 AT_ONCE_MS=$((1000 + BUSY_MS))
 
@@ -48,11 +49,11 @@ hold()
 # now: nanoseconds since 1970.
 now() { echo "${EPOCHREALTIME/./}000"; }
 
-# A program that writes this time into a file a hundred times a second, and starts no process for it: under lock /l
-# "${BEATS[@]}" FILE.
+# A program that appends the value of `now` to a file a hundred times a second, without starting a process each time.
+# Example: under lock /l "${BEATS[@]}" FILE
 BEATS=(bash -c 'exec 9<> <(:); while :; do echo "${EPOCHREALTIME/./}000" >>"$0"; read -r -t 0.01 -u 9; done')
 
-# is_within MS FROM TO: at most MS lie between two times of `now`.
+# is_within MS FROM TO: TO is at most MS milliseconds after FROM. Both times come from `now`.
 is_within()
 {
     [ $((($3 - $2) / 1000000)) -le "$1" ] && return 0

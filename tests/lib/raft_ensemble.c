@@ -233,8 +233,8 @@ static void save_add(struct ensemble_node *node, const struct raft_effects *effe
     node->saved_entries += effects->save_count;
 }
 
-/* Writes the first pieces of the oldest save and removes the save. Piece 1 is the vote record, piece 2 the truncation,
- * and each entry is one more. */
+/* Writes the first `pieces` pieces of the oldest unfinished save to the disk, and removes that save from the queue.
+ * Piece 1 is the vote record, piece 2 is the truncation, and each further piece is one log entry. */
 static void save_write(struct ensemble_node *node, size_t pieces)
 {
     struct ensemble_save *save = node->saves;
@@ -638,8 +638,8 @@ void ensemble_compact(struct ensemble *e, uint64_t id, uint64_t index)
     CHECK(ensemble_step(e, id, RAFT_EVENT(COMPACTED, .index = index)) == ERR_OK);
 }
 
-/* Replaces the log of a stopped peer with the node's applied entries. The peer keeps its later entries if it has the
- * last applied one. */
+/* Replaces the log of the stopped node `to` with the entries that `from` has applied. If `to` already has the last of
+ * these entries, it keeps its entries after that one. */
 static void disk_copy(const struct ensemble_node *from, struct ensemble_node *to)
 {
     uint64_t end = from->applied_index;

@@ -12,7 +12,8 @@
 
 #define LEADER 0u /* in place of a voter */
 
-/* In a term, a voter has voted for a node. With LEADER as the voter, the node has led the term. */
+/* A fact that must never change: in `term`, `voter` has voted for `node`. If `voter` is LEADER, the fact is that `node`
+ * has led `term`. */
 struct ensemble_fact {
     uint64_t term;
     uint64_t voter;
@@ -90,7 +91,7 @@ static void check_committed(struct ensemble *e, uint64_t id, uint64_t index)
     }
     CHECK_OP(index, ==, e->committed_count + 1);
     check_durable(e, id, index, entry->term);
-    /* A copy shows a core that changes the entry later; a reference would change with it. */
+    /* Keep a copy instead of a reference, so that the check notices if a core modifies the entry later. */
     struct raft_entry *copy = raft_entry_new(entry->type, entry->data, entry->len);
     CHECK(copy != NULL);
     copy->term = entry->term;
@@ -150,7 +151,7 @@ void ensemble_check_packet(struct ensemble *e, const struct raft_message *messag
         fact_check(e, message->term, message->from, candidate);
     }
     if (message->type == RAFT_MSG_PREVOTE || message->type == RAFT_MSG_VOTE) {
-        /* Votes compare the durable ends of logs. */
+        /* A vote request must name a last entry that is already durable. */
         CHECK_OP(message->log_index, <=, node->entry_count);
         CHECK_OP(node->entries[message->log_index - 1]->term, ==, message->log_term);
     }

@@ -3,8 +3,8 @@
 #
 # Reads the commands and settings of docs/recipes.md: `load ../lib/recipes` after ../lib/mounts.
 
-# recipe SECTION N [MOUNT]: prints the N-th block of that section, or fails. The block uses this mount, and has /etc,
-# /run and /var below $ROOT or $T.
+# recipe SECTION N [MOUNT]: prints the N-th code block of that section, or fails. The paths in the block are rewritten:
+# it uses MOUNT, and finds /etc, /run and /var below $ROOT or $T.
 recipe()
 {
     awk -v section="## $1" -v wanted="$2" '

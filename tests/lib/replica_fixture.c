@@ -281,7 +281,7 @@ static void found(struct replica_fixture *fixture, struct replica_options *optio
     log_members(fixture, &options->identity.founders, 1);
 }
 
-/* All entries that the tree has applied may be compacted. */
+/* Returns the index after the last entry, so that the replica may compact all entries that its tree has applied. */
 static uint64_t index_of_bytes(void *context, UNUSED uint64_t bytes)
 {
     const struct replica_fixture *fixture = context;

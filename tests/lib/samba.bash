@@ -9,7 +9,8 @@ smb()
     timeout 20 smbclient -N -p "$SAMBA_PORT" //127.0.0.1/q -c "$1"
 }
 
-# start_samba DIRECTORY [SETTINGS]: shares the directory, with more lines for its section [q], or with all of it.
+# start_samba DIRECTORY [SETTINGS]: shares the directory as [q]. SETTINGS holds more lines for that section. If SETTINGS
+# begins with "[q]", it replaces the whole section.
 start_samba()
 {
     read -r SAMBA_PORT <<<"$(free_ports 1)"

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The disk of the simulator: sim_disk.h lists its faults.
+ * The disk of the simulator. sim_disk.h lists its faults.
  *
- * Each file has two images: `now`, which calls see, and `durable`, which a crash falls back to. A
- * sector is clean (both agree), dirty (the next fdatasync writes it) or lost (a failed fdatasync
- * dropped it: it reads as written, no later fdatasync writes it). Folders likewise: names as they
- * are seen, names as they are durable, and the changes between the two in their order.
+ * Each file has two images: calls see the image `now`, and a crash reverts to the image `durable`. A sector is
+ *   - clean if both images agree;
+ *   - dirty if the next fdatasync will write it;
+ *   - lost if a failed fdatasync has dropped it. It still reads as written, but no later fdatasync writes it.
+ * Folders also have two images, the visible names and the durable names, and an ordered list of the changes in between.
  */
 #include "tests/lib/sim_disk.h"
 
@@ -243,7 +244,8 @@ static void names_done(struct names *names)
     *names = (struct names){0};
 }
 
-/* A change is lost if it depends on a lost change. */
+/* Applies a change to `names`. A rename or removal is dropped if its source is missing because an earlier change was
+ * lost. */
 static void names_change(struct names *names, const struct change *change)
 {
     const struct name *from = change->from != NULL ? names_find(names, change->from) : NULL;

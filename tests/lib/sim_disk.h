@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A disk in memory behind struct log_io, for the tests of the log and for the simulator. It behaves
- * as badly as a real one may:
- *   - a crash keeps a random subset of the sectors written since the last fdatasync of their file,
- *     keeps or forgets its new size, and keeps a random subset of the changes of a folder since its
- *     last sync (a rename is one change);
- *   - a failed fdatasync leaves pages that look written and never will be (ATC'20, Rebello et al.);
- *   - the N-th call fails, a failed write may have written its front part; the space may end.
- * Same seed and calls, same outcome. One thread at a time, unless the caller locks.
+ * A disk in memory that implements struct log_io, for the tests of the log and for the simulator. It has these faults
+ * of real disks:
+ *   - A crash keeps a random subset of the sectors that were written since the last fdatasync of their file, and may
+ *     or may not keep the file's new size. It also keeps a random subset of the changes to a folder since the folder's
+ *     last sync. A rename is one change.
+ *   - After a failed fdatasync, pages read as written but never reach the disk (ATC'20, Rebello et al.).
+ *   - The N-th call can be made to fail. A failed write may have written its first bytes.
+ *   - The disk can run out of space.
+ * The same seed and the same calls give the same outcome. The disk has no lock, so threads must not use it at once.
  */
 #pragma once
 
@@ -27,14 +28,15 @@ void sim_disk_free(struct sim_disk *disk);
 /* The result is valid until the disk is freed. */
 const struct log_io *sim_disk_io(struct sim_disk *disk);
 
-/* Power loss. All descriptors become invalid, fail_at is cleared. */
+/* Simulates a power loss. All descriptors become invalid, and a failure set by sim_disk_fail_at is cancelled. */
 void sim_disk_crash(struct sim_disk *disk);
 /* Power loss of the worst kind: nothing unsynced is kept. */
 void sim_disk_lose_unsynced(struct sim_disk *disk);
 
 /* ---- faults ---- */
 
-/* The nth call from now (1: the next; close is not counted) fails once; 0: none does. */
+/* Makes the nth call from now fail once with this errno. 1 means the next call, and 0 means no call. Calls of close are
+ * not counted. */
 void sim_disk_fail_at(struct sim_disk *disk, uint64_t nth, int errno_value);
 /* True if the failure set by sim_disk_fail_at has not happened yet. */
 bool sim_disk_will_fail(const struct sim_disk *disk);
@@ -52,5 +54,5 @@ void sim_disk_cut(struct sim_disk *disk, const char *path, uint64_t len);
 uint64_t sim_disk_calls(const struct sim_disk *disk); /* counted calls so far */
 size_t sim_disk_open_count(const struct sim_disk *disk);
 uint64_t sim_disk_sync_count(const struct sim_disk *disk); /* fdatasync calls so far */
-/* The visible bytes, valid until the next write or crash; NULL: no such file. */
+/* Returns the file's visible bytes, valid until the next write or crash, or NULL if there is no such file. */
 const uint8_t *sim_disk_bytes(const struct sim_disk *disk, const char *path, uint64_t *out_len);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A store in a temporary folder, with a way to wait for its wake callback. For the tests of server/store.
+ * The fixture for the tests of server/store: a store in a temporary folder. A test can wait until the store calls its
+ * wake callback.
  */
 #pragma once
 
@@ -18,7 +19,7 @@
 
 struct store_fixture {
     char folder[64];        /* made by store_fixture_init, removed by store_fixture_done */
-    bool has_default_sizes; /* false: small sizes, so that short tests see many files */
+    bool has_default_sizes; /* if false, the caches are small, so that short tests see many files */
     struct store *store;
     struct kv kv;
     struct buffer value; /* result of the last store_fixture_get */
@@ -74,5 +75,5 @@ void store_fixture_check_scan(struct store_fixture *fixture, const struct omap *
 /* Returns a copy of the model. */
 struct omap *store_fixture_copy(const struct omap *model);
 
-/* The value as a string, valid until the next call; NULL: no such row. */
+/* Returns the row's value as a string, valid until the next call, or NULL if there is no such row. */
 const char *store_fixture_get(struct store_fixture *fixture, const char *key);

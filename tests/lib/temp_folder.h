@@ -19,7 +19,7 @@ static inline const char *temp_folder_make(void)
     return temp_folder;
 }
 
-/* The result lives as long as one of `formatted`. */
+/* Returns the path of a file in the folder. It stays valid as long as a result of `formatted`. */
 static inline const char *temp_path(const char *name)
 {
     return formatted("%s/%s", temp_folder, name);

@@ -91,8 +91,9 @@ struct count {
     uint64_t with_acl;
     uint64_t ephemeral;
     uint64_t reapable;
-    struct buffer sessions; /* for each name that ends with a session: be64 of that session */
-    uint64_t children;      /* children of the directory being listed */
+    /* the session (be64) of each name that is removed when its session ends */
+    struct buffer sessions;
+    uint64_t children; /* children of the directory being listed */
     uint64_t subdirs;
 };
 
@@ -135,7 +136,7 @@ static void count_node(struct count *count, const struct node_attr *attr)
         count->chunks += (attr->data_bytes - 1) / DATA_CHUNK_BYTES;
     }
     assert_int_equal(attr->cversion, (uint32_t)(2 * attr->creates - attr->children));
-    /* `creates` omits the nodes that are built in for ZooKeeper clients. */
+    /* `creates` does not count the two built-in nodes for ZooKeeper clients, hence the + 2. */
     assert_true(attr->children <= attr->creates + 2);
     if (attr->kind == NODE_DIR || attr->kind == NODE_PLAIN) {
         assert_int_equal(buffer_append_be64(&count->inos, attr->ino), ERR_OK);
@@ -191,7 +192,7 @@ static void check_former_names(struct tree_fixture *fixture)
     }
 }
 
-/* The staged bytes of a session equal the sum of its parts, and the sum of its stages. */
+/* Checks that each session's count of staged bytes equals both the total of its parts and the total of its stages. */
 static uint64_t check_stages(struct tree_fixture *fixture)
 {
     const struct omap_entry *entry = omap_seek(fixture->rows, "T", 1);

@@ -84,7 +84,8 @@ void make_numbered_files(const char *prefix, size_t count)
     }
 }
 
-/* Packed messages that follow each other unpack as one message with all their parts. */
+/* The parts added so far, each packed as its own MultiOp. Protobuf unpacks such a concatenation as one MultiOp with all
+ * the parts. */
 static struct buffer packed_parts;
 
 void add_part(Wire__Part *part)

@@ -59,12 +59,13 @@ SOURCE
 
 with_turns() { echo "env LD_PRELOAD=$TURNS_LIBRARY TURNS=$T/$1/turns"; }
 
-# The longest turn of all replicas since turns_begin, in milliseconds.
+# turns_begin starts a measurement. longest_turn prints the longest turn of any replica since then, in milliseconds.
 turns_begin() { truncate -s 0 "$T"/[1-9]/turns; }
 longest_turn() { cat "$T"/[1-9]/turns | sort -n | awk 'END { printf "%.1f", $1 / 1000 }'; }
 
-# turns_stay_short COMMAND...: no turn takes 20 ms while the command runs, with BUSY_MS=0. On a busy machine more work
-# piles up, and a turn lasts up to three times as long. The limit is then 50 ms, in one of three runs.
+# turns_stay_short COMMAND...: runs the command up to three times. In at least one run, every turn must be shorter than
+# the limit. The limit is 20 ms with BUSY_MS=0. By default it is 50 ms, because more work piles up on a busy machine,
+# where a turn lasts up to three times as long.
 turns_stay_short()
 {
     local try longest

@@ -4,8 +4,8 @@
 # Debian's Apache ZooKeeper, the "peer" with which quorumfs is compared: `load ../lib/zookeeper` after ensemble.bash. It
 # runs in $T on free ports and is ended by pid.
 #
-# start_servers starts the servers under test: quorumfs replicas, or with CLIENTS_AGAINST=zookeeper the peer, which
-# checks the test itself.
+# start_servers starts the servers under test, normally quorumfs replicas. With CLIENTS_AGAINST=zookeeper it starts the
+# peer instead, to check that the test expects what ZooKeeper really does.
 
 # Only Debian's interpreter finds Debian's kazoo.
 # shellcheck disable=SC2034
@@ -16,8 +16,8 @@ JAVA=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData)
 
 # Prints the class path of the ZooKeeper in a folder (zookeeper.jar names its own dependencies).
 jars_in() { printf '%s/%s:' "$1" zookeeper-jute.jar "$1" zookeeper.jar && echo /usr/share/java/slf4j-{api,simple}.jar | tr ' ' :; }
-ZOOKEEPER_JARS=$(jars_in /usr/share/java) # 3.8, also of the clients
-ZOOKEEPER_JARS_39=$(jars_in /usr/local/lib/quorumfs-tests/zookeeper-3.9) # packaging/deps.sh
+ZOOKEEPER_JARS=$(jars_in /usr/share/java) # ZooKeeper 3.8, which the clients use too
+ZOOKEEPER_JARS_39=$(jars_in /usr/local/lib/quorumfs-tests/zookeeper-3.9) # installed by packaging/deps.sh
 
 # The class path of the servers.
 SERVER_JARS=$ZOOKEEPER_JARS
@@ -70,7 +70,8 @@ start_zookeeper()
     done
 }
 
-# zookeeper_config I N PORTS...: first the ports for clients, then two for each server's peers.
+# zookeeper_config I N PORTS...: configures server I of N. PORTS lists the client ports, and then two peer ports for
+# each server.
 zookeeper_config()
 {
     local i=$1 n=$2 j

@@ -321,7 +321,8 @@ TEST_F(impossible_digests_are_malformed)
     assert_int_equal(report_many(2, index, 1, digest, 1), ERR_MALFORMED);
 }
 
-/* Index 0 marks an empty slot of the ring: a reported digest for it would differ from our empty one. */
+/* Index 0 marks an empty slot in the ring of digests. If a report for index 0 were accepted, it would differ from the
+ * empty slot and look like a divergence. */
 TEST_F(a_digest_of_entry_0_is_malformed_and_no_verdict)
 {
     uint64_t index = 0;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of backup_write on a disk that loses written data: the system reports that once, and not to the fsync.
+ * Tests of backup_write on a disk that loses written data. The kernel reports such a loss only once, here to
+ * sync_file_range, so the later fsync succeeds.
  *
  * link: -Wl,--wrap=sync_file_range
  */

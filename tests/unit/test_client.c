@@ -91,7 +91,7 @@ TEST_F(replicas_that_refuse_a_client_are_retried_slowly)
     assert_non_null(strstr((const char *)text.data, "0.sock: permission denied; unix:"));
     buffer_done(&text);
 
-    /* A replica that does not refuse is retried as often as before. */
+    /* Once the replica stops refusing, the long pause no longer applies, and the client retries at its normal rate. */
     second->hello_err = 0;
     wait_ready(1);
     bench.timers.refused_min_ms = bench.timers.refused_max_ms = BENCH_LIMIT_MS;
@@ -189,8 +189,8 @@ TEST_F(the_client_leaves_a_silent_replica_after_the_pong_limit)
     assert_int_equal(second->open_session, 7);
 }
 
-/* The replica may be overloaded by thousands of new clients. Clients that leave it would only slow the others down
- * too. */
+/* The replica may be overloaded by thousands of new clients. If those clients moved away, they would only overload the
+ * other replicas too. */
 TEST_F(a_replica_that_answers_late_is_kept_if_no_other_one_answers_sooner)
 {
     bench.timers.pong_limit_ms = 500;
@@ -399,7 +399,8 @@ TEST_F(reads_go_on_without_a_leader_and_grant_nothing)
     assert_int_equal(read->grant, 0);
     assert_int_equal(write->done, 0);
     assert_int_equal(first->opens, 1);
-    assert_int_equal(bench.states[CLIENT_READY], 2); /* The old session may read. */
+    /* The client reports READY again, because its old session can still read without a leader. */
+    assert_int_equal(bench.states[CLIENT_READY], 2);
     assert_int_equal(status().leader, 0);
     assert_true(status().stale_since_ms > 0);
 
@@ -455,7 +456,8 @@ TEST_F(a_replica_that_knows_no_leader_keeps_the_attach_waiting)
     assert_int_equal(first->connections, 2);
 }
 
-/* The replica may have been restored to older data, so it must check against the client's earlier knowledge. */
+/* A mark is the hash of a log entry. The client keeps its old mark until it is attached, because the replica compares
+ * that mark with its own log to detect a restore to older data. */
 TEST_F(marks_are_learned_only_while_attached)
 {
     bench_attach(1);

@@ -106,7 +106,8 @@ TEST_F(an_answer_that_comes_twice_counts_once)
 TEST_F(the_window_holds_writes_back_until_the_oldest_is_answered)
 {
     fill_window();
-    /* An answer in the middle frees no slot: the oldest write holds the window. Reads bypass it. */
+    /* An answer to a later write frees no slot, because the window starts at the oldest unanswered write. Reads do not
+     * need a slot. */
     fake_answer(first, 100, ERR_OK);
     read_once();
     expect_requests(first, "lookup");
@@ -155,7 +156,8 @@ TEST_F(a_sent_write_is_given_up_by_a_cancel_with_a_new_number)
     bench_attach_without_answers(1);
     struct bench_call *write = bench_write(20);
     expect_requests(first, "write 1; cancel 2 of 1");
-    /* The cancel may undo the write, so the write's own answer no longer counts. */
+    /* The cancel may still undo the write, so the client ignores the write's answer and waits for the cancel's
+     * answer. */
     fake_answer(first, 0, ERR_OK);
     read_once();
     assert_int_equal(write->done, 0);
@@ -184,7 +186,7 @@ TEST_F(a_cancel_without_an_answer_is_a_timeout_and_is_delivered_later)
     expect_end(write, ERR_TIMEOUT);
     expect_requests(first, "write 1; write 2; cancel 3 of 1");
     fake_break(first);
-    /* The write itself is not resent, because it would be applied now. */
+    /* The cancelled write 1 is not resent, because the replica would then apply it. */
     expect_requests(first, "write 2; cancel 3 of 1");
     assert_int_equal(first->request[3].answered_below, 1);
     fake_answer(first, 3, ERR_OK);

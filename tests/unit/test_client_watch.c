@@ -187,7 +187,8 @@ TEST_F(a_gap_is_reported_and_the_stream_continues_after_it)
 TEST_F(reads_wait_for_the_state_that_the_stream_has_reported)
 {
     start_watching(1, 4000);
-    /* Reads do not wait for a position that the owner gave: the ensemble may never reach it. */
+    /* The start position 4000 came from the caller, and the ensemble may never reach it. So reads must not wait for
+     * it. */
     SEND(first, .zxid = 4000);
     expect_reports("at 4000;");
     expect_end(bench_read(0), ERR_OK);

@@ -66,7 +66,7 @@ TEST(the_errno_of_a_system_call_is_translated)
     assert_int_equal(err_from_errno(EDQUOT), ERR_NO_SPACE);
     assert_int_equal(err_from_errno(EACCES), ERR_ACCESS);
     assert_int_equal(err_from_errno(ETIMEDOUT), ERR_TIMEOUT);
-    /* A read-only disk does not mean that the ensemble has no leader. */
+    /* ERR_NO_LEADER is reported as EROFS, but EROFS from a disk must not become ERR_NO_LEADER. */
     assert_int_equal(err_from_errno(EROFS), ERR_IO);
     assert_int_equal(err_from_errno(EIO), ERR_IO);
     assert_int_equal(err_from_errno(123456), ERR_IO);

@@ -96,7 +96,8 @@ TEST_F(parts_of_a_transaction_have_no_more_rights_than_the_client)
 
 TEST_F(only_an_admin_may_name_the_key_that_made_a_node)
 {
-    static const char holder[] = "host 1 mkdir\0key 0123"; /* eight bytes follow the zero */
+    /* The name of the key follows the zero byte. */
+    static const char holder[] = "host 1 mkdir\0key 0123";
     Wire__Op *op = OP(CREATE, create, CREATE_OP(.holder = wire_bytes(holder, sizeof holder - 1)));
     struct op_context admin = {.level = FEATURE_LEVEL_MAX, .acl = &none, .is_admin = true};
 

@@ -350,7 +350,8 @@ TEST_F(a_path_in_quotes_may_contain_comment_characters)
     assert_string_equal(config.socket, "/run/a#b;c");
 }
 
-/* Older programs made a folder of this name: its replica must not start with an empty folder. */
+/* Older releases read "# tree" as part of the path, and created a folder with that name. If that folder exists, the
+ * replica must keep using it; otherwise it would start without its data. */
 TEST_F(a_folder_whose_name_holds_the_comment_stays_in_use)
 {
     const char *data = formatted("%s/q # tree", temp_folder);

@@ -67,7 +67,8 @@ TEST_F(a_node_that_moves_out_is_reported_as_removed_and_never_again)
 TEST_F(a_node_that_moves_in_is_reported_as_created)
 {
     cache_nodes_inside();
-    bound.ino[OUT_FILE] = UINT64_MAX; /* The file is no longer outside. */
+    /* The file moves inside, so the fixture must no longer treat its ino as secret. */
+    bound.ino[OUT_FILE] = UINT64_MAX;
     ROOT_RENAMES(bound_paths[OUT_FILE], "/in/file");
     assert_int_equal(bound.event_count, 2);
     expect_event(0, WIRE__EVENT_KIND__EVENT_REMOVED, bound.ino[IN_FILE], bound.ino[IN_DIR]);
@@ -245,7 +246,8 @@ TEST_F(a_command_after_the_removal_of_its_key_is_refused)
     conn_send(bound.root, REQUEST_KEY(wire_text("web"), .remove = true));
     assert_int_equal(BOUND_ASK(REQUEST_WRITE(AT("/in/file"), .append = wire_text("late"))),
                      ERR_KEY_REMOVED);
-    assert_int_equal(conn_result(bound.conn), ERR_KEY_REMOVED); /* The replica has answered. */
+    /* The error came in an answer, not by closing the connection. */
+    assert_int_equal(conn_result(bound.conn), ERR_KEY_REMOVED);
     assert_int_equal(BOUND_ASK(REQUEST_LOOKUP(AT("/in/file"))), ERR_KEY_REMOVED);
 }
 

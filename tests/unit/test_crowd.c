@@ -79,7 +79,7 @@ TEST_F(syncs_take_linear_time)
     expect_linear_time(fixture, sync_all);
 }
 
-/* Queues reads that wait for an entry which never comes. */
+/* Queues `count` reads that wait for a log entry which never comes, and then runs TURNS turns. */
 static void turn_beside_many(struct replica_fixture *fixture, size_t count)
 {
     struct client_conn *conn = &fixture->conn[0];

@@ -166,8 +166,8 @@ static bool help_begins_a_line_with(const struct ctl_option *option)
     (void)snprintf(without, sizeof without, "\n      --%s ", option->long_name);
     const char *at = strstr(output, with_letter);
     at = at != NULL ? at : strstr(output, without);
-    /* Both forms have the same length. An option's value follows directly; its description follows after more
-     * blanks. */
+    /* Both prefixes have the same length. If the option takes a value, the value's name follows the prefix directly.
+     * Otherwise blanks follow, and then the description. */
     return at != NULL && (at[strlen(without)] != ' ') == option->has_value;
 }
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of how long a program that needs a session may run (fs/ctl/lease_guard.h). With a timeout of 16 s the lease
- * lasts 12 s, the program has 2 s to end by itself, the launcher kills it 1 s later, and the session lasts 1 s more.
+ * Tests of how long a program that needs a session may run (fs/ctl/lease_guard.h). With a session timeout of 16 s, the
+ * lease ends after 12 s. The program then has until 14 s to exit by itself. The launcher kills it at 15 s, one second
+ * before the session can expire.
  */
 #include "fs/ctl/lease_guard.h"
 #include "tests/lib/test.h"
@@ -45,7 +46,8 @@ TEST_F(the_program_has_an_eighth_of_the_timeout_to_end_after_the_lease)
 
 TEST_F(the_program_is_killed_before_the_ensemble_can_end_the_session)
 {
-    uint64_t session_ends_ms = BEGIN_MS + TIMEOUT_MS; /* counted from the touch of the lease */
+    /* Both the session timeout and the lease start at BEGIN_MS. */
+    uint64_t session_ends_ms = BEGIN_MS + TIMEOUT_MS;
 
     assert_in_range(lease_guard_launcher_kills_ms(&guard), BEGIN_MS + LEASE_MS + 2001u,
                     session_ends_ms - 1);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/host/data: how the log continues after an installed snapshot. It drops no entry that this replica
- * may have acknowledged and that the snapshot lacks.
+ * Tests of server/host/data: how the log continues after a snapshot is installed. If the replica may have acknowledged
+ * an entry that the snapshot lacks, the log must keep that entry.
  */
 #include "server/host/data.h"
 #include "tests/lib/log_fixture.h"

@@ -259,7 +259,7 @@ TEST_F(one_message_is_bounded)
 TEST_F(a_watch_from_a_future_position_gets_only_later_changes)
 {
     create("/f", NODE_FILE);
-    /* The position could come from another replica. */
+    /* A client can have a future position if it comes from a replica that is further ahead. */
     uint64_t since = replica.applied_index + 2;
     assert_ok(WATCH(1, "/", .recursive = true, SINCE(since)));
     assert_int_equal(received.zxid, since);
@@ -313,7 +313,8 @@ TEST_F(a_rename_shows_as_much_as_its_reader_may_see)
     assert_int_equal(received.changes, 2);
 }
 
-/* Returns the number of changes that a new stream gets for a pin of /a/b. */
+/* Opens a stream on `path`, and then records that /a/b was pinned. Returns the number of changes that the stream
+ * receives. */
 static size_t changes_for_pin(const char *path, bool rollouts)
 {
     const struct node_name pinned = {.len = 4, .bytes = (const uint8_t *)"/a/b"};

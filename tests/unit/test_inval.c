@@ -72,7 +72,8 @@ static void finish_slow(void)
     (void)pthread_mutex_unlock(&mutex);
 }
 
-/* Answers wait for the progress that is reported to the loop. */
+/* Runs the loop until the invalidations up to `number` are reported as done. The mount's answers wait for the same
+ * report. */
 static void run_until_done(uint64_t number)
 {
     while (inval_inodes_done(inval) < number) {

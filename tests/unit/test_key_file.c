@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of key files: as printed, as people save them, and damaged ones, whose error must not show the secret.
+ * Tests of reading key files, both as they are printed and as people save them. The error message for a damaged file
+ * must not show the secret.
  */
 #include "common/key_file.h"
 #include "tests/lib/temp_folder.h"

@@ -62,8 +62,9 @@ static Wire__Address **address_of(ProtobufCMessage *message, size_t n)
     return NULL;
 }
 
-/* Points each address of `message`, a part of `request`, outside in each way, and sends the request. `before` is an
- * error that takes precedence. Returns the number of addresses. */
+/* Redirects each address in `message` to a node outside the key's directory, and sends `request`, which contains
+ * `message`. Every way of naming a node is tried. Unless `before` is ERR_OK, it is expected instead of the usual
+ * refusal. Returns the number of addresses. */
 static size_t try_outside(Wire__Request *request, ProtobufCMessage *message, enum err before)
 {
     Wire__Address **at = NULL;
@@ -91,8 +92,9 @@ static size_t try_outside(Wire__Request *request, ProtobufCMessage *message, enu
 
 struct row {
     const char *name;          /* the member's name in the oneof */
-    ProtobufCMessage *message; /* a message that succeeds inside */
-    enum err inside;           /* its result; `read_only` is its result with a read-only key */
+    ProtobufCMessage *message; /* a message that succeeds inside the key's directory */
+    /* result inside the key's directory; `read_only` is the result with a read-only key */
+    enum err inside;
     enum err read_only;
     bool has_address;
 };
@@ -145,7 +147,7 @@ static void try_parts(struct row *rows, size_t count)
     }
 }
 
-/* Tries only the operation that ends the session if `is_last`, else all others. */
+/* If `is_last`, tries only the operation that closes the session. Otherwise tries all other operations. */
 static void try_operations(struct row *rows, size_t count, bool is_last)
 {
     const ProtobufCMessageDescriptor *ops = &wire__op__descriptor;

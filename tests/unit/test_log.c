@@ -72,7 +72,7 @@ static ssize_t note_write(void *context, int fd, const void *from, size_t len, o
     return sim_disk_io(tested.disk)->pwrite(context, fd, from, len, offset);
 }
 
-/* Each first write to reserved space makes the next fdatasync of a real file system slower. */
+/* On a real file system, the first write to a block of preallocated space makes the next fdatasync slower. */
 TEST_F(small_groups_rarely_reach_space_that_was_never_written)
 {
     size_t reached = 0;

@@ -69,8 +69,8 @@ static void crash(unsigned kind)
     }
 }
 
-/* Opens the saved log, and lets the nth file call after that fail. Each `variant` draws other random numbers: a crash
- * while everything is synced changes only those numbers. */
+/* Opens the saved log, and makes the nth file call after the open fail. `variant` selects other random numbers for the
+ * disk. The loop does this by crashing the disk, which only advances its random state because everything is synced. */
 static void open_failing_at(uint64_t nth, unsigned variant)
 {
     restore_disk();
@@ -175,7 +175,7 @@ TEST_F(a_crash_at_any_file_call_of_a_compaction_loses_no_later_entry)
 
 /* ---- reset ---- */
 
-/* These lie after the log, at its end, inside it, at the ends of segments, and at its start. */
+/* These indexes lie beyond the log, at its end, inside it, at the ends of segments, and at its start. */
 static const uint64_t reset_indexes[] = {10000,       LAST, LAST - 1,       3 * PER_SEGMENT,
                                          PER_SEGMENT, 1,    PER_SEGMENT + 3};
 

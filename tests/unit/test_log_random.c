@@ -24,15 +24,16 @@ struct model {
         uint64_t term;
         size_t len;
     } entry[ENTRIES_MAX + 1]; /* by index; entry 0 has term 0 */
-    uint64_t before;          /* the index before the first */
+    uint64_t before;          /* index of the entry before the log's first entry */
     uint64_t last;
     uint64_t term;
     uint64_t vote;
 };
 
-/* A crash may leave the entries of `now` up to an index in [least, now.last], or those of `next` up to an index in
- * [now.last + 1, next.last], with the vote record of either. Old entries may be gone up to next.before. A reset leaves
- * all of `now` or all of `next`. */
+/* These variables describe the states that a crash may leave. The log may hold either the entries of `now`, ending at
+ * an index in [least, now.last], or the entries of `next`, ending at an index in [now.last + 1, next.last]. The vote
+ * record may be that of `now` or of `next`. Entries up to next.before may already be compacted. A crash during a reset
+ * leaves exactly `now` or exactly `next`. */
 static struct model now;
 static struct model next; /* the state after the call in progress */
 static uint64_t least;
@@ -121,7 +122,8 @@ static void recover(void)
     assert_false(tested.state.vote_is_lost);
     assert_int_equal(tested.state.lost_index, 0);
     adopt_entries(&tested.state);
-    forget_other_states(); /* Entries that a start has shown are durable. */
+    /* The entries that the open has found are durable, so no later crash may lose them. */
+    forget_other_states();
 }
 
 /* ---- random work ---- */

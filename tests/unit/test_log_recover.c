@@ -271,8 +271,9 @@ TEST_F(a_copy_of_a_group_inside_a_torn_group_is_not_taken_for_a_group)
     expect_recovered(2);
 }
 
-/* After a failed sync the pages stay readable but are never written; the seed decides which ones. The restarted process
- * sees them, and may vote and acknowledge because of them. */
+/* After a failed sync, some pages (chosen by the seed) stay readable but are never written to the disk. The restarted
+ * process reads these pages, and may vote or acknowledge entries on their basis. So the start must make them
+ * durable. */
 TEST_F(an_entry_or_vote_that_a_start_shows_after_a_failed_sync_survives_power_loss)
 {
     for (uint64_t seed = 0; seed < 32; seed++) {
@@ -432,7 +433,8 @@ TEST_F(a_loss_that_the_leader_reports_is_remembered_until_an_entry_of_a_later_te
     assert_ok(log_truncate(tested.log, 2));
     lose_power();
     assert_int_equal(tested.state.lost_index, 7);
-    append_groups(2, 2, 3); /* A later leader has all committed entries. */
+    /* An entry of a later term clears `lost_index`, because the leader of that term has all committed entries. */
+    append_groups(2, 2, 3);
     restart();
     assert_int_equal(tested.state.lost_index, 0);
 }

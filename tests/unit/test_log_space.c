@@ -132,7 +132,8 @@ TEST_F(a_truncation_on_a_full_disk_succeeds_when_there_is_space)
 
 /* ---- ENOSPC at each file call ---- */
 
-/* Unless `err` is an error already, repeats the call until it finds space, and stores its result in `err`. */
+/* Repeats `call` while it returns ERR_NO_SPACE, and stores its last result in `err`. Does nothing if `err` is already
+ * an error. */
 #define REPEAT(err, call)                                         \
     while ((err) == ERR_OK && ((err) = (call)) == ERR_NO_SPACE) { \
         (err) = ERR_OK;                                           \
@@ -207,7 +208,8 @@ TEST_F(the_log_opens_on_a_full_disk)
 
     assert_int_equal(file_bytes(RESERVE), 0);
     assert_ok(log_save_term(tested.log, 8, 2));
-    /* The start copies the vote record, but writes the last segment in place. */
+    /* This space is enough to copy the vote record, but not the last segment. So the start must rewrite that segment in
+     * place. */
     sim_disk_set_space(tested.disk, 4 * SEGMENT_BYTES + VOTE_BYTES);
     for (unsigned i = 0; i < 3; i++) {
         lose_power();

@@ -114,7 +114,8 @@ static void wait_for_report(void)
     }
 }
 
-/* Waits until the entries up to `index` are durable. Returns the first index after a compaction meanwhile, or 0. */
+/* Waits until the entries up to `index` are durable. If the log was compacted meanwhile, returns its new first index;
+ * otherwise returns 0. */
 static uint64_t wait_for_index(uint64_t index)
 {
     uint64_t first_index = 0;
@@ -252,7 +253,8 @@ TEST_F(a_slow_sync_is_reported_while_it_runs_and_after_it)
     CHECK(sem_post(&sync_may_end) == 0);
     wait_for_index(2);
     assert_true(report.sync_us_max >= 20000);
-    while (report.sync_us_max != 0) { /* The sync of the file `end` may follow. */
+    /* Polls until no sync is reported any more. The thread may still sync the file `end`. */
+    while (report.sync_us_max != 0) {
         (void)log_thread_poll(thread, &report);
     }
 }

@@ -46,7 +46,8 @@ TEST_F(a_listing_that_began_before_a_change_is_invalidated_at_its_end)
     deliver(CREATED, 50, "new", );
     listing_begun(root);
     assert_true(listing_is_changing(root));
-    assert_true(listing_ended(root)); /* Either listing may be the one from before the change. */
+    /* Both listings count as affected, because the mount cannot tell which of them began before the change. */
+    assert_true(listing_ended(root));
     assert_true(listing_ended(root));
 }
 
@@ -136,12 +137,13 @@ TEST_F(a_resync_invalidates_all_that_the_kernel_has_cached_of_the_node)
     keep_listing(dir);
     deliver(RESYNC, DIR_INO, "", .attr = ATTR(DIR, DIR_INO, 10, ));
     assert_int_equal(fixture_invalidations(DIR_NODEID, NULL), 1);
-    assert_int_equal(env.epochs, 1); /* The changed names are unknown. */
+    /* The mount does not know which names have changed, so it invalidates all names with a new epoch. */
+    assert_int_equal(env.epochs, 1);
     assert_null(dir->listing);
     assert_int_equal(dir->names_mark, mount->change_count);
 }
 
-/* The restored ensemble gives the same numbers to other changes. */
+/* After a restore, the ensemble uses the same zxids again for different changes. */
 TEST_F(a_restore_makes_all_cached_numbers_invalid)
 {
     file_cache("old");

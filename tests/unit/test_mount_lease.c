@@ -76,7 +76,8 @@ TEST_F(an_owner_requests_a_lock_again_only_after_releasing_its_old_one)
     fixture_answer(&env.call[3], ERR_OK, WIRE(Answer, answer, )); /* the unlock before it */
     locks_answer("lock");
     expect_events("lock");
-    /* The reply waits because the page cache has the data that the dead file has read. */
+    /* The reply waits for an invalidation, because the page cache still holds data that was read under the lost
+     * lock. */
     locks_invalidate();
     expect_events("fcntl -> OK");
 }
@@ -127,7 +128,8 @@ TEST_F(a_file_lives_on_if_no_program_was_told_of_its_lock)
     env.status.lease_valid = true;
     locks_lock(locker);
     answer_error("lock", ERR_LOCKED);
-    owner_release_handle(locker); /* The first request may have been granted anyway. */
+    /* The close sends an unlock, because the request that timed out may have been granted anyway. */
+    owner_release_handle(locker);
     expect_events("lock; fcntl -> ETIMEDOUT; lock; fcntl -> EAGAIN; unlock");
 }
 
@@ -142,14 +144,15 @@ TEST_F(a_lost_session_does_not_affect_files_without_locks)
     lease_session_lost(mount);
     expect_events("unlock flock; unlock; fcntl -> EIO");
     assert_true(locker->dead);
-    /* If the publish were sent now, it would end with the session. */
+    /* The publish is held back, because it would fail if it were sent in the lost session. */
     assert_true(publish_is_pending(file) && !publish_is_in_flight(file));
     assert_false(lease_is_dead(mount, other));
 }
 
 /* ---- Grants ---- */
 
-/* Lets the mount ask whether a queued ticket still waits. It learns that the ticket does not. */
+/* Queues a lock request and lets the mount query its ticket. The replica answers that the ticket no longer waits. By
+ * then the mount has this session and this state of its lease. */
 static void query_ticket(uint64_t session, bool lease_valid)
 {
     locks_queue();
@@ -160,7 +163,8 @@ static void query_ticket(uint64_t session, bool lease_valid)
     locks_answer("query");
 }
 
-/* Revives the lease, as only an attach can. The mount then queries the ticket and grants the lock. */
+/* Makes the lease valid again, which only an attach to a replica can do. The mount must then query the ticket and grant
+ * the lock. */
 static void expect_grant_after_attach(void)
 {
     env.status.lease_valid = true;
@@ -303,14 +307,16 @@ TEST_F(a_write_in_the_next_session_names_the_lock_of_the_last_one)
     answer_error("write", ERR_SESSION_EXPIRED);
     answer_error("write", ERR_LOCK_LOST);
     assert_false(publish_is_pending(file));
-    expect_events("write 0:x fence=90"); /* The lock has gone with its session. */
+    /* The write is not resent, because its lock ended with the session. */
+    expect_events("write 0:x fence=90");
 }
 
 TEST_F(a_write_after_an_unlock_names_no_lock)
 {
     locks_take_lock();
     publish_require_version(mount, file, locker, 0);
-    locks_write(locker);                        /* A conditional change waits for its writer. */
+    /* A conditional change stays unpublished until its writer completes it. */
+    locks_write(locker);
     locks_ask(locker, RANGE, NONE, .start = 1); /* This unlocks only a part of the range. */
     locks_answer("unlock");
     locks_write(locker);

@@ -103,7 +103,8 @@ TEST_F(a_child_that_returns_its_promise_drops_the_page)
     const struct inode *child = fixture_file(11, 5);
     keep(0, 7, true);
     inode_forget(mount, inode_nodeid(mount, child->ino, FACE_FILE), 1);
-    /* Otherwise the child would be shown again, and its changes would not be reported. */
+    /* The page must be dropped. Otherwise it would show the child again, although the replica no longer reports the
+     * child's changes. */
     assert_null(root->listing);
     assert_true(was_forgotten(11, 7));
 }

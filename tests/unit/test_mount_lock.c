@@ -38,7 +38,8 @@ TEST_F(an_unlock_continues_after_its_caller_is_gone)
     /* The unlock is retried as long as the session lives. */
     assert_int_equal(fixture_call("unlock")->options.timeout_ms, 0);
     locks_wait();
-    expect_events("unlock; F_UNLCK -> EIO"); /* The end of the lease releases the lock too. */
+    /* The second unlock is sent because the lease has ended. */
+    expect_events("unlock; F_UNLCK -> EIO");
     assert_non_null(mount->releases);
     locks_answer("unlock");
 }
@@ -175,7 +176,8 @@ TEST_F(the_number_of_an_owner_that_could_not_be_watched_may_be_reused)
     locks_ask(locker, RANGE, READ, .pid = (uint32_t)child);
     locks_answer("share");
     expect_events("share; fcntl -> OK");
-    /* Through the same open file, the lock may belong to that file, which a child has inherited. */
+    /* A request through the same open file releases nothing, because the lock may belong to that file, which a child
+     * may have inherited. A request through another open file does release the lock of the exited process. */
     locks_take_lock();
     locks_lock(file_open(O_RDWR, getpid()));
     expect_events("unlock");
@@ -224,7 +226,8 @@ TEST_F(an_interrupted_waiter_does_not_wait_for_ever_for_an_answer)
     interrupt();
     RUN_UNTIL(env.waiters[0].is_answered);
     expect_events("cancel 90; fcntl -> EIO");
-    locks_answer("cancel"); /* The grant came first, and has no owner. */
+    /* The lock was granted before the cancel. No program waits for it any more, so the mount unlocks it. */
+    locks_answer("cancel");
     expect_events("unlock");
 }
 
@@ -368,7 +371,8 @@ TEST_F(a_lock_of_a_lost_session_is_not_released_in_another)
     assert_null(mount->releases);
 }
 
-/* The program may write the same bytes again, and then nothing is missing. */
+/* The mount records the range of the failed write. If the program writes that range again, nothing is missing any
+ * more. */
 TEST_F(a_failed_synchronous_write_leaves_its_bytes_missing)
 {
     struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locker, .flags = O_RDWR | O_SYNC};

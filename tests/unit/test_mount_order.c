@@ -85,7 +85,8 @@ TEST_F(the_epoch_overtakes_a_name_so_that_no_answer_waits_for_it)
     reply(0);
     expect_events("0 -> OK");
     assert_int_equal(env.epochs, 1);
-    /* The name stays in the queue: a listing in progress may bring the old name with the new epoch. */
+    /* The invalidation of the name stays queued, because a listing in progress may cache the old name again under the
+     * new epoch. */
     assert_int_equal(env.names_dropped, 0);
     reply(1);
     assert_int_equal(env.epochs, 1);
@@ -216,12 +217,12 @@ TEST_F(a_slow_invalidation_is_not_stuck)
     uint64_t allowed_ms = env.options.timeo_ms;
     order_inode(mount, 4, false);
     reply(0);
-    /* A request may hold pages as long as there is no leader. */
+    /* Time without a leader does not count, because a request that waits for a leader may keep pages locked. */
     env.status.leader = 0;
     last_until(10 * allowed_ms);
     env.status.leader = 1;
     last_until(11 * allowed_ms);
-    /* This program stood still, not the kernel. */
+    /* This jump in time means that the mount's own process was stalled, not the kernel, so it does not count either. */
     env.lasts_ms += 10 * allowed_ms;
     order_progress(mount);
     /* Many short invalidations follow each other. */

@@ -9,7 +9,7 @@
 
 static struct pages pages;
 static uint8_t page[2 * PAGE]; /* the bytes in the kernel */
-static uint8_t file[4 * PAGE]; /* the file as another host has left it meanwhile */
+static uint8_t file[4 * PAGE]; /* the file's content, which another host has changed meanwhile */
 static size_t runs;
 static enum err answer;
 
@@ -61,7 +61,7 @@ TEST_F(bytes_that_no_program_has_changed_are_not_taken)
     assert_int_equal(write_back(PAGE, sizeof page), 3);
     assert_memory_equal(file + PAGE, "bfbf", 4);
     assert_int_equal(file[2 * PAGE + 7], 'b');
-    /* The kernel's page now equals the one that it wrote back. */
+    /* A second write-back of the same bytes contains no change. */
     assert_int_equal(write_back(PAGE, sizeof page), 0);
 }
 
@@ -109,7 +109,8 @@ TEST_F(bytes_that_could_not_be_taken_come_again)
     assert_memory_equal(file, "fxfffy", 6);
 }
 
-/* The kernel keeps the bytes of write(2) in its pages, so a mapping that restores the earlier bytes makes a change. */
+/* write(2) also changes the kernel's page. If a program then restores the earlier bytes through a mapping, the
+ * write-back must count as a change. */
 TEST_F(bytes_written_by_write_are_known)
 {
     pages_note_read(&pages, 0, page, PAGE, PAGE);
@@ -118,7 +119,8 @@ TEST_F(bytes_written_by_write_are_known)
     memset(file + 10, 'b', 3);
     assert_int_equal(write_back(0, PAGE), 1);
     assert_memory_equal(file + 9, "aaaaa", 5);
-    /* A page that the kernel was not given is there only if all of it was written. */
+    /* If the kernel has not read a page, the mount knows the page's content only after a write that covers the whole
+     * page. */
     pages_note_write(&pages, 2 * PAGE - 1, page, PAGE);
     assert_int_equal(write_back(PAGE, PAGE), 1);
     pages_note_write(&pages, 2 * PAGE, page, PAGE);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/patch: on any data, the patch has the same result as the calls.
+ * Tests of fs/mount/patch. Applying a patch to any data must give the same result as the calls that built the patch.
  */
 #include "fs/mount/files/patch.h"
 

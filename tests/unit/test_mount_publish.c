@@ -131,7 +131,8 @@ TEST_F(every_writer_of_a_failed_publish_gets_the_error)
     assert_int_equal(handle_take_error(idle), ERR_OK);
 }
 
-/* Writes the beginning of a file, whose publish fails after the end was written too. */
+/* Writes the beginning of a file and starts to publish it. Then writes the end, and lets the publish of the beginning
+ * fail. */
 static void lose_beginning(struct handle *handle)
 {
     write_through(handle, 0, "beginning");
@@ -276,7 +277,8 @@ TEST_F(a_refused_append_undoes_the_earlier_appends_of_its_program)
     publish_refuse_write(handle, 8, 5, ERR_FILE_TOO_BIG);
     file_expect("old");
     assert_int_equal(handle_take_error(handle), ERR_FILE_TOO_BIG);
-    assert_int_equal(handle->lost, ERR_OK); /* The next line goes to the end, wherever that is. */
+    /* The handle can still write, because its next append goes to the end of the file and leaves no gap. */
+    assert_int_equal(handle->lost, ERR_OK);
 }
 
 /* ---- Changes that do not fit into one entry ---- */
@@ -390,7 +392,7 @@ TEST_F(a_condition_is_used_up_by_the_next_publish)
     publish("close");
     answer_error("write", ERR_BAD_VERSION);
     expect_events("write truncate 0:one if_version; close -> BAD_VERSION");
-    /* Another write through this handle is a part of the same change. */
+    /* A further write through this handle belongs to the failed change, so it fails too. */
     assert_int_equal(writer_begin(mount, file, handle, gettid()), ERR_BAD_VERSION);
     handle_close(mount, handle);
     (void)rewrite_as(gettid(), O_WRONLY, "two");

@@ -38,7 +38,7 @@ TEST(another_writer_publishes_only_if_the_opener_is_gone)
     assert_false(publishes(SHELL, CAT, .written = true, .opener_gone = true));
 }
 
-/* All processes of a foreign pid namespace are 0, although they may differ. */
+/* The kernel reports every process of a foreign pid namespace as pid 0, so two pids of 0 may be different processes. */
 TEST(an_unknown_flusher_or_opener_leaves_the_publish_to_the_release)
 {
     assert_false(publishes(0, 0, .written = true));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/refused: when a new content is whole again.
+ * Tests of fs/mount/refused: when the new content of a file is complete again after a write was refused.
  */
 #include "fs/mount/files/refused.h"
 #include "tests/lib/test.h"
@@ -50,7 +50,7 @@ TEST(a_refused_length_is_forgotten_with_the_next_change)
     refused_length(&refused, ERR_FILE_TOO_BIG);
     refused_note_truncate(&refused, 1000);
     assert_int_equal(refused.err, ERR_OK);
-    /* Forgetting the refused length must not hide a refused write. */
+    /* A later write clears the error of a refused truncation, but must not clear the error of a refused write. */
     refused_write(&refused, 100, 10, ERR_QUOTA);
     refused_length(&refused, ERR_FILE_TOO_BIG);
     refused_note_write(&refused, 0, 1);

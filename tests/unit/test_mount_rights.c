@@ -89,7 +89,8 @@ TEST_F(rights_and_content_are_one_entry)
     assert_int_equal(file->content->mzxid, 5); /* The mount needs no read. */
     expect_shown(0644, 1000, 100);
     write_text("more");
-    assert_false(defer(0666, 1000, 100)); /* Other hosts can already see content. */
+    /* The rights can no longer be deferred, because other hosts already see the file's content. */
+    assert_false(defer(0666, 1000, 100));
 }
 
 TEST_F(a_failure_leaves_the_old_rights_and_no_content)
@@ -103,7 +104,8 @@ TEST_F(a_failure_leaves_the_old_rights_and_no_content)
     assert_false(rights_are_deferred(file));
 }
 
-/* A program that opens the file on another host meanwhile could later read the content through its descriptor. */
+/* If such a change were deferred, a program on another host could open the file meanwhile, and later read the content
+ * through its descriptor. */
 TEST_F(a_change_that_takes_a_right_away_does_not_wait)
 {
     static const struct {
@@ -131,7 +133,7 @@ TEST_F(a_change_that_takes_a_right_away_does_not_wait)
     }
 }
 
-/* The rights in between never take effect: no other host has seen them. */
+/* The mode 0666 never takes effect, so no other host can have used it. */
 TEST_F(rights_that_wait_can_be_taken_away_again)
 {
     write_and_defer(0666, 0, 0);
@@ -154,7 +156,8 @@ TEST_F(a_mode_is_not_lost_to_a_new_owner)
     write_and_defer(0644, 0, 0);
     change_elsewhere(0600, 1000);
     expect_shown(0644, 1000, 0);
-    /* The entry names the old owner, but yields to changes that were made meanwhile. */
+    /* The transaction still names the old owner. The replica ignores that owner, because another host has changed it
+     * meanwhile. */
     expect_publish("rights 644 0:0, write 0:text");
     expect_shown(0644, 1000, 0);
 }
@@ -168,7 +171,8 @@ TEST_F(rights_that_were_sent_first_do_not_come_with_the_content)
     assert_int_equal(op.setattr.mode, 0644);
     assert_int_equal(op.setattr.yields->mode, 0600);
     expect_shown(0644, 0, 0);
-    change_elsewhere(0600, 0); /* Changes of this host arrive in the same way. */
+    /* This also simulates a chmod on this host, whose result arrives in the same way. */
+    change_elsewhere(0600, 0);
     expect_shown(0600, 0, 0);
     expect_publish("write 0:text");
 }
@@ -188,14 +192,15 @@ TEST_F(only_the_maker_of_a_new_file_that_has_content_can_defer_its_rights)
     assert_false(defer(0644, 0, 0)); /* nothing written */
     write_text("text");
     assert_false(rights_defer(mount, file, getppid(), &rights));
-    /* Below this level, waiting rights would undo the changes that other hosts make meanwhile. */
+    /* Below this feature level, deferred rights would undo the changes that other hosts make meanwhile. */
     mount->feature_level = FEATURE_RIGHTS - 1;
     assert_false(defer(0644, 0, 0));
     mount->feature_level = FEATURE_RIGHTS;
     struct handle *other = file_open(O_RDONLY, getpid());
     assert_false(defer(0644, 0, 0));
     handle_close(mount, other);
-    env.status.trusted = false; /* The replica decides. */
+    /* The replica may refuse the change of an untrusted mount, so the mount cannot defer it. */
+    env.status.trusted = false;
     assert_false(defer(0644, 0, 0));
     env.status.trusted = true;
     mount->events_missing = true;

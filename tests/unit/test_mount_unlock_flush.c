@@ -92,7 +92,7 @@ TEST_F(a_new_content_of_a_child_is_published_before_the_unlock)
     expect_unlock();
 }
 
-/* A shell, or a more distant ancestor, has opened the file for the lock holder. */
+/* Another process has opened the file on behalf of the lock holder, as a shell does for a redirection. */
 TEST_F(a_new_content_that_the_holder_writes_for_a_stranger_is_published)
 {
     struct handle *handle = opened_by(stranger);

@@ -114,7 +114,7 @@ TEST_F(a_file_without_a_name_is_freed_when_the_kernel_forgets_it)
     assert_int_equal(mount->publishes->lost_closes, 0);
 }
 
-/* After a reconnect a lookup may be faster than the answer. */
+/* After a reconnect, a lookup may find the new node before the answer to the link arrives. */
 TEST_F(a_node_that_is_known_already_is_another_file)
 {
     append("text");

@@ -143,7 +143,8 @@ TEST_F(a_writer_gets_a_kinode_of_its_own_and_readers_see_no_emptied_file)
     assert_false(kinode_suits(mount, &file->kinode, FOR_WRITING));
     struct kinode *written = look_up(FOR_WRITING);
     assert_ptr_not_equal(written, &file->kinode);
-    assert_false(kinode_suits(mount, written, FOR_READING)); /* before the open, too */
+    /* The kinode is unsuitable for readers even before the writer has opened it. */
+    assert_false(kinode_suits(mount, written, FOR_READING));
     assert_int_equal(writer_truncate_at_open(mount, open_at(written, O_WRONLY | O_TRUNC)), ERR_OK);
     assert_int_equal(size_at(written->nodeid), 0);
     assert_int_equal(size_at(FILE_NODEID), 3);
@@ -191,7 +192,8 @@ TEST_F(the_inode_is_freed_with_the_last_lookup_of_its_kinodes)
     assert_null(inode_find(mount, FILE_INO));
 }
 
-/* Simulates a handover, after which only the length and the hash of the version are left. */
+/* Simulates a handover to a new mount process. The reader's version loses its content and keeps only its length and
+ * hash. */
 static void lose_content(void)
 {
     struct handover_version *record = handover_version_of(mount->handover, file->record);

@@ -6,7 +6,7 @@
 
 #include "tests/lib/mount_fixture.h"
 
-/* More nodes with the longest path than the table holds. */
+/* The table cannot hold this many nodes with the longest path. */
 #define TOO_MANY (VIEW_NODES_BYTES_MAX / PATH_BYTES_MAX)
 
 FIXTURE(void, mount_setup_empty, mount_teardown);

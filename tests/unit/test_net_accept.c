@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of accepting connections: a failure costs only the current connection.
+ * Tests of accepting connections. If an accept fails, only that connection is lost, and the listener keeps working.
  *
  * link: -Wl,--wrap=calloc,--wrap=accept4
  */

@@ -162,7 +162,8 @@ TEST_F(any_two_replicas_share_a_key_while_it_is_replaced)
     for (size_t i = 0; i < 4; i++) {
         for (size_t j = 0; j < 4; j++) {
             enum err err = exchange_proofs(exchange_hellos(begin(stages[i], stages[j])));
-            /* A replica with only the old key can meet only the first two stages. */
+            /* A replica with only the old key (stage 0) can connect only to stages 0 and 1, which still have that
+             * key. */
             assert_int_equal(err == ERR_OK, i == 0 ? j <= 1 : j != 0 || i == 1);
         }
     }
@@ -173,8 +174,8 @@ TEST_F(any_two_replicas_share_a_key_while_it_is_replaced)
     assert_memory_equal(&keys[0], &keys[1], sizeof(keys[0]));
 }
 
-/* An older release sends the hello without the fields that it does not know. An attacker on the path cannot make a
- * newer replica look like that. */
+/* An older release sends a hello without the offer to encrypt. An attacker on the path must not be able to make a newer
+ * replica look like an older one by removing the offer. */
 TEST_F(a_hello_stripped_of_its_offer_to_encrypt_is_refused)
 {
     struct pair *pair = begin(SHARED, SHARED);

@@ -130,7 +130,8 @@ static void join(const struct buffer *rest, const struct buffer *data, struct bu
     put_be32(joined->data, (uint32_t)joined->len - 4);
 }
 
-/* Takes one packet of the rest. It must have the request's head, which also tells whether it is the last packet. */
+/* Appends one packet to `rest`, which collects the request without its long data. Each packet must repeat the request's
+ * xid and type, with ZK_CONTINUES added in all packets but the last. */
 static void take_packet(const struct frame *frame, bool is_last, struct buffer *rest)
 {
     size_t from = rest->len == 0 ? 0 : 8;
@@ -213,7 +214,8 @@ TEST_F(the_parts_of_a_long_transaction_are_passed_on_in_packets)
     }
 }
 
-/* Changes each of its first bytes. The parser must end, and pass on no more bytes than it received. */
+/* Flips each bit in the first bytes of the request's body. The parser must terminate, and must pass on no more bytes
+ * than it received. */
 TEST_F(the_parser_ends_on_a_malformed_request)
 {
     make_multi(0);

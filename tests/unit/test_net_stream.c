@@ -23,7 +23,7 @@ static const struct tls_server keys = {.find = find};
 
 /* One end of the connection. */
 struct end {
-    struct stream *stream; /* NULL: not yet, or closed */
+    struct stream *stream; /* NULL before the stream is opened and after it is closed */
     bool connected;
     char key_name[KEY_NAME_BYTES_MAX + 1];
     int frames;
@@ -353,7 +353,8 @@ TEST_F(output_sent_early_arrives_once_and_in_order)
     buffer_done(&got);
 }
 
-/* The caller is in the middle of a turn and cannot take an event. */
+/* stream_send_now does not report the error itself, because its caller is in the middle of a turn and cannot handle a
+ * callback. */
 TEST_F(an_error_of_an_early_send_is_reported_by_the_next_flush)
 {
     const struct linger reset = {.l_onoff = 1};

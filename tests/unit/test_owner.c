@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/host/owner: the user of the service gets the files that root has made for it, and no others.
+ * Tests of server/host/owner. The service's user becomes the owner of the files that root has created for the service,
+ * and of no other files.
  */
 #include "server/host/owner.h"
 
@@ -132,7 +133,7 @@ TEST_F(the_folder_of_a_missing_disk_is_not_made)
     assert_true(owner_makes_folder("/var/lib/quorumfs"));
 }
 
-/* As in a container, whose volume belongs to the user. */
+/* This happens in a container, whose volume belongs to the user. */
 TEST_F(a_missing_folder_inside_a_folder_of_the_user_is_no_error)
 {
     assert_int_equal(chown(path_of("other"), USER_UID, USER_UID), 0);

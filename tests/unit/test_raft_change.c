@@ -209,7 +209,8 @@ TEST_F(a_replica_that_has_not_heard_of_its_removal_does_not_disrupt)
     assert_int_not_equal(status(4).role, RAFT_LEADER);
 }
 
-/* Otherwise an entry could be lost: it is committed on nodes 1 and 2, node 2 is wiped, and nodes 2 and 3 elect. */
+/* Otherwise a committed entry could be lost. Suppose that only nodes 1 and 2 have the entry and node 2 is wiped. Nodes
+ * 2 and 3 could then elect a leader that lacks the entry. */
 TEST_F(a_wiped_replica_does_not_campaign)
 {
     start_nodes(2, /* learners */ 0, /* seed */ 1);
@@ -285,7 +286,7 @@ TEST_F(a_follower_that_returns_with_a_snapshot_of_another_node_needs_no_second_o
     expect_caught_up(5);
 }
 
-/* The sender cannot tell this follower from one that accepts no snapshot. */
+/* To the sender, this refusal looks the same as that of a follower which cannot install any snapshot. */
 TEST_F(a_follower_that_refuses_a_snapshot_because_it_has_one_is_sent_entries)
 {
     leave_node_3_behind();

@@ -309,7 +309,8 @@ TEST_F(a_leader_without_a_majority_steps_down)
     ensemble_crash(e, 3, 0);
     uint64_t begin_ms = e->now_ms;
     while (status(1).role == RAFT_LEADER) {
-        /* A new replica with a member's id may ask for votes before it is a member. */
+        /* A pre-vote from node 3 must not count as contact with that member, because it may come from a new replica
+         * that only has the member's id. */
         TELL(PREVOTE, .from = 3, .term = 3, ENDS_AT(1, 1));
         timeouts(1, 1);
         assert_true(e->now_ms - begin_ms <= 700);

@@ -176,7 +176,8 @@ TEST_F(a_truncation_waits_until_the_saves_before_it_are_done)
     expect_log(TERMS(2, 3));
 }
 
-/* After a start, a node knows only the term of its last entry. If that one matches, all earlier entries match. */
+/* After a start, a node has only the term of its last entry in memory. That is enough: if the last entry matches the
+ * leader's entry, all earlier entries match too. */
 TEST_F(matching_entries_on_disk_are_not_written_again)
 {
     start_follower(TERMS(2, 2, 3, 3));

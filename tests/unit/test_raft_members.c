@@ -96,7 +96,8 @@ TEST(new_members_must_have_voters_of_known_incarnations)
     assert_true(raft_members_can_follow(&now, &wanted));
     wanted.member[0].incarnation = 999; /* This replaces a voter under the same id. */
     assert_false(raft_members_can_follow(&now, &wanted));
-    wanted.member[0].voter = false; /* The old incarnation still votes in the joint members. */
+    /* This is refused too, because the old incarnation would still vote during joint consensus. */
+    wanted.member[0].voter = false;
     assert_false(raft_members_can_follow(&now, &wanted));
     now.member[0].voter = false; /* A learner may be replaced. */
     assert_true(raft_members_can_follow(&now, &wanted));

@@ -190,7 +190,8 @@ TEST_F(the_window_bounds_the_bytes_in_flight)
 TEST_F(the_size_of_an_append_is_limited)
 {
     start_leader(3);
-    ensemble_closed(e, 1, 2); /* Entries gather while the leader probes the peer. */
+    /* The leader now probes the peer, so new entries pile up instead of being sent. */
+    ensemble_closed(e, 1, 2);
     propose_many(6, 500 * KIB);
     propose_many(APPEND_ENTRIES_MAX + 100, 1);
     drop_packets();
@@ -233,7 +234,8 @@ TEST_F(a_follower_that_lost_the_end_of_its_log_is_sent_it_again)
     start_leader(3);
     propose_many(2, 1);
     acknowledge(2, 4);
-    /* The follower restarts with an older disk. The leader tells it its former end. */
+    /* The follower restarts with an older copy of its disk. The leader's heartbeat names the last entry that the
+     * follower had acknowledged. */
     drop_packets();
     ensemble_closed(e, 1, 2);
     assert_int_equal(PACKET(HEARTBEAT, 2)->message.commit, 0);
@@ -338,7 +340,7 @@ TEST_F(time_in_the_log_goes_back_only_by_at_least_the_given_distance)
     assert_int_equal(given_time(4500, 1000), 4500);
     assert_int_equal(given_time(-9000, 1000), -9000);
     assert_int_equal(given_time(1, 1000), 1);
-    /* Without a distance, time never goes back. */
+    /* If the distance (the second argument) is 0, time never goes back. */
     assert_int_equal(given_time(5000000, 0), 5000000);
     assert_int_equal(given_time(3000000, 0), 5000000);
 }
@@ -414,7 +416,7 @@ TEST_F(entries_fetched_for_an_earlier_request_are_not_sent)
     assert_null(fetched(2, 5, 2)); /* The entry has another index. */
     assert_null(fetched(2, 3, 3)); /* The entry is no longer in the log. */
     assert_int_equal(e->node[1].fetches, 2);
-    assert_null(fetched(1, 3, 2)); /* The entry follows another predecessor. */
+    assert_null(fetched(1, 3, 2)); /* The entry before the fetched one has the wrong term. */
     assert_int_equal(fetched(2, 3, 2)->message.log_index, 2);
 }
 

@@ -202,7 +202,8 @@ TEST_F(the_oldest_changes_are_dropped_when_they_take_too_many_bytes)
     assert_in_range(recent_changes_count(recent), 2, 10);
 }
 
-/* A teardown without fixture_recount, which addresses nodes by path. */
+/* This teardown skips fixture_recount, which addresses nodes by path and so cannot reach a node whose path is too
+ * long. */
 static int teardown_without_recount(void **state)
 {
     fixture_free(*state);

@@ -153,7 +153,8 @@ TEST_F(the_survivor_is_the_only_member_of_a_new_ensemble)
     assert_int_equal(identity_now().incarnation, INCARNATION);
     assert_int_equal(identity_now().founders.count, 3); /* log entry 1 is as it was */
     open_folder();
-    assert_int_equal(log_state.term, 5); /* above the record's 4 and the log's 3 */
+    /* higher than the terms of the vote record (4) and the log (3) */
+    assert_int_equal(log_state.term, 5);
     assert_int_equal(log_state.vote, 1);
     assert_int_equal(log_state.last_index, 4);
     assert_int_equal(log_state.last_term, 5);
@@ -192,7 +193,7 @@ TEST_F(a_second_recovery_finds_nothing_to_do)
     assert_int_equal(log_now().last_index, 4);
 }
 
-/* The newest members in the log count, even if no majority has had their entry. */
+/* Recovery uses the newest member list in the log, even if its entry never reached a majority. */
 TEST_F(members_of_the_unapplied_log_are_the_ones_that_are_dropped)
 {
     struct raft_members members = three();
@@ -208,8 +209,8 @@ TEST_F(members_of_the_unapplied_log_are_the_ones_that_are_dropped)
     assert_contains(text.data, "as of entry 4\n");
 }
 
-/* The order of the writes makes this safe: a log with the new members under the old ensemble id would fork the
- * history. */
+/* Recovery writes the new identity before the log, so a failure leaves the log unchanged. In the opposite order, a
+ * failure could leave the new members under the old ensemble id, which would fork the history. */
 TEST_F(a_failure_leaves_a_log_that_names_the_others)
 {
     const char *path = formatted("%s/identity.new", config.data);

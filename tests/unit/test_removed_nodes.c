@@ -137,7 +137,7 @@ static void let_time_go_on(UNUSED struct tree_fixture *fixture)
     removed_nodes_expire(removed, 2 * REMOVED_NODES_KEEP_MS);
 }
 
-/* The fixture counts the rows in the end. */
+/* The teardown counts the rows, and so checks that the file was dropped. */
 TEST_F(a_file_that_a_long_transaction_removes_is_dropped_after_it)
 {
     uint64_t ino = make(fixture, "/a", large);

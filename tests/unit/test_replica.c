@@ -179,7 +179,8 @@ TEST_F(the_log_keeps_an_entry_until_all_its_events_are_sent)
     replica_fixture_turn(fixture);
 }
 
-/* A client that remembers a wrong mark takes the ensemble for an older copy of itself. */
+/* A mark is the hash of a log entry. A client that remembered a wrong mark would later conclude that the ensemble was
+ * restored from an older copy. */
 TEST_F(clients_get_no_mark_until_all_events_of_an_entry_are_sent)
 {
     assert_int_not_equal(restored_mark(fixture->replica), 0);

@@ -15,7 +15,8 @@
 
 REPLICA_FIXTURE(.feature_level = FEATURE_BASE);
 
-/* The other replica is no member, but this module does not check that. */
+/* Delivers `count` forwarded commands from the other replica. That replica is not a member, but the module under test
+ * does not check membership. */
 static void forward(struct replica_fixture *fixture, uint64_t round, uint64_t first, size_t count,
                     size_t bytes)
 {
@@ -168,7 +169,7 @@ TEST(a_follower_offers_the_refused_command_and_all_later_ones_again)
     assert_int_equal(follower->first, first + 3);
     refuse(follower, round, first + 1);
     admit(follower, 'e');
-    expect_sent(follower, ""); /* The leader needs a moment. */
+    expect_sent(follower, ""); /* After a refusal, the follower pauses before it sends again. */
     replica->now_ms += 50;
     expect_sent(follower, "bcde");
     assert_int_not_equal(follower->round, round);

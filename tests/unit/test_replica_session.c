@@ -101,7 +101,8 @@ TEST_REPLICA(a_stall_of_the_process_ends_no_session, .feature_level = FEATURE_BA
 {
     struct client_conn *conn = conn_with_session(&admin_origin);
 
-    replica_fixture_pass_time(fixture, 300); /* The leader processes the touch of the open. */
+    /* Opening the session has touched it. Let the leader process that touch first. */
+    replica_fixture_pass_time(fixture, 300);
     fixture->now_ms += 5 * TIMEOUT_MS;
     replica_fixture_turn(fixture);
     replica_fixture_pass_time(fixture, TIMEOUT_MS / 2);

@@ -77,7 +77,7 @@ TEST_F(the_size_of_a_row_is_limited_but_fits_a_node_with_inline_data)
     assert_true(accepts("key", 3, ROW_CACHE_ROW_BYTES - 3));
     assert_false(accepts("long", 4, ROW_CACHE_ROW_BYTES - 3));
     assert_false(accepts(zeros, ROW_CACHE_ROW_BYTES + 1, 0));
-    /* This node has a name of 32 bytes, and all optional fields. */
+    /* These are the sizes of the row of a node with a name of 32 bytes and all optional fields. */
     assert_true(accepts(zeros, 17 + 32, 162 + DATA_INLINE_BYTES_MAX));
 }
 
@@ -144,7 +144,8 @@ TEST_F(rows_that_are_read_stay_longer)
     assert_in_range(count_cached(1000, 5000), 0, 500);
 }
 
-/* Any client can choose colliding names: their first word equals that of the hash's secret, which makes a factor 0. */
+/* Any client can choose names that collide. These keys begin with the first 8 bytes of the hash's secret, which makes
+ * the hash multiply by 0. */
 TEST_F(rows_with_one_hash_replace_each_other)
 {
     for (int i = 0; i < 80; i++) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/host/saver.h with a real store: clients that leave, and those that come after them.
+ * Tests of server/host/saver.h with a real store. A client leaves during its save, and later clients ask for theirs.
  */
 #include "server/host/saver.h"
 

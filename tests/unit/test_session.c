@@ -79,7 +79,8 @@ TEST_F(a_session_expires_when_its_timeout_has_passed_untouched)
     assert_int_equal(expired(999), 0);
     assert_int_equal(expired(1000), 1);
     assert_int_equal(expired(1001), 0); /* The close was already requested. */
-    assert_int_equal(expired(2100), 2); /* The first session again, and the second. */
+    /* The first session is reported again, together with the second. */
+    assert_int_equal(expired(2100), 2);
 }
 
 TEST_F(a_new_leader_gives_every_session_its_full_timeout)
@@ -170,7 +171,8 @@ TEST_F(a_batch_takes_no_more_than_asked_and_leaves_the_rest_touched)
     assert_int_equal(sessions_count(sessions), 5);
 }
 
-/* Busy clients are touched again before the next batch. */
+/* All sessions are touched again before each batch, as those of busy clients are. The first sessions must not fill
+ * every batch. */
 TEST_F(each_touched_session_gets_its_turn)
 {
     uint64_t taken = 0;

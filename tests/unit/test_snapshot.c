@@ -48,7 +48,7 @@ static enum err receive(uint64_t table_bytes)
     return snapshot_receive_end(temp_folder, &snapshot);
 }
 
-/* Installs as a starting replica does, and checks which store is then in use and which is set aside. */
+/* Installs the snapshot as a starting replica does. Then checks the contents of the current store and of store.old. */
 static void install(const char *expected_store, const char *expected_old)
 {
     struct buffer error = {0};
@@ -63,7 +63,7 @@ TEST_F(a_complete_snapshot_replaces_the_store_once)
 {
     assert_ok(receive(5));
     install("new", "old");
-    install("new", "old"); /* This is the start after a crash that followed the renames. */
+    install("new", "old"); /* The install is repeated, as after a crash just after the renames. */
     assert_ok(snapshot_install_end(temp_folder));
     assert_false(temp_exists("store.old"));
     assert_false(temp_exists("incoming.complete"));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of receiving a snapshot (server/host/snapshots), with real files and no connections. A snapshot never takes a
- * replica back before entries that it has acknowledged meanwhile.
+ * Tests of receiving a snapshot (server/host/snapshots), with real files and no connections. Installing a snapshot
+ * must never discard entries that the replica has acknowledged during the transfer.
  */
 #include "server/host/snapshots.h"
 #include "server/store/snapshot.h"

@@ -193,7 +193,8 @@ TEST_F(large_and_empty_values_are_read_back_unchanged)
 
 /* ---- freezing ---- */
 
-/* A replica that waits for its ensemble already has rows; with a deadline its loop would spin. */
+/* A replica that waits for its ensemble already has rows, but has not polled the store yet. If these rows set a
+ * deadline, the replica's event loop would spin. */
 TEST_F(rows_set_no_deadline_before_the_first_poll)
 {
     store_fixture_put(&local, "k", "v");
@@ -265,7 +266,8 @@ TEST_F(no_old_row_is_seen_while_many_written_rows_leave_memory)
         }
         store_fixture_freeze(&local, &now_ms);
         expect_many_rows(round);
-        /* The late row sets a deadline once the frozen rows are released, which takes several turns. */
+        /* Polls until the frozen rows have left memory, which takes several turns. Only then does the row "late" give
+         * the store a deadline, which ends the loop. */
         while (store_deadline_ms(local.store) == NO_DEADLINE) {
             store_fixture_wait(&local);
             store_fixture_put(&local, "late", "");
@@ -299,9 +301,10 @@ TEST_F(a_growing_log_forces_a_flush)
     assert_int_not_equal(poll_at(2, base + STORE_FLUSH_LOG_BYTES - 1), NO_DEADLINE);
     assert_int_equal(poll_at(3, base + STORE_FLUSH_LOG_BYTES), NO_DEADLINE);
     store_fixture_wait(&local);
-    store_poll(local.store, 4, base + 2 * STORE_FLUSH_LOG_BYTES); /* No new rows are needed. */
+    /* The log's growth forces a flush even without new rows. */
+    store_poll(local.store, 4, base + 2 * STORE_FLUSH_LOG_BYTES);
     store_fixture_wait(&local);
-    store_poll(local.store, 5, 0); /* A log that restarts at 0 forces no flush. */
+    store_poll(local.store, 5, 0); /* A log size that drops back to 0 forces no flush. */
     store_fixture_put(&local, "l", "w");
     assert_int_not_equal(poll_at(6, 1), NO_DEADLINE);
 }
@@ -379,7 +382,8 @@ TEST_F(a_folder_that_cannot_be_written_is_refused)
     assert_contains(open_error("/dev/null", ERR_IO), "cannot open the data folder /dev/null");
     assert_contains(open_error("/dev/null/x", ERR_IO), "cannot make the data folder /dev/null/x");
 
-    /* Root may write everywhere, so the test runs as `nobody`, who may already be refused at a parent folder. */
+    /* Root may write everywhere, so root runs this part as `nobody`. That user may already be refused at a parent
+     * folder, so only a part of the message is checked. */
     assert_int_equal(chmod(local.folder, 0555), 0);
     assert_int_equal(seteuid(user == 0 ? 65534 : user), 0);
     const char *message = open_error(local.folder, ERR_IO);

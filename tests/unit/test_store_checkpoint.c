@@ -64,7 +64,8 @@ static enum err wait_for_checkpoint(void)
     return err;
 }
 
-/* The store must hold the current rows, and the folder `copy` those of the checkpoint's start. Removes that folder. */
+/* Checks that the store holds the current rows, and that the folder `copy` holds the rows from the start of the
+ * checkpoint. Then removes that folder. */
 static void expect_checkpoint(void)
 {
     struct store_fixture copy;
@@ -83,7 +84,8 @@ TEST_F(a_checkpoint_holds_the_rows_of_the_moment_when_it_began)
     seed = test_seed(27182);
     for (unsigned round = 0; round < ROUNDS; round++) {
         enum err err = ERR_INTERNAL;
-        /* An overlay may be in flight, released or not, and the active one may be empty. */
+        /* Random changes and polls vary the state at the start of the checkpoint: a frozen overlay may be being written
+         * or already released, and the active overlay may be empty. */
         for (unsigned i = below(40); i > 0; i--) {
             change(below(20));
             now_ms += below(OVERLAY_FREEZE_MS);

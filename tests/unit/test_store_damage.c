@@ -58,7 +58,8 @@ static void scan(void)
     }
 }
 
-/* Runs `work` in a child process and returns its exit status. RocksDB's threads do not survive a fork. */
+/* Runs `work` in a child process and returns its exit status. `work` must open the database itself, because RocksDB's
+ * threads do not survive a fork. */
 static int status_of(void (*work)(void))
 {
     int status = 0;

@@ -100,7 +100,7 @@ static void apply_entry(struct store_fixture *store, struct omap *map, unsigned 
     }
 }
 
-/* Returns 0 for NULL. */
+/* Parses a number. Returns 0 if `text` is NULL. */
 static unsigned number_of(const char *text)
 {
     uint64_t number = 0;
@@ -120,7 +120,8 @@ static int write_until_killed(const char *folder, unsigned base)
         uint64_t log_bytes = turn * (STORE_FLUSH_LOG_BYTES / 1000);
         apply_entry(&local, NULL, base, ++number);
         store_poll(local.store, 7 * turn, log_bytes);
-        /* Wait often enough that the disk keeps up. In between, a kill finds overlays in flight. */
+        /* Wait for the disk every 32 entries, so that it keeps up. Between these waits, a kill can hit while overlays
+         * are being written. */
         if (number % 32 == 0 && store_deadline_ms(local.store) == UINT64_MAX) {
             store_fixture_wait(&local);
             store_poll(local.store, 7 * turn, log_bytes);

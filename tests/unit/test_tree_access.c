@@ -106,7 +106,8 @@ TEST_F(the_owner_is_checked_against_the_owner_bits_only)
     assert_ok(read_node("/f"));
 }
 
-/* git and `cp -p` create read-only files and write them afterwards. Only the writes of mounts set `keeps_face`. */
+/* git and `cp -p` create read-only files and write them afterwards. The tree recognises a write from a mount by
+ * `keeps_face`, which only mounts set. */
 TEST_F(an_owner_with_the_file_open_in_a_mount_writes_it_whatever_its_mode)
 {
     for (uint32_t level = FEATURE_POSIX - 1; level <= FEATURE_POSIX; level++) {
@@ -130,7 +131,7 @@ TEST_F(an_untrusted_uid_zero_has_no_privileges)
     assert_err(create_node("/dev", NODE_BLOCK_DEVICE, NULL), ERR_PERM);
 }
 
-/* The directory must be empty, because no function takes its children. */
+/* Lists a directory, which must be empty because no callback for its children is passed. */
 static enum err list(const char *path)
 {
     bool end = false;

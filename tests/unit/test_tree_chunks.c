@@ -4,7 +4,7 @@
  */
 #include "tests/lib/tree_steps.h"
 
-#define MODEL_BYTES (10u * MIB) /* more than one window of a patch */
+#define MODEL_BYTES (10u * MIB) /* more than a patch rewrites in one step */
 #define CHUNK       ((uint64_t)DATA_CHUNK_BYTES)
 #define RANGES_MAX  6u
 

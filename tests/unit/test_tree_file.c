@@ -249,7 +249,7 @@ TEST_F(a_patch_copies_the_data_of_another_file)
 
 TEST_F(large_data_is_copied_whole)
 {
-    const uint64_t bytes = 9 * DATA_CHUNK_BYTES + 5; /* more than one window of a patch */
+    const uint64_t bytes = 9 * DATA_CHUNK_BYTES + 5; /* more than a patch rewrites in one step */
 
     raise_level(FEATURE_POSIX);
     for (uint64_t at = 0; at < bytes; at += DATA_CHUNK_BYTES / 2) {

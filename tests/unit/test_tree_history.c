@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A directory with a history keeps its past. These tests cover its settings and borders, the log, expiry and large
- * data; test_tree_past.c compares earlier states at random.
+ * A directory with a history keeps its past. These tests cover the settings of a history, subdirectories with settings
+ * of their own, the log of changes, expiry and large data. test_tree_past.c checks earlier states after random changes.
  */
 #include "server/tree/tree_history.h"
 #include "tests/lib/tree_steps.h"
@@ -36,7 +36,7 @@ static const struct tree_history *history(void)
     return &found;
 }
 
-/* Does the leader's work at this age of the ensemble. */
+/* Applies all expiry entries that the leader would write when the ensemble has this age. */
 static void expire_all(uint64_t age_ms)
 {
     uint64_t ino = 0;
@@ -159,7 +159,8 @@ TEST_F(a_past_state_is_guarded_by_the_permissions_that_it_had)
 
 /* ---- the log ---- */
 
-/* Prints a letter (create, write, xattr, delete, rename, permissions) and the paths. Each page has one change. */
+/* Prints a letter for the kind of the change (create, write, xattr, delete, rename, permissions), and its paths.
+ * Returns false, so that each page has only one change. */
 static bool add_change(void *arg, const struct tree_logged *change)
 {
     const int letter = change->rights ? 'p' : " cwxdr"[change->kind];

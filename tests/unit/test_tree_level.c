@@ -137,7 +137,8 @@ TEST_F(enforcing_limits_needs_its_level)
     make_dir("/d");
 }
 
-/* An older replica rejects an unknown field whatever its value, but unpacking hides a field with the value 0. */
+/* An older replica rejects an unknown field whatever its value, so a newer replica must reject it too. A check of the
+ * unpacked message is not enough, because there a field with the value 0 looks absent. */
 TEST_F(a_new_field_with_the_value_zero_needs_the_level_too)
 {
     /* Session, epoch and sequence number of this command are 1, and its identity is trusted. It writes 0 bytes to the
@@ -150,7 +151,7 @@ TEST_F(a_new_field_with_the_value_zero_needs_the_level_too)
     assert_ok(fixture_apply_bytes(tested, command, sizeof(command)));
 }
 
-/* The tree must refuse the length as an older replica does: with a saved answer. */
+/* The tree must refuse the length and save that answer for a replay, exactly as an older replica does. */
 TEST_F(the_old_limit_of_data_applies_at_the_first_level)
 {
     Wire__Request *write =

@@ -311,7 +311,8 @@ TEST_F(a_link_that_is_sent_again_gets_the_same_answer)
     }
 }
 
-/* Mounts address nodes by directory and name, which does not refresh the tree's cache of the last path. */
+/* A mount addresses nodes by directory and name. Such a command does not replace the tree's cache of the last resolved
+ * path, so the cached path could become stale. */
 TEST_F(a_cached_path_through_a_plain_node_ends_when_that_node_becomes_a_file)
 {
     make_dir("/dir");

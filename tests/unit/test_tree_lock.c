@@ -301,7 +301,8 @@ TEST_F(a_write_under_a_lock_is_refused_when_the_lock_is_gone)
     assert_err(write_under(fence), ERR_LOCK_LOST);
     assert_ok(write_under(0)); /* This write was made without a lock. */
 
-    /* A session that is newer than the fence cannot have held that lock. */
+    /* A session that was opened after the fence cannot have held that lock, so its write under the old fence is
+     * refused. */
     open_session(7);
     assert_ok(lock_with(LOCK_FLOCK, LOCK_WRITE, .ino = ino, .owner = 1, .end = END));
     assert_ok(write_under(RESULT.zxid));

@@ -67,7 +67,8 @@ static bool waits(enum lock_space space, uint64_t owner, enum lock_type type, ui
     return RESULT.queued;
 }
 
-/* All waiters wait for the locks of a session that ends. */
+/* Queues `waiters` requests behind the locks of one session, and then ends that session. All requests must be granted
+ * at once. */
 static void expect_granted_at_once(enum lock_space space, uint64_t waiters, uint64_t holders,
                                    uint64_t end)
 {
@@ -115,7 +116,8 @@ TEST_F(all_writers_of_different_bytes_get_them_in_one_cheap_entry)
     assert_in_range(rows_read, WAITS, WAITS * ROWS_EACH);
 }
 
-/* One large entry would hold up every replica. The ending session must not be granted its own locks meanwhile. */
+/* Releasing all locks in one log entry would stall every replica. While the session ends in steps, its own waiting
+ * requests must not be granted. */
 TEST_F(a_session_with_many_locks_ends_in_several_entries)
 {
     uint64_t session = tested->session;
@@ -145,8 +147,8 @@ TEST_F(a_session_with_many_locks_ends_in_several_entries)
     assert_err(close_session(session), ERR_SESSION_EXPIRED);
 }
 
-/* Many owners read-lock one byte each and wait for the byte of the last owner. A request for all bytes waits for all
- * of them, and for the last owner. */
+/* Many owners hold a read lock on one byte each, and all of them wait for the byte that the owner `last` holds. A
+ * request for all bytes then waits for every owner, so the search reaches `last` by many paths. */
 TEST_F(a_search_for_a_deadlock_reads_each_lock_once)
 {
     const uint64_t owners = 1000;

@@ -21,11 +21,12 @@ struct model_node {
     size_t data_len;
     uint32_t version;
     uint64_t creates;
-    uint64_t nodes_max; /* quota; both 0: none */
+    uint64_t nodes_max; /* limits of the quota; both are 0 if there is none */
     uint64_t bytes_max;
-    bool owned;          /* ephemeral; the model has only one session */
-    enum node_face face; /* the face that a mount kept when it wrote the data */
-    size_t file;         /* if not 0, an id shared by all names of one file */
+    bool owned; /* ephemeral; the model has only one session */
+    /* whether a mount showed the node as a file or a directory when it wrote the data */
+    enum node_face face;
+    size_t file; /* if not 0, an id shared by all names of one file */
 };
 
 static struct model_node nodes[NODES_MAX]; /* The root is node 0. */
@@ -384,7 +385,8 @@ static enum err model_link(const char *from_path, const char *to_path)
         return err;
     }
     if (to.parent == from.node) {
-        return ERR_NOT_DIR; /* The plain node would become a file and its own directory. */
+        /* The link would turn the plain node into a file, but the new name needs that node as its directory. */
+        return ERR_NOT_DIR;
     }
     struct model_node *node = &nodes[from.node];
     node->kind = node->kind == NODE_PLAIN ? NODE_FILE : node->kind;
@@ -576,7 +578,8 @@ static void expect_same_node(size_t i)
     node->ino = attr->ino;
 }
 
-/* The counts of children show that the tree has no other nodes. */
+/* Compares each live node of the model with the tree. Their counts of children are compared too, so the tree can have
+ * no other nodes. */
 static void expect_same_nodes(void)
 {
     for (size_t i = 0; i < node_count; i++) {

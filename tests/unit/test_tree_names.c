@@ -244,7 +244,8 @@ TEST_F(a_removal_of_another_version_is_refused)
 
 /* A listing of files whose names are numbers. */
 struct listing {
-    size_t room; /* children that still fit in this page; equal cookies may exceed it */
+    /* children that still fit in this page; a child with the same cookie as the previous one always fits */
+    size_t room;
     uint64_t cookie;
     bool end;
     char seen[500];

@@ -111,7 +111,8 @@ TEST_F(a_chmod_to_the_same_mode_overrides_the_delayed_mode_of_the_creator)
     expect_attr("/f", .mode == 0600, .gid == 7);
 }
 
-/* An older mount may have set the mode itself. */
+/* An older mount does not send `none_set`. If the mode still has the value that this mount saw, the mount may have set
+ * it itself, so the delayed mode applies. */
 TEST_F(the_delayed_mode_of_an_older_mount_yields_only_to_another_value)
 {
     make_and_chmod();

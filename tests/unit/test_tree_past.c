@@ -27,9 +27,10 @@ struct seen {
 };
 
 static struct run {
-    bool has_large;                      /* files of several chunks; they make a run slow */
-    struct omap *states[ENTRIES];        /* path -> struct seen, by zxid */
-    uint64_t hidden_before[4 * ENTRIES]; /* by ino: zxid of the newest border around the node */
+    bool has_large;               /* files of several chunks; they make a run slow */
+    struct omap *states[ENTRIES]; /* path -> struct seen, by zxid */
+    /* by ino: zxid of the last step_border at or above the node */
+    uint64_t hidden_before[4 * ENTRIES];
     uint64_t age_ms;
     size_t compared;
 } run;
@@ -70,7 +71,8 @@ static bool add_name(void *arg, const uint8_t *name, size_t name_len, uint64_t c
     return true;
 }
 
-/* Describes a subtree, whose names have one letter. With `zxid` 0 it leaves out the nodes that have no past. */
+/* Adds the nodes of a subtree to `out`. All names must have one letter. `zxid` 0 means the present, and then the nodes
+ * for which no past is recorded are left out. */
 static void describe(const char *path, uint64_t zxid, struct omap *out)
 {
     const struct tree_address *at = ADDRESS(BY_PATH(path), .zxid = zxid);
@@ -122,7 +124,8 @@ static uint64_t oldest_zxid(void)
     return history.since_zxid;
 }
 
-/* True if the node, or a directory above it, came to lie behind a border after that state. */
+/* True if the history setting of the node, or of a directory above it, has changed after `zxid`. The node's state at
+ * `zxid` may then be hidden. */
 static bool may_be_hidden(const struct omap_entry *row, uint64_t zxid)
 {
     for (size_t len = row->key_len; len > 2; len -= 2) {
@@ -264,7 +267,8 @@ static void step_change(void)
     assert_int_not_equal(fixture_apply(tested, is_single ? single : multi), ERR_MALFORMED);
 }
 
-/* Sets or removes a border below /h. */
+/* Sets or removes a border: a history setting of a directory below /h, which separates its subtree from the history of
+ * /h. */
 static void step_border(void)
 {
     const char *path = random_path();

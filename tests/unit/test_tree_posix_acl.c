@@ -283,7 +283,8 @@ TEST_F(an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed)
     assert_ok(set_zk_acl("/d/z", NO_ACL));
     expect_attr("/d/z", .mode == 0600);
 
-    /* A user who may read such a directory may enter it. */
+    /* /d/z is a plain node, on which read permission implies search permission. So its ACL shows r-x although the mode
+     * is 0640. */
     become_trusted();
     change_mode("/d/z", 0640);
     expect("/d/z", 0640, ACCESS_ACL "=" ONLY_ALICE ";" DEFAULT_ACL "=" ONLY_ALICE ";");

@@ -209,7 +209,8 @@ TEST_F(a_whiteout_takes_the_old_name_in_the_same_entry)
     expect_attr("/x", .kind == NODE_FILE);
 }
 
-/* The count of a ZooKeeper quota is a change too, so the list of changes is reallocated between the two steps. */
+/* The update of a ZooKeeper quota's count is a change too. It makes the tree reallocate its list of changes between the
+ * rename and the creation of the whiteout. */
 TEST_F(a_whiteout_is_made_when_the_list_of_changes_has_just_grown)
 {
     raise_level(FEATURE_POSIX);

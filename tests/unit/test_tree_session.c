@@ -302,7 +302,7 @@ TEST_F(a_cancel_leaves_a_file_that_has_been_written_from_its_level_on)
     }
 }
 
-/* A program may move a file by link(2) and unlink(2). */
+/* A program may move a file by link(2) and unlink(2). If a cancel then undid the link, the file would be lost. */
 TEST_F(a_cancel_leaves_the_last_name_of_a_file)
 {
     raise_level(FEATURE_CANCELS);

@@ -48,7 +48,7 @@ TEST_F(a_long_write_takes_several_turns_and_is_seen_when_it_is_done)
     }
     tested->between_turns = expect_old_data;
     assert_ok(commit(1, parts, .bytes_max = FILE_BYTES_LIMIT));
-    /* Reading the parts takes one turn, and so does writing each two chunks. */
+    /* Reading the parts takes one turn. Each further turn writes two chunks. */
     assert_in_range(tested->pauses, parts / 2 + 1, parts);
     expect_attr("/f", .data_bytes == 10 + parts * FILE_BYTES_MAX);
     expect_staged_rows(0);

@@ -22,7 +22,7 @@ static void make_staging(size_t count)
     make_numbered_files("/s/t/d/", count / 2);
 }
 
-/* Ends the current session, and returns the number of entries that this took. */
+/* Ends the current session. Returns the number of log entries that were needed to end it. */
 static unsigned end_session(bool restarts)
 {
     struct tree_session ending = {.epoch = 1};
@@ -94,7 +94,8 @@ TEST_F(a_staging_directory_inherits_no_acl_and_no_lifetime)
     expect_attr("/d/s/f", .has_xattrs == false);
     expect_attr("/d/f", .has_xattrs);
 
-    /* A persistent file could get no second name in a directory with the lifetime of a session. */
+    /* This link would fail if /d/s/t had inherited the session lifetime, because a persistent file cannot get a name in
+     * such a directory. */
     make_dir("/d/s/t");
     assert_ok(link_node("/d/s/f", "/d/s/t/f"));
 }
@@ -156,7 +157,7 @@ TEST_F(a_node_with_children_is_not_replaced_even_if_it_shows_as_a_file)
 
 /* ---- the last writer ---- */
 
-/* This holds whatever else the row has: flags, a holder, inline or separate data. */
+/* The writer is kept whatever else the node's row contains: flags, a holder, inline or separate data. */
 TEST_F(the_last_writer_stays_with_the_data)
 {
     make_file("/a", "text");

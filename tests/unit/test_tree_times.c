@@ -80,7 +80,8 @@ TEST_F(a_node_is_removed_when_its_time_to_live_has_passed)
 
     tested->now_ns = attr_of("/t").mtime_ns + 10 * MS;
     assert_false(is_due(ino));
-    assert_int_equal(reap(ino), 0); /* Each entry advances the clock by 1 ns. */
+    /* This entry comes too early, but it advances the clock by 1 ns, which makes the node due. */
+    assert_int_equal(reap(ino), 0);
     assert_true(is_due(ino));
     assert_int_equal(reap(ino), 1);
     expect_node_count(1);
@@ -103,7 +104,7 @@ TEST_F(writing_and_children_prolong_the_life_of_a_node)
     assert_true(is_due(ino));
 }
 
-/* The leader may be wrong, or late. */
+/* The leader may name a node by mistake, or a node that is no longer due when the entry is applied. */
 TEST_F(a_reap_removes_only_the_named_nodes_that_are_due)
 {
     make_dir("/a");
@@ -312,7 +313,8 @@ TEST_F(the_age_never_falls_and_is_logged_while_a_node_depends_on_it)
     assert_int_equal(tree_age_ms(TREE), 605001);
 
     assert_ok(create_with_ttl("/v", 1000));
-    assert_true(reaps_at(1)); /* This leader's age is behind. */
+    /* This leader reports a lower age than the tree has. The tree's age must not go back. */
+    assert_true(reaps_at(1));
     assert_int_equal(tree_age_ms(TREE), 605001);
     assert_false(reaps_at(606001));
     assert_true(reaps_at(606002));

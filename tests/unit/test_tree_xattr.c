@@ -67,7 +67,7 @@ static const struct omap_entry *row_of_h(void)
     return omap_seek(tested->rows, key.bytes, key.len);
 }
 
-/* A row without attributes has format 1, from before attributes existed. */
+/* A row without extended attributes keeps format 1, which is older than these attributes and has no flags. */
 TEST_F(the_row_of_a_node_has_flags_only_while_it_has_attributes)
 {
     make_with("/h", NODE_FILE, .holder = wire_text("host 1 cat"), .data = wire_text("data"));
@@ -178,7 +178,8 @@ TEST_F(attributes_are_moved_and_removed_with_their_node)
 
 #define MANY 3000u
 
-/* Makes a file with `count` attributes user.0000 and so on, the highest first, each twice: 1, then 2. */
+/* Makes a file with `count` attributes, named user.0000 and so on. They are set in descending order, first all to the
+ * value 1 and then all to the value 2. */
 static void make_with_many(const char *path, size_t count)
 {
     static char names[MANY][16];

@@ -63,7 +63,7 @@ TEST_F(an_open_acl_differs_from_none_where_a_mode_applies)
     assert_err(write_text("/f", "y"), ERR_ACCESS);
 }
 
-/* quorumctl create --plain makes such nodes; an import gives each node an ACL. */
+/* `quorumctl create --plain` makes such nodes. An import does not, because it gives each node an ACL. */
 TEST_F(a_plain_node_without_an_acl_is_guarded_by_the_mode_that_it_was_made_with)
 {
     raise_level(FEATURE_GUARDS);
@@ -80,7 +80,8 @@ TEST_F(a_plain_node_without_an_acl_is_guarded_by_the_mode_that_it_was_made_with)
     make_plain("/imported/x", NULL);
 }
 
-/* A mount lets a user enter such a directory if the user may read it. A direct connection does the same. */
+/* On a directory that a ZooKeeper client has made, read permission implies search permission. This holds for a direct
+ * connection as well as for a mount. */
 TEST_F(users_enter_the_directories_of_clients_that_they_may_read)
 {
     raise_level(FEATURE_GUARDS);
@@ -114,7 +115,8 @@ TEST_F(the_tree_reports_the_node_whose_mode_refused_a_client)
     assert_false(tree_refused_by_mode(TREE, &refused_by));
 }
 
-/* Clients can close the root, as in ZooKeeper, but cannot gain rights that its mode denies. */
+/* As in ZooKeeper, a client can restrict the root with an ACL. But it cannot use that ACL to gain rights that the
+ * root's mode denies. */
 TEST_F(an_acl_that_a_client_sets_on_the_root_does_not_override_the_mode)
 {
     raise_level(FEATURE_ROOT_ACL - 1);
@@ -245,7 +247,7 @@ TEST_F(the_former_names_of_a_node_are_removed_with_it)
     assert_int_equal(count_tree_rows("B"), 0);
 }
 
-/* Older replicas neither inherit nor record former names. */
+/* Older replicas neither let a file inherit from the node that it replaces, nor record former names. */
 TEST_F(inheriting_needs_its_level)
 {
     make_nodes(FEATURE_INHERIT - 1, NO_ACL);

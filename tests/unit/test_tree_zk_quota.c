@@ -119,7 +119,8 @@ TEST_F(a_quota_on_the_quota_nodes_counts_them_but_not_its_own_counting)
     make_plain("/q", "12345");
     expect_counts("/q", 1, 5);
 
-    /* The stats node counts its own length as written; a second write does not change that length. */
+    /* The stats node lies below /zookeeper, so it counts its own data. The tree updates the counts in that data, but
+     * does not count the length of its own update. */
     assert_ok(write_text(STATS("/zookeeper"), "count=0,bytes=0"));
     expect_counts("/zookeeper", 0, -1);
     assert_ok(write_text(STATS("/zookeeper"), "count=0,bytes=00"));
@@ -241,7 +242,7 @@ TEST_F(a_node_with_children_cannot_be_renamed_across_quotas)
     assert_err(exchange("/p/d", "/q/d"), ERR_CROSS_QUOTA);
     assert_err(rename_node("/q", "/r"), ERR_CROSS_QUOTA);
 
-    /* This quota's path does not exist yet. */
+    /* A quota also applies to a path that does not exist yet. */
     set_limits("/late", "count=9,bytes=9");
     assert_err(rename_node("/p", "/late"), ERR_CROSS_QUOTA);
     assert_ok(rename_node("/q/d", "/q/e"));

@@ -95,7 +95,8 @@ TEST_F(an_acl_restricts_clients_and_shows_in_the_mode)
     expect_result(.attr.has_acl == false, .attr.mode == 0644);
 }
 
-/* A mount may follow any symlink that it can reach; to ZooKeeper clients a symlink is a node with data. */
+/* A mount may follow any symlink that it can reach, so the ACL does not restrict mounts. ZooKeeper clients see a
+ * symlink as an ordinary node with data, so the ACL does restrict them. */
 TEST_F(the_acl_of_a_symlink_restricts_clients_only)
 {
     become_trusted();
@@ -198,7 +199,8 @@ TEST_F(a_client_may_have_more_ephemeral_nodes_than_one_entry_removes)
     assert_err(close_session(client), ERR_SESSION_EXPIRED);
 }
 
-/* A client that connects and leaves again and again leaves sessions behind until they time out. */
+/* ZooKeeper clients can reach the limit easily: a client that reconnects in a loop leaves each old session open until
+ * it times out. */
 TEST_F(mounts_can_open_sessions_when_clients_have_reached_their_limit)
 {
     start_tree(FEATURE_ZOOKEEPER);

@@ -175,7 +175,8 @@ TEST_F(a_command_that_sets_the_sequence_number_may_set_nothing_else)
     REQUEST_OP(CONFIG, config, WIRE(ConfigOp, config_op, .members = wire_text(text)))
 #define set_members(text) apply_as_leader(MEMBERS(text))
 
-/* The first session of a ZooKeeper client makes the node. The earlier session stays in use. */
+/* Creates /zookeeper/config by opening the first session of a ZooKeeper client. Later commands still use the earlier
+ * session. */
 static void make_config_node(void)
 {
     uint64_t session = tested->session;
@@ -255,7 +256,8 @@ TEST_F(the_version_of_the_members_is_a_shown_zxid)
     make_config_node();
     assert_ok(set_members(ONE));
     assert_ok(raise_zxid(EPOCH));
-    expect_config(ONE, last_zxid() - 1); /* A version that clients have seen does not change. */
+    /* Raising the zxid does not change the version, because clients may already have seen it. */
+    expect_config(ONE, last_zxid() - 1);
     assert_ok(set_members(OTHER));
     expect_config(OTHER, 2 * EPOCH + 1);
 }

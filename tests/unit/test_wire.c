@@ -10,7 +10,7 @@
 
 #define RANDOM_ROUNDS 20000u
 #define COMMAND       (&wire__command__descriptor)
-#define UNKNOWN_FIELD 0xe0, 0x76, 0x01 /* field 1900, a number of one byte */
+#define UNKNOWN_FIELD 0xe0, 0x76, 0x01 /* field 1900 with the value 1 */
 #define BYTES(...)    (const uint8_t[]){__VA_ARGS__}, sizeof((const uint8_t[]){__VA_ARGS__})
 
 static struct buffer packed;

@@ -54,7 +54,7 @@ TEST_F(a_connect_request_of_another_version_with_extra_bytes_is_accepted)
     assert_int_not_equal(get_be64(conn->bytes.data + 12), 0); /* the session */
 }
 
-/* Only the last byte is optional. */
+/* Only the last byte of the request is optional, so every shorter request is malformed. */
 TEST_F(a_truncated_connect_request_is_refused)
 {
     size_t whole = asker_begin_connect()->buffer->len;
@@ -73,7 +73,8 @@ TEST_F(a_request_with_flipped_bits_and_a_cut_end_is_answered_or_refused)
     unsigned seed = 7;
 
     for (int32_t round = 0; round < 300; round++) {
-        struct jute_out *out = asker_begin(3 + round % 10); /* mostly reads, which spare the log */
+        /* Most of these types are reads, which do not fill the fixture's log. */
+        struct jute_out *out = asker_begin(3 + round % 10);
         asker_put_text("/a");
         jute_put_int(out, 1);
         for (int k = 0; k < 3; k++) {

@@ -14,8 +14,8 @@ static void make_dir(struct tree_fixture *fixture, const char *path, uint32_t mo
     assert_ok(fixture_create_with(fixture, path, create));
 }
 
-/* True if an unauthenticated client receives the first change of the newest entry, at the path that the node had
- * before it. */
+/* True if an unauthenticated client may receive the event for `change`. Access is checked along the path that the node
+ * had before the change. */
 static bool is_notified(struct tree_fixture *fixture, const struct tree_change *change)
 {
     struct zk_client zk = {.is_free_of_modes = false};
@@ -48,7 +48,8 @@ TEST_F(the_path_to_a_removed_node_is_checked)
     assert_false(is_notified(fixture, &fixture->result.changes[0]));
 }
 
-/* A transaction may do both, so its first event is sent when the directory already lies below the node. */
+/* One transaction may do both renames. The event for the first rename is then sent when the old parent /a already lies
+ * below the moved node, so the walk along the old path must not loop. */
 TEST_F(a_directory_that_moved_below_its_former_child_ends_the_path)
 {
     assert_ok(fixture_raise(fixture, FEATURE_GUARDS));

@@ -180,7 +180,7 @@ static struct client_conn *begin_model(void)
 
 /* ---- changes during a listing ---- */
 
-/* With the cache, the names are in memory in even rounds and are being loaded in odd ones. */
+/* In the variant with the cache, even rounds find the names in the cache, and odd rounds must load them first. */
 TEST_BOTH(a_listing_shows_the_moment_when_its_sending_begins)
 {
     struct client_conn *conn = begin_model();

@@ -209,7 +209,7 @@ static void delete_in_two_packets(struct client_conn *conn)
     send_packet(conn, ASKER_REQUEST(ZK_DELETE, "/none"), /* is_last */ true);
 }
 
-/* A client disconnects if it gets two answers to one request. */
+/* A ZooKeeper client disconnects if it gets two answers to one request. */
 TEST_F(a_transaction_in_packets_has_one_answer_even_if_it_changes_nothing)
 {
     struct client_conn *conn = asker_new();
@@ -252,7 +252,8 @@ TEST_F(a_transaction_reports_the_removal_of_one_of_several_names_as_a_delete)
     struct client_conn *conn = asker_new();
 
     asker_create(conn, "/a");
-    ASK(conn, ZK_SET_DATA, "/a", .data = "x"); /* Without data the node would be a directory. */
+    /* The node needs data, because a node without data counts as a directory and cannot be linked. */
+    ASK(conn, ZK_SET_DATA, "/a", .data = "x");
     EXPECT_ANSWER(conn, ZK_OK);
     assert_ok(conn_ask(mount, REQUEST_LINK(AT("/a"), .to = AT("/other"))));
     send_packet(conn, ASKER_REQUEST(ZK_DELETE, "/a"), /* is_last */ true);
@@ -268,7 +269,8 @@ TEST_F(a_transaction_in_packets_may_remove_nodes_while_the_disk_is_low)
     ASK(conn, ZK_CREATE, "/more");
     delete_in_two_packets(conn);
     EXPECT_ANSWER(conn, ZK_SYSTEM_ERROR);
-    EXPECT_ANSWER(conn, ZK_OK); /* The parts have errors of their own. */
+    /* The transaction is admitted. The errors of its parts are in the body of the answer. */
+    EXPECT_ANSWER(conn, ZK_OK);
 }
 
 /* ---- the limit of waiting requests ---- */
@@ -291,7 +293,8 @@ TEST_F(a_client_with_many_waiting_requests_of_any_type_is_no_longer_read)
     }
 }
 
-/* The connection has cut the request's long data out. That data goes to the log while the request still waits. */
+/* The connection passes the request's long data on in pieces, which go to the log at once. The request itself arrives
+ * later and must wait. Only then does its data count towards the client's limit. */
 TEST_F(a_client_with_a_large_waiting_request_is_no_longer_read)
 {
     static const uint8_t bytes[ZK_PIECE_BYTES];

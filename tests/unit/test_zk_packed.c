@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of packed names against a model: names come and go, and a view keeps those of its moment.
+ * Tests of packed names against a model. Names are added and removed, and each view must keep showing the names that
+ * existed when it was opened.
  */
 #include "server/zk/zk_packed.h"
 
@@ -141,8 +142,9 @@ TEST_F(names_take_not_much_more_memory_than_an_answer)
     assert_true(memory < packed.bytes * 8);
 }
 
-/* Such names cannot be split into pages, so each insert would visit all of them and stall the loop. These names
- * collide because they begin with the first word of the hash's secret, which makes a factor 0. */
+/* Names with one cookie cannot be split into pages, so each insert would visit all of them and stall the event loop.
+ * The names of this test collide because they begin with the first 8 bytes of the XXH3 secret, which makes the hash
+ * multiply by 0. */
 TEST_F(many_names_with_one_cookie_are_refused)
 {
     enum err err = ERR_OK;

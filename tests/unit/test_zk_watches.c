@@ -77,7 +77,7 @@ TEST_F(each_kind_of_watch_is_removed_by_its_name)
     assert_int_equal(ASK_NOW(conn, ZK_ADD_WATCH, "/w", .mode = 0), ZK_OK);
     assert_int_equal(ASK_NOW(conn, ZK_ADD_WATCH, "/w", .mode = 1), ZK_OK);
     assert_int_equal(ASK_NOW(conn, ZK_EXISTS, "/w", .watch = true), ZK_NO_NODE);
-    /* Removing DATA watches leaves persistent watches alone, as long as a one-time watch exists. */
+    /* A one-time watch exists, so a removal of DATA watches removes only that watch and keeps the persistent ones. */
     assert_int_equal(ASK_NOW(conn, ZK_REMOVE_WATCHES, "/w", .mode = DATA), ZK_OK);
     assert_int_equal(ASK_NOW(conn, ZK_CHECK_WATCHES, "/w", .mode = PERSISTENT), ZK_OK);
     assert_int_equal(ASK_NOW(conn, ZK_REMOVE_WATCHES, "/w", .mode = PERSISTENT), ZK_OK);
@@ -243,7 +243,7 @@ TEST_F(connections_are_reported_in_pages_and_may_close_meanwhile)
     static struct client_conn conns[CLIENTS];
     struct jute_out *out = asker_begin_connect();
 
-    /* Each client asks for session 1 with an impossible password, so that it needs no log entry. */
+    /* Each client asks for session 1 with a password that is too short. Such a request needs no log entry. */
     out->buffer->len = 16;
     jute_put_long(out, 1);
     asker_put_text("short");
@@ -255,7 +255,8 @@ TEST_F(connections_are_reported_in_pages_and_may_close_meanwhile)
     assert_in_range(finish_report(begin_report("dump")), CLIENTS + 7,
                     CLIENTS + 9); /* with headings */
     struct client_conn *report = begin_report("cons");
-    /* The newest come first: most of these are reported by now, and the next page begins among them. */
+    /* Close the newer half of the connections. The report lists the newest first, so it has already sent most of them,
+     * and its next page would begin with one that is now closed. */
     for (size_t i = CLIENTS - 1; i >= CLIENTS / 2; i--) {
         client_closed(fixture->replica, conns[i].client);
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the files of ZooKeeper servers: a snapshot that we write is read back, and nothing damaged is taken for
- * whole.
+ * Tests of the files of ZooKeeper servers. A snapshot that we write can be read back, and no damaged file is accepted
+ * as intact.
  */
 #include <malloc.h>
 #include <unistd.h>
@@ -17,7 +17,7 @@
 
 #define ZXID           0x100000000u
 #define HEAP_BYTES_MAX (1u << 20)
-/* The slack is for the libraries and for memory that is touched between two counts. */
+/* The extra 32 MiB are for the libraries, and for memory that is touched between two measurements. */
 #define RESIDENT_BYTES_MAX (SCRATCH_RESIDENT_BYTES_MAX + (32u << 20))
 
 static char folder[64];
@@ -159,7 +159,8 @@ TEST_F(memory_does_not_grow_with_the_nodes)
     remove_snapshot(many);
 }
 
-/* Reads the files again. Checks the zxid, and whether missing changes are reported. */
+/* Reads the files again and checks the zxid. If `is_alone`, the snapshot lacks its log, and the read must warn about
+ * that. */
 static void expect_read(const char *from, const char *logs, uint64_t zxid, bool is_alone)
 {
     assert_int_equal(read_files(from, logs), ERR_OK);
@@ -213,7 +214,8 @@ TEST_F(a_snapshot_without_its_log_is_read_with_a_warning)
 
 TEST_F(no_damaged_snapshot_is_taken)
 {
-    size_t whole = snapshot.len - 5; /* "/" after the checksum means nothing */
+    /* The last 5 bytes are the text "/" after the checksum. The reader ignores them. */
+    size_t whole = snapshot.len - 5;
 
     for (size_t i = 0; i < whole; i++) {
         assert_int_equal(files_take_snapshot(snapshot.data, i, &image), ERR_MALFORMED);
@@ -363,7 +365,9 @@ static const char *write_log(uint64_t zxid, size_t cut)
     return path_of(name);
 }
 
-/* Reads a log with ZXID + 1 and ZXID + 2 that lacks `cut` bytes, and a second log. `message` NULL: there is none. */
+/* Writes two logs and reads them. The first log holds ZXID + 1 and ZXID + 2, but lacks its last `cut` bytes. The second
+ * log begins at the zxid `second`. The read must return `wanted` and report `message`, or report nothing if `message`
+ * is NULL. */
 static void expect_two_logs(size_t cut, uint64_t second, enum err wanted, const char *message)
 {
     (void)write_log(ZXID + 1, cut);
@@ -383,7 +387,8 @@ TEST_F(transactions_that_are_missing_between_logs_are_reported)
     expect_two_logs(0, 0x100000003, ERR_OK, NULL);
     expect_two_logs(0, 0x100000005, ERR_NO_NODE, "from 0x100000003 to 0x100000004 are missing");
     expect_two_logs(5, 0x100000003, ERR_NO_NODE, "from 0x100000002 to 0x100000002 are missing");
-    expect_two_logs(5, 0x100000002, ERR_OK, NULL); /* A single server has crashed and gone on. */
+    /* A standalone server crashed during a write, and logged that zxid again after its restart. */
+    expect_two_logs(5, 0x100000002, ERR_OK, NULL);
     expect_two_logs(0, 0x300000001, ERR_OK, NULL);
     expect_two_logs(0, 0x300000004, ERR_NO_NODE, "from 0x300000001 to 0x300000003 are missing");
     expect_two_logs(5, 0x300000001, ERR_OK, "incomplete entry after zxid 0x100000001");
