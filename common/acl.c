@@ -158,8 +158,8 @@ bool acl_is_in_network(const struct acl_line *client, const struct acl_line *lin
 
 /* ---- lines that a client may set ---- */
 
-/* Follows ZooKeeper's DigestAuthenticationProvider.isValid: the id must split into two parts at its colons. Java's
- * split drops empty parts at the end. */
+/* True if the id has the form USER:HASH, by the rule of ZooKeeper's DigestAuthenticationProvider.isValid. Colons at the
+ * end do not count, because Java's split drops empty parts there. */
 static bool is_digest(const uint8_t *id, size_t len)
 {
     size_t colons = 0;
@@ -173,7 +173,8 @@ static bool is_digest(const uint8_t *id, size_t len)
     return colons == 1;
 }
 
-/* ZooKeeper's KerberosName: NAME@REALM or NAME/HOST@REALM; a name without a realm may be anything. */
+/* True if the id is valid as ZooKeeper's KerberosName. An id with an @ must have the form NAME@REALM or
+ * NAME/HOST@REALM. Any id without an @ is valid. */
 static bool is_user_of_sasl(const uint8_t *id, size_t len)
 {
     const uint8_t *at = len != 0 ? memchr(id, '@', len) : NULL;

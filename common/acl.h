@@ -29,8 +29,8 @@ enum acl_perm {
     ACL_ALL = 31,
 };
 
-/* The mode of nodes that ZooKeeper clients create. Only ACLs restrict these clients' access to such a node. Mounts add
- * the search bits when they show the node as a directory. */
+/* The mode of nodes that ZooKeeper clients create. This mode does not restrict ZooKeeper clients; only the node's ACL
+ * does. A mount that shows such a node as a directory adds the search (x) bits. */
 #define PLAIN_MODE 0644u
 
 /* One line of an ACL. The pointers refer to the encoded list or to the caller's memory. */

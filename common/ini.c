@@ -129,7 +129,8 @@ static bool begins_with(const struct buffer *bytes, const char *mark, size_t len
     return bytes->len >= len && memcmp(bytes->data, mark, len) == 0;
 }
 
-/* Converts the text to UTF-8. A file without a byte order mark begins with ASCII, so a zero byte reveals UTF-16. */
+/* Converts the text to UTF-8. Without a byte order mark, the first character is assumed to be ASCII. So the file is
+ * UTF-16 if one of its first two bytes is zero. */
 static enum err to_utf8(struct ini *text, struct buffer *error)
 {
     struct buffer *bytes = &text->bytes;

@@ -24,11 +24,12 @@
 #define DATA_CHUNK_BYTES (1u * MIB)   /* large data is stored in rows of this size */
 #define STAGE_PARTS_MAX  1024u        /* parts of one staged write */
 #define STAGED_BYTES_MAX (128u * MIB) /* all staged writes of a session */
-/* Overhead that each part counts toward STAGED_BYTES_MAX. This also bounds the number of rows. */
+/* Each staged part counts this many extra bytes toward STAGED_BYTES_MAX, so that tiny parts cannot create an unlimited
+ * number of rows. */
 #define STAGE_PART_BYTES 1024u
-#define FILE_NAMES_MAX   1000u       /* hard links of a file: each gets change events */
+#define FILE_NAMES_MAX   1000u       /* hard links of a file; a change is reported for each */
 #define XATTRS_BYTES_MAX (64u * KIB) /* names and values of the stored attributes of a node */
-/* size of one POSIX ACL; Linux reads this much at once */
+/* Size of one POSIX ACL. This is as much as Linux reads at once. */
 #define POSIX_ACL_BYTES_MAX   4096u
 #define DATA_INLINE_BYTES_MAX 1024u /* data up to this size is stored in the node's row */
 /* length of a node's holder (user.znode.holder) in its row */
@@ -40,18 +41,18 @@
 #define GROUPS_MAX       64u         /* supplementary groups in an identity */
 #define PATCH_RANGES_MAX 4096u       /* ranges in one write command */
 #define MULTI_PARTS_MAX  4096u       /* changes in one transaction */
-/* Changes in one transaction of a ZooKeeper client. One request cannot hold this many. */
+/* Changes in one transaction of a ZooKeeper client. This is more than fit into one of its requests. */
 #define MULTI_PARTS_LIMIT 65536u
 /* Bytes of the rows that one transaction writes. They are all held in memory. */
 #define MULTI_BYTES_MAX (256u * MIB)
 #define TTL_MS_MAX      0xffffffffffull /* 40 bits as in ZooKeeper, about 34 years */
-/* Highest zxid that can be imported. It is half of the range of zxids. */
+/* Highest zxid that can be imported. The upper half of the positive range is left for later zxids. */
 #define ZXID_ABOVE_MAX 0x3fffffffffffffffull
-/* How often a ZxidOp may shift the zxids that ZooKeeper clients see. */
+/* The most ZxidOps that may shift the zxids that ZooKeeper clients see. */
 #define ZXID_BASES_MAX          256u
 #define QUOTAS_MAX              1024u   /* directories with a quota; all in memory */
-#define QUOTA_COUNT_MAX         100000u /* nodes counted by the one entry that sets a quota */
-#define HISTORIES_MAX           1024u   /* directories with a history setting; all in memory */
+#define QUOTA_COUNT_MAX         100000u /* most nodes in a subtree when its quota is set */
+#define HISTORIES_MAX           1024u   /* directories with a history setting; all kept in memory */
 #define HISTORY_KEEP_MS_DEFAULT (30ull * 24 * 3600 * 1000)
 /* 100 years, so that sums of ages cannot overflow. */
 #define HISTORY_KEEP_MS_MAX     (36500ull * 24 * 3600 * 1000)
@@ -76,8 +77,8 @@
 #define PINS_PER_HISTORY_MAX 32u
 /* Length of a pin's host patterns. They are matched against every host that a rollout counts. */
 #define PIN_PATTERNS_BYTES_MAX 1024u
-/* The output of a failed reload is shown only to a user who may read the whole subtree. At most this many nodes are
- * checked for that. */
+/* The output of a failed reload is shown only to a user who may read the whole subtree. If the subtree has more nodes
+ * than this, the check gives up and the output is hidden. */
 #define OUTPUT_NODES_MAX 1000u
 
 /* Log entries and messages. */
@@ -94,7 +95,7 @@
 #define ZK_SESSIONS_MAX      49152u /* ZooKeeper sessions; the rest is kept for mounts */
 #define CONNECTIONS_MAX      32768u /* client connections of a replica: half the sessions */
 #define FILES_RESERVED       512u   /* descriptors reserved for store, log and replicas */
-#define REQUESTS_WAITING_MAX 4096u  /* requests of one connection that wait for something */
+#define REQUESTS_WAITING_MAX 4096u  /* waiting requests of one connection */
 /* The replica stops reading from a connection whose pending writes reach this size. */
 #define WRITES_WAITING_BYTES_MAX (16u * MIB)
 #define PROPOSALS_MAX            65536u /* writes that are pending in one replica */
@@ -114,7 +115,8 @@
 #define ZK_WAITING_BYTES_MAX   (64u * MIB)
 #define ZK_LISTING_PAGE        2000u /* names that one listing reads per turn of the event loop */
 #define ZK_DIR_CACHE_NAMES_MIN 100u  /* smallest directory whose names are cached */
-/* Memory for all cached listings. A directory whose listing does not fit is read twice. */
+/* Memory for all cached listings. A directory that does not fit is read twice for each listing: once to count its
+ * names, and once to send them. */
 #define ZK_DIR_CACHE_BYTES_MAX (96u * MIB)
 #define ZK_DIR_CACHE_IDLE_MS   600000u /* cache lifetime after the last listing */
 #define ZK_DIR_CACHE_PAGE      8000u   /* names read per turn for all cached listings */
@@ -136,11 +138,12 @@
 #define SESSIONS_PAGE_MAX         1000u  /* sessions in one answer */
 #define LOCKS_PAGE_MAX            1000u  /* locks of a node in an answer */
 #define LOCKS_PER_SESSION_MAX     65536u /* locks held and waited for */
-/* The most nodes, including children, that one entry removes when it ends their session. */
+/* The most ephemeral nodes of a session, including their children, if one log entry must remove them all when the
+ * session ends. */
 #define EPHEMERALS_PER_SESSION_MAX 10000u
 /* Nodes of an ending session that one entry removes. That takes about 10 ms. */
 #define ENDING_NODES_MAX 250u
-/* Used instead of ENDING_NODES_MAX below FEATURE_PARTS, for sessions with more than 10,000 nodes. */
+/* Below FEATURE_PARTS, a ZooKeeper session with more than 10,000 nodes is ended in batches of this many nodes. */
 #define ENDING_NODES_OLD           1000u
 #define ENDING_LOCKS_MAX           1000u /* locks of an ended session released per entry */
 #define SESSION_TIMEOUT_MS_MIN     1000u
@@ -157,8 +160,8 @@
 #define KEYS_MAX            65536u /* keys of hosts; as many as sessions */
 #define KEYS_PAGE_MAX       256u   /* keys in one answer */
 
-/* Host names that one event loop resolves at once, each in a thread. This is twice the maximum number of servers of a
- * client. */
+/* Host names that one event loop resolves at once, each in a thread. This is twice the number of servers that a client
+ * can be given. */
 #define LOOKUPS_MAX 64u
 
 /* Consensus. */
@@ -180,7 +183,7 @@
 /* Log and store. */
 #define LOG_SEGMENT_BYTES   (64u * MIB) /* a segment is sealed at this size */
 #define LOG_GROUP_BYTES_MAX (4u * MIB)  /* entries of one fdatasync */
-/* Results that are not yet in RocksDB. Above this size, no further entries are applied. */
+/* Size of the applied rows that are not yet in RocksDB. Above this size, no further log entries are applied. */
 #define OVERLAY_BYTES_MAX (32u * MIB)
 #define OVERLAY_FREEZE_MS 500u /* age at which the overlay is written to RocksDB */
 /* Size at which the overlay is written to RocksDB. A larger batch would delay other work. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Logs one line per event on stderr: `ts=2026-01-31T12:00:00.123Z level=info at=replica
- * event=leader_change term=7 leader=2`. The name of a key includes its unit. Never log file contents or secrets.
+ * event=leader_change term=7 leader=2`. A field's name includes the unit of its value. Never log file contents or
+ * secrets.
  *
  * Use the level error if somebody must act, warn if the program has coped with a problem, and info for rare changes of
  * state. The level debug is off by default. Any thread may log; each line is written with one write(2).

@@ -8,7 +8,7 @@
  *
  * Invariants:
  *   1. An entry's links, key and room for the value are one allocation.
- *   2. entry.deleted exactly while entry.value is NULL.
+ *   2. entry.deleted is set if and only if entry.value is NULL.
  *   3. map->bytes is what was allocated for entries, including removed entries in chunks.
  *   4. map->large_count is the number of nodes that are not in a chunk.
  */
@@ -20,7 +20,7 @@
 
 #include "common/check.h"
 
-/* Chunks grow from the minimum to the maximum, because most transactions have few rows. */
+/* Chunks start small and grow to the maximum, because most maps hold only the few rows of one transaction. */
 #define CHUNK_BYTES_MIN 1024u
 #define CHUNK_BYTES_MAX (64u * 1024u)
 #define SMALL_BYTES_MAX 2048u /* a larger entry gets an allocation of its own */
@@ -187,7 +187,7 @@ static enum err overwrite(struct omap *map, struct node *old, const void *value,
         node = node_new(map, old->entry.key, old->entry.key_len, value_len);
     }
     if (node == NULL) {
-        /* Reuse the old node if the value fits, so that such an update never fails for lack of memory. */
+        /* No new node was needed, or none could be allocated. Reuse the old node if the value fits into it. */
         if (value_len > old->room) {
             return ERR_MEMORY;
         }
@@ -319,7 +319,8 @@ static void take_chunks(struct omap *map, struct omap *from)
     from->bytes = 0;
 }
 
-/* Moves the entries of `from`. Where both maps have a key, the entry of `from` is kept only if is_newer. */
+/* Moves the entries of `from` into `map`. If both have the same key, the entry of `from` replaces the other only if
+ * is_newer is set. */
 static void move_all(struct omap *map, struct omap *from, bool is_newer)
 {
     struct node *node = NULL;

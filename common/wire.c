@@ -22,8 +22,9 @@
 
 #define ALIGNMENT 16u
 
-/* These limit the memory for unpacking one message. A message grows when it is unpacked: an element of 6 bytes becomes
- * a struct of 48 bytes, a pointer and some bookkeeping. A message that exceeds the limit is treated as hostile. */
+/* An unpacked message may take ARENA_BYTES_MIN plus ARENA_BYTES_PER_BYTE for each packed byte. A message that needs
+ * more is treated as hostile. The factor is large because an element of 6 bytes unpacks to a struct of 48 bytes, a
+ * pointer and some bookkeeping. */
 #define ARENA_BYTES_MIN      ((size_t)256 * KIB)
 #define ARENA_BYTES_PER_BYTE 32u
 
@@ -334,10 +335,10 @@ static bool oneofs_are_set(const ProtobufCMessageDescriptor *type, const uint8_t
     return true;
 }
 
-/* The fast path of unpacking. It handles a message whose fields are in ascending order, occur only once and are not of
- * a repeated type. wire_pack writes most log entries that way, and the general parser of protobuf-c takes several times
- * as long. The result is valid and equals that of protobuf-c. Returns NULL if the message is unusual or malformed; the
- * caller then falls back to protobuf-c. */
+/* The fast path of unpacking. It handles only a message whose fields are in ascending order, occur once each and are
+ * not of a repeated type. Most log entries are like that, and the general parser of protobuf-c takes several times as
+ * long for them. The result is valid, and equals that of protobuf-c. Returns NULL for any other message, including a
+ * malformed one; the caller then falls back to protobuf-c. */
 static ProtobufCMessage *read_fast(const ProtobufCMessageDescriptor *type, struct arena *arena,
                                    const uint8_t *at, const uint8_t *end)
 {

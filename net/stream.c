@@ -100,7 +100,7 @@ void stream_fail(struct stream *stream, enum stream_break what, const char *reas
     stop_reading(stream);
     leave_lists(stream);
     if (stream->ending) {
-        stream_close(stream); /* the owner has already ended the stream */
+        stream_close(stream); /* the owner has called stream_end and needs no `broken` */
         return;
     }
     stream->events->broken(stream->arg, what, reason);
@@ -231,7 +231,7 @@ static void fail_handshake(struct stream *stream)
 static void report_secured(struct stream *stream)
 {
     stream->is_secured = true;
-    stream_schedule_flush(stream); /* output may have waited in `out` */
+    stream_schedule_flush(stream); /* send any output held back during the handshake */
     if (stream->is_dialed) {
         stream->is_dialed = false;
         stream->events->connected(stream->arg);
@@ -314,7 +314,8 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
     uint8_t *room = stream->hub->read_bytes;
 
     (void)suggested;
-    /* A skipped read loses nothing: in the next turn the kernel reports the waiting sockets again, oldest first. */
+    /* Skip the read if the stream must wait for a later turn. Nothing is lost, because the kernel then reports the
+     * waiting sockets again, oldest first. */
     stream->is_read_skipped = has_to_wait(stream);
     if (stream->is_read_skipped) {
         *buf = uv_buf_init(NULL, 0);
@@ -450,7 +451,8 @@ void stream_hub_resume(struct stream_hub *hub)
 
     hub->turn_end_ns = 0;
     hub->turn++;
-    /* Streams that are resumed during this loop are appended to the list, and wait for the next turn. */
+    /* Stop at the first stream that was resumed during this loop. Such streams are at the end of the list and must wait
+     * for the next turn. */
     while (stream != NULL && stream->resumed_turn != hub->turn) {
         if (has_to_wait(stream)) {
             stream = TAILQ_NEXT(stream, in_resumed);
@@ -460,7 +462,8 @@ void stream_hub_resume(struct stream_hub *hub)
         stream->is_resumed = false;
         take_own(stream);
         after_delivery(stream);
-        stream = TAILQ_FIRST(&hub->resumed); /* a callback may have removed any other stream */
+        /* Restart from the head, because a callback may have removed any other stream from the list. */
+        stream = TAILQ_FIRST(&hub->resumed);
     }
 }
 

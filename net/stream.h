@@ -132,8 +132,9 @@ void stream_send_end(struct stream *stream, enum err err);
  * rest and reports errors. */
 void stream_send_now(struct stream *stream);
 
-/* Call after stream_send_end if `bytes` of the output are one oversized answer. Until nearly all output is written,
- * they count in hub->large_bytes instead of against SEND_QUEUE_BYTES_MAX. */
+/* Declares that `bytes` of the queued output are one oversized answer. Call after stream_send_end. These bytes do not
+ * count against SEND_QUEUE_BYTES_MAX. They are counted in hub->large_bytes instead, until nearly all output is
+ * written. */
 void stream_send_large(struct stream *stream, size_t bytes);
 
 /* Bytes queued but not yet taken by the kernel. */

@@ -13,8 +13,8 @@
  *   2. The struct is freed only when its socket and `resolve.answered` are both closed.
  *   3. After `broken`, stream_end or stream_close no frame is delivered.
  *   4. A partial frame is stored in `in`, decrypted. A stream without a partial frame needs no input buffer.
- *   5. While more than BACKLOG_BYTES are unsent no further frame is delivered. A peer that does not read its answers
- *      has to wait, so only unsolicited messages can fill the queue.
+ *   5. While more than BACKLOG_BYTES are unsent, no incoming frame is delivered. So a peer that does not read its
+ *      answers cannot cause more of them, and only unsolicited messages can fill the queue.
  *   6. Under any load, each of the three phases of a turn (resumed input, output, new input) ends after
  *      hub->turn_ns. The remaining work waits for the next turn, oldest first.
  *   7. With TLS, output is encrypted from `out` into `encrypted` and then written. Nothing from `out` is sent before

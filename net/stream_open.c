@@ -251,7 +251,7 @@ int stream_fd(const struct stream *stream)
 
 bool stream_is_reached(const struct stream *stream)
 {
-    /* uv_is_writable cannot be used, because it is already true while the stream is connecting. */
+    /* Use our own flag, because uv_is_writable is already true while the stream is still connecting. */
     return stream->is_connected;
 }
 
@@ -274,7 +274,8 @@ void stream_address(const struct stream *stream, char *to, size_t to_bytes)
         return;
     }
     if (address.ss_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr)) {
-        /* An IPv4 client connected to [::]. ACLs and limits need its IPv4 address. */
+        /* An IPv4 client has connected to an IPv6 socket. Print its plain IPv4 address, because ACLs and limits are
+         * matched against that. */
         (void)inet_ntop(AF_INET, &v6->sin6_addr.s6_addr[12], host, sizeof(host));
         (void)snprintf(to, to_bytes, "%s:%u", host, (unsigned)ntohs(v6->sin6_port));
     } else if (address.ss_family == AF_INET && uv_ip4_name(v4, host, sizeof(host)) == 0) {

@@ -55,8 +55,8 @@ bool stream_is_backlogged(const struct stream *stream)
 
 bool stream_moves(struct stream *stream, bool *out_is_slow)
 {
-    /* Measure progress by the total that the kernel has accepted. The amount of unsent output is no measure: it stays
-     * constant for a client that repeats one request. */
+    /* Measure progress by the total number of bytes that the kernel has accepted. The amount of unsent output would not
+     * show progress: if a client asks again for each answer that it reads, that amount stays constant. */
     uint64_t taken = stream->handed_bytes - uv_stream_get_write_queue_size(&stream->uv.stream);
     bool has_taken = taken != stream->seen_bytes;
 

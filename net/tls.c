@@ -105,7 +105,7 @@ static int on_use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **out_
 static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESSION **out)
 {
     struct tls *tls = SSL_get_app_data(ssl);
-    /* Use a separate struct, because `find` reads tls->psk.name while it writes its result. */
+    /* Let `find` write to a separate struct, because its input is the name in tls->psk. */
     struct tls_psk found = {.name = ""};
 
     *out = NULL;
@@ -129,7 +129,7 @@ static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESS
 
 static struct {
     pthread_once_t once;
-    SSL_CTX *client; /* NULL if there was no memory */
+    SSL_CTX *client; /* NULL if it could not be allocated */
     SSL_CTX *server;
     BIO_METHOD *method;
 } shared = {.once = PTHREAD_ONCE_INIT};
@@ -290,7 +290,8 @@ static void explain(struct tls *tls)
     int code = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
     const char *text = ERR_reason_error_string(error);
 
-    /* Test the error code instead of `verified`, which is never X509_V_OK on a connection with a pre-shared key. */
+    /* Detect a bad certificate by the error code. `verified` cannot be used for that, because it also differs from
+     * X509_V_OK on every connection with a pre-shared key. */
     if (tls->server != NULL && code == SSL_R_CERTIFICATE_VERIFY_FAILED) {
         (void)snprintf(tls->reason, sizeof(tls->reason), "its certificate: %s",
                        X509_verify_cert_error_string(verified));
@@ -360,7 +361,7 @@ static void take_records(struct tls *tls, struct buffer *plain)
 enum tls_state tls_take(struct tls *tls, const void *bytes, size_t len, struct buffer *plain,
                         struct buffer *out)
 {
-    ERR_clear_error(); /* or SSL_get_error would see older errors */
+    ERR_clear_error(); /* otherwise SSL_get_error would see older errors */
     tls->from = bytes;
     tls->from_len = len;
     tls->to = out;

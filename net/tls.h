@@ -2,8 +2,8 @@
  *
  * One side of a TLS connection on byte buffers, without a socket or loop. TLS 1.3 with a pre-shared key (RFC
  * 8446, 2.2), which authenticates both sides. Each connection has its own secrets (psk_dhe_ke), so a key that leaks
- * later cannot decrypt recorded traffic. There are no early data, tickets or resumed sessions: a ticket would outlive
- * its key.
+ * later cannot decrypt recorded traffic. Early data, tickets and resumed sessions are not supported, because a ticket
+ * would still grant access after its key was removed.
  *
  * The accepting side may also have a certificate. It then also speaks TLS 1.2 and 1.3 with clients that show a
  * certificate of the same authority. A ticket that such a client has from another server is ignored.

@@ -27,7 +27,8 @@ static enum err describe_failure(const char *file, const char *what, struct buff
     return ERR_CONFIG;
 }
 
-/* Replaces OpenSSL's password prompt, because a service has no terminal. Only sets the bool at `arg`. */
+/* Replaces OpenSSL's password prompt, because a service has no terminal. Sets the bool at `arg` to record that a
+ * password was asked for. */
 // NOLINTNEXTLINE(readability-non-const-parameter): the type is OpenSSL's
 static int refuse_pass_phrase(char *to, int size, int is_writing, void *arg)
 {
@@ -45,7 +46,8 @@ static enum err read_key(SSL_CTX *context, const char *key, struct buffer *error
     bool is_encrypted = false;
 
     SSL_CTX_set_default_passwd_cb_userdata(context, &is_encrypted);
-    /* Only SSL_CTX_check_private_key detects a key whose algorithm differs from that of the certificate. */
+    /* SSL_CTX_use_PrivateKey_file accepts a key whose algorithm differs from the certificate's, so check the key
+     * separately. */
     bool is_read = SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) == 1 &&
                    SSL_CTX_check_private_key(context) == 1;
     SSL_CTX_set_default_passwd_cb_userdata(context, NULL);

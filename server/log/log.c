@@ -213,8 +213,9 @@ enum err log_open(const struct log_options *options, struct log **out, struct lo
 
 /* ---- append ---- */
 
-/* Zeroes space ahead of small groups. The first write to preallocated space needs a metadata update, and fdatasync
- * waits for it. Groups written over the zeros need no such update. A full disk is no error: the zeros are optional. */
+/* Writes zeros into the preallocated space ahead of the log's end, to make the syncs of small groups faster. The first
+ * write to a preallocated block needs a metadata update, and fdatasync waits for it. A group that overwrites our zeros
+ * needs no such update. The zeros are optional, so a full disk is no error. */
 static enum err write_zeros(struct log *log, uint64_t from)
 {
     static const uint8_t zeros[ZEROS_BYTES];
@@ -247,7 +248,7 @@ enum err log_write_group(struct log *log)
         err = write_zeros(log, tail->end + log->group.len);
     }
     if (err == ERR_NO_SPACE) {
-        /* Remove the partial write: the group that replaces it may be shorter. */
+        /* Remove the partial write, because the next group may be too short to overwrite all of it. */
         return log_file_truncate(&log->tail_file, tail->end) == ERR_OK ? err : ERR_IO;
     }
     if (err == ERR_OK) {
@@ -273,8 +274,8 @@ static enum err encode_entries(struct log *log, struct raft_entry *const *entrie
     return log_group_encode(&log->group, entries, count, tail->end, tail->chain);
 }
 
-/* True if the group belongs in a new segment. A segment without live entries (new or fully truncated) is never
- * full, because its successor would get the same name. */
+/* True if a group of `len` bytes must go into a new segment. A tail without live entries (new or fully truncated) is
+ * never full: segments are named by their first index, so the new segment would get the same name as the tail. */
 static bool is_full(struct log *log, size_t len)
 {
     const struct log_segment *tail = log_tail(log);

@@ -56,8 +56,9 @@ struct log_options {
     bool give_up_damaged;
 };
 
-/* Space counts as low below this many free bytes, because the next segment would not fit. On a small file system the
- * threshold is a sixteenth of its size. Space counts as sufficient again at 25% above the threshold. */
+/* Space counts as low if fewer than this many bytes are free, because the next segment would not fit. On a small file
+ * system, the threshold is a sixteenth of the file system instead. Once low, space counts as sufficient again only at
+ * 25% above the threshold. */
 #define LOG_LOW_SPACE_BYTES ((uint64_t)LOG_SEGMENT_BYTES)
 /* The reserve file has a quarter of the size of a segment, but at most a sixteenth of the file system. That is enough
  * to log node removals and session closes until old segments can be removed. */
@@ -86,14 +87,15 @@ struct log_state {
 struct log;
 
 /* Opens or creates the log, and recovers it. A torn last group is dropped. The last segment is copied to a new file and
- * synced before it is trusted.
+ * synced, because after an earlier failed sync its content may exist only in the page cache.
  *
  * Fails with ERR_CORRUPT if a group was damaged after it was durable, or if entries are missing; the replica must then
- * not vote. Can also fail with ERR_IO, ERR_NO_SPACE or ERR_MEMORY. On failure, `error` (if not NULL) gets one sentence
- * with the file, offset and values. A full disk is no error if releasing the reserve or writing in place suffices.
+ * not vote. Can also fail with ERR_IO or ERR_MEMORY. Fails with ERR_NO_SPACE only if neither releasing the reserve nor
+ * writing in place gets around a full disk. On failure, `error` (if not NULL) gets one sentence with the file, offset
+ * and values.
  *
- * A lost vote record sets state->vote_is_lost, and is left untouched until log_save_term. Only the caller knows whether
- * other replicas rely on that vote. */
+ * A lost vote record is not an error here, because only the caller knows whether other replicas rely on that vote. It
+ * is reported in state->vote_is_lost, and its file is left untouched until log_save_term. */
 enum err log_open(const struct log_options *options, struct log **out, struct log_state *state,
                   struct buffer *error);
 void log_close(struct log *log);

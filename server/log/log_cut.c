@@ -40,8 +40,8 @@ static enum err remove_segment(struct log *log, size_t at)
 
 /* ---- truncate ---- */
 
-/* Hides the entries after `before` from readers. Removes the segments that begin after the first hidden entry, newest
- * first. */
+/* Makes `before` the last entry that readers see. Then removes, newest first, the segments that begin after index
+ * before + 1. */
 static enum err truncate_after(struct log *log, const struct log_position *before)
 {
     CHECK(pthread_mutex_lock(&log->lock) == 0);
@@ -72,8 +72,8 @@ static enum err write_truncation(struct log *log)
     return err == ERR_OK ? log_write_group(log) : err;
 }
 
-/* Does the steps of a truncation that precede writing the truncation group. After ERR_NO_SPACE nothing has been removed
- * yet. */
+/* Does all steps of a truncation except the last, which is to write the truncation group. If this fails with
+ * ERR_NO_SPACE, nothing has been removed yet. */
 static enum err begin_truncation(struct log *log, uint64_t index)
 {
     struct log_position before = log->before;
@@ -144,8 +144,8 @@ enum err log_compact(struct log *log, uint64_t index)
 
 /* ---- reset ---- */
 
-/* Removes all segment files except the one named by `first_index`. They belong to an older generation, so the next
- * start removes any that remain. */
+/* Removes all segment files except the one named by `first_index`. A crash in between is harmless: the other files
+ * belong to an older generation, so the next start removes them. */
 static enum err remove_others(struct log *log, uint64_t first_index)
 {
     enum err err = ERR_OK;

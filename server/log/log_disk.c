@@ -159,7 +159,8 @@ enum err log_file_reserve(struct log_file *file, uint64_t len)
     if (errno != EOPNOTSUPP && errno != EINTR) {
         err = failed(file->disk, "fallocate", file->name.text, 0, errno);
     }
-    /* Release any space that was partly preallocated, because small groups may still fit into it. */
+    /* A failed fallocate may have allocated part of the space. Release that part, because the log can still use it for
+     * small groups. */
     if ((err == ERR_NO_SPACE || err == ERR_UNSUPPORTED) && log_file_truncate(file, 0) != ERR_OK) {
         return ERR_IO;
     }
@@ -208,7 +209,7 @@ enum err log_disk_unlink(struct log_disk *disk, const char *name)
 
 enum err log_disk_list(struct log_disk *disk, void (*each)(void *arg, const char *name), void *arg)
 {
-    /* Retrying is safe. Only opening the folder can be interrupted, so no name is listed twice. */
+    /* Retrying after EINTR lists no name twice, because only the opening of the folder can be interrupted. */
     long result = TEMP_FAILURE_RETRY(disk->io->list(disk->io->context, disk->folder, each, arg));
 
     return result == 0 ? ERR_OK : failed(disk, "readdir", ".", 0, errno);

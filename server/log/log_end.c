@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The file `end` is a second record of where the log ends. Lost sectors look like space that was never written, so
- * a log without its last groups looks intact. This file reveals the loss, and the replica then votes only for
- * candidates that have the lost entries (docs/consensus.md, "Damaged and old disks").
+ * The file `end` is a second record of where the log ends. It is needed because lost sectors look like space that was
+ * never written, so a log that has lost its last groups looks intact. Comparing the log with `end` reveals the loss.
+ * The replica then votes only for candidates that have the lost entries (docs/consensus.md, "Damaged and old disks").
  *
  *     sector: magic number, index, term, members index, zeros, checksum (struct log_slot)
  *
- * No entry after the members index changes the members. So a single voter can tell whether its
- * lost entries may have added other voters.
+ * The members index is the last entry that may have changed the members. A replica that seems to be the only voter
+ * needs it after a loss, to tell whether the lost entries may have added other voters.
  *
- * The file is written after each group and synced about once a second by the log thread, so it adds no sync to a write.
- * After a power failure it may lag behind the log, but it is never wrong.
+ * The file is written after each group, but the log thread syncs it only about once a second, so that an append needs
+ * no second sync. After a power failure the file may therefore lag behind the log, which is harmless.
  *
  * Invariants:
  *   1. The file names only an entry that was once durable in the log and has not been truncated since.
@@ -62,7 +62,8 @@ enum err log_end_open(struct log *log)
     }
     if (err == ERR_OK && size >= sizeof(sector)) {
         err = log_file_read(&log->end_file, sector, sizeof(sector), 0);
-        /* If the file is damaged, assume that the log is intact: disks are expected to fail in one place at a time. */
+        /* Ignore a damaged file `end` and trust the log, because we assume that a disk fails in only one place at a
+         * time. */
         if (err == ERR_OK && log_slot_decode(sector, END_MAGIC, &slot)) {
             log->end = (struct log_position){.index = slot.word[0], .term = slot.word[1]};
             log->members_index = slot.word[2];
@@ -72,7 +73,7 @@ enum err log_end_open(struct log *log)
     return err;
 }
 
-/* True if the file names entries that the log lacks. */
+/* True if the file `end` records a later last entry than the log has, which means that entries were lost. */
 static bool is_ahead(const struct log *log)
 {
     return is_older(&log->last, &log->end);
@@ -88,7 +89,8 @@ enum err log_end_compare(struct log *log, struct log_state *state)
     if (is_ahead(log)) {
         state->lost_index = log->end.index;
         state->lost_term = log->end.term;
-        /* The second test is needed because a lost entry of a newer term may have a lower index than the last entry. */
+        /* A lost entry may have changed the members if members_index lies beyond the log. But a lost entry of a newer
+         * term may also have a lower index than the log's last entry. The second test covers that case. */
         state->members_are_lost =
             log->members_index > log->last.index || log->members_index == log->end.index;
     } else if (is_older(&log->end, &log->last)) {
@@ -103,13 +105,15 @@ enum err log_end_note(struct log *log)
     bool is_due = PLANT(END_NOT_WRITTEN, false, is_older(&log->end, &log->last));
     enum err err = is_due ? write_end(log, &log->last) : ERR_OK;
 
-    /* A full disk is no error: the file is then older than the log, as after a power failure. */
+    /* Ignore a full disk. The file `end` then lags behind the log, which is allowed: a power failure has the same
+     * effect. */
     return err == ERR_NO_SPACE ? ERR_OK : err;
 }
 
 enum err log_end_cut(struct log *log, const struct log_position *before)
 {
-    /* Write the record even if it seems up to date. After a failed sync it may exist only in the page cache. */
+    /* Write the record even if it seems up to date, because after an earlier failed sync it may exist only in the page
+     * cache. */
     enum err err = PLANT(END_NOT_CUT, true, is_ahead(log)) ? ERR_OK : write_end(log, before);
 
     if (err != ERR_OK) {

@@ -26,13 +26,13 @@
  *               be32  number of its sectors that are all zeros
  *               be32  24 bits of the XXH3-64 over these 12 bytes, then a byte that is not zero
  *
- * The offset ensures that a copy of a group, for example in an entry's data, is never mistaken for a group.
+ * A group records its own offset, so that a copy of it elsewhere, such as in an entry's data, is never taken as valid.
  *
  *     entry: be64 index, be64 term, be64 time_ns, be32 len, u8 type, u8 1 (0 in groups of older
  *            programs, which have no trailer), 2 zero bytes, data
  *
- * A truncation within a segment is a group too: removing entries rewrites nothing, is atomic, and
- * leaves every byte before a durable end unchanged.
+ * To remove entries within a segment, a truncation group is appended. So the removal is atomic, and bytes that are
+ * already durable never change.
  *
  * A reset of the log makes a segment of the next generation. The newest generation in the folder is
  * the log; segments of older generations are left over from a crash during the reset.
@@ -53,7 +53,7 @@ enum log_group_kind {
 #define LOG_GROUP_HEADER_BYTES 48u
 #define LOG_ENTRY_HEADER_BYTES 32u
 #define LOG_TRAILER_BYTES      16u
-/* The overhead of each group. */
+/* The overhead of each group: its header and trailer. */
 #define LOG_GROUP_FRAME_BYTES (LOG_GROUP_HEADER_BYTES + LOG_TRAILER_BYTES)
 /* Data of the largest entry that fits a group. */
 #define LOG_ENTRY_BYTES_MAX (LOG_GROUP_BYTES_MAX - LOG_GROUP_FRAME_BYTES - LOG_ENTRY_HEADER_BYTES)
@@ -125,10 +125,11 @@ bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t 
 
 /* ---- index of a segment (log_segment.c) ---- */
 
-/* A mark in the sparse index of a segment. There is one mark per about 64 KiB of file, and one after each truncation. A
- * mark covers the log indexes from its own up to that of the next mark. To find a covered entry, scan from the mark's
- * offset: the first group that holds the index holds the live entry. (Truncated entries are stored after earlier marks,
- * which no longer cover them.) */
+/* A mark in the sparse index of a segment. There is one mark per about 64 KiB of file, and one after each truncation.
+ *
+ * To find an entry, take the last mark whose index is not above the entry's, and scan the groups from that mark's
+ * offset. The scan cannot find a truncated entry with the same index, because the mark that a truncation adds points
+ * behind all the entries that it removed. */
 struct log_mark {
     uint64_t index;
     uint64_t offset;

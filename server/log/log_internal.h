@@ -97,7 +97,8 @@ struct log {
     struct buffer group; /* the group that is being written */
     struct log_position last;
     uint32_t generation;
-    /* `last` already reflects a truncation, but a full disk has delayed writing the truncation group. */
+    /* Set if a truncation has taken effect in `last`, but its truncation group is not on disk yet because the disk was
+     * full. */
     bool truncation_due;
     bool has_reserve;
     bool no_reserve; /* the file system cannot preallocate space */
@@ -150,7 +151,8 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
 /* Looks up the position of the live entry `index`. Fails with ERR_NO_NODE if there is none. (log_read.c) */
 enum err log_position_of(struct log *log, uint64_t index, struct log_position *out);
 
-/* Reads the vote and rewrites it to a new file before trusting it. Leaves a lost record untouched. (log_vote.c) */
+/* Reads the vote record and writes it to a new file, because it may exist only in the page cache. If the record is
+ * lost, its file is left untouched. (log_vote.c) */
 enum err log_vote_open(struct log *log, struct log_state *state);
 
 /* ---- the file `end` (log_end.c) ---- */

@@ -85,8 +85,9 @@ static bool is_segment(const char *path)
     return len > 4 && strcmp(path + len - 4, ".log") == 0;
 }
 
-/* Freeing a segment takes 50 ms or more and would delay later syncs. So the file stays open during unlink, and a
- * separate thread closes it, which frees the space. The reserve is freed at once, because its space is needed. */
+/* Removes a file. Freeing the blocks of a segment takes 50 ms or more, which would delay later syncs. So a segment is
+ * kept open across the unlink, and its blocks are freed when a separate thread closes it. The reserve file is unlinked
+ * normally, because its space is needed at once. */
 static int system_unlink(void *context, const char *path)
 {
     int fd = is_segment(path) ? open(path, O_RDONLY | O_CLOEXEC) : -1;

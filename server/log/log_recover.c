@@ -305,9 +305,9 @@ static enum err recreate_tail(struct log *log)
     return err == ERR_OK ? err : log_segment_abandon(&log->tail_file, err);
 }
 
-/* Like recreate_tail, when there is no space for a new file: rewrites the same bytes in place. After a crash each
- * sector holds either its current or its previously durable content, so no durable data is lost. Data that was not
- * durable has not been relied on yet. */
+/* The fallback for recreate_tail if there is no space for a new file: writes the same bytes again in place. A crash
+ * during this write is harmless. Each sector then holds either the bytes that were already durable, or the bytes that
+ * we have just read. So only data that was never durable can be lost, and nothing has relied on that data yet. */
 static enum err renew_tail_in_place(struct recovery *recovery)
 {
     struct log *log = recovery->log;

@@ -140,7 +140,8 @@ static enum err group_begin(struct buffer *out, const struct log_group *group, u
         return ERR_MEMORY;
     }
     out->len = group->bytes;
-    put_be64(bytes, 0); /* log_trailer_put reads this sector before the checksum is set */
+    /* Zero the checksum for now, because log_trailer_put reads this sector before the real checksum is set. */
+    put_be64(bytes, 0);
     put_be32(bytes + 8, GROUP_MAGIC);
     put_be32(bytes + 12, group->kind);
     put_be32(bytes + 16, group->bytes);
@@ -247,7 +248,7 @@ bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t 
         .type = head[28],
         .data = head + LOG_ENTRY_HEADER_BYTES,
     };
-    /* Padding has index 0, which no entry has. */
+    /* No entry has index 0, so we have reached the zeros that pad the group. */
     if (out->at.index == 0 && group->kind == LOG_GROUP_ENTRIES) {
         return false;
     }

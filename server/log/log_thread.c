@@ -13,8 +13,8 @@
  *   3. A batch is reported as a whole, after all of it is durable. In a batch the newest
  *      {term, vote} is written first, then at most one truncation, then the entries. If the process dies in between, no
  *      message that depends on the batch has been sent.
- *   4. After a failed write nothing is reported; the process ends. A full disk blocks the batch and all later ones;
- *      only the removal of old segments continues, because it makes room.
+ *   4. A failed write is never reported, because it ends the process. The exception is a full disk, which blocks the
+ *      batch and all later ones. Old segments are still removed meanwhile, because that makes room.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -104,8 +104,8 @@ static _Noreturn void give_up(struct log_thread *thread, const struct log_save *
     _exit(1);
 }
 
-/* True if the job can be added to the batch. A truncation must come before all entries, and all entries must fit one
- * group. A larger job is a batch of its own. */
+/* True if the job can be added to the batch. In a batch, a truncation must come before all entries, and the entries
+ * must fit into one group. An empty batch accepts any job, even one that is too large for a group. */
 static bool fits(const struct batch *batch, size_t batch_bytes, const struct job *job)
 {
     if (STAILQ_EMPTY(&batch->jobs)) {

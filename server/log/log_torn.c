@@ -4,9 +4,10 @@
  * reported as durable and is dropped; a damaged group holds entries that other replicas rely on.
  *
  * Unwritten space reads as zeros, and a crash keeps or loses each sector of an unfinished write as a whole. So a
- * torn group is correct except for some sectors that are all zeros. Every other difference is damage. The trailer
- * of a group reveals missing sectors: the trailer never ends in a zero byte, and it records how many sectors of the
- * group are meant to be all zeros.
+ * torn group is correct except for some sectors that are all zeros. Every other difference is damage.
+ *
+ * But a group may contain all-zero sectors on purpose, so its trailer records their number. Any further all-zero sector
+ * was not written. A missing last sector shows too, because a trailer never ends in a zero byte.
  *
  * This file does no I/O.
  */
@@ -93,7 +94,8 @@ bool log_rest_is_torn(const struct log_rest *rest, uint64_t offset, uint64_t cha
     if (group.bytes != rest->bytes) {
         return group.bytes > rest->bytes;
     }
-    /* Groups written by older releases have no trailer. Such a group may be torn if any of its sectors is all zeros. */
+    /* The group has its full length. With a trailer, it is torn only if the end of the trailer is missing. A group of
+     * an older release has no trailer, and counts as torn if any of its sectors is all zeros. */
     return log_group_has_trailer(rest->first) ? rest->trailer[LOG_TRAILER_BYTES - 1] == 0
                                               : rest->zeros > 0;
 }

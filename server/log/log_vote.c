@@ -11,8 +11,8 @@
  *      vote that was sent.
  *   3. At start the record is rewritten before it is trusted, because an earlier failed sync may have left it in the
  *      page cache only.
- *   4. A record with no intact slot is left untouched until there is a new vote, so the next start sees the loss
- *      too.
+ *   4. If neither slot is intact, the file is left untouched until there is a new vote. Repairing it would hide the
+ *      loss from the next start.
  */
 #include <fcntl.h>
 #include <string.h>

@@ -36,7 +36,8 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_start 
     raft->term = start->term;
     raft->vote = start->vote;
     if (start->last_term > start->term) {
-        /* An entry can become durable before the {term, vote} record of its term does. */
+        /* The log has an entry of a newer term than the {term, vote} record, because the process stopped after the
+         * entry was durable but before the record was. Continue in the entry's term. */
         raft->term = start->last_term;
         raft->vote = 0;
     }
@@ -113,8 +114,8 @@ static bool is_from_leader(enum raft_message_type type)
            type == RAFT_MSG_READ_INDEX_ANSWER;
 }
 
-/* True for a vote or pre-vote request. Such a request does not count as contact with a follower, because its sender
- * follows no leader and may be a non-member that uses a member's id. */
+/* True for a vote or pre-vote request. A leader must not take such a request as a sign that a follower is alive: the
+ * sender follows no leader, and may even be a non-member that uses a member's id. */
 static bool asks_for_votes(enum raft_message_type type)
 {
     return type == RAFT_MSG_PREVOTE || type == RAFT_MSG_VOTE;
@@ -143,7 +144,8 @@ static bool enter_newer_term(struct raft *raft, const struct raft_message *messa
 {
     enum raft_message_type type = message->type;
 
-    /* A pre-vote, and the answer that grants it, name a term that has not begun. */
+    /* Stay in our term for a pre-vote or a granted pre-vote, because the term in these messages is only proposed and
+     * has not begun. */
     if (type == RAFT_MSG_PREVOTE || (type == RAFT_MSG_PREVOTE_ANSWER && !message->reject)) {
         return true;
     }
@@ -300,10 +302,10 @@ static void step_peer_closed(struct raft *raft, uint64_t id)
     }
     if (raft->role == RAFT_LEADER && peer != NULL) {
         raft_progress_probe(raft, peer); /* messages in flight are lost */
-        /* The peer may restart with an older copy of its disk. So forget its acknowledgements: an entry counts toward a
-         * majority, and is reported to the peer as committed, only after the peer has acknowledged it again. */
+        /* Forget the peer's acknowledgements, because it may restart with an older copy of its disk. It must
+         * acknowledge an entry again before we count it toward a majority or tell it that the entry is committed. */
         peer->match = PLANT(MATCH_KEPT, peer->match, 0);
-        /* a heartbeat reports `stored_index` to the peer */
+        /* Send a heartbeat soon. It tells the peer which entry it had stored, so the peer can detect a loss. */
         raft->heartbeat_wanted = raft->heartbeat_wanted || peer->stored_index > 0;
     }
     raft_election_on_peer_closed(raft, id);

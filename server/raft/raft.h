@@ -35,8 +35,8 @@ enum raft_entry_type {
     RAFT_ENTRY_MEMBERS = 3, /* struct raft_members, encoded */
 };
 
-/* Only one thread changes the reference count, and the bytes never change. The log thread may read an entry while
- * the loop holds a reference. */
+/* A log entry, with a reference count that only the loop changes. Its bytes never change, so the log thread may read
+ * them while the loop holds a reference. */
 struct raft_entry {
     uint64_t index;
     uint64_t term;
@@ -105,7 +105,8 @@ enum raft_message_type {
  *   APPEND_ANSWER      rejected: log_index as in the APPEND; hint_index, hint_term = the last entry that may match
  *                      accepted: log_index = durable match index; log_term = its term or 0; the sender's commit or 0
  *   HEARTBEAT          commit, at most the follower's match; context = round, or 0 if no answer is wanted;
- *                      log_index = the leader's durable index, at most its commit index unless the two are a majority;
+ *                      log_index = the leader's durable index; it is capped at the leader's commit index unless
+ *                      leader and receiver form a majority;
  *                      hint_index, hint_term = the last entry that the receiver has stored (raft_loss.c), or 0
  *   HEARTBEAT_ANSWER   context = round */
 struct raft_message {
@@ -135,19 +136,19 @@ enum raft_event_type {
     RAFT_EV_MESSAGE,     /* `message` arrived from a member of the right incarnation */
     RAFT_EV_PROPOSE,     /* the leader appends `entry`, takes a reference to it and sets its index
                             and term; also uses `time_back_ns` */
-    RAFT_EV_READ,        /* asks for a read index for `context`, in any role (effects.reads) */
+    RAFT_EV_READ,        /* request a read index, in any role; effects.reads has the answer */
     RAFT_EV_TERM_SAVED,  /* the saved {term, vote} record of `term` is durable */
     RAFT_EV_LOG_SAVED,   /* a save is durable; `index` and `term` name its last entry */
     RAFT_EV_APPLIED,     /* the entries up to `index` are applied to the tree */
     RAFT_EV_FETCHED,     /* `entries` were fetched for `peer` (none if they are compacted);
                             `log_term` is the term of the entry before the first */
     RAFT_EV_PEER_CLOSED, /* `peer` disconnected; if it is the leader, pre-vote within 30 ms */
-    RAFT_EV_PEER_CONNECTED, /* `peer` is reachable again; a leader gets PEER_CLOSED instead */
+    RAFT_EV_PEER_CONNECTED, /* `peer` reconnected; on a leader, pass PEER_CLOSED instead */
     RAFT_EV_TRANSFER,       /* transfer leadership to the voter `peer` */
     RAFT_EV_STALLED,        /* this process was stalled, so restart the timeouts */
-    RAFT_EV_CHANGE,         /* change to `members`, which must not be joint, step by step */
+    RAFT_EV_CHANGE,         /* begin a change to `members`, which must not be joint */
     RAFT_EV_COMPACTED,      /* the log on disk now begins at `index` */
-    RAFT_EV_SNAPSHOT_ENDED, /* `peer` installed a snapshot at `index`, or failed if that is 0 */
+    RAFT_EV_SNAPSHOT_ENDED, /* `peer` installed a snapshot at `index`; index 0 means it failed */
 };
 
 struct raft_event {
@@ -158,8 +159,8 @@ struct raft_event {
     struct raft_entry **entries;
     size_t entry_count;
     const struct raft_members *members;
-    /* Tolerance for clock skew. If a new entry's time is earlier than the previous entry's by less than this, the new
-     * entry gets the previous entry's time. 0 means no limit. */
+    /* If a new entry's time is earlier than the previous entry's, it is raised to that time, to hide clock skew. A step
+     * back of time_back_ns or more is kept as it is. If this field is 0, the time is always raised. */
     int64_t time_back_ns;
     uint64_t peer;
     uint64_t index;
@@ -172,12 +173,12 @@ struct raft_event {
 
 struct raft_read {
     uint64_t context; /* copied from RAFT_EV_READ */
-    uint64_t index;   /* answer when applied >= index */
+    uint64_t index;   /* answer the read once this index is applied */
     enum err err;     /* ERR_OK, or ERR_NO_LEADER if the read failed and must be retried */
 };
 
 struct raft_fetch {
-    uint64_t peer;  /* the follower, or our own id to learn the terms of old local entries */
+    uint64_t peer;  /* the follower that needs the entries, or our own id if we need their terms */
     uint64_t index; /* first entry wanted; the term of index - 1 is wanted too */
     size_t bytes_max;
 };
@@ -231,7 +232,7 @@ struct raft_start {
     uint64_t lost_term;
     struct raft_members members; /* from the newest RAFT_ENTRY_MEMBERS entry in log or store */
     uint64_t members_index;      /* index of that entry */
-    /* The previous configuration, restored if entry members_index is truncated. Empty if that is committed. */
+    /* The previous configuration, needed if entry members_index is truncated. Empty if that entry is committed. */
     struct raft_members members_before;
     uint64_t members_before_index;
     uint64_t now_ms;
@@ -268,7 +269,7 @@ struct raft_entry *raft_entry_at(const struct raft *raft, uint64_t index);
 
 struct raft_peer_status {
     uint64_t id;
-    uint64_t match_index; /* the last known value if the connection is closed */
+    uint64_t match_index; /* keeps its last known value while the peer is disconnected */
     uint64_t next_index;
     bool active;   /* answered within an election timeout; leader only */
     bool snapshot; /* the peer needs a snapshot; leader only */
@@ -286,7 +287,7 @@ struct raft_status {
     uint64_t applied_index;
     bool lacks_entries;     /* the disk has lost entries, and the log has not caught up with them */
     uint64_t members_index; /* the entry that holds raft_members() */
-    bool change_ready;      /* this is the leader, and RAFT_EV_CHANGE would not get ERR_LIMIT */
+    bool change_ready;      /* this is the leader, and it can accept RAFT_EV_CHANGE now */
     size_t peer_count;
     struct raft_peer_status peer[MEMBERS_MAX];
 };

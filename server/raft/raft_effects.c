@@ -80,7 +80,7 @@ void raft_send_entry(struct raft *raft, struct raft_entry *entry)
 void raft_send(struct raft *raft, struct raft_message message)
 {
     if (raft->no_memory) {
-        return; /* raft_send_entry may have failed to add the entries */
+        return; /* drop the message, because its entries may be missing */
     }
     CHECK(message.to != 0 && message.to != raft->config.id);
     message.from = raft->config.id;
@@ -90,7 +90,8 @@ void raft_send(struct raft *raft, struct raft_message message)
     if (PLANT(VOTE_EARLY, true, raft_record_is_durable(raft))) {
         raft_outbox_add(raft, &raft->out, &message);
     } else {
-        /* Only a leader sends entries, and its term and vote are already durable. */
+        /* A deferred message never has entries. Only a leader sends entries, and a leader's term and vote are already
+         * durable. */
         CHECK(message.entry_count == 0);
         raft_outbox_add(raft, &raft->deferred, &message);
     }
@@ -265,6 +266,7 @@ void raft_effects_done(struct raft *raft)
     drop_first(raft->fetches, &raft->fetch_count, effects->fetch_count, sizeof(*raft->fetches));
     drop_first(raft->done_reads, &raft->done_read_count, effects->read_count,
                sizeof(*raft->done_reads));
-    raft->snapshot_count = 0; /* only raft_effects adds snapshots */
+    /* Reset all snapshots. None can have been added since raft_effects, because only that function adds them. */
+    raft->snapshot_count = 0;
     raft->known = raft->reported.view;
 }

@@ -21,8 +21,8 @@
  *   6. Learners answer vote requests too: one may already be a voter and not know it, and its vote may be needed.
  *      The candidate decides which votes count.
  *   7. A replica whose disk has lost entries votes as if it still had them, and does not campaign.
- *   8. A voter demoted by an entry that is not known to be committed may still campaign, without counting its own
- *      vote: demoted voters may be the only replicas that have the entry (dissertation 4.2.2).
+ *   8. A demoted voter may still campaign until it knows that the demoting entry is committed, but its own vote does
+ *      not count. Otherwise nobody could win if only demoted voters had that entry (dissertation 4.2.2).
  *
  * Rule 2 does not apply after the leader's connection broke, so that a killed leader is replaced at once.
  */
@@ -284,8 +284,9 @@ void raft_election_on_peer_closed(struct raft *raft, uint64_t id)
     give_up_if_lost(raft);
 }
 
-/* The peer may have restarted with an older copy of its disk. Start a pre-vote at once: its hint reveals the lost
- * entries to the peer before the peer's own election timeout expires. */
+/* Called when a peer has connected. It may have restarted with an older copy of its disk. So if there is no leader,
+ * start a pre-vote at once. The pre-vote names the last entry that the peer had stored, and so the peer learns of a
+ * loss before it can start an election itself. */
 void raft_election_on_peer_connected(struct raft *raft, uint64_t id)
 {
     const struct raft_progress *peer = raft_progress_find(raft, id);
@@ -306,9 +307,9 @@ static bool is_up_to_date(const struct raft *raft, const struct raft_message *me
     return message->log_term != term ? message->log_term > term : message->log_index >= index;
 }
 
-/* Two simultaneous pre-candidates would both win the pre-vote and then split the vote. So if their logs are equal,
- * the one with the lower id becomes a follower again. A follower that grants a pre-vote delays its own campaign a
- * little. */
+/* Called when we grant a pre-vote, to let that replica campaign first. Otherwise two pre-candidates could both win the
+ * pre-vote and then split the vote. If we are a pre-candidate too, we become a follower again, unless our logs are
+ * equal and we have the higher id. As a follower, we postpone our own campaign a little. */
 static void yield_to(struct raft *raft, const struct raft_message *message)
 {
     uint64_t deadline_ms = raft->now_ms + YIELD_MS + random_between(raft, 0, FAILOVER_MS);

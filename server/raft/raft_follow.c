@@ -4,11 +4,11 @@
  *
  * Invariants of a follower:
  *   1. Entries up to the commit index are never removed.
- *   2. An entry that may equal the leader's is never removed, not even to write it again, because the leader may count
- *      it as durable here. So a truncation needs the terms of the entries. The terms of entries written before this
- *      process started are first read from disk (raft_log_scanned).
- *   3. It acknowledges min(durable, verified). An entry is verified once a message from this term's leader has shown
- *      that it matches the leader's log. Entries sent only by an older leader do not count.
+ *   2. An entry is removed only if its term is known to differ from the leader's entry. Removing an equal entry, even
+ *      to write it again, is unsafe because the leader may already count it as durable here. If the term is unknown
+ *      because the entry was written before this process started, it is first read from disk (raft_log_scanned).
+ *   3. A follower acknowledges only entries that are both durable and verified. An entry is verified once a message
+ *      from this term's leader has shown that it matches that leader's log. A message of an older leader is not enough.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -28,10 +28,12 @@ static void commit_to(struct raft *raft, uint64_t index)
     }
 }
 
-/* Advances the commit index on a follower without waiting for the leader. If this follower and the leader form a
- * majority, an entry that both have on disk is committed. As on a leader, only an entry of the leader's term counts
- * (dissertation 3.6.2). Our configuration may be older than the leader's. That is safe, because any replica with the
- * newer configuration has these entries too. */
+/* Advances the commit index on a follower without waiting for the leader to announce it. This is possible if this
+ * follower and the leader form a majority, because an entry that both have on disk is then committed. As on a leader,
+ * the entry must be of the current term (dissertation 3.6.2).
+ *
+ * The majority is computed from our configuration, and the leader may already have a newer one. That is safe: the newer
+ * configuration comes later in the log than these entries, so every replica that has it has these entries too. */
 void raft_follower_commit(struct raft *raft)
 {
     const struct raft_log *log = &raft->log;
@@ -77,10 +79,13 @@ static bool first_known_fits(const struct raft *raft, const struct raft_message 
            message->entries[run->index - message->log_index - 1]->term == run->term;
 }
 
-/* Compares an append message with the local log. Sets *out_prev if the log matches at the index before the message's
- * first entry. Sets *out_count to the number of leading entries of the message that are already in the log, or to 0 if
- * *out_prev is false. Returns FIT_NO if *out_prev is false or the next entry conflicts. Returns FIT_YES if the
- * remaining entries come after the end of the log. */
+/* Compares an append message with the local log.
+ *
+ * *out_prev is true if the log matches at the index just before the message's first entry. If so, *out_count is the
+ * number of leading entries of the message that the log already has; otherwise it is 0.
+ *
+ * Returns FIT_YES if the remaining entries can simply be appended. Returns FIT_NO if the log does not match before the
+ * first entry, or if the first remaining entry conflicts with an entry of the log. */
 static enum fit message_fits(const struct raft *raft, const struct raft_message *message,
                              bool *out_prev, size_t *out_count)
 {
@@ -108,8 +113,8 @@ static enum fit message_fits(const struct raft *raft, const struct raft_message 
     return FIT_YES;
 }
 
-/* Rejects an append. The hint in the answer is the last index that may match. It is never below the commit index,
- * because committed entries always match. */
+/* Rejects an append. The answer carries a hint: the last index at which our log may match the leader's. The hint is
+ * never below the commit index, because committed entries always match. */
 static void reject(struct raft *raft, const struct raft_message *message)
 {
     const struct raft_log *log = &raft->log;
@@ -133,8 +138,8 @@ static void reject(struct raft *raft, const struct raft_message *message)
                     });
 }
 
-/* Starts reading the terms of entries that were written before this process started. The append message that needs
- * these terms is dropped, and the leader will send it again. */
+/* Starts reading from disk the terms of the entries that were written before this process started. They are needed to
+ * check an append message. That message is dropped for now, and the leader will send it again. */
 static void scan_start(struct raft *raft)
 {
     struct raft_log *log = &raft->log;
@@ -201,18 +206,19 @@ enum err raft_on_append(struct raft *raft, const struct raft_message *message)
         return ERR_OK;
     }
     if (count < message->entry_count && message->log_index + count < raft->verified) {
-        return ERR_MALFORMED; /* the leader of a term never rewrites its log */
+        return ERR_MALFORMED; /* a leader never contradicts what it sent in this term */
     }
     take_entries(raft, message, count);
     if (raft->no_memory) {
         return ERR_MEMORY;
     }
     commit_to(raft, MIN(message->commit, end));
-    /* Committed entries match too: every leader has them. */
+    /* Our log now matches the leader's up to the end of the message. It also matches up to our commit index, because
+     * every leader has all committed entries. */
     raft->verified = MAX(raft->verified, MAX(end, raft->log.commit_index));
-    raft_follower_commit(raft); /* Entries already on disk may now be verified. */
+    raft_follower_commit(raft); /* more of our durable entries may now be verified */
     if (end <= raft->log.durable_index) {
-        raft->ack_wanted = true; /* all entries of the message are durable already */
+        raft->ack_wanted = true; /* acknowledge now, because no save will follow */
     }
     return ERR_OK;
 }

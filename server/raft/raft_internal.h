@@ -62,14 +62,16 @@ bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term);
 bool raft_log_has_loss(const struct raft_log *log);
 /* Records that the disk once had this entry. True if this reveals a loss that was not known yet. */
 bool raft_log_note_stored(struct raft_log *log, uint64_t index, uint64_t term);
-/* Drops the oldest entries from memory. Entries up to `done_index` are dropped while more than RAFT_TAIL_BYTES_MIN are
- * in memory, later entries only while more than RAFT_TAIL_BYTES_MAX are. */
+/* Drops the oldest entries from memory. An entry up to `done_index` is dropped if memory holds more than
+ * RAFT_TAIL_BYTES_MIN. A later entry may still be needed, so it is dropped only if memory holds more than
+ * RAFT_TAIL_BYTES_MAX. */
 void raft_log_trim(struct raft_log *log, uint64_t done_index);
-/* Sets *index to the largest index <= *index whose term is <= term, and *out_term to its term. If the search
- * reaches unknown terms, it stops there with *out_term 0. */
+/* Searches backward from *index for the first entry whose term is at most `term`. Stores its index in *index and its
+ * term in *out_term. If the search reaches an entry whose term is unknown, it stops there and sets *out_term to 0. */
 void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *index,
                         uint64_t *out_term);
-/* True if all entries match the known terms of the log. Entries that were fetched from disk may be stale. */
+/* True if these entries, which were fetched from disk, match the known terms of the log. They may not, because the log
+ * may have changed during the fetch. */
 bool raft_log_fits(const struct raft_log *log, uint64_t term_before,
                    struct raft_entry *const *entries, size_t count);
 /* Records the terms of entries that were read from the local disk. Returns true if the scan must continue at
@@ -115,13 +117,13 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
 
 /* ---- raft_loss.c ---- */
 
-/* Records that the peer has durably stored this entry of the current leader's log. `term` is the entry's term as the
- * peer reported it, or 0. The peer's report is needed because we may not know the terms of entries written before this
- * process started. */
+/* Records that the peer has durably stored the entry `index` of the current leader's log. `term` is the entry's term as
+ * the peer reported it, or 0. It is used if we do not know the term ourselves, which can happen for an entry that was
+ * written before this process started. */
 void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
                     uint64_t term);
-/* Call when a term begins. Lowers each peer's `stored_index` to the commit index, because the new leader may replace
- * uncommitted entries. */
+/* Call when a term begins. Lowers each peer's `stored_index` to the commit index. The new leader may make a peer drop
+ * uncommitted entries, and that must not be mistaken for a loss. */
 void raft_loss_enter_term(struct raft *raft);
 /* Checks whether the message names entries that the local disk has lost. Ignores messages of an older term. */
 void raft_loss_on_message(struct raft *raft, const struct raft_message *message);

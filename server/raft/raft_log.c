@@ -8,9 +8,9 @@
  *     |on disk, term unknown |term known   |in memory .............................. |
  *                                          |durable       |submitted    |not yet     |
  *
- * Saves are reported by (index, term). An index may be written, truncated and written again, even
- * with the same term (ABA), so a truncation is submitted only when no save is in flight (invariant 4 of struct
- * raft_log).
+ * The report of a finished save names only the index and term of its last entry. But an entry may be saved, truncated
+ * and saved again with the same index and term, and the report of the first save could then be mistaken for that of the
+ * second. To prevent this, a truncation is submitted only when no save is in flight (invariant 4 of struct raft_log).
  */
 #include "server/raft/raft_internal.h"
 
@@ -132,7 +132,8 @@ static void run_add(struct raft_run *runs, size_t *count, uint64_t index, uint64
     *count += 1;
 }
 
-/* Makes room for one more entry. Entries keep their positions modulo the capacity. */
+/* Makes room for one more entry. Entry i stays in slot i modulo the capacity, so the entries move when the ring
+ * grows. */
 static enum err ring_grow(struct raft_log *log)
 {
     size_t used = (size_t)(log->last_index + 1 - log->tail_first);
@@ -196,8 +197,8 @@ void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_befor
     }
     if (index < log->save_next) {
         log->save_next = index;
-        /* This may replace a pending truncation. That is safe: the pending one was at the old save_next, so the new one
-         * removes its entries too. */
+        /* If a truncation is already pending, this one replaces it. That is safe, because this one starts at a lower
+         * index and so removes all the entries that the pending one would have removed. */
         log->truncate = true;
         log->truncate_index = index;
     }
@@ -237,7 +238,8 @@ bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term)
         log->in_flight = false;
     }
     if (replaced) {
-        index = log->truncate_index - 1; /* all entries that remain are durable */
+        /* Some of the saved entries were truncated meanwhile. Only those before the truncation count as durable. */
+        index = log->truncate_index - 1;
     }
     if (index <= log->durable_index) {
         return false;

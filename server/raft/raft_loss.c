@@ -5,10 +5,10 @@
  * names that entry in its heartbeats and pre-votes. If the peer's log ends earlier, the peer learns of its loss.
  *
  * Invariants:
- *   1. A peer's `stored_index` is committed, or an entry in the log of this term's leader. So the peer can have
- *      removed that entry only in a newer term, and an intact disk is never mistaken for an old one.
- *   2. A replica that has lost entries may also have lost its term. So it enters the sender's term when it learns of
- *      the loss. Otherwise a deposed leader could form a majority with it.
+ *   1. A peer's `stored_index` names an entry that is committed or is in the log of this term's leader. No leader of
+ *      this or an earlier term can make the peer drop such an entry. So if the peer lacks it, its disk has lost it.
+ *   2. A replica that learns of a loss enters the term of the replica that told it. It may have lost its latest term
+ *      along with the entries, and in an older term it could form a majority with a deposed leader.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -42,7 +42,8 @@ void raft_loss_on_message(struct raft *raft, const struct raft_message *message)
     bool is_prevote = message->type == RAFT_MSG_PREVOTE;
     uint64_t term = is_prevote ? message->term - 1 : message->term; /* the sender's current term */
 
-    /* Require self_is_member, because a new incarnation need not have the entries that an earlier one acknowledged. */
+    /* Ignore the hint unless this incarnation is a member. Otherwise the hint refers to entries that an earlier
+     * incarnation acknowledged, and we need not have those. */
     if ((!is_prevote && message->type != RAFT_MSG_HEARTBEAT) || !raft->self_is_member ||
         term < raft->term || message->hint_term > term ||
         !raft_log_note_stored(&raft->log, message->hint_index, message->hint_term)) {

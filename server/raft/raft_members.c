@@ -144,8 +144,8 @@ bool raft_members_can_follow(const struct raft_members *now, const struct raft_m
         if (member->id <= id_before || member->was_voter || member->leaving) {
             return false;
         }
-        /* A voter needs a known incarnation that does not change. A configuration cannot count two incarnations of one
-         * id, so the old incarnation must first lose its vote. */
+        /* A voter's incarnation must be known and must not change, because a configuration cannot count votes from two
+         * incarnations of one id. To replace an incarnation, first demote the member to a learner. */
         if (member->voter && member->incarnation == 0) {
             return false;
         }
@@ -167,7 +167,8 @@ static bool needs_joint(const struct raft_members *now, const struct raft_member
             return true;
         }
     }
-    /* The number of voters differs only if a new member is a voter. */
+    /* All current members keep their status. So the voters change only if a new member is a voter, which shows in their
+     * number. */
     return raft_members_voters(wanted) != raft_members_voters(now);
 }
 

@@ -81,7 +81,7 @@ bool raft_may_campaign(const struct raft *raft)
     const struct raft_member *before = NULL;
 
     if (PLANT(LOSS_CAMPAIGNS, false, raft_log_has_loss(&raft->log))) {
-        return false; /* Other replicas may rely on the lost entries. */
+        return false; /* do not lead without entries that others may rely on */
     }
     if (raft->members_index > raft->log.commit_index && raft->members_before.count > 0) {
         before = raft_members_find(&raft->members_before, raft->config.id);
@@ -187,8 +187,9 @@ void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t 
 
 void raft_progress_replicate(struct raft *raft, struct raft_progress *peer)
 {
-    /* True if the probe's entries count as in flight. That is assumed if the peer's log matches up to the entry before
-     * them. If the probe was in fact lost, the peer rejects the next append and the leader probes again. */
+    /* Decide whether the entries of the probe count as in flight, so that they are not sent twice. They do if the
+     * peer's log matches up to the entry before them. If the probe was in fact lost, the peer rejects the next append
+     * and the leader probes again. */
     bool taken = peer->probe_sent && peer->match + 1 >= peer->next && peer->probe_end > peer->match;
 
     CHECK_OP(peer->state, ==, RAFT_PROBE);

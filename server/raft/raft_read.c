@@ -2,20 +2,21 @@
  *
  * Linearizable reads without a log entry (ReadIndex, dissertation 6.4).
  *
- * The leader assigns a heartbeat round and a read index to each waiting read. The read index is the commit index, or a
- * higher index if a follower may have committed entries before the leader (raft_follow.c). The read completes once the
- * leader has committed that index and a majority has answered the round or a later one. This proves that no other
- * leader had committed anything when the read arrived. Round numbers only grow, so an answer to an old round confirms
- * nothing new (etcd-io/raft #397). No read gets a round until the no-op of the term is committed, because until then
- * the commit index may lag behind what an earlier leader has answered.
+ * The leader gives each waiting read a read index and a round of heartbeats, and completes it when both are satisfied:
+ *   - The leader must have committed the read index. This index is normally the commit index. It is higher if a
+ *     follower may have committed entries before the leader did (raft_follow.c).
+ *   - A majority must have answered the round or a later one. This proves that no newer leader had committed anything
+ *     when the read arrived. Round numbers only grow, so a late answer cannot confirm a newer read (etcd-io/raft #397).
+ * A new leader starts this only after its no-op is committed. Until then, its commit index may lack writes that an
+ * earlier leader has already answered.
  *
- * A follower's request is itself a confirmation of the leader: it shows that the follower was still in this term after
- * its reads arrived. So if leader and follower form a majority, as in an ensemble of three, the answer needs no round.
- * The request confirms no other reads, because they may have arrived after it was sent.
+ * A follower sends one numbered request to the leader for all its waiting reads. The answer completes the reads of that
+ * request and of all earlier ones. The numbers start at a random value, so that the answer to a request from before a
+ * restart does no harm: if its number is too low, it completes no read, and if it is too high, it is ignored.
  *
- * A follower sends its waiting reads to the leader as one numbered request. The answer completes all reads up to that
- * number. The numbers start at a random value, so that an answer to a request from before a restart does no harm: if
- * its number is too low, it completes no read, and if it is too high, it is ignored.
+ * The request itself proves that the follower was still in the leader's term after its reads arrived. So if these two
+ * replicas form a majority, as in an ensemble of three, the leader can answer without a round of heartbeats. This holds
+ * only for the reads of that request, because other reads may have arrived after the request was sent.
  *
  * Invariant: the first `asked` reads have a round, in ascending order; the others have none.
  */
@@ -168,8 +169,8 @@ void raft_on_read_index_answer(struct raft *raft, const struct raft_message *mes
 {
     struct raft_reads *reads = &raft->reads;
 
-    /* Ignore an answer whose request number is higher than any we have sent. It answers a request from before our
-     * restart, so its read index may be too old. */
+    /* Ignore an answer whose request number is higher than any we have sent. Such an answer belongs to a request from
+     * before our restart, so its read index may be too old. */
     if (raft->role != RAFT_FOLLOWER || raft->leader != message->from ||
         message->context > reads->request) {
         return;
@@ -196,8 +197,8 @@ void raft_reads_fail(struct raft *raft)
     }
 }
 
-/* Returns the deadline of the oldest read. The timeout is shorter while there is no leader. It then applies only to
- * reads that arrived without a leader, because losing the leader failed all earlier reads. */
+/* Returns the deadline of the oldest read. While there is no leader, a shorter timeout applies. This cannot cut short a
+ * read that arrived under a leader, because all such reads failed when the leader was lost. */
 static uint64_t timeout_at(const struct raft *raft)
 {
     uint64_t elections = raft->leader == 0 ? 1 : TIMEOUT_ELECTIONS;

@@ -53,11 +53,11 @@ void raft_leader_append(struct raft *raft, uint8_t type, const void *data, size_
         raft->no_memory = true;
         return;
     }
-    /* The core has no clock, so reuse the time of the previous entry. */
+    /* The core has no clock, so the new entry gets the time of the previous entry. */
     entry->time_ns = raft->log.last_time_ns;
-    /* Add a random amount to the time of a no-op. After a restore, an entry may get the same index and term as a lost
-     * entry. If the times of entries are not advancing, it would also get the same time, and clients could not tell the
-     * two apart (server/native/restored.c). */
+    /* Add a random amount to the time of a no-op, so that it differs from any entry that a restore has discarded. After
+     * a restore, a new entry may get the same index and term as a discarded one. Without the random amount it might get
+     * the same time too, and clients could not tell the two apart (server/native/restored.c). */
     if (type == RAFT_ENTRY_NOOP) {
         entry->time_ns += 1 + (int64_t)(raft_random(raft) % NOOP_NS_MAX);
     }
@@ -129,14 +129,14 @@ void raft_leader_commit(struct raft *raft)
     }
     CHECK_OP(index, <=, log->last_index);
     for (uint64_t i = log->commit_index + 1; i <= index; i++) {
-        /* uncommitted_bytes counts only the entries from our no-op on. The entry is in memory, because uncommitted
-         * entries are never trimmed. */
+        /* Subtract the entry from uncommitted_bytes, which counts only the entries of our own term. The lookup cannot
+         * fail, because uncommitted entries are never dropped from memory. */
         if (i >= raft->noop_index) {
             raft->uncommitted_bytes -= raft_entry_bytes(raft_log_entry(log, i));
         }
     }
     log->commit_index = index;
-    confirm_round(raft); /* reads may have waited for this entry */
+    confirm_round(raft); /* complete the reads that waited for this commit */
     raft_change_finish(raft);
 }
 
@@ -153,7 +153,8 @@ bool raft_is_majority_with(const struct raft *raft, struct raft_progress *peer)
 {
     uint64_t acked = peer->round_acked;
 
-    /* Pretend that only this replica and the peer have answered a round, and test whether that confirms the round. */
+    /* Pretend for a moment that only this replica and the peer have answered a heartbeat round. If that confirms the
+     * round, the two are a majority. */
     peer->round_acked = UINT64_MAX;
     bool is_majority = raft_majority_value(raft, UINT64_MAX, round_of) == UINT64_MAX;
     peer->round_acked = acked;
@@ -170,9 +171,10 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
         peer->durable_sent = raft->log.durable_index;
         raft->durable_announced = raft->log.durable_index;
     } else {
-        /* The peer remembers this index (raft_loss.c), so announce only a committed one. Otherwise a peer with an older
-         * configuration could wrongly assume that it forms a majority with us, and commit up to the index. Our reads
-         * would not wait for those entries. */
+        /* This peer and we are not a majority, so announce only a committed index as durable. The peer may have an
+         * older configuration in which the two of us are a majority. It would then commit up to the announced index by
+         * itself, while our reads would not wait for those entries. The peer also remembers the index as stored on our
+         * disk (raft_loss.c). */
         peer->durable_sent = MIN(raft->log.durable_index, raft->log.commit_index);
     }
     raft_send(raft, (struct raft_message){
@@ -447,7 +449,8 @@ void raft_on_heartbeat_answer(struct raft *raft, const struct raft_message *mess
     }
     if (peer->state == RAFT_PROBE && peer->probe_sent &&
         raft->now_ms - peer->moved_ms >= raft->config.heartbeat_ms) {
-        peer->probe_sent = false; /* the probe or its answer was lost, or the disk is slow */
+        /* Allow another probe. The last probe or its answer was lost, or the peer's disk is slow. */
+        peer->probe_sent = false;
         peer->probe_again = true;
     }
 }

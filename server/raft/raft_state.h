@@ -17,11 +17,11 @@ struct raft_run {
 #define RAFT_RUNS_MAX 1024u /* changes of term that are remembered; the oldest is forgotten */
 
 /* The log as this replica sees it. Invariants:
- *   1. ring[i & (ring_capacity - 1)] is entry i exactly for tail_first <= i <= last_index.
- *   2. runs[0].index <= tail_first - 1, and terms are known from runs[0].index to last_index.
- *   3. durable_index <= last_index: the disk holds these entries, and no truncation of them is pending.
- *   4. A truncation and later entries are submitted only after all earlier saves have been reported. So a report
- *      never refers to a suffix that has been replaced since. */
+ *   1. Memory holds exactly the entries from tail_first to last_index. Entry i is ring[i & (ring_capacity - 1)].
+ *   2. The terms of the entries from runs[0].index to last_index are known, and runs[0].index < tail_first.
+ *   3. The entries up to durable_index (<= last_index) are on disk, and no truncation of them is pending.
+ *   4. A truncation, and the entries that follow it, are submitted only after all earlier saves have been reported. So
+ *      the report of a save never refers to entries that have since been replaced on disk. */
 struct raft_log {
     struct raft_entry **ring;
     size_t ring_capacity; /* a power of two, or 0 */
@@ -70,8 +70,8 @@ struct raft_inflight {
     size_t bytes;
 };
 
-/* The state of one peer. Only a leader uses the fields other than the peer's identity, `closed`, `vote` and
- * `stored_index`. */
+/* The state of one peer. Every role uses the peer's identity, `closed`, `vote` and `stored_index`. Only a leader uses
+ * the other fields. */
 struct raft_progress {
     uint64_t id;
     uint64_t incarnation;
@@ -83,7 +83,7 @@ struct raft_progress {
     /* The last entry that is durable on the peer and matches our log, as reported on the current connection. */
     uint64_t match;
     uint64_t stored_index; /* the last entry that the peer's disk must still have (raft_loss.c) */
-    /* term of the entry stored_index or, if that is unknown, of an earlier entry */
+    /* The term of the entry stored_index. If that term is unknown, this is the term of an earlier entry. */
     uint64_t stored_term;
     uint64_t next; /* the next entry to send; > match */
     bool probe_sent;
@@ -96,11 +96,14 @@ struct raft_progress {
     uint64_t fetch_after_ms;
     uint64_t commit_sent;  /* the commit index that the peer learns from our messages */
     uint64_t durable_sent; /* our durable index, as last sent to the peer */
-    /* The peer commits by itself the entries that both it and the leader have on disk (raft_follow.c). */
+    /* True if the peer advances its commit index by itself, without waiting for our announcement
+     * (raft_follower_commit). */
     bool commits;
     uint64_t round_acked;
     uint64_t heard_ms;
-    uint64_t moved_ms; /* when `match` last advanced, or no append was last in flight */
+    /* Start of the timeout for resending. It restarts when `match` advances, and when an append is sent while no other
+     * is in flight. */
+    uint64_t moved_ms;
     uint64_t resend_ms;
     struct raft_inflight inflight[INFLIGHT_MESSAGES_MAX]; /* ring, oldest at inflight_first */
     size_t inflight_first;
@@ -176,8 +179,8 @@ struct raft {
 
     struct raft_members members;
     uint64_t members_index; /* index of the entry that holds `members` */
-    /* The previous members. They are restored if the entry members_index is truncated. Their count is 0 if that entry
-     * is committed. */
+    /* The previous members, which are restored if the entry members_index is truncated. The list is empty if that entry
+     * is committed, because it can then never be truncated. */
     struct raft_members members_before;
     uint64_t members_before_index;
     bool is_joint;

@@ -4,11 +4,11 @@
  * database_open.c.
  *
  * Invariants:
- *   1. The WAL is off. A crash leaves the state after some batch, as RocksDB keeps a batch whole in one memtable
- *      and flushes memtables in order; the log has all later entries.
+ *   1. The WAL is off, so a crash loses the newest batches; the log still has their entries. A crash never leaves half
+ *      a batch or a gap, because RocksDB puts each batch into one memtable and flushes the memtables in order.
  *   2. There is one column family. Without a WAL, a crash could leave several families inconsistent with each other.
- *   3. No write waits inside RocksDB. From version 8.9 on, RocksDB recovers from a full disk only after all writes have
- *      ended. A write that waits for a flush would therefore deadlock.
+ *   3. No write waits inside RocksDB, because that could deadlock on a full disk: the write would wait for a flush,
+ *      while RocksDB (from version 8.9 on) resumes flushing only after all writes have ended.
  *   4. No row is removed by a range, so iterators may ignore such removals.
  */
 #include "server/store/database_internal.h"
@@ -23,8 +23,8 @@
 #include "common/logging.h"
 #include "server/store/no_wait.h"
 
-/* A longer upper bound is not passed to RocksDB. That is safe, because the scan checks the prefix of each key
- * anyway. */
+/* The longest upper bound of a scan that is passed to RocksDB. A scan with a longer bound runs without one. That is
+ * safe, because the scan checks the prefix of each key anyway. */
 #define BOUND_BYTES_MAX 512u
 
 /* After this many rows a scan switches to readahead and stops filling the block cache. */
@@ -34,7 +34,7 @@
 /* Rows in one page of a directory listing. A mount lists 64 KiB at a time, and each name takes at least 160 bytes. */
 #define PAGE_ROWS 400u
 
-/* A batch up to this size is reused: allocating its memory takes longer than filling it. */
+/* A write batch up to this size is reused, because allocating its memory takes longer than filling it. */
 #define BATCH_BYTES_KEPT (4u * MIB)
 
 #define STALL_TEXT "Write stall" /* in the status of a write that RocksDB would have stalled */
@@ -233,8 +233,8 @@ struct database_cursor *database_cursor_open(const struct database *database, co
     cursor->db = database->db;
     cursor->rows = 0;
     cursor->options = rocksdb_readoptions_create();
-    /* Ignore range deletions. Before RocksDB 8.7, the code that handles them loses a read error between two table
-     * files, so that a scan silently skips rows. */
+    /* We never delete ranges, so turn off RocksDB's handling of range deletions. Before RocksDB 8.7, that code loses a
+     * read error between two table files, and the scan then silently skips rows. */
     rocksdb_readoptions_set_ignore_range_deletions(cursor->options, 1);
     /* Set an upper bound, so that RocksDB does not step over deleted rows after the last row that we want. */
     size_t bound_len = bound_of_prefix(last, last_len, cursor->bound);

@@ -35,9 +35,9 @@ bool database_get(const struct database *database, const void *key, size_t key_l
 bool database_get_cached(const struct database *database, const void *key, size_t key_len,
                          struct buffer *out, bool *out_found);
 
-/* Loads one page of a directory listing into memory: the first rows from the key `from` on that share its first
- * prefix_len bytes. With only_checks, it merely checks whether the rows are in memory, and returns false if they are
- * not. Any thread may call this. */
+/* Loads one page of a directory listing into memory. The page starts at the key `from`, and has only keys that begin
+ * with the first prefix_len bytes of `from`. With only_checks, nothing is loaded, and the result tells whether the page
+ * is already in memory. Any thread may call this. */
 bool database_read_page(const struct database *database, const void *from, size_t from_len,
                         size_t prefix_len, bool only_checks);
 
@@ -45,11 +45,11 @@ bool database_read_page(const struct database *database, const void *from, size_
 bool database_get_persisted(const struct database *database, const void *key, size_t key_len,
                             struct buffer *out);
 
-/* Writes the whole map as one batch, with tombstones as deletes. Any thread may call this. The batch is not durable
- * before a flush, because the WAL is off. On ERR_NO_SPACE nothing was changed and no earlier write is lost. RocksDB
- * then checks for space every 5 s and resumes by itself. Do not close the database after this error, because its
- * memtables hold unflushed data. ERR_BUSY means that nothing was changed, because RocksDB is behind with its flushes or
- * compactions. */
+/* Writes the whole map as one batch, with tombstones as deletes. The batch is not durable before a flush, because the
+ * WAL is off. Any thread may call this. After either of these errors, nothing was changed:
+ *   ERR_BUSY      RocksDB is behind with its flushes or compactions.
+ *   ERR_NO_SPACE  The disk is full. RocksDB checks for space every 5 s and resumes by itself. Earlier writes are still
+ *                 in its memtables, so they are lost only if the database is closed now. Do not close it. */
 enum err database_write(struct database *database, const struct omap *map);
 
 /* Makes earlier writes durable. Without `wait`, it only starts the flush in the background. ERR_NO_SPACE means the same

@@ -70,7 +70,7 @@ static int copy_manifest(int from, int to)
     if (copy_file(from, to, "CURRENT") != 0) {
         return -1;
     }
-    /* Read the copy: the original may name another MANIFEST by now. */
+    /* Take the name of the MANIFEST from our copy of CURRENT, because RocksDB may have changed the original since. */
     int fd = openat(to, "CURRENT", O_RDONLY | O_CLOEXEC);
     if (fd < 0 || read(fd, name, sizeof(name) - 1) < 0) {
         return disk_close(fd, -1);
@@ -106,8 +106,9 @@ static int fill(const struct database *database, const char *folder)
     return disk_close(from, disk_close(to, result));
 }
 
-/* RocksDB 9 dropped the argument `force` of rocksdb_enable_file_deletions(), for which we pass 0. RocksDB's C header
- * has no version macro, so the wrapper is selected by the type of the function. */
+/* These two wrappers call rocksdb_enable_file_deletions() with and without the argument `force`, which RocksDB 9
+ * dropped. We pass 0 for it. RocksDB's C header has no version macro, so the wrapper is selected by the type of the
+ * function. */
 __attribute__((unused)) static void allow_deletions(void (*enable)(rocksdb_t *, char **),
                                                     rocksdb_t *db, char **error)
 {

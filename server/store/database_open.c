@@ -6,8 +6,9 @@
  * few threads, bounded caches, no file opened or measured before it is needed.
  *
  * The file `reserve` in the store's folder holds space for a start on a full disk (docs/consensus.md, "Disk space").
- * RocksDB writes a new MANIFEST and some small files each time it is opened, and then removes those of earlier starts.
- * So the same space serves any number of starts. The reserve of the log cannot do this job: entries use it up.
+ * Each time RocksDB is opened, it writes a new MANIFEST and some small files. It then removes those of earlier starts,
+ * so the same space serves any number of starts. The store cannot share the log's reserve, because log entries may
+ * have used that up.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -30,7 +31,7 @@
 #define WRITE_BUFFER_BYTES_DEFAULT (32u * MIB)
 #define WRITE_BUFFER_BYTES_MIN     (64u * KIB) /* RocksDB's own minimum */
 #define WRITE_BUFFERS_MAX          3 /* one being filled, one being flushed, one for bursts */
-/* RocksDB's default is an eighth of the write buffer */
+/* Caps the blocks in which a memtable allocates memory. RocksDB's default is an eighth of the write buffer. */
 #define ARENA_BLOCK_BYTES_MAX (256u * KIB)
 #define OPEN_FILES_MAX        256
 #define BLOOM_BITS_PER_KEY    10.0
@@ -96,8 +97,9 @@ static void set_memory_options(rocksdb_options_t *options, size_t buffer_bytes)
     rocksdb_options_set_stats_persist_period_sec(options, 0);
 }
 
-/* Caches recently read large values, because RocksDB verifies a whole value at each read (a millisecond for 1 MiB).
- * The cache has one shard: with several, a shard would be smaller than such a value. */
+/* Sets up a cache for recently read large values. Without it, RocksDB verifies the whole value at each read, which
+ * takes a millisecond for 1 MiB. The cache is not split into shards, because a shard might be too small for one such
+ * value. */
 static void set_blob_cache(rocksdb_options_t *options)
 {
     rocksdb_lru_cache_options_t *lru = rocksdb_lru_cache_options_create();
@@ -126,9 +128,9 @@ static void set_file_options(rocksdb_options_t *options)
     /* Both of these steps would make the start time depend on the number of files. */
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
     rocksdb_options_set_skip_checking_sst_file_sizes_on_db_open(options, 1);
-    /* Make RocksDB write only the header of its info log. Debian builds the library with assertions. If a log line
-     * cannot be written because the disk is full, the next line fails an assertion and aborts the process. Errors
-     * appear in our own log anyway. */
+    /* Make RocksDB write only the header of its info log, so that a full disk cannot abort the process. After one line
+     * of that log has failed to be written, the next line fails an assertion, and Debian builds RocksDB with
+     * assertions. We lose nothing, because errors appear in our own log. */
     rocksdb_options_set_info_log_level(options, INFO_LOG_LEVEL_FATAL);
     rocksdb_options_set_max_log_file_size(options, INFO_LOG_BYTES_MAX);
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES_MAX);
@@ -138,10 +140,11 @@ static void set_file_options(rocksdb_options_t *options)
 static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
 {
     static const char text[] =
-        /* The rows of a batch are sorted by key. Within a key space (the first byte), the memtable uses the
-         * previous insert as a hint for the next. */
+        /* Let the memtable search from the previous insert whose key has the same first byte. This makes inserts
+         * faster, because the rows of a batch are sorted by key. */
         "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.1;"
-        /* RocksDB would reserve megabytes for a new file, which could take all space left on a nearly full disk. */
+        /* Turn off preallocation. RocksDB would reserve megabytes for each new file, which could take all the space
+         * left on a nearly full disk. */
         "allow_fallocate=false;"
         /* Ignore a failure to write the file OPTIONS, which nothing reads. Otherwise RocksDB 8.8 and later fail to
          * start if there is no space for that file. */
@@ -214,7 +217,8 @@ static enum err prepare_folder(const char *path, struct buffer *error)
         (void)buffer_printf(error, "cannot sync the folder above %s: %s", path, err_text(err));
     } else if (!is_new && faccessat(fd, "CURRENT", F_OK, 0) != 0 &&
                disk_for_each(path, find_table, NULL) == 1) {
-        /* RocksDB would treat the folder as new, create an empty database and delete the tables. */
+        /* Refuse to start. Without CURRENT, RocksDB would treat the folder as new, create an empty database and delete
+         * the tables. */
         err = ERR_CORRUPT;
         (void)buffer_printf(error, "data folder %s is damaged: it has tables but no CURRENT", path);
     }
@@ -245,15 +249,15 @@ static bool take_space(const char *path, size_t bytes)
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     int result = fd >= 0 ? 0 : -1;
 
-    /* Allocate in steps, because some file systems allocate all or nothing. */
+    /* Allocate in steps, because on some file systems one large fallocate allocates nothing if it does not fit. */
     for (size_t at = 0; at < bytes && result == 0; at += RESERVE_STEP_BYTES) {
         result = fallocate(fd, 0, (off_t)at, RESERVE_STEP_BYTES);
     }
     return disk_err(disk_close(fd, result)) != ERR_NO_SPACE;
 }
 
-/* Deletes the reserve file and opens RocksDB for writing, so that RocksDB can use the freed space. Then recreates the
- * reserve for the next start, even after a failure. Stores RocksDB's error text in *out_text. */
+/* Opens RocksDB for writing. The reserve file is deleted first, so that RocksDB can use its space. It is recreated for
+ * the next start afterwards, even if the open fails. Stores RocksDB's error text in *out_text. */
 static enum err open_with_reserve(struct database *database, const rocksdb_options_t *options,
                                   char **out_text, struct buffer *error)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Non-blocking file reads inside a RocksDB call. RocksDB can only tell whether its own cache has a row. But a row in
- * the page cache should be read at once too, because that is faster than handing the read to another thread.
+ * Non-blocking file reads inside a RocksDB call. The loop reads a row itself if the row is in memory, because that is
+ * faster than handing the read to another thread. RocksDB can restrict a read to its own cache, but that would miss the
+ * rows in the kernel's page cache. So this file makes pread() fail instead of waiting for the disk.
  *
  * The pread() below interposes that of the C library for the whole process (RocksDB's C API has no hook for file I/O).
  */

@@ -10,8 +10,8 @@
  * not support such reads, pread() still blocks. */
 void no_wait_begin(void);
 
-/* Call before an operation that always blocks. If it returns true, skip the operation, which then counts as a failed
- * read. */
+/* Call before an operation that always blocks. Returns true if this thread is in non-blocking mode. The caller must
+ * then skip the operation, and no_wait_end will report that a read would have blocked. */
 bool no_wait_refuses(void);
 
 /* Ends the non-blocking mode. True if a read failed because it would have blocked. */

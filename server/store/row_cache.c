@@ -193,7 +193,8 @@ static bool split(struct row_cache *cache, struct page *page, uint64_t hash)
     return true;
 }
 
-/* Returns the length of the hash directory. It is generous, because pages fill and split at different times. */
+/* Returns the maximum length of the hash directory. It is several times the number of pages, because a page that splits
+ * earlier than the others already doubles the directory. */
 static size_t directory_len_for(size_t pages_max)
 {
     size_t len = DIRECTORY_PER_PAGE;

@@ -3,8 +3,8 @@
  * A cache of recently read rows. A lookup in RocksDB takes ten times as long, and longer in a large
  * tree. The cache grows on demand up to a limit; then new rows evict old ones. Only the loop uses it.
  *
- * Invariant: a cached row equals the row in RocksDB, unless the overlay has a newer one. So readers ask the overlay
- * first, and each row is updated or dropped here before it leaves the overlay.
+ * Invariant: a cached row may be out of date only while the overlay has a newer version. So readers must search the
+ * overlay first, and before a row leaves the overlay, its cached copy must be updated or dropped.
  */
 #pragma once
 
@@ -14,11 +14,12 @@
 
 #include "common/err.h"
 
-/* The largest row (key plus value) that is cached. The row of a node includes up to DATA_INLINE_BYTES_MAX of file
- * data. */
+/* The largest row (key plus value) that is cached. It leaves room for the file data that a node's row may contain
+ * (DATA_INLINE_BYTES_MAX). */
 #define ROW_CACHE_ROW_BYTES 1276u
 
-/* Pages of rows. A page that is full is split in two, so that no call takes long (extendible hashing). */
+/* The cache is a hash table of pages (extendible hashing). It grows by splitting one full page in two, so no call has
+ * to rehash the whole cache. */
 struct row_cache {
     /* Owned. Address space is reserved for all pages, but only the used pages take memory. */
     uint8_t *pages;

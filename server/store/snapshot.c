@@ -52,7 +52,7 @@ bool snapshot_name_is_good(const char *name, size_t len)
            memchr(name, '@', len) == NULL;
 }
 
-/* Appends a struct snapshot_file to the buffer at `arg`. Returns an enum err. */
+/* Appends a struct snapshot_file to the buffer at `arg`. The return value is an enum err. */
 static int add_file(void *arg, int folder_fd, const char *name)
 {
     struct buffer *files = arg;

@@ -4,9 +4,9 @@
  * explained in database.h.
  *
  * Invariants:
- *   1. A frozen map holds the results of whole entries only, as it is frozen between two entries;
- *      so RocksDB always holds the state after some entry, and its applied index names that entry.
- *   2. The frozen map is dropped only after its batch is in RocksDB: a reader never misses it.
+ *   1. A map is frozen only between two log entries. So RocksDB always holds the complete state after some entry, and
+ *      the applied index in RocksDB names that entry.
+ *   2. A frozen map is dropped only after its rows are in RocksDB, so a reader always finds them in one of the two.
  *   3. store_thread_is_busy() is true exactly while a job is outstanding. If a frozen map exists, a job is outstanding.
  *   4. Maps reach RocksDB in order and without gaps, because later results depend on earlier ones. If a map cannot
  *      be written, no later map is.
@@ -34,7 +34,7 @@
 #include "server/store/warm.h"
 
 #define UPDATES_IN_A_TURN 1024u  /* rows updated in the cache per turn */
-#define COLD_MS           10000u /* how long more cold reads are expected after one */
+#define COLD_MS           10000u /* how long has_cold_rows stays set after a cold row was seen */
 
 enum checkpoint_state {
     CHECKPOINT_NONE,
@@ -285,8 +285,9 @@ static void begin_checkpoint(struct store *store)
     give(store, /* flush */ false, store->checkpoint_folder);
 }
 
-/* Updates the cached copies of rows that are about to be dropped from the overlay. Each call handles a limited number
- * of rows, so that it does not delay the event loop. Rows that are not cached yet are added only when they are read. */
+/* Copies the rows of the oldest frozen map into the row cache, because they are about to leave the overlay and the
+ * cache would then serve old values. Only rows that are already cached are updated. Each call handles a limited number
+ * of rows, so that it does not delay the event loop. */
 static void update_cache(struct store *store)
 {
     const struct omap_entry *row = store->to_update;
@@ -349,7 +350,7 @@ void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes)
         store->has_since = true;
         store->since_ms = now_ms;
     }
-    /* The log was reset, or this is the first call. */
+    /* Restart the count of bytes since the last flush if this is the first call, or if the log was reset. */
     if (!store->has_log_bytes || log_bytes < store->flushed_log_bytes) {
         store->has_log_bytes = true;
         store->flushed_log_bytes = log_bytes;
@@ -425,9 +426,10 @@ uint64_t store_deadline_ms(const struct store *store)
         return UINT64_MAX;
     }
     if (!store->has_log_bytes) {
-        return UINT64_MAX; /* store_poll is not called before consensus has started */
+        return UINT64_MAX; /* no deadline yet: polling begins only when consensus starts */
     }
-    /* Rows that store_poll has not seen yet were written after its last call, so count their age from that call. */
+    /* The deadline follows from the age of the oldest row. If store_poll has not seen any row yet, all rows were
+     * written after its last call, so use the time of that call. */
     return (store->has_since ? store->since_ms : store->now_ms) + OVERLAY_FREEZE_MS;
 }
 
@@ -465,7 +467,7 @@ static enum err start(struct store *store, const struct store_options *options,
     if (options->wake != NULL) {
         store->fetch = fetch_new(store->database, options->wake, options->wake_arg);
     }
-    note_cold_row(store); /* rows are cold after a reboot */
+    note_cold_row(store); /* assume that rows are cold, as they are after a reboot */
     store->warm = options->read_only ? NULL : store_warm_begin(options->folder);
     return ERR_OK;
 }

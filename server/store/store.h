@@ -45,20 +45,21 @@ void store_close(struct store *store);
  * failed RocksDB read logs an error and ends the process with status 1. */
 struct kv store_kv(struct store *store);
 
-/* Call between two entries, never while one is being applied. Frees a frozen overlay that has been written. Freezes the
- * active overlay if it is due and no other is being written. `now_ms` is monotonic. `log_bytes` counts the bytes
- * appended to the log so far, from any starting value. Requests a flush when this count has grown by
- * STORE_FLUSH_LOG_BYTES since the last flush. */
+/* Does the periodic work of the store. Call between two log entries, never while one is being applied.
+ *   - Frees a frozen overlay that has been written.
+ *   - Freezes the active overlay if it is old or large enough and no other is being written.
+ *   - Requests a flush if the log has grown by STORE_FLUSH_LOG_BYTES since the last flush.
+ * `now_ms` is monotonic. `log_bytes` counts the bytes appended to the log so far, from any starting value. */
 void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes);
 
-/* True if the active overlay is full and a frozen one is still being written. Apply no further entries until `wake` is
- * called. While the disk is full this stays true, and the same batch is tried again every 500 ms. Other errors of the
- * disk log an error line and end the process with status 1. */
+/* True if the active overlay is full while a frozen one is still being written. The caller must then apply no further
+ * entries until `wake` is called. If the disk is full, the write is retried every 500 ms, and this function returns
+ * true until it succeeds. Any other disk error is logged and ends the process with status 1. */
 bool store_is_full(const struct store *store);
 
 /* Reads a row as of the last flush, that is, as it would be after a crash. Appends the value to *out. Returns false if
- * there is no such row. The call is cheap. The applied index that is read this way determines how far the log may be
- * compacted. */
+ * there is no such row. The call is cheap. It is used to read the durable applied index, which determines how far the
+ * log may be compacted. */
 bool store_get_persisted(const struct store *store, const void *key, size_t key_len,
                          struct buffer *out);
 

@@ -12,8 +12,8 @@
  * IDLE: the thread uses no map. GIVEN: the thread reads the map, which must not change. DONE: the map's rows are in
  * RocksDB, unless the thread gave up at close.
  *
- * The thread retries the same job for as long as a full disk or a stall lasts: later results must not reach RocksDB
- * first, and the log holds them all.
+ * On a full disk or a stall, the thread retries the same job until it succeeds, because later rows must not reach
+ * RocksDB before earlier ones. Nothing is at risk meanwhile, because the log has all entries.
  *
  * Invariants:
  *   1. `lock` guards all fields below it; `busy` belongs to the loop.
@@ -130,8 +130,8 @@ static void wait_for_work(struct store_thread *thread)
     CHECK(code == 0 || code == ETIMEDOUT);
 }
 
-/* True if ENOUGH_SPACE_BYTES can really be allocated. The count of free blocks is not enough, because a disk quota may
- * deny them to us. */
+/* True if ENOUGH_SPACE_BYTES can really be allocated. This tries the allocation, because a disk quota may deny us
+ * blocks that the file system counts as free. */
 static bool has_space(const struct store_thread *thread)
 {
     int fd = openat(thread->folder_fd, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
@@ -373,7 +373,7 @@ void store_thread_wait(struct store_thread *thread)
 void store_thread_dispose(struct store_thread *thread, struct omap *map)
 {
     lock(thread);
-    /* Not NULL only if the thread has not freed the previous map yet. */
+    /* If the thread has not freed the previous map yet, free that map here. */
     struct omap *left_over = thread->garbage;
     thread->garbage = map;
     signal_and_unlock(thread);

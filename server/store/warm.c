@@ -32,7 +32,8 @@ struct store_warm {
     char folder[];
 };
 
-/* Sleeps for as long as has passed since begin_ns, so that the disk is free for the log's syncs half of the time. */
+/* Sleeps for as long as the read that began at begin_ns has taken. This leaves the disk free for the log's syncs half
+ * of the time. */
 static void pause_after(struct store_warm *warm, uint64_t begin_ns)
 {
     uint64_t until_ns = 2 * clock_monotonic_ns() - begin_ns;
