@@ -138,8 +138,8 @@
 #define SESSIONS_PAGE_MAX         1000u  /* sessions in one answer */
 #define LOCKS_PAGE_MAX            1000u  /* locks of a node in an answer */
 #define LOCKS_PER_SESSION_MAX     65536u /* locks held and waited for */
-/* The most ephemeral nodes of a session, including their children, if one log entry must remove them all when the
- * session ends. */
+/* The most ephemeral nodes that a session may create, including their children. ZooKeeper sessions have no such limit.
+ * Below FEATURE_PARTS, one log entry removes up to this many nodes when a session ends. */
 #define EPHEMERALS_PER_SESSION_MAX 10000u
 /* Nodes of an ending session that one entry removes. That takes about 10 ms. */
 #define ENDING_NODES_MAX 250u
