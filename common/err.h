@@ -69,7 +69,7 @@
     X(NAME_TOO_LONG, 69, ENAMETOOLONG, "name or path too long")                                    \
     X(BAD_NAME, 70, EINVAL, "not a valid name")                                                    \
     X(LOOP, 71, EINVAL, "a directory cannot move into itself")                                     \
-    X(FILE_TOO_BIG, 72, EFBIG, "larger than file_bytes_max")                                       \
+    X(FILE_TOO_BIG, 72, EFBIG, "the file would be larger than file_bytes_max")                     \
     X(QUOTA, 73, EDQUOT, "quota exceeded")                                                         \
     X(CROSS_QUOTA, 74, EXDEV, "source and target are under different quotas")                      \
     X(EPHEMERAL_CHILDREN, 75, EPERM, "ephemeral nodes cannot have children")                       \
@@ -85,11 +85,11 @@
     X(EPHEMERALS_FULL, 85, ENOSPC, "the session has too many ephemeral nodes")                     \
     X(LOCK_LOST, 86, EIO, "the session was lost: another client may hold the lock")                \
     X(CROSS_EPHEMERAL, 87, EXDEV, "the move would change the session that owns the node")          \
-    X(CROSS_HISTORY, 88, EXDEV, "the names would belong to different histories")                   \
+    X(CROSS_HISTORY, 88, EXDEV, "source and target are under different history settings")          \
     X(HAS_HISTORY, 89, EBUSY, "the directory has a history: quorumctl history --none discards it") \
     X(NO_HISTORY, 90, ENOENT, "the path has no history: start one with quorumctl history --keep")  \
-    X(HISTORY_EXPIRED, 91, ENOENT, "the history begins after that moment")                         \
-    X(HISTORY_FUTURE, 92, ENOENT, "that moment has not come yet")                                  \
+    X(HISTORY_EXPIRED, 91, ENOENT, "the history does not reach back to that moment")               \
+    X(HISTORY_FUTURE, 92, ENOENT, "that moment is in the future")                                  \
     X(ACL_INVALID, 100, EINVAL, "not a valid ACL")                                                 \
     X(OUT_OF_ORDER, 101, EAGAIN, "an earlier command of the session is missing")                   \
     X(NO_WATCHER, 102, ENOENT, "no such watch")                                                    \

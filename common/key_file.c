@@ -61,7 +61,7 @@ static const char *take_line(struct key *key, const struct ini_line *line)
         key->has_secret = take_secret(line->value, key->secret);
         return key->has_secret ? NULL : "the secret is damaged: copy the file again";
     }
-    return "expected 'name' or 'secret'";
+    return "unknown setting: a key file has only 'name' and 'secret'";
 }
 
 /* Returns a description of the file's fault, or NULL. text->line is the faulty line, or 0. */

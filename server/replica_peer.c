@@ -21,12 +21,14 @@
 #include "server/replica_internal.h"
 
 /* The reasons for refusing a replica, with advice for its operator. */
-#define ID_IS_OURS "it has the id of another replica: give it one of its own"
-#define ID_IS_USED                                                                             \
-    "a replica with this id is already running: if its host was replaced, wait; else give it " \
-    "another id, then 'quorumctl members add'"
+#define ID_IS_OURS "it has the id of another replica: give it an id of its own"
+#define ID_IS_USED                                                                               \
+    "a replica with this id is already running: if its host was replaced, wait; otherwise give " \
+    "the new replica "                                                                           \
+    "another id and run 'quorumctl members add'"
 #define OTHER_ENSEMBLE "it belongs to another ensemble"
-#define NO_MEMBER      "it is not among the members: start it with --join, then 'quorumctl members add'"
+#define NO_MEMBER \
+    "it is not among the members: start it with --join, then run 'quorumctl members add'"
 
 /* ---- hello ---- */
 

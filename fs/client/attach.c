@@ -299,7 +299,8 @@ bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *w
     server_note(&client->servers.list[server], "the replica belongs to another ensemble");
     if (!client->other_ensemble_logged) {
         log_error("client", "another_ensemble",
-                  "server=%s action=\"this server is skipped; mount again to use its ensemble\"",
+                  "server=%s action=\"skips this server because it belongs to another ensemble; to "
+                  "use that ensemble, mount again\"",
                   client->servers.list[server].address);
     }
     client->other_ensemble_logged = true;
@@ -484,7 +485,8 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
         client->status.file_bytes_max = pong->file_bytes_max;
     }
     if (!lease_renew(client, pong->confirmed_ping)) {
-        attach_leave(client, "the lease has ended", LEAVE_FOR_SAME);
+        attach_leave(client, "the session's lease ran out before it could be renewed",
+                     LEAVE_FOR_SAME);
         return;
     }
     set_leader(client, pong->leader);

@@ -120,7 +120,7 @@ static void send_reclaim(struct client *client)
 void promises_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed)
 {
     if (!client->reclaim.active || client->reclaim.unanswered == 0) {
-        attach_leave(client, "unexpected answer to a reclaim", LEAVE_FOR_NEXT);
+        attach_leave(client, "unexpected answer to the list of cached nodes", LEAVE_FOR_NEXT);
         return;
     }
     client->reclaim.unanswered--;

@@ -63,10 +63,9 @@ static FILE *open_file(const char *name, int flags)
     FILE *file = fd >= 0 ? fdopen(fd, makes ? "w" : "r") : NULL;
 
     if (file == NULL) {
-        (void)complain(name,
-                       makes && errno == EEXIST
-                           ? "the file exists and is not replaced; remove it or use --directory"
-                           : strerror(errno));
+        (void)complain(name, makes && errno == EEXIST ? "the file already exists and will not be "
+                                                        "overwritten; remove it or use --directory"
+                                                      : strerror(errno));
     }
     return file;
 }
@@ -229,7 +228,7 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
         return ctl_usage(ctl, "expected server or client, not '%s'", argv[0]);
     }
     if (!is_server && argc > 2) {
-        return ctl_usage(ctl, "client takes exactly one name");
+        return ctl_usage(ctl, "'ca client' takes exactly one name");
     }
     for (int i = 1; i < argc; i++) {
         size_t len = strlen(argv[i]);
@@ -303,10 +302,11 @@ const struct command command_ca = {
     .summary = "make certificates to try out TLS with ZooKeeper clients",
     .help = "server: make NAME.pem and NAME.key for a replica, and print the lines for its\n"
             "configuration. Clients may connect to it as NAME, localhost and each ADDRESS.\n"
-            "client: make them for a ZooKeeper client.\n"
+            "client: make NAME.pem and NAME.key for a ZooKeeper client.\n"
             "The first call also makes the authority: ca.pem and ca.key. All certificates are\n"
-            "valid for a year. No file is replaced. Only its owner may read a key. Run as\n"
-            "root, the command gives a replica's key to the user of the packaged service.\n"
+            "valid for a year. No file is replaced. Only its owner may read a key. If root\n"
+            "runs the command, the user of the packaged service becomes the owner of a\n"
+            "replica's key.\n"
             "\n"
             "  -d, --directory DIR    the folder of the files (default: the current one)\n",
     .options = {{'d', "directory", true}},

@@ -149,21 +149,23 @@ const struct command command_create = {
     .help = "Create a node with this data; '-' reads it from standard input. For more than\n"
             "1 MiB use 'quorumctl set'. Prints the path. Fails if the node exists (EXISTS).\n"
             "\n"
-            "  -e, --ephemeral        the node exists as long as this command, which runs\n"
-            "                         until a signal (INT, TERM, HUP). For the lifetime of a\n"
-            "                         program see 'quorumctl run'\n"
-            "  -s, --sequential       append the next number of the parent to the name\n"
-            "  -c, --container        a directory that is removed after its last child\n"
+            "  -e, --ephemeral        keep running until a signal (INT, TERM, HUP); the node\n"
+            "                         exists only while this command runs. To tie a node to\n"
+            "                         another program, see 'quorumctl run'\n"
+            "  -s, --sequential       append the parent's next sequence number to the name\n"
+            "  -c, --container        create a directory that is removed once its last child\n"
+            "                         has been removed\n"
             "  -t, --ttl MS           remove the node when it has no children and its data\n"
             "                         has not changed for this many milliseconds;\n"
             "                         implies --plain unless --dir is given\n"
             "  -p, --parents          also create missing directories above it\n"
-            "  -m, --mode MODE        octal (default 666, a directory 777, less umask)\n"
+            "  -m, --mode MODE        the mode, in octal (default 666, or 777 for a\n"
+            "                         directory, minus the umask)\n"
             "      --dir              create a directory\n"
-            "      --plain            a node as ZooKeeper clients create it, with data and\n"
-            "                         children. A mount shows it as a file if it has data,\n"
-            "                         else as a directory, and always as a directory once\n"
-            "                         it has had children\n",
+            "      --plain            create a node as ZooKeeper clients do: it can have both\n"
+            "                         data and children. A mount shows it as a file if it has\n"
+            "                         data, otherwise as a directory. Once it has had\n"
+            "                         children, it stays a directory\n",
     .options = {{'e', "ephemeral", false},
                 {'s', "sequential", false},
                 {'c', "container", false},

@@ -87,7 +87,8 @@ static enum err spawn_diff(struct comparison *comparison, const struct buffer la
     (void)fflush(stdout);
     int cause = posix_spawnp(&pid, program, NULL, NULL, arguments, environ);
     if (cause != 0) {
-        return trouble(comparison, "cannot run diff (package diffutils)", strerror(cause));
+        return trouble(comparison, "cannot run diff; is the package diffutils installed?",
+                       strerror(cause));
     }
     while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
     }
@@ -298,7 +299,8 @@ static enum ctl_exit read_and_compare(struct comparison *comparison, const char 
         }
     }
     if (sides[0].subtree.count == 0 && sides[1].subtree.count == 0) {
-        return ctl_fail_because(ctl, argument, ERR_NO_NODE, "neither moment has such a node");
+        return ctl_fail_because(ctl, argument, ERR_NO_NODE,
+                                "the node exists in neither of the two compared states");
     }
     enum err err = compare(comparison);
     if (err != ERR_OK) {
@@ -315,7 +317,7 @@ static enum ctl_exit run(struct ctl *ctl)
     struct comparison comparison = {.ctl = ctl};
 
     if (!ctl->given[MOMENT_AT]) {
-        return ctl_usage(ctl, "--at WHEN is needed");
+        return ctl_usage(ctl, "missing --at WHEN, the moment to compare with");
     }
     if (!moment_parse(ctl, MOMENT_AT, &comparison.sides[0].moment) ||
         !moment_parse(ctl, TO, &comparison.sides[1].moment)) {
@@ -343,7 +345,8 @@ const struct command command_diff = {
             "Data is compared by diff -u. A separate line names each node that was created or\n"
             "removed, or whose kind, mode, owner, ACL or extended attributes differ.\n"
             "Exit status: 0 no difference, 1 differences, 2 trouble.\n"
-            "\n" MOMENT_HELP "      --to WHEN          compare with this moment instead of today\n"
+            "\n" MOMENT_HELP
+            "      --to WHEN          compare with this moment instead of the current state\n"
             "  -q, --brief            only name the files whose data differs\n",
     .options = {MOMENT_OPTION, {TO, "to", true}, {'q', "brief", false}},
     .arguments_min = 1,

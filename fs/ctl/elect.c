@@ -118,21 +118,23 @@ const struct command command_elect = {
     .name = "elect",
     .arguments = "PATH [-- PROGRAM [ARGUMENT]...]",
     .summary = "run a program as the elected leader, or show the leader",
-    .help = "Wait in a fair queue until no other candidate leads at PATH, a directory that is\n"
-            "created if it is missing; then run a program. While it runs, the ephemeral node\n"
-            "PATH/leader names the leader: host, process, and a number that grows with each\n"
-            "leader. The program has this number in QUORUMFS_FENCE.\n"
+    .help = "Wait in a fair queue to become the leader at PATH, then run a program. PATH is a\n"
+            "directory, and is created if it is missing. While the program runs, the\n"
+            "ephemeral node PATH/leader contains one line: the leader's host, its process,\n"
+            "and a number that grows with each leader. The program gets this number in\n"
+            "QUORUMFS_FENCE.\n"
             "Without a program, print that line; the exit status is 1 if there is no leader.\n"
             "\n"
             "      --session-timeout S\n"
-            "                         how long a disconnected leader keeps others waiting\n"
-            "                         (default 10)\n"
+            "                         how long the other candidates wait for a disconnected\n"
+            "                         leader (default 10)\n"
             "\n"
-            "When the program has ended, the next candidate leads. If the leadership may be\n"
-            "lost, the program is ended before another candidate leads, and this one joins\n"
-            "the queue again. If quorumctl is killed, the program is killed too. Exit status:\n"
-            "that of the program (128+N: signal N), 125 quorumctl failed, 126 the program\n"
-            "cannot be run, 127 there is no such program.\n",
+            "When the program exits, the next candidate becomes the leader. If quorumctl is\n"
+            "about to lose the leadership, it terminates the program before another candidate\n"
+            "can lead, and rejoins the queue. If quorumctl is killed, the program is killed\n"
+            "too.\n"
+            "Exit status: that of the program (128+N: signal N), 125 quorumctl failed,\n"
+            "126 the program cannot be run, 127 there is no such program.\n",
     .options = {{KEEPER_TIMEOUT, "session-timeout", true}},
     .arguments_min = 1,
     .arguments_max = CTL_ARGUMENTS_MAX,

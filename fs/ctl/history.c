@@ -133,10 +133,11 @@ static enum ctl_exit take_options(const struct ctl *ctl, Wire__HistoryOp *out, b
 
     *out_sets = actions != 0;
     if (actions > 1) {
-        return ctl_usage(ctl, "--none, --inherit and --forget exclude all other options");
+        return ctl_usage(ctl,
+                         "--none, --inherit and --forget cannot be combined with other options");
     }
     if (given['k'] && when_parse_duration(ctl->value['k'], &out->keep_ms) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a time such as 90m, 12h or 30d, up to 100 years",
+        return ctl_usage(ctl, "'%s' is not a duration such as 90m, 12h or 30d (at most 100 years)",
                          ctl->value['k']);
     }
     if (given['b'] && parse_bytes(ctl->value['b'], 1, UINT64_MAX, &out->bytes_max) != ERR_OK) {
@@ -156,14 +157,15 @@ static enum ctl_exit take_options(const struct ctl *ctl, Wire__HistoryOp *out, b
 static enum ctl_exit refused(const struct ctl *ctl, const char *path, enum err err)
 {
     static const char *const reasons[] = {
-        [ERR_PERM] = "only root may change the setting",
+        [ERR_PERM] = "only root may change a history setting",
         [ERR_NOT_DIR] = "not a directory: set the history of the directory that contains it",
         [ERR_INVALID] = "an ephemeral directory, a container or a node with a time to live cannot "
-                        "have this setting",
+                        "have a history setting",
         [ERR_NO_HISTORY] = "the directory has no history of its own: quorumctl history shows which "
                            "one applies",
-        [ERR_CROSS_HISTORY] = "a file has names inside and outside the directory: replace one of "
-                              "them with a copy",
+        [ERR_CROSS_HISTORY] =
+            "a file has hard links both inside and outside the directory: replace one of "
+            "them with a copy",
     };
 
     if ((size_t)err < sizeof reasons / sizeof reasons[0] && reasons[err] != NULL) {
@@ -203,9 +205,10 @@ const struct command command_history = {
     .arguments = "PATH",
     .summary = "show or set how long a directory keeps its past",
     .help = "Show the history that applies to PATH: its limits, its size and its beginning.\n"
-            "With an option, root changes the setting of the directory PATH. It applies to\n"
-            "the whole subtree, except directories with their own setting. A full history\n"
-            "drops its oldest changes and refuses no write. See also log, diff and restore.\n"
+            "With an option, change the setting of the directory PATH; only root may do so.\n"
+            "The setting applies to the whole subtree, except directories with their own\n"
+            "setting. A full history drops its oldest changes and never makes a write fail.\n"
+            "See also log, diff and restore.\n"
             "\n"
             "  -k, --keep TIME        keep the past for TIME: 90m, 12h, 30d (the default)\n"
             "  -b, --bytes N          keep at most N bytes (default 1G); N may end in K, M, G\n"

@@ -173,7 +173,7 @@ static void notify_launcher(struct keeper *keeper, uint64_t kill_at_ms)
 static void report_loss(struct keeper *keeper, const char *why)
 {
     keeper->is_terminating = true;
-    (void)fprintf(stderr, "quorumctl: %s %s: lost: %s; terminating the program\n",
+    (void)fprintf(stderr, "quorumctl: %s %s: the lock is lost: %s; terminating the program\n",
                   keeper->ctl->command->name, keeper->path, why);
 }
 

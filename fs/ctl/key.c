@@ -78,7 +78,8 @@ static enum ctl_exit choose_secret(const struct ctl *ctl, const char *name, uint
     if (key_file_read(ctl->value[GIVEN_FILE], found, secret, &error) != ERR_OK) {
         code = ctl_usage(ctl, "%s", (const char *)error.data);
     } else if (strcmp(found, name) != 0) {
-        code = ctl_usage(ctl, "the key in %s is named '%s'", ctl->value[GIVEN_FILE], found);
+        code = ctl_usage(ctl, "the key in %s is named '%s': add it under that name",
+                         ctl->value[GIVEN_FILE], found);
     }
     buffer_done(&error);
     return code;

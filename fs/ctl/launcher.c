@@ -136,16 +136,18 @@ static enum ctl_exit exit_code_of(struct ctl *ctl, const struct launcher *launch
     }
     end_program(launcher, family);
     if (outcome->frozen) {
-        (void)fprintf(stderr, "quorumctl: %s: lost: its process quorum-keeper was frozen; %s\n",
-                      name, "the program was terminated");
+        (void)fprintf(
+            stderr,
+            "quorumctl: %s: the lock is lost: the helper process quorum-keeper was frozen; %s\n",
+            name, "the program was terminated");
         atomic_store(&launcher->shared->lost, true);
         end_session(ctl, launcher);
         return CTL_LOST;
     }
-    (void)fprintf(stderr, "quorumctl: %s: its process quorum-keeper was killed (signal %d); %s\n",
-                  name, WTERMSIG(outcome->status),
-                  family->program != 0 ? "the program was terminated"
-                                       : "the program was not started");
+    (void)fprintf(
+        stderr, "quorumctl: %s: the helper process quorum-keeper was killed (signal %d); %s\n",
+        name, WTERMSIG(outcome->status),
+        family->program != 0 ? "the program was terminated" : "the program was not started");
     end_session(ctl, launcher);
     return CTL_BROKEN;
 }

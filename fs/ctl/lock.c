@@ -90,7 +90,8 @@ const struct command command_lock = {
             "the path and QUORUMFS_FENCE is a number that grows with each holder.\n"
             "\n"
             "  -s, --shared           allow other shared holders at the same time\n"
-            "  -n, --slots N          a semaphore: up to N holders (independent of the flock)\n"
+            "  -n, --slots N          act as a semaphore with up to N holders; the semaphore\n"
+            "                         is independent of the node's flock\n"
             "  -w, --wait S           give up after S seconds\n"
             "      --nowait           give up at once\n"
             "      --session-timeout S\n"
@@ -98,10 +99,11 @@ const struct command command_lock = {
             "                         (default 10)\n"
             "\n"
             "The lock is free as soon as the program has ended. If quorumctl is killed, the\n"
-            "program is killed too. If the lock may be lost, the program is ended before\n"
-            "others get it. Exit status: that of the program (128+N: signal N), 122 the lock\n"
-            "was not free in time, 123 the lock was lost, 125 quorumctl failed, 126 the\n"
-            "program cannot be run, 127 there is no such program.\n",
+            "program is killed too. If quorumctl is about to lose the lock, it terminates the\n"
+            "program before anybody else can get the lock.\n"
+            "Exit status: that of the program (128+N: signal N), 122 the lock was not free in\n"
+            "time, 123 the lock was lost, 125 quorumctl failed, 126 the program cannot be\n"
+            "run, 127 there is no such program.\n",
     .options = {{'s', "shared", false},
                 {'n', "slots", true},
                 {'w', "wait", true},

@@ -115,10 +115,10 @@ const struct command command_locks = {
     .arguments = "PATH",
     .summary = "show the holders of a node's locks and their waiters",
     .help = "Show a line for each lock on a node, held or waited for, in the order of the\n"
-            "queue. KIND is flock (also of 'quorumctl lock'), fcntl (with its bytes) or slot\n"
-            "(of a semaphore). PID is the process on HOST; for a ZooKeeper client HOST is its\n"
-            "address. The line 'made' names the process that created the node. That process\n"
-            "is the holder if the node itself serves as a lock, as with mkdir.\n",
+            "queue. KIND is flock (which includes 'quorumctl lock'), fcntl (with its byte\n"
+            "range) or slot (a semaphore). PID is the process on HOST; for a ZooKeeper client\n"
+            "HOST is its address. The line 'made' names the process that created the node.\n"
+            "That process is the holder if the node itself serves as a lock, as with mkdir.\n",
     .arguments_min = 1,
     .arguments_max = 1,
     .run = run,

@@ -175,7 +175,7 @@ static void print_text(struct log *log)
     if (log->count != 0) {
         print_table(log);
     } else {
-        (void)printf("It has no change of this path.\n");
+        (void)printf("No change to this path is recorded.\n");
     }
 }
 
@@ -239,7 +239,7 @@ const struct command command_log = {
     .name = "log",
     .arguments = "PATH",
     .summary = "show who changed a file or directory, and when",
-    .help = "List the changes at and below PATH that its history keeps, oldest first: zxid,\n"
+    .help = "List the recorded changes to PATH and everything below it, oldest first: zxid,\n"
             "time, host, user and program, and what happened. PATH need not exist any more.\n"
             "Saving a file is shown as one line, even if it took several steps. Pass a line's\n"
             "zxid to --at of get, diff or restore for the state after that change.\n"

@@ -289,7 +289,7 @@ static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, in
 static enum ctl_exit run(struct ctl *ctl)
 {
     if (ctl->argc == 0 && ctl->given['w']) {
-        return ctl_usage(ctl, "--wait requires a change");
+        return ctl_usage(ctl, "--wait can be used only with a change, such as add or remove");
     }
     if (ctl->argc == 0) {
         return ctl_connect(ctl, /* session */ false) ? show(ctl) : CTL_FAILED;
@@ -312,9 +312,9 @@ const struct command command_members = {
             "and serves mounts, but does not vote. A joining member becomes a voter when it\n"
             "has caught up.\n"
             "\n"
-            "CHANGE is one of these. The command ends when it is committed:\n"
+            "CHANGE is one of these. The command returns when the change is committed:\n"
             "  add ID HOST:PORT       add a replica, started with --join (quorumd(8));\n"
-            "                         ID must be higher than all that were ever used\n"
+            "                         ID must be higher than every id used so far\n"
             "  remove ID              remove a replica permanently; safe to repeat\n"
             "  promote ID             make a learner a voter once it has caught up\n"
             "  demote ID              make a voter a permanent learner\n"

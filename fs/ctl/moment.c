@@ -59,7 +59,7 @@ static void explain(const struct ctl *ctl, const char *argument, enum err err,
         (void)ctl_fail_because(ctl, argument, err, "%s is set to keep no history",
                                ESCAPED(history->path));
     } else if (err == ERR_HISTORY_FUTURE && answer != NULL) {
-        (void)ctl_fail_because(ctl, argument, err, "that moment has not come yet: it is now %s",
+        (void)ctl_fail_because(ctl, argument, err, "that moment is in the future: it is now %s",
                                moment_format(clock_realtime_ns(), answer->zxid).text);
     } else {
         (void)ctl_fail(ctl, argument, err);

@@ -12,10 +12,11 @@
     {                         \
         MOMENT_AT, "at", true \
     }
-#define MOMENT_HELP                                                                  \
-    "      --at WHEN          as it was at WHEN, if PATH has a history: a zxid,\n"   \
-    "                         18:00, '2026-12-20 18:00', yesterday, or 5m, 2h, 3d\n" \
-    "                         ago; in local time, unless UTC or +01:00 follows\n"
+#define MOMENT_HELP                                                                      \
+    "      --at WHEN          use the state at WHEN; PATH needs a history. WHEN is a\n"  \
+    "                         zxid, 18:00, '2026-12-20 18:00', yesterday, or an age\n"   \
+    "                         such as 5m, 2h or 3d. Times are local, unless UTC or an\n" \
+    "                         offset such as +01:00 follows\n"
 
 struct moment {
     struct when when; /* all zero if the option was not given */

@@ -12,7 +12,7 @@ static void print_limit(const char *key, uint64_t used, uint64_t max)
     if (max != 0) {
         (void)printf("%-6s %" PRIu64 " of %" PRIu64 "\n", key, used, max);
     } else {
-        (void)printf("%-6s %" PRIu64 " of any number\n", key, used);
+        (void)printf("%-6s %" PRIu64 " (no limit)\n", key, used);
     }
 }
 
@@ -73,9 +73,9 @@ const struct command command_quota = {
     .name = "quota",
     .arguments = "PATH",
     .summary = "show or set the limits of a directory",
-    .help = "Show usage and limits of a directory: its own limits, or those of the nearest\n"
-            "directory above that has some. With an option, set limits. Existing data stays;\n"
-            "nothing grows beyond the limits (QUOTA).\n"
+    .help = "Show the usage and limits of a directory. If it has no quota, show those of the\n"
+            "nearest ancestor that has one. With an option, set the limits. Existing data\n"
+            "stays, but a change that would grow beyond a limit fails with QUOTA.\n"
             "\n"
             "  -n, --nodes N          up to N nodes below it; 0: no limit\n"
             "  -b, --bytes N          up to N bytes of data; N may end in K, M or G\n"

@@ -264,13 +264,14 @@ static void go_back(struct rounds *rounds, const struct state *failed)
         return;
     }
     print_status(rounds, failed, "the command", rounds->status,
-                 "it runs again with the last state that worked");
+                 "the command runs again with the last state that worked");
     int status = shell_run(&rounds->shell, rounds->options->exec, rounds->has_history);
     state_unexport(running);
     if (status == 0) {
         rounds->running_content = running->content;
     } else {
-        print_status(rounds, running, "the command", status, "going back has failed too");
+        print_status(rounds, running, "the command", status,
+                     "going back to the last working state has failed too");
     }
 }
 
@@ -314,7 +315,7 @@ static enum round run_commands(struct rounds *rounds, struct state *state)
         go_back(rounds, state);
     } else {
         print_status(rounds, state, "the command", rounds->status,
-                     "it runs again at the next change");
+                     "the command runs again at the next change");
     }
     return ROUND_RAN;
 }
@@ -343,9 +344,10 @@ static void keep_current_state(struct rounds *rounds, enum err err, uint64_t zxi
 
     if (rounds->no_state_printed != err) {
         (void)fprintf(stderr, "quorumctl: watch %s: %s\n", rounds->path,
-                      is_missing(err) ? "the node does not exist; waiting for it"
-                                      : "'rollout only' keeps this host at a state that no history "
-                                        "has; the host keeps its files until 'rollout all'");
+                      is_missing(err)
+                          ? "the node does not exist; waiting for it"
+                          : "'rollout only' pins this host to a state that is not in the history; "
+                            "the host keeps its files until 'rollout all'");
     }
     rounds->no_state_printed = err;
     rounds->refused_version = 0;

@@ -88,9 +88,10 @@ static enum ctl_exit check_target(struct restore *restore)
         err = find_setting(ctl, ctl->path.len, &setting);
     }
     if (err == ERR_OK && setting == attr.ino) {
-        return complain(restore->to,
-                        "has a history setting, which would go with it; restore what it "
-                        "contains, or remove the setting with quorumctl history --inherit");
+        return complain(
+            restore->to,
+            "has a history setting, which replacing it would discard; restore its contents "
+            "separately, or remove the setting with quorumctl history --inherit");
     }
     return err == ERR_NO_NODE ? CTL_OK : ctl_end(ctl, restore->to, err);
 }
@@ -223,8 +224,9 @@ static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tr
         print_counts(restore->ctl, &copy.counts);
     }
     if (err == ERR_HAS_HISTORY) {
-        return complain(restore->to, "contains a directory with a history, which would go with it; "
-                                     "restore its parts, or end that history");
+        return complain(restore->to,
+                        "contains a directory with a history, which replacing it would discard; "
+                        "restore its contents separately, or remove that history");
     }
     return ctl_end(restore->ctl, restore->to, err);
 }
@@ -263,10 +265,12 @@ static enum ctl_exit run(struct ctl *ctl)
 {
     if (ctl->given[MOMENT_AT]) {
         return ctl->argc <= 2 ? restore_past(ctl)
-                              : ctl_usage(ctl, "--at takes PATH [TO], and no FILE");
+                              : ctl_usage(ctl, "--at restores from the history: give only PATH "
+                                               "[TO], and no snapshot FILE");
     }
     if (ctl->argc < 2) {
-        return ctl_usage(ctl, "--at WHEN PATH or FILE PATH needed");
+        return ctl_usage(
+            ctl, "missing argument: give either --at WHEN PATH, or a snapshot FILE and PATH");
     }
     if (ctl->given['n']) {
         return ctl_usage(ctl, "--dry-run needs --at");
@@ -288,14 +292,14 @@ const struct command command_restore = {
             "\n"
             "With --at, PATH is restored from its history, as a new change. Only what differs\n"
             "is changed, and names created since then are removed. Ephemeral nodes stay, and\n"
-            "so do directories with their own history setting. Users can restore what they\n"
-            "may write.\n"
+            "so do directories with their own history setting. Users can restore files that\n"
+            "they may write.\n"
             "\n"
             "Otherwise PATH is restored from the snapshot FILE. Ephemeral nodes and locks are\n"
             "left out and counted. This needs root on the host of a replica, or a key with\n"
             "--admin.\n"
             "\n" MOMENT_HELP "  -n, --dry-run          with --at: only show what would change\n"
-            "  -r, --replace          if TO exists, replace it in the same step\n",
+            "  -r, --replace          if TO exists, replace it atomically\n",
     .options = {MOMENT_OPTION, {'n', "dry-run", false}, {'r', "replace", false}},
     .arguments_min = 1,
     .arguments_max = 3,

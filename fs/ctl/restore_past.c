@@ -255,8 +255,9 @@ static enum ctl_exit plan_failed(const struct restore *restore, enum err err)
     struct buffer path = {0};
 
     if (err == ERR_TOO_BIG) {
-        return ctl_fail_because(ctl, restore->to, err,
-                                "too many changes for one step: restore parts of it first");
+        return ctl_fail_because(
+            ctl, restore->to, err,
+            "too many changes for one transaction: restore some subdirectories first");
     }
     if (plan->failed == SUBTREE_NONE ||
         subtree_join(plan->today->top, plan_path(plan, plan->failed), &path) != ERR_OK) {
@@ -264,7 +265,8 @@ static enum ctl_exit plan_failed(const struct restore *restore, enum err err)
     }
     const char *why = err_text(err);
     if (plan->err == ERR_NOT_EMPTY) {
-        why = "is in the way, and contains nodes that have no past: move it away";
+        why = "would have to be replaced, but contains nodes that the history does not cover: move "
+              "it away";
     } else if (is_conflict(err)) {
         why = "keeps changing: stop the program that writes it";
     }

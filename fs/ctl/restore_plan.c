@@ -212,7 +212,7 @@ static void finish_unneeded(struct plan *plan, size_t index)
                       .mode = today->attr.mode));
     }
     if (!today->is_unrecorded) {
-        plan_describe(plan, index, "stays: it contains nodes that have no past");
+        plan_describe(plan, index, "stays: it contains nodes that the history does not cover");
     }
 }
 
@@ -295,7 +295,7 @@ static void place(struct plan *plan, size_t past)
         plan_describe(plan, occupant, "stays: %s",
                       plan->today->nodes[occupant].attr.owner != 0
                           ? "it is ephemeral now"
-                          : "it has no past in this history");
+                          : "this history does not cover it");
         return;
     }
     if (occupant != SUBTREE_NONE && occupant != node) {

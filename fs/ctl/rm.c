@@ -159,7 +159,7 @@ const struct command command_rm = {
             "\n"
             "  -r, --recursive        remove everything below it first; for /, everything\n"
             "                         except / itself\n"
-            "  -v, --if-version N     only if the version of the data is N (BAD_VERSION)\n",
+            "  -v, --if-version N     fail with BAD_VERSION unless the data has version N\n",
     .options = {{'r', "recursive", false}, {'v', "if-version", true}},
     .arguments_min = 1,
     .arguments_max = 1,

@@ -70,7 +70,7 @@ static enum ctl_exit verdict(const struct rollout_table *table, const struct goa
 static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *table)
 {
     const char *why = "no host runs 'quorumctl watch --exec' on this path or below it; "
-                      "if the hosts watch a directory above, name that";
+                      "if the hosts watch an ancestor directory, give that path instead";
     uint64_t pinned = 0;
     uint64_t away = 0;
 
@@ -85,7 +85,7 @@ static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *
         return false;
     }
     if (pinned != 0) {
-        why = "all hosts are pinned; name some with 'quorumctl rollout only'";
+        why = "all hosts are pinned; let some take the change with 'quorumctl rollout only'";
     } else if (away != 0) {
         why = "all hosts are away; 'quorumctl rollout status --long' names them";
     }
@@ -248,7 +248,8 @@ static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryD
     enum err err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), NULL);
     if (err == ERR_LIMIT) {
         (void)fprintf(stderr,
-                      "quorumctl: rollout: a history can have %u pins and the tree %u; end one "
+                      "quorumctl: rollout: too many pins (at most %u in one history and %u in the "
+                      "tree); end one "
                       "with 'quorumctl rollout all'\n",
                       PINS_PER_HISTORY_MAX, PINS_MAX);
     }
@@ -328,7 +329,7 @@ static enum ctl_exit run(struct ctl *ctl)
 
     while (strcmp(ctl->argv[0], action->name) != 0) {
         if (++action == actions + sizeof actions / sizeof actions[0]) {
-            return ctl_usage(ctl, "status, wait, only or all, not '%s'", ctl->argv[0]);
+            return ctl_usage(ctl, "expected status, wait, only or all, not '%s'", ctl->argv[0]);
         }
     }
     if (ctl->argc - 1 != action->argument_count) {
@@ -346,8 +347,8 @@ const struct command command_rollout = {
     .name = "rollout",
     .arguments = "status|wait|only HOSTS|all PATH",
     .summary = "show which hosts run the newest change, or wait for them",
-    .help = "Show and steer the hosts that run 'quorumctl watch --exec' on PATH or below it.\n"
-            "The path needs a history ('quorumctl history').\n"
+    .help = "Show and control the hosts that run 'quorumctl watch --exec' on PATH or below\n"
+            "it. The path needs a history ('quorumctl history').\n"
             "\n"
             "  status                 count the hosts that have applied the newest change,\n"
             "                         refused it, are still waiting for it, are pinned or\n"
@@ -360,7 +361,8 @@ const struct command command_rollout = {
             "  all                    let all hosts take the newest change again\n"
             "\n"
             "  -l, --long             status, wait: also print a line for each host\n"
-            "  -n, --hosts N          status, wait: N hosts are enough, or a share like 95%\n"
+            "  -n, --hosts N          status, wait: succeed once N hosts have applied the\n"
+            "                         change; N may be a percentage, such as 95%\n"
             "  -w, --wait S           wait: give up after S seconds (default: never)\n"
             "      --undo             wait: restore a refused path to the state that the\n"
             "                         refusing hosts still run, unless it has changed since\n"

@@ -31,8 +31,8 @@ static const struct {
     [UNDO_RESTORED] = {"restored", NULL},
     [UNDO_CHANGED] = {"changed", "it has changed since the wait began"},
     [UNDO_IS_UNDO] = {"already_undone", "the refused change is itself an undo"},
-    [UNDO_UNKNOWN] = {"no_good_state", "no state of it has worked on the refusing hosts"},
-    [UNDO_SAME] = {"same", "it equals the state that the refusing hosts run"},
+    [UNDO_UNKNOWN] = {"no_good_state", "no earlier state has ever worked on the refusing hosts"},
+    [UNDO_SAME] = {"same", "it already equals the state that the refusing hosts run"},
     [UNDO_FAILED] = {"failed", "the restore has failed"},
 };
 

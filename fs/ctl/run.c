@@ -49,7 +49,9 @@ static void turn(struct keeper *keeper)
     keeper->attached = false;
     enum err err = register_all(running);
     if (err == ERR_OK) {
-        (void)fprintf(stderr, "quorumctl: run: the session was lost; registered again\n");
+        (void)fprintf(
+            stderr,
+            "quorumctl: run: the session was lost; the nodes were registered again in a new one\n");
     } else if (err != ERR_CANCELED && err != ERR_SESSION_EXPIRED) {
         /* Do not retry, because only an operator can fix this error. */
         running->losses = keeper->losses;

@@ -75,7 +75,7 @@ const struct command command_set = {
     .help = "Replace the data of an existing node; '-' reads it from standard input.\n"
             "Clients read the old data or the new, never a mixture.\n"
             "\n"
-            "  -v, --if-version N     only if the version of the data is N (BAD_VERSION)\n",
+            "  -v, --if-version N     fail with BAD_VERSION unless the data has version N\n",
     .options = {{'v', "if-version", true}},
     .arguments_min = 2,
     .arguments_max = 2,

@@ -97,8 +97,8 @@ static bool find_own(struct setup *setup, bool *out_loopback_only)
         const struct setup_host *host = &setup->hosts[i];
         enum location location = locate(host->host);
         if (location == HOST_UNKNOWN) {
-            return setup_complain("%s has no address: add it to /etc/hosts, or give an address",
-                                  host->host);
+            return setup_complain(
+                "cannot resolve the name %s: add it to /etc/hosts, or give an address", host->host);
         }
         if (location == HOST_ELSEWHERE) {
             continue;
@@ -296,7 +296,8 @@ static bool start_replica(void)
     if (run_program(start) != 0) {
         return setup_complain("systemctl could not start quorumd");
     }
-    (void)printf("Started quorumd. It serves when all hosts are set up: `quorumctl status`\n");
+    (void)printf("Started quorumd. It serves clients once all hosts are set up; check with "
+                 "`quorumctl status`\n");
     return true;
 }
 
@@ -375,8 +376,8 @@ const struct command command_setup = {
             "an encrypted connection. PORT (2888) must be open between the hosts.\n"
             "\n"
             "The command writes /etc/quorumfs/quorumd.conf and /etc/quorumfs/peer.key, checks\n"
-            "them and starts quorumd. It replaces no existing file: after a failure run it\n"
-            "again.\n",
+            "them and starts quorumd. It never overwrites a file, so it is safe to run again\n"
+            "after a failure.\n",
     .arguments_min = 1,
     .arguments_max = MEMBERS_MAX,
     .run = run,

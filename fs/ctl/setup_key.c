@@ -434,9 +434,10 @@ bool setup_give_key(struct setup *setup)
 
 static bool complain_of_first(const struct setup_host *first, const char *reason)
 {
-    return setup_complain("%s, port %u: %s. `quorumctl setup` must be waiting there, and the port "
-                          "must be open between the hosts",
-                          first->host, (unsigned)first->port, reason);
+    return setup_complain(
+        "%s, port %u: %s. `quorumctl setup` must be running on that host, and the port "
+        "must be open between the hosts",
+        first->host, (unsigned)first->port, reason);
 }
 
 static bool fetch_key(struct setup *setup, struct exchange *exchange)

@@ -55,12 +55,13 @@ static enum ctl_exit run(struct ctl *ctl)
 const struct command command_slow = {
     .name = "slow",
     .arguments = "",
-    .summary = "show where the time of slow changes went",
+    .summary = "show which steps of slow changes took the time",
     .help = "Show the last changes that took more than 100 ms. A replica lists only those of\n"
             "its own clients. The columns say where the time went, in milliseconds:\n"
-            "  LEADER   until a leader received it: no leader, or a slow network\n"
+            "  LEADER   until a leader received the change (high without a leader, or on a\n"
+            "           slow network)\n"
             "  DISKS    until a majority had it on disk\n"
-            "  APPLY    until it was applied and answered: a busy processor\n"
+            "  APPLY    until it was applied and answered (high if the processor is busy)\n"
             "Needs root on the host of a replica, or a key with --admin.\n",
     .run = run,
 };

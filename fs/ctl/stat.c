@@ -81,8 +81,8 @@ const struct command command_stat = {
     .arguments = "PATH",
     .summary = "show everything about a node except its data",
     .help = "Show everything about a node except its data: kind, mode, versions, zxids,\n"
-            "times, and what removes it: the session that owns it, whether it is a container,\n"
-            "its time to live, its lifetime.\n"
+            "and times. Also show the properties that remove the node automatically: the\n"
+            "owning session, whether it is a container, its time to live and its lifetime.\n"
             "\n" MOMENT_HELP,
     .options = {MOMENT_OPTION},
     .arguments_min = 1,

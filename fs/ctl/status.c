@@ -103,7 +103,7 @@ static void print_text(const Wire__Status *status)
     ctl_row_number("promises", status->promises);
     ctl_row("uptime", "%" PRIu64 ".%03" PRIu64 " s", status->uptime_ms / 1000,
             status->uptime_ms % 1000);
-    ctl_row("feature level", "%u (this replica knows %u)", status->feature_level,
+    ctl_row("feature level", "%u (this replica supports %u)", status->feature_level,
             status->feature_level_known);
     ctl_row("ensemble", "%s", ensemble_text(status).text);
     print_members(status->health);
@@ -223,6 +223,7 @@ const struct command command_status = {
     .help = "Show the health of the ensemble as the replica that answers sees it: works, at\n"
             "risk, or no changes, with the reasons. Also show that replica's role, leader and\n"
             "log positions, and each member's version, disk, clock and lag. The exit status\n"
-            "is 1 if the replica accepts no changes now, and otherwise 0, even at risk.\n",
+            "is 1 if the replica currently accepts no changes. Otherwise it is 0, even if the\n"
+            "ensemble is at risk.\n",
     .run = run,
 };

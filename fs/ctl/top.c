@@ -302,8 +302,8 @@ const struct command command_top = {
     .arguments = "",
     .summary = "show which clients cause the load",
     .help = "Show for each session the changes and reads per second, and its locks and\n"
-            "ephemeral nodes. In a terminal the first letter of a column sorts by it, and q\n"
-            "ends the command. Reads are counted only for clients of the replica that answers\n"
+            "ephemeral nodes. In a terminal, press the first letter of a column to sort by\n"
+            "it, or q to quit. Reads are counted only for clients of the replica that answers\n"
             "(see --server).\n"
             "\n"
             "  -d, --delay S          update every S seconds (default 2)\n"

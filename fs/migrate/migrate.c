@@ -767,7 +767,8 @@ static void prepare_target(struct migration *migration)
     if (err != ERR_OK && err != ERR_NO_NODE) {
         migrate_fail(migration, to, side, err, NULL);
     } else if (err == ERR_OK && !migration->merge && !is_empty(&task.there, to[1] == '\0')) {
-        migrate_fail(migration, to, side, ERR_NOT_EMPTY, "the target is not empty: use --merge");
+        migrate_fail(migration, to, side, ERR_NOT_EMPTY,
+                     "the target is not empty: use --merge to copy into it anyway");
     } else if (acl_append(&task.node.acl, &acl_open) != ERR_OK) {
         migrate_no_memory(migration);
     }

@@ -46,7 +46,8 @@ static enum ctl_exit take_places(struct migration *migration, const char *there,
     bool has_files = ctl->given[OPTION_FILES];
 
     if (!has_files && there == NULL) {
-        return ctl_usage(ctl, "which ZooKeeper? zk://HOST:PORT/PATH, or --files");
+        return ctl_usage(ctl, "no ZooKeeper was given: name a server as zk://HOST:PORT/PATH, or "
+                              "its data folder with --files");
     }
     if (migration->follows && (has_files || migration->dry)) {
         return ctl_usage(ctl,
@@ -163,7 +164,7 @@ static enum ctl_exit run_export(struct ctl *ctl)
     "                         be repeated. Reading all ACLs needs the permission a\n" \
     "                         (admin) on every node, or the user super\n"             \
     "  -m, --merge            allow a target that is not empty: existing nodes get\n" \
-    "                         the data and ACL of the source. Continues an\n"         \
+    "                         the data and ACL of the source. Also resumes an\n"      \
     "                         interrupted copy\n"                                     \
     "  -n, --dry-run          read everything, change nothing\n"
 
@@ -171,19 +172,20 @@ const struct command command_import = {
     .name = "import",
     .arguments = "zk://HOST:PORT[,...]/PATH [TARGET]",
     .summary = "copy a tree from ZooKeeper",
-    .help = "Copy all nodes at and below PATH of ZooKeeper, running or from its files, to\n"
-            "TARGET (default: the same path) with data, ACLs, versions, times and sequence\n"
-            "numbers. Ephemeral nodes are skipped and counted. Below /zookeeper only quotas\n"
-            "are copied. Containers and times to live are recognized only with --files. After\n"
-            "the import, ZooKeeper clients see zxids above those of the source. Needs root on\n"
-            "the host of a replica.\n"
+    .help = "Copy all nodes at and below PATH from a running ZooKeeper or from its data files\n"
+            "to TARGET (default: the same path), with their data, ACLs, versions, times and\n"
+            "sequence numbers. Ephemeral nodes are skipped and counted. Below /zookeeper only\n"
+            "quotas are copied. Containers and times to live are recognized only with the\n"
+            "option --files. After the import, ZooKeeper clients see zxids above those of the\n"
+            "source. Needs root on the host of a replica.\n"
             "\n" COMMON_OPTIONS
             "      --follow           continue to copy changes and removals until the last\n"
             "                         client has left the source\n"
             "      --zxid ZXID        the source's newest zxid, if it does not report one\n"
             "      --files DIR        read the files in DIR, the dataDir of a ZooKeeper\n"
-            "                         server, which may run, or a backup of it; this\n"
-            "                         needs no --auth. The arguments are [PATH [TARGET]]\n"
+            "                         server or a backup of it. The server may be running,\n"
+            "                         and no --auth is needed. The arguments are then\n"
+            "                         [PATH [TARGET]]\n"
             "      --logs DIR         the dataLogDir of that server, if it has one\n",
     .options = {{'a', "auth", true},
                 {'m', "merge", false},
@@ -202,15 +204,15 @@ const struct command command_export = {
     .arguments = "[PATH] zk://HOST:PORT[,...]/PATH",
     .summary = "copy a tree to ZooKeeper",
     .help = "Copy all nodes at and below PATH (default: the path of the target) to a running\n"
-            "ZooKeeper with data, ACLs, containers, times to live and sequence numbers. What\n"
-            "ZooKeeper cannot store is skipped and counted: ephemeral nodes, symbolic links,\n"
-            "fifos, sockets, devices; modes, owners and attributes of files. A running\n"
-            "ZooKeeper gets no node above 1 MiB: such a node is reported and left out with\n"
-            "everything below it.\n"
+            "ZooKeeper with data, ACLs, containers, times to live and sequence numbers. The\n"
+            "export skips and counts ephemeral nodes, symbolic links, fifos, sockets and\n"
+            "devices. It does not copy the modes, owners and attributes of files. A node\n"
+            "above 1 MiB cannot be exported to a running ZooKeeper; it is reported and left\n"
+            "out with everything below it.\n"
             "\n" COMMON_OPTIONS
-            "      --files DIR        write a snapshot into the new folder DIR, with which a\n"
-            "                         ZooKeeper server starts as its dataDir; it keeps\n"
-            "                         versions and times. The arguments are then\n"
+            "      --files DIR        write a snapshot into the new folder DIR, which a\n"
+            "                         ZooKeeper server can use as its dataDir. The snapshot\n"
+            "                         keeps versions and times. The arguments are then\n"
             "                         [PATH [TARGET]]\n",
     .options = {{'a', "auth", true},
                 {'m', "merge", false},

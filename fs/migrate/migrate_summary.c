@@ -22,17 +22,18 @@ static const struct {
     [LOST_SPECIAL] = {"skipped_special", "links and special files"},
     [LOST_NODES] = {"left_out", "nodes that the target cannot store, with their subtrees"},
     [LOST_SYSTEM] = {"skipped_own", "system nodes, which each ensemble maintains itself"},
-    [LOST_NUMBERS] = {"counters_lower", "nodes whose sequence numbers stay lower"},
+    [LOST_NUMBERS] = {"counters_lower",
+                      "nodes whose next sequence number is lower than in the source"},
     [LOST_VERSIONS] = {"versions_lost", "nodes whose versions and times are reset"},
-    [LOST_MODES] = {"modes_lost", "nodes without an ACL, which are open to everybody there"},
+    [LOST_MODES] = {"modes_lost", "nodes without an ACL, which are open to everybody in ZooKeeper"},
     [LOST_ATTRIBUTES] = {"attributes_lost", "nodes with extended attributes, which are not copied"},
     [LOST_LINKS] = {"links_lost", "hard links, each of which becomes a separate node"},
     [LOST_DEFAULTS] = {"above_defaults", "nodes are larger than ZooKeeper's limit"},
     [LOST_LOGINS] = {"acls_login",
-                     "nodes are for users of SASL or certificates: set zk_sasl_users, "
+                     "nodes have ACLs that name SASL users or certificates: set zk_sasl_users, "
                      "zk_sasl_keytab or tls_cert on the replicas"},
     [LOST_USERS] = {"acls_unknown",
-                    "nodes are for clients that quorumd does not recognize: change their ACLs"},
+                    "nodes have ACLs that name identities unknown to quorumd: change their ACLs"},
     [LOST_TTLS] = {"need_extended_types",
                    "nodes have a time to live: start ZooKeeper with "
                    "-Dzookeeper.extendedTypesEnabled=true, or it deletes them at once"},

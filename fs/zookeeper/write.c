@@ -255,9 +255,8 @@ enum err files_write_begin(const char *folder, struct files_writer **out, struct
         /* An existing folder is refused, because ZooKeeper would apply any old log in it on top of the new tree. */
         err = errno == EEXIST ? ERR_NOT_EMPTY : err_from_errno(errno);
         (void)buffer_printf(error, "%s: %s", writer->version,
-                            errno == EEXIST
-                                ? "the folder exists; a server must start from a new folder"
-                                : strerror(errno));
+                            errno == EEXIST ? "the folder already exists; export into a new folder"
+                                            : strerror(errno));
         free(writer);
         return err;
     }

@@ -113,7 +113,7 @@ static void log_clock_state(struct agreed_time *time, const struct raft_members 
         time->has_no_majority = !has_agreed;
         logging_write(has_agreed ? LOG_LEVEL_INFO : LOG_LEVEL_WARN, "replica",
                       has_agreed ? "clocks_agree" : "clocks_disagree", "action=\"%s\"",
-                      has_agreed ? "files get the time of the majority"
+                      has_agreed ? "file times follow the majority of the clocks"
                                  : "time continues from the last date that a majority agreed on");
     }
     for (size_t i = 0; i < time->report_count && has_agreed; i++) {
@@ -128,7 +128,9 @@ static void log_clock_state(struct agreed_time *time, const struct raft_members 
                       is_wrong ? "clock_wrong" : "clock_right",
                       "replica=%" PRIu64 " ahead_ms=%" PRId64 " action=\"%s\"", report->id,
                       ahead_ns / NS_PER_MS,
-                      is_wrong ? "files get the time of the majority; set this clock" : "none");
+                      is_wrong ? "file times follow the majority of the clocks; correct the clock "
+                                 "of the named replica"
+                               : "none");
     }
 }
 

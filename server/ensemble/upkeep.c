@@ -113,11 +113,10 @@ static void follow_space(struct replica *replica, bool low)
     upkeep->low_space = low;
     reports_send_soon(replica);
     if (low) {
-        log_error(
-            "replica", "disk_low",
-            "applied=%" PRIu64
-            " action=\"a leader hands over, or refuses writes that need space; free disk space\"",
-            replica->applied_index);
+        log_error("replica", "disk_low",
+                  "applied=%" PRIu64 " action=\"free some disk space; until then a leader "
+                  "transfers leadership, or refuses writes that need space\"",
+                  replica->applied_index);
     } else {
         log_info("replica", "disk_has_space", "applied=%" PRIu64, replica->applied_index);
     }
@@ -133,7 +132,7 @@ static void follow_speed(struct replica *replica, uint64_t sync_us)
         return;
     }
     upkeep->slow_ms = replica->now_ms;
-    log_warn("replica", "disk_slow", "sync_ms=%" PRIu64 " action=\"hands leadership over\"",
+    log_warn("replica", "disk_slow", "sync_ms=%" PRIu64 " action=\"transfers leadership\"",
              sync_us / 1000u);
     handover(replica, members_now(replica));
 }

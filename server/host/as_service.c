@@ -155,7 +155,7 @@ static enum err check_ports(const struct config *config, struct buffer *error)
     for (size_t i = 0; i < count; i++) {
         if (ports[i].address->port < first) {
             return EXPLAIN(error, ERR_ACCESS,
-                           "%s: the service may not listen on port %u: choose one from %u on",
+                           "%s: the service may not listen on port %u: choose port %u or higher",
                            ports[i].key, (unsigned)ports[i].address->port, (unsigned)first);
         }
     }

@@ -74,8 +74,9 @@ static const char *value_of(const struct ini_line *line, const struct config_key
 
     if (is_old) {
         log_warn("config", "path_taken_literally",
-                 "key=%s path=\"%s\" reason=\"it exists\" action=\"put it in quotes\"", key->name,
-                 line->literal);
+                 "key=%s path=\"%s\" reason=\"this path exists, so quotes or a comment in the "
+                 "value count as part of it\" action=\"put the path in quotes\"",
+                 key->name, line->literal);
     }
     return is_old ? line->literal : line->value;
 }
@@ -164,8 +165,9 @@ static enum err read_key(struct reading *reading, const struct key_file *file, i
                         file->name, file->path, (unsigned)(attr.st_mode & 07777));
     }
     if (attr.st_size < (off_t)KEY_BYTES_MIN || attr.st_size > (off_t)KEY_BYTES_MAX) {
-        return COMPLAIN(reading, "%s = %s: %lld bytes, wanted %u to %u", file->name, file->path,
-                        (long long)attr.st_size, KEY_BYTES_MIN, KEY_BYTES_MAX);
+        return COMPLAIN(reading, "%s = %s: the file has %lld bytes, but must have %u to %u",
+                        file->name, file->path, (long long)attr.st_size, KEY_BYTES_MIN,
+                        KEY_BYTES_MAX);
     }
     if (read(fd, file->key, KEY_BYTES_MAX) != (ssize_t)attr.st_size) {
         return COMPLAIN(reading, "%s = %s: cannot be read", file->name, file->path);

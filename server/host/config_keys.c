@@ -240,8 +240,8 @@ static const char *take_default_acl(struct setting *setting)
 
     buffer_done(&list);
     if (err != ERR_OK || take_text(setting) != NULL) {
-        return "must be SCHEME:ID:PERMISSIONS of world, digest, ip, sasl or x509, "
-               "separated by commas";
+        return "must be SCHEME:ID:PERMISSIONS, separated by commas; SCHEME is world, digest, ip, "
+               "sasl or x509";
     }
     return NULL;
 }

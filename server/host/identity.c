@@ -331,7 +331,8 @@ static enum err read_identity(int fd, const char *path, struct replica_identity 
     if (!parse_identity(text, (size_t)len, out)) {
         return EXPLAIN(error, ERR_CORRUPT,
                        "%s is damaged: this replica may have forgotten a vote, so it must not "
-                       "start; replace it by a new one",
+                       "start; move the data folder away and start again, and the other replicas "
+                       "rebuild this one",
                        path);
     }
     return ERR_OK;
@@ -354,7 +355,7 @@ static enum err refuse_files(const char *data, const char *name, struct buffer *
     (void)closedir(folder);
     if (any) {
         (void)buffer_printf(error,
-                            "%s holds files, but %s has no identity: this replica may have "
+                            "%s holds files, but %s has no identity file: this replica may have "
                             "forgotten a vote, so it must not start",
                             path.text, data);
     }

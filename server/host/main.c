@@ -41,7 +41,7 @@ static const char usage[] =
     "      --yes          confirm --recover-alone\n"
     "      --give-to USER\n"
     "                     make USER the owner of the data folder, and of the keys and\n"
-    "                     certificates beside FILE, and exit\n"
+    "                     certificates in the folder of FILE, and exit\n"
     "  -V, --version      show the version\n"
     "  -h, --help         show this help\n"
     "\n"
@@ -144,7 +144,7 @@ static enum err check(const struct config *config, const char *path, struct buff
         err = as_service_check(config, path, error);
     }
     if (err == ERR_OK) {
-        (void)puts(is_running ? "configuration is good; the replica runs"
+        (void)puts(is_running ? "configuration is good; the replica is already running"
                               : "configuration is good");
     }
     return err;

@@ -43,8 +43,8 @@ static bool chown_one(const char *path, const char *name, const struct stat *fou
         lchown(name, walk.user->pw_uid, walk.user->pw_gid) == 0 || errno == ENOENT) {
         return true;
     }
-    (void)buffer_printf(walk.error, "cannot give %s to the user %s: %s", path, walk.user->pw_name,
-                        strerror(errno));
+    (void)buffer_printf(walk.error, "cannot change the owner of %s to the user %s: %s", path,
+                        walk.user->pw_name, strerror(errno));
     return false;
 }
 

@@ -85,11 +85,12 @@ enum err ports_check_overlap(const struct config *config, struct buffer *error)
         for (size_t j = 0; j < i; j++) {
             const struct config_address *later = ports[i].address;
             if (overlap(ports[j].address, later)) {
-                return EXPLAIN(error, ERR_BUSY,
-                               "cannot listen on %s:%u (%s): %s has this port on %s; choose "
-                               "another port, or only one of the addresses",
-                               later->host, (unsigned)later->port, ports[i].key, ports[j].key,
-                               ports[j].address->host);
+                return EXPLAIN(
+                    error, ERR_BUSY,
+                    "cannot listen on %s:%u (%s): %s already uses this port on %s; choose "
+                    "another port, or only one of the addresses",
+                    later->host, (unsigned)later->port, ports[i].key, ports[j].key,
+                    ports[j].address->host);
             }
         }
     }
@@ -121,7 +122,9 @@ static enum err open_http(struct ports *ports, uv_loop_t *loop, const struct con
     enum err err = open_port(ports, loop, PORT_HTTP, &config->http, NULL, error);
 
     if (err != ERR_OK && config->http_is_default) {
-        log_info("daemon", "no_http_port", "reason=\"%s\" action=\"set http in the configuration\"",
+        log_info("daemon", "no_http_port",
+                 "reason=\"%s\" action=\"runs without HTTP; choose another address with the "
+                 "setting http\"",
                  error->data != NULL ? (const char *)error->data : err_name(err));
         buffer_clear(error);
         return ERR_OK;

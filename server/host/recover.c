@@ -38,7 +38,8 @@ static enum err check_folder(const struct survivor *survivor, struct buffer *err
     }
     if (data_has(survivor->data.folder, "incoming.complete")) {
         return EXPLAIN(error, ERR_INVALID,
-                       "a snapshot waits in %s: start this replica, stop it after it has "
+                       "%s holds a snapshot that is not installed yet: start this replica, stop it "
+                       "after it has "
                        "installed the snapshot, and try again",
                        survivor->data.folder);
     }
@@ -338,7 +339,7 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
     }
     if (is_alone && data->log_state.gave_up) {
         *out = RECOVER_DONE;
-        print_ensemble(text, "This replica is now the ensemble ", survivor);
+        print_ensemble(text, "This replica is now the only member of the ensemble ", survivor);
     } else if (is_alone) {
         *out = RECOVER_NOT_NEEDED;
         (void)buffer_printf(

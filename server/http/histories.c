@@ -153,7 +153,7 @@ enum err histories_metrics(struct replica *replica, struct buffer *out)
     struct buffer path = {0};
     uint64_t hidden_bytes = 0;
     enum err err =
-        prometheus_head(out, "history_bytes", "gauge", "size of the past of a directory");
+        prometheus_head(out, "history_bytes", "gauge", "bytes used by the history of a directory");
 
     for (uint64_t ino = 0; err == ERR_OK && tree_history_next(replica->tree, ino, &history);
          ino = history.ino + 1) {

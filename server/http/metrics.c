@@ -194,13 +194,13 @@ static void put_health(struct output *out, const struct health *health)
               health->state == i ? 1 : 0);
     }
     head(out, "spare_voters", "gauge",
-         "voters that may still fail; negative if there is no majority");
+         "how many more voters can fail before changes stop; negative if there is no majority");
     PRINT(out, "quorumfs_spare_voters %d\n", health->spare_voters);
     for (size_t i = 0; i < MEMBER_GAUGES; i++) {
         put_member_gauge(out, health, i);
     }
     head(out, "member_info", "gauge",
-         "version of a member that is up, or unknown if it reports none");
+         "program version of each reachable member; 'unknown' if the member reports none");
     for (const struct health_member *member = health->member; member < end; member++) {
         if (!member->has[RISK_UNREACHABLE]) {
             PRINT(out, "quorumfs_member_info{member=\"%" PRIu64 "\",version=\"%s\"} 1\n",

@@ -209,7 +209,9 @@ static void opened(struct replica *replica, struct client *client, const struct 
         result->err == ERR_OK && restored_lacks(replica, native->marked_zxid, native->mark);
     if (restored) {
         log_warn("replica", "client_knows_more",
-                 "address=%s zxid=%" PRIu64 " reason=\"this data is from an older copy\"",
+                 "address=%s zxid=%" PRIu64
+                 " reason=\"the client has seen changes that this replica lacks, because its data "
+                 "was restored from an older copy\"",
                  client->origin.address, native->marked_zxid);
     }
     send_opened(replica, client, result->err, result, restored);

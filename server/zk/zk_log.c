@@ -67,11 +67,11 @@ void zk_log_refusal(struct replica *replica, const struct client *client)
         is_due(&replica->zk->refusal_log, replica->now_ms, REFUSAL_PAUSE_MS, &left_out) &&
         tree_lookup(replica->tree, &at, &zk_trusted, &attr, /* parent */ NULL) == ERR_OK &&
         path_text(replica->tree, at.ino, &path)) {
-        log_warn("zk", "refused_by_mode",
-                 "node=%.*s mode=%04" PRIo32 " client=%s left_out=%" PRIu64
-                 " action=\"chmod it for others, or give it an ACL: quorumctl acl --set\"",
-                 (int)path.len, (const char *)path.data, attr.mode, client->origin.address,
-                 left_out);
+        log_warn(
+            "zk", "refused_by_mode",
+            "node=%.*s mode=%04" PRIo32 " client=%s left_out=%" PRIu64
+            " action=\"grant others access with chmod, or set an ACL with quorumctl acl --set\"",
+            (int)path.len, (const char *)path.data, attr.mode, client->origin.address, left_out);
     }
     buffer_done(&path);
 }

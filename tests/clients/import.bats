@@ -147,7 +147,7 @@ number() { grep -oE "[0-9]+ $1" "$T/out" | cut -d' ' -f1; }
     at_source 'zk.create("/secured")
 zk.create("/secured/kafka", b"k", acl=[make_acl("sasl", "kafka", all=True), READABLE])'
     run -0 ctl 1 import "zk://$ZOOKEEPER/secured" /secured
-    says "1 nodes are for users of SASL or certificates: set zk_sasl_users"
+    says "1 nodes have ACLs that name SASL users or certificates: set zk_sasl_users"
     [ "$(ctl 1 acl /secured/kafka)" = sasl:kafka:cdrwa,world:anyone:r ]
 }
 
@@ -185,7 +185,7 @@ is_special()
     ZOOKEEPER_OPTIONS+=("$(sed -n 's/^start ZooKeeper and its clients with //p' "$T/out")"
         -Dzookeeper.snapshot.compression.method=snappy)
     run -1 ctl 1 export --files "$T/back" /app
-    says "a server must start from a new folder"
+    says "export into a new folder"
     ctl 1 import --files "$T/back" /again
     is_special /again
     zookeeper_config 1 1 "$(free_ports 1)"

@@ -71,10 +71,10 @@ PYTHON
     cp ca.* web1.* before
     [ "$(stat -c %a -- *.key | sort -u) $(stat -c %a -- *.pem | sort -u)" = "600 644" ]
     run -1 ca server web1
-    [ "$output" = "quorumctl: ca: web1.key: the file exists and is not replaced; remove it or use --directory" ]
+    [ "$output" = "quorumctl: ca: web1.key: the file already exists and will not be overwritten; remove it or use --directory" ]
     rm web1.key
     run -1 ca server web1
-    [ "$output" = "quorumctl: ca: web1.pem: the file exists and is not replaced; remove it or use --directory" ]
+    [ "$output" = "quorumctl: ca: web1.pem: the file already exists and will not be overwritten; remove it or use --directory" ]
     [ ! -e web1.key ]
     run -2 ca client "web1,DNS:other"
     run -2 ca client ca

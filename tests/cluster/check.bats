@@ -151,12 +151,12 @@ while True: u.accept()' "$T/taken" "${CLIENT_PORTS[1]}" "${PEER_PORTS[1]}"
     sed "1i listen = 127.0.0.2:$port" "$T/1/conf" >"$T/bad"
     check "$T/bad"
     sed "1i listen = 0.0.0.0:$port" "$T/1/conf" >"$T/bad"
-    fails 1 '*listen has this port on 0.0.0.0*' check "$T/bad"
+    fails 1 '*listen already uses this port on 0.0.0.0*' check "$T/bad"
     stop_replica 1
-    both_refuse "listen has this port on 0.0.0.0" "$T/bad"
+    both_refuse "listen already uses this port on 0.0.0.0" "$T/bad"
     for line in "peer_listen = 0.0.0.0:$port" "http = 0.0.0.0:$port" "http = 127.0.0.1:$port"; do
         sed "/^http/d; 1a $line" "$T/1/conf" >"$T/bad"
-        both_refuse "(${line%% *}): listen has this port on 127.0.0.1" "$T/bad"
+        both_refuse "(${line%% *}): listen already uses this port on 127.0.0.1" "$T/bad"
     done
 }
 
@@ -197,7 +197,7 @@ check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - quorumd --
 @test "--check beside a running replica accepts that replica's addresses and refuses those of others" {
     start_ensemble 3
     for i in 1 2 3; do
-        prints '*the replica runs*' check "$T/$i/conf"
+        prints '*the replica is already running*' check "$T/$i/conf"
     done
     with listen "127.0.0.1:${CLIENT_PORTS[2]}"
     fails 1 '*Address already in use*' check "$T/bad"

@@ -95,7 +95,7 @@ of() { field "$2" q --json stat "$1"; }
     q restore --at "${oldest%% *}" /config
     fails 2 "*$begins*" q diff --at 3d /config
     for when in 999999 2200-01-01; do
-        fails 1 '*has not come yet: it is now 20*' q get --at "$when" /config/app.conf
+        fails 1 '*is in the future: it is now 20*' q get --at "$when" /config/app.conf
     done
 }
 
@@ -120,7 +120,7 @@ of() { field "$2" q --json stat "$1"; }
 END
     run -0 q log -n 1 /config/app.conf
     [[ ${lines[1]} == 'Older lines are left out'* && ${lines[3]} == *'renamed to old.conf' && ${#lines[@]} = 4 ]]
-    [ "$(q log /config/never | tail -n 1)" = 'It has no change of this path.' ]
+    [ "$(q log /config/never | tail -n 1)" = 'No change to this path is recorded.' ]
     read -r zxid _ < <(grep 'app.conf *created' "$T/log")
     [ "$(q get --at "$zxid" /config/app.conf | wc -c)" = 17 ]
 }
@@ -265,7 +265,7 @@ END
         --register /config/new/web=1 -- sleep 60
     wait_for 5 q stat /config/new/web
     diff - <(q restore --at "$before" /config | sed '$d') <<'END'
-new/       stays: it contains nodes that have no past
+new/       stays: it contains nodes that the history does not cover
 new/other  removed
 pid        stays: it is ephemeral now
 END
@@ -354,7 +354,7 @@ END
     q quota --nodes 100 /config # a quota above a directory with a history setting
     q restore --replace "$T/snapshot" /config/run/sub
     for directory in /config /config/run; do
-        fails 1 "*$directory: has a history setting*restore what it contains*" \
+        fails 1 "*$directory: has a history setting*restore its contents*" \
             q restore --replace "$T/snapshot" "$directory"
     done
     q create -p --dir /above/config

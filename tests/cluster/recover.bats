@@ -141,7 +141,7 @@ ensemble_of() { ctl "$1" status | awk '$1 == "ensemble" { print $2 }'; }
     revive 1 2 3
     stop_replica 1
     touch "$T/1/data/incoming.complete"
-    refuses 1 '*snapshot waits*' daemon 1 --recover-alone --yes
+    refuses 1 '*snapshot that is not installed yet*' daemon 1 --recover-alone --yes
     rm "$T/1/data/incoming.complete"
     configure 2 data "$T/1/data"
     refuses 2 '*belongs to replica 1*' daemon 2 --recover-alone --yes

@@ -174,7 +174,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
 @test "an undo is not undone, and a host that never worked causes none" {
     ctl 1 set /config/app not-web1
     host web1
-    fails 3 '*Not undone: /config: no state of it has worked on the refusing hosts.*' wait_for_hosts --undo
+    fails 3 '*Not undone: /config: no earlier state has ever worked on the refusing hosts.*' wait_for_hosts --undo
     end_process "${WATCHES[web1]}"
 
     host web2

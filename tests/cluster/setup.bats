@@ -97,7 +97,7 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
 }
 
 @test "setup names each error with its remedy, and leaves no files behind" {
-    fails 1 '*10.77.0.1, port 2888: Connection refused*must be waiting there*' \
+    fails 1 '*10.77.0.1, port 2888: Connection refused*must be running on that host*' \
         on_host 2 quorumctl setup $HOSTS_ARE <<<AAAA-BBBB-CCCC-DDDD
     fails 1 "*this host is not in the list*" on_host 2 quorumctl setup 10.77.0.1 10.77.0.3 </dev/null
     fails 1 "*a code is needed*" on_host 2 quorumctl setup $HOSTS_ARE </dev/null

@@ -93,8 +93,8 @@ refused()
     refused "create /q/x \\q" "error EINVAL invalid escape: use \\\\, \\n or \\xNN"
     refused "create -v 1 /q/x" "error EINVAL unknown option"
     refused "set -v one /q/f" "error EINVAL -v needs a version"
-    refused "delete /q/f g" "error EINVAL too many words"
-    refused "sync now" "error EINVAL too many words"
+    refused "delete /q/f g" "error EINVAL too many arguments for this command"
+    refused "sync now" "error EINVAL too many arguments for this command"
     refused commit "error EINVAL no transaction is open: begin one with multi"
     [ "$(ls "$A/q")" = f ]
     prints 0 znode "$A/q/f" version

@@ -446,9 +446,9 @@ TEST_F(a_bad_number_is_refused)
     expect_bad_line("election_min_ms = 1s", "must be a number from 1 to 60000");
     expect_bad_line("election_max_ms = 60001", "must be a number from 1 to 60000");
     expect_bad_line("container_check_ms = 86400001", "must be a number from 1 to 86400000");
-    expect_bad_line(
-        "zk_default_acl = world:anyone",
-        "must be SCHEME:ID:PERMISSIONS of world, digest, ip, sasl or x509, separated by commas");
+    expect_bad_line("zk_default_acl = world:anyone",
+                    "must be SCHEME:ID:PERMISSIONS, separated by commas; SCHEME is world, digest, "
+                    "ip, sasl or x509");
     expect_bad_line("jute_maxbuffer = 65M", "must be a size from 1M to 64M");
     expect_bad_line("zk_super_user = super", "must be sasl:USER or x509:NAME");
     expect_bad_line("zk_enforce_quota = 1", "must be true or false");
@@ -565,9 +565,9 @@ TEST_F(a_key_file_open_to_others_is_refused)
 TEST_F(a_key_must_have_16_to_1024_bytes)
 {
     write_key(15, 0600);
-    expect_key_refused("15 bytes, wanted 16 to 1024");
+    expect_key_refused("the file has 15 bytes, but must have 16 to 1024");
     write_key(1025, 0600);
-    expect_key_refused("1025 bytes, wanted 16 to 1024");
+    expect_key_refused("the file has 1025 bytes, but must have 16 to 1024");
     write_key(16, 0400);
     expect_good(HEAD "key_file = $\n" MEMBERS);
     assert_int_equal(config.key_len, 16);

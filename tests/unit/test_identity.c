@@ -162,10 +162,11 @@ TEST_F(files_without_an_identity_are_refused)
     for (size_t i = 0; i < COUNT(folders); i++) {
         const char *file = formatted("%s/%s/x", temp_folder, folders[i]);
         test_file_write(file, "", 0);
-        expect_error(open_it(), ERR_CORRUPT,
-                     formatted("%s/%s holds files, but %s has no identity: this replica may have "
-                               "forgotten a vote, so it must not start",
-                               temp_folder, folders[i], temp_folder));
+        expect_error(
+            open_it(), ERR_CORRUPT,
+            formatted("%s/%s holds files, but %s has no identity file: this replica may have "
+                      "forgotten a vote, so it must not start",
+                      temp_folder, folders[i], temp_folder));
         assert_false(temp_exists("identity"));
         assert_int_equal(unlink(file), 0);
     }
@@ -231,9 +232,10 @@ static void expect_damaged(const char *bytes, size_t len)
     test_file_write(temp_path("identity"), bytes, len);
     expect_error(
         open_it(), ERR_CORRUPT,
-        formatted("%s is damaged: this replica may have forgotten a vote, so it must not start; "
-                  "replace it by a new one",
-                  temp_path("identity")));
+        formatted(
+            "%s is damaged: this replica may have forgotten a vote, so it must not start; "
+            "move the data folder away and start again, and the other replicas rebuild this one",
+            temp_path("identity")));
 }
 
 /* Tries every truncation of the file, and flips of one bit or a whole byte at every offset. */

@@ -98,13 +98,13 @@ TEST_F(a_damaged_file_is_refused_without_showing_the_secret)
         {"secret = AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHv8A\n", ":1" DAMAGED},
         {"secret = \"" SECRET "\n", ":1: expected KEY = VALUE or a comment"},
         {"secret = \"" SECRET "\" web1\n", ":1: expected KEY = VALUE or a comment"},
-        {SECRET "\n", ":1: expected 'name' or 'secret'"},
+        {SECRET "\n", ":1: unknown setting: a key file has only 'name' and 'secret'"},
         {"secret = " SECRET "\nsecret = " SECRET "\n", ":2: the secret is given twice"},
         {"name = a\nname = b\n", ":2: the name is given twice"},
         {"name = web 1\n", ":1" BAD_NAME},
         {"name =\n", ":1" BAD_NAME},
         {"[web1]\n", ":1: a key file cannot have sections"},
-        {"path = /config\n", ":1: expected 'name' or 'secret'"},
+        {"path = /config\n", ":1: unknown setting: a key file has only 'name' and 'secret'"},
     };
 
     for (size_t i = 0; i < COUNT(rows); i++) {

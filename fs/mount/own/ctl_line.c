@@ -181,7 +181,7 @@ static enum err take_words(const struct verb *verb, struct word *rest, struct ct
         rest->len = 0;
     }
     if (err == ERR_OK && (word.len != 0 || take_word(rest).len != 0)) {
-        *out_reason = "too many words";
+        *out_reason = "too many arguments for this command";
         err = ERR_INVALID;
     }
     if (err == ERR_OK && out->path.len > 0) {

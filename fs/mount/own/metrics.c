@@ -34,7 +34,7 @@ static enum err put_numbers(const struct mount *mount, const char *label, struct
         const char *help;
         uint64_t value;
     } rows[] = {
-        {"mount_connected", "gauge", "1: connected to a replica that knows a leader",
+        {"mount_connected", "gauge", "1 if the mount is connected to a replica that has a leader",
          status.replica != 0 && status.leader != 0},
         {"mount_stale_seconds", "gauge", "time for which reads may have been stale",
          stale_ms / 1000},
@@ -42,7 +42,8 @@ static enum err put_numbers(const struct mount *mount, const char *label, struct
         {"mount_calls_total", "counter", "requests to replicas", status.calls},
         {"mount_waiting_requests", "gauge", "requests of programs that wait for an answer",
          latency_waiting(device_latency(mount->device))},
-        {"mount_lost_sessions_total", "counter", "sessions that ended with locks or nodes",
+        {"mount_lost_sessions_total", "counter",
+         "sessions that were lost while they had locks or ephemeral nodes",
          mount->lease->lost_sessions},
         {"mount_lost_locks_total", "counter", "open files whose locks were lost",
          mount->lease->lost_locks},
