@@ -41,7 +41,8 @@ static bool write_file(const char *path, const struct buffer *data)
     return fclose(file) == 0 && is_written;
 }
 
-/* Sets owner, mode and time. If the owner is not mapped in this user namespace, the copy remains owned by root. */
+/* Sets the mode and the mtime of a copied node. If we run as root, also sets the owner. A refused chown is not an
+ * error, because the owner may have no mapping in this user namespace. The copy then remains owned by root. */
 static bool set_metadata(const char *path, const Wire__Attr *attr, bool is_dir)
 {
     int64_t time_ns = is_dir ? attr->children_mtime_ns : attr->mtime_ns;
@@ -160,8 +161,8 @@ static enum err stamp_and_check_size(const struct subtree *subtree, struct check
     return checkout->bytes_max != 0 && bytes > checkout->bytes_max ? ERR_TOO_BIG : ERR_OK;
 }
 
-/* Reads all nodes again. If none has changed, the copy is consistent: it shows the subtree at one moment between the
- * two passes. */
+/* Reads the metadata of all nodes again, and fails with ERR_BAD_VERSION if any node has changed. If none has, the copy
+ * is consistent: it shows the subtree as it was at one moment between the two reads. */
 static enum err verify(const struct subtree *copied)
 {
     struct subtree now = {.ctl = copied->ctl, .top = copied->top, .nodes_max = copied->nodes_max};

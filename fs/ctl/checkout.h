@@ -15,7 +15,7 @@
 struct checkout {
     size_t nodes_max;     /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
     uint64_t bytes_max;   /* limit on the total data size; 0 means no limit */
-    bool is_strict;       /* a copy of today's state fails if any node changes meanwhile */
+    bool is_strict;       /* a copy of the current state fails if any node changes meanwhile */
     struct buffer folder; /* private folder (mode 0700) in $TMPDIR or /tmp; empty if none exists */
     struct buffer path;   /* path of the copy, inside `folder`; a C string */
     Wire__Attr attr;      /* attributes of the node that was copied */

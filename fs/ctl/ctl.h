@@ -32,7 +32,7 @@ enum ctl_exit {
 
 #define CTL_OPTIONS_MAX   12u
 #define CTL_ARGUMENTS_MAX INT_MAX /* arguments of a program; the kernel's limit is lower */
-#define CTL_LIST_MAX      64u     /* values of an option that may be given more than once */
+#define CTL_LIST_MAX      64u     /* limit on the values of a repeatable option */
 #define CTL_SIGNALS       3u
 
 /* An option of one command. */
@@ -54,7 +54,7 @@ struct ctl {
     const struct command *command;
     int argc; /* the arguments of the command, without its name and options */
     char **argv;
-    const char *servers;  /* list of servers; "" until it is known */
+    const char *servers;  /* the replicas to try, separated by commas */
     const char *key_file; /* path of this host's key file, or NULL */
     bool key_given;       /* --key was given; it overrides a mount's key */
     bool json;
@@ -66,7 +66,8 @@ struct ctl {
     size_t list_count;
     bool dashes;       /* the remaining arguments came after "--" */
     const char *mount; /* the value of --mount */
-    /* Setting this flag ends all waits. ctl_ask then returns ERR_CANCELED, unless its answer has already arrived. */
+    /* Set when the command must stop, for example after a signal. ctl_ask then cancels its request and returns
+     * ERR_CANCELED, unless the request has already succeeded or failed. */
     bool interrupted;
     struct buffer servers_found; /* servers of the mount that the user named */
     struct buffer key_found;     /* key file of that mount */
@@ -144,7 +145,7 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Prints an error such as "quorumctl: create /a: the node exists (EXISTS)" on stderr. With --json, also prints an
- * object on stdout. `path` may be NULL. Returns the exit code for the error. */
+ * object on stdout. `path` may be NULL. Returns ctl_failed(ctl). */
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err);
 
 /* Like ctl_fail, but with --json the error is added to `object`, or to a new object if `object` is NULL. Frees
@@ -161,8 +162,9 @@ enum ctl_exit ctl_failed(const struct ctl *ctl);
 /* Returns CTL_OK if `err` is ERR_OK. Otherwise calls ctl_fail and returns its result. */
 enum ctl_exit ctl_end(const struct ctl *ctl, const char *path, enum err err);
 
-/* Parses the value of an option as a number, if the option was given. For a bad value, prints "'VALUE' is not `what`"
- * and returns false; the caller then exits with CTL_USAGE. */
+/* Parses the value of an option as a number from `min` to `max`. If the option was not given, leaves *out unchanged.
+ * For a bad value, prints "'VALUE' is not " followed by the printf format `what`, and returns false. The caller then
+ * exits with CTL_USAGE. */
 bool ctl_number(const struct ctl *ctl, int option, uint64_t min, uint64_t max, uint64_t *out,
                 const char *what, ...) __attribute__((format(printf, 6, 7)));
 
@@ -172,11 +174,11 @@ bool ctl_version(const struct ctl *ctl, protobuf_c_boolean *out_given, uint32_t 
 
 /* ---- ask.c ---- */
 
-/* Connects to the ensemble. A command that writes must ask for a session. Call this only once. On failure, prints an
- * error and returns false. */
+/* Creates the event loop and ctl->client, which connects to the ensemble once the loop runs. A command that writes must
+ * ask for a session. Call this only once. On failure, prints an error and returns false. */
 bool ctl_connect(struct ctl *ctl, bool session);
 
-/* Like ctl_connect, with full client options; servers and program are filled in here. */
+/* Like ctl_connect, but takes all client options. The fields `servers`, `key` and `program` are filled in here. */
 bool ctl_connect_as(struct ctl *ctl, const struct client_options *options);
 
 /* Makes a further client after ctl_connect, as ctl_connect_as does. The caller closes it. */
@@ -231,8 +233,8 @@ enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out);
 /* Ends the session and the loop. */
 void ctl_close(struct ctl *ctl);
 
-/* Changes that are in flight together, so that they do not each wait for a disk flush. The ensemble applies them in the
- * order in which they were sent. */
+/* Changes that are in flight together, so that they can share a disk flush. The ensemble normally applies them in the
+ * order in which they were sent, but a change that has to be resent may be applied after a later one. */
 struct pipeline {
     struct ctl *ctl;
     enum err harmless; /* error to ignore: another client has already made the change */
@@ -253,9 +255,9 @@ enum err pipeline_wait(struct pipeline *pipeline);
  * false. */
 bool ctl_use_mount(struct ctl *ctl, const char *path);
 
-/* Converts an argument to a path in the tree, and stores it in `out` as a C string. Fails with ERR_BAD_NAME or
- * ERR_NAME_TOO_LONG. If neither --server nor --mount was given, a path inside a quorumfs mount also selects the
- * ensemble of that mount. Call this before ctl_connect. */
+/* Converts an argument to a path in the tree, and stores it in `out` as a C string. Call this before ctl_connect. If
+ * neither --server nor --mount was given, a path inside a quorumfs mount also selects the ensemble of that mount. Fails
+ * with ERR_BAD_NAME or ERR_NAME_TOO_LONG, or with ERR_INVALID if an earlier argument was in another mount. */
 enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out);
 
 /* Returns $TMPDIR, or `fallback` if that is unset or empty. */

@@ -2,8 +2,9 @@
  *
  * quorumctl elect: runs a program while this candidate leads.
  *
- * The holder of the directory's lock is the leader and announces itself in the node `leader` there.
- * Lock and node belong to one session, so they disappear together.
+ * The candidates queue for the lock of a directory. The holder of that lock is the leader, and announces itself by
+ * creating the ephemeral node `leader` in the directory. The lock and the node belong to the same session, so they
+ * disappear together.
  */
 #include <unistd.h>
 

@@ -14,7 +14,7 @@
 
 struct family {
     pid_t program;         /* pid, also of its process group; 0 before the program starts */
-    bool has_all_children; /* all our children belong to this family */
+    bool has_all_children; /* this process had no children before, and can list its children */
     bool ended;            /* the program has ended; `status` is from waitpid */
     int status;
     int stopped;   /* signal that stopped the program since the last check, or 0 */

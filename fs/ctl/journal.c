@@ -17,8 +17,9 @@
 
 /* ---- renamed directories ---- */
 
-/* True if the rename only puts new content at its target path, as an exchange or the last step of restoring a snapshot
- * does. The journal does not follow such a rename, because the user wants the earlier history of the target path. */
+/* True if the purpose of the rename was to replace the content at its target path. That is the case for an exchange,
+ * and for the last step of restoring a snapshot. The journal does not follow such a rename, because the user wants the
+ * earlier history of the target path, not that of the replacement. */
 static bool is_new_content(const Wire__LoggedChange *rename)
 {
     static const char staging[] = "/.quorumctl-restore-";

@@ -28,8 +28,9 @@ static void kill_all(struct keeper *keeper)
     family_kill(&keeper->family);
 }
 
-/* True if the launcher is a job that a shell can continue after a stop. If the launcher is in the process group of its
- * terminal session's leader, there is no such shell, and the kernel ignores ^Z for that group. */
+/* True if the launcher runs as a job of a shell, which can continue it after a stop. We assume that there is no such
+ * shell if the launcher is in the same process group as the leader of its terminal session. The kernel ignores ^Z for
+ * that group. */
 static bool is_job(const struct launcher *launcher)
 {
     return getsid(launcher->pid) != launcher->group;
@@ -47,7 +48,8 @@ static void stop_launcher(const struct keeper *keeper, int number)
         return;
     }
     launcher_take_terminal(launcher, keeper->family.program);
-    /* ^Z stops the whole job, including a script that runs quorumctl. */
+    /* If the program was in the foreground, stop the launcher's whole process group, as ^Z would have done. That group
+     * includes any script that runs quorumctl. */
     (void)kill(had_terminal ? -launcher->group : launcher->pid, SIGSTOP);
 }
 

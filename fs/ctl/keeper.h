@@ -61,17 +61,20 @@ bool keeper_take_options(struct keeper *keeper);
 /* Forks as launcher_run does. The keeper process connects and calls keeper.work. */
 enum ctl_exit keeper_launch(struct keeper *keeper, bool again);
 
-/* Returns the exit code for whatever requires the keeper to stop, or CTL_OK if nothing does. For CTL_NOT_ACQUIRED the
- * caller must print the message. */
+/* Returns CTL_OK if the keeper may continue. Otherwise returns the exit code for the reason to stop: the death of the
+ * launcher, a signal, or the timeout of keeper_limit_wait (CTL_NOT_ACQUIRED). Prints nothing, so the caller must report
+ * a timeout itself. */
 enum ctl_exit keeper_stop_code(const struct keeper *keeper);
 
 /* If the keeper was told to stop, returns keeper_stop_code. Otherwise reports the error as ctl_fail does. */
 enum ctl_exit keeper_fail(const struct keeper *keeper, const char *path, enum err err);
 
-/* Starts a timeout of wait_ms for the wait before the program runs. keeper_end_wait cancels the timeout. */
+/* Limits how long the command may wait for its lock or nodes before the program starts. After wait_ms, sets
+ * ctl->interrupted. */
 void keeper_limit_wait(struct keeper *keeper, uint64_t wait_ms);
 
-/* Ends the wait successfully and cancels the timeout of keeper_limit_wait. */
+/* Call when the lock or nodes have been acquired. Cancels the timeout of keeper_limit_wait, even if it has just
+ * expired. */
 void keeper_end_wait(struct keeper *keeper);
 
 /* True if the session's lease is valid now. */
@@ -83,5 +86,6 @@ bool keeper_has_lease(const struct keeper *keeper);
  * program survive only if the program exited by itself. */
 enum ctl_exit keeper_run(struct keeper *keeper);
 
-/* Call after the program has ended. Later requests wait for up to one session timeout. */
+/* Call after the program has ended, before releasing locks and nodes. From now on signals do not cancel requests, and
+ * each request waits for up to one session timeout. */
 void keeper_begin_cleanup(struct keeper *keeper);

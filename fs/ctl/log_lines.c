@@ -37,8 +37,8 @@ struct joining {
 };
 
 /* True if changes by this writer may be merged into one line, as the steps of saving one file. Changes by quorumctl are
- * not merged, because each run is a separate action. Neither are changes by hidden writers, because such writers cannot
- * be told apart. */
+ * not merged, because each run is a separate action. Changes whose writer is hidden from the user ("- - -") are not
+ * merged either, because they may come from different writers. */
 static bool may_merge(ProtobufCBinaryData writer)
 {
     static const char hidden[] = "- - -";

@@ -48,7 +48,7 @@ static json_t *member_json(const Wire__Member *member)
                   FIELD("incarnation", json_sprintf("%" PRIu64, member->incarnation)));
 }
 
-/* Prints the members; also called after a change. */
+/* Prints the members as a table or as JSON. */
 static enum ctl_exit show(struct ctl *ctl)
 {
     Wire__Answer *answer = NULL;
@@ -217,8 +217,9 @@ static bool await_completion(struct ctl *ctl, const struct wanted *wanted, uint6
     return true;
 }
 
-/* Requests the change and waits until it is complete. A transfer of leadership is retried, because the ensemble does
- * not resume it by itself as it resumes other changes. */
+/* Requests the change and waits until it is complete. If a transfer of leadership does not complete in time, it is
+ * requested again, because the leader abandons it. Other changes need no retry, because the ensemble resumes them by
+ * itself. */
 static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
 {
     bool is_transfer = wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER;

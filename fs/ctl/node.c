@@ -21,7 +21,7 @@ uint32_t node_mask(void)
     return (uint32_t)mask;
 }
 
-/* Formats "host pid command" for this process. */
+/* Formats "HOST PID quorumctl". A new node stores this text, so that `quorumctl locks` can show its creator. */
 static ProtobufCBinaryData holder(char text[HOLDER_TEXT_BYTES])
 {
     char host[65] = "";

@@ -45,7 +45,8 @@ struct node_version {
     uint64_t zxid; /* zxid of the replica's state when the node was read */
 };
 
-/* Reads all data of one version of a node into the empty buffer `data`. */
+/* Reads all data of a node into the empty buffer `data`. Starts over if the node is written during the read, so the
+ * result never mixes two versions. Fails with ERR_BAD_VERSION if that happens too often. */
 enum err node_read(struct ctl *ctl, Wire__Address *at, struct buffer *data,
                    struct node_version *out);
 

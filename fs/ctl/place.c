@@ -72,7 +72,7 @@ static enum err enter(struct buffer *real, struct buffer *rest, int *links)
     enum err err = append_clean(text, real);
     text[len] = behind;
     if (err == ERR_OK) {
-        err = buffer_printf(real, "%s", ""); /* a C string */
+        err = buffer_printf(real, "%s", ""); /* This terminates `real` as a C string. */
     }
     if (err == ERR_OK) {
         target_len = readlink((const char *)real->data, target, sizeof target - 1);

@@ -31,7 +31,8 @@ static enum err request_lock(struct ctl *ctl, const struct queue_lock *lock,
         out);
 }
 
-/* Asks whether the ticket is still queued, because the grant event may have been lost during a reconnect. */
+/* Asks whether our request, identified by `ticket`, is still queued, and treats it as granted if it is not. This is
+ * needed after a reconnect, because the event that grants the lock may have been lost. */
 static enum err recheck_ticket(struct keeper *keeper, const struct queue_lock *lock,
                                uint64_t ticket)
 {

@@ -2,16 +2,19 @@
  *
  * quorumctl watch --exec: runs a command for each new state of a node.
  *
- * A round reads the state that this host is allowed to apply, runs the commands once and reports the result. A round
+ * A round reads the state that this host is allowed to apply, runs the commands once and reports the result. The
+ * allowed state is the current one, unless `quorumctl rollout only` has pinned the host to an older state. A round
  * starts after a change, once no further change has arrived for a while. A change during a round causes another round.
  *
  * Invariants:
  *   1. Commands run one after the other, and none is left running.
  *   2. Unless the host is pinned, a round reads a state that includes the change that triggered it. This holds because
  *      a client never reads a state older than the changes that its watch has delivered.
- *   3. `pending` stays cleared only if the round has read a state that includes the newest change.
- *   4. A host never applies a state newer than the one it is pinned to. This holds because it reads the current state
- *      first and queries the pin afterwards, so it sees any pin that was set before that state.
+ *   3. No change is missed: after a round, watching->pending is false only if that round has read a state that includes
+ *      the newest change, or if the host is pinned.
+ *   4. A host never applies a state newer than the one it is pinned to. To ensure this, the host reads the current
+ *      state first and queries the pin afterwards. In the opposite order, it could miss a pin that was set between the
+ *      two requests.
  *   5. If the path has a history, every new state is reported, even if no command ran, because `rollout wait` waits for
  *      that report.
  *   6. `running_content` is cleared when the --exec command fails, because it may have installed half of the new state.
@@ -33,9 +36,9 @@
 #define POLL_MS       5000u /* average interval between calls of poll_rollout */
 
 enum round {
-    ROUND_RAN,     /* rounds.status is the exit status of the command */
-    ROUND_SKIPPED, /* the check command refused the state, or there is no state to apply */
-    ROUND_FAILED,  /* the error was printed on stderr; the round is tried again */
+    ROUND_RAN,     /* --exec has run or was not needed; rounds.status is its exit status */
+    ROUND_SKIPPED, /* the state was refused or already handled, or there is no state to apply */
+    ROUND_FAILED,  /* a signal arrived, or an error was printed and the round is retried */
 };
 
 /* The state that lasts from round to round. */
@@ -115,7 +118,8 @@ static void take_rollout(struct rounds *rounds, const Wire__Answer *answer)
     rounds->pinned_zxid = answer->allowed_zxid;
     rounds->is_waiting = own == NULL || own->state == WIRE__HOST_STATE__HOST_WAITING;
     if (report->running_zxid > answer->zxid) {
-        /* We run a state that the ensemble does not have, so it was restored from an older copy. Forget that zxid. */
+        /* This host runs a state that is newer than the ensemble's. The ensemble must have been restored from an older
+         * copy, so the zxid of that state has lost its meaning. */
         report->running_zxid = 0;
     }
     if (report->running_zxid == 0 && own != NULL) {
@@ -212,7 +216,7 @@ static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t 
 
 /* ---- commands ---- */
 
-/* Prints one line on stderr about this version. */
+/* Prints on stderr that the command `what` has failed for this state. `then` says what happens next. */
 static void print_status(const struct rounds *rounds, const struct state *state, const char *what,
                          int status, const char *then)
 {
@@ -239,8 +243,9 @@ static int try_command(struct rounds *rounds, const struct state *state, const c
     return status;
 }
 
-/* Returns true if rounds->running, the last state that worked, can be used. Reads that state from the history again if
- * this process has restarted since, or if its copy was changed by a command or by a cleanup of /tmp. */
+/* Makes sure that rounds->running holds the last state that worked. Returns false if that state is not available. The
+ * state must be read from the history again in two cases: this process has restarted since the state was applied, or a
+ * command or a cleanup of /tmp has changed the state's private copy. */
 static bool find_running(struct rounds *rounds)
 {
     struct state *running = &rounds->running;
@@ -513,9 +518,9 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
 {
     struct watching *watching = rounds->watching;
     const struct reload_options *options = rounds->options;
-    /* Whether the next round waits for the random delay of --splay. The first round does not, except with --once,
-     * because a starting host needs its configuration at once. A retry of a failed round does not either, because that
-     * round has already waited. */
+    /* Whether the next round waits for the random delay of --splay. The round at the start does not wait, because a
+     * starting host needs its configuration at once. (With --once there is no such round: the first one follows a
+     * change.) The retry of a failed round does not wait either, because the failed round has already waited. */
     bool splays = watching->once;
 
     for (;;) {

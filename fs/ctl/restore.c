@@ -55,8 +55,8 @@ static size_t parent_len(const struct ctl *ctl)
     return slash != path ? (size_t)(slash - path) : 1;
 }
 
-/* Finds the nearest directory that has a history setting, searching upwards from an ancestor of the target. That
- * ancestor is given by the first `len` bytes of ctl->path. Sets *out to 0 if there is no such directory. */
+/* Finds the nearest directory that has a history setting, searching upwards from the node whose path is the first `len`
+ * bytes of ctl->path. Sets *out to the directory's inode number, or to 0 if there is no such directory. */
 static enum err find_setting(struct ctl *ctl, size_t len, uint64_t *out)
 {
     Wire__Answer *answer = NULL;
@@ -96,8 +96,8 @@ static enum ctl_exit check_target(struct restore *restore)
     return err == ERR_NO_NODE ? CTL_OK : ctl_end(ctl, restore->to, err);
 }
 
-/* Finds the nearest directory with a quota, starting at `directory` and going upwards. If there is none, sets *out to
- * 0, which is the root. */
+/* Finds the nearest directory with a quota, starting at `directory` and going upwards. Sets *out to its inode number.
+ * If there is no such directory, sets *out to 0, which is the inode number of the root. */
 static enum err find_quota(struct ctl *ctl, uint64_t directory, uint64_t *out)
 {
     Wire__Answer *answer = NULL;
@@ -130,7 +130,8 @@ static enum err choose_directory(const struct restore *restore, uint64_t *out)
         return err;
     }
     if (setting != 0 && quota_of_setting == *out) {
-        /* No quota lies between the history's directory and the target, so that directory is the nearer one. */
+        /* The same quota applies to the target and to the directory with the history setting. So no directory between
+         * the two has a quota, and the directory with the setting is the nearest one. */
         *out = setting;
     }
     if (node_stat(ctl, AT_PATH(limits, strlen(limits)), &attr) == ERR_OK && attr.children != 0) {

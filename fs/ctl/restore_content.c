@@ -309,7 +309,8 @@ static void restore_xattrs(const struct content *content)
     if (err == ERR_OK && today != NULL && !subtree_has_same_acl(past, today)) {
         restore_zookeeper_acl(content, past);
     }
-    /* The owner of a node may restore its mode even if the current mode does not let the owner read the node. */
+    /* The current mode may forbid even the owner to read the node's current attributes. That must not stop the restore,
+     * because the owner may change the mode. So set all past attributes without comparing them. */
     if (err == ERR_ACCESS && past != NULL && is_own(content)) {
         err = ERR_OK;
         (void)add_xattrs(content, past, NULL);
@@ -330,7 +331,8 @@ static void restore_mode(const struct content *content)
     if (attr->kind == WIRE__KIND__KIND_SYMLINK) {
         return;
     }
-    /* Drop the set-ID bits if owner or group could not be restored: the program would run as another user or group. */
+    /* Drop the set-ID bits if the owner or the group could not be restored. Otherwise the file would run as a different
+     * user or group than it did in the past. */
     if (!subtree_is_dir(content->past) && (node->uid != attr->uid || node->gid != attr->gid)) {
         mode &= ~SET_ID_BITS;
     }

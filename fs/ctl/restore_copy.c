@@ -23,7 +23,7 @@
 #define SHORT_BYTES      (64u * KIB)
 #define TRANSACTIONS_MAX 4u    /* transactions in flight */
 #define PAGE_MAX         1000u /* children that are read at once */
-#define STAGE            1u    /* id of the stage for long data; one id is enough */
+#define STAGE            1u    /* id of the stage (upload buffer) for long data; files are uploaded one at a time */
 
 static const struct tree_identity everything = {.trusted = true};
 
@@ -276,9 +276,9 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
 
 /* ---- nodes ---- */
 
-/* Reads the ZooKeeper ACL for the copy of a node into work->acl. A node may have no ACL, so that its mode decides what
- * ZooKeeper clients may do. Its copy must not get an ACL either, because the open ACL would admit every client. Any
- * other node's ACL is sent even if it is the open one, because the replica would otherwise apply its default ACL. */
+/* Sets work->acl to the ZooKeeper ACL that the copy of a node gets. If the node has no ACL, its mode decides what
+ * ZooKeeper clients may do. work->acl is then left empty, so that the mode protects the copy too. In all other cases
+ * the ACL is sent, even if it is the open ACL, because the replica would otherwise apply its default ACL. */
 static enum err read_acl(struct work *work, const struct tree_address *from)
 {
     struct node_attr attr;
@@ -406,7 +406,8 @@ struct page {
     enum err err;
 };
 
-/* Adds a child to the page. Children with the same cookie are never split across pages. */
+/* Adds a child to the page. Children with the same cookie stay on one page, because the next page starts after that
+ * cookie and would skip the rest of them. */
 static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
                        const struct node_attr *attr)
 {
@@ -481,7 +482,7 @@ static enum err fill_dir(struct work *work, size_t i)
     static const struct tree_quota open = {.nodes_max = UINT64_MAX, .bytes_max = UINT64_MAX};
     struct tree_quota quota;
     enum err err = dir_at(work, i)->made == 0 ? drain(work) : ERR_OK;
-    /* Copy the entry, because the list of directories may be reallocated. */
+    /* Copy the struct, because work->dirs may be reallocated when subdirectories are added. */
     const struct dir dir = *dir_at(work, i);
 
     if (err == ERR_OK && has_own_quota(work, dir.saved, &quota)) {

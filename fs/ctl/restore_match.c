@@ -125,8 +125,8 @@ static bool is_substitute(const struct matching *matching, size_t index)
         return false;
     }
     const struct subtree_node *today = &matching->today->nodes[namesake];
-    /* If a file belonged to the user and its namesake has another owner, only root can change the owner back. Any other
-     * user must create the file anew. */
+    /* If the past file belonged to the user, but the file that now has its name belongs to somebody else, only root
+     * could change the owner back. Any other user must create the file anew. */
     bool is_foreign = !user->is_root && !subtree_is_dir(past) && past->attr.uid == user->uid &&
                       today->attr.uid != user->uid;
     bool is_needed_elsewhere = index != 0 && may_have_children(today) &&

@@ -10,9 +10,9 @@
 
 struct restore_match {
     size_t today; /* index of the current node to reuse; SUBTREE_NONE if one must be created */
-    /* Index of the primary name of this past node. If the node has several names (hard links), the primary one is the
-     * name that is matched with an existing node or, failing that, is created first. Otherwise it is this name
-     * itself. */
+    /* Index of the primary name of this past node. A node with one name has its own index here. If the node has several
+     * names (hard links), the primary name is the first one that was matched with a current node. If none was matched,
+     * it is the name that the restore creates first. */
     size_t first;
     /* True if this name is not restored, because it or an ancestor is now taken by a node that the history does not
      * record (subtree.h). */

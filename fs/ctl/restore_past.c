@@ -132,7 +132,8 @@ static size_t make_rows(const struct plan *plan, struct row *rows)
     return count;
 }
 
-/* Sets `out` to the escaped name of a row: its path below the top, or the top's own name. */
+/* Sets `out` to the escaped name of a row, which is its path below the root of the subtree. The root itself is shown as
+ * "./" if it is a directory, and by its own name otherwise. */
 static void name_row(const struct restore *restore, const struct row *row, struct buffer *out)
 {
     const char *name = row->path[0] != '\0' ? row->path + 1 : strrchr(restore->today.top, '/') + 1;

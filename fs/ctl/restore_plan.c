@@ -191,9 +191,10 @@ static void remove_unneeded(struct plan *plan)
     }
 }
 
-/* Finishes a node that did not exist in the past, and describes its fate for the user. Normally the node has been
- * removed. But a directory stays if it contains nodes that the history does not record. Such a directory gets its mode
- * back, in case plan_permit has changed it. */
+/* Finishes a current node that the restore does not reuse, and describes its fate for the user. Normally the node has
+ * been removed. But a directory stays if it contains nodes that the history does not record. Such a directory gets its
+ * mode back, in case plan_permit has changed it. If its name is needed for a past node, the plan fails with
+ * ERR_NOT_EMPTY. */
 static void finish_unneeded(struct plan *plan, size_t index)
 {
     const struct plan_node *node = &plan->nodes[index];
@@ -236,9 +237,9 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
                   .no_replace = true));
 }
 
-/* Returns the node in the directory `parent` that occupies the name which the past node needs, or SUBTREE_NONE. It is
- * enough to check the node that had this name before the restore, and whether the plan has moved or removed it
- * since. */
+/* Returns the node in the directory `parent` that occupies the name which the past node needs, or SUBTREE_NONE. The
+ * only candidate is the node that had this name before the restore, because the plan gives the name to no other past
+ * node. The candidate counts unless the plan has already moved or removed it. */
 static size_t find_occupant(struct plan *plan, size_t past, size_t parent)
 {
     const struct subtree_node *wanted = &plan->past->nodes[past];

@@ -4,8 +4,8 @@
  * is called a part. The plan keeps a model of the current nodes and applies each part to that model. This way, later
  * parts use the paths and modes that result from earlier parts.
  *
- * Each part that changes or removes an existing node checks that node's inode number and data version. So the
- * transaction fails if somebody has written such a node since it was read.
+ * Before the transaction writes, renames or removes an existing node, it checks that node's inode number and data
+ * version. So the transaction fails if somebody has written such a node since it was read.
  */
 #pragma once
 
@@ -42,7 +42,7 @@ struct plan {
     struct buffer packed;   /* the MultiOp */
     struct buffer subjects; /* for each part: be64(index of its node) */
     struct buffer paths[2]; /* for plan_at */
-    enum err err;           /* the first error; once it is set, the plan_ functions do nothing */
+    enum err err;           /* the first error; once it is set, no more parts are added */
     size_t failed;          /* the node that caused `err`, or SUBTREE_NONE */
 };
 

@@ -18,7 +18,7 @@
 
 /* The number of hosts that must have a change. */
 struct goal {
-    uint64_t hosts;   /* 0: `percent` decides */
+    uint64_t hosts;   /* required number of hosts, or 0 if `percent` applies */
     uint64_t percent; /* required percentage of hosts; hosts that are away or pinned do not count */
 };
 

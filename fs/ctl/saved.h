@@ -3,7 +3,7 @@
  * Opens a snapshot file as a read-only tree, using the replicas' own code (server/tree/tree.h). So quorumctl does
  * not need to know the row formats of this or older releases.
  *
- * The rows are stored in an unlinked file in TMPDIR or /var/tmp. Memory does not grow with the snapshot.
+ * The rows (key-value pairs) are stored in an unlinked file in TMPDIR or /var/tmp. Memory holds only a small index.
  */
 #pragma once
 

@@ -6,7 +6,7 @@
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
 
-/* id of the stage that collects long data; the stage is dropped when the session ends */
+/* id of the stage (an upload buffer in the ensemble) for long data; it is dropped when the session ends */
 #define STAGE 1u
 
 /* Sends the data in parts. */

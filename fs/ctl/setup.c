@@ -88,8 +88,9 @@ static enum location locate(const char *host)
     return location;
 }
 
-/* Finds this host in the list of hosts. Sets *out_loopback_only if its name resolves to a loopback address, which
- * Debian's /etc/hosts causes. */
+/* Finds this host in the list of hosts, and sets setup->own. Sets *out_loopback_only if this host's name resolves only
+ * to loopback addresses here, as it does with Debian's default /etc/hosts. On failure, prints an error and returns
+ * false. */
 static bool find_own(struct setup *setup, bool *out_loopback_only)
 {
     setup->own = setup->count;
@@ -156,8 +157,9 @@ static bool make_key(struct setup *setup)
     return setup_write_key(setup);
 }
 
-/* Reads the key file of an earlier run. The file must have exactly the form that setup_write_key writes on the other
- * hosts, because every byte of the file is part of the key. */
+/* Reads the key file of an earlier run. The file must be a single line that ends with a newline, because
+ * setup_write_key writes that form on the other hosts. Every byte of the file is part of the key, so with any other
+ * form the hosts would have different keys. */
 static bool read_key(struct setup *setup)
 {
     FILE *file = fopen(KEY_FILE, "re");

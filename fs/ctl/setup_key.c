@@ -27,7 +27,7 @@
  * omits 0, 1, I and O, because they are easily confused. */
 #define CODE_LETTERS "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
 #define CODE_BYTES   16u
-/* prefix of the key's name; the id of the requesting host follows */
+/* prefix of the name of the pre-shared TLS key; the id of the requesting host follows */
 #define KEY_NAME           "setup-"
 #define WAIT_MS            3600000u
 #define POLL_MS            1000u
@@ -353,8 +353,8 @@ static bool all_are_done(const struct setup *setup)
     return true;
 }
 
-/* Listens on all addresses, because other hosts may reach this host at a different address than it knows. Returns the
- * socket, or -1 with errno set. */
+/* Listens on all addresses, because this host's name may resolve to a different address here than on the other hosts.
+ * Returns the socket, or -1 with errno set. */
 static int listen_on(uint16_t port)
 {
     const int on = 1;

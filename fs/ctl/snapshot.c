@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl snapshot: saves the whole tree in a file. The replica writes the file into its data
- * folder (server/host/saver.h). quorumctl runs on the same host and moves the file from there.
+ * quorumctl snapshot: saves the whole tree in a file. The replica writes the file into its data folder
+ * (server/host/saver.h). quorumctl must run on the same host, because it links or copies the file from there.
  */
 #include <errno.h>
 #include <fcntl.h>

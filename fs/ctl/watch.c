@@ -95,7 +95,8 @@ static void print_gap(void *arg, uint64_t from, uint64_t to)
     }
 }
 
-/* Writes as much as stdout accepts without blocking, and advances *at. On failure, returns false with errno set. */
+/* Waits up to WRITE_POLL_MS for stdout to become writable, writes up to WRITE_BYTES, and advances *at. On failure,
+ * returns false with errno set. */
 static bool write_some(const struct buffer *lines, size_t *at)
 {
     struct pollfd out = {.fd = STDOUT_FILENO, .events = POLLOUT};

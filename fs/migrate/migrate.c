@@ -9,7 +9,7 @@
  * Invariants:
  *   1. A child is created after its parent, and counts in dir->pending until its task ends.
  *   2. A node's sequence number is raised after its last child is created, because each create raises it too.
- *   3. A task is pending at a side, in migration->ready, or in migration->waiting.
+ *   3. Between steps, a task has an operation pending at a side, or is in migration->ready or migration->waiting.
  *
  * The steps of a node, each of which handles the result of one operation:
  *
@@ -86,7 +86,7 @@ const char *migrate_next_name(const struct buffer *names, size_t *at, size_t *ou
     return (const char *)entry + 2;
 }
 
-/* 0 on overflow. */
+/* Converts milliseconds to nanoseconds. Returns 0 on overflow. */
 static int64_t ns_of_ms(int64_t ms)
 {
     int64_t ns = 0;
@@ -432,7 +432,7 @@ static void after_read_target(struct migrate_task *task)
 {
     bool sets_limits = task->migration->pass == PASS_LIMITS;
 
-    /* PASS_QUOTAS has created the limits nodes without data. So one that is still empty counts as new. */
+    /* PASS_QUOTAS has created the limits nodes without data, so PASS_LIMITS counts an empty one as new. */
     task->existed = !sets_limits || task->there.data.len > 0;
     if (task->err == ERR_OK && sets_limits && task->existed && !task->migration->merge) {
         keep_system_node(task);

@@ -42,7 +42,7 @@ struct migrate_node {
     struct migrate_stamp stamp;
     bool container;
     bool ephemeral;      /* the node belongs to a session, and sessions cannot be copied */
-    bool has_attributes; /* has user.* attributes, which ZooKeeper lacks */
+    bool has_attributes; /* has extended attributes, which ZooKeeper lacks */
     /* only a mode protects the node; ZooKeeper has no modes, so there the node is open to everybody */
     bool has_mode;
     bool linked;         /* has hard links */
@@ -51,7 +51,7 @@ struct migrate_node {
     uint64_t more_names; /* cursor for OP_LIST, or 0 if `names` is complete */
     struct buffer data;
     bool null_data;    /* the data is null rather than empty */
-    struct buffer acl; /* in the format of common/acl.h; never empty after a read */
+    struct buffer acl; /* in the format of common/acl.h; OP_READ leaves it empty if the node has no ACL */
     bool acl_is_lost;  /* the source lacks the node's ACL, so all access is denied */
 };
 
@@ -93,7 +93,7 @@ struct migrate_side {
 struct migrate_task {
     STAILQ_ENTRY(migrate_task) link;
     struct migration *migration;
-    struct migrate_dir *dir; /* the directory that waits for this task; NULL for the top node */
+    struct migrate_dir *dir; /* the parent directory; NULL for the top node and for OP_RAISE */
     struct buffer from;      /* source path; `to` is the target path. Both are C strings */
     struct buffer to;
     struct migrate_node node;
@@ -120,7 +120,7 @@ struct migrate_task {
 
 struct migrate_counts {
     uint64_t nodes;   /* nodes created */
-    uint64_t changed; /* nodes that existed with other data or another ACL */
+    uint64_t changed; /* nodes that existed with other data, ACL, versions or times */
     uint64_t same;
     uint64_t bytes;   /* total data size of the nodes counted above */
     uint64_t acls;    /* number of those nodes whose ACL is not open to everybody */
@@ -202,8 +202,8 @@ struct migration {
 
 /* ---- migrate.c ---- */
 
-/* Copies the tree. On failure, returns CTL_FAILED after printing an error, unless a signal was the only cause.
- * migration->counts is accurate even after a failure. */
+/* Copies the tree. Returns CTL_FAILED after an error or a signal, or if the target could not store some node. Errors
+ * are printed here, but a signal is not. migration->counts is accurate even after a failure. */
 enum ctl_exit migrate_run(struct migration *migration);
 
 /* The source or target calls this when its operation ends. The walk continues the task later, not within this call. */

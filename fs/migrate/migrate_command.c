@@ -79,13 +79,14 @@ static bool open_sides(struct migration *migration, struct migrate_side **out_zo
     const char *folder = ctl->value[OPTION_FILES];
 
     if (migration->imports && folder != NULL) {
-        /* Load the files before connecting: large ones take longer than the connection's heartbeat timeout. */
+        /* Load the files before connecting. The loop does not run during the load, so with large files the connection
+         * would miss its heartbeats and time out. */
         *out_zookeeper = migrate_files_new(migration, folder, ctl->value[OPTION_LOGS]);
         if (*out_zookeeper == NULL) {
             return false;
         }
     }
-    /* If no replica answers this first request, the error gives the reason for each server. */
+    /* Send one request now to test the connection, because ctl_end explains for each server why it does not answer. */
     if (!ctl_connect(ctl, /* session */ migration->imports && !migration->dry) ||
         ctl_end(ctl, NULL, ctl_ask(ctl, REQUEST_STATUS(), NULL)) != CTL_OK) {
         return false;

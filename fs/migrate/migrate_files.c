@@ -196,7 +196,8 @@ static enum err write_node(struct files *files, const char *path, const struct m
     return files_write_node(files->writer, path, &data, &node->acl, &stat);
 }
 
-/* Writes the root and the system nodes of a fresh server. */
+/* Writes the root and the system nodes of a fresh server. If `root` is NULL, the root is written empty, with the open
+ * ACL. */
 static enum err write_first(struct files *files, const struct migrate_node *root)
 {
     struct migrate_node open = {.creates = 1};

@@ -187,7 +187,7 @@ static uint64_t count_clients(struct migration *migration, uint64_t own)
 /* ---- imports ---- */
 
 /* Raises the ensemble's zxid above the source's zxid. Otherwise the source's clients could not move to the ensemble,
- * because a ZooKeeper client refuses a server whose zxid is lower than the last one that it has seen. */
+ * because a replica, like a ZooKeeper server, refuses a client that has seen a higher zxid than its own. */
 static void raise_zxid(struct migration *migration)
 {
     enum err err = migration->has_zxid ? ERR_OK : ask_servers(migration);

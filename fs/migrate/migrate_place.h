@@ -14,7 +14,7 @@ struct migrate_place {
     struct buffer path;
     uint64_t zxid;    /* the newest zxid of any server */
     uint64_t clients; /* number of clients, summed over all servers */
-    /* packet counter of each server at the last query; 0 if it did not answer */
+    /* for each server, 1 + its packet counter at the last query; 0 if it did not answer */
     uint64_t received[MIGRATE_HOSTS_MAX];
     bool was_asked; /* the servers have been queried before */
     /* restarted_ms is when a server was last seen to appear, disappear or restart, or 0 if that never happened.

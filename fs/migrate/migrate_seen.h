@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The set of copied nodes, as 64-bit hashes. With a million nodes, one import in 10^7 has a collision.
+ * The set of copied nodes. Each node is stored as three 64-bit hashes. With a million nodes, about one import in four
+ * million has a collision.
  */
 #pragma once
 
@@ -10,8 +11,8 @@
 
 struct migrate_node;
 
-/* A hash table with linear probing. The capacity is a power of two, and half of it stays free. A zeroed struct is an
- * empty set; the owner frees `slots`. */
+/* A hash table with linear probing. The capacity is a power of two, and at least half of the slots stay free. A zeroed
+ * struct is an empty set. The owner frees `slots`. */
 struct migrate_seen {
     size_t count;
     size_t capacity;
@@ -22,7 +23,8 @@ struct migrate_seen {
 bool migrate_seen_add(struct migrate_seen *seen, uint64_t hash);
 bool migrate_seen_has(const struct migrate_seen *seen, uint64_t hash);
 void migrate_seen_drop(struct migrate_seen *seen, uint64_t hash);
-/* These functions hash a node's path, the state of its data and ACL, and the state of its list of children. */
+/* The three hashes of a node. The first covers only its path. The second also changes with its data or ACL, and the
+ * third with its list of children. */
 uint64_t migrate_hash_path(const char *path, size_t len);
 uint64_t migrate_hash_node(const char *path, const struct migrate_node *node);
 uint64_t migrate_hash_names(const char *path, const struct migrate_node *node);

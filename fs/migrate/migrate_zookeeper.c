@@ -324,7 +324,7 @@ static int send_one(struct request *request, struct ACL_vector *acl)
     return ZUNIMPLEMENTED;
 }
 
-/* Ends a request. If the operation has a second request, it completes when both have ended. Its result is the first
+/* Ends a request. An operation with two requests completes only when both have ended, and fails with the first
  * error. */
 static void end(struct request *request, enum err err)
 {
