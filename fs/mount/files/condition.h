@@ -3,15 +3,16 @@
  * Conditions set with `user.znode.if-version`: the next change of a file succeeds only if its data has that version.
  *
  * A program sets the attribute by path, then opens the file and writes. So a condition belongs to the thread that set
- * it. It can apply to other threads in two cases:
+ * it. It can apply to other threads in these cases:
  * - A thread without a condition of its own uses the newest condition of its process, because some languages move work
- *   between threads.
+ *   between threads. If its process has none either, it uses a condition of an ancestor process.
  * - If the process that set the condition has exited, its nearest living ancestor inherits the condition, which then
  *   also applies to that ancestor's descendants. This serves shell scripts, where setfattr(1) and any sudo(8) above it
  *   have exited by the time the shell writes.
  *
- * One change consumes a condition. But a change by another thread or by a child may have been unrelated. So after such
- * a change, the condition still applies for a while to the thread that set it.
+ * A condition applies to one change and is then consumed. But if another thread or a child process consumed it, that
+ * change may not be the one that the condition was meant for. So in this case the condition still applies for a while
+ * to the thread that set it.
  */
 #pragma once
 

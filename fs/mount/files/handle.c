@@ -189,8 +189,9 @@ void handle_note_page(struct inode *inode)
 }
 
 /* True if this process or one of its children appears to have a copy of the handle's descriptor. /proc does not show
- * which handle a descriptor belongs to. So a copy is assumed if they have more descriptors that write the file than the
- * process's other handles on the file can account for. */
+ * which handle a descriptor belongs to. So the function counts the descriptors that these processes have open for
+ * writing the file. If the count exceeds the number of other handles that the process has opened on the file, one
+ * descriptor is assumed to be a copy. */
 static bool has_copy(const struct mount *mount, const struct handle *handle, pid_t tgid)
 {
     const struct inode *inode = handle->inode;

@@ -48,8 +48,9 @@ struct handle {
     bool written;         /* there are unpublished writes made through this handle */
     bool truncated;       /* this handle's O_TRUNC is not yet published */
     bool sent;            /* this handle's changes are being published */
-    /* If not ERR_OK, the new content written through this handle is lost. Later writes would end up in the old content,
-     * so they fail with this error until the program truncates the file to 0 again. */
+    /* If not ERR_OK, this handle was replacing the file's content, and the new content was lost with this error. Later
+     * writes would end up in the old content, so they fail with the same error until the program starts over
+     * (handle_resize). */
     enum err lost;
     enum err failed;     /* error of a failed publish, not yet reported to the program */
     bool is_conditional; /* writer.h: the next publish requires version_wanted */
@@ -79,7 +80,7 @@ struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pi
  * returns NULL. */
 struct handle *handle_find_unwritten(const struct inode *inode, pid_t tid);
 
-/* True if the process of this thread has unpublished changes in the file. */
+/* True if the file has unpublished changes from a handle that this thread's process opened. */
 bool handle_is_written_by(const struct inode *inode, pid_t tid);
 
 bool handle_is_writer(const struct handle *handle);
@@ -89,11 +90,11 @@ bool handle_may_change(int flags);
 /* True for the flags of an OPEN for execve(2). */
 bool handle_executes(int flags);
 
-/* Records a write by thread `tid`. `tid` is 0 if the thread is unknown or the write has none. */
+/* Records a write by thread `tid`. `tid` is 0 if the thread is unknown. */
 void handle_note_write(struct handle *handle, pid_t tid);
 
-/* Records the writeback of a mapped page. Marks all O_RDWR handles, because the kernel sends the page through any
- * handle with a mapping, not necessarily the writer's. */
+/* Records the writeback of a mapped page. Marks all O_RDWR handles as written, because the kernel may send the page
+ * through any handle that has a mapping, not only through the writer's. */
 void handle_note_page(struct inode *inode);
 
 /* The facts about one FLUSH of one open file. */
@@ -114,19 +115,21 @@ struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *
  * the file is published at RELEASE at the latest. This function has no side effects.
  *
  * The kernel sends a FLUSH whenever any copy of a descriptor is closed. Publishing each time would expose half-written
- * files: shells close a copy before anything is written, and `{ cat a; cat b; } > f` closes a copy after each cat. So a
- * file counts as complete when its opener closes it and no other writer of the descriptor still runs. But an opener
- * that passes the file to a child as output may close it before the child has written anything. In that case the file
- * is complete when the last copy is closed. */
+ * files: shells close a copy before anything is written, and `{ cat a; cat b; } > f` closes a copy after each cat. So
+ * the file is published only if no other process that has written through the descriptor can still write, and if:
+ * - the opener closes the file after something was written;
+ * - or a writer closes the file after the opener has exited;
+ * - or the last copy of the descriptor is closed. This covers an opener that passes the file to a child as output, and
+ *   closes its own copy before the child writes. */
 bool publish_at_flush(const struct flush_facts *facts);
 
 /* Call when a local operation has removed or replaced a node, before the name is removed from the cached inode. If the
  * node is open, marks it as gone. Programs can keep using it. */
 void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len);
 
-/* True if this thread is being killed by a signal and is closing the last copy of the descriptor with its work
- * incomplete. The work is incomplete if the file was truncated but not written, or if the changes are conditional on a
- * version. */
+/* True if the handle's changes should be dropped instead of published, because this thread is being killed by a signal
+ * and is closing the last copy of the descriptor. This applies only if the file was truncated but not written, or if
+ * the changes are conditional on a version. */
 bool handle_is_abandoned(const struct mount *mount, const struct handle *handle, pid_t tid);
 
 /* True if changes made through the handle wait to be published. */
@@ -139,7 +142,7 @@ enum err handle_resize(struct handle *handle, off_t length);
 /* These functions record the outcome of the inode's changes in all its handles:
  * - sent: the changes are in flight.
  * - failed: the publish failed. Returns false if all handles that made the changes are closed.
- * - lost: the changes replaced the whole content, and the new content is lost with this error.
+ * - lost: the failed publish was to replace the whole content. Stores the error in handle->lost.
  * - dropped: the changes were discarded before being sent. `lost` is stored in handle->lost; pass ERR_OK if the changes
  *   only modified the existing content. */
 void handle_changes_sent(struct inode *inode);

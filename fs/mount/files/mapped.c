@@ -3,9 +3,9 @@
  * Turns pages that the kernel writes back from mappings into pending changes, and can force that writeback.
  *
  * Invariant: inode->mapped exists while an open file can be mapped for writing. It holds a copy of every page that the
- * kernel has read, so that only the changed bytes of a page are published. Pages that the kernel cached before
- * inode->mapped existed have no copy, so they are invalidated. If inode->mapped cannot be allocated, whole pages are
- * published.
+ * kernel has read. A written-back page is compared with its copy, and only the changed bytes are published. Pages that
+ * the kernel cached before inode->mapped existed have no copy, so they are invalidated. If inode->mapped cannot be
+ * allocated, whole pages are published.
  */
 #include "fs/mount/files/mapped.h"
 

@@ -113,8 +113,8 @@ static struct run next_run(const uint8_t *old, const uint8_t *new, size_t start,
     return (struct run){.start = start, .end = end};
 }
 
-/* Returns the run from the first to the last changed byte if nearly all bytes between them have changed; else an empty
- * run. */
+/* If at least DENSE_BYTES bytes have changed, returns the run from the first to the last changed byte. Otherwise
+ * returns an empty run. */
 static struct run dense_run(const uint8_t *old, const uint8_t *new, size_t len)
 {
     struct run all = {.start = len};

@@ -58,9 +58,9 @@ uint64_t patch_bytes(const struct patch *patch);
 
 /* `base_bytes` is the length of the base, and `bytes_max` is the maximum length of the file.
  *
- * The three functions below clear `set_mtime`, so an explicit mtime is kept only if it is set after the last write.
- * They fail with ERR_FILE_TOO_BIG if the length would exceed bytes_max, with ERR_LIMIT if there are too many ranges
- * (see patch_collapse), or with ERR_MEMORY. After an error the patch yields the same data as before. */
+ * patch_truncate, patch_write and patch_append clear `set_mtime`, so an explicit mtime is kept only if it is set after
+ * the last write. They fail with ERR_FILE_TOO_BIG if the length would exceed bytes_max, with ERR_LIMIT if there are too
+ * many ranges (see patch_collapse), or with ERR_MEMORY. After an error the patch yields the same data as before. */
 struct patch_place {
     uint64_t base_bytes;
     uint64_t bytes_max;
@@ -84,8 +84,8 @@ void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t 
 /* Replaces all ranges by one that holds the whole file. If it fails with ERR_MEMORY, the patch is unchanged. */
 enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes);
 
-/* Fills in the times of `op`, and also its data if `with_bytes` is set. `op` points into the patch, except for
- * op->ranges, which the caller frees. Fails with ERR_MEMORY. */
+/* Fills in `op` from the patch. The ranges and the appended bytes are included only if `with_bytes` is set. `op` points
+ * into the patch, except for op->ranges, which the caller frees. Fails with ERR_MEMORY. */
 enum err patch_op(const struct patch *patch, bool with_bytes, Wire__WriteOp *op);
 
 /* A position within the ranges and the appended bytes of a patch. A zeroed cursor points to the start. */

@@ -374,9 +374,9 @@ void publish_closed(const struct handle *handle)
 
 /* ---- changes under a lock ----
  *
- * A session loses its locks only when it ends, and changes sent with it are then refused. But a change that is still
- * pending here would be sent in the next session. It carries the fence of its lock, so the ensemble can see that the
- * lock is gone. */
+ * A session loses its locks only when it ends, and the ensemble refuses changes from a session that has ended. But a
+ * change that is still pending at that time would be sent in the next session, and accepted. To prevent this, the
+ * change carries the fence of its lock, and the ensemble refuses the change if that lock is gone. */
 
 /* A patch is published as a whole, so it keeps the fence of the oldest lock under which it was written. */
 void publish_guard(struct inode *inode, uint64_t fence)
@@ -403,9 +403,9 @@ bool publish_is_guarded(const struct inode *inode)
     return inode->publish != NULL && inode->publish->pending.fence != 0;
 }
 
-/* Clears only the fences of locks that `session` took, not those of earlier sessions. A fence is the zxid of a lock
- * request, and a session's id is the zxid of its first log entry. So the fences of `session` are greater than its
- * id. */
+/* Clears only the fences of locks that `session` took. A fence from an earlier session must stay, because that lock was
+ * lost. A fence is the zxid of a lock request, and a session's id is the zxid of its first log entry. So the fences of
+ * `session` are greater than its id, and those of earlier sessions are not. */
 void publish_unguard(struct inode *inode, uint64_t session)
 {
     struct publish *publish = inode->publish;

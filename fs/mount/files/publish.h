@@ -5,7 +5,7 @@
  * An inode has at most one patch in flight and one pending patch, which collects later changes. Programs on this
  * host see both, in that order, on top of the committed data.
  *
- * A conditional change requires a version of the data (writer.h).
+ * A "conditional" change takes effect only if the file's data still has a given version number (writer.h).
  */
 #pragma once
 
@@ -32,8 +32,9 @@ struct publish_view {
     bool kills_suid_sgid; /* the publish clears these bits */
 };
 
-/* If `viewer` is NULL, or the function has no such parameter, the file is described as it is seen by path. An open file
- * passed as `viewer` also sees its own conditional changes. */
+/* These functions describe the file including its unpublished changes. Conditional changes are included only if
+ * `viewer` is the open file that made them. `viewer` is NULL for access by path. Functions without that parameter
+ * behave as if it were NULL. */
 struct publish_view publish_view(const struct inode *inode);
 uint64_t publish_length(const struct inode *inode, const struct handle *viewer);
 
@@ -44,8 +45,8 @@ enum err publish_write(struct mount *mount, struct inode *inode, uint64_t offset
 enum err publish_append(struct mount *mount, struct inode *inode, const void *bytes, size_t len);
 enum err publish_touch(struct mount *mount, struct inode *inode); /* changes only the mtime */
 
-/* These functions set whether publishing the pending changes clears suid and sgid. The bits are kept if a chmod
- * followed the changes. */
+/* These functions set whether publishing the pending changes clears suid and sgid. Call publish_keep_suid_sgid after a
+ * chmod, so that earlier writes do not clear bits that the chmod has set. */
 void publish_kill_suid_sgid(struct inode *inode);
 void publish_keep_suid_sgid(struct inode *inode);
 
@@ -70,8 +71,8 @@ void publish_unguard(struct inode *inode, uint64_t session);
  * end of the file. The effect on the handle's earlier unpublished changes depends on their kind:
  * - If they replace the content, their publish fails with `err` too, unless the program later writes the missing part
  *   (refused.h).
- * - If they only append, they are dropped, and the program gets `err` a second time for them. They are kept if other
- *   handles have appended too.
+ * - If they only append, a refused write drops them, and the program later gets `err` for them too. They are kept if
+ *   other handles have appended as well.
  * - If they change the file in place, they are kept, because programs that make such changes have their own
  *   recovery. */
 void publish_refuse_write(struct handle *handle, uint64_t offset, size_t len, enum err err);
@@ -142,7 +143,8 @@ struct content *publish_replaced_content(struct inode *inode);
 /* Returns the handle that has uncommitted conditional changes, or NULL. No other handle sees these changes. */
 const struct handle *publish_conditional_writer(const struct inode *inode);
 
-/* Returns the loop time at which the publish in flight last made progress, or 0 if no publish is in flight. */
+/* Returns the loop time at which a publish of the file last made progress, or 0 if there has been none. While the patch
+ * waits to be sent, the progress of other files counts instead. */
 uint64_t publish_progress_ms(const struct inode *inode);
 
 /* Allows the conditional changes of this handle to be published. Only their writer may decide that, because the new
@@ -152,8 +154,9 @@ void publish_mark_complete(const struct handle *handle);
 /* True if publish_now has changes to publish. */
 bool publish_is_ready(const struct inode *inode);
 
-/* Publishes the pending changes. Calls the waiter when these and all earlier changes are done. If `waiter` is NULL, the
- * publish is retried as long as the session lives. Returns false if there is nothing to wait for. */
+/* Publishes the pending changes. Calls the waiter when these and all earlier changes are done, which may be before the
+ * function returns. If no program waits for the result, the publish is retried as long as the session lives. `waiter`
+ * may be NULL. Returns false if there is nothing to wait for. */
 bool publish_now(struct inode *inode, struct publish_waiter *waiter);
 
 /* Waits for the patch in flight, without publishing anything. Returns false if no patch is in flight. */

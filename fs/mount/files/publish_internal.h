@@ -26,7 +26,8 @@ struct change {
     uint64_t replaces_ns;
     struct precondition precondition;
     struct rights rights;
-    /* The change is not sent while refused bytes are missing. The writer has already got the error. */
+    /* The part of the new content that the mount refused to write. While a part is missing, a publish fails without
+     * sending anything. The writer has already got the error. */
     struct refused refused;
     /* Fence of the oldest lock under which a part of the change was written, or 0. */
     uint64_t fence;

@@ -259,7 +259,8 @@ void publish_answered(void *arg, enum err err, const Wire__Answer *answer)
     struct publish *publish = arg;
     struct mount *mount = publish->mount;
     Wire__Answer last;
-    /* The answer is for a transaction that set the rights and then wrote the data. */
+    /* An answer with parts belongs to a transaction that set the rights and then wrote the data (send.c). The last part
+     * has the resulting attributes. */
     if (answer != NULL && answer->n_parts > 0) {
         last = *answer;
         last.attr = answer->parts[answer->n_parts - 1]->attr;

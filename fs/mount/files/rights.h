@@ -20,13 +20,14 @@ struct rights {
     uint32_t mode; /* 07777 */
     uint32_t uid;
     uint32_t gid;
-    /* The node's owner, group and mode at the time of the change. They are used to avoid overwriting a field that
-     * another host changes later. */
+    /* The node's committed owner, group and mode at the time when the change was deferred. If a field has another value
+     * by the time of the publish, another host has changed it, and that value is kept. */
     struct {
         uint32_t mode;
         uint32_t uid;
         uint32_t gid;
-        /* attr.rights_set was 0, so any owner, group or mode that has been set since is newer (wire.proto). */
+        /* True if attr.rights_set was 0. A field that is marked there later was set by another host, and is kept even
+         * if its value is the same (wire.proto, Rights). */
         bool none_set;
     } known;
 };
@@ -63,7 +64,8 @@ void rights_undo_send_first(struct inode *inode);
 /* Builds the operation that sets the rights. `out` contains pointers to itself and to `at`, so it must not be moved. */
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out);
 
-/* Call before sending. If the owner and mode in the change about to be sent are outdated, clears its `are_set`. */
+/* Call before sending a change. Clears the change's `are_set` if its rights would no longer alter the node, because
+ * they are already committed or another host has overridden them. */
 void rights_drop_if_outdated(struct publish *publish);
 
 /* Call when the file has been removed. Applies the deferred rights to the local inode. */

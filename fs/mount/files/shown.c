@@ -86,6 +86,7 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     out->st_blocks = (blkcnt_t)((kinode->version.bytes + 511) / 512);
     out->st_mtim = timespec_of(kinode->version.mtime_ns);
     out->st_ctim = timespec_of(kinode->version.ctime_ns);
-    /* With a timeout of 0, each read causes a GETATTR, which checks whether the version can grow. */
+    /* With a timeout of 0, the kernel sends a GETATTR before each read. The mount then checks whether data was appended
+     * to the file, and if so extends the version. */
     return 0.0;
 }

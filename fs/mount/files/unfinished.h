@@ -17,7 +17,8 @@ void unfinished_made(struct mount *mount, struct handle *handle);
 void unfinished_locked(struct mount *mount, struct handle *handle);
 void unfinished_closed(struct mount *mount, struct handle *handle);
 
-/* True if another host is about to publish the first content of the file. */
+/* True if a reader should wait before it opens the file. That is the case if another host is about to publish the first
+ * content, or did so a moment ago and may be writing related files. */
 bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode);
 
 /* Creates mount->finish_timer. Fails with ERR_MEMORY. */

@@ -2,9 +2,9 @@
  *
  * Files that were opened without a name (O_TMPFILE).
  *
- * Only this mount knows such a file. Its inode is `gone` and has a number that no node of the tree has, and its
- * content is a pending change. The first link creates the node with everything in one log entry. A file that never
- * gets a name is never stored.
+ * Only this mount knows such a file. Its inode is `gone` and has a number that no node of the tree has, and its content
+ * is a pending change. The first link creates the node with its content and attributes in one log entry. A file that
+ * never gets a name is never stored.
  *
  *     (none) --open--> unnamed --link--> being named --done--> an ordinary file
  *                         |   ^               |

@@ -7,10 +7,10 @@
  * Invariant 2: the handover memory holds the length and hash of each version, so that the next mount process can check
  * whether the file still begins with that version.
  *
- * Invariant 3: the kernel may cache the attributes of a version only after it has accepted the version's length. The
- * reason is that cached attributes have to be invalidated. If an invalidation overtook the reply that carries the
- * length, the kernel would ignore that reply and read with its old length. The length counts as accepted once a reader
- * has requested it, and has then either requested it again or closed the file.
+ * Invariant 3: the kernel is allowed to cache the attributes of a version only after it has accepted the version's
+ * length. Cached attributes must be invalidated when the file changes, and such an invalidation could overtake the
+ * reply that carries the length. The kernel would then ignore that reply and read with its old length. The length
+ * counts as accepted once a reader has requested it, and has then either requested it again or closed the file.
  */
 #include "fs/mount/files/version.h"
 

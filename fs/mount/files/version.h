@@ -18,8 +18,9 @@
  *
  * If a writer has the kinode open, a reader keeps no version and sees every change. Otherwise the reader shares the
  * kinode's version. If there is none yet, it is created, so the committed content must be loaded. A new version
- * normally holds the file as it is now. It holds the previous content instead if a writer has so far only emptied the
- * file, or began to replace it after `began_ns` (CLOCK_MONOTONIC). */
+ * normally holds the file as it is now. But while a writer is replacing the content, the version holds the previous
+ * content in two cases: if the writer has so far only emptied the file, or if it started after the open began.
+ * `began_ns` is the time at which the open began (CLOCK_MONOTONIC). */
 enum err version_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
                       uint64_t began_ns);
 /* Like version_open, for an open file inherited from the previous mount process. The version has no content until
@@ -49,10 +50,11 @@ bool version_is_growing(const struct mount *mount, struct kinode *kinode);
 void version_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
                           pid_t tid);
 
-/* Records a lookup of the file by this thread. If the thread has an old version open with O_NONBLOCK, it sees every
- * change from now on. This is for nginx with open_file_cache, which keeps a file open in that way but takes the length
- * from stat(2) of the name. Nothing changes if readers without O_NONBLOCK share the version. Returns true if the kernel
- * is told to drop its cached pages. */
+/* Records a lookup of the file by this thread. If the thread has an old version open with O_NONBLOCK, that version
+ * ends, and the thread sees every change from now on. This is for nginx with open_file_cache. It keeps a file open with
+ * O_NONBLOCK but takes the length from stat(2) of the name, so it would combine the new length with the old content.
+ * The version stays if readers without O_NONBLOCK share it. Returns true if the kernel is told to drop its cached
+ * pages. */
 bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid);
 
 /* True if a program is reading an old version of any file. A new mount process could not fetch that version from the

@@ -14,8 +14,9 @@
 static enum err fail_conditional(struct handle *handle)
 {
     if (handle != NULL) {
-        /* If other writers have pending changes, this handle gives up its share in them. A truncation that it has made
-         * then counts as a change of those writers. */
+        /* If other writers have pending changes too, this handle's part cannot be taken out of the shared patch. So
+         * only mark the handle as having no changes. A truncation that it has made is published with the other writers'
+         * changes. */
         bool has_other_writers = publish_has_other_writers(handle->inode, handle);
         handle->lost = ERR_BAD_VERSION;
         handle->is_conditional = false;

@@ -2,8 +2,8 @@
  *
  * Marks handles dead when the lease or the session ends. A timer fires at the end of the lease.
  *
- * Invariant: only the timer's callback fails the tasks of a dead handle. Other code that detects a dead handle may be
- * iterating over a list of waiting tasks.
+ * Invariant: only the timer's callback fails the tasks of a dead handle. Other code that detects a dead handle must not
+ * end tasks, because it may be running inside a loop over a list of waiting tasks.
  */
 #include "fs/mount/locks/lease.h"
 

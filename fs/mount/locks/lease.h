@@ -5,8 +5,8 @@
  *
  * Once the session's lease has expired, other clients may hold the lock or the name. Such a descriptor is then "dead":
  * every call on it fails with EIO, permanently. Calls that are already waiting also fail with EIO, although their
- * outcome is unknown. A newly opened file works as usual. A file that only waits for a lock is not affected either, and
- * can wait as long as the session lasts.
+ * outcome is unknown. Files that are opened later work as usual. An open file that holds no lock and only waits for one
+ * does not become dead, and can wait as long as the session lasts.
  */
 #pragma once
 

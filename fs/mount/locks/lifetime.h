@@ -40,7 +40,8 @@ void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *ha
 /* Removes the node that the handle owns. Call when the handle is closed or dead. */
 void lifetime_closed(struct mount *mount, struct handle *handle);
 
-/* Stops watching the owner of a node that is gone. Drops a reference to the inode. */
+/* Stops watching the owner of a node that is gone. If the node had an owner, this drops a reference to the inode and so
+ * may free it. */
 void lifetime_forget(struct mount *mount, struct inode *inode);
 
 /* Call when a local operation has removed the node `ino`. Does nothing if `ino` is 0. */

@@ -4,8 +4,8 @@
  *
  * Invariant 1: a lock is recorded in its handle (a "note", owner.h) before it is requested. It is recorded again when
  * it is granted, because a close by another thread may have removed the note meanwhile. The note is dropped once the
- * ensemble has confirmed that the owner holds nothing. A note alone does not make the handle dead when the lease ends;
- * for that, the program must have been told that it has the lock (lease.h).
+ * ensemble has confirmed that the owner holds nothing. When the lease ends, the handle becomes dead (lease.h) only if
+ * the program was told that it has the lock. A note alone is not enough for that.
  *
  * Invariant 2: an owner's earlier locks are released before its next request is sent (release.c).
  *
@@ -14,8 +14,8 @@
  * waits until a reconnect renews the lease, and then queries its ticket again.
  *
  * Invariant 4: no lock is granted through a descriptor if another host had already removed the file's name when the
- * descriptor was opened. To know that, the mount needs a read barrier. An open for reading runs none unless the file is
- * empty, so the first lock request runs the barrier instead.
+ * descriptor was opened. The mount can only be sure of this after a read barrier. An open for writing or of an empty
+ * file runs that barrier itself. For other descriptors, the first lock request runs it.
  */
 #include "fs/mount/locks/lock.h"
 
@@ -52,7 +52,8 @@ static bool is_of_same_owner(const struct lock_task *other, const struct lock_ta
            other->wanted.space == lock->wanted.space && other->wanted.owner == lock->wanted.owner;
 }
 
-/* True if some earlier lock of this owner is not released yet. */
+/* True if an unlock of this owner is in progress. Also true while an earlier request of the owner, which has already
+ * been answered with EIO, is still being undone. */
 static bool owner_is_busy(const struct lock_task *lock)
 {
     const struct mount *mount = lock->task.mount;
@@ -152,7 +153,7 @@ static void reply_granted(struct task *task)
         return; /* lock_attached queries the ticket again. */
     }
     struct release *noted = note_of(lock);
-    /* The record is missing if a close by another thread has released the lock. */
+    /* The note is missing if a close by another thread has released the lock. */
     if (noted != NULL) {
         noted->state = OWNER_GRANTED;
         noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
@@ -378,8 +379,8 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
 /* ---- requests ---- */
 
 /* True if the owner may still hold the lock after the task ends, and nothing else would release it. There are two such
- * cases: an unlock gave up while it waited for a publish, or a close removed the record of a lock request whose outcome
- * is unknown. The result is false if the handle is dead or the session has ended, because the lock was released
+ * cases: an unlock gave up while it waited for a publish, or a close removed the owner's note while a lock request was
+ * in progress. The result is false if the handle is dead or the session has ended, because the lock was released
  * then. */
 static bool may_leave_lock(const struct lock_task *lock)
 {
@@ -394,8 +395,8 @@ static bool is_refusal(enum err err)
            err == ERR_CANCELED || err == ERR_NO_LEADER || err == ERR_SESSION_EXPIRED;
 }
 
-/* Updates the owner's release record after a failed lock request. If the request was refused, the record is dropped
- * unless another request needs it. After any other error the owner may hold the lock. */
+/* Updates the owner's note after a failed lock request. If the request was refused, the note is dropped unless another
+ * request needs it. After any other error the note stays, because the owner may hold the lock. */
 static void note_failure(const struct lock_task *lock)
 {
     struct release *noted = note_of(lock);

@@ -143,9 +143,9 @@ void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, 
     }
 }
 
-/* A process that is not watched counts as exited if its pid no longer exists. This test is not applied to locks taken
- * through the requester's own handle. Such a lock may belong to the open file rather than to the process, and a child
- * can still be using that open file. */
+/* The exit of a watched process is detected by its pidfd. Any other process counts as exited if its pid no longer
+ * exists. That second test is skipped for locks taken through the requester's own handle. Such a lock may belong to the
+ * open file rather than to the process, and a child can still be using that open file. */
 void owner_end_gone(const struct handle *requester, uint64_t owner)
 {
     const struct handle *handle = NULL;

@@ -31,9 +31,9 @@ void owner_guard_pages(const struct inode *inode);
 /* Call after a change by path. Ties it to the newest lock that this thread's process has taken on the file. */
 void owner_guard_path(struct inode *inode, pid_t tid);
 
-/* Call when the owner releases some of its locks on the inode. Until the owner acquires another lock, later writes and
- * unsent conditional changes are not tied to a lock (they carry no fence). Otherwise the ensemble would refuse them,
- * because their lock is gone. */
+/* Call when the owner releases some of its locks on the inode. Removes the fence from the changes that are still
+ * unpublished, and from the owner's later writes until it acquires another lock. Otherwise the ensemble would refuse
+ * these changes, because their lock is gone. */
 void owner_forget_fence(const struct mount *mount, struct inode *inode, Wire__LockSpace space,
                         uint64_t owner);
 

@@ -142,8 +142,8 @@ static void file_done(struct publish_waiter *waiter, enum err err)
     struct unlock_flush *flush = file->flush;
     bool publishes_next = file->publishes_next;
     (void)err; /* The writer gets the error. */
-    /* Publish only one more patch. It holds all remaining writes from before the unlock, so later patches need not be
-     * awaited. */
+    /* After the patch that was in flight, publish at most one more. That patch holds all remaining writes from before
+     * the unlock, so later patches need not be awaited. */
     file->publishes_next = false;
     if (!publishes_next || !file_publish(file)) {
         file_free(file);

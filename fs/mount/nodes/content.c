@@ -2,8 +2,8 @@
  *
  * Caches file contents and fetches them from the replica.
  *
- * Invariant: mount->cached_bytes is the sum of the lengths of all inode->content. The contents of files that are not
- * in use total at most options->cache_bytes.
+ * Invariant: mount->cached_bytes is the sum of the lengths of all inode->content. The contents that can be evicted
+ * total at most options->cache_bytes. Contents of removed files and of files in use cannot be evicted.
  */
 #include "fs/mount/nodes/content.h"
 

@@ -2,9 +2,9 @@
  *
  * The table of known nodes.
  *
- * Invariant 1: an inode that is neither referenced by the kernel nor in use is not in the table; its promise has been
- * released.
- * Invariant 2: attributes are never replaced by older ones (azxid grows with every change of the row).
+ * Invariant 1: an inode is freed as soon as it is neither referenced by the kernel nor in use. The replica's promise to
+ * report changes of the node is released at that time.
+ * Invariant 2: attributes are never replaced by older ones (azxid grows with every change of the node).
  */
 #include "fs/mount/nodes/inode.h"
 

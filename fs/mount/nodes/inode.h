@@ -33,7 +33,7 @@ struct inode {
     struct kinode kinode;    /* slot 0, the first in the list of the file's kinodes */
     uint64_t named;          /* nodeid that the kernel's cached names resolve to, or 0 */
     uint64_t written_nodeid; /* the kernel inode last opened for writing or truncated */
-    /* A writer has a kinode open that the file's name no longer resolves to. */
+    /* True if a writer has one kinode open while the file's name resolves to another. */
     bool writer_is_unnamed;
     uint32_t refs;        /* held by handles, tasks, publishes and fetches */
     bool promised;        /* the replica has promised to report changes of this node */
@@ -78,7 +78,8 @@ struct inode {
     struct listing *listing; /* a page of the children, or NULL (listing.c) */
     uint32_t listings;       /* number of listings that the kernel has in progress (listing.c) */
     uint32_t listing_ends;   /* number of replies that ended a listing (listing_cookie) */
-    /* Until this time the kernel may have parts of stale listings in its cache. 0 if it never had any. */
+    /* Until this time (CLOCK_MONOTONIC), the kernel may still store parts of an outdated listing of this directory
+     * (listing.h). 0 if no name has ever changed during a listing. */
     uint64_t listings_ms;
 };
 
@@ -116,17 +117,17 @@ struct inode *inode_of_nodeid(struct mount *mount, uint64_t nodeid, enum face *o
 struct inode *inode_parent(struct mount *mount, const struct inode *inode);
 
 /* Updates the inode from the attributes of an answer or event. Attributes older than the cached ones are ignored.
- * Returns the inode. Returns NULL if the inode is unknown and `make` is not set, or if memory runs out. A nonzero
- * `grant` means that the replica has promised, with this answer, to report changes of the node. If no inode is kept,
- * that promise is released. */
+ * Returns the inode. Returns NULL if the inode is unknown and `make` is not set, or if memory runs out.
+ * A nonzero `grant` means that the replica has promised, with this answer, to report changes of the node. If the
+ * function returns NULL, it releases that promise, because nothing is cached. */
 struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t grant, bool make);
 
 /* Creates the inode for a node that the kernel looked up through the previous mount process. The attributes of the node
  * are not known yet. Returns NULL if memory runs out. */
 struct inode *inode_adopt(struct mount *mount, struct handover_node *record);
 
-/* Turns a file that only this mount knew into the tree node described by `attr`. The kernel keeps using the old nodeid.
- * Returns false if that node already has an inode or if memory runs out. */
+/* Turns an O_TMPFILE file that has just been linked into the tree node described by `attr`. The kernel keeps using the
+ * old nodeid. Returns false if that node already has an inode or if memory runs out. */
 bool inode_become(struct mount *mount, struct inode *inode, const Wire__Attr *attr);
 
 void inode_ref(struct inode *inode);
@@ -155,7 +156,8 @@ bool inode_is_data(const struct inode *inode, enum face face);
 /* S_IFDIR, S_IFREG, ... */
 mode_t inode_type(const Wire__Attr *attr, enum face face);
 
-/* Returns how long the kernel may cache the attributes, which is 0 while there are unpublished changes. */
+/* Returns how long the kernel may cache the attributes, in seconds. The result is 0 while there are unpublished
+ * changes, or if the replica has not promised to report changes. */
 double inode_attr_timeout(const struct mount *mount, const struct inode *inode);
 
 /* Frees all inodes at exit. No file may be open any more. */

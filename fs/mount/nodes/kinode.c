@@ -5,8 +5,8 @@
  * Invariant 1: inode->nlookup[FACE_FILE] counts the lookups of all kinodes. Each additional kinode also has its own
  * count. The count of slot 0 is the total minus the counts of the additional kinodes.
  * Invariant 2: names that the kernel has cached resolve to inode->named, and that kinode is current.
- * Invariant 3: a kinode with a version is invalidated only if the kernel has cached its attributes (files/version.c,
- * invariant 3).
+ * Invariant 3: the attributes of a kinode with a version are invalidated only if the kernel has cached them. A needless
+ * invalidation could make the kernel ignore the reply with the version's length (files/version.c, invariant 3).
  */
 #include "fs/mount/nodes/kinode.h"
 
@@ -338,8 +338,9 @@ void kinodes_outdate(struct mount *mount, struct inode *inode)
 
 void kinodes_note_write(struct mount *mount, struct inode *inode)
 {
-    /* If the file has a single kinode without a version, the reply to the write updates it. In all other cases,
-     * invalidate the attributes. That is enough, because the kernel drops the pages when it sees the new mtime. */
+    /* If the file has only one kinode and it keeps no version, the write went through that kinode, so the kernel
+     * already knows of it. In all other cases, invalidate the attributes. The pages need no invalidation, because the
+     * kernel drops them when it sees the new mtime. */
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
         bool is_updated_by_reply =
             inode->kinode.next == NULL && kinode->version.state == VERSION_NONE;

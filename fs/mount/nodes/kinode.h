@@ -3,8 +3,9 @@
  * Kinodes: the inodes that the kernel has for one file.
  *
  * The kernel keeps one length and one set of pages for each of its inodes. So programs that must see different contents
- * of a file use different kinodes, which all show the same st_ino. A kinode keeps one version while programs read it
- * (files/version.h). Any other kinode shows the file as it is now, and changes in place.
+ * of a file use different kinodes, which all show the same st_ino. While programs read a kinode, it keeps showing the
+ * content that they opened, its "version" (files/version.h). A kinode without a version shows the file as it is now,
+ * and changes in place.
  *
  * The nodeid of a kinode is computed from the fields below, so every host and every later mount process understands it:
  *
@@ -65,7 +66,8 @@ struct kinode {
     uint32_t pollers; /* the readers with O_NONBLOCK (files/version.h) */
     uint32_t writers;
     struct version version;
-    /* The purpose of the open(2) for which the kinode is reserved between its LOOKUP and its OPEN. */
+    /* Between the LOOKUP and the OPEN of one open(2), the kinode is reserved for the purpose of that open. Until
+     * `reserved_until_ms`, it is not chosen for an open with another purpose. */
     enum purpose reserved_for;
     uint64_t reserved_until_ms;
     bool has_cached_attr; /* the kernel may have cached the attributes */
@@ -113,8 +115,8 @@ bool kinode_is_current(const struct kinode *kinode);
 
 /* Call when the data of the file has changed. Readers keep their versions, but new lookups get another kinode. */
 void kinodes_outdate(struct mount *mount, struct inode *inode);
-/* Like kinodes_outdate, but for an unpublished write made on this host. When the function returns, all kinodes show the
- * write. */
+/* Like kinodes_outdate, but for an unpublished write made on this host. Also invalidates the kernel's cached attributes
+ * before it returns, so that programs on this host see the write at once. */
 void kinodes_note_write(struct mount *mount, struct inode *inode);
 
 /* Invalidates the attributes of all kinodes. */
@@ -133,7 +135,8 @@ void kinodes_done(struct mount *mount, struct inode *inode);
  * Fails with ERR_MEMORY. */
 enum err kinodes_renumber(struct mount *mount, struct inode *inode, uint64_t ino);
 
-/* True if the record belongs to an additional kinode. kinode_record_ino returns the ino of that kinode's file. */
+/* True if this record of the handover memory belongs to an additional kinode. kinode_record_ino returns the ino of that
+ * kinode's file. */
 bool kinode_is_record(const struct handover_node *record);
 uint64_t kinode_record_ino(const struct handover_node *record);
 /* Takes over an additional kinode from the previous process. Fails with ERR_MEMORY. */

@@ -36,13 +36,13 @@ struct listing {
 bool listing_is_well_formed(const Wire__Answer *answer);
 
 /* Stores the answer to a ChildrenRead that started at cookie `from`, replacing the previous page. Fails with
- * ERR_MEMORY, or with ERR_MALFORMED if an entry has no attributes. */
+ * ERR_MEMORY, or with ERR_MALFORMED if listing_is_well_formed is false. */
 enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
                       const Wire__Answer *answer);
 void listing_drop(struct mount *mount, struct inode *inode);
 
 /* Drops the parent's cached listing page if it contains this node. Call when the mount releases the replica's promise
- * to report changes of the node. */
+ * to report changes of the node, because the page could then become stale unnoticed. */
 void listing_of_child_drop(struct mount *mount, const struct inode *child);
 
 /* Drops all cached listing pages that contain the file under any name. Call when the file's link count changes. */
@@ -58,9 +58,10 @@ uint64_t listing_cookie(struct inode *inode, size_t index);
  * false if the position is not in this page. */
 bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_index);
 
-/* The kernel caches the parts of a listing that its threads receive, and trusts them once any thread has seen the end.
- * A thread may receive a part before a name changes, but store the part only after the invalidation. The stale names
- * would then stay in the cache forever.
+/* The kernel caches a listing reply by reply, and uses the cached listing once any thread has reached the end. Each
+ * reply is stored by the thread that requested it, whenever that thread next runs. So a reply that was sent before a
+ * name changed may be stored after the invalidation for that change. The stale names would then stay in the cache
+ * forever.
  *
  * These functions record that a listing has begun, that a name has changed, and that a listing has ended. listing_ended
  * returns true if the kernel may have cached stale parts. In that case the mount must invalidate the kernel's listing

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tracks names that other hosts have recently removed or renamed. The kernel may have resolved such a name for a
- * program before it learned of the change. That program's writes would be lost, and its lock would exclude nobody.
+ * program before it learned of the change. The program would then open a file that no longer has this name. Its writes
+ * would be lost, and its lock would not exclude programs that open the name later.
  */
 #pragma once
 

@@ -107,8 +107,9 @@ bool names_find(const struct mount *mount, const struct inode *dir, const void *
     return is_known;
 }
 
-/* If the name was cached, it is only marked as changed, so that dir->has_all_names can stay true. This is always the
- * case for a change made on this host, because the kernel looks up a name before it changes the name. */
+/* In a directory with has_all_names, a name that is missing from the cache counts as nonexistent. So a cached name is
+ * marked as CHANGED instead of being removed. If the name is not cached, has_all_names is cleared. Changes made on this
+ * host normally find the name cached, because the kernel looks up a name before it changes the name. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);

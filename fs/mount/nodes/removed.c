@@ -49,7 +49,7 @@ static void copied(struct fetch_waiter *waiter, enum err err)
 }
 
 /* True if nothing is left to copy. That is the case if the kernel has forgotten the file, if the mount already has its
- * data, or if the replica no longer keeps the data. */
+ * data, if the file has unpublished changes, or if the replica no longer keeps the data. */
 static bool is_finished(const struct removed *removed, uint64_t now_ms)
 {
     const struct inode *inode = removed->inode;
@@ -81,7 +81,7 @@ static void on_timer(void *arg)
 }
 
 /* Invalidates the name of a removed file, because the stale dentry would keep the inode in the kernel. This is needed
- * only before Linux 6.16, where the mount does not otherwise invalidate names. */
+ * only if the mount does not invalidate names through epochs, as before Linux 6.16 (order.h). */
 static void forget_name(const struct mount *mount, const struct inode *inode)
 {
     if (mount->inval != NULL && !mount->names_promised && inode->name != NULL) {

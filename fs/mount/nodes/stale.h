@@ -20,8 +20,8 @@ void stale_names(struct mount *mount, struct inode *dir);
  * the change. */
 void stale_name(struct mount *mount, struct inode *dir, const char *name, size_t len);
 
-/* Invalidates DATA_NAME in a node shown as a directory. Call when the node's data, as this host sees it, has become
- * empty or non-empty. */
+/* Invalidates the name DATA_NAME in a node shown as a directory. Call when the node's data, as this host sees it, has
+ * become empty or non-empty, because the name exists only while there is data. */
 void stale_data_name(struct mount *mount, struct inode *inode);
 
 /* Call after this host has changed an inode through `face` (as a file or as a directory). Invalidates the other face.

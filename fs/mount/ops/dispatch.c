@@ -9,8 +9,8 @@
  *   ops_OPERATION    all other requests (ops.h)
  *
  * The first matching table that implements the operation gets the request. Nodes of the view and the mount's own files
- * are an exception: if their table lacks the operation, the request is refused. So no handler has to check for these
- * special cases, or for a read-only mount.
+ * are an exception: if their table lacks the operation, the request is refused. This file also refuses most changes on
+ * a read-only mount. So the normal handlers rarely have to check for these cases.
  */
 #include "fs/mount/ops/dispatch.h"
 
@@ -32,8 +32,8 @@
 static void on_init(void *userdata, struct fuse_conn_info *conn)
 {
     const struct mount *mount = userdata;
-    /* FUSE_CAP_POSIX_ACL makes the kernel always check modes. So the flag stays off with the option show_mode, whose
-     * substitute modes must not be checked. */
+    /* FUSE_CAP_POSIX_ACL makes the kernel always check modes. So the flag stays off if a mount option replaces the
+     * modes that are shown (show_mode), because those modes must not be checked. */
     const bool has_acls = mount->options->default_permissions && !mount->options->show_mode;
     const unsigned wanted =
         FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_CACHE_SYMLINKS |
@@ -90,8 +90,8 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 #define BY_NODE_REFUSAL (view_has(nodeid) ? EROFS : EPERM)
 #define BY_NAME_REFUSAL (view_has(parent) ? EROFS : EPERM)
 
-/* A read-only mount refuses operations that change the tree. The operations of a replay worker are allowed, because
- * they change nothing. */
+/* A read-only mount refuses the operations marked CHANGES, except those of a replay worker, which change nothing. WRITE
+ * and FALLOCATE are marked READS because ops_open has already refused to open the file for writing. */
 #define READS   true
 #define CHANGES (is_worker(req) || ops_may_change(req))
 
@@ -166,8 +166,9 @@ static void on_create_or_tmpfile(fuse_req_t req, fuse_ino_t parent, const char *
     }
 }
 
-/* OWN_NAME is not part of the tree. In the root it is the directory of the mount's own files, and each replay worker
- * identifies itself by looking up a name there. In any other directory OWN_NAME contains only the view of the past. */
+/* OWN_NAME is not part of the tree. In the root it is the directory of the mount's own files. A new replay worker
+ * identifies itself by looking up a name in that directory. In any other directory of the tree, OWN_NAME contains only
+ * the view of the past. */
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     bool is_folder = strcmp(name, OWN_NAME) == 0;

@@ -67,8 +67,8 @@ void ops_take_level(void *arg, enum err err, const Wire__Answer *answer);
  * EPERM for one of the mount's own files, and EROFS for a node in the view of the past. */
 struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face);
 
-/* Answers LOOKUP, MKDIR, MKNOD or SYMLINK with the entry of task->inode, and raises its lookup count. Ends the task,
- * which must be a struct named_task. */
+/* Answers LOOKUP, MKDIR, MKNOD, SYMLINK or LINK with the entry of task->inode, and raises its lookup count. If
+ * `no_node` is set, answers that the name does not exist. Ends the task, which must be a struct named_task. */
 void ops_reply_entry(struct task *task);
 
 /* Fills in the entry of task.inode for this nodeid, and raises its lookup count. */
@@ -124,9 +124,10 @@ void ops_readlink(fuse_req_t req, fuse_ino_t nodeid);
 
 /* ops_moved.c: as ops_reply_entry, for LOOKUP. */
 void ops_reply_found(struct task *task);
-/* Call before the kernel retries the caller's system call after ESTALE. Stops replay workers and invalidations from
- * taking kernel locks during the retry. `dir` is a directory whose lock the caller may hold, or NULL. Returns true if a
- * worker or an invalidation already holds a lock, in which case the task must wait. */
+/* Call before the kernel retries the caller's system call after ESTALE. Pauses replay workers and name invalidations,
+ * because the retry fails if they hold a kernel lock that it needs (ops_moved.c). `dir` is a directory whose lock the
+ * caller may hold, or NULL. Returns true if a worker or an invalidation already holds a lock, in which case the task
+ * must wait. */
 bool ops_pause_for_retry(const struct task *task, const struct inode *dir);
 
 /* ops_make.c */
@@ -214,6 +215,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
  * content (rights.h). */
 bool ops_rights_wait(struct task *task, const struct rights *wanted);
 
-/* ops_statfs.c: STATFS is answered from mount->statfs, which is fetched at startup and refreshed periodically. */
+/* ops_statfs.c: STATFS is answered from mount->statfs, which is fetched at startup. A STATFS that finds it older than a
+ * second refreshes it in the background. */
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid);
 void ops_refresh_statfs(struct mount *mount);

@@ -62,8 +62,8 @@ static void getattr_reply(struct task *task)
     task_end(task);
 }
 
-/* The kernel applies the result of SETATTR when the caller next runs, even after a newer invalidation. So the result
- * must not be cached. */
+/* The attributes in a SETATTR reply must not be cached. The kernel stores them only when the caller next runs, and does
+ * so even if they were invalidated in the meantime. */
 static void setattr_reply(struct task *task)
 {
     reply(task->req, task->inode, ((struct attr_task *)(void *)task)->nodeid,
@@ -215,8 +215,8 @@ static void setattr_size_ended(struct task *task)
     }
 }
 
-/* Changes the attributes of a file that has no name. The change is made only in memory, because no other host knows the
- * file. */
+/* Changes the attributes of a removed file or of an O_TMPFILE file. The change is made only in memory, because no other
+ * host knows the file. */
 static void setattr_gone(struct task *task)
 {
     const struct attr_task *set = (void *)task;
@@ -329,9 +329,9 @@ static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Sends the SETATTR. This runs only after the publish in flight has ended, because a large file is sent in parts and
- * could otherwise arrive later and overwrite the new times. A failure of that publish is reported to the writer, not
- * here. */
+/* Sends the SETATTR. This runs only after the publish in flight has ended. A large publish is sent in parts, so it
+ * could otherwise be committed after the SETATTR and overwrite the new times. A failure of that publish is reported to
+ * the writer, not here. */
 static void setattr_call(struct task *task, enum err published)
 {
     struct attr_task *set = (void *)task;

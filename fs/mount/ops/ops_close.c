@@ -18,8 +18,9 @@ static void barrier_passed(struct task *task)
     task_reply(task, task_reply_ok);
 }
 
-/* Returns and clears the error of earlier changes made through this open file. An exiting thread would not see the
- * error, so for such a thread the error stays stored, and another process that shares the descriptor can get it. */
+/* Returns and clears the error of earlier changes made through this open file. An exiting thread would never see the
+ * error. So for such a thread the function returns ERR_OK and leaves the error stored, where another process that
+ * shares the descriptor can get it. */
 static enum err take_error(struct handle *handle, pid_t tid)
 {
     bool reports_errors =

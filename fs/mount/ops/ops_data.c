@@ -136,7 +136,8 @@ void ops_data_unlink(fuse_req_t req, fuse_ino_t parent)
 
 /* ---- renames within the directory (editors use them to replace or back up a file) ----
  *
- * The data is part of the directory, so one transaction copies it and removes the source. */
+ * DATA_NAME is not a node of its own, so it cannot really be renamed or replaced. Instead, one transaction copies the
+ * data to the target and then removes or empties the source. */
 
 /* The node that a name in the directory is known to refer to, or NULL. */
 static struct inode *child_of(const struct named_task *named, const char *name)

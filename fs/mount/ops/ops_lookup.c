@@ -395,7 +395,8 @@ static void readdir_done(struct task *task, enum err err, const Wire__Answer *an
     readdir_reply(list, from);
 }
 
-/* A new listing may start from a cached page only if the replica has promised to report every change to that page. */
+/* True if a READDIR at this offset may use the cached page. A listing in progress always may. A new listing (offset 0)
+ * may only if the replica has promised to report every change to that page. */
 static bool may_begin_with(const struct listing *listing, off_t offset)
 {
     return offset != 0 || (listing->grant != 0 && !listing->has_links);

@@ -197,8 +197,10 @@ void ops_create_open(struct task *task)
 
 /* ---- O_CREAT of a name that another host makes at the same time ----
  *
- * After ESTALE the kernel looks up the name again and opens the file that it finds. It retries only once, and
- * another host may have removed the file by then. */
+ * The create fails with ERR_EXISTS, and without O_EXCL the existing file must be opened instead. Replying ESTALE would
+ * make the kernel look up the name again and open that file. But the kernel retries only once, and the file may be
+ * removed again by then. So the mount looks up the file itself, and repeats the create if the file is gone. It replies
+ * ESTALE only if may_open is false or after CREATE_TRIES_MAX tries. */
 
 #define CREATE_TRIES_MAX 20u
 

@@ -6,9 +6,10 @@
  * this it needs the filesystem's rename lock and the lock of the old parent. If either lock is taken, the kernel walks
  * the path once more. If the second try fails too, the program gets ESTALE.
  *
- * Replay workers and name invalidations take the same locks. The first try cannot wait for them, because they may in
- * turn be waiting for the program. But the second try must not fail. So the mount pauses workers and invalidations, and
- * delays the thread's lookups until the locks are free. The pause ends when the thread has entered the directory.
+ * Replay workers and name invalidations take the same locks. The mount cannot delay the first try until they are done,
+ * because they may in turn be waiting for the program. But it can protect the second try: it pauses workers and
+ * invalidations, and delays its replies to the thread's lookups until the locks are free. The pause ends when the
+ * thread has entered the directory.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -70,8 +71,8 @@ void ops_reply_found(struct task *task)
     pid_t tid = ops_tid(task);
     bool is_for_program = inode != NULL && !replay_is_worker(mount, tid);
     bool is_known_dir = is_for_program && inode->nlookup[FACE_DIR] > 0;
-    /* A directory whose move awaits its replay needs the same care as one that the kernel knows. A worker gives it a
-     * dentry under its old name, possibly before the program has consumed this reply. */
+    /* If the directory's move is still to be replayed, treat the directory as known to the kernel. The worker will give
+     * it a dentry under its old name, possibly before the kernel has processed this reply. */
     bool will_move = is_for_program && replay_will_move(mount, inode);
     bool is_moved = (is_known_dir || will_move) && may_be_elsewhere(mount, inode);
     bool may_be_retry = retry_is_possible(mount, tid);
@@ -83,9 +84,10 @@ void ops_reply_found(struct task *task)
             set_pause(mount, 0);
         }
     }
-    /* Pause the workers if this directory has just moved, or if a possible second try is passing through it. The second
-     * case excludes a directory whose own, older move still awaits its replay. Otherwise a program that polls that
-     * directory would keep the workers paused, and they would never catch up. */
+    /* Pause the workers if this directory has just moved. Also pause them if this lookup may be part of a second try,
+     * because the moved directory may come later in the path. But do not pause for a directory whose move is older and
+     * still to be replayed. A program that polls such a directory would keep the workers paused, and they would never
+     * catch up. */
     bool needs_pause = is_moved || (may_be_retry && is_known_dir && !will_move);
     if (needs_pause && ops_pause_for_retry(task, named->parent) && named->pauses++ < PAUSES_MAX) {
         task_pause(task, ops_reply_found);

@@ -113,8 +113,9 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
     if (names_find(mount, dir, rename->to_name, rename->to_name_len, &ino) &&
         ino != NAMES_NO_NODE) {
         struct inode *known = inode_find(mount, ino);
-        /* The answer has no replaced_attr, which normally means that the node has no links left. But the field is also
-         * missing if the rename was committed while it was being canceled. So check the cached link count. */
+        /* The answer has no replaced_attr, which normally means that the replaced node has no links left. But the field
+         * is also missing if the mount tried to cancel the rename and it was committed anyway. So check the cached link
+         * count. */
         if (known != NULL && known->attr.links > 1) {
             inode_lose_name(known, dir->ino, rename->to_name, rename->to_name_len);
         } else {
@@ -248,8 +249,8 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
         ops_data_rename(rename);
     } else {
         /* A program may rename a file over another before it closes the file. So publish the file's writes first.
-         * Otherwise other hosts would see the new file empty, and the old content would be lost if there is no room for
-         * the new content. */
+         * Otherwise other hosts would see an empty file under the target name. And if the later publish failed, for
+         * example for lack of space, both the old and the new content would be lost. */
         publish_before(&rename->from, rename->from.parent, name, first_published);
     }
 }
@@ -310,7 +311,8 @@ static void linked(struct task *task, enum err err, const Wire__Answer *answer)
 static void link_call(struct task *task, enum err err)
 {
     const struct named_task *named = (void *)task;
-    /* A file may still have no name after a publish, if an earlier link was refused. */
+    /* An O_TMPFILE file gets its first name by a publish instead of a LinkOp. If `err` is the failure of an earlier
+     * link, the file is still unnamed, and this link can go ahead. */
     if (unnamed_is(task->inode) && mapped_write_back_of(task->mount, task->inode)) {
         task_reply(task, link_unnamed);
     } else if (unnamed_is(task->inode)) {

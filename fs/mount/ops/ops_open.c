@@ -187,7 +187,8 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
     if (open->attempt <= ATTEMPT_UNKNOWN && retry_ask(task, purpose)) {
         return true;
     }
-    /* A version that was current at the lookup is new enough. */
+    /* On a retry, the lookup chose this kinode while its version was current. That happened during this open(2), so the
+     * version is new enough for a reader. */
     bool is_new_enough =
         purpose == FOR_READING && open->attempt == ATTEMPT_LOOKED_UP && kinode->writers == 0;
     if (is_new_enough) {
@@ -262,8 +263,8 @@ static bool must_wait(const struct open_task *open)
 }
 
 /* True if the open should be retried, because the file or a directory above it has just moved and the path may now
- * resolve to another file. If a directory above is moved often, the second try could fail. So for a reader of such a
- * path (is_path_doubtful), only a move of the file itself counts. */
+ * resolve to another file. The exception is a reader below a directory that is moved often (is_path_doubtful). Its
+ * retry could collide with the next move and fail with ESTALE, so it is retried only if the file itself has moved. */
 static bool has_lost_path(const struct open_task *open)
 {
     const struct task *task = &open->task;

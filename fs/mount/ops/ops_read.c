@@ -58,8 +58,9 @@ static void replace(struct task *task, enum err err)
     task_reply(task, reply_attr);
 }
 
-/* Switches `tail -f` to the newest content once it has read all of its version, because it would otherwise wait
- * forever. Other programs that read the same version keep it. */
+/* Handles a GETATTR of an old version. If the caller behaves like `tail -f` and has read the whole version, switches it
+ * to the newest content, because it would otherwise wait forever for the version to grow. Other programs that read the
+ * same version keep it. */
 static void follow_for_tail(struct task *task)
 {
     const struct kinode *kinode = kinode_of(task);
@@ -167,7 +168,7 @@ void ops_version_getattr(fuse_req_t req, struct inode *inode, uint64_t nodeid,
 
 /* ---- read ---- */
 
-/* True if the read comes from the page cache. Such reads have no lock owner. */
+/* True if the kernel sent the READ to fill its page cache. Such requests have no lock owner. */
 static bool is_for_pages(const struct fuse_file_info *fi)
 {
     return fi->lock_owner == 0;

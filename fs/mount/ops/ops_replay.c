@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Handles the requests of replay workers. A worker may perform only the operation that it was ordered to perform
- * (replay.h), and any other operation fails with EIO. The operation changes nothing, and its replies are built from
- * committed state. A worker's lookups see the names as they were before the oldest pending replay.
+ * (replay.h), and a request that does not match its order fails with EIO. The operation changes nothing, and its
+ * replies are built from committed state. A worker's lookups see the names as they were before the oldest pending
+ * replay.
  */
 #include "fs/mount/ops/ops.h"
 

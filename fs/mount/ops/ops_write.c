@@ -119,7 +119,8 @@ static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bo
 }
 
 /* True if the quota may be too small for this write. A synchronous write needs no check, because it is published at
- * once. A page written back from a mapping is not checked either, because no program would see the error. */
+ * once and so gets the replica's error. A page written back from a mapping is not checked either, because no program
+ * would see the error. */
 static bool may_exceed_quota(struct mount *mount, const struct inode *inode, size_t size,
                              uint64_t offset, const struct fuse_file_info *fi)
 {
@@ -413,8 +414,8 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, of
 /* ---- copy_file_range ----
  *
  * If a whole file is copied into a new one, as by cp(1), the ensemble makes the copy with one log entry that carries no
- * data. All other copies get EOPNOTSUPP. The kernel then reads and writes the data itself, so the result of several
- * calls is also published as one change. */
+ * data. All other copies get EOPNOTSUPP, and the kernel then reads and writes the data itself. Such writes go into the
+ * patch, so a copy that takes several calls is still published as one change. */
 
 /* The minimum size for a copy on the replica. A new file is published at close anyway, so for a smaller file sending
  * the data is cheaper than an extra log entry. */

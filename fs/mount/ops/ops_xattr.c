@@ -213,7 +213,7 @@ static bool has_stored(struct task *task)
 static void get_stored(struct task *task)
 {
     static const struct buffer none;
-    /* Pending local writes remove the file's capabilities when they are published. */
+    /* Hide the capabilities of a file with unpublished writes, because the publish will remove them. */
     if ((task->inode->publish != NULL && is_capability(task)) || !has_stored(task)) {
         reply_stored(task, &none);
     } else if (are_cached(task->inode)) {
@@ -543,8 +543,9 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const cha
     if (waits_as_mode(task, &new_value)) {
         task_reply(task, task_reply_ok);
     } else if (is_capability(task) || is_behind_rights(task)) {
-        /* A write removes file capabilities, so earlier writes, including those through mappings, are published
-         * first. cp(1) sets capabilities before it closes the file. */
+        /* Publishing a write removes the file's capabilities. So earlier writes, including those through mappings, must
+         * be published before capabilities are set. cp(1) needs this, because it sets capabilities before it closes the
+         * file. */
         change_later(task, &new_value, flags);
     } else {
         change(task, &new_value, flags);

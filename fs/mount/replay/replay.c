@@ -96,8 +96,9 @@ static bool is_to(const struct replay_op *op, uint64_t parent, const char *name)
 
 /* ---- lost events ----
  *
- * Each event that could not be replayed is counted, and the first in a directory is logged with its path. Within a
- * second after the queue has room again, the directory and the file get ATTRIB, so that their watchers look again. */
+ * An event that cannot be replayed is counted, and the first such event in a directory is logged with its path. In
+ * place of the lost events, the directory and the file each get an ATTRIB event, so that their watchers examine them
+ * again. This happens within a second after the queue has room again. */
 
 /* A directory or file whose watchers have missed an event. */
 struct lost {

@@ -35,8 +35,8 @@ struct replay_op {
     struct replay_name to; /* RENAME, EXCHANGE */
     struct inode *node;
     struct inode *other; /* RENAME: the replaced node, or NULL; EXCHANGE: the other node */
-    /* An inotify watch is attached to one kernel inode (kinode) of a file. The first operation reaches only the kinode
-     * that the name resolves to. So each other kinode gets a follow-up operation. */
+    /* An inotify watch is attached to one kernel inode (kinode) of a file. A replay by name reaches only the kinode
+     * that the name resolves to. So the operation is repeated for each other kinode, as a "follow-up". */
     uint64_t kinode;      /* target nodeid if this is a follow-up, else 0 */
     uint64_t used_nodeid; /* the nodeids of `node` and `other` that the worker has used */
     uint64_t other_used_nodeid;
@@ -48,7 +48,8 @@ struct replay_op {
     const struct replay_order *order; /* the order sent to a worker; NULL until then */
     unsigned failures;
     unsigned collisions;
-    /* This operation compensates for lost events. If it is lost too, nothing compensates for it. */
+    /* True for an ATTRIB that is sent in place of lost events (replay.c). If it is lost too, no further one is
+     * queued. */
     bool is_catch_up;
     bool is_moved; /* the kernel has already performed the rename */
     /* True if this host has changed the name since the operation was queued. The replay will then fail. */
@@ -61,7 +62,8 @@ enum err replay_open(struct mount *mount, int control);
 /* Reports that the mount exists with this device number, so workers may start. */
 void replay_begin(struct mount *mount, dev_t device);
 
-/* Drops the queue and releases the worker processes. The loop calls `closed`. */
+/* Drops the queue and disconnects the worker processes. `closed` is called later from the event loop, or at once on a
+ * mount without replay. */
 void replay_close(struct mount *mount, void (*closed)(void *arg), void *arg);
 
 /* The state of an event's nodes before the event, as far as known. */
@@ -99,9 +101,9 @@ bool replay_will_move(const struct mount *mount, const struct inode *dir);
 /* True if a worker is about to open the file for writing, or has it open. */
 bool replay_will_open(const struct mount *mount, const struct inode *file);
 
-/* True if a worker that is changing a name may hold kernel locks, and a request that holds the lock of `dir` can wait
- * for that worker. A worker that needs the lock of `dir` does not count, because waiting for it would deadlock. `dir`
- * may be NULL. */
+/* True if a request should wait for a worker that is changing a name, because the worker may hold kernel locks. `dir`
+ * is the directory whose lock the request holds, or NULL. A worker that needs the lock of `dir` does not count, because
+ * waiting for it would deadlock. */
 bool replay_holds_other_lock(const struct mount *mount, const struct inode *dir);
 /* Prevents workers from starting name changes before `until_ms` (clock_monotonic_ms). A value of 0 ends the pause. */
 void replay_pause(struct mount *mount, uint64_t until_ms);

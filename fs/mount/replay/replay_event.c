@@ -306,7 +306,8 @@ static void replay_attr(struct replay *replay, const Wire__Event *event, struct 
     }
 }
 
-/* Returns the node that a rename has replaced or exchanged, with a reference, or NULL. */
+/* Returns the node that a rename has replaced or exchanged, with a reference, or NULL. If the kernel does not reference
+ * the target directory, a replaced node is left to replay_other, and the result is NULL. */
 static struct inode *other_of(struct mount *mount, const Wire__Event *event)
 {
     bool is_known = replay_is_referenced_dir(mount, event->to_parent);
@@ -455,8 +456,8 @@ void replay_event(struct mount *mount, const Wire__Event *event, const struct re
         replay_node(replay, event, node, before);
         inode_unref(mount, node);
     }
-    /* A file turns into a directory when it gets its first child. A directory with data turns into a file when its last
-     * child is removed. */
+    /* The parent may have changed its type too. A plain node with data is shown as a file, turns into a directory when
+     * it gets its first child, and turns back when its last child is removed. */
     replay_face_change(replay, event->parent, before->parent);
     if (event->to_parent != event->parent) {
         replay_face_change(replay, event->to_parent, before->to_parent);

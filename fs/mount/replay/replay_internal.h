@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * State shared by the replay files: replay.c has the queue, replay_worker.c the processes, and replay_event.c turns
- * events into operations. Private to fs/mount/replay.
+ * State shared by the replay files: replay.c has the queue, replay_worker.c the processes and replay_place.c the paths
+ * that they use. replay_event.c turns events into operations, and replay_resync.c does the same for changes that the
+ * mount missed. Private to fs/mount/replay.
  */
 #pragma once
 

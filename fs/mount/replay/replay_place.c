@@ -2,10 +2,11 @@
  *
  * Converts names in the tree to paths that a worker can open.
  *
- * A worker reaches a directory by its path, so that the dentries stay where programs see them. That path may be unknown
- * for two reasons. The kernel may have forgotten ancestors, because an inotify watch pins only the watched inode. Or
- * another host may have moved an ancestor into a directory that is unknown here. In both cases the worker's path starts
- * in the directory of the mount's own files, where a worker can look up any node by its nodeid.
+ * A worker normally reaches a directory by its real path, because a lookup by another name would make the kernel move
+ * the directory's dentry away from where programs see it. That path may be unknown for two reasons. The kernel may have
+ * forgotten ancestors, because an inotify watch pins only the watched inode. Or another host may have moved an ancestor
+ * into a directory that is unknown here. In both cases the worker's path starts in the directory of the mount's own
+ * files, where a worker can look up any node by its nodeid.
  */
 #include "fs/mount/replay/replay_internal.h"
 

@@ -3,9 +3,10 @@
  * Replays the changes of a period in which the mount received no events. The nodes that the kernel references are
  * compared with their current state, and only the net difference is replayed.
  *
- * New names are found by listing their directory. If the node behind a new name is newer than the last state that the
- * mount saw, it is replayed as created, and otherwise as moved there. A removal is detected on the removed node itself,
- * so it is replayed only if the kernel references that node.
+ * New names are found by listing their directory. If the node behind a new name was created after the last state of the
+ * directory that the mount saw, its creation is replayed. An older node must have been moved there, so a rename is
+ * replayed. A removal is detected on the removed node itself, so it is replayed only if the kernel references that
+ * node.
  *
  * The comparison needs the old state of each node, but the kernel drops unused nodes as soon as their names are
  * invalidated. So the mount keeps all nodes in memory from the reconnect until the comparison is done.

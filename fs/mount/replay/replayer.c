@@ -3,9 +3,9 @@
  * The zygote and its workers. A worker receives orders over a socket and acts on the mount like any program. The
  * daemon answers its requests without changing anything.
  *
- * Workers run as root, and a symlink or another filesystem may have appeared on the path since the change. So a
- * worker resolves paths only below the mount point, on its device and without symlinks. The directory that it
- * reaches must be the one named in the order.
+ * Workers run as root, so they must never act on a file outside the mount. But a symlink or another filesystem may have
+ * appeared on the path since the change. So a worker resolves paths only below the mount point, on its device and
+ * without symlinks. The directory that it reaches must be the one named in the order.
  */
 #include "fs/mount/replay/replayer.h"
 

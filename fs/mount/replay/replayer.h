@@ -2,8 +2,9 @@
  *
  * Worker processes that repeat the changes of other hosts, so that the kernel notifies the watchers on this host
  * (docs/filesystem.md, "Watching files"). Before it mounts, the daemon forks one process, the zygote, which in turn
- * forks the workers. So neither the zygote nor a worker ever holds the FUSE device. Workers are not threads, because a
- * thread of a killed daemon would hang forever in its own mount. The processes live as long as the daemon.
+ * forks the workers. So neither the zygote nor a worker ever holds the FUSE device. Workers are not threads of the
+ * daemon. If the daemon were killed, a thread that is waiting for a reply from the mount could never exit, because
+ * nobody would answer it. The zygote and the workers exit with the daemon.
  */
 #pragma once
 
@@ -21,7 +22,7 @@ enum replay_kind {
     REPLAY_TOUCH,    /* ATTRIB, between an open for writing and its close */
     REPLAY_CLOSE,    /* only an open for writing and its close */
     REPLAY_CREATE,   /* a regular file */
-    REPLAY_NODE,     /* creates a fifo, a socket or a device */
+    REPLAY_NODE,     /* creates a fifo, a socket, a device or a hard link */
     REPLAY_DIR,
     REPLAY_SYMLINK,
     REPLAY_UNLINK,
