@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Notifies clients of an applied entry. First its changes are recorded (recent_changes.h) and sent to all watchers.
- * Then the answer is sent to the requesting client. This may take several turns, because a transaction may have 65,536
- * changes, and a change may have 50,000 watchers.
+ * Then the answer is sent to the requesting client. Sending the notifications may take several turns, because a
+ * transaction may have 65,536 changes, and a change may have 50,000 watchers.
  *
  * Invariant: until all notifications are sent, client requests wait (replica_is_notifying) and no other code reads
  * the tree for a client. So no client sees the effect of an entry before its notification.
@@ -57,7 +57,7 @@ static void notify_change(struct replica *replica, const struct notifier *notifi
 {
     const struct tree_result *result = &notifier->result;
 
-    /* Only the flag `unfinished` has changed, which concerns mounts only. */
+    /* If only the flag `unfinished` has changed, notify native clients alone, because only mounts use that flag. */
     if (result->changes[at].only_finished) {
         native_event(replica, &result->changes[at], notifier->maker);
         return;

@@ -154,7 +154,7 @@ static bool may_apply(const struct replica *replica, uint64_t last)
            !zk_blocks_apply(replica->zk);
 }
 
-/* Applies entries that are no longer in the memory of the core. Returns how many. */
+/* Reads entries that the core no longer has in memory from the log, and applies them. Returns their number. */
 static size_t apply_from_log(struct replica *replica, uint64_t last)
 {
     struct raft_entry *entries[LOG_READ_COUNT];
@@ -185,7 +185,7 @@ static void apply_committed(struct replica *replica)
     while (may_apply(replica, replica->loop->apply_index)) {
         if (replica_is_notifying(replica)) {
             continue_notifying(replica);
-            replica->loop->work_left = 0; /* Serve the waiting clients first. */
+            replica->loop->work_left = 0; /* Serve clients before the next entry. */
             break;
         }
         if (replica->env.store_is_full(replica->env.context)) {
@@ -439,7 +439,8 @@ void replica_follow_members(struct replica *replica)
     }
 }
 
-/* Notifies clients that there is no leader, if the notice is due. Returns the time at which it will be due. */
+/* Notifies clients that there is no leader, if that notice is due. Returns the time at which the notice will be due, or
+ * UINT64_MAX if none is pending. */
 static uint64_t announce_leaderless(struct replica *replica)
 {
     struct replica_loop *loop = replica->loop;

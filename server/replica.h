@@ -24,10 +24,12 @@ void replica_free(struct replica *replica);
 
 /* Starts consensus. Requires identity.formed, and at least entry 1 in the log. `state` describes the log after log_open
  * (and the append of entry 1). Fails with ERR_CORRUPT if the log and the tree do not match, for example because of a
- * gap between them. Fails with ERR_UNSUPPORTED if the tree has a feature level that this program does not support. */
+ * gap between them, or if the replica has lost its vote (losses.c). Fails with ERR_UNSUPPORTED if the tree has a
+ * feature level that this program does not support. */
 enum err replica_start(struct replica *replica, const struct log_state *state, uint64_t now_ms);
 
-/* Advances the monotonic time to `now_ms`. Call it before handing in events, which use this time. */
+/* Sets the replica's monotonic time to `now_ms`. Call it before reporting events, because the event functions use this
+ * time. */
 void replica_time(struct replica *replica, uint64_t now_ms);
 
 /* ---- events: log ---- */

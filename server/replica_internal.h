@@ -47,11 +47,11 @@ void replica_follow_members(struct replica *replica);
 
 /* ---- losses.c ---- */
 
-/* Decides and logs what this replica may do if its log has lost entries or its vote. Sets start->lost_index. Fails with
- * ERR_CORRUPT if the replica must not start. */
+/* Decides and logs what this replica may do if its log has lost entries or its vote. Sets start->lost_index and
+ * start->lost_term. Fails with ERR_CORRUPT if the replica must not start. */
 enum err losses_check(const struct replica *replica, const struct log_state *state,
                       const struct newest_members *newest, struct raft_start *start);
-/* Logs a loss of entries that the leader has reported. */
+/* Logs that the leader has found this replica to lack entries that it had acknowledged. */
 void losses_log_reported(const struct replica *replica, const struct raft_effects *effects);
 /* Detects that this replica was started from an old copy of its data folder: it believes that it is the only voter, but
  * a peer of the same ensemble has a newer member list. The replica may then have written entries that no other replica

@@ -150,8 +150,8 @@ void replica_peer_closed(struct replica *replica, uint64_t id)
     struct peer *peer = peers_find(replica->peers, id);
 
     if (peer != NULL) {
-        /* Forget the version. If the peer comes back with an older release, it sends no report that would overwrite
-         * it. */
+        /* Forget the peer's version. The peer may come back with an older release that does not report its version, and
+         * we would then keep showing the newer one. */
         peer->version[0] = '\0';
     }
     replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = id});
@@ -187,7 +187,7 @@ enum err replica_peer_raft(struct replica *replica, const struct raft_message *m
     reports_heard(replica, peer);
     if (replica->raft == NULL || (is_counted(message->type) && !members_is_member(replica, peer))) {
         /* Drop the message, because this replica has not joined an ensemble yet or the peer's new incarnation is not a
-         * member yet. Raft will resend it. */
+         * member yet. The sender's Raft core will resend it. */
         return ERR_OK;
     }
     peer->empty = false;

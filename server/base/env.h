@@ -17,7 +17,7 @@
 
 struct replica;
 struct client;      /* one client connection, as the modules of a replica see it */
-struct client_conn; /* that connection as the environment sees it (net/client_conn.c) */
+struct client_conn; /* that connection as the environment sees it (server/net/client_conn.c) */
 
 #define ENSEMBLE_ID_BYTES 16u
 
@@ -47,7 +47,7 @@ struct replica_hello {
     uint64_t incarnation;
     uint8_t ensemble[ENSEMBLE_ID_BYTES];
     size_t ensemble_len; /* ENSEMBLE_ID_BYTES, or 0 if the sender's data folder is empty */
-    /* index of the newest configuration that the sender knows to be committed; 0: none */
+    /* index of the newest configuration that the sender knows to be committed, or 0 */
     uint64_t members_index;
     uint32_t feature_level; /* the highest level that the sender supports */
     char address[ADDRESS_BYTES_MAX + 1];
@@ -77,7 +77,7 @@ struct replica_host {
 
 #define SAVE_PATH_BYTES 600u
 
-/* The progress of a Save request. */
+/* The progress of a Save request, which writes a snapshot to a file. */
 struct save_state {
     bool is_ready;
     uint64_t bytes;
@@ -134,7 +134,7 @@ struct replica_env {
     /* Sets the replicas to dial. The list may include this replica. */
     void (*members)(void *context, const struct raft_members *members);
     /* Starts sending a snapshot to the peer. The environment calls replica_snapshot_ended when the transfer is over.
-     * Does nothing while a snapshot is already being sent. */
+     * Does nothing while a snapshot is already being sent to that peer. */
     void (*snapshot_wanted)(void *context, uint64_t replica);
     /* Fills the zeroed *out with the facts that the four-letter words report. */
     void (*host)(void *context, struct replica_host *out);

@@ -10,8 +10,8 @@
 struct newest_members {
     struct raft_members members;
     uint64_t index; /* index of the entry that holds the members */
-    /* The previous members, which apply again if the entry at `index` is truncated. Empty if that entry is
-     * committed. */
+    /* The previous members, which apply again if the entry at `index` is truncated. Empty if the tree has applied that
+     * entry, because it cannot be truncated then. */
     struct raft_members before;
     uint64_t before_index;
 };
@@ -20,8 +20,8 @@ struct newest_members {
 typedef enum err log_read_fn(void *context, uint64_t index, size_t bytes_max, size_t count_max,
                              struct raft_entry **out, size_t *out_count);
 
-/* Finds the newest member list. Looks in the log up to `last_index`, then in the tree, and falls back to `founders`.
- * Fails with ERR_MALFORMED or with an error of `read`. */
+/* Finds the newest member list. That is the last one in the unapplied log entries up to `last_index`. If they hold
+ * none, it is the list in the tree, or else `founders`. Fails with ERR_MALFORMED or with an error of `read`. */
 enum err newest_members_find(struct tree *tree, const struct raft_members *founders,
                              uint64_t last_index, log_read_fn *read, void *context,
                              struct newest_members *out);

@@ -121,15 +121,16 @@ struct replica {
 uint64_t replica_clock_us(const struct replica *replica);
 /* True if the connection to the replica `id` is up. */
 bool replica_is_connected(const struct replica *replica, uint64_t id);
-/* Call when a read arrives and when it is answered; `kind` is its number in Request. Only some reads are timed,
- * because reading the clock is slow compared with a read. */
+/* Call the first function when a client's read arrives. Pass its result to the second when the read is answered. `kind`
+ * is the read's field number in Request. Only some reads are timed, because getting the time is slow compared with
+ * answering a read. */
 uint64_t replica_read_begins(struct replica *replica);
 void replica_read_ends(struct replica *replica, unsigned kind, uint64_t begin_us);
 
 /* ---- access to the consensus core ---- */
 
-/* Normally an entry never has an earlier time than the previous entry: if the clock has gone back, the previous time is
- * reused. Only if the clock has gone back by this much or more does the entry get the earlier time (raft_event). */
+/* If the clock has gone back by less than this, a new entry gets the time of the previous entry, so that times do not
+ * decrease. After a larger step back, the entry gets the clock's time (raft_event.time_back_ns). */
 #define TIME_BACK_NS INT64_C(1000000000)
 
 /* The purpose of a read index request, stored in the top byte of its context. */
@@ -154,8 +155,8 @@ enum err replica_ask_read_index(const struct replica *replica, enum read_purpose
 enum err replica_pack(const Wire__Command *command, struct raft_entry **out);
 /* Appends a packed command to the log if this is the leader. */
 enum err replica_propose(const struct replica *replica, const void *bytes, size_t len);
-/* Like replica_propose, for an entry made by replica_pack. The entry may be proposed many times; it is copied only if
- * it was appended before. */
+/* Like replica_propose, for an entry made by replica_pack. The same entry may be proposed many times. The first append
+ * uses the entry itself, and later appends use a copy. */
 enum err replica_propose_entry(const struct replica *replica, struct raft_entry *entry);
 /* Like replica_propose, for an operation of the ensemble itself, which has no session. */
 enum err replica_propose_op(const struct replica *replica, Wire__Op *op);

@@ -4,7 +4,8 @@
  *
  * Invariants:
  *   1. client->waiting is the number of client_add_pending calls not yet matched by client_remove_pending.
- *   2. A client is ATTACHED exactly while sessions_find(client->session)->client == client.
+ *   2. The session of an ATTACHED client points back to that client. If the client loses its session, client->session
+ *      becomes 0, but the client stays ATTACHED until its connection has closed.
  */
 #include "server/clients/client.h"
 

@@ -27,8 +27,9 @@ struct client_protocol {
      * 0. */
     void (*opened)(struct replica *replica, struct client *client,
                    const struct tree_result *result);
-    /* Called when the command `call` was applied. No command is reported after the client's own close. If `tell_me` is
-     * true, the client has received the changes as events. */
+    /* Called when the command `call` was applied. If the command closed the client's own session, the connection is
+     * closed after this call. If `tell_me` is true, the client has already been sent the command's changes as
+     * events. */
     void (*applied)(struct replica *replica, struct client *client, uint64_t call,
                     const struct tree_result *result, bool tell_me);
     /* Called when the leader has confirmed that the client was alive at the ping with this number. The callback is NULL
@@ -41,8 +42,8 @@ struct client_protocol {
     void (*closed)(struct replica *replica, struct client *client);
 };
 
-/* A connection starts as CONNECTED. It becomes GREETED with its first message, and ATTACHED when its request to open a
- * session is applied. */
+/* A connection starts as CONNECTED. It becomes GREETED when the replica has accepted its first message, and ATTACHED
+ * when its request to open a session is applied. */
 enum client_phase {
     CLIENT_CONNECTED,
     CLIENT_GREETED,
@@ -104,8 +105,9 @@ struct client *client_opened(struct replica *replica, struct client_conn *conn,
                              const struct client_origin *origin);
 /* The connection has closed, for any reason. Frees `client`. */
 void client_closed(struct replica *replica, struct client *client);
-/* True if this client, or all writing clients together, have too much work pending. The caller must then stop reading
- * from the client until replica_env.client_resume is called. */
+/* True if this client, or all writing clients together, have too much work pending. Also true while the client's
+ * session is being opened, if its protocol has needs_session. The caller must then stop reading from the client until
+ * replica_env.client_resume is called. */
 bool client_is_full(struct replica *replica, struct client *client);
 
 /* ---- for the protocols ---- */
@@ -124,5 +126,6 @@ void client_end(struct replica *replica, struct client *client, const char *reas
 void clients_end(struct replica *replica, const char *reason);
 /* Call after a key was removed. Calls client_end for all clients that authenticated with the key. */
 void clients_end_key(struct replica *replica, uint64_t key);
-/* Call once per turn. Resumes reading from paused clients that have room again. */
+/* Call in each turn. Resumes reading from the clients that a global limit has paused, once the pending work of all
+ * clients is below half of each limit. */
 void clients_resume(struct replica *replica);

@@ -46,8 +46,8 @@ uint64_t command_file_bytes_max(const struct replica *replica)
 {
     uint64_t bytes = replica->options.file_bytes_max;
     uint64_t packet_bytes = replica->options.zookeeper.packet_bytes_max;
-    /* The limit is at least the ZooKeeper packet size, because mounts must be able to write the nodes that ZooKeeper
-     * clients created. */
+    /* Raise the limit to the configured ZooKeeper packet size, because mounts must be able to write the nodes that
+     * ZooKeeper clients created. */
     bytes = packet_bytes > bytes ? packet_bytes : bytes;
     bool is_more = bytes > FILE_BYTES_MAX && tree_feature_level(replica->tree) >= FEATURE_FILES;
     return is_more ? bytes : FILE_BYTES_MAX;
@@ -123,9 +123,9 @@ enum err command_check_op(struct replica *replica, const Wire__Op *op)
     if (tree_op_makes_name(op, is_reserved)) {
         return ERR_BAD_NAME;
     }
-    /* Below FEATURE_LARGE, only large files use staged data, so refuse it if large files are not configured. From that
-     * level on, transactions use staged data too, so it is accepted here and the tree checks the size of the final
-     * write. */
+    /* Staged data is sent in advance of the write that uses it. Below FEATURE_LARGE only large files need it, so refuse
+     * it if large files are not configured. From that level on, transactions need it too. It is then accepted here, and
+     * the tree checks the size of the final write. */
     if (level >= FEATURE_FILES && level < FEATURE_LARGE && op->body_case == WIRE__OP__BODY_STAGE &&
         !op->stage->drop && command_file_bytes_max(replica) <= FILE_BYTES_MAX) {
         return ERR_FILE_TOO_BIG;
@@ -384,8 +384,8 @@ static void complete(struct replica *replica, const struct proposal_key *key,
     client_remove_pending(replica, client, bytes);
 }
 
-/* True if the entry closed only part of a session. A client that waits for the close is answered after the last
- * part. */
+/* A session with many nodes or locks is closed over several log entries. True if more such entries must follow this
+ * one. A client that waits for the close is answered only after the last. */
 static bool is_partial_close(struct replica *replica, const struct tree_result *result)
 {
     struct tree_session ending;

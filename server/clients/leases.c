@@ -60,8 +60,9 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
 /* ---- touches ---- */
 
 /* A confirmation promises that the session lives for another full timeout. So the leader must not confirm a session
- * whose close may already be in the log. It knows all these sessions: the closes from earlier leaders are applied
- * before leader_ready is set, and it marks each session for which it proposes a close itself. */
+ * whose close may already be in the log. The leader can recognize every such session. Closes that earlier leaders
+ * proposed are applied before leader_ready is set. And when this leader expires a session, it marks the session
+ * (close_asked_ms). */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch)
 {
     if (!replica->leader_ready) {
@@ -76,7 +77,7 @@ void leases_take_touch(const struct replica *replica, uint64_t from, const Wire_
         if (!sessions_extend(replica->sessions, touch->sessions[i], replica->now_ms) &&
             buffer_append(&round->except, &touch->sessions[i], sizeof touch->sessions[i]) !=
                 ERR_OK) {
-            /* Abandon the round. The sessions are confirmed with the next touch. */
+            /* Out of memory: abandon the round. The sessions are confirmed with the next touch. */
             round->replica = 0;
             return;
         }

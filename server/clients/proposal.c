@@ -4,12 +4,14 @@
  * remote. On the leader, accepts the commands that other replicas forward.
  *
  * A session relies on the order of its commands, so a leader that refuses one must refuse all later ones until they are
- * offered again. To tell a repeated offer from an old one that is still in flight, each offer carries a "round" number
- * besides its own number. The sender begins a new round whenever an offer may have been lost or refused.
+ * offered again. The leader must therefore tell a repeated offer from an old one that is still in flight. For that
+ * purpose each offer carries a "round" number besides its own number. The sender begins a new round whenever an offer
+ * may have been lost or refused.
  *
  * Invariants:
  *   1. The hash table keeps the order of admission (uthash iterates in order of insertion).
- *   2. All proposals before unsent_from have been offered (NULL: all), so a turn visits only the new ones.
+ *   2. All proposals before unsent_from have been offered, so a turn visits only the new ones. If unsent_from is
+ *      NULL, all proposals have been offered.
  *   3. Each proposal is in its client's list, so a disconnect does not scan the proposals of other clients.
  */
 #include "server/clients/proposal.h"

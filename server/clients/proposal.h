@@ -56,7 +56,7 @@ void proposals_free(struct proposals *proposals);
 /* Copies `proposal` into the table and takes a reference to its entry. If the client has resent a command, the copy
  * replaces the proposal with the same key and keeps its position. Fails with ERR_MEMORY, and then changes nothing. */
 enum err proposals_add(struct proposals *proposals, const struct proposal *proposal);
-/* NULL: none. */
+/* Returns NULL if no proposal has this key. */
 struct proposal *proposals_find(struct proposals *proposals, const struct proposal_key *key);
 
 /* Removes the proposal from the table and frees it. */
@@ -65,8 +65,8 @@ void proposals_remove(struct proposals *proposals, struct proposal *proposal);
 /* Removes all proposals of a disconnected client. Calls no callback. */
 void proposals_drop_client(struct proposals *proposals, struct client *client);
 
-/* Marks proposals so that they are offered again, in order. This applies to each proposal whose latest offer has the
- * number `offer` or higher. */
+/* Marks each proposal whose latest offer has the number `offer` or higher as not offered. These proposals are then
+ * offered again, in order. */
 void proposals_unsend(struct proposals *proposals, uint64_t offer);
 
 /* Calls each() for the proposals that were not offered in the last `again_ms`, in order of arrival. Stops when each()

@@ -215,7 +215,7 @@ static enum err prepend(struct buffer *path, const uint8_t *bytes, size_t len)
     return ERR_OK;
 }
 
-/* Finds the change that removed the directory `ino` in this entry, searching from index `from`. */
+/* Finds the change of this log entry that removed the directory `ino`. The search begins at entry->changes[from]. */
 static const struct tree_change *removal_of(const struct entry *entry, size_t from, uint64_t ino)
 {
     for (size_t i = from; i < entry->count; i++) {

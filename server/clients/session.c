@@ -134,7 +134,7 @@ size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
     size_t wanted = sessions->touched_count < max ? sessions->touched_count : max;
     struct touched *touched = calloc(wanted, sizeof *touched);
     if (touched == NULL) {
-        return 0; /* The sessions stay marked as touched, so the next turn tries again. */
+        return 0; /* The sessions stay marked as touched, so the next call tries again. */
     }
     uint64_t number = ++sessions->last_batch;
     struct batch *batch = &sessions->batch[number % BATCHES_MAX];

@@ -38,8 +38,8 @@ struct tree;
 struct sessions *sessions_new(void); /* Returns NULL if out of memory. */
 void sessions_free(struct sessions *sessions);
 
-/* Adds or updates a session that was opened, attached to, or found in the tree at startup. Sets its deadline to now_ms
- * + timeout_ms. Fails with ERR_MEMORY. */
+/* Adds or updates a session that was opened, attached to, or found in the tree at startup. Its deadline becomes
+ * `timeout_ms` after `now_ms`. Fails with ERR_MEMORY. */
 enum err sessions_set(struct sessions *sessions, uint64_t id, uint64_t epoch, uint32_t timeout_ms,
                       uint64_t now_ms);
 
@@ -70,8 +70,8 @@ void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct s
                             void (*each)(void *arg, struct session *session, uint64_t ping),
                             void *arg);
 
-/* Extends the deadline of a session. Runs on the leader. Returns false if the session is unknown or its close has been
- * proposed. In that case the client's ping must not be confirmed. */
+/* Extends the deadline of a session. Runs on the leader. Returns false if the session is unknown, its key was removed,
+ * or its close has been proposed. In that case the client's ping must not be confirmed. */
 bool sessions_extend(struct sessions *sessions, uint64_t id, uint64_t now_ms);
 
 /* Marks the sessions whose key is no longer in the tree, so that they expire at once. */

@@ -55,7 +55,8 @@ struct waits;
 struct waits *waits_new(void);        /* Returns NULL if out of memory. */
 void waits_free(struct waits *waits); /* accepts NULL; all clients must be closed */
 
-/* Calls over() in a turn in which the entry `zxid` is applied. The wait counts as pending for the client. */
+/* Calls over() once the entry `zxid` has been applied, but never from within this call. Until then, the wait counts as
+ * pending work of the client. */
 void wait_for_zxid(struct replica *replica, struct client *client, uint64_t zxid,
                    struct wait *wait);
 /* Like wait_for_zxid, but waits for all entries that are committed now on any replica. */

@@ -65,7 +65,8 @@ static size_t add_number(char *text, size_t len, uint32_t number)
     return len + count;
 }
 
-/* Appends the uid. The uid that a client claims is used only if the client may act for all users. */
+/* Appends the writer's uid, or '-' for a ZooKeeper client. The uid that a client claims for the requesting program is
+ * used only if the client may act for all users. */
 static size_t add_user(const struct client *client, const struct change *change, char *text,
                        size_t len)
 {

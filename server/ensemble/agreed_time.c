@@ -140,7 +140,8 @@ int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *mem
     const struct clock_report *report = agreed(time, members, self, now_ms);
 
     /* A reading of another replica's clock varies with the network delay. So once the time is known, adopt such a
-     * reading only if it differs by more than TIME_BACK_NS. */
+     * reading only if it differs from the agreed time by more than TIME_BACK_NS. Otherwise the agreed time would
+     * jitter. */
     if (report != NULL && (report->id == self || !time->is_known ||
                            distance(report->offset_ns, time->offset_ns) > TIME_BACK_NS)) {
         time->offset_ns = report->offset_ns;

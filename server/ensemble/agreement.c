@@ -8,13 +8,13 @@
  * diverged: it stops, and its data folder is never served again. Digests are sent on a timer and not in Raft messages,
  * because consensus does not depend on them.
  *
- * Each write updates the previous digest, so a difference stays visible at every later index. The digest covers what
- * entries write, not what is stored on disk. So a damaged row is detected only when an entry reads it and writes a
- * wrong result.
+ * Each write derives the new digest from the previous one, so a difference stays visible at every later index. The
+ * digest covers what entries write, not what is stored on disk. So a damaged row is detected only when an entry reads
+ * it and writes a wrong result.
  *
- * Levels. Each replica announces its highest level in its hello. When all members have announced a higher one than
- * the tree has, the leader raises it by a log entry. A replica that finds a level above its own in its tree stops:
- * it could not interpret the following entries.
+ * Levels. Each replica announces its highest level in its hello. When all members have announced a level above the
+ * tree's, the leader proposes a log entry that raises the tree's level. A replica stops if the tree's level exceeds its
+ * own, because it could not interpret the following entries.
  */
 #include "server/ensemble/agreement.h"
 

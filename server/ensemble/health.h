@@ -51,7 +51,7 @@ struct health_reason {
     char text[HEALTH_TEXT_BYTES];
 };
 
-/* The pointers are valid until the replica gets its next event or turn. All texts are ASCII without quotation marks. */
+/* The pointers are valid until the replica gets its next event or turn. All texts are ASCII without double quotes. */
 struct health {
     enum health_state state;
     char summary[HEALTH_SUMMARY_BYTES]; /* "at risk: member 1 is unreachable since ..." */

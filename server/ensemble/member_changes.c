@@ -3,13 +3,13 @@
  * The leader changes the members, at the request of an operator or a ZooKeeper client, or on its own
  * (docs/consensus.md, "Members").
  *
- * A new replica becomes a voter in three steps. First it is added as a learner whose incarnation is unknown. When its
- * hello arrives, it becomes a joining learner. When it has caught up, it becomes a voter. Each step is one membership
- * change, made by whichever replica is the leader at that time.
+ * A new replica becomes a voter in three steps. First it is added as a joining learner whose incarnation is unknown.
+ * When its hello arrives, its incarnation is recorded. When it has caught up, it becomes a voter. Each step is one
+ * membership change, made by whichever replica is the leader at that time.
  *
  * A voter that comes back with a wiped data folder has a new incarnation. It is demoted to a learner, and then takes
- * the same steps. The demotion happens only if the old incarnation is silent, because otherwise no data was lost: an
- * operator has given one id to two processes.
+ * the same steps. The demotion happens only if the old incarnation is silent. If it still answers, no data was lost,
+ * and an operator has merely given the same id to two processes.
  *
  * Invariant: a new id must be higher than all earlier ones, so no id is used twice.
  */
@@ -83,7 +83,7 @@ static enum err add(struct raft_members *members, uint64_t id, const ProtobufCBi
     if (err == ERR_INVALID) {
         return err;
     }
-    /* The member has been added already. The request is a retry after a lost answer. */
+    /* Succeed if the member has been added already, because the request may be a retry after a lost answer. */
     if (known != NULL && (known->voter || known->joining) &&
         strcasecmp(known->address, member.address) == 0) {
         return ERR_OK;
@@ -289,8 +289,8 @@ enum err member_changes_execute(const struct replica *replica, Wire__MembersChan
 
 /* ---- changes by the leader itself ---- */
 
-/* Advances a joining member one step towards becoming a voter, if a step is due. Returns true if `member` was
- * changed. */
+/* Makes the change that is due for this member, if any: demotes a voter whose data folder was wiped, records a new
+ * incarnation, or promotes a joining learner that has caught up. Returns true if `member` was changed. */
 static bool step(const struct replica *replica, const struct raft_status *status,
                  struct raft_member *member)
 {

@@ -13,5 +13,5 @@
  * ERR_MEMBER_FULL or ERR_MEMBER_AWAY. */
 enum err member_changes_execute(const struct replica *replica, Wire__MembersChange *change,
                                 const Wire__Reconfig *reconfig);
-/* Takes the next step for a member that is becoming a voter. */
+/* On the leader, makes the next membership change that is due for a joining or wiped member. */
 void member_changes_turn(struct replica *replica);

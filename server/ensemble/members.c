@@ -8,8 +8,8 @@
  *      Requests from a leader or candidate are not filtered in this way, because our member list may be outdated, and
  *      we would never catch up if we refused them.
  *   2. A removed replica keeps voting, and leads if it must, until it knows that its removal is committed, because the
- *      others may need its vote for that commit. They then stop sending it Raft messages, so it usually learns of the
- *      commit from a hello.
+ *      others may need its vote for that commit. After the commit they stop sending it Raft messages, so it usually
+ *      learns of the commit from a hello.
  */
 #include "server/ensemble/members.h"
 
@@ -175,7 +175,7 @@ void members_take_hello(struct replica *replica, const struct replica_hello *hel
 
     if (hello->members_index <= own_index ||
         raft_members_find(members, replica->identity.id) == NULL) {
-        return; /* The peer's members are not newer than ours, or we were never a member. */
+        return; /* The peer's list is not newer than ours, or our own list does not include us. */
     }
     for (size_t i = 0; i < hello->member_count; i++) {
         if (hello->member[i] == replica->identity.id) {

@@ -22,8 +22,9 @@ enum peer_alarm {
     PEER_DIVERGED, /* the peer's digest differs from ours, and ours has a majority */
 };
 
-/* Detects that a follower's log, or the commit index, falls behind. The leader notes its own last log index here, and
- * counts how long it takes the follower or the commit index to get there. */
+/* An index that a follower's log, or the commit index, should reach soon. The leader notes its own last log index as
+ * the goal, and counts the report rounds until the goal is reached. Too many rounds show that the follower or the
+ * commit index is falling behind. */
 struct goal {
     uint64_t index;
     uint64_t rounds; /* report rounds that have passed without reaching it */

@@ -25,8 +25,8 @@ static void note(void *arg, uint64_t ino)
     found->inos[found->count++] = ino;
 }
 
-/* Returns the age of the ensemble. That is the age stored in the tree, plus the local time that has passed since this
- * replica first read that value. */
+/* Returns the age of the ensemble, that is, how long it has had a leader (tree_age_ms). The tree updates its value only
+ * occasionally, so this adds the time that has passed since this replica first read that value. */
 static uint64_t age_now(struct replica *replica)
 {
     struct reaper *reaper = &replica->reaper;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leader removes empty containers, and nodes whose time to live has ended.
+ * The leader removes empty containers, nodes whose time to live has ended, and expired changes of histories.
  */
 #pragma once
 

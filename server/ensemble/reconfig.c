@@ -34,8 +34,8 @@ static enum err read_published(const struct replica *replica, struct buffer *tex
     return err;
 }
 
-/* Returns the client address that a member has announced. If the member is not connected, returns the address published
- * in the tree. */
+/* Returns the client address that a member has announced. If this replica has had no hello from the member, returns the
+ * address published in the tree. */
 static const char *clients_of(const struct replica *replica, const struct raft_member *member,
                               const struct quorum_servers *published)
 {
@@ -60,8 +60,8 @@ static bool is_loopback(const char *clients)
            parse_is_loopback(host);
 }
 
-/* Removes the loopback addresses, unless there are no other addresses. A remote client would otherwise look for those
- * replicas on its own host. */
+/* Removes the loopback addresses, because a remote client would look for those replicas on its own host. They are kept
+ * if there are no other addresses. */
 static void forget_loopback(struct quorum_servers *servers)
 {
     bool has_other = false;

@@ -38,7 +38,8 @@ struct reports {
 void reports_turn(const struct replica *replica, int64_t clock_ns);
 /* Makes the next turn send a report. */
 void reports_send_soon(const struct replica *replica);
-/* Records a sign of life from the peer. It is ignored while this replica cannot send to the peer. */
+/* Records a sign of life from the peer. The sign is ignored while this replica cannot send to the peer, so that a
+ * connection that works in only one direction counts as broken. */
 void reports_heard(const struct replica *replica, struct peer *peer);
 /* Handles a peer's report. Fails with ERR_MALFORMED if the report lists too many members. */
 enum err reports_take(const struct replica *replica, struct peer *from, const Wire__Report *report);

@@ -2,8 +2,8 @@
  *
  * Compacts the log, and reacts to a full or slow disk (docs/consensus.md, "Disk space").
  *
- * Invariant: compaction removes only entries up to the durable applied index, because the store needs the later ones
- * after a crash.
+ * Invariant: compaction removes only entries whose results the store has made durable, because the later entries must
+ * be applied again after a crash.
  */
 #include "server/ensemble/upkeep.h"
 

@@ -20,7 +20,8 @@ struct op_context {
     /* A write must not change whether a node is shown as a file or a directory, because the client's kernel cannot
      * change the type of an open node. */
     bool keeps_face;
-    /* The client is an older mount. A node that it shows as a file may have become a directory. */
+    /* The client is an older mount. A node that it shows as a file may have become a directory, so its request to
+     * remove a file must be allowed to remove any kind of node. */
     bool is_old;
 };
 

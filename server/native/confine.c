@@ -124,8 +124,8 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
         answer.name = wire_bytes(NULL, 0);
     }
     if (answer.attr == NULL || answer.attr->parent == ROOT_INO) {
-        /* Hide the name if the node or its parent is outside the client's scope, because it could reveal the name of a
-         * directory outside. */
+        /* Hide the name if the node or its parent is outside the client's directory, because the client may not see the
+         * names in outside directories. */
         answer.whole_name = wire_bytes(NULL, 0);
     }
     hide_path(replica, client, &answer);
@@ -180,7 +180,7 @@ static void hide_outside_links(struct replica *replica, const struct client *cli
     }
 }
 
-/* Sends an event whose parent directories are all within the key's scope. */
+/* Sends an event whose names are all inside the client's directory. Hides any attributes of nodes outside. */
 static void send_inside(struct replica *replica, struct client *client, const Wire__Event *whole)
 {
     Wire__Event event = *whole;
@@ -264,9 +264,9 @@ static void send_linked(struct replica *replica, struct client *client, uint64_t
     }
 }
 
-/* True if the name in the event is inside the client's directory. A file with hard links gets one event per link, and
- * some of these links may be outside. So this checks the directory that holds the link. Only if the node has no links
- * left is the node itself checked. */
+/* True if the name in the event is inside the client's directory. A file with several hard links gets one event per
+ * link, and some of these links may be outside. So for such a file, this checks the directory that holds the link. For
+ * any other node, it checks the node itself. (Attr.links is 0 unless there are several links.) */
 static bool is_name_inside(struct replica *replica, const struct client *client,
                            const Wire__Event *event)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends each change of the tree as an event to the clients that hold a cache promise on the changed node
- * (docs/consensus.md, "Promises"). The events of an entry are sent before its answer. This file also handles clients
- * that release promises, or reclaim them after moving to another replica. Promises are granted in answer.c.
+ * Sends each change of the tree as an event to the clients that hold a cache promise on the changed node or its
+ * directory (docs/consensus.md, "Promises"). The events of an entry are sent before its answer. This file also handles
+ * clients that release promises, or reclaim them after moving to another replica. Promises are granted in answer.c.
  */
 #include "common/plant.h"
 #include "server/base/state.h"
@@ -72,8 +72,8 @@ uint64_t native_maker(struct replica *replica, const struct tree_result *result)
     struct proposal_key key = {
         .kind = PROPOSAL_COMMAND, .a = result->session, .b = result->sequence};
     const struct proposal *proposal = proposals_find(replica->proposals, &key);
-    /* In these two cases the session's kernel did not make the changes, so the session needs the events like any
-     * other. */
+    /* The session needs the events like any other if its kernel did not make the changes. That is the case if the
+     * changes come from closing the session, or if the client asked for the events (tell_me). */
     bool wants_events = result->session_closed || (proposal != NULL && proposal->tell_me);
 
     return wants_events ? 0 : result->session;

@@ -53,7 +53,8 @@ struct feed {
     uint64_t sent_zxid;
     uint64_t sent_ms;
     size_t path_len;
-    /* The root is stored as "", so that every path below `path` continues with a slash. */
+    /* The watched path. The root is stored as "", so that every path below the watched path consists of `path`, a slash
+     * and more names. */
     uint8_t path[];
 };
 
@@ -325,8 +326,8 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     feeds->change_count -= is_match ? 0 : 1;
 }
 
-/* Adds a record about a pin that applies to the stream's path. The stream's own path is sent instead of the pinned
- * path, which the client may not be allowed to see. */
+/* Adds a record about a pin, if the stream is for rollouts and the pinned path is at, above or below the stream's path.
+ * The stream's own path is sent instead of the pinned path, which the client may not be allowed to see. */
 static void batch_add_pin(struct feeds *feeds, const struct feed *feed,
                           const struct change_record *record)
 {

@@ -164,9 +164,9 @@ static void send_opened(struct replica *replica, struct client *client, enum err
         opened.password = wire_bytes(result->password, PASSWORD_BYTES);
         opened.epoch = result->epoch;
         opened.timeout_ms = result->timeout_ms;
-        /* The client uses this zxid and mark to detect a later restore from an older copy, so they should be as new as
-         * possible. The entry that opened the session would not do: if the request was resent after a restart, that
-         * entry may be old enough to be in the copy too. */
+        /* Send the newest applied entry, not the entry that opened the session. The client uses this zxid and mark to
+         * detect a later restore from an older copy, which works only if that copy lacks the entry. If the request was
+         * resent after a restart, the opening entry may be old enough to be in the copy. */
         opened.zxid = replica->applied_index;
         opened.mark = restored_mark(replica);
         opened.restored = restored;
@@ -307,6 +307,6 @@ enum err native_message(struct replica *replica, struct client *client,
     if (err == ERR_OK) {
         err = take(replica, client, message);
     }
-    client_touch(replica, client); /* Every packet counts as a touch. */
+    client_touch(replica, client); /* Every message is a sign of life. */
     return err;
 }

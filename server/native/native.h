@@ -101,7 +101,8 @@ void status_members_answer(struct replica *replica, struct client *client, uint6
 /* Returns the session whose own kernel made the changes of this log entry (the "maker"), or 0 if there is none. The
  * maker is sent no events for these changes, because it learns of them from the answer to its request. */
 uint64_t native_maker(struct replica *replica, const struct tree_result *result);
-/* Sends the change to all clients that hold a promise on the changed node, except the session `maker`. */
+/* Sends the change to all clients that hold a promise on the changed node or its directory, except the session
+ * `maker`. */
 void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker);
 /* Notifies the waiting clients to which the entry has granted a lock. */
 void native_grants(struct replica *replica, const struct tree_result *result);
@@ -119,8 +120,8 @@ enum err promises_reclaim(struct replica *replica, struct client *client,
  * entry but its events are not all sent yet. Clients ignore a mark of 0. */
 uint64_t restored_mark(const struct replica *replica);
 
-/* Detects a restore: returns true if this replica has no log entry `zxid` with the mark that the client remembers. Call
- * it just after applying a command of this client. Everything that the client saw earlier must then be in our log,
- * before that command. If the log has been compacted past `zxid`, the mark cannot be checked and the result is
- * false. */
+/* Detects a restore from an older copy. Returns true if this replica has no log entry `zxid` with the mark that the
+ * client remembers. Call it just after applying a command of this client. Unless there was a restore, every entry that
+ * the client saw earlier then precedes that command in our log. If the log has been compacted past `zxid`, the mark
+ * cannot be checked and the result is false. */
 bool restored_lacks(const struct replica *replica, uint64_t zxid, uint64_t mark);

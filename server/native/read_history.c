@@ -24,7 +24,8 @@ struct found {
     Wire__History wire;
 };
 
-/* Attaches the history to the answer, if a history setting applies to the path. */
+/* Finds the history setting that applies to the path, and attaches it to the answer. A setting that turns the history
+ * off is attached too. */
 static enum err find(struct read *read, const Wire__Address *at, struct found *out)
 {
     const struct tree_history *history = &out->history;

@@ -13,7 +13,7 @@
 #include "common/limits.h"
 #include "common/table.h"
 
-/* Nodes dropped per call, so that the loop does not stall. */
+/* Limit on the nodes dropped per call, so that the loop does not stall. */
 #define DROPPED_MAX 1000u
 
 struct removed_node {

@@ -28,6 +28,7 @@ const struct node_attr *removed_nodes_find(const struct removed_nodes *removed, 
 enum err removed_nodes_read(const struct removed_nodes *removed, uint64_t ino, uint64_t offset,
                             size_t len, struct buffer *out);
 
-/* Advances the time to `now_ms`. Must be called between the applying of two entries. Drops the nodes that have been
- * kept for REMOVED_NODES_KEEP_MS. Also drops the oldest nodes while the total size exceeds REMOVED_NODES_BYTES_MAX. */
+/* Advances the time to `now_ms`, and drops the nodes that have been kept for REMOVED_NODES_KEEP_MS. Also drops the
+ * oldest nodes while the total size exceeds REMOVED_NODES_BYTES_MAX. Drops nothing while a log entry is half applied.
+ * Must not be called from within tree_apply. */
 void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms);

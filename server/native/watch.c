@@ -3,8 +3,8 @@
  * The table of promises. It sends nothing; it only finds the watchers of a node.
  *
  * Invariants:
- *   1. A promise is in exactly two lists: its node's and its watcher's.
- *   2. A node is in the table exactly while its list is not empty.
+ *   1. Each promise is in its node's search tree and in its watcher's list.
+ *   2. A node is in the table exactly while it has promises.
  *   3. A watcher's list is ordered by grant number, oldest first.
  */
 #include "server/native/watch.h"

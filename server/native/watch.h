@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The table of cache promises (callbacks). A promise records that a connection has cached a node, and must therefore be
- * sent every change of that node. A promise on a directory covers its names, including names that do not exist. Grants
- * are numbered, so a FORGET cannot cancel a promise that was granted again while the FORGET was in flight
- * (docs/consensus.md, "Promises"). Event loop thread only.
+ * sent every change of that node. A promise on a directory covers its names, including names that do not exist. A
+ * client gives up a promise with a Forget message. Grants are numbered, so that a Forget cannot cancel a promise that
+ * was granted again while the Forget was in flight (docs/consensus.md, "Promises"). Event loop thread only.
  */
 #pragma once
 

@@ -34,8 +34,8 @@
 #define LEFT_MS    10000u /* time allowed to close the session of a disconnected client */
 /* limit on the bytes read from a client that is refused as unencrypted */
 #define PLAIN_BYTES_MAX 1024u
-/* A message above this size counts as a large reply (client_conn_has_room). Only replies to a client's requests get
- * this large. */
+/* A ZooKeeper packet above this size counts as a large reply (client_conn_has_room). Only replies to a client's
+ * requests get this large. */
 #define LARGE_BYTES (1u * MIB)
 
 enum protocol {
@@ -153,8 +153,9 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
         return;
     }
     log_debug("net", "client_left", "client=%s reason=\"%s\"", conn->origin.address, reason);
-    /* ZooKeeper's C client disconnects without waiting for its session to close. If we dropped the client now, the
-     * session would last until its timeout. The replica ends the connection once the close is applied. */
+    /* Keep a client that has asked to close its session. ZooKeeper's C client disconnects without waiting for the
+     * answer. Dropping the client would discard its pending close, and the session would last until its timeout. The
+     * replica ends the connection once the close is applied. */
     conn->has_left = conn->client != NULL && conn->client->is_closing;
     if (conn->has_left) {
         conn->limit_ms = clock_monotonic_ms() + LEFT_MS;
@@ -374,7 +375,7 @@ static void find_origin(struct client_conn *conn)
     }
 }
 
-/* True if the client runs on this host and connected to one of the host's own addresses. */
+/* True if both ends of the connection have the same IP address, which shows that the client runs on this host. */
 static bool has_own_address(const struct client_conn *conn)
 {
     union {
@@ -431,8 +432,8 @@ static bool take_subject(struct client_conn *conn)
     return err == ERR_OK;
 }
 
-/* Called when both sides have proved that they have a key, or the client has presented a certificate. This
- * authenticated identity replaces the credentials that the kernel reported. */
+/* Called when both sides have proved that they have a key, or the client has presented a certificate. The rights of a
+ * key replace the credentials that the kernel reported. A certificate only adds its subject to them. */
 static void on_secured(void *arg, const char *key_name)
 {
     struct client_conn *conn = arg;

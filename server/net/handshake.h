@@ -51,8 +51,8 @@ struct handshake {
 
 void handshake_done(struct handshake *handshake);
 
-/* Appends a frame with our hello. `is_bulk` is true for a connection that transfers a snapshot. Fails with
- * ERR_MEMORY. */
+/* Appends a frame with our hello. `is_bulk` is true for a connection that transfers a snapshot. Fails with ERR_MEMORY,
+ * or with ERR_IO if no random nonce is available. */
 enum err handshake_begin(struct handshake *handshake, const struct replica_hello *own,
                          bool is_dialer, bool is_bulk, struct buffer *out);
 

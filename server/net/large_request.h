@@ -45,8 +45,8 @@ bool large_request_is_next(const uint8_t *bytes);
 /* True if the packet is a transaction long enough to be split into packets. */
 bool large_request_is_long(const uint8_t *bytes);
 
-/* Starts a request. The caller then passes all its bytes, from the first, to large_request_cut until request->left is
- * 0. */
+/* Starts a request. If `is_in_packets` is true, the rest of a transaction may be split into several packets. The caller
+ * then passes all its bytes, from the first, to large_request_cut until request->left is 0. */
 void large_request_begin(struct large_request *request, const uint8_t *bytes, bool is_in_packets);
 
 /* Returns the next frame in *out. It is either a piece of long data (ZK_PIECE_BYTES long, except for the last piece) or

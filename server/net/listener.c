@@ -22,8 +22,8 @@
 #include "common/disk.h"
 #include "common/logging.h"
 
-/* This is the maximum on Linux. A long queue is needed because, when a replica dies, all its mounts connect to the
- * other replicas at once. */
+/* This is Linux's default maximum (somaxconn). A long queue is needed because, when a replica dies, all its mounts
+ * connect to the other replicas at once. */
 #define BACKLOG              4096
 #define WHAT_BYTES           300u /* buffer size for an address in an error message */
 #define PAUSE_MS             100u

@@ -13,12 +13,14 @@
 struct listener;
 
 /* Binds and listens, but reports no connection before listener_start. `host` is an address or a name. Fails with
- * ERR_BUSY if the port is in use, or with ERR_IO. On failure, `error` gets one sentence. */
+ * ERR_BUSY if the port is in use, with ERR_IO if the name cannot be resolved, or with the error of the failed system
+ * call. On failure, `error` gets one sentence. */
 enum err listener_open_tcp(uv_loop_t *loop, const char *host, uint16_t port, struct listener **out,
                            struct buffer *error);
 
 /* Like listener_open_tcp, but for a unix socket that all local users may use (mode 0666). Replaces a stale socket file,
- * and fails with ERR_BUSY if the socket is in use. Creates the socket's folder if the parent of that folder exists. */
+ * and fails with ERR_BUSY if the socket is in use or with ERR_CONFIG if the path is too long. Creates the socket's
+ * folder if the parent of that folder exists. */
 enum err listener_open_unix(uv_loop_t *loop, const char *path, struct listener **out,
                             struct buffer *error);
 

@@ -89,8 +89,8 @@ static struct dialed *find_dialed(struct peer_conns *conns, uint64_t id)
     return NULL;
 }
 
-/* Returns the log level for connection events. They are logged only at debug level if the peer has refused us, because
- * we redial it endlessly. */
+/* Returns the log level for connection events. If the peer has refused us, that is the debug level, because we keep
+ * redialing the peer and would flood the log. */
 static enum log_level level_of(const struct dialed *dialed)
 {
     return dialed->is_refused ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO;
@@ -109,9 +109,9 @@ static void send_frame(struct stream *stream, const Wire__PeerMessage *message, 
 
 /* ---- closing ---- */
 
-/* Records why a dial failed. If the reason is already "wrong key", a close during the handshake does not replace it,
- * because the close has the same cause: a peer that detects the wrong key first may close the connection before it
- * sends its own proof. */
+/* Records why a dial failed. If the recorded reason is PEER_HAS_OTHER_KEY, a close during the handshake does not
+ * replace it, because the close has the same cause: a peer that detects the wrong key first may close the connection
+ * before it sends its own proof. */
 static void note_trouble(const struct peer_conn *conn, const char *reason)
 {
     struct dialed *dialed = conn->dialed;

@@ -122,9 +122,9 @@ static void on_removed(uv_work_t *work, int status)
     reset(receiver);
 }
 
-/* Removes the received files. This is slow, so it runs on the thread pool. A failed sync may have left the file that
- * marks the snapshot as complete, so that file is removed too. Otherwise a later start would install the snapshot, when
- * the log may no longer have the entries that follow it. */
+/* Removes the received files on the thread pool, because that is slow. Also removes incoming.complete, which a failed
+ * sync may have left behind. Otherwise a later start would install the snapshot, although the log may by then lack the
+ * entries that follow it. */
 static void discard(struct snapshot_receiver *receiver)
 {
     close_conn(receiver);

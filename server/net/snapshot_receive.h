@@ -23,9 +23,9 @@ struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_con
                                                 const char *data, void (*complete)(void *arg),
                                                 void *arg);
 
-/* Handles a snapshot offer. `applied` is this replica's applied index. If the snapshot is not newer than `applied`, the
- * sender is notified that the offer is declined. Fails with ERR_MALFORMED if the offer has file names or counts that
- * are impossible for a checkpoint. */
+/* Handles a snapshot offer. `applied` is this replica's applied index. If the snapshot is not newer than `applied`,
+ * nothing is fetched, and the sender is told that this replica has the content already. Fails with ERR_MALFORMED if the
+ * offer has file names or counts that are impossible for a checkpoint. */
 enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t from,
                                  const Wire__SnapshotOffer *offer, uint64_t applied);
 

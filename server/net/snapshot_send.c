@@ -168,8 +168,8 @@ static void checkpoint_failed(struct snapshot_sender *sender, enum err err)
             end_receiver(sender, &sender->receiver[i], 0);
         }
     }
-    /* Ending the last receiver drops the snapshot. But no receiver may have been left to end above, so drop it here
-     * too. */
+    /* end_receiver drops the snapshot together with the last receiver. If there were no receivers, that has not
+     * happened, so drop it here. */
     drop_snapshot(sender);
 }
 
@@ -303,7 +303,7 @@ static void detach(struct reader *reader)
 
 static void serve(struct reader *reader);
 
-/* Closes the connection after a failed read. The receiver then starts again. */
+/* Closes the connection after a failed read. The receiver then redials and requests the chunk again. */
 static void fail(struct reader *reader, enum err err)
 {
     log_warn("snapshot", "read_failed", "peer=%" PRIu64 " err=%s", peer_conn_replica(reader->conn),

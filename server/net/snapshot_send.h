@@ -30,7 +30,8 @@ struct snapshot_sender_env {
     uint64_t (*random)(void *context);
 };
 
-/* `data` is the data folder. `bytes_per_s` is the rate limit for each reader. Returns NULL if out of memory. */
+/* `data` is the data folder. `bytes_per_s` is the rate limit for each connection of a receiver. Returns NULL if out of
+ * memory. */
 struct snapshot_sender *snapshot_sender_new(uv_loop_t *loop, struct peer_conns *peers,
                                             const char *data, uint64_t bytes_per_s,
                                             const struct snapshot_sender_env *env);
@@ -41,7 +42,8 @@ void snapshot_sender_wanted(struct snapshot_sender *sender, uint64_t replica);
 /* Reports the outcome of the requested checkpoint. */
 void snapshot_sender_checkpointed(struct snapshot_sender *sender, enum err err);
 
-/* Call about once a second. Gives up on receivers that do not read. */
+/* Call regularly. Repeats the offer to receivers that have not begun to read, and gives up on receivers that stay
+ * silent. */
 void snapshot_sender_turn(struct snapshot_sender *sender, uint64_t now_ms);
 
 /* ---- struct bulk_events ---- */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store's interface to RocksDB: point reads, scans, batch writes and checkpoints. Any failure after the open
- * ends the process, because a replica that cannot trust its disk must stop; the log has all changes that the store
- * lacks. The exception is a full disk: the store waits for space.
+ * The store's interface to RocksDB: point reads, scans, batch writes and checkpoints. A failed read, write or flush
+ * ends the process, because a replica that cannot trust its disk must stop. Nothing is lost by that, since the log has
+ * all changes that the store lacks. The exception is a full disk, for which the store waits until there is space.
  *
  * A row is "cached" if it can be read without waiting for the disk, else "cold".
  */
@@ -31,7 +31,8 @@ void database_close(struct database *database);
 bool database_get(const struct database *database, const void *key, size_t key_len,
                   struct buffer *out);
 
-/* Like database_get, but never waits for the disk. False if the read would block; *out_found is then meaningless. */
+/* Like database_get, but never waits for the disk. Returns false if the read would block. Otherwise returns true, and
+ * *out_found tells whether the key exists. */
 bool database_get_cached(const struct database *database, const void *key, size_t key_len,
                          struct buffer *out, bool *out_found);
 
@@ -57,8 +58,8 @@ enum err database_write(struct database *database, const struct omap *map);
 enum err database_flush(struct database *database, bool wait);
 
 /* Creates the folder with a database that has all writes so far, and syncs the folder and its parent. After
- * ERR_NO_SPACE or ERR_IO the folder does not exist. After ERR_EXISTS the existing folder is untouched. Any thread may
- * call this, as long as no other thread writes. */
+ * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the folder does not exist. After ERR_EXISTS the existing folder is
+ * untouched. Any thread may call this, as long as no other thread writes. */
 enum err database_checkpoint(struct database *database, const char *folder);
 
 /* Opens a cursor. It starts at the key `from`, and ends after the last key that has the prefix `last`. `from` must stay

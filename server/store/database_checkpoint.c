@@ -10,8 +10,8 @@
  *   3. Copy the MANIFEST. It is append-only, so the copy names only complete files.
  *   4. Link all files. When RocksDB opens the checkpoint, it removes those that the copy does not name.
  *
- * The folder is renamed last, after all files and the folder are synced. So a reported checkpoint survives a power
- * loss.
+ * The checkpoint is built in FOLDER.tmp, which is renamed only after its files and the folder itself are synced. So a
+ * reported checkpoint survives a power loss.
  */
 #include <errno.h>
 #include <fcntl.h>

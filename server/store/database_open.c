@@ -5,10 +5,10 @@
  * The options keep an idle replica small (64 MiB in all) and make the start time independent of the size of the tree:
  * few threads, bounded caches, no file opened or measured before it is needed.
  *
- * The file `reserve` in the store's folder holds space for a start on a full disk (docs/consensus.md, "Disk space").
- * Each time RocksDB is opened, it writes a new MANIFEST and some small files. It then removes those of earlier starts,
- * so the same space serves any number of starts. The store cannot share the log's reserve, because log entries may
- * have used that up.
+ * The file `reserve` in the store's folder holds space for a start on a full disk (docs/consensus.md, "Disk space"). A
+ * start needs space because RocksDB writes a new MANIFEST and some small files when it is opened. RocksDB then removes
+ * the files of earlier starts, so the same space serves any number of starts. The store cannot share the log's reserve,
+ * because log entries may have used that up.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -125,7 +125,8 @@ static void set_file_options(rocksdb_options_t *options)
     rocksdb_options_set_blob_gc_age_cutoff(options, BLOB_GARBAGE_PART);
     rocksdb_options_set_blob_gc_force_threshold(options, BLOB_GARBAGE_PART);
     rocksdb_options_set_bytes_per_sync(options, SYNC_STEP_BYTES);
-    /* Both of these steps would make the start time depend on the number of files. */
+    /* Skip two steps of RocksDB's open that visit the table files. They would make the start time depend on the number
+     * of files. */
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
     rocksdb_options_set_skip_checking_sst_file_sizes_on_db_open(options, 1);
     /* Make RocksDB write only the header of its info log, so that a full disk cannot abort the process. After one line

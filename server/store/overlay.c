@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The in-memory maps in front of RocksDB. They take the results of entries and are read first. Frozen maps go to
- * the store thread, oldest first.
+ * The in-memory maps in front of RocksDB. They receive the rows that log entries write, and a read searches them first.
+ * Frozen maps go to the store thread, oldest first.
  *
  * Invariants:
  *   1. For the same key, a newer map has a newer value than an older map, and any map has a newer value than RocksDB.

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The results of entries that are not yet in RocksDB: an active map that takes writes and up to two
- * frozen ones that wait to be written. Only the loop changes the overlay; while a map is frozen the
- * store thread reads it too.
+ * The overlay holds the rows that applied log entries have changed but that are not yet in RocksDB. It consists of an
+ * active map, which takes the writes, and up to two frozen maps that wait to be written to RocksDB. Only the loop
+ * changes the overlay. The store thread may read a frozen map at the same time.
  */
 #pragma once
 
@@ -32,13 +32,13 @@ struct overlay_cursor {
     const struct omap_entry *place[1 + OVERLAY_FROZEN_MAX]; /* the newest map first */
 };
 
-/* ERR_MEMORY. */
+/* Fails with ERR_MEMORY. */
 enum err overlay_init(struct overlay *overlay);
 
 /* Frees all maps. Accepts a zeroed struct. */
 void overlay_done(struct overlay *overlay);
 
-/* The newest entry of this key, perhaps a tombstone, or NULL if the overlay does not have the key. */
+/* Returns the newest row with this key, which may be a tombstone, or NULL if the overlay does not have the key. */
 const struct omap_entry *overlay_get(const struct overlay *overlay, const void *key,
                                      size_t key_len);
 
@@ -61,7 +61,7 @@ void overlay_seek(const struct overlay *overlay, const void *key, size_t key_len
 /* Compares the keys of two entries like omap_compare. NULL stands for the end, and sorts after all keys. */
 int overlay_compare(const struct omap_entry *a, const struct omap_entry *b);
 
-/* The entry at the cursor, perhaps a tombstone; NULL at the end. */
+/* Returns the row at the cursor, which may be a tombstone, or NULL at the end. */
 const struct omap_entry *overlay_cursor_get(const struct overlay_cursor *cursor);
 
 void overlay_cursor_next(struct overlay_cursor *cursor);

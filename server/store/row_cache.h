@@ -30,7 +30,8 @@ struct row_cache {
     unsigned depth;
 };
 
-/* Creates a smaller cache if bytes_max cannot be allocated. Fails with ERR_MEMORY if even a small one cannot. */
+/* Creates a cache that may grow to bytes_max, or to 1 MiB if bytes_max is less. If that much address space is not
+ * available, the cache is made smaller. Fails with ERR_MEMORY if not even one page is available. */
 enum err row_cache_init(struct row_cache *cache, size_t bytes_max);
 
 /* Frees the cache. Accepts a zeroed struct. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The file operations of snapshots. net/snapshot_*.c transfer the bytes.
+ * The file operations of snapshots. server/net/snapshot_*.c transfer the bytes.
  */
 #include "server/store/snapshot.h"
 

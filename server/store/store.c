@@ -306,7 +306,8 @@ static void update_cache(struct store *store)
     }
 }
 
-/* Collects the store thread's finished job. Returns false if the thread gave up because the store is closing. */
+/* Collects the store thread's job if it has finished. Returns false only if the thread has given up writing the map
+ * because the store is closing. */
 static bool take_back(struct store *store)
 {
     struct store_result result = {.is_written = true};

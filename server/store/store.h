@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Stores the rows of the tree (docs/consensus.md, "The store"). Applied entries write their results to the overlay, a
- * map in memory. Behind the overlay is RocksDB, with one column family and its WAL off. A read searches the overlay,
- * the frozen overlays, the row cache and RocksDB, in this order.
+ * Stores the rows of the tree (docs/consensus.md, "The store"). Applying a log entry writes rows to the overlay, a map
+ * in memory. Behind the overlay is RocksDB, with one column family and its WAL off. A read searches the overlay, the
+ * frozen overlays, the row cache and RocksDB, in this order.
  *
  * The overlay is frozen when it is old (OVERLAY_FREEZE_MS) or large (OVERLAY_FREEZE_BYTES). The store thread then
  * writes it as ONE batch. The tree keeps its applied index in a row of the same overlay, so data and applied index are
@@ -71,7 +71,7 @@ enum err store_checkpoint_start(struct store *store, const char *folder);
 
 /* Returns true once, when the checkpoint has ended, and stores the result in *out_err. Call between two entries. With
  * ERR_OK the folder is complete and synced, and store_open can open it. With ERR_EXISTS nothing was touched. With
- * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the folder has been removed. */
+ * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the folder does not exist. */
 bool store_checkpoint_poll(struct store *store, enum err *out_err);
 
 /* Returns the time at which store_poll must be called because of the overlay's age, or UINT64_MAX if there is no such

@@ -141,8 +141,8 @@ static bool has_space(const struct store_thread *thread)
     return !is_full;
 }
 
-/* If the step that ended with `err` should be retried, waits and returns true. Returns false once the store is
- * closing. */
+/* Decides whether to retry a step that ended with `err`. If the disk was full, waits RETRY_MS and returns true. Returns
+ * false for any other outcome, and once the store is closing. */
 static bool try_again(struct store_thread *thread, enum err err)
 {
     struct timespec until = time_after(RETRY_MS);

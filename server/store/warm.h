@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Warms the page cache. After a reboot none of the tree is in memory, and most reads would block the loop. So a
- * thread reads the store's files once. It leaves the disk idle for half of the time.
+ * Warms the page cache. After a reboot none of the tree is in memory, and most reads would block the loop. So a thread
+ * reads the store's files once. The thread pauses for half of the time, so that the log's syncs can use the disk.
  */
 #pragma once
 
