@@ -115,7 +115,7 @@ static size_t read_address(const uint8_t *text, size_t len, uint8_t *out)
     return inet_pton(AF_INET6, name, out) == 1 ? IP_BYTES_MAX : 0;
 }
 
-/* Parses ADDRESS or ADDRESS/BITS. */
+/* Parses ADDRESS or ADDRESS/BITS. Returns the length of the address in bytes, or 0 if the text is invalid. */
 static size_t read_network(const uint8_t *text, size_t len, uint8_t *out, unsigned *out_bits)
 {
     const uint8_t *slash = len != 0 ? memchr(text, '/', len) : NULL;

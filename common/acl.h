@@ -62,8 +62,8 @@ bool acl_is_scheme(const struct acl_line *line, const char *scheme);
 /* True if the line's id is world:anyone. */
 bool acl_is_anyone(const struct acl_line *line);
 
-/* True if a client may put this line into an ACL: world:anyone, an id of digest (USER:HASH), of ip (ADDRESS or
- * ADDRESS/BITS), of sasl (a user) or of x509 (the name in a certificate). */
+/* True if a client may put this line into an ACL. The allowed lines are world:anyone, digest:USER:HASH, ip:ADDRESS,
+ * ip:ADDRESS/BITS, sasl:USER, and x509 with the name in a certificate. */
 bool acl_is_allowed(const struct acl_line *line);
 
 /* True if the address in the id of `client` lies in the network of `line`. Both have the scheme ip. */

@@ -2,7 +2,7 @@
  *
  * A growable byte buffer with a maximum size, and helpers for big-endian numbers.
  *
- * A zeroed struct buffer is an empty one without a maximum of its own. Not thread safe.
+ * A zeroed struct buffer is empty and has no maximum. Not thread safe.
  */
 #pragma once
 

@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-/* Writes one line with place and values to stderr and aborts. Any thread. */
+/* Writes the source location and the compared values to stderr, and aborts. Any thread may call this. */
 _Noreturn void check_failed(const char *file, int line, const char *what, int64_t a, int64_t b);
 
 #define CHECK(condition)                                        \

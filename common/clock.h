@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The clocks of the machine. Only I/O code reads them: pure modules get the time in their events.
+ * The clocks of the machine. Only code that does I/O reads them. Other modules are passed the time in their events.
  */
 #pragma once
 

@@ -20,7 +20,8 @@ int disk_write_and_close(int fd, const void *bytes, size_t len) __attribute__((w
 /* Makes the content of a file, or the entries of a folder, durable. */
 int disk_sync(const char *path) __attribute__((warn_unused_result));
 
-/* Makes the name of a folder durable. Syncs the whole file system if the parent cannot be read (mode 0711). */
+/* Makes a folder's own entry in its parent durable. If the parent cannot be opened, for example because its mode is
+ * 0711, syncs the whole file system instead. */
 int disk_sync_parent(const char *folder) __attribute__((warn_unused_result));
 
 /* Calls each() for every name in the folder except "." and "..", until a call returns other than 0. Returns the result
@@ -34,10 +35,10 @@ int disk_close(int fd, int result);
 /* Removes a folder and its files; it must have no subfolders. A missing folder is no error. */
 int disk_remove_folder(const char *folder);
 
-/* Waits for the previous writeback of the file, then starts writeback of the data written since. Call it every few
- * hundred KiB: one final fsync of a hundred MiB would delay all other fsyncs, including the log's, by a quarter of
- * a second. The final fsync is still needed.
+/* Waits for the previous writeback of the file, then starts writeback of the data written since. Call this every few
+ * hundred KiB while writing a large file. Otherwise the final fsync has to write all the data, and for 100 MiB that
+ * delays all other fsyncs, including the log's, by a quarter of a second. The final fsync is still needed.
  *
- * After an error, some or all earlier writes are lost. The kernel reports each error
- * only once, so a later fsync may still succeed. Returns 0 for pipes and for file systems without support. */
+ * An error means that earlier writes were lost. It must not be ignored, because the kernel reports each error only once
+ * and a later fsync may succeed. Returns 0 for pipes and for file systems that lack sync_file_range. */
 int disk_flow(int fd) __attribute__((warn_unused_result));

@@ -54,8 +54,8 @@ enum err err_from_number(int number)
     return (enum err)find(number)->number;
 }
 
-/* This is not the inverse of the table: several errors share an errno, and EROFS from a disk, say, does not mean
- * that the ensemble has no leader. */
+/* This is not the inverse of ERR_TABLE, because several errors share an errno. For example, ERR_NO_LEADER maps to
+ * EROFS, but EROFS from a disk does not mean that the ensemble has no leader. */
 enum err err_from_errno(int errno_value)
 {
     static const struct {

@@ -9,7 +9,8 @@
  *           16  be64     XXH3-64 over the first 16 bytes, the message and the raw bytes
  *           24           message, raw bytes
  *
- * The first byte, D1, distinguishes a frame from ZooKeeper's protocol (00), a four-letter word (a-z) and TLS (16).
+ * The first byte, 0xD1, distinguishes a frame from ZooKeeper's protocol (0x00), its four-letter commands (a-z) and TLS
+ * (0x16).
  */
 #pragma once
 
@@ -33,7 +34,7 @@ struct frame {
 enum frame_state {
     FRAME_WHOLE,   /* *out is set */
     FRAME_PARTIAL, /* more bytes are needed */
-    /* wrong magic or checksum, or a length above FRAME_BYTES_MAX or FRAME_RAW_BYTES_MAX */
+    /* the magic, zero field or checksum is wrong, or a length exceeds FRAME_BYTES_MAX or FRAME_RAW_BYTES_MAX */
     FRAME_MALFORMED,
 };
 

@@ -130,7 +130,7 @@ static bool begins_with(const struct buffer *bytes, const char *mark, size_t len
 }
 
 /* Converts the text to UTF-8. Without a byte order mark, the first character is assumed to be ASCII. So the file is
- * UTF-16 if one of its first two bytes is zero. */
+ * UTF-16 if exactly one of its first two bytes is zero. */
 static enum err to_utf8(struct ini *text, struct buffer *error)
 {
     struct buffer *bytes = &text->bytes;

@@ -2,9 +2,9 @@
  *
  * Parses a configuration or key file, as saved by any editor: lines of KEY = VALUE and [SECTION].
  *
- * The parser accepts UTF-8 and UTF-16, with or without a byte order mark, and all kinds of line ending. It ignores
- * blanks around a key or value. A comment begins with # or ; at the beginning of a line or after a blank. A value in
- * single or double quotes is taken literally. Any thread may call these functions.
+ * The parser accepts UTF-8 and UTF-16, with or without a byte order mark, and all kinds of line ending. It accepts a
+ * colon in place of the =, and ignores blanks around a key or value. A comment begins with # or ; at the beginning of a
+ * line or after a blank. A value in single or double quotes is taken literally. Any thread may call these functions.
  */
 #pragma once
 
@@ -30,7 +30,8 @@ struct ini_line {
 };
 
 /* Reads the whole file. With `is_secret`, refuses a file that group or others can access. Fails with ERR_CONFIG and
- * puts the reason into `error`. If a line is at fault, text->line is its number. */
+ * puts the reason into `error`. If a line is at fault, text->line is its number. Can also fail with ERR_MEMORY. Call
+ * ini_done in any case. */
 enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buffer *error);
 
 /* Reads the next line that is not blank or a comment; its strings are valid until the next call. False at the end,

@@ -29,7 +29,7 @@ static bool take_secret(const char *text, uint8_t secret[KEY_SECRET_BYTES])
     bool is_good = strlen(text) == SECRET_TEXT_BYTES &&
                    EVP_DecodeBlock(bytes, (const uint8_t *)text, (int)SECRET_TEXT_BYTES) > 0;
 
-    /* Accept only the canonical encoding. */
+    /* Encode the bytes again and compare, so that only the canonical encoding is accepted. */
     (void)EVP_EncodeBlock(again, bytes, (int)KEY_SECRET_BYTES);
     is_good = is_good && memcmp(again, text, SECRET_TEXT_BYTES) == 0;
     if (is_good) {

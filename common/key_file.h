@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The file with the key of a host without a replica, as `quorumctl key add` prints it:
+ * A key file authenticates a host that runs no replica. `quorumctl key add` prints it in this form:
  *
  *     # quorumfs key web1
  *     name = web1
  *     secret = BASE64
  *
- * The syntax is that of common/ini.h; `name` and `secret` are case-insensitive. Thread: any.
+ * The syntax is that of common/ini.h; `name` and `secret` are case-insensitive. Any thread may call these functions.
  */
 #pragma once
 
@@ -16,7 +16,7 @@
 #include "common/err.h"
 #include "common/limits.h"
 
-/* Reads a key file, which only its owner may be able to access. `name` receives a C string. On failure, returns
+/* Reads a key file. Refuses a file that group or others can access. `name` receives a C string. On failure, returns
  * ERR_CONFIG and leaves `name` and `secret` unchanged. `error` then gets a sentence that begins with the file name and
  * the faulty line, if any. That sentence never shows the secret. */
 enum err key_file_read(const char *path, char name[KEY_NAME_BYTES_MAX + 1],

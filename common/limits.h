@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Every maximum of quorumfs, with its unit and its reason. A request beyond a maximum is refused.
+ * The limits of quorumfs, with their units and reasons. A request that would exceed a limit is refused, unless the
+ * comment describes another effect.
  */
 #pragma once
 
@@ -17,7 +18,7 @@
 /* Longest name that a mount shows. This is FUSE_NAME_MAX of Linux 5.15. */
 #define NAME_BYTES_SHOWN     1024u
 #define XATTR_NAME_BYTES_MAX 255u /* XATTR_NAME_MAX of Linux */
-/* Data in one log entry. This is also the minimum of the setting file_bytes_max. */
+/* File data that fits into one log entry. This is also the minimum of the setting file_bytes_max. */
 #define FILE_BYTES_MAX (1u * MIB)
 /* Data of one node. This is also the default of the setting file_bytes_max. */
 #define FILE_BYTES_LIMIT (64u * MIB)
@@ -41,7 +42,7 @@
 #define GROUPS_MAX       64u         /* supplementary groups in an identity */
 #define PATCH_RANGES_MAX 4096u       /* ranges in one write command */
 #define MULTI_PARTS_MAX  4096u       /* changes in one transaction */
-/* Changes in one transaction of a ZooKeeper client. This is more than fit into one of its requests. */
+/* Changes in one transaction of a ZooKeeper client. No request of ZK_PACKET_BYTES_MAX can hold more. */
 #define MULTI_PARTS_LIMIT 65536u
 /* Bytes of the rows that one transaction writes. They are all held in memory. */
 #define MULTI_BYTES_MAX (256u * MIB)
@@ -183,7 +184,8 @@
 /* Log and store. */
 #define LOG_SEGMENT_BYTES   (64u * MIB) /* a segment is sealed at this size */
 #define LOG_GROUP_BYTES_MAX (4u * MIB)  /* entries of one fdatasync */
-/* Size of the applied rows that are not yet in RocksDB. Above this size, no further log entries are applied. */
+/* Size of the overlay, which holds the applied rows that are not yet in RocksDB. Above this size, no further log
+ * entries are applied. */
 #define OVERLAY_BYTES_MAX (32u * MIB)
 #define OVERLAY_FREEZE_MS 500u /* age at which the overlay is written to RocksDB */
 /* Size at which the overlay is written to RocksDB. A larger batch would delay other work. */
@@ -191,7 +193,7 @@
 #define LOG_KEEP_BYTES       (256u * MIB) /* entries kept for members that fall behind */
 #define SNAPSHOT_CHUNK_BYTES (1u * MIB)   /* data in one SnapshotChunk */
 #define SNAPSHOT_FILES_MAX   100000u      /* files in one snapshot */
-#define ROWS_FETCHED_MAX     64u          /* rows prefetched at once for the loop */
+#define ROWS_FETCHED_MAX     64u          /* rows prefetched at once for the event loop */
 /* The store is flushed after this many bytes of log. This bounds the replay time at startup. */
 #define STORE_FLUSH_LOG_BYTES (16u * MIB)
 

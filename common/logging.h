@@ -17,7 +17,7 @@ enum log_level {
     LOG_LEVEL_DEBUG,
 };
 
-/* The least important level that is written; info at start. */
+/* Sets the least important level that is still written. The initial level is info. */
 void logging_set_level(enum log_level level);
 
 /* `at` is the module and `event` is one word. `format` gives `key=value` pairs, or is "" for none. The caller puts

@@ -10,7 +10,7 @@
 /* A mount. The strings point into `line`. */
 struct mounted {
     char *path;
-    char *root; /* the directory of the file system that is mounted; "/" except for a bind mount */
+    char *root; /* the mounted directory within its file system; "/" except for a bind mount */
     char *type;
     char *source;
     unsigned minor; /* minor device number */

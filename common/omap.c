@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An ordered map in memory: the overlay of the store, and the whole store of the simulator.
+ * An ordered map in memory. The store uses it for its overlay, the rows that are not yet in RocksDB. The simulator
+ * keeps its whole store in one.
  *
- * Small entries are allocated from chunks, which are freed with the map. This suits the overlay: the loop fills one map
- * after another, and the store thread frees them. The space of a small entry is not reused after the entry was removed
- * or reallocated.
+ * Small entries are allocated from chunks, which are freed only with the map. So the space of a small entry is not
+ * reused after the entry was removed or reallocated. That is acceptable for the overlay, because its maps are
+ * short-lived: the event loop fills one after another, and the store thread frees them.
  *
  * Invariants:
  *   1. An entry's links, key and room for the value are one allocation.

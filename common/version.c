@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Defines version_text. This file is compiled separately for each program, with the output of packaging/version.sh.
- * Tests get only the release number, so that a new commit does not relink them.
+ * Defines version_text. This file is compiled separately for each program, with QUORUMFS_BUILD set to the output of
+ * packaging/version.sh. Tests get only the release number, so that they need not be relinked after each commit.
  */
 #include "common/version.h"
 

@@ -6,7 +6,7 @@
  * message can allocate only a limited amount.
  *
  * Invariants:
- *   1. The first chunk begins with the arena, directly followed by the message. So wire_free can find the arena from
+ *   1. The first chunk begins with struct arena, directly followed by the message. So wire_free can find the arena from
  *      the message's address.
  *   2. A returned message has a body in each oneof and known numbers in each enum field,
  *      at every depth.
@@ -79,7 +79,7 @@ static void arena_free(struct arena *arena)
     }
 }
 
-/* Adds a chunk with room for `len` bytes. Each chunk doubles the arena, so there are few. */
+/* Adds a chunk with room for `len` bytes. Each new chunk doubles the size of the arena, so few are needed. */
 static struct chunk *arena_grow(struct arena *arena, size_t len)
 {
     size_t room = len > arena->bytes ? len : arena->bytes;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Resolves host names. getaddrinfo cannot be canceled, and can take much longer than an attempt to
- * connect. libuv runs only two such calls at once, so this module does not use its thread pool.
+ * Resolves host names. getaddrinfo cannot be canceled, and can take much longer than an attempt to connect. libuv's
+ * thread pool is not used, because it runs only two such calls at once, so two slow names would block all others.
  *
  * Invariants:
  *   1. Each lookup has its own thread, so a slow name delays no other name.

@@ -183,7 +183,7 @@ static size_t cut_frames(struct stream *stream, const uint8_t *bytes, size_t len
     return offset;
 }
 
-/* Delivers frames from the shared buffer and moves the remaining bytes into `in`. */
+/* Delivers frames from a buffer that all streams share, and copies the remaining bytes into the stream's own `in`. */
 static void take_shared(struct stream *stream, const uint8_t *bytes, size_t len)
 {
     size_t taken = cut_frames(stream, bytes, len);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One connection as a stream of frames, over TCP or a unix socket, encrypted or not: splits input into frames,
- * batches output into one system call per turn of the loop, and closes exactly once. The interface is the same for
- * all transports.
+ * One connection as a stream of frames. A stream splits its input into frames, batches its output into one system call
+ * per turn (iteration) of the event loop, and closes exactly once. The interface is the same for TCP and unix sockets,
+ * with or without TLS.
  *
- * All streams of a loop share a hub. A turn of the loop is: stream_hub_resume, the owner's work, stream_hub_flush,
- * waiting. Call all functions from the loop thread.
+ * All streams of an event loop share a hub. In each turn, the owner of the loop calls stream_hub_resume, does its own
+ * work, calls stream_hub_flush, and then waits for I/O. Call all functions from the loop thread.
  */
 #pragma once
 
@@ -59,11 +59,12 @@ struct stream_events {
      * because a replica treats silence as a failure. */
     bool is_urgent;
     /* Set if this side sends requests and receives answers. Incoming frames are then delivered even while much output
-     * is unsent. The owner of the stream must limit the output itself. */
+     * is unsent, and SEND_QUEUE_BYTES_MAX does not apply. The owner of the stream must limit the output itself. */
     bool is_asking;
     /* Looks for a frame at the start of the bytes. If NULL, frame_parse is used. */
     enum frame_state (*cut)(void *arg, const uint8_t *bytes, size_t len, struct frame *out);
-    /* stream_dial only: the connection is open, and the other side has proved the key if there is one. */
+    /* Called only after stream_dial. The connection is open and, if a key is used, the peer has proved that it knows
+     * the key. */
     void (*connected)(void *arg);
     /* TLS is established, after stream_offer_tls or stream_begin_tls. Both sides have proved that they know the key
      * `key_name`. If the name is empty, the other side has shown a certificate instead (stream_subject). */
@@ -132,9 +133,8 @@ void stream_send_end(struct stream *stream, enum err err);
  * rest and reports errors. */
 void stream_send_now(struct stream *stream);
 
-/* Declares that `bytes` of the queued output are one oversized answer. Call after stream_send_end. These bytes do not
- * count against SEND_QUEUE_BYTES_MAX. They are counted in hub->large_bytes instead, until nearly all output is
- * written. */
+/* Declares that `bytes` of the queued output are one oversized answer. Call after stream_send_end. Until the stream is
+ * no longer backlogged, these bytes count in hub->large_bytes instead of against SEND_QUEUE_BYTES_MAX. */
 void stream_send_large(struct stream *stream, size_t bytes);
 
 /* Bytes queued but not yet taken by the kernel. */
@@ -149,7 +149,8 @@ bool stream_moves(struct stream *stream, bool *out_is_slow);
 void stream_pause(struct stream *stream);
 void stream_resume(struct stream *stream);
 
-/* Stops delivering frames, and closes once all output is written. The owner enforces a timeout with stream_close. */
+/* Stops delivering frames, and closes once all output is written. There is no timeout, so the owner must call
+ * stream_close if the peer does not read. */
 void stream_end(struct stream *stream);
 
 /* Closes now. A second call has no effect. */

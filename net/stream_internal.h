@@ -13,10 +13,10 @@
  *   2. The struct is freed only when its socket and `resolve.answered` are both closed.
  *   3. After `broken`, stream_end or stream_close no frame is delivered.
  *   4. A partial frame is stored in `in`, decrypted. A stream without a partial frame needs no input buffer.
- *   5. While more than BACKLOG_BYTES are unsent, no incoming frame is delivered. So a peer that does not read its
- *      answers cannot cause more of them, and only unsolicited messages can fill the queue.
- *   6. Under any load, each of the three phases of a turn (resumed input, output, new input) ends after
- *      hub->turn_ns. The remaining work waits for the next turn, oldest first.
+ *   5. While more than BACKLOG_BYTES are unsent, no incoming frame is delivered, unless events->is_asking is set. So a
+ *      peer that does not read its answers cannot cause more answers. Only unsolicited messages can fill the queue.
+ *   6. A turn has three phases: resumed input, output and new input. Each phase ends after hub->turn_ns, and its
+ *      remaining work is done in the next turn, oldest first. Urgent streams are exempt from this limit.
  *   7. With TLS, output is encrypted from `out` into `encrypted` and then written. Nothing from `out` is sent before
  *      both sides are authenticated. */
 struct stream {
@@ -62,7 +62,7 @@ struct stream {
     bool is_writing;
     bool is_changed;      /* in hub->changed */
     bool is_resumed;      /* in hub->resumed */
-    bool is_read_skipped; /* the read was skipped because the turn ran out of time */
+    bool is_read_skipped; /* the read was postponed to a later turn (has_to_wait) */
     bool is_paused;       /* the owner has called stream_pause */
     bool is_backlogged;   /* too much output is unsent, so no frames are delivered */
     bool no_memory;       /* There was no memory for output, so the next flush fails the stream. */
@@ -90,10 +90,11 @@ void stream_fail(struct stream *stream, enum stream_break what, const char *reas
 /* Starts reading if the stream is connected and may deliver frames. */
 void stream_start_reading(struct stream *stream);
 
-/* Frees the stream, unless a libuv request on it is still pending. */
+/* Frees the stream and calls `closed`, but only if its socket and `resolve.answered` are both closed. */
 void stream_release(struct stream *stream);
 
-/* True if the current phase of the turn has used up its time budget (hub->turn_ns). */
+/* True if the current phase of the turn has used up its time budget (hub->turn_ns). Always false for an urgent
+ * stream. */
 bool stream_is_time_over(const struct stream *stream);
 
 /* ---- stream_open.c ---- */

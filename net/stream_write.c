@@ -55,8 +55,8 @@ bool stream_is_backlogged(const struct stream *stream)
 
 bool stream_moves(struct stream *stream, bool *out_is_slow)
 {
-    /* Measure progress by the total number of bytes that the kernel has accepted. The amount of unsent output would not
-     * show progress: if a client asks again for each answer that it reads, that amount stays constant. */
+    /* Measure progress by the total number of bytes that the kernel has accepted. The amount of unsent output is no
+     * measure, because it stays constant if a client sends a new request for each answer that it reads. */
     uint64_t taken = stream->handed_bytes - uv_stream_get_write_queue_size(&stream->uv.stream);
     bool has_taken = taken != stream->seen_bytes;
 
@@ -94,8 +94,9 @@ static bool encrypt_next(struct stream *stream)
     return true;
 }
 
-/* True if each answer needs its own TLS record. ZooKeeper's C client polls the socket, not OpenSSL, so it would miss a
- * second answer in the same record. */
+/* True if each answer needs its own TLS record. This applies to peers with a certificate, because they may use
+ * ZooKeeper's C client. That client polls the socket instead of asking OpenSSL, so it would miss a second answer in the
+ * same record. */
 static bool needs_own_records(const struct stream *stream)
 {
     return stream->is_secured && tls_key_name(stream->tls)[0] == '\0';

@@ -333,7 +333,7 @@ static void run_handshake(struct tls *tls)
     if (result != 1) {
         handle_result(tls, result);
     } else if (tls->server == NULL && SSL_session_reused(tls->ssl) != 1) {
-        fail(tls, "it does not know the key", true); /* invariant 2 */
+        fail(tls, "it does not know the key", true); /* the server did not use the pre-shared key */
     } else {
         tls->state = TLS_SECURED;
         OPENSSL_cleanse(tls->psk.secret, sizeof(tls->psk.secret));

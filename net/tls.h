@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One side of a TLS connection on byte buffers, without a socket or loop. TLS 1.3 with a pre-shared key (RFC
- * 8446, 2.2), which authenticates both sides. Each connection has its own secrets (psk_dhe_ke), so a key that leaks
- * later cannot decrypt recorded traffic. Early data, tickets and resumed sessions are not supported, because a ticket
- * would still grant access after its key was removed.
+ * One side of a TLS connection. It works on byte buffers, without a socket or event loop. It uses TLS 1.3 with a
+ * pre-shared key (RFC 8446, 2.2), which authenticates both sides. Each connection has its own secrets (psk_dhe_ke), so
+ * a key that leaks later cannot decrypt recorded traffic. Early data, tickets and resumed sessions are not supported,
+ * because a ticket would still grant access after its key was removed.
  *
- * The accepting side may also have a certificate. It then also speaks TLS 1.2 and 1.3 with clients that show a
- * certificate of the same authority. A ticket that such a client has from another server is ignored.
+ * The server side may also have a certificate. It then also accepts TLS 1.2 and 1.3 from clients whose certificate was
+ * issued by a configured authority. If such a client offers a ticket from another server, the ticket is ignored.
  *
- * One thread at a time for each struct tls.
+ * Only one thread at a time may use a struct tls.
  */
 #pragma once
 
@@ -41,7 +41,7 @@ struct tls_certificates;
 
 /* Reads three PEM files: the server's certificate (followed by its intermediates), its key, and the certificates of the
  * authorities whose clients are accepted. An authority need not be a root. Fails with ERR_CONFIG, and then `error` gets
- * a sentence that names the file. A key with a pass phrase is such a failure. */
+ * a sentence that names the file. A key that needs a pass phrase is refused in the same way. */
 enum err tls_certificates_read(const char *certificate, const char *key, const char *authorities,
                                struct tls_certificates **out, struct buffer *error);
 /* Replaces the content of `certificates` with that of `from`, and frees `from`. Only new connections are affected. */

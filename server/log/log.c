@@ -3,9 +3,9 @@
  * The writing side of the log: open and append. Entries go to the tail segment with one fdatasync per group.
  * log_cut.c removes entries.
  *
- * Any failure of a write or sync leaves the log failed: what is on the disk is then unknown, and
- * the process must end (docs/consensus.md, "The log on disk"). Nothing more is written through this
- * struct. The exception is a full disk, which is reported before anything has changed: the caller may retry.
+ * After a failed write or sync, the content of the disk is unknown. The log is then marked as failed, nothing more is
+ * written, and the process must end (docs/consensus.md, "The log on disk"). The exception is a full disk. It leaves the
+ * log in a known state, so the caller may retry.
  */
 #include <fcntl.h>
 #include <stdlib.h>
@@ -274,8 +274,8 @@ static enum err encode_entries(struct log *log, struct raft_entry *const *entrie
     return log_group_encode(&log->group, entries, count, tail->end, tail->chain);
 }
 
-/* True if a group of `len` bytes must go into a new segment. A tail without live entries (new or fully truncated) is
- * never full: segments are named by their first index, so the new segment would get the same name as the tail. */
+/* True if a group of `len` bytes must go into a new segment. A tail segment without entries (new or fully truncated) is
+ * never full, because segments are named by their first index and its successor would get the same name. */
 static bool is_full(struct log *log, size_t len)
 {
     const struct log_segment *tail = log_tail(log);

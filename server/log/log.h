@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The log of a replica: segment files of opaque entries, written in groups with one fdatasync
- * each, and the {term, vote} record. The log provides durability: an entry reported as durable survives kill -9,
- * power loss and torn writes.
+ * The log of a replica on disk. It stores opaque entries in segment files, and Raft's {term, vote} record. Entries are
+ * written in groups; a group has one checksum and needs one fdatasync. An entry that was reported as durable survives
+ * kill -9, power loss and torn writes.
  *
- * Layout of `folder`: `vote` (the record in two 512-byte slots, each with counter and checksum),
- * `%020u.log` segments named by their first index, `end` (a second record of where the log ends), `reserve` (space
- * that is released when the disk is full). A group is one checksummed run of entries.
+ * The segments are named `%020u.log`, by their first index. The folder has three more files. `vote` holds the
+ * {term, vote} record in two 512-byte slots, each with a counter and a checksum. `end` is a second record of where the
+ * log ends. `reserve` occupies space that is released when the disk is full.
  *
- * struct log is the synchronous part: one thread at a time (the log thread, or the simulator).
- * struct log_thread runs it on a thread of its own.
+ * The functions on struct log block, and only one thread at a time may write: the log thread, or the simulator.
+ * struct log_thread runs these functions on a thread of its own.
  */
 #pragma once
 
@@ -90,9 +90,9 @@ struct log;
  * synced, because after an earlier failed sync its content may exist only in the page cache.
  *
  * Fails with ERR_CORRUPT if a group was damaged after it was durable, or if entries are missing; the replica must then
- * not vote. Can also fail with ERR_IO or ERR_MEMORY. Fails with ERR_NO_SPACE only if neither releasing the reserve nor
- * writing in place gets around a full disk. On failure, `error` (if not NULL) gets one sentence with the file, offset
- * and values.
+ * not vote. Can also fail with ERR_IO or ERR_MEMORY. Fails with ERR_NO_SPACE only if the disk is so full that neither
+ * releasing the reserve nor rewriting the files in place helps. On failure, `error` (if not NULL) gets one sentence
+ * with the file, offset and values.
  *
  * A lost vote record is not an error here, because only the caller knows whether other replicas rely on that vote. It
  * is reported in state->vote_is_lost, and its file is left untouched until log_save_term. */
@@ -107,8 +107,8 @@ void log_close(struct log *log);
 /* Makes {term, vote} durable in both slots, so that one bad sector cannot destroy it. */
 enum err log_save_term(struct log *log, uint64_t term, uint64_t vote);
 
-/* Durably records that the log once had this entry and has lost it, as the leader reported. log_open reports the entry
- * as state->lost_index until the log has it again. */
+/* Durably records that the log once had this entry and has lost it, as another replica reported. Until the log has
+ * caught up again, log_open reports the entry as state->lost_index. */
 enum err log_save_end(struct log *log, uint64_t index, uint64_t term);
 
 /* Syncs the file `end` if it has unsynced changes. */
@@ -132,7 +132,7 @@ enum err log_compact(struct log *log, uint64_t index);
  * running. */
 enum err log_reset(struct log *log, uint64_t index, uint64_t term);
 
-/* Sets *out_low if the reserve is used up or less than LOG_LOW_SPACE_BYTES are free. Recreates the reserve file if
+/* Sets *out_low if the reserve is used up or free space is low (see LOG_LOW_SPACE_BYTES). Recreates the reserve file if
  * there is room for it. */
 enum err log_check_space(struct log *log, bool *out_low);
 

@@ -13,7 +13,7 @@
 #include "common/check.h"
 #include "server/log/log_internal.h"
 
-/* Turns ERR_NO_SPACE into ERR_IO: once a change has begun, a full disk is like any other failure. */
+/* Turns ERR_NO_SPACE into ERR_IO: once a change has begun, it can no longer be retried from the start. */
 static enum err without_retry(enum err err)
 {
     return err == ERR_NO_SPACE ? ERR_IO : err;
@@ -40,8 +40,8 @@ static enum err remove_segment(struct log *log, size_t at)
 
 /* ---- truncate ---- */
 
-/* Makes `before` the last entry that readers see. Then removes, newest first, the segments that begin after index
- * before + 1. */
+/* Makes `before` the last entry that readers see. Then removes, newest first, the segments whose first index is above
+ * before->index + 1. */
 static enum err truncate_after(struct log *log, const struct log_position *before)
 {
     CHECK(pthread_mutex_lock(&log->lock) == 0);

@@ -3,8 +3,8 @@
  * The file calls of the log. They turn names into paths, continue short and interrupted calls, and record the file,
  * offset and errno of a failure for the error message.
  *
- * An interrupted call is made again: SIGSTOP and debuggers interrupt without any handler. No call is
- * repeated after another error: a second fdatasync would report success for pages that the first one
+ * An interrupted call is retried. Interruptions occur even without a signal handler, through SIGSTOP and debuggers. No
+ * call is retried after any other error, because a second fdatasync would report success for pages that the first one
  * lost (Rebello et al., ATC'20).
  */
 #include <errno.h>

@@ -6,15 +6,15 @@
  *
  *     sector: magic number, index, term, members index, zeros, checksum (struct log_slot)
  *
- * The members index is the last entry that may have changed the members. A replica that seems to be the only voter
- * needs it after a loss, to tell whether the lost entries may have added other voters.
+ * The members index is the index of the last entry that may have changed the members. After a loss, a replica that
+ * seems to be the only voter uses it to tell whether the lost entries may have added other voters.
  *
  * The file is written after each group, but the log thread syncs it only about once a second, so that an append needs
  * no second sync. After a power failure the file may therefore lag behind the log, which is harmless.
  *
  * Invariants:
  *   1. The file names only an entry that was once durable in the log and has not been truncated since.
- *   2. While the file is ahead of the log it is not changed, because it is the only record of the missing entries.
+ *   2. While the file is ahead of the log it is never moved back, because it is the only record of the missing entries.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -89,8 +89,9 @@ enum err log_end_compare(struct log *log, struct log_state *state)
     if (is_ahead(log)) {
         state->lost_index = log->end.index;
         state->lost_term = log->end.term;
-        /* A lost entry may have changed the members if members_index lies beyond the log. But a lost entry of a newer
-         * term may also have a lower index than the log's last entry. The second test covers that case. */
+        /* A lost entry may have changed the members if members_index lies beyond the log. But if the lost entries have
+         * a newer term, their indexes may be lower than the log's last index. The second test covers that case:
+         * write_end caps members_index at the recorded end. */
         state->members_are_lost =
             log->members_index > log->last.index || log->members_index == log->end.index;
     } else if (is_older(&log->end, &log->last)) {

@@ -26,7 +26,8 @@
  *               be32  number of its sectors that are all zeros
  *               be32  24 bits of the XXH3-64 over these 12 bytes, then a byte that is not zero
  *
- * A group records its own offset, so that a copy of it elsewhere, such as in an entry's data, is never taken as valid.
+ * A group records its own offset, so that a copy of it, for example inside an entry's data, is never mistaken for a
+ * group.
  *
  *     entry: be64 index, be64 term, be64 time_ns, be32 len, u8 type, u8 1 (0 in groups of older
  *            programs, which have no trailer), 2 zero bytes, data
@@ -34,8 +35,8 @@
  * To remove entries within a segment, a truncation group is appended. So the removal is atomic, and bytes that are
  * already durable never change.
  *
- * A reset of the log makes a segment of the next generation. The newest generation in the folder is
- * the log; segments of older generations are left over from a crash during the reset.
+ * A reset of the log creates a segment with the next generation number. Only the segments of the newest generation
+ * belong to the log. Older ones are left over from a crash during the reset.
  */
 #pragma once
 
@@ -163,7 +164,7 @@ void log_segment_find(const struct log_segment *segment, uint64_t index, struct 
 /* Writes the trailer of an otherwise complete group that will be stored at `offset`. */
 void log_trailer_put(struct buffer *group, uint64_t offset);
 
-/* Describes the bytes after the last intact group of a file. Start with a zeroed struct. */
+/* Summarizes the bytes after the last intact group of a file, for log_rest_is_torn. Start with a zeroed struct. */
 struct log_rest {
     uint64_t bytes; /* length up to and including the last non-zero sector */
     uint64_t zeros; /* all-zero sectors before the last non-zero sector */

@@ -67,8 +67,8 @@ struct log_window {
 
 void log_window_close(struct log_window *window); /* keeps the memory of `bytes` */
 enum err log_window_open(struct log_window *window, uint64_t segment);
-/* Returns `len` bytes at `offset`, valid until the next call. Reads nothing past `end`, because only bytes before a
- * durable end are immutable. */
+/* Returns `len` bytes at `offset`, valid until the next call. Reads nothing past the offset `end`, because the writer
+ * may still change the bytes after a segment's durable end. */
 enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, uint64_t end,
                         const uint8_t **out);
 
@@ -137,8 +137,8 @@ enum err log_segment_create(struct log *log);
  * visible to readers. On ERR_NO_SPACE nothing is written. (log.c) */
 enum err log_write_group(struct log *log);
 
-/* Releases the reserve after a call has failed with ERR_NO_SPACE in *err. Returns true if the call should now be
- * retried. May change *err. (log_space.c) */
+/* If *err is ERR_NO_SPACE and the reserve file exists, removes that file and stores the result in *err. Returns true if
+ * the failed call should now be retried. (log_space.c) */
 bool log_make_room(struct log *log, enum err *err);
 /* Checks whether the reserve file exists. (log_space.c) */
 enum err log_space_open(struct log *log);
@@ -166,6 +166,7 @@ void log_end_note_members(struct log *log, uint64_t index);
 enum err log_end_compare(struct log *log, struct log_state *state);
 /* Records that the log is durable up to log->last. */
 enum err log_end_note(struct log *log);
-/* Durably moves the recorded end back to `before`. Call before removing the entries after `before`. After ERR_NO_SPACE
- * the call may be repeated. */
+/* Durably moves the recorded end back to `before`. Call before removing the entries after `before`, so that their
+ * removal is not mistaken for a loss. A record that is ahead of the log is kept. After ERR_NO_SPACE the call may be
+ * repeated. */
 enum err log_end_cut(struct log *log, const struct log_position *before);

@@ -170,7 +170,7 @@ static enum err walk_extent(struct log_window *window, struct walk *walk,
     return err;
 }
 
-/* Walks from walk->index until the walk is done or the log ends. ERR_NO_NODE: no entry was found. */
+/* Walks from walk->index until the walk is done or the log ends. Fails with ERR_NO_NODE if no entry was found. */
 static enum err walk_log(struct log *log, struct walk *walk)
 {
     struct log_extent extent;

@@ -306,8 +306,8 @@ static enum err recreate_tail(struct log *log)
 }
 
 /* The fallback for recreate_tail if there is no space for a new file: writes the same bytes again in place. A crash
- * during this write is harmless. Each sector then holds either the bytes that were already durable, or the bytes that
- * we have just read. So only data that was never durable can be lost, and nothing has relied on that data yet. */
+ * during this write is harmless, because a durable sector is only overwritten with the same bytes. A sector can be lost
+ * only if it was never durable, and nothing has relied on such a sector yet. */
 static enum err renew_tail_in_place(struct recovery *recovery)
 {
     struct log *log = recovery->log;

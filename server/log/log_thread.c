@@ -10,9 +10,9 @@
  *   1. Work is done and reported in the order of submission.
  *   2. Only the loop takes and releases references to entries, because the counts are not atomic. The thread reads an
  *      entry while the loop holds a reference.
- *   3. A batch is reported as a whole, after all of it is durable. In a batch the newest
- *      {term, vote} is written first, then at most one truncation, then the entries. If the process dies in between, no
- *      message that depends on the batch has been sent.
+ *   3. A batch is reported as a whole, after all of it is durable. Within a batch, the newest {term, vote} is written
+ *      first, then any record of lost entries, then at most one truncation, then the entries. A crash between these
+ *      steps is harmless, because no message that depends on the batch has been sent yet.
  *   4. A failed write is never reported, because it ends the process. The exception is a full disk, which blocks the
  *      batch and all later ones. Old segments are still removed meanwhile, because that makes room.
  */

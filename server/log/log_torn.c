@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Distinguishes torn from damaged groups. Both leave a wrong checksum at the end of the log. A torn group was never
- * reported as durable and is dropped; a damaged group holds entries that other replicas rely on.
+ * Distinguishes torn from damaged groups. Both leave a wrong checksum at the end of the log. A torn group results from
+ * an interrupted write. It was never reported as durable, so it can be dropped. A damaged group was durable once, so
+ * other replicas rely on its entries.
  *
  * Unwritten space reads as zeros, and a crash keeps or loses each sector of an unfinished write as a whole. So a
  * torn group is correct except for some sectors that are all zeros. Every other difference is damage.
  *
- * But a group may contain all-zero sectors on purpose, so its trailer records their number. Any further all-zero sector
- * was not written. A missing last sector shows too, because a trailer never ends in a zero byte.
+ * But the data in a group may itself contain all-zero sectors, so the trailer records their number. If there are more,
+ * some sector was not written. If the end of the group was not written, the trailer is missing. That is detected
+ * because a trailer never ends in a zero byte.
  *
  * This file does no I/O.
  */

@@ -4,10 +4,10 @@
  *
  * Invariants:
  *   1. term only grows; vote changes from 0 to one id within a term, never back.
- *   2. While {term, vote} is not durable, messages go to `deferred` (docs/consensus.md,
- *      "Terms and votes"). At most one record is being saved, so a report always refers to that record.
- *   3. Effects stay until raft_effects_done. Events may be stepped between raft_effects and
- *      raft_effects_done (their effects are the next turn's), unless they truncate the log.
+ *   2. While the {term, vote} record is not durable, outgoing messages wait in `deferred` (docs/consensus.md,
+ *      "Terms and votes"). Only one record is saved at a time, so RAFT_EV_TERM_SAVED is never ambiguous.
+ *   3. Effects stay pending until raft_effects_done. An event may be processed between raft_effects and
+ *      raft_effects_done only if it cannot truncate the log. Its effects belong to the next turn.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -48,8 +48,8 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_start 
     raft->members_before_index = start->members_before_index;
     raft_progress_update(raft);
     raft_election_reset(raft);
-    /* Start the request numbers at a random value, so that they differ from those before a restart. The shift prevents
-     * an overflow. */
+    /* Start the request numbers at a random value, so that they differ from those before a restart. The shift leaves
+     * room to count upward. */
     raft->reads.request = raft_random(raft) >> 1;
     if (raft->self_voter && !raft->is_joint && raft_members_voters(&raft->members) == 1) {
         raft->election_deadline_ms = raft->now_ms; /* the only voter need not wait */
@@ -157,7 +157,7 @@ static bool enter_newer_term(struct raft *raft, const struct raft_message *messa
 }
 
 /* Answers a message of an older term, so that its sender learns the current term. Otherwise a deposed leader would
- * never step down, and a candidate would never win. */
+ * never step down, and a candidate with an outdated term would never win. */
 static void answer_older_term(struct raft *raft, const struct raft_message *message)
 {
     if (message->type == RAFT_MSG_PREVOTE) {

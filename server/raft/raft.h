@@ -159,8 +159,8 @@ struct raft_event {
     struct raft_entry **entries;
     size_t entry_count;
     const struct raft_members *members;
-    /* If a new entry's time is earlier than the previous entry's, it is raised to that time, to hide clock skew. A step
-     * back of time_back_ns or more is kept as it is. If this field is 0, the time is always raised. */
+    /* If a new entry's time is earlier than the previous entry's, it is raised to that time, to hide clock skew. It is
+     * not raised if it is earlier by time_back_ns or more. If this field is 0, the time is always raised. */
     int64_t time_back_ns;
     uint64_t peer;
     uint64_t index;
@@ -252,7 +252,7 @@ void raft_free(struct raft *raft);
  *             committed; try later. ERR_INVALID if the members are joint, have no voter or are not sorted by id, or if
  *             a voter's incarnation is unknown or would change.
  *   READ      ERR_LIMIT at READS_WAITING_MAX.
- *   TRANSFER  ERR_NOT_LEADER. ERR_INVALID if there is no such voter.
+ *   TRANSFER  ERR_NOT_LEADER. ERR_INVALID if `peer` is not another voter.
  *   MESSAGE   ERR_MALFORMED if the message is dropped, for example for entries out of sequence or an unknown type.
  *   any       ERR_MEMORY, after which the caller must stop the replica. */
 enum err raft_step(struct raft *raft, const struct raft_event *event);

@@ -12,7 +12,7 @@
  * Invariants (dissertation 4.1, 4.3):
  *   1. A configuration takes effect when its entry is appended, committed or not. Truncating the entry reverts it.
  *   2. At most one configuration entry is uncommitted, so one previous configuration is enough.
- *   3. No change before the no-op of the term is committed.
+ *   3. A leader begins no change until the no-op entry of its term is committed.
  */
 #include "server/raft/raft_internal.h"
 

@@ -266,7 +266,8 @@ void raft_effects_done(struct raft *raft)
     drop_first(raft->fetches, &raft->fetch_count, effects->fetch_count, sizeof(*raft->fetches));
     drop_first(raft->done_reads, &raft->done_read_count, effects->read_count,
                sizeof(*raft->done_reads));
-    /* Reset all snapshots. None can have been added since raft_effects, because only that function adds them. */
+    /* Clear all snapshot requests. None can be newer than the last raft_effects, because only that function adds
+     * them. */
     raft->snapshot_count = 0;
     raft->known = raft->reported.view;
 }

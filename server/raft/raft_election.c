@@ -13,7 +13,8 @@
  *
  * Rules, each for its own kind of fault (docs/consensus.md, "Elections"):
  *   1. A term begins only after a majority said it would vote (PreVote, dissertation 9.6).
- *   2. A leader, and a follower that hears its leader, refuse votes and pre-votes (stickiness, 4.2.3).
+ *   2. A leader refuses votes and pre-votes, and so does a follower that has recently heard from it (stickiness,
+ *      4.2.3).
  *   3. A leader that hears no majority steps down (CheckQuorum, 6.2): raft_replicate.c.
  *   4. Candidates and voters compare only the durable ends of their logs. A replica with entries that are not
  *      durable does not campaign.
@@ -21,10 +22,11 @@
  *   6. Learners answer vote requests too: one may already be a voter and not know it, and its vote may be needed.
  *      The candidate decides which votes count.
  *   7. A replica whose disk has lost entries votes as if it still had them, and does not campaign.
- *   8. A demoted voter may still campaign until it knows that the demoting entry is committed, but its own vote does
- *      not count. Otherwise nobody could win if only demoted voters had that entry (dissertation 4.2.2).
+ *   8. A demoted voter may still campaign until it knows that the demoting entry is committed. Otherwise nobody could
+ *      win if only demoted voters had that entry (dissertation 4.2.2). Its own vote does not count.
  *
- * Rule 2 does not apply after the leader's connection broke, so that a killed leader is replaced at once.
+ * Rule 2 does not apply after the leader's connection broke, so that a killed leader is replaced at once. Nor does it
+ * apply to the votes of a leadership transfer.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -284,9 +286,9 @@ void raft_election_on_peer_closed(struct raft *raft, uint64_t id)
     give_up_if_lost(raft);
 }
 
-/* Called when a peer has connected. It may have restarted with an older copy of its disk. So if there is no leader,
- * start a pre-vote at once. The pre-vote names the last entry that the peer had stored, and so the peer learns of a
- * loss before it can start an election itself. */
+/* Called when a peer has connected. If there is no leader, starts a pre-vote at once, because the peer may have
+ * restarted with an older copy of its disk. The pre-vote names the last entry that the peer had stored, so the peer
+ * learns of a loss before it can start an election itself. */
 void raft_election_on_peer_connected(struct raft *raft, uint64_t id)
 {
     const struct raft_progress *peer = raft_progress_find(raft, id);

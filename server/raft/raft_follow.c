@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The follower: takes entries and the commit index from the leader, answers when they are durable.
+ * The follower. It receives entries and the commit index from the leader, and acknowledges entries once they are
+ * durable.
  *
  * Invariants of a follower:
  *   1. Entries up to the commit index are never removed.
@@ -32,8 +33,9 @@ static void commit_to(struct raft *raft, uint64_t index)
  * follower and the leader form a majority, because an entry that both have on disk is then committed. As on a leader,
  * the entry must be of the current term (dissertation 3.6.2).
  *
- * The majority is computed from our configuration, and the leader may already have a newer one. That is safe: the newer
- * configuration comes later in the log than these entries, so every replica that has it has these entries too. */
+ * The majority is computed from our configuration, although the leader may already have a newer one. That is safe,
+ * because the newer configuration follows these entries in the leader's log. So every replica that uses it has these
+ * entries too. */
 void raft_follower_commit(struct raft *raft)
 {
     const struct raft_log *log = &raft->log;

@@ -2,8 +2,8 @@
  *
  * Functions shared between the files of the core. Outsiders include raft.h only.
  *
- * An allocation that fails sets raft->no_memory; raft_step and raft_effects report it at their end
- * and the replica stops, so that the steps between need no error path of their own.
+ * A failed allocation only sets raft->no_memory, so that most functions need no error path. From then on raft_step
+ * returns ERR_MEMORY, and the replica stops.
  */
 #pragma once
 
@@ -60,13 +60,14 @@ void raft_log_submitted(struct raft_log *log, size_t count);
 bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term);
 /* True if the disk has lost entries and the durable log has not caught up with them yet. */
 bool raft_log_has_loss(const struct raft_log *log);
-/* Records that the disk once had this entry. True if this reveals a loss that was not known yet. */
+/* Records that the local disk once had this entry, as a peer reports. Returns true if this reveals a loss that was not
+ * known yet. */
 bool raft_log_note_stored(struct raft_log *log, uint64_t index, uint64_t term);
-/* Drops the oldest entries from memory. An entry up to `done_index` is dropped if memory holds more than
- * RAFT_TAIL_BYTES_MIN. A later entry may still be needed, so it is dropped only if memory holds more than
- * RAFT_TAIL_BYTES_MAX. */
+/* Drops the oldest entries from memory, but only those that are durable and committed. An entry up to `done_index` is
+ * dropped if memory holds more than RAFT_TAIL_BYTES_MIN. A later entry may still be needed, so it is dropped only if
+ * memory holds more than RAFT_TAIL_BYTES_MAX. */
 void raft_log_trim(struct raft_log *log, uint64_t done_index);
-/* Searches backward from *index for the first entry whose term is at most `term`. Stores its index in *index and its
+/* Searches backward from *index for the newest entry whose term is at most `term`. Stores its index in *index and its
  * term in *out_term. If the search reaches an entry whose term is unknown, it stops there and sets *out_term to 0. */
 void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *index,
                         uint64_t *out_term);
@@ -118,8 +119,8 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
 /* ---- raft_loss.c ---- */
 
 /* Records that the peer has durably stored the entry `index` of the current leader's log. `term` is the entry's term as
- * the peer reported it, or 0. It is used if we do not know the term ourselves, which can happen for an entry that was
- * written before this process started. */
+ * the peer reported it, or 0. It is needed because our own log may not know the term of an entry that was written
+ * before this process started. */
 void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
                     uint64_t term);
 /* Call when a term begins. Lowers each peer's `stored_index` to the commit index. The new leader may make a peer drop

@@ -7,8 +7,9 @@
  * Invariants:
  *   1. A peer's `stored_index` names an entry that is committed or is in the log of this term's leader. No leader of
  *      this or an earlier term can make the peer drop such an entry. So if the peer lacks it, its disk has lost it.
- *   2. A replica that learns of a loss enters the term of the replica that told it. It may have lost its latest term
- *      along with the entries, and in an older term it could form a majority with a deposed leader.
+ *   2. A replica that learns of a loss enters the term of the replica that told it. This is needed because it may have
+ *      lost its latest term along with the entries. If it stayed in an older term, it could form a majority with a
+ *      deposed leader.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -42,8 +43,8 @@ void raft_loss_on_message(struct raft *raft, const struct raft_message *message)
     bool is_prevote = message->type == RAFT_MSG_PREVOTE;
     uint64_t term = is_prevote ? message->term - 1 : message->term; /* the sender's current term */
 
-    /* Ignore the hint unless this incarnation is a member. Otherwise the hint refers to entries that an earlier
-     * incarnation acknowledged, and we need not have those. */
+    /* Ignore the hint unless this incarnation is a member. If the data folder was wiped, the hint refers to entries
+     * that an earlier incarnation acknowledged, so lacking them is no loss. */
     if ((!is_prevote && message->type != RAFT_MSG_HEARTBEAT) || !raft->self_is_member ||
         term < raft->term || message->hint_term > term ||
         !raft_log_note_stored(&raft->log, message->hint_index, message->hint_term)) {

@@ -187,9 +187,9 @@ void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t 
 
 void raft_progress_replicate(struct raft *raft, struct raft_progress *peer)
 {
-    /* Decide whether the entries of the probe count as in flight, so that they are not sent twice. They do if the
-     * peer's log matches up to the entry before them. If the probe was in fact lost, the peer rejects the next append
-     * and the leader probes again. */
+    /* Count the entries of the probe as in flight, so that they are not sent twice. This requires that the peer's log
+     * matches up to the entry before them. If the probe was in fact lost, the peer rejects the next append and the
+     * leader probes again. */
     bool taken = peer->probe_sent && peer->match + 1 >= peer->next && peer->probe_end > peer->match;
 
     CHECK_OP(peer->state, ==, RAFT_PROBE);

@@ -2,21 +2,22 @@
  *
  * Linearizable reads without a log entry (ReadIndex, dissertation 6.4).
  *
- * The leader gives each waiting read a read index and a round of heartbeats, and completes it when both are satisfied:
+ * The leader assigns a read index and a heartbeat round to each waiting read. The read completes on two conditions:
  *   - The leader must have committed the read index. This index is normally the commit index. It is higher if a
  *     follower may have committed entries before the leader did (raft_follow.c).
  *   - A majority must have answered the round or a later one. This proves that no newer leader had committed anything
  *     when the read arrived. Round numbers only grow, so a late answer cannot confirm a newer read (etcd-io/raft #397).
- * A new leader starts this only after its no-op is committed. Until then, its commit index may lack writes that an
- * earlier leader has already answered.
+ * A new leader assigns read indexes only after its no-op is committed. Until then, its commit index may lack writes
+ * that an earlier leader has already answered.
  *
  * A follower sends one numbered request to the leader for all its waiting reads. The answer completes the reads of that
  * request and of all earlier ones. The numbers start at a random value, so that the answer to a request from before a
  * restart does no harm: if its number is too low, it completes no read, and if it is too high, it is ignored.
  *
- * The request itself proves that the follower was still in the leader's term after its reads arrived. So if these two
- * replicas form a majority, as in an ensemble of three, the leader can answer without a round of heartbeats. This holds
- * only for the reads of that request, because other reads may have arrived after the request was sent.
+ * A follower's request also serves as a heartbeat answer: it proves that the follower was still in the leader's term
+ * after its reads arrived. So if these two replicas form a majority, as in an ensemble of three, the leader can answer
+ * without a round of heartbeats. The proof covers only the reads of that request, because other reads may have arrived
+ * after the request was sent.
  *
  * Invariant: the first `asked` reads have a round, in ascending order; the others have none.
  */
@@ -160,7 +161,7 @@ void raft_on_read_index(struct raft *raft, const struct raft_message *message)
         raft_is_majority_with(raft, peer)) {
         answer(raft, message->from, message->context, raft->log.commit_index);
     } else {
-        /* At the limit the request is dropped; the follower asks again. */
+        /* At READS_WAITING_MAX the request is dropped. That is harmless, because the follower sends it again. */
         (void)raft_reads_add(raft, message->context, message->from);
     }
 }

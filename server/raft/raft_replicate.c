@@ -171,10 +171,10 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
         peer->durable_sent = raft->log.durable_index;
         raft->durable_announced = raft->log.durable_index;
     } else {
-        /* This peer and we are not a majority, so announce only a committed index as durable. The peer may have an
-         * older configuration in which the two of us are a majority. It would then commit up to the announced index by
-         * itself, while our reads would not wait for those entries. The peer also remembers the index as stored on our
-         * disk (raft_loss.c). */
+        /* This replica and the peer are not a majority, so announce as durable only entries that are committed. The
+         * peer may still have an older configuration in which the two are a majority. If we announced more, it would
+         * commit those entries by itself, and our reads would not wait for them. We announce an index at all because
+         * the peer uses it to detect a later loss on our disk (raft_loss.c). */
         peer->durable_sent = MIN(raft->log.durable_index, raft->log.commit_index);
     }
     raft_send(raft, (struct raft_message){

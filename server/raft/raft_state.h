@@ -20,8 +20,8 @@ struct raft_run {
  *   1. Memory holds exactly the entries from tail_first to last_index. Entry i is ring[i & (ring_capacity - 1)].
  *   2. The terms of the entries from runs[0].index to last_index are known, and runs[0].index < tail_first.
  *   3. The entries up to durable_index (<= last_index) are on disk, and no truncation of them is pending.
- *   4. A truncation, and the entries that follow it, are submitted only after all earlier saves have been reported. So
- *      the report of a save never refers to entries that have since been replaced on disk. */
+ *   4. A truncation, and the entries that follow it, are submitted to the log thread only after all earlier saves have
+ *      been reported as durable. So such a report never names entries that have since been replaced on disk. */
 struct raft_log {
     struct raft_entry **ring;
     size_t ring_capacity; /* a power of two, or 0 */
@@ -45,7 +45,7 @@ struct raft_log {
     uint64_t truncations; /* number of truncations so far */
     struct raft_run runs[RAFT_RUNS_MAX];
     size_t run_count;
-    bool scanning; /* reading the terms of entries from before the start */
+    bool scanning; /* the terms of entries from before this process started are being read from disk */
     uint64_t scan_next;
     struct raft_run scan[RAFT_RUNS_MAX];
     size_t scan_count;
@@ -179,8 +179,8 @@ struct raft {
 
     struct raft_members members;
     uint64_t members_index; /* index of the entry that holds `members` */
-    /* The previous members, which are restored if the entry members_index is truncated. The list is empty if that entry
-     * is committed, because it can then never be truncated. */
+    /* The previous members, which are restored if the entry members_index is truncated. The list may be empty if that
+     * entry is committed, because it can then never be truncated. */
     struct raft_members members_before;
     uint64_t members_before_index;
     bool is_joint;
