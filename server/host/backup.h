@@ -28,11 +28,12 @@ struct backup_work {
     atomic_bool *stop; /* another thread sets this to abort with ERR_CANCELED */
 };
 
-/* Writes the file durably. Fails with ERR_NO_SPACE, ERR_IO, ERR_EXISTS or ERR_CANCELED, and then leaves no file behind.
- * May be called on any thread. */
+/* Writes the file and syncs it. Fails with ERR_NO_SPACE, ERR_IO, ERR_EXISTS or ERR_CANCELED, and then removes any file
+ * that it has created. May be called on any thread. */
 enum err backup_write(const struct backup_work *work);
 
-/* Loads all rows of the file into an empty store, in key order. Fails with ERR_CORRUPT, ERR_IO, or ERR_UNSUPPORTED if
- * the file is from a newer release. On failure, `error` gets a sentence and the rows already loaded are useless. */
+/* Loads all rows of the file into an empty store, in key order, and calls `each_mib` after each MiB. Fails with
+ * ERR_CORRUPT, ERR_IO, or ERR_UNSUPPORTED if the file is from a newer release. On failure, `error` gets a sentence and
+ * the rows already loaded are useless. */
 enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(void *arg), void *arg,
                      struct buffer *error);

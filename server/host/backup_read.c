@@ -73,8 +73,8 @@ static bool read_row(const struct reading *reading, const struct kv *to, uint64_
     size_t key_len = get_be32(head);
     size_t value_len = get_be32(head + 4);
     if (key_len == 0) {
-        /* Read past the last byte, because zlib verifies the checksum only then. It also reports an error if the
-         * checksum is missing. */
+        /* Read past the last byte, because only then does zlib verify the checksum, or report that the checksum is
+         * missing. */
         int code = Z_OK;
         bool is_whole = value_len == 0 && read_bytes(reading, end, sizeof(end)) &&
                         get_be64(end) == count && gzread(reading->file, end, 1) == 0 &&

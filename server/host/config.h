@@ -32,7 +32,7 @@ struct config {
     char data[CONFIG_PATH_BYTES];
     struct config_address listen[LISTEN_MAX];
     size_t listen_count;
-    /* An empty host is derived from `listen`. Port 0 means the port of `listen`. */
+    /* The address that clients are told to use. An empty host or a port of 0 is filled in from `listen`. */
     struct config_address advertise;
     bool plain_everywhere;             /* unencrypted clients may connect from other hosts too */
     char socket[CONFIG_PATH_BYTES];    /* "": none */
@@ -55,7 +55,7 @@ struct config {
     /* limit on a node's data, between FILE_BYTES_MAX and FILE_BYTES_LIMIT */
     uint64_t file_bytes_max;
     uint64_t cache_bytes_max; /* 0 selects a fraction of the available memory */
-    /* interval at which the leader removes empty containers and expired nodes */
+    /* interval at which the leader removes empty containers and nodes whose TTL has expired */
     uint32_t container_check_ms;
     uint64_t log_keep_bytes; /* log retained for replicas that fall behind */
     struct zk_options zookeeper;
@@ -75,8 +75,8 @@ void config_default(struct config *config);
 
 /* Reads the file on top of the defaults. With a file, the default socket is /run/quorumfs/quorumd.sock. Fails with
  * ERR_CONFIG for an unknown section or key, a duplicate key or address, a bad value, a missing `id` or `data`, or an id
- * that is not among the members. It also fails that way if a key file is unreadable, accessible to others, or has a
- * wrong length. `error` then gets one sentence that names the file, the line (if any), the key and the value. */
+ * that is not among the members. It also fails with ERR_CONFIG if a key file is unreadable, accessible to others, or
+ * has a wrong length. `error` then gets one sentence that names the file, the line (if any), the key and the value. */
 enum err config_read(const char *path, struct config *config, struct buffer *error);
 
 /* Rereads the file while the replica is running. Updates the settings in `config` that can change at run time, which

@@ -4,9 +4,10 @@
  * event loop.
  *
  * Invariants:
- *   1. Before the loop blocks, deferred frames are read, the replica has its turn, and all its output is written.
- *   2. Until the ensemble has formed, the log and the identity belong to this thread. The log thread starts with
- *      consensus.
+ *   1. Before the loop blocks, three things happen in this order: received frames whose processing was put off are
+ *      handled, the replica has its turn, and all its output is written.
+ *   2. Until the ensemble has formed, only this thread uses the log and the identity. The log thread is started
+ *      afterwards, together with consensus.
  */
 #include "server/host/daemon.h"
 
@@ -68,7 +69,7 @@ struct daemon {
     uint64_t watchdog_due_ms;
     uint64_t stop_ms; /* shutdown deadline, set by SIGTERM */
     bool is_stopping;
-    bool must_restart; /* a snapshot is complete: restart to install it */
+    bool must_restart; /* a snapshot was received: restart to install it */
 };
 
 /* ---- struct replica_env ---- */

@@ -136,11 +136,12 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
     return data_check_vote(data, error);
 }
 
-/* Resets the log so that it starts after a snapshot. No committed entry is lost, because each old entry is either
+/* Resets the log so that it starts after a snapshot. This loses no committed entry, because each old entry either is
  * contained in the snapshot or conflicts with it.
  *
- * That is not true if the log starts after the snapshot's last entry: the replica has then acknowledged entries that
- * the snapshot lacks. This should not happen (see snapshots_compactable), and fails with ERR_CORRUPT. */
+ * The exception is a log that starts after the snapshot's last entry, because it holds acknowledged entries that the
+ * snapshot lacks. snapshots_compactable should prevent that case. If it occurs anyway, the function fails with
+ * ERR_CORRUPT. */
 static enum err restart_log(struct data *data, uint64_t index, uint64_t term)
 {
     struct log_state *state = &data->log_state;
@@ -156,8 +157,9 @@ static enum err restart_log(struct data *data, uint64_t index, uint64_t term)
     return err;
 }
 
-/* Keeps the log if it holds the last entry of the installed snapshot. Otherwise resets the log so that it starts at
- * that entry. The term and the vote are always kept. An unreadable log is left as it is. */
+/* Keeps the log if it holds the last entry of the installed snapshot. Otherwise resets the log so that it starts after
+ * that entry. The term and the vote are always kept. If the log cannot be read, the function fails and leaves the log
+ * as it is. */
 enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct buffer *error)
 {
     uint64_t term_in_log = 0;

@@ -22,9 +22,9 @@ struct data {
     bool installing; /* a snapshot was installed: the log must be adjusted to it */
 };
 
-/* Opens everything, and installs a pending snapshot. The caller holds the folder's lock. A new folder gets an
- * identity with this incarnation. The store thread calls `wake`. On failure, `error` gets one sentence, and the
- * parts already opened stay open. */
+/* Opens everything, and installs a pending snapshot. The caller holds the folder's lock. A new folder gets an identity
+ * with `incarnation`. The store thread calls `wake` to wake the event loop. On failure, `error` gets one sentence, and
+ * the parts already opened stay open. */
 enum err data_open(struct data *data, const struct config *config, uint64_t incarnation,
                    void (*wake)(void *arg), void *arg, struct buffer *error);
 /* Adjusts the log to an installed snapshot. `index` and `term` are those of the tree's last applied entry. */

@@ -6,8 +6,8 @@
 
 #include "server/host/data.h"
 
-/* Opens a file for a recovery that must not change anything, although it tries to rewrite the end of the log. If the
- * caller wants to create or truncate a file, it gets /dev/null instead. Any other file is opened read-only. */
+/* Opens a file read-only. The recovery of the log may try to create or truncate a file in order to rewrite the end of
+ * the log. It then gets /dev/null instead, so that nothing changes. */
 static int pretend_open(void *context, const char *path, int flags, mode_t mode)
 {
     bool is_written = (flags & (O_CREAT | O_TRUNC)) != 0;

@@ -139,7 +139,8 @@ static enum err print_identity(const struct replica_identity *identity, struct b
     struct buffer founders = {0};
     enum err err = ERR_OK;
 
-    /* Reserve all memory first, so that no line can be missing under a valid checksum. */
+    /* Reserve all memory first. Otherwise a line could fail to be appended, and the incomplete text would get a valid
+     * checksum. */
     if (buffer_reserve(out, FILE_BYTES) == NULL) {
         return ERR_MEMORY;
     }

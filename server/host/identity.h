@@ -8,9 +8,9 @@
  *     DATA/log/        server/log
  *     DATA/store/      server/store
  *
- * The identity file is written to a temporary file, synced, renamed, and its folder synced. A folder with a log or a
- * store but without an identity is refused, because the replica may have voted under its old identity and must not
- * forget that vote. Any thread.
+ * The identity file is replaced atomically and durably: a temporary file is synced and renamed, and then the folder is
+ * synced. A folder with a log or a store but without an identity is refused, because the replica may have voted under
+ * its old identity and must not forget that vote. Any thread.
  */
 #pragma once
 
@@ -56,8 +56,9 @@ enum err identity_inspect(const char *data, uint64_t id, struct identity_found *
                           struct buffer *error);
 
 /* Reads DATA/identity. If the file does not exist, durably creates an identity with `id` and `incarnation` (a random
- * number from the caller) that belongs to no ensemble yet. Fails with ERR_CONFIG if the file has another id, with
- * ERR_CORRUPT, or with an error of identity_lock. */
+ * number from the caller) that belongs to no ensemble yet. Fails with ERR_CONFIG if the file has another id, or if an
+ * older release put the replica into a folder with a similar name. Fails with ERR_CORRUPT if the file is damaged, or is
+ * missing although there is a log or a store. May also fail with an I/O error. */
 enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,
                        struct replica_identity *out, struct buffer *error);
 

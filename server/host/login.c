@@ -208,8 +208,8 @@ static void strip_principal(char *name)
 
 /* ---- the exchange ---- */
 
-/* Gets the authenticated user's name in the form that ACLs use. Adds the default Kerberos realm, which libsasl2
- * omits, and removes our DIGEST-MD5 realm, which it may add. */
+/* Gets the authenticated user's name in the form that ACLs use. For Kerberos, libsasl2 omits the default realm, so the
+ * realm is added before strip_principal is applied. For DIGEST-MD5, libsasl2 may append a realm, which is removed. */
 static bool name_of(const struct login *login, char *to, size_t to_bytes)
 {
     const void *found = NULL;

@@ -2,8 +2,9 @@
  *
  * Finds the memory limit of this process.
  *
- * A cgroup is subject to its own limits and to those of all its ancestors. A process in a container may be given its
- * cgroup's path as the host sees it. In that case only the topmost folders of that path exist in the container.
+ * A cgroup is subject to its own limits and to those of all its ancestors. So the limit files are read at every level
+ * of the cgroup's path. Missing levels are skipped, because a process in a container may be given the path as the host
+ * sees it, and only the topmost folders of that path exist in the container.
  */
 #include "server/host/memory.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Chowns files to the service's user. Symlinks are never followed, because the data folder belongs to a user that root
- * does not trust.
+ * Chowns files to the service's user. Symlinks inside the data folder are never followed, because root does not trust
+ * the user who owns that folder.
  */
 #include "server/host/owner.h"
 

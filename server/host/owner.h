@@ -16,11 +16,12 @@ struct owner_file {
 
 /* Lists the key and certificate files that the configuration names. Returns the count. */
 size_t owner_list_files(const struct config *config, struct owner_file out[OWNER_FILES]);
-/* True for a regular file in the configuration file's folder. If that folder is named quorumfs, files in its subfolders
- * qualify too. Files elsewhere are not chowned, because they may belong to other services. */
+/* True if owner_give chowns this file, which it does for a regular file in the configuration file's folder. If that
+ * folder is named quorumfs, files in its subfolders qualify too. Files elsewhere are not chowned, because they may
+ * belong to other services. */
 bool owner_gives_file(const char *path, const char *config_path);
-/* Returns false if the folder holds files but no replica. The owner of such a folder is not changed, so that a mistake
- * such as `data = /` does no harm. */
+/* True if owner_give chowns this data folder. A folder that holds files but no replica keeps its owner, so that a
+ * mistake such as `data = /` does no harm. */
 bool owner_gives_folder(const char *data);
 /* True if a missing data folder may be created. That holds only for the folder that the packages configure, since any
  * other folder may be missing because its disk is not mounted. */

@@ -13,8 +13,8 @@
 #include "server/host/identity.h"
 #include "server/net/listener.h"
 
-/* The overlap test is repeated this many times, because a single bind may also fail when another program happens to use
- * the test port. */
+/* Two addresses count as overlapping only if they collide this many times in a row, because a single bind may also fail
+ * when another program happens to use the test port. */
 #define TRIES 3u
 
 /* ---- overlapping addresses ----

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Makes the checks of a start (daemon.c), in the same order, but changes nothing.
+ * Makes the same checks as a start (daemon.c), but changes nothing.
  */
 #include "server/host/preflight.h"
 
@@ -25,7 +25,7 @@
 /* ---- addresses ---- */
 
 /* True if a replica is running on the data folder and listens on this port. An older release does not record its ports,
- * so it is assumed to listen on any port. */
+ * so every port counts as one of its ports. */
 static bool has_port(const struct identity_found *found, uint16_t port)
 {
     char text[16];

@@ -23,7 +23,7 @@ struct survivor {
     const struct config *config;
     int lock_fd;
     struct data data;
-    bool is_damaged; /* the log is open read-only until truncate_log has truncated it */
+    bool is_damaged; /* the log is damaged, so it is open read-only until truncate_log runs */
     struct tree *tree;
     struct newest_members newest;
 };
@@ -69,8 +69,8 @@ static enum err new_ensemble(struct survivor *survivor, struct buffer *error)
     return identity_save(survivor->data.folder, identity, error);
 }
 
-/* Opens the log. A damaged log is opened read-only and appears as it will after truncation, so that nothing is changed
- * before all checks have passed. */
+/* Opens the log. A damaged log is an error unless `yes` is set. With `yes`, it is opened read-only and truncated only
+ * in memory, so that nothing is changed before all checks have passed. */
 static enum err open_log(struct survivor *survivor, bool yes, struct buffer *error)
 {
     struct data *data = &survivor->data;
@@ -99,7 +99,8 @@ static enum err open_tree(struct survivor *survivor, struct buffer *error)
     return survivor->tree != NULL ? ERR_OK : ERR_MEMORY;
 }
 
-/* Resets the log to start at the tree's applied index, if the truncation has made the log end before that index. */
+/* If truncating the damaged log has made it end before the tree's applied index, resets the log so that it starts after
+ * that index. */
 static enum err align_truncated_log(struct survivor *survivor)
 {
     struct log_state *state = &survivor->data.log_state;
@@ -327,8 +328,9 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
                        struct buffer *text, struct buffer *error)
 {
     const struct data *data = &survivor->data;
-    /* Being the only voter is not enough if the folder is marked as diverged. The folder is then an old copy, and its
-     * ensemble has gained members since. Recovery is needed to separate the replica from that ensemble. */
+    /* A replica that is the only voter still needs recovery if its folder is marked as diverged. The mark then means
+     * that the folder is an old copy, made before the ensemble gained members. Recovery separates the replica from that
+     * ensemble. */
     bool is_alone = newest_members_is_alone(&survivor->newest, &data->log_state, &data->identity) &&
                     !data_has(data->folder, "diverged");
 

@@ -13,8 +13,9 @@
  * majority and does no harm, and running the command again completes the recovery. At the first start after step 3 the
  * replica elects itself. This commits its whole log, including entries that no majority ever had.
  *
- * Recovery is also the way to repair a damaged log, with which a replica refuses to start. The log is truncated at the
- * point of damage, between steps 1 and 2. This is done even if the replica is already the only voter.
+ * A replica refuses to start with a damaged log, and recovery is also the way to repair such a log. Between steps 1 and
+ * 2, the log is truncated at the point of damage. If the replica is already the only voter, steps 2 and 3 are then
+ * skipped.
  */
 #pragma once
 

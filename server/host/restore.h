@@ -8,7 +8,7 @@
 #include "server/host/config.h"
 
 /* Builds a data folder from the snapshot at `path`, and describes the result in `text`. Fails with ERR_EXISTS if the
- * folder already holds a replica. If backup_read fails, nothing is left in the folder. On failure, `error` gets one
- * sentence. */
+ * folder already holds a replica. If backup_read fails, the partial store and the log are removed, so the command can
+ * be repeated. On failure, `error` gets one sentence. */
 enum err restore(const struct config *config, const char *path, struct buffer *text,
                  struct buffer *error);

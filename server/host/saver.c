@@ -6,7 +6,8 @@
  *                         |                  |
  *                         +------ error -----+--> FAILED --reported, or timeout--> IDLE
  *
- * A new client replaces one that has stopped polling. The save then restarts as soon as the running step has ended.
+ * If the client stops polling, another client may take over. The save then starts again for the new client, as soon as
+ * the running checkpoint or write has ended.
  */
 #include "server/host/saver.h"
 

@@ -4,8 +4,9 @@
  * net/snapshot_send.c sends its files. On the peer, net/snapshot_receive.c collects them, and daemon.c restarts the
  * replica to install them.
  *
- * Invariant: the entries above a snapshot in transfer stay in the log, because its receiver continues from there.
- * This holds for the snapshot being sent (`pinned`) and for the one being received.
+ * Invariant: while a snapshot is being transferred, the log keeps all entries after the snapshot's index, because the
+ * receiver continues from there. This holds both for a snapshot that this replica sends (`pinned`) and for one that it
+ * receives.
  */
 #include "server/host/snapshots.h"
 
@@ -28,7 +29,7 @@ struct snapshots {
     struct snapshot_sender *sender;
     struct snapshot_receiver *receiver;
     struct saver *saver;
-    uint64_t pinned; /* log entries above this index are kept; UINT64_MAX if none are */
+    uint64_t pinned; /* index of the snapshot being sent, or UINT64_MAX if there is none */
     bool started;
 };
 

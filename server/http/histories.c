@@ -20,8 +20,8 @@
 /* The last changes of one history. */
 struct listing {
     struct tree *tree;
-    /* The first dir_len bytes are the directory's path, which is empty for the root. The relative path of a change
-     * follows. */
+    /* The absolute path of a change. Its first dir_len bytes are the path of the history's directory; dir_len is 0 for
+     * the root. */
     struct buffer path;
     size_t dir_len;
     size_t examined;

@@ -23,7 +23,8 @@
 #define CONNECTIONS_EVICTED 64u
 #define CONNECTION_SECONDS  10u /* idle timeout */
 #define CONNECTION_BYTES    32768u
-/* Once a run of the library has taken this long, requests for slow pages are refused. */
+/* Once a call of MHD_run has taken this long, its remaining requests for slow pages are refused, because the replica is
+ * blocked during the call. */
 #define RUN_NS UINT64_C(10000000)
 
 struct http_client {
@@ -306,8 +307,8 @@ void http_accept(void *arg, int fd)
     }
     /* The library closes the descriptor, also on failure. */
     (void)MHD_add_connection(http->daemon, fd, (struct sockaddr *)&address, len);
-    /* Use the timer to run the library only once for all connections accepted in this turn, because each run may take
-     * up to RUN_NS. */
+    /* Start the timer instead of running the library now. The library then runs only once for all connections accepted
+     * in this turn, which matters because each run may take RUN_NS. */
     uv_timer_start(&http->timer, on_timer, 1, 0);
 }
 

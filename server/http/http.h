@@ -21,7 +21,7 @@ struct http_names {
 
 /* The names are copied. Returns NULL if out of memory. */
 struct http *http_new(uv_loop_t *loop, struct replica *replica, const struct http_names *names);
-/* Takes ownership of the descriptor of a connection (ports_start). */
+/* Callback for ports_start, with the struct http as `arg`. Serves a new connection and takes ownership of `fd`. */
 void http_accept(void *arg, int fd);
 /* Closes all handles, so that the loop can end; accepts NULL. Call http_free after the loop has ended. */
 void http_close(struct http *http);

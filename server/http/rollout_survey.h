@@ -13,7 +13,7 @@
 struct replica;
 
 /* Must start zeroed. `result` and `partial` are JSON objects with one row per path, in the form that /status shows.
- * Paths that an anonymous client may not read, or that exceed a limit, are added up in one row with an empty path. */
+ * Paths that an anonymous client may not read, or that exceed a limit, are added up in one row under the key "". */
 struct rollout_survey {
     json_t *result;  /* the last complete survey; NULL: none */
     json_t *partial; /* the survey in progress; NULL: none */
@@ -23,7 +23,8 @@ struct rollout_survey {
     uint64_t zxid; /* zxid at which the latest survey began */
 };
 
-/* Reads the next page, if the tree has changed. Returns the milliseconds until the next call. */
+/* Reads the next page of the survey. A new survey begins only if the tree has changed since the previous one began.
+ * Returns the milliseconds until the next call. */
 uint64_t rollout_survey_step(struct rollout_survey *survey, struct replica *replica);
 void rollout_survey_done(struct rollout_survey *survey);
 

@@ -19,9 +19,9 @@
  * and waits, and reports their outcomes through zk_protocol.
  *
  * The requests of a session are answered in arrival order (docs/zookeeper.md, "Order"). A read waits until all earlier
- * requests are answered and then reads the local tree, which has applied them. A command is proposed at once, unless an
- * earlier read could see its result. Watches are set by path and are local to this replica. The events of an entry are
- * sent before any answer that shows the entry.
+ * requests are answered, so the local tree already holds their changes when the read runs. A command is proposed at
+ * once, unless an earlier read that is still waiting could then see its result. Watches are set by path and are local
+ * to this replica. The watch events of a log entry are sent before any answer that shows the changes of that entry.
  *
  * All functions run on the event loop thread. A "turn" is one iteration of that loop.
  */
@@ -53,12 +53,12 @@ void zk_free(struct zk *zk); /* accepts NULL; all clients must be closed */
 #define ZK_CONTINUES 0x40000000
 enum err zk_packet(struct replica *replica, struct client *client, const uint8_t *packet,
                    size_t len);
-/* True if the feature level allows a transaction to be split into several packets. Each packet then holds whole
- * parts. */
+/* True if the feature level allows a transaction to be split into several packets. A split never falls inside a part
+ * (one operation of the transaction). */
 bool zk_takes_parts(const struct replica *replica);
 /* If a request exceeds ZK_PACKET_BYTES_MAX, its long data fields are cut out and delivered first, in pieces. In the
- * rest of the request, three be32 replace each such field: ZK_CUT_MARK, the field's number and its length. No client
- * can send ZK_CUT_MARK as a length. */
+ * rest of the request, three be32 replace each such field: ZK_CUT_MARK, the field's number and its length. The mark
+ * cannot be mistaken for the length of an ordinary field, because no client can send it as a length. */
 #define ZK_CUT_MARK        0x80000000u
 #define ZK_CUT_FIELD_BYTES 12u
 #define ZK_CUT_BYTES_MIN   1024u /* shorter data is not cut out */
@@ -77,7 +77,8 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
  * ERR_MALFORMED if the word is unknown, or with ERR_MEMORY. */
 enum err zk_word(struct replica *replica, struct client *client, const uint8_t name[static 4]);
 /* Appends the answer to a four-letter word, even if the configuration does not allow the word. Fails with ERR_NO_NODE
- * if the word is unknown or its answer takes more than a turn. */
+ * if the word is unknown or its answer consists only of a report, which may take several turns. For `stat`, appends
+ * only the heading. */
 enum err zk_word_text(struct replica *replica, const char *name, struct buffer *out);
 /* The maximum packet size: ZooKeeper's jute.maxbuffer. */
 uint32_t zk_packet_bytes_max(const struct replica *replica);
@@ -88,15 +89,16 @@ void zk_too_large(struct replica *replica);
 void zk_events_begin(struct replica *replica, const struct tree_result *result);
 /* Updates the cached directory names. Call for each change, in order, before any client is notified of it. */
 void zk_names_apply_change(struct replica *replica, const struct tree_change *change);
-/* Notifies the clients that watch the change in `record`. `record` is NULL if there was no memory for it. */
+/* Notifies the clients that watch the change in `record`. If there was no memory for the record, `record` is NULL and
+ * all clients with watches are disconnected instead. */
 void zk_event(struct replica *replica, const struct tree_result *result,
               const struct change_record *record);
 
 /* Records the size of a command that this replica has applied as leader. */
 void zk_proposed(struct zk *zk, size_t bytes);
 
-/* Call once a turn. Disconnects clients after a long time without a leader. Also continues answers that are being built
- * or are waiting for send buffer space. Returns true if more work is ready. */
+/* Call once a turn. Disconnects the clients if there has been no leader for a second. Also continues answers that are
+ * being built or are waiting for send buffer space. Returns true if more work is ready. */
 bool zk_turn(struct replica *replica);
 
 /* True while the replica must not apply log entries, so that a read of large data can finish. Such a read restarts

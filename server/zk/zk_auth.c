@@ -199,7 +199,8 @@ struct line {
     struct jute_bytes id;
 };
 
-/* Expands the scheme `auth` to the ids that the client has authenticated as. These do not include its IP address. */
+/* Expands the scheme `auth` to the ids that the client has authenticated as. The ids of the schemes `ip` and `super`
+ * are left out. Fails with ERR_ACL_INVALID if the client has no other id. */
 static enum err add_proved(struct buffer *out, uint32_t perms, const struct zk_client *zk)
 {
     enum err err = ERR_ACL_INVALID;

@@ -20,5 +20,6 @@ void zk_authenticate(struct replica *replica, struct client *client, const struc
 /* Answers one step of a SASL login. */
 void zk_sasl(struct replica *replica, struct client *client, const struct zk_call *call);
 /* Reads an ACL from `in` into its stored form, replacing the scheme `auth` with the client's ids. Fails with
- * ERR_ACL_INVALID if the ACL is not acceptable. Consumes the whole vector even after an error. */
+ * ERR_ACL_INVALID if the ACL is not acceptable, with ERR_MALFORMED if an id is null, or with ERR_MEMORY. Consumes the
+ * whole ACL even after an error. */
 enum err zk_acl_take(struct jute_in *in, const struct zk_client *zk, struct buffer *out);

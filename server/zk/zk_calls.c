@@ -4,10 +4,11 @@
  *
  * Invariants:
  *   1. Answers are sent in request order.
- *   2. No read sees a write that its session sent later. zk->barrier is the first call that might see such a write, so
- *      writes queued behind it are not proposed yet. Reads ahead of the barrier need no such protection, because each
- *      runs as soon as the command before it is applied, in the same turn. As a result, when a command is applied, its
- *      call is always at the head of the queue.
+ *   2. No read sees a write that its session sent later. A "quick" read runs right after the command before it is
+ *      applied, before the next command can be applied. So later writes may be proposed while a quick read waits. Any
+ *      other read is a barrier: the writes queued behind it are not proposed until it is answered. zk->barrier is the
+ *      first call that holds up writes. As a result, when a command is applied, its call is always at the head of the
+ *      queue.
  *   3. A call in zk->calls is counted in client->waiting, with its bytes.
  *   4. Commands are numbered from 1, without gaps, in each epoch of the session.
  */
@@ -145,8 +146,8 @@ static bool is_cached(struct replica *replica, int32_t type, const uint8_t *body
     return is_cached;
 }
 
-/* Like is_cached, but returns false without checking if ROWS_FETCHED_MAX stalled clients already wait for the disk in
- * this turn. The store cannot fetch more rows than that at a time. */
+/* Like is_cached, with a limit while stalled clients are resumed. Once ROWS_FETCHED_MAX of them wait for the disk in
+ * this turn, the result for the others is simply false, because the store cannot fetch more rows at a time. */
 static bool is_cached_within_limit(struct replica *replica, int32_t type, const uint8_t *body,
                                    size_t len)
 {
@@ -318,10 +319,10 @@ static enum err propose(struct replica *replica, struct client *client, struct z
     return err;
 }
 
-/* True if the call must still hold up later writes. A read may have been made a barrier only because the reads before
- * it had used up QUICK_BYTES_MAX. So a queued read is classified again once the client's send queue has room. This is
- * skipped for the first call in the queue: a quick read runs when the command before it is applied, and the first call
- * has no such command. */
+/* True if the call must still hold up later writes. A queued read is classified again once the client's send queue has
+ * room, because its only obstacle may have been that earlier reads had used up QUICK_BYTES_MAX. This is skipped for the
+ * first call in the queue: a quick read runs when the command before it is applied, and the first call has no such
+ * command. */
 static bool remains_barrier(struct replica *replica, struct client *client, struct zk_call *call)
 {
     struct zk_client *zk = zk_of(client);
@@ -406,8 +407,8 @@ void zk_applied_call(struct replica *replica, struct client *client, uint64_t nu
     struct zk_call *call = TAILQ_FIRST(&zk_of(client)->calls);
 
     (void)tell_me;
-    /* The applied command does not always belong to the first call. Commands that stage long data have no call. Also,
-     * refused commands may finish in any order once the session has ended. */
+    /* The applied command normally belongs to the first call, with two exceptions. A command that stages long data has
+     * no call at all. And once the session has ended, its commands may be refused in any order. */
     if (call != NULL && call->state == CALL_PROPOSED && call->number == number) {
         if (result->err == ERR_ACCESS) {
             zk_log_refusal(replica, client);

@@ -12,7 +12,8 @@
 #include "common/version.h"
 #include "server/zk/zk_internal.h"
 
-/* Clients are disconnected after this time without a leader, so that they can move before their sessions expire. */
+/* Clients are disconnected after this time without a leader, so that they can connect to another replica before their
+ * sessions expire. */
 #define LEADERLESS_MS   1000u
 #define CONNECT_VERSION 0
 /* Set in the ids of read-only sessions. Other session ids are log indexes, which are far smaller. */
@@ -48,7 +49,8 @@ struct zk *zk_new(const struct zk_options *options)
     return zk;
 }
 
-/* Frees a closed client in steps, because it may have 400,000 watches. */
+/* Drops up to `watches_max` watches of one closed client, and frees the client if none is left. This is done in steps
+ * because a client may have 400,000 watches. */
 static void free_closed(struct zk *all, size_t watches_max)
 {
     struct zk_client *zk = LIST_FIRST(&all->closed);

@@ -114,7 +114,8 @@ enum err zk_address_take(struct zk *zk, struct client *client)
     if (colon == NULL || max == 0) {
         return ERR_OK;
     }
-    /* Hosts that share an address are told apart by their keys. */
+    /* Include the id of the client's key, so that hosts behind one address are counted separately if they use different
+     * keys. */
     size_t len = (size_t)snprintf(text, sizeof text, "%" PRIu64 " %.*s", client->origin.key,
                                   (int)(colon - from), from);
     HASH_FIND(hh, zk->addresses, text, len, address);

@@ -16,7 +16,7 @@ struct zk_latency {
     uint64_t max;
 };
 
-/* Counters of one connection, or of all connections since the start. crst and srst reset them. */
+/* Counters of one connection, or of all connections since the start. The four-letter words crst and srst reset them. */
 struct zk_counts {
     uint64_t received; /* packets */
     uint64_t sent;

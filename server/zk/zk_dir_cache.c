@@ -5,7 +5,8 @@
  * page per turn, and zk_names_apply_change then applies each change. A directory is evicted after long disuse
  * or when memory is needed.
  *
- * Invariant: between two entries, a list holds exactly the names of its directory with cookies up to cached->cookie.
+ * Invariant: after each applied log entry, cached->packed holds exactly those names of the directory whose cookies are
+ * at most cached->cookie.
  */
 #include "server/zk/zk_dir_cache.h"
 
@@ -77,7 +78,7 @@ static bool load_name(void *arg, struct node_name name, uint64_t cookie)
     struct page *page = arg;
     struct zk_cached_dir *cached = page->cached;
 
-    /* Names with the same cookie must be read in the same page. */
+    /* Names with the same cookie must be read in the same page, because the next page starts after that cookie. */
     if (page->left == 0 && cookie != cached->cookie) {
         return false;
     }

@@ -36,8 +36,8 @@ struct zk_dir_cache {
 void zk_dir_cache_done(struct zk_dir_cache *dir_cache);
 
 /* Returns the cache entry of the directory whose current attributes are `dir`. The entry may still be loading. Returns
- * NULL if the directory is not cached; the caller must then read the tree. Starts loading only if `may_begin` is
- * set. */
+ * NULL if the directory is not cached; the caller must then read the tree. If `may_begin` is set, a large directory
+ * that is not cached yet is added to the cache. */
 struct zk_cached_dir *zk_dir_cache_find(struct replica *replica, const struct node_attr *dir,
                                         bool may_begin);
 bool zk_cached_dir_is_complete(const struct zk_cached_dir *cached);

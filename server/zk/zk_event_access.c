@@ -5,7 +5,8 @@
  */
 #include "server/zk/zk_event_access.h"
 
-/* A node on the path of an event, as it is after the entry. If the entry removed the node, this is its last state. */
+/* A node on the path of an event, as it is after the log entry. If the entry removed the node, this is its last
+ * state. */
 struct ancestor {
     struct node_attr attr;
     struct buffer acl;

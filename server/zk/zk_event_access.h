@@ -11,7 +11,7 @@
 struct zk_event_node {
     struct tree *tree;
     const struct tree_result *result; /* result of the entry; describes the removed nodes */
-    /* Points to the index in result->changes at which the last search for a removed node ended; initially 0. */
+    /* Points to a search hint, initially 0: the index in result->changes where the previous removed node was found. */
     size_t *gone_at;
     const struct node_attr *attr; /* state after the entry, or last state if it was removed */
     uint64_t top;                 /* the node or one of its ancestors */

@@ -2,10 +2,11 @@
  *
  * Builds the answers to multiRead, getEphemerals, getAllChildrenNumber, and getData of a large node, one page per turn.
  *
- * The parts of a multiRead may show different states of the tree, but never an older state than the previous part. The
- * size of its answer is limited, because a request could name the same large node any number of times. A read of large
- * data restarts if the node changes. After repeated restarts, no entry is applied until the read ends
- * (zk_blocks_apply). Descendants that are created or removed during a count may or may not be counted.
+ * The tree can change between turns. So the parts of a multiRead may show different states, but no part shows an older
+ * state than the part before it. The size of a multiRead answer is limited, because a request could name the same large
+ * node any number of times. A read of large data restarts if the node changes. After repeated restarts, no log entry is
+ * applied until the read ends (zk_blocks_apply). Descendants that are created or removed during a count may or may not
+ * be counted.
  */
 #include <string.h>
 
@@ -15,7 +16,7 @@
 #define PART_HEADER_BYTES 9u
 #define LENGTH_BYTES      4u
 #define DATA_BYTES_PAGE   (1u * MIB)
-/* after this many restarts, the read blocks log entries from being applied */
+/* The number of the last attempt to read a node's data. No log entries are applied during that attempt. */
 #define DATA_ATTEMPTS_MAX 3u
 #define EPHEMERALS_PAGE   200u /* nodes per turn; each takes several lookups, perhaps on disk */
 #define DIR_COST          8u   /* finding a directory costs as much as reading this many names */
@@ -34,7 +35,7 @@ static enum err begin_data(struct zk_listing *listing, const struct node_attr *n
         return ERR_TOO_BIG;
     }
     enum err err = buffer_append_be32(packet, 0);
-    /* Reserve all space now: copying into a larger buffer later would take more than a turn. */
+    /* Reserve all space now, because copying the data into a larger buffer later would take too long for one turn. */
     return err == ERR_OK && buffer_reserve(packet, node->data_bytes + ZK_STAT_BYTES) == NULL
                ? ERR_MEMORY
                : err;
@@ -145,7 +146,8 @@ static enum err put_data_part(struct replica *replica, struct zk_listing *listin
         listing->left = 0;
     }
     if (is_by_pages && listing->call == NULL) {
-        return ERR_OK; /* The part needs another turn. */
+        /* zk_gather_at_once cannot read in pages, so the read must become a listing. */
+        return ERR_OK;
     }
     if (listing->attempts == 0) {
         zk_put_multi_header(&out, ZK_GET_DATA, false, ZK_OK);
@@ -333,7 +335,8 @@ static enum err count_page(struct zk_listing *listing)
     }
     enum err err = tree_children(listing->replica->tree, &(struct tree_address){.ino = dir.ino},
                                  &zk_trusted, dir.cookie, count_child, &page, &attr, &is_end);
-    /* An error means that the directory was removed or has become a file since it was pushed. Treat it as done. */
+    /* An error means that the directory was removed or has become a file since it was pushed. It then has no more names
+     * to count. */
     dir.cookie = err != ERR_OK || is_end ? UINT64_MAX : page.cookie;
     memcpy(listing->dirs.data + top, &dir, sizeof dir);
     listing->count += page.count;

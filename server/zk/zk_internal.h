@@ -53,7 +53,7 @@ struct zk_call {
     int32_t xid;
     int32_t type;
     enum zk_call_state state;
-    /* the next call holds the rest of this request and sends the answer (ZK_CONTINUES) */
+    /* true for a packet of a split request other than the last; it gets no answer (ZK_CONTINUES) */
     bool continues;
     /* True for a read that does not hold up later writes. Such a read runs even if the send queue is full. */
     bool is_quick;
@@ -65,7 +65,7 @@ struct zk_call {
     uint64_t arrived_ms;
     uint64_t begin_us; /* start time of a read, from replica_read_begins */
     uint64_t number;   /* sequence number of the command in the epoch */
-    /* proposed transaction: which parts are answered with a Stat (zk_pieces.stats) */
+    /* for a proposed transaction, byte N is 1 if part N is answered with a Stat */
     struct buffer stats;
     size_t len;
     uint8_t body[]; /* the request without its header; empty if no longer needed */
@@ -82,7 +82,7 @@ struct zk_client {
     bool is_ending;           /* the connection is closing */
     uint32_t timeout_ms;
     struct zk_calls calls;
-    struct zk_call *barrier; /* writes after this call are deferred; NULL if none are */
+    struct zk_call *barrier; /* first call that holds up later writes, or NULL */
     size_t proposed;         /* number of calls in the state CALL_PROPOSED */
     size_t written_bytes;    /* no write in `calls` is larger than this */
     size_t quick_bytes;      /* sum of quick_bytes over `calls` */
@@ -103,7 +103,7 @@ struct zk_client {
     struct zk_address *address;
     struct zk_listing *listing; /* the long read that serves the first of `calls`, or NULL */
     struct zk_reconfig *reconfig;
-    bool is_stalled; /* the client is in zk->stalled, waiting for send buffer space */
+    bool is_stalled; /* in zk->stalled: waits for send buffer space, the disk or the next turn */
     TAILQ_ENTRY(zk_client) in_stalled;
 };
 
@@ -137,12 +137,12 @@ struct zk {
     bool has_deferred;                 /* a stalled client has writes ready to propose */
     TAILQ_HEAD(, zk_report) reports;   /* least recently served first */
     TAILQ_HEAD(, zk_listing) listings; /* least recently served first */
-    struct zk_listing *gathered;       /* the listing whose answer is being built, or NULL */
+    struct zk_listing *gathered;       /* the listing whose answer is built in memory, or NULL */
     size_t sending_bytes;              /* total size of the gathered answers being sent */
     struct zk_dir_cache dir_cache;
     LIST_HEAD(, zk_reconfig) reconfigs;
     struct buffer answer;    /* answer to the current read */
-    uint64_t leaderless_ms;  /* when the leader was lost, or 0 if there is a leader */
+    uint64_t leaderless_ms;  /* start of the timer for LEADERLESS_MS; 0 if there is a leader */
     bool serves_read_only;   /* the leader is missing, and read-only sessions are accepted */
     uint64_t leads_since_ms; /* when this replica became leader, or 0 if it is not the leader */
     struct buffer out;       /* the packet being built */
@@ -171,7 +171,8 @@ static inline void zk_spend(size_t *budget, size_t cost)
     *budget -= cost < *budget ? cost : *budget;
 }
 
-/* True if the client's send queue has room for another answer. */
+/* True if the client's send queue has room for another answer. With `for_large`, the unsent large answers of all
+ * clients must also be within their limit. */
 static inline bool zk_can_send(const struct replica *replica, const struct client *client,
                                bool for_large)
 {
@@ -181,7 +182,7 @@ static inline bool zk_can_send(const struct replica *replica, const struct clien
 /* ---- zk_client.c ---- */
 
 /* Both functions begin a packet with its length and ReplyHeader, which ends with `code`. zk_answer_begin writes into
- * zk->out. `zxid` is the value that the client sees. */
+ * zk->out. `zxid` must already be converted by tree_zookeeper_zxid. */
 struct jute_out zk_header_begin(struct buffer *buffer, int32_t xid, uint64_t zxid, int32_t code);
 struct jute_out zk_answer_begin(struct zk *zk, int32_t xid, uint64_t zxid, int32_t code);
 /* Writes a MultiHeader. One precedes each part of a multi or multiRead answer, and another ends the answer. */
@@ -205,7 +206,8 @@ uint64_t zk_applied(const struct replica *replica);
 void zk_put_stat(const struct tree *tree, struct jute_out *out, const struct node_attr *attr);
 struct tree_identity zk_identity(const struct zk_client *zk);
 
-/* Sets up `client` as a ZooKeeper client. Fails with ERR_KEY_LIMITED, ERR_MEMORY or ERR_LIMIT. */
+/* Sets up `client` as a ZooKeeper client. Fails with ERR_KEY_LIMITED if the client's key is read-only or bound to a
+ * directory. May also fail with ERR_MEMORY or ERR_TOO_BIG. */
 enum err zk_client_begin(struct replica *replica, struct client *client);
 /* Sends the queued answers and closes the connection. No further call of the client starts. */
 void zk_client_end(struct replica *replica, struct client *client, const char *reason);
@@ -221,7 +223,7 @@ void zk_calls_drop(struct replica *replica, struct zk_client *zk);
 /* Callback of client_protocol: a command of the client, or the close of its session, was applied. */
 void zk_applied_call(struct replica *replica, struct client *client, uint64_t number,
                      const struct tree_result *result, bool tell_me);
-/* Call once a turn: resumes the clients whose answers waited for send buffer space. */
+/* Call once a turn: runs the queued calls of the clients in zk->stalled. */
 void zk_stalled_turn(struct replica *replica);
 
 /* ---- zk_report.c ---- */

@@ -9,15 +9,17 @@
  * the count. At that moment the header is sent and the watch is set. The names of that state follow in pages, as fast
  * as the client reads them (zk_names.c).
  *
- * The counting pass is usually not needed, because the names of a large directory are in the cache, or are first loaded
- * into it (zk_dir_cache.c). The answer then shows the state when the header is sent, regardless of later changes.
+ * The counting pass is needed only if the directory cannot be cached. Usually its names are in the cache, or are first
+ * loaded into it (zk_dir_cache.c). The answer is then sent from a snapshot of the cache, taken together with the
+ * header.
  *
  * The other answers are "gathered": built whole in memory (zk_gather.c), because their length is not known earlier.
- * Only one answer is gathered at a time, and none starts while LARGE_ANSWERS_BYTES_MAX bytes are unsent. Gathered
- * answers are sent in pages, because copying a million paths takes more than a turn.
+ * Only one answer is gathered at a time, and none starts while gathered answers of more than LARGE_ANSWERS_BYTES_MAX
+ * bytes are being sent. Gathered answers are sent in pages, because copying a million paths takes more than a turn.
  *
- * Invariant: a paged answer shows the state of one moment. From that moment until the answer ends, the client is sent
- * nothing else. Other packets are deferred, and are lost with the rest of the answer if the connection ends.
+ * Invariant: while an answer is being sent in pages, the client is sent nothing else, because the answer is a single
+ * packet. Other packets, such as watch events, are deferred until its end. If the connection ends first, they are lost
+ * with the rest of the answer.
  */
 #include <stdlib.h>
 

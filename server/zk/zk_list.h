@@ -25,10 +25,10 @@ struct zk_listing {
     struct zk_names names;        /* names read from the tree */
     struct zk_packed_view packed; /* names from the cache, if is_packed */
     bool is_packed;
-    uint64_t awaited;      /* directory that the cache is loading for this listing, or 0 */
+    uint64_t awaited;      /* directory that this listing asked the cache to load, or 0 */
     bool counts;           /* the names could not be cached, so they are counted in the tree */
     bool is_sending;       /* true once the answer has started to be sent */
-    size_t unsent;         /* bytes left to send up to the end of the last name */
+    size_t unsent;         /* bytes of the answer left to send, without `trailer` */
     size_t sending_bytes;  /* size of a gathered answer that is being sent */
     struct buffer trailer; /* the Stat and any deferred packets, sent after the names */
 

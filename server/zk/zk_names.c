@@ -70,8 +70,8 @@ enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, 
 
     *left = page.left;
     if (err == ERR_NOT_DIR || (err == ERR_STALE && names->is_writing)) {
-        /* Neither case is an error. A file simply has no children. If the directory was removed during the read, each
-         * of its names was written at the moment when that name was removed. */
+        /* Neither case is an error. A file simply has no children. A directory that was removed during the read had to
+         * be emptied first, and zk_names_changed wrote each missing name when that name was removed. */
         err = ERR_OK;
         *out_end = true;
     }

@@ -19,8 +19,8 @@ struct zk_names {
     struct jute_out out;
 };
 
-/* Starts a read that writes the names that the directory has now into `to`, in any order. The caller may empty `to` at
- * any time. */
+/* Starts a read that appends the directory's current names to `to`, in any order. Later changes of the directory do not
+ * affect the result. The caller may empty `to` at any time. */
 void zk_names_write(struct zk_names *names, const struct tree *tree, const struct node_attr *dir,
                     struct buffer *to);
 

@@ -4,8 +4,8 @@
  * costs only the memory of the parts that have changed since.
  *
  * Invariants:
- *   1. A part holds, in any order, the names with cookies from `first` of its slot up to `first` of the next slot. The
- *      first part also holds all lower cookies.
+ *   1. The slots are sorted by `first`. A slot's part holds, in any order, the names whose cookies are at least this
+ *      slot's `first` and below the next slot's. The part of the first slot also holds all lower cookies.
  *   2. A part with more than one reference is never modified; a writer copies it first.
  */
 #include "server/zk/zk_packed.h"

@@ -14,7 +14,7 @@ struct zk_packed {
     uint64_t highest;     /* highest cookie ever added */
     uint64_t count;
     size_t bytes;   /* total size of the names in an answer */
-    size_t *memory; /* counts the memory of all sets and views, which share it */
+    size_t *memory; /* counter of allocated bytes, shared by all sets and their views */
 };
 
 /* A snapshot of the names, in any order. */

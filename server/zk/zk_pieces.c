@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Stages the long data of large requests. The network layer cuts the data out and delivers it before the rest of the
- * request (server/net/large_request.h). Each piece is proposed at once as a part of a stage, and the request's command
- * later refers to that stage. Staged data is invisible to clients, so proposing it early does not affect the order of
- * requests. A request takes its place in that order only when its remaining fields arrive.
+ * request (server/net/large_request.h). Each piece is proposed at once and stored in a "stage", a temporary area of the
+ * session in the tree. The request's command later refers to that stage. Staged data is invisible to clients, so
+ * proposing it early does not affect the order of requests. A request takes its place in that order only when its
+ * remaining fields arrive.
  *
- * Invariant: the stage numbers of a connection are the numbers of its long data, from 1 without gaps. Stages up to
- * zk->pieces.assigned belong to requests that have arrived; higher ones belong to the request that is arriving.
+ * Invariant: a connection numbers its long data fields from 1 without gaps, and each field's stage has the same number.
+ * Stages up to zk->pieces.assigned belong to requests that have arrived; higher ones belong to the request that is
+ * arriving.
  *
  * A long transaction works the same way. Its packets become the parts of one stage, and the last packet refers to that
- * stage. The stage's number is higher than any that long data can have. The tree consumes the stage even if the
- * transaction fails.
+ * stage. The number of such a stage is at least PARTS_STAGE, so it cannot collide with the stage of a data field. The
+ * tree consumes the stage even if the transaction fails.
  */
 #include <string.h>
 

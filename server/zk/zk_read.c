@@ -74,7 +74,7 @@ static enum err read_exists(struct reading *reading, const struct jute_bytes *pa
         return ERR_INVALID;
     }
     enum err err = zk_look_up(reading->replica, reading->client, path, &attr);
-    /* Check only the ACL: as with stat(2), the mode does not matter. */
+    /* Check read permission only if the node has an ACL. As with stat(2), the node's mode does not matter. */
     if (err == ERR_OK && attr.has_acl) {
         err = zk_check_acl(reading->replica, reading->client, &attr, ACL_READ);
     }
@@ -111,8 +111,8 @@ static enum err read_data(struct reading *reading, const struct jute_bytes *path
 {
     struct node_attr attr;
 
-    /* A read over several turns could see later writes of this client. So it is allowed only if none is proposed
-     * yet. */
+    /* If later writes of this client are already proposed, a read over several turns could see them. In that case the
+     * read is done at once, whatever its size. */
     reading->is_long = zk_of(reading->client)->proposed == 0 &&
                        zk_look_up(reading->replica, reading->client, path, &attr) == ERR_OK &&
                        attr.data_bytes > ZK_DATA_TURN;
@@ -147,8 +147,8 @@ static enum err read_children(struct reading *reading, const struct jute_bytes *
     struct node_attr dir;
     enum err err = zk_find_dir(reading->replica, reading->client, path, &dir);
 
-    /* A read over several turns could see later writes of this client. So it is allowed only if none is proposed
-     * yet. */
+    /* If later writes of this client are already proposed, a read over several turns could see them. In that case the
+     * read is done at once, whatever its size. */
     reading->is_long =
         err == ERR_OK && zk_of(reading->client)->proposed == 0 && dir.children > ZK_LISTING_PAGE;
     if (err != ERR_OK || reading->is_long) {
@@ -339,8 +339,8 @@ enum watch_list {
     LISTS,
 };
 
-/* Returns the event that a watch has missed since the client's `zxid`, or 0 if none. A node that was renamed to the
- * path counts as a different node, with new data and new children. */
+/* Returns the event that a watch has missed since the client's `zxid`, or 0 if none. If a node was renamed to the path
+ * since then, both its data and its children count as changed. */
 static enum zk_event missed(const struct reading *reading, const struct jute_bytes *path,
                             enum watch_list list, uint64_t zxid)
 {

@@ -10,9 +10,10 @@
  *     +--(refused, or timeout)--> answered
  *
  * The changes are computed as the difference between the request and this replica's text. The leader accepts them only
- * if it has the same text, so no other change can come in between. The request is retried while a previous change is
- * still ending, or while a leader that is to be removed transfers its leadership. A new server joins as a learner (an
- * observer, in ZooKeeper's terms). The ensemble promotes it to participant when it has caught up.
+ * if its text has the same version, so they are never applied to a different membership. The request is retried while a
+ * previous change is not complete yet, or while a leader that is to be removed transfers its leadership. A new server
+ * joins as a learner (an observer, in ZooKeeper's terms). The ensemble promotes it to participant when it has caught
+ * up.
  */
 #include <inttypes.h>
 #include <stdlib.h>

@@ -27,7 +27,7 @@ enum dump_phase {
 
 /* A session or connection and its expiry time, in monotonic ms. */
 struct expiry {
-    uint64_t at_ms; /* end of the ZooKeeper tick that contains the expiry time */
+    uint64_t at_ms; /* expiry time from end_of_tick; on a follower, a session's timeout instead */
     uint64_t session;
     size_t address; /* for a connection: offset in dump.addresses */
 };

@@ -3,8 +3,8 @@
  * Watches of ZooKeeper clients, by path, and their events. Events are generated as each entry is applied, from the
  * paths in the change records.
  *
- * These clients see a rename in a mount as the deletion of the old subtree and the creation of the new one. A change of
- * mode, owner or kind causes no event.
+ * ZooKeeper has no rename, so its clients see a rename in a mount as the deletion of the old subtree and the creation
+ * of the new one. A change of mode, owner or kind causes no event.
  *
  * Invariants:
  *   1. A watch is in its path's list, in its watcher's list, and in the table of pairs. Its bits are never 0.
@@ -489,7 +489,8 @@ static enum err subtree_event(const struct side *side, enum zk_event event,
     return err;
 }
 
-/* Reports a rename. A replaced node needs only one event, because it cannot have children. */
+/* Reports a rename. If the rename replaced a node, that node gets a single "deleted" event, because it cannot have had
+ * children. */
 static enum err renamed_event(const struct watch_event *from, const struct watch_event *to,
                               const struct tree_change *change)
 {
@@ -548,7 +549,7 @@ static enum err record_event(struct replica *replica, const struct tree_result *
         children_event(&event, &change->parent_attr);
         break;
     case CHANGE_DATA:
-        if (!tree_change_is_count(change)) { /* ZooKeeper sends no event for quota counts */
+        if (!tree_change_is_count(change)) { /* ZooKeeper sends no event for quota statistics */
             event.type = ZK_NODE_DATA_CHANGED;
             node_event(&event);
         }

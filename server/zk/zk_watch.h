@@ -56,7 +56,7 @@ struct zk_watched {
     unsigned bits;
 };
 
-/* Totals of data watches. ZooKeeper reports no other kind. */
+/* Totals of data watches, for the four-letter word wchs. As in ZooKeeper, child watches are not included. */
 struct zk_watch_sums {
     size_t watchers;
     size_t paths;
@@ -72,7 +72,7 @@ struct zk_watches {
     struct zk_watch_sums sums;
     uint64_t stamp; /* number of the newest event */
     size_t bytes;   /* sum of watches_bytes over all clients */
-    size_t gone_at; /* index of the change in which a removed node was last found */
+    size_t gone_at; /* search hint that zk_event_node.gone_at points to */
     LIST_HEAD(, zk_watch_cursor) cursors;
 };
 
@@ -82,7 +82,7 @@ struct zk_watches {
 enum err zk_watch_add(struct replica *replica, struct client *client, const struct jute_bytes *path,
                       unsigned bits);
 /* Like zk_watch_add, for a watch that the client had before it reconnected, perhaps at another replica. Such a watch
- * must not be lost, so ERR_LIMIT is returned only at twice the usual limit for all clients together. */
+ * must not be lost, so the limit for all clients together is doubled. The limit per client stays the same. */
 enum err zk_watch_restore(struct replica *replica, struct client *client,
                           const struct jute_bytes *path, unsigned bits);
 /* Clears `bits`, which may be 0, in the client's watch on the path `name`. Returns the bits that the watch had
@@ -97,6 +97,6 @@ void zk_cursor_begin(struct zk_watches *watches, struct zk_watch_cursor *cursor)
 void zk_cursor_move(struct zk_watch_cursor *cursor, const struct zk_watcher *watcher);
 /* Stores the next watch in *out and advances. Returns false at the end. */
 bool zk_cursor_next(struct zk_watch_cursor *cursor, struct zk_watched *out);
-/* `zxid` is the change's zxid as clients see it, or ZK_ZXID_UNKNOWN. */
+/* Sends a watch event to the client. `zxid` is the change's zxid as clients see it, or ZK_ZXID_UNKNOWN. */
 void zk_event_send(struct replica *replica, struct client *client, enum zk_event event,
                    uint64_t zxid, const uint8_t *path, size_t len);

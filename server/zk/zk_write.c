@@ -3,8 +3,9 @@
  * Turns the write requests of ZooKeeper clients into log commands (see the table in zk.h), and their results into
  * answers.
  *
- * An error found before the tree is consulted becomes a RefusedOp, also as a part of a multi. So errors are reported in
- * the same order as by ZooKeeper, and every write request has a log entry.
+ * An invalid request is not answered at once. It goes into the log as a RefusedOp that holds the error, and so does an
+ * invalid part of a multi. In this way errors are reported in the same order as by ZooKeeper, and every write request
+ * has a log entry.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -171,7 +172,7 @@ static enum err take_create(struct jute_in *in, int32_t type, const struct zk_cl
     }
     enum err err = check_mode(mode, ttl_ms);
     if (part->is_in_multi && !is_with_ttl && err != ERR_OK) {
-        /* If this part is reached, the whole multi is answered as malformed. */
+        /* Unless an earlier part fails first, this error makes the whole multi fail as malformed. */
         err = ERR_MALFORMED;
     } else if (type == ZK_CREATE_TTL && !is_ttl(mode)) {
         err = ERR_INVALID; /* ZooKeeper itself accepts this and then crashes. */

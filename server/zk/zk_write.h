@@ -53,15 +53,17 @@ enum err zk_parts_want_stat(struct zk_client *zk, size_t number);
  * them. Fails with ERR_MALFORMED if the feature level does not allow split transactions yet, or with ERR_MEMORY. */
 enum err zk_parts_take(struct replica *replica, struct client *client, const Wire__Op *op,
                        enum err err);
-/* Attaches the staged parts of a transaction to `op`, which holds the last parts. Returns `err` or an earlier error if
- * the transaction must be refused. Call zk_parts_done after proposing the transaction. */
+/* Attaches the staged parts of a transaction to `op`, which holds the last parts. `err` is any error found in those
+ * last parts. Returns the reason to refuse the whole transaction, or ERR_OK. Call zk_parts_done after proposing the
+ * transaction. */
 enum err zk_parts_attach(struct replica *replica, const struct client *client, const Wire__Op *op,
                          enum err err);
 /* Ends the transaction, and drops its stage if the transaction was refused. May fail with ERR_MEMORY. */
 enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused);
 
-/* Proposes the client's next command. If the command is rejected, proposes a RefusedOp instead. `is_checked` means that
- * command_check_op has already checked the changes that `op` stages. May fail with ERR_MEMORY. */
+/* Proposes the client's next command. If command_change rejects the command as invalid, proposes a RefusedOp with that
+ * error instead. `is_checked` means that command_check_op has already checked the changes that `op` stages. May fail
+ * with ERR_MEMORY. */
 enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_checked);
 /* Turns a request into a command and proposes it. May fail with ERR_MEMORY. If call->continues is set, only stages the
  * parts of the transaction, and may also fail with ERR_MALFORMED. */
