@@ -55,8 +55,9 @@ static uint64_t within_timeout(const struct client *client, uint64_t ms, uint32_
 
 /* Lengthens a timeout when the replicas seem overloaded, as when thousands of clients connect at once. If all these
  * clients gave up early and retried, none would get in, and the load would only move from one replica to the next.
- * There are two signs of overload. If the replica requests a longer ping interval, the timeout grows in proportion. It
- * also doubles with each failure, until a connection has lasted for good_ms. */
+ * There are two signs of overload, and the one that gives the longer timeout applies. First, if the replica requests a
+ * longer ping interval, the timeout grows in proportion. Second, the timeout doubles with each recent failure, up to
+ * DOUBLINGS_MAX times. */
 static uint64_t scaled_ms(const struct client *client, uint64_t ms)
 {
     uint64_t loaded_ms = ms * client->asked_ping_ms / client->timers.ping_ms;
@@ -278,8 +279,8 @@ static void set_leader(struct client *client, uint64_t leader)
             client->phase == PHASE_OPENED ? client->timers.probe_after_ms : client->timers.probe_ms;
         client->probe_next_ms = now_ms + scaled_ms(client, wait_ms);
     }
-    /* Without a leader the session cannot be attached here, but this replica can still answer reads. So a client that
-     * already has a session reports that it is ready. Its writes wait for the attach. */
+    /* This replica cannot attach the session without a leader, but it can still answer reads. So a client that already
+     * has a session reports that it is ready. Its writes wait for the attach. */
     if (client->session != 0 && client->phase != PHASE_OPENED && client->state != CLIENT_READY) {
         client_notify_state(client, CLIENT_READY);
     }
@@ -568,8 +569,8 @@ void attach_message(struct client *client, Wire__ToClient *message)
 
 /* ---- time ---- */
 
-/* Returns the time at which a silent replica becomes suspect. If the replica is already suspect, returns the time at
- * which the client disconnects from it. */
+/* Returns the time at which the pong of a silent replica becomes overdue. If the pong is already overdue, returns the
+ * time at which the client disconnects from the replica. */
 static uint64_t silence_due_ms(const struct client *client)
 {
     uint64_t limit_ms = pong_limit_ms(client);
@@ -582,10 +583,10 @@ static uint64_t silence_due_ms(const struct client *client)
     return client->silent_since_ms + limit_ms;
 }
 
-/* Marks the replica as suspect because its pong is late. The client does not disconnect yet, because the other replicas
- * may be just as overloaded. It stays until another replica answers a probe (probe.c) or a longer time limit expires.
- * Returns false if the client must disconnect now, either because that limit has expired or because there is no other
- * replica to probe. */
+/* Marks the pong as overdue. The client does not disconnect yet, because the other replicas may be just as overloaded.
+ * It stays until another replica answers a probe (probe.c) or a longer time limit expires. Returns false if the client
+ * must disconnect now, either because that limit has expired or because the client does not probe (it uses no session,
+ * or knows no other server). */
 static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
 {
     uint64_t spread_ms = pong_limit_ms(client);

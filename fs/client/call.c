@@ -112,8 +112,9 @@ void call_wake(struct client *client, uint64_t at_ms)
 }
 
 /* ---- older replicas ----
- * A replica below feature level 7 forwards fields that it does not know. No replica can then read the entry, so the
- * caller would get no answer until that replica is upgraded. Newer replicas refuse such an operation themselves. */
+ * The client must not send an operation with new fields to a replica below feature level 7. Such a replica would
+ * forward the fields without knowing them. The resulting log entry could not be read, so the caller would get no answer
+ * until that replica is upgraded. Newer replicas need no such care, because they refuse the operation themselves. */
 
 /* True if an operation, or a part of a transaction, uses fields that old replicas do not know. */
 static bool has_new_fields(const ProtobufCMessage *message)

@@ -10,8 +10,8 @@
 #define TRY_AGAIN_MS 100u /* pause after a failed allocation */
 
 enum call_state {
-    CALL_WAITING, /* not sent and not numbered yet; in waiting_reads or waiting_writes */
-    CALL_SENT,    /* in sent_reads or sent_writes, and in the table */
+    CALL_WAITING, /* not sent and not numbered yet; in the table, and in a waiting_* list */
+    CALL_SENT,    /* in the table, and in sent_reads or sent_writes */
     CALL_ENDING,  /* in the list `ending`, with end_err set; `done` is called in the next turn */
 };
 
@@ -55,7 +55,8 @@ void calls_deliver(struct client *client);
 /* Creates a call in the state CALL_WAITING, without adding it to any list or table. Returns NULL if memory runs out. */
 struct call *call_new(struct client *client, bool write, const struct call_options *options);
 
-/* Add a call to the table by its id, or remove it. Both update call_count and call_bytes. */
+/* call_enter adds a call to the hash table of calls by id, and call_leave removes it. Both update call_count and
+ * call_bytes. */
 void call_enter(struct client *client, struct call *call);
 void call_leave(struct client *client, struct call *call);
 void call_free(struct call *call);

@@ -2,10 +2,10 @@
  *
  * Creates and closes a client, and drives the other files of this folder from the event loop.
  *
- * A turn is one iteration of the loop. The timer and incoming frames change state and deliver
- * answers. Then client_turn completes the calls that ended without an answer, sends pending
- * messages and sets the timer. It runs before the loop waits (prepare) and after (check), so that
- * calls made from any callback are sent promptly.
+ * A turn is one iteration of the loop. The timer and incoming frames change state and deliver answers. After that,
+ * client_turn completes the calls that ended without an answer, sends pending messages and sets the timer. It runs
+ * twice per turn, before the loop waits (prepare) and afterwards (check), so that calls made from any callback are sent
+ * promptly.
  *
  * Invariant: done and state callbacks come from the loop only, never from client_call.
  */

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The session of a program with the ensemble: finds a replica, opens a session (or none, for pure
- * reads), numbers writes, resends them after a reconnect with the same numbers, enforces deadlines,
- * renews the lease, delivers events in commit order.
+ * A client is a program's connection to the ensemble. It finds a replica, opens a session (unless the program only
+ * reads) and keeps renewing the session's lease. It numbers the writes, and resends them with the same numbers after a
+ * reconnect, so that none is applied twice. It also enforces the deadlines of calls and delivers events in commit
+ * order.
  *
  * A client belongs to the ensemble of the first replica that it reaches. Replicas of another
  * ensemble are skipped, which is logged once.
@@ -29,7 +30,8 @@ struct call;
 
 enum client_state {
     CLIENT_CONNECTING, /* no replica is connected; the client tries the servers in turn */
-    /* A replica answers. The session, if wanted, is attached, unless the replica has no leader. */
+    /* A replica is connected. If the client wants a session, the session is attached too, except while the replica
+     * knows no leader. */
     CLIENT_READY,
     /* The session has expired. The client opens a new one and then reports CLIENT_READY with the new id. */
     CLIENT_LOST,
@@ -80,12 +82,13 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
 void client_close(struct client *client, void (*done)(void *arg), void *arg);
 
 /* Called exactly once for each call. `err` is ERR_OK, an error from the replica, or one of these errors of the client:
- *   ERR_NO_LEADER        There was no leader until the deadline. The write was certainly not applied, because it was
- *                        never sent or its cancel was applied first.
+ *   ERR_NO_LEADER        The deadline of a write has passed, usually because there was no leader. The write was
+ *                        certainly not applied, because it was never sent or its cancel was applied first.
  *   ERR_TIMEOUT          No answer came in time. For a write, the cancel got none either, so the outcome is unknown.
  *   ERR_CANCELED         client_cancel was called, and the write was certainly not applied.
  *   ERR_SESSION_EXPIRED  The session has expired. Writes also get this error after the ensemble was restored from an
  *                        older copy, until client_reclaim has finished.
+ *   ERR_OLD_REPLICAS     The client has moved to a replica that is too old for the request.
  *   ERR_CLOSED           The client is being closed.
  * `answer` is NULL unless `err` came with an answer. It is valid only during the callback. */
 typedef void client_answer_fn(void *arg, enum err err, const Wire__Answer *answer);
@@ -103,24 +106,25 @@ struct call_options {
  * ERR_OLD_REPLICAS, ERR_CLOSED, or ERR_INVALID for a write by a client that uses no session.
  *
  * While no replica is connected, calls wait in order. Writes also wait while too many writes are unanswered. Once a
- * write has failed with ERR_NO_LEADER, further writes that have a timeout fail at once, until a replica names a leader
- * again. Writes without a timeout keep waiting. */
+ * write has timed out while no leader could be reached, further writes that have a timeout fail at once with
+ * ERR_NO_LEADER, until a replica names a leader again. Writes without a timeout keep waiting. */
 struct call *client_call(struct client *client, Wire__Request *request,
                          const struct call_options *options, enum err *out_err);
 
 /* Cancels a call. An unsent call or a sent read ends with ERR_CANCELED on the next turn. For a sent write the client
- * sends a cancel command. The call then ends with ERR_CANCELED or, if the write took effect, with the write's
- * answer. */
+ * sends a cancel command. The call then ends with ERR_CANCELED or, if the write took effect, with the write's answer.
+ * If the cancel command gets no answer in time, the call ends with ERR_TIMEOUT. */
 void client_cancel(struct client *client, struct call *call);
 
-/* Tells the replica that the kernel has dropped a node from its cache. These notices are sent together at the end of
- * the loop turn. */
+/* Tells the replica that the kernel has dropped a node from its cache, so that the replica can stop reporting changes
+ * of that node. These notices are sent together at the end of the loop turn. */
 void client_forget(struct client *client, uint64_t ino, uint64_t grant);
 
 /* Asks the replica to renew its promises (to report changes of cached nodes) after a reconnect. Each promise is a pair
  * of an inode number and the newest zxid known for it. `done` is called once the replica has answered for all promises
  * and any resulting RESYNC events have been delivered. If `done` gets ERR_CLOSED, the connection broke again, and the
- * caller must repeat the reclaim after the next state callback. */
+ * caller must repeat the reclaim after the next state callback. Fails without calling `done` with ERR_CLOSED if the
+ * session is not attached, ERR_BUSY if a reclaim is running, ERR_INVALID without options.promises, or ERR_MEMORY. */
 struct client_promise {
     uint64_t ino;
     uint64_t zxid;

@@ -97,15 +97,14 @@ struct client {
     uint64_t timer_ms; /* when the timer fires, or UINT64_MAX if it is stopped */
     size_t handles;    /* handles and links not yet closed */
     enum client_state state;
-    struct client_status
-        /* Holds the status fields that the client only passes on to its owner. client_status() fills in the others. */
-        status;
+    /* Holds the status fields that the client only passes on to its owner. client_status() fills in the others. */
+    struct client_status status;
 
     /* Connection. */
     enum phase phase;
     struct link *link;
-    size_t server; /* index of the connected server, or of the server to try next */
-    size_t failures;
+    size_t server;   /* index of the connected server, or of the server to try next */
+    size_t failures; /* recent connections that failed or broke; lengthens pauses and timeouts */
     uint64_t retry_ms;
     uint64_t deadline_ms;
     bool is_deadline_extended; /* the connect deadline has been extended */
@@ -131,7 +130,7 @@ struct client {
     uint64_t last_ping;
     uint64_t confirmed_ping;
     uint64_t ping_last_ms;
-    uint64_t silent_since_ms; /* since when a ping has been unanswered; 0 if none is */
+    uint64_t silent_since_ms; /* start of the silence while a ping is unanswered; otherwise 0 */
     bool is_pong_overdue;     /* the pong is overdue, so other servers are probed (probe.c) */
     uint64_t slow_ms;         /* recent round-trip time of pings (a maximum that decays) */
     uint32_t asked_ping_ms;   /* ping interval requested by the latest pong */
@@ -148,8 +147,8 @@ struct client {
     /* zxid of the newest log entry whose hash is known, or 0; `mark` is that hash */
     uint64_t marked_zxid;
     uint64_t mark;
-    /* The ensemble was restored from an older copy, and client_reclaim has not finished since. Cached inode numbers may
-     * be stale. */
+    /* The ensemble was restored from an older copy, and client_reclaim has not finished since. Writes are refused
+     * meanwhile, because a cached inode number may now belong to another node. */
     bool is_restored;
 
     /* Calls. */
@@ -164,7 +163,7 @@ struct client {
     uint64_t calls_wake_ms; /* when to check the deadlines; never after the earliest one */
     size_t call_count;
     size_t call_bytes;
-    bool no_leader_failed; /* a write has failed with ERR_NO_LEADER, and no leader was seen since */
+    bool no_leader_failed; /* a write timed out without a leader, and none was seen since */
 
     /* Promises. */
     Wire__Forget__One *forgets;

@@ -5,11 +5,12 @@
  * A write that was already sent may still be applied, so the client cannot simply forget it. Instead it sends a
  * CancelOp, which has its own sequence number (docs/consensus.md, "Exactly once"), and stops resending the write. The
  * answer to the cancel decides the outcome. It is either ERR_CANCELED (the write has no effect and never will) or the
- * write's result. An answer to the write itself is ignored, because the cancel may still undo a lock or a create.
+ * write's result. Once the cancel is sent, an answer to the write itself is ignored, because the cancel may still undo
+ * a lock or a create.
  *
  * Without a leader, the cancel may still be unsent when the write's answer arrives. The cancel is then dropped, and
- * that answer ends the call. But if the write succeeded and its caller has already got ERR_TIMEOUT, the cancel is
- * still sent, because the caller may otherwise hold a lock without knowing it.
+ * that answer ends the call. There is one exception: the write has succeeded, but its caller has already got
+ * ERR_TIMEOUT. The cancel is then still sent, because otherwise the caller might hold a lock without knowing it.
  */
 #include <stdlib.h>
 #include <utlist.h>

@@ -7,7 +7,7 @@
  * leader, the client switches to the probe's link. Otherwise the client stays with its replica.
  *
  * Invariant: a probe exists only while the client's own link has received the Welcome, and the replica on that link
- * knows no leader or is suspect (its pong is overdue).
+ * knows no leader or its pong is overdue.
  */
 #include <string.h>
 
@@ -37,7 +37,7 @@ void probe_learn_servers(struct client *client)
     enum err err = ERR_OK;
 
     /* A mount that uses the local Unix socket and has no key does not look for other replicas, because they would not
-     * trust it. Only the local replica can identify it without a key, through that socket. */
+     * trust it. Without a key, a replica can tell who a client is only through a Unix socket. */
     if (client->options.promises && uv_now(client->loop) >= client->learn_ms &&
         (!is_local || client->options.key != NULL)) {
         client->learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;

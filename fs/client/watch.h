@@ -4,8 +4,8 @@
  * replica, the stream resumes after the last delivered change: none is missed or repeated. Changes
  * that the replica no longer has are reported as a gap.
  *
- * Thread and callbacks as in client.h: callbacks come from the loop, never from within a function
- * of this header. They may call any of these functions, even client_watch_end on their own watch.
+ * As in client.h, all functions run on the thread of the loop. Callbacks come from the loop, never from within a
+ * function of this header. A callback may call any of these functions, even client_watch_end on its own watch.
  */
 #pragma once
 

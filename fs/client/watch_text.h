@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Formats changes as lines for quorumctl watch and `.quorumfs/events`: `ZXID EVENT PATH VERSION [NEW-PATH]`, or `ZXID
- * gap FROM-TO` for changes that are no longer known. Each path is one word (text_escape).
+ * Formats changes as lines for quorumctl watch and `.quorumfs/events`. Paths are escaped (text_escape), so each path is
+ * one word.
+ *
+ *     ZXID EVENT PATH VERSION [NEW-PATH]     a change
+ *     ZXID gap FROM-TO                       changes that the replica no longer has
  */
 #pragma once
 

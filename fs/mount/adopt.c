@@ -101,8 +101,8 @@ static void content_fetched(struct fetch_waiter *waiter, enum err err)
     free(recovery);
 }
 
-/* Fetches the content now, before the file changes and the readers' versions become unrecoverable. If the fetch fails,
- * the next read tries again. */
+/* Fetches the content now. The handover has only the length and hash of each reader's version, so a version can be
+ * recovered only while the file still has that content. If the fetch fails, the next read tries again. */
 static void recover_versions(struct mount *mount, struct inode *inode)
 {
     struct recovery *recovery = inode->fetch == NULL ? calloc(1, sizeof *recovery) : NULL;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Applies events to the inode table (inode.c) and invalidates the kernel's caches (order.c). Events arrive in the same
- * stream as answers. Applying an event uses only the data that it carries and sends no request.
+ * ordered stream as answers. An event carries all the data that is needed to update the table, so the update never
+ * waits for the replica.
  */
 #include "fs/mount/changes.h"
 
@@ -113,7 +114,8 @@ static void node_renamed(struct mount *mount, const Wire__Event *event)
     name_changed(mount, event->to_parent,
                  event->to_parent_attr != NULL ? event->to_parent_attr : event->parent_attr,
                  &event->to_name);
-    /* Set the name first, because the attributes also carry the new parent. */
+    /* Set the name before taking the attributes. They also carry the new parent, so set_name would afterwards miss a
+     * move that keeps the name. */
     set_name(mount, event->ino, event->to_parent, &event->to_name);
     attr_changed(mount, event->attr);
     if (event->exchanged) {
@@ -155,7 +157,8 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
         }
         (void)inode_take(mount, event->attr, 0, false /* make */);
     } else {
-        /* After a restore (changes_restored resets azxid), a missing node may have been lost rather than removed. */
+        /* The node no longer exists. An azxid of 0 means that the ensemble was restored (changes_restored), so the node
+         * may have been lost rather than removed, and its ino may be used again. */
         if (inode->attr.azxid == 0) {
             kill_handles(inode);
         }
@@ -299,8 +302,8 @@ void changes_attached(struct mount *mount)
                 (struct client_promise){.ino = inode->ino, .zxid = inode->attr.azxid};
         }
     }
-    /* If there is no leader, the reclaim fails with ERR_CLOSED. The mount then keeps using its caches, because only
-     * local reads work without a leader. */
+    /* Without a leader the session is not attached, so the reclaim fails with ERR_CLOSED. The mount then keeps serving
+     * from its caches, although they may be stale. The reclaim is repeated once the session is attached. */
     enum err err = client_reclaim(mount->client, promises, count, on_reclaimed, mount);
     mount->reclaiming = err == ERR_OK;
     if (!mount->reclaiming) {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Supervises the serving process. To restart that process, the holder execs the whole program. So an upgrade reaches
- * both processes, and systemd sees one uninterrupted service. State that must survive the exec is in the environment.
+ * Supervises the serving process. To restart that process, the holder execs the whole program. So both processes run
+ * the new binary after an upgrade, and systemd sees one uninterrupted service, because the holder keeps its pid. State
+ * that must survive the exec is in the environment.
  */
 #include "fs/mount/holder.h"
 
@@ -35,7 +36,7 @@
 #define ADOPTIONS_MAX 5u
 #define RESTART_CODE  33     /* exit code that asks for a restart */
 #define STEADY_MS     60000u /* the failure count is reset after serving for this long */
-#define PAUSE_MS      100u   /* pause before the second attempt; doubles with each failure */
+#define PAUSE_MS      100u   /* doubled once for each earlier failure to give the pause */
 #define PAUSE_MS_MAX  30000u
 #define STUCK_MS      1000 /* interval between checks for a stuck process */
 

@@ -2,8 +2,8 @@
  *
  * A mount has two processes: the serving process and the holder. If the serving process is killed, or its FUSE
  * connection ends without an unmount, the holder restarts the program from the binary that is on disk at that time.
- * Otherwise every program would get ENOTCONN until somebody mounts again. The holder keeps the FUSE connection open, so
- * requests wait meanwhile and the new process takes the connection over (adopt.h).
+ * Without the holder, every program would get ENOTCONN until somebody mounts again. The holder keeps the FUSE
+ * connection open, so requests wait during the restart, and the new process takes the connection over (adopt.h).
  */
 #pragma once
 

@@ -66,7 +66,7 @@ struct life {
     int exit_code;
     uint64_t previous_session; /* session of the previous process if that was killed, else 0 */
     uint64_t restores;         /* number of ensemble restores that the mount has handled */
-    uv_timer_t timer;          /* deadline for starting, and later for shutting down */
+    uv_timer_t timer;          /* for the deadline of the start, a reload, and the shutdown */
     uint64_t drain_until_ms;
     uv_timer_t root_timer; /* timer for look_for_root */
     bool looks_for_root;   /* a lookup of the root is in flight */
@@ -192,8 +192,10 @@ static void on_root_seen(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* A key grants access to whichever directory is currently at the key's path. So if that directory has been replaced,
- * the mount restarts. The next process finds the new root and updates the names that the kernel has cached. */
+/* Runs periodically if the key is confined to a directory. The key names that directory by path, so it gives access to
+ * whichever directory has the path now. If the mount's root may be gone, this function looks up the mounted path. If
+ * another directory is there, the mount restarts. The next process then uses the new root and updates the names that
+ * the kernel has cached. */
 static void look_for_root(uv_timer_t *timer)
 {
     struct life *life = timer->data;
@@ -250,7 +252,7 @@ static void on_serving(void *arg)
     holder_serving(device_descriptor(life->mount.device));
     report_start(life, "");
     /* End the previous process's session, so that other clients need not wait for its orphaned locks. Only root on a
-     * replica's host may do this; otherwise the session ends at its timeout. */
+     * replica's host may do this. If the request is refused, the session ends at its timeout. */
     if (life->previous_session != 0) {
         (void)mount_ask(&life->mount, REQUEST_SESSION_KILL(life->previous_session),
                         on_previous_session_ended, life);

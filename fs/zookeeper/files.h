@@ -15,8 +15,10 @@
  * the dataDir, its subdirectory version-2, or a single snapshot. `log_folder` holds the log, and defaults to `folder`
  * if NULL. The caller must call image_done on `out`, even after an error.
  *
- * Fails with ERR_NO_NODE, ERR_MALFORMED or a disk error, and explains the error in `message`. On success, `message`
- * gets a warning if no log follows the snapshot (as in most backups) or if the last log of an epoch is incomplete. */
+ * Fails with ERR_NO_NODE if there is no snapshot or transactions are missing, with ERR_MALFORMED if a file is damaged,
+ * or with a disk error, and explains these errors in `message`. May also fail with ERR_MEMORY or ERR_NAME_TOO_LONG. On
+ * success, `message` gets a warning if no log follows the snapshot (as in most backups) or if the last log of an epoch
+ * is incomplete. */
 enum err files_read(const char *folder, const char *log_folder, struct image *out,
                     struct buffer *message);
 
@@ -24,8 +26,8 @@ enum err files_read(const char *folder, const char *log_folder, struct image *ou
 
 struct files_writer;
 
-/* Creates the directory FOLDER/version-2. Fails with ERR_MEMORY, with ERR_NOT_EMPTY if the directory exists, or with a
- * disk error. In the last two cases `error` gets a message. */
+/* Creates the directory FOLDER/version-2. Fails with ERR_MEMORY or ERR_NAME_TOO_LONG, with ERR_NOT_EMPTY if the
+ * directory exists, or with a disk error. In the last two cases `error` gets a message. */
 enum err files_write_begin(const char *folder, struct files_writer **out, struct buffer *error);
 /* Writes a node. Its parent must have been written before. The first node is the root, whose path is empty. `acl` has
  * the format of common/acl.h. */

@@ -24,7 +24,7 @@ struct image_stat {
     int32_t version;
     int32_t cversion; /* number of children ever created */
     int32_t aversion;
-    int64_t owner; /* a session, IMAGE_CONTAINER, or a time to live (image_ttl_ms) */
+    int64_t owner; /* 0, a session, IMAGE_CONTAINER, or a time to live (image_ttl_ms) */
     int64_t pzxid;
 };
 
@@ -67,8 +67,8 @@ enum err image_make(struct image *image, const char *path, size_t len, struct im
 
 /* Makes the node an ephemeral of `session`. Call at most once for a node. */
 void image_own(struct image *image, struct image_node *node, int64_t session);
-/* Removes the session's ephemeral nodes. Skips an ephemeral node that has children, although ZooKeeper never creates
- * such a node. */
+/* Removes the session's ephemeral nodes. An ephemeral node that has children is kept; ZooKeeper never creates such a
+ * node. */
 void image_end_session(struct image *image, int64_t session);
 
 /* Removes the node and its subtree. */

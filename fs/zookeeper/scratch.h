@@ -22,8 +22,8 @@ struct scratch {
 };
 
 /* Allocates `len` uninitialised bytes, which are aligned for any type and valid until scratch_done. If `len` is a
- * multiple of 16, the next allocation follows without a gap. Fails with ERR_NO_SPACE or ERR_IO, or with ERR_MEMORY if
- * the address space is exhausted. */
+ * multiple of 16, the next allocation follows without a gap. Fails with ERR_NO_SPACE if the disk or the arena is full,
+ * with ERR_MEMORY if the file cannot be mapped, or with another disk error. */
 enum err scratch_take(struct scratch *scratch, size_t len, void **out);
 
 /* Like scratch_take, but also copies `bytes` into the new space. */
@@ -32,8 +32,9 @@ enum err scratch_copy(struct scratch *scratch, const void *bytes, size_t len, vo
 /* Frees the last `len` bytes, a multiple of 16. */
 void scratch_return(struct scratch *scratch, size_t len);
 
-/* Call this for each item that is accessed. It keeps resident memory below SCRATCH_RESIDENT_BYTES_MAX. Pointers stay
- * valid. */
+/* Call this for each item that is accessed. From time to time it measures the resident memory, and releases the pages
+ * if they exceed SCRATCH_RESIDENT_BYTES_MAX. Pointers stay valid, because released pages are read from the file
+ * again. */
 void scratch_use(struct scratch *scratch);
 
 /* Returns the number of file-backed bytes that this process has resident, or 0 if that is unknown. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decompresses files into the scratch (zookeeper.snapshot.compression.method). zlib reads both plain and gzip files.
+ * Decompresses files into the scratch area. ZooKeeper's option zookeeper.snapshot.compression.method selects gzip,
+ * snappy or no compression. zlib reads both plain and gzip files.
  *
  * Java's snappy library writes a header of 16 bytes, then for each block its compressed length
  * (be32) and its compressed bytes.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes a snapshot as ZooKeeper's FileSnap does; snapshot.c describes the format. Nodes are
- * streamed to disk. The ACL table precedes them in the snapshot, so ACLs and nodes go to two
+ * Writes a snapshot as ZooKeeper's FileSnap does; snapshot.c describes the format. Nodes are streamed to disk. The ACL
+ * table precedes the nodes in the snapshot, but is complete only after the last node. So ACLs and nodes go to two
  * unlinked files, which are concatenated at the end.
  */
 #include <errno.h>

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The "caller" is the user on whose behalf the mount sends a request. Replicas need this identity only if the host's
- * key is not allowed to act as root. With other keys, every struct caller pointer is NULL and the functions do nothing.
+ * The "caller" is the user on whose behalf the mount sends a request. Normally the kernel checks this user's
+ * permissions. If the host's key may not act as root (mount->names_callers), the replicas check them, so each request
+ * must carry the caller's identity. With other keys only `.quorumfs/ctl` and the view of the past use a caller. All
+ * other caller pointers are then NULL, which the functions below accept.
  */
 #pragma once
 
@@ -24,8 +26,8 @@ struct caller *caller_new(uint32_t uid, uint32_t gid);
 struct caller *caller_ref(struct caller *caller);
 void caller_unref(struct caller *caller);
 
-/* The identity to put in a request. If `caller` is NULL, the mount itself makes the request and uses the identity of
- * the node's owner. */
+/* The identity to put in a request. If `caller` is NULL but the replicas need an identity, the mount makes the request
+ * on its own behalf and acts as the node's owner. */
 #define CALLER_IDENTITY(mount, caller, attr)                                                     \
     ((caller) != NULL         ? &(caller)->identity                                              \
      : (mount)->names_callers ? WIRE(Identity, identity, .uid = (attr)->uid, .gid = (attr)->gid) \

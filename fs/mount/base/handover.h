@@ -13,8 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Raise this number if the structs below change so that an older program would misread them or fill them wrongly. If
- * the layouts differ, the next program mounts afresh. */
+/* Raise this number if the structs below change so that an older program would misread them or fill them wrongly. A
+ * program that finds a layout that it cannot convert discards the state and mounts afresh. */
 #define HANDOVER_LAYOUT 4u
 
 /* Room for the negotiated INIT with its header; the kernel sends it only once. */
@@ -51,7 +51,7 @@ struct handover_file {
     int32_t flags;           /* open(2) flags */
     uint32_t open_flags;     /* flags of the reply to OPEN */
     int32_t opener_tid;
-    uint32_t locked;
+    uint32_t locked; /* locks were taken through this file and may still be held */
 };
 
 struct handover_head {
@@ -74,7 +74,8 @@ struct handover {
     struct handover_node *nodes;
     struct handover_file *files;
     struct handover_version *versions;
-    /* Index of the first free record + 1, or 0. The second field of a free record links to the next one. */
+    /* The heads of the two free lists: the index of the first free record + 1, or 0 if the list is empty. A free record
+     * links to the next one in the same way, through nlookup[0] or handle_address. */
     uint64_t free_node;
     uint64_t free_file;
 };
@@ -82,8 +83,8 @@ struct handover {
 /* Creates the shared memory for a holder. Returns a descriptor, or -1. */
 int handover_create(void);
 
-/* Maps the shared memory. The state of the previous program is kept if its layout matches. Returns NULL if memory runs
- * out. */
+/* Maps the shared memory. The state of the previous program is kept if its layout matches or can be converted. Returns
+ * NULL if the memory cannot be mapped. */
 struct handover *handover_open(int fd);
 void handover_close(struct handover *handover);
 

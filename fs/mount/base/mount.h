@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One mounted tree: the state that all of fs/mount shares. Everything runs on the event loop thread, except the two
- * threads in inval.c.
+ * One mounted tree: the state that all of fs/mount shares. Everything runs on the event loop thread, except
+ * invalidations (inval.c), the jobs of offload.c, and unmounting.
  */
 #pragma once
 
@@ -70,7 +70,8 @@ struct mount {
     struct timer *removed_timer;
 
     /* changes.c */
-    /* Number of changes seen so far. Serves as a logical clock for answers that are handled late. */
+    /* Number of changes seen so far; stale.c raises it too. It serves as a logical clock: code that handles an answer
+     * late can tell whether something has changed since the answer arrived. */
     uint64_t change_count;
     bool reclaiming;     /* promises are being reclaimed, so replies must wait */
     bool events_missing; /* no replica pushes changes at the moment */
@@ -143,10 +144,12 @@ ProtobufCBinaryData mount_root_path(const struct mount *mount, const Wire__Answe
 /* Returns the maximum size of a file, in bytes. */
 uint64_t mount_file_bytes_max(const struct mount *mount);
 
-/* True if no leader is known and a write has already failed for that reason. Changes then fail at once. */
+/* True if no leader is known and a write has already failed for that reason. Changes then fail at once. Always false
+ * with the option `hard`. */
 bool mount_is_without_leader(struct mount *mount);
 
-/* True if no replica answers and a call has already timed out. Uncached reads then fail at once. */
+/* True if no replica answers and a call has already timed out. Uncached reads then fail at once. Always false with the
+ * option `hard`. */
 bool mount_is_without_replica(struct mount *mount);
 
 /* Call with the outcome of every call to the replica. Sets the flags that the two functions above test. */

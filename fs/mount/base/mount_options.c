@@ -245,7 +245,7 @@ static enum err take_with_value(struct mount_options *out, const char *name, con
                              SESSION_TIMEOUT_MS_MAX / 1000u, &out->session_timeout_ms, error);
     }
     if (strcmp(name, "read") == 0) {
-        /* The value is checked but has no effect, because every reader keeps its version anyway. */
+        /* The value is checked but has no effect, because a reader always keeps seeing the version that it opened. */
         bool is_pinned = false;
         return parse_choice(name, value, "cached", "pinned", &is_pinned, error);
     }

@@ -14,7 +14,7 @@
 struct mount_options {
     char *servers;    /* "unix:/path,host:port,..." for client_new; owned */
     char *subtree;    /* absolute path in the tree that is mounted, "/" for the whole tree; owned */
-    char *mountpoint; /* path of the mount point as the user gave it; owned */
+    char *mountpoint; /* path of the mount point, which main.c makes absolute; owned */
     char *key_file;   /* absolute path of the file with the key of this host, or NULL; owned */
     char *fsname;     /* for /proc/mounts; owned */
     bool fsname_given;
@@ -43,7 +43,7 @@ struct mount_options {
     bool show_mode;
     uint32_t uid;
     uint32_t gid;
-    uint32_t mode; /* 0777 without umask= */
+    uint32_t mode; /* 0777 minus the bits of the option umask= */
     /* Name of this host in user.znode.holder; owned. If NULL, the machine's host name is used. */
     char *name;
     struct buffer kernel;       /* SELinux context options for the kernel, each after a comma */

@@ -6,11 +6,11 @@
  * A pid can be reused as soon as it is free. So the pidfd of a parent or group leader is opened first, and is trusted
  * only if /proc still shows the same pid afterwards.
  *
- * Reading /proc can deadlock the event loop. The reader briefly holds a reference to the memory (get_task_mm in
- * fs/proc) or to an open file of the inspected process. If that process exits just then, the reader drops the last
- * reference. It must then tear down the mappings, and so waits for this very mount to write back their dirty pages. A
- * thread that is blocked on this mount keeps its own references, so it is safe to inspect directly. All other threads
- * are inspected from a helper thread (offload.h).
+ * Reading /proc can deadlock the event loop. The thread that reads /proc briefly holds a reference to the memory
+ * (get_task_mm in fs/proc) or to an open file of the inspected process. If that process exits just then, the reading
+ * thread drops the last reference. It must then tear down the mappings of the process, and so waits for this very mount
+ * to write back their dirty pages. A process with a thread that is blocked on this mount cannot drop its own references
+ * yet, so that thread is safe to inspect directly. All other threads are inspected from a helper thread (offload.h).
  */
 #include "fs/mount/base/process.h"
 
@@ -187,7 +187,8 @@ bool process_will_continue(pid_t tid)
     if (!read_proc(tid, "status", status, sizeof status)) {
         return false;
     }
-    /* Pending signals that are not caught, ignored or blocked. Signals ignored by default are not pending. */
+    /* A pending signal is fatal unless it is caught, ignored or blocked, or only stops the process. Signals that are
+     * ignored by default need no test, because the kernel does not leave them pending. */
     uint64_t fatal = number_after(status, "\nSigPnd:", 16) | number_after(status, "\nShdPnd:", 16);
     fatal &= ~(number_after(status, "\nSigCgt:", 16) | number_after(status, "\nSigIgn:", 16) |
                number_after(status, "\nSigBlk:", 16));
@@ -417,9 +418,10 @@ bool process_has_ended(pid_t tgid)
     return ended;
 }
 
-/* True if `parent` is not the real parent, but init or a subreaper that has adopted the process. This is detected by
- * the session id, because a child shares its parent's session unless it starts its own. An adopter in the same session,
- * such as tini(1) in a container, is mistaken for the real parent. */
+/* True if `parent` is not the real parent, but init or a subreaper that has adopted the process. A child shares its
+ * parent's session unless it starts its own, so a parent in another session is taken for an adopter. If the child has
+ * started its own session, only pid 1 counts as an adopter. An adopter in the same session, such as tini(1) in a
+ * container, is mistaken for the real parent. */
 static bool is_adopter(pid_t parent, pid_t tgid)
 {
     pid_t session = getsid(tgid);

@@ -59,7 +59,7 @@ bool process_is_ending(pid_t tid);
 bool process_other_is_ending(pid_t tid);
 
 /* Returns the start time of the process in ticks since boot. The pid and this time together identify a process
- * uniquely. Returns 0 if the process has exited or is not visible. */
+ * uniquely. Returns 0 if the process has exited or is not visible, or if reading /proc blocks. */
 uint64_t process_started(pid_t tgid);
 
 /* True if this blocked thread is exiting because of a signal. Finding out needs ptrace access. Returns false if the
@@ -101,8 +101,7 @@ bool process_polls_end(pid_t tid, uint64_t st_ino, uint64_t end);
 /* True if this thread has CAP_SYS_ADMIN and is in the mount process's user namespace. False if unknown. */
 bool process_is_admin(pid_t tid);
 
-/* process_describe writes `host pid command` for the process of this thread, as a C string. If `host` is NULL, it uses
- * the machine's host name. */
+/* process_describe writes `host tid command` as a C string. If `host` is NULL, it uses the machine's host name. */
 #define PROCESS_TEXT_BYTES 160u
 void process_describe(pid_t tid, const char *host, char *text, size_t text_bytes);
 

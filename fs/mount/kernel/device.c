@@ -6,8 +6,9 @@
  * we add flags to the INIT reply, read request flags that libfuse drops, and write notifications of our own
  * (docs/decisions.md, "Own FUSE transport").
  *
- * The kernel sends INIT only once per connection. So the handover memory keeps a copy with the negotiated flags, and a
- * process that inherits the connection feeds that copy to libfuse. The reply of libfuse must have the same flags.
+ * The kernel sends INIT only once per connection. But the libfuse of each new mount process needs an INIT too. So the
+ * handover memory keeps a copy with the negotiated flags, and a process that inherits the connection feeds that copy to
+ * libfuse. If libfuse replies with other flags than the kernel has agreed to, the connection cannot be taken over.
  */
 #include "fs/mount/kernel/device.h"
 
@@ -135,9 +136,9 @@ static bool asks_to_kill_privilege(uint32_t opcode, const void *body, size_t len
     return false;
 }
 
-/* True if `pid` is a replay worker of the previous mount process (replayer.h). The requests of such a worker must be
- * refused, because this process would execute them as real changes. The worker has already been killed, and exits as
- * soon as it gets any reply. */
+/* True if `pid` is a replay worker of the previous mount process (replayer.h). Such a worker repeats other hosts'
+ * changes only to generate inotify events. Its requests must be refused, because this process would execute them as
+ * real changes. The worker has already been killed, and exits as soon as it gets any reply. */
 static bool is_old_worker(const struct device *device, pid_t pid)
 {
     for (size_t i = 0; device->is_inherited && i < HANDOVER_WORKERS_MAX; i++) {

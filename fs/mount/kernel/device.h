@@ -42,7 +42,8 @@ enum err device_resume(struct device *device);
 /* Returns the descriptor to hand to the next process, or -1 if the kernel cannot resend requests (before Linux 6.9). */
 int device_descriptor(const struct device *device);
 
-/* True if a new mount process could take over now without failing any request with ETIMEDOUT (opened_is_idle). */
+/* True if no request is in flight that opens or closes a file, or that would fail if a new mount process executed it
+ * again (opened_is_idle). */
 bool device_is_idle(const struct device *device);
 
 /* The device number of the mounted filesystem. */

@@ -9,9 +9,10 @@
  *
  * An invalidation can overtake our reply to a lookup, because the kernel creates the inode only when the calling
  * program wakes up and consumes the reply. The invalidation then fails with ENOENT, and the kernel goes on to cache the
- * old attributes from the reply. So such an invalidation is retried for a while. Other replies wait only for the first
- * few retries, because the program may have exited. In case the program is merely slow, order.c also makes all other
- * programs look up the name again.
+ * old attributes from the reply. So such an invalidation is retried for a while. Replies to other requests wait only
+ * for the first few retries, because the program may have exited, and then no retry ever succeeds. If the program is
+ * merely slow, the old attributes can still enter the cache. To keep other programs from using them, order.c makes the
+ * kernel look up all names again.
  */
 #include "fs/mount/kernel/inval.h"
 
@@ -193,8 +194,9 @@ static bool notify(struct fuse_session *session, const struct item *item)
             result = store_last_byte(session, item);
         }
     }
-    /* ENOENT needs no retry: a lookup of the name holds the directory lock, so the invalidation has waited for any
-     * lookup in progress. ENODEV and EBADF mean that the filesystem is being unmounted. */
+    /* For a name, ENOENT needs no retry. A lookup holds the directory lock, so the invalidation has waited for any
+     * lookup in progress, and the name is really not cached. ENODEV and EBADF mean that the filesystem is being
+     * unmounted. */
     if (result != 0 && result != -ENOENT && result != -ENODEV && result != -EBADF &&
         result != -ENOTCONN) {
         log_warn("inval", "notify_failed", "nodeid=%llu error=%d",

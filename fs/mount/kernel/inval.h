@@ -4,7 +4,7 @@
  * handler. One thread handles data and attributes, and another handles names. Invalidating a name can block on the
  * directory lock, so data invalidations must never queue behind name invalidations.
  *
- * Call all functions from the loop thread. None of them waits for the kernel.
+ * Call all functions from the loop thread. Only inval_close waits for the kernel.
  */
 #pragma once
 
@@ -24,16 +24,16 @@ struct inval;
 enum err inval_new(uv_loop_t *loop, struct fuse_session *session, void (*progress)(void *arg),
                    void *arg, struct inval **out);
 
-/* Stops both threads and drops the queued items. May block in the kernel unless the session has stopped answering or
- * the mount is gone. `closed` is called from the loop afterwards. */
+/* Stops both threads and drops the queued items. Waits for the invalidations that are running. These can block in the
+ * kernel for as long as a request to this mount is unanswered. `closed` is called from the loop afterwards. */
 void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg);
 
 /* Queues an invalidation of a nodeid's data and attributes, or of only the attributes if `attr_only` is set. Fails with
  * ERR_MEMORY. */
 enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only);
 
-/* Queues an invalidation of data and attributes. Afterwards the invalidation thread stores the file's last byte in the
- * page cache, which makes the kernel extend the file to `bytes`. Fails with ERR_MEMORY. */
+/* Like inval_inode for data and attributes. Afterwards the invalidation thread stores the file's last byte in the page
+ * cache, which makes the kernel extend the file to `bytes`. Fails with ERR_MEMORY. */
 enum err inval_extend(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
 /* Drops queued invalidations and retries of a nodeid that the kernel has forgotten. */
 void inval_inode_forget(struct inval *inval, uint64_t nodeid);

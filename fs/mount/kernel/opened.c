@@ -275,8 +275,8 @@ int opened_request(struct opened *opened, void *message, size_t len)
 {
     const struct fuse_in_header *header = message;
     void *body = (char *)message + sizeof *header;
-    /* Refuse unknown requests. Such a request may carry an untranslated file number, which a newer libfuse would
-     * mistake for an address. */
+    /* Refuse unknown requests. Such a request may carry a file number that this code cannot find and translate. A newer
+     * libfuse would pass that number on, and the handler would mistake it for an address. */
     if (header->opcode > OPCODE_STATX) {
         return -ENOSYS;
     }
@@ -342,7 +342,7 @@ void opened_answer(struct opened *opened, const struct iovec *iov, int count)
         (void *)((char *)iov[1].iov_base + iov[1].iov_len - sizeof(struct fuse_open_out));
     struct handover_file *file = request->file;
     if (out->fh == 0) {
-        return; /* One of the mount's own files, which needs no handle. */
+        return; /* The reply has no handle, so there is nothing to record. */
     }
     if (iov[1].iov_len > sizeof *out) {
         file->nodeid = ((const struct fuse_entry_out *)iov[1].iov_base)->nodeid;

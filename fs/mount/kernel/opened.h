@@ -25,7 +25,7 @@ void opened_free(struct opened *opened);
  * request. Otherwise returns the reply to send, which is 0 or -errno:
  * -ENOSYS if the request is newer than this program,
  * -EIO if the file was lost with a previous process,
- * -ENFILE if the file cannot be recorded,
+ * -ENFILE or -ENOMEM if the file or the request cannot be recorded,
  * -ETIMEDOUT if the previous process may have executed a request that must not run twice. */
 int opened_request(struct opened *opened, void *message, size_t len);
 
@@ -35,6 +35,6 @@ int opened_request(struct opened *opened, void *message, size_t len);
 void opened_answer(struct opened *opened, const struct iovec *iov, int count);
 void opened_answered(struct opened *opened, uint64_t unique, bool is_delivered);
 
-/* True if no request is in flight that opens or closes a file, or that creates or removes a name or an attribute. After
- * a restart, the new mount process could not determine whether such a request was executed. */
+/* True if no request is in flight that opens or closes a file, or that creates or removes a name or an attribute. A
+ * restart must wait for such requests, because the new mount process could not determine whether they were executed. */
 bool opened_is_idle(const struct opened *opened);

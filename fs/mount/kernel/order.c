@@ -25,9 +25,9 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 
-/* An invalidation counts as stuck after `timeo` plus this slack. It may legitimately have to wait that long for a page,
- * because a write request keeps its pages locked for up to `timeo` while it waits for a leader, and then until it is
- * canceled. */
+/* An invalidation counts as stuck after `timeo` plus this slack. Up to then it may legitimately be waiting for a page.
+ * A write request keeps its pages locked while it waits for a leader, which takes up to `timeo`, and then while the
+ * write is being canceled. */
 #define STUCK_SLACK_MS 5000u
 /* If an invalidation stays stuck for this much longer, the FUSE connection is aborted. */
 #define ABORT_MS 5000u
@@ -35,8 +35,8 @@
 #define CHECK_GAP_MS_MAX 1000u
 
 struct order {
-    struct order_waiter *answers; /* by ticket, oldest first */
-    struct order_waiter *waiters; /* by ticket, oldest first */
+    struct order_waiter *answers; /* replies to the kernel (order_await_answer), by ticket */
+    struct order_waiter *waiters; /* other waiters (order_await), by ticket */
     bool names_changed;           /* a name has changed since all names were last invalidated */
     uint64_t seen_ms;             /* last result of inval_running_ms */
     uint64_t stuck_for_ms;        /* seen_ms minus outages and stalls of this process */

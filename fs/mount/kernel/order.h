@@ -60,9 +60,9 @@ struct order_waiter {
  * call it, if they already have. */
 bool order_await(struct mount *mount, struct order_waiter *waiter);
 
-/* Like order_await, for a reply to the kernel. A reply also waits while promises are being reclaimed after a reconnect,
- * because the missed changes are not known yet. `at_once` skips the wait. Set it if the kernel keeps pages locked until
- * it gets this reply. */
+/* Like order_await, for a reply to the kernel. Returns false if the caller can reply now. A reply also waits while
+ * promises are being reclaimed after a reconnect, because the missed changes are not known yet. `at_once` skips the
+ * wait. Set it if the kernel keeps pages locked until it gets this reply. */
 bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool at_once);
 
 /* Cancels the wait. Does nothing if the waiter is not waiting. */

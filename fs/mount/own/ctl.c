@@ -10,7 +10,7 @@
  *     check -v 4 /config          ok 4
  *     sync                        ok 1234                       (the zxid; a read barrier)
  *     multi, lines, commit        ok, ok queued, ok RESULT ...  (one for each line; - if there is none)
- *     anything that fails         error ESTALE the version is another
+ *     anything that fails         error ESTALE the node has a different version
  *
  * Several lines in one write run in order until one fails. The next write discards an unread
  * answer. Each open file has a transaction of its own; it ends with
@@ -203,8 +203,8 @@ static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
             line->owned = NULL;
             inode_unref(ctl->mount, inode);
         }
-        /* Record a removal here, because no event reports it if an earlier line of this transaction created the
-         * node. */
+        /* If the line removed a node, record that here. No event reports the removal of a node that an earlier line of
+         * the same transaction created. */
         lifetime_removed(ctl->mount, part->removed_ino);
     }
 }
@@ -372,7 +372,7 @@ static enum err take_change(struct ctl *ctl, struct ctl_line *line)
 {
     if (ctl->mount->options->read_only && line->verb != CTL_CHECK) {
         ctl->reason = "the mount is read-only";
-        return ERR_NO_LEADER; /* EROFS */
+        return ERR_NO_LEADER; /* The program sees this error as EROFS. */
     }
     enum err err = lines_add(ctl, line);
     return err == ERR_OK && ctl->multi ? buffer_printf(&ctl->answer, "ok queued\n") : err;

@@ -13,10 +13,11 @@
 const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid);
 extern const struct fuse_lowlevel_ops own_files;
 
-/* Returns the number that is stored in the nodeid next to the file's index, or 0 if there is none. */
+/* Returns the number that the nodeid holds besides the file's index, or 0 if there is none. For `events?since=ZXID` it
+ * is ZXID + 1. For `ctl` and for stand-in directories it only tells inodes apart. */
 uint64_t own_number(fuse_ino_t nodeid);
 
-/* Returns the nodeid of an empty stand-in directory that `number` identifies. `number` must not be 0. */
+/* Returns the nodeid of an empty stand-in directory that `number` identifies (replay.h). `number` must not be 0. */
 fuse_ino_t own_folder(uint64_t number);
 
 /* Replies to the OPEN of a text file with this text, or with the error. Takes ownership of the text. */

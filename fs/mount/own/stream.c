@@ -157,7 +157,8 @@ static bool take_change(struct stream *stream, const Wire__Change *change)
             stream->err = follow_root(stream, change);
             return false;
         }
-        /* Skip this rename. It moved the root to its current path, so it happened before the mount was made. */
+        /* Skip this rename. It moved the root to the path that the stream already watches, so it happened before that
+         * path was determined. */
         return true;
     }
     stream->err = watch_text_change(change, (const char *)stream->root.data, &stream->text);
@@ -173,7 +174,7 @@ static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
     for (size_t i = 0; i < count && take_change(stream, changes[i]); i++) {
     }
     if (!has_lines(stream) && stream->watch != NULL) {
-        /* All changes in the batch were outside the mount, so request more. */
+        /* The batch produced no line, so no read will request the next batch. Request it here. */
         client_watch_more(stream->watch);
     }
     wake(stream);

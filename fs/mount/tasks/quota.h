@@ -3,8 +3,8 @@
  * Checks that a quota has room for unpublished writes, so that write(2) itself fails with EDQUOT. Otherwise only
  * close(2) would fail, and shells ignore its errors. Nothing is reserved, so other writers may use the room first.
  *
- * Only a replica knows the usage. The mount requests the usage when a patch first makes the file longer, and again
- * before it refuses a write. In a tree without quotas it sends no such requests.
+ * Only a replica knows the usage. The mount requests the usage when an unpublished write first makes the file longer,
+ * and again before it refuses a write. In a tree without quotas it sends no such requests.
  */
 #pragma once
 

@@ -26,7 +26,7 @@ bool retry_ask(struct task *task, enum purpose purpose);
 /* Records that the kernel may retry this thread's system call, although the mount did not answer ESTALE. */
 void retry_may_come(struct mount *mount, pid_t tid);
 
-/* True if the kernel may be retrying this thread's system call after ESTALE. */
+/* True if retry_may_come was called for this thread a short time ago, so that its request may be such a retry. */
 bool retry_is_possible(struct mount *mount, pid_t tid);
 
 /* Records that the thread looks up a file. If the lookup is part of a retry, returns the purpose of that retry.

@@ -281,9 +281,9 @@ static bool changes_data(const Wire__Op *op)
 }
 
 /* Adds the author (program and user) of a change to the request, for user.znode.writer and for histories. Every change
- * carries an author, because a history may have begun that the mount does not know of yet. But reading /proc each time
- * is expensive. So if the replica is unlikely to store the author, the values of the thread's previous change are
- * reused. */
+ * carries an author, because a history may have begun that the mount does not know of yet. But reading the program's
+ * name from /proc each time is expensive. So the name is reused if the same thread made the previous change and the
+ * replica is unlikely to store the author (no history is known, and no data changes). */
 static void add_author(const struct task *task, Wire__Request *request)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(task->req);

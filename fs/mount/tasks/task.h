@@ -7,8 +7,8 @@
  * already sent is cancelled first. The caller then gets the outcome of that call, which may be a success.
  *
  * An open file is "dead" when it has lost the locks or the ephemeral node that it had in the session (lease.h). Its
- * tasks are then "lost": they are answered with EIO at once, and live on without a request until their calls have
- * ended.
+ * tasks are then "lost". Their kernel requests are answered with EIO at once. A lost task that has a call to the
+ * replica in flight lives on, without a kernel request, until that call has ended.
  */
 #pragma once
 
@@ -137,8 +137,7 @@ void task_reply_ok(struct task *task);
 void task_call(struct task *task, Wire__Request *request,
                void (*done)(struct task *task, enum err err, const Wire__Answer *answer));
 
-/* As task_call, but if the call cannot start, returns ERR_LIMIT, ERR_MEMORY or ERR_CLOSED and leaves the task
- * waiting. */
+/* As task_call, but if the call cannot start, returns the error of client_call and leaves the task waiting. */
 enum err task_try_call(struct task *task, Wire__Request *request,
                        void (*done)(struct task *task, enum err err, const Wire__Answer *answer));
 
@@ -160,7 +159,8 @@ void task_publish(struct task *task, void (*done)(struct task *task, enum err er
 /* Waits for the publish that is in flight now. */
 void task_await_publish(struct task *task, void (*done)(struct task *task, enum err err));
 
-/* Sets a deadline for a task that waits for something other than a call. The deadline is the same as for a write. */
+/* Sets a deadline for a task that waits for something other than a call. The deadline is slightly later than that of a
+ * write. Does nothing with the option `hard`. */
 void task_limit_wait(struct task *task);
 
 /* Updates the cached inodes from all attributes in an answer. If `make` is set, creates the inode of the answer's main

@@ -31,7 +31,7 @@ void xattr_reply(fuse_req_t req, size_t size, const void *bytes, size_t len)
     }
 }
 
-/* Only root sees the names of `trusted.*` attributes. */
+/* Only a process with CAP_SYS_ADMIN sees the names of `trusted.*` attributes. */
 static bool is_hidden(fuse_req_t req, const void *name, size_t len)
 {
     return len > strlen(XATTR_TRUSTED) && memcmp(name, XATTR_TRUSTED, strlen(XATTR_TRUSTED)) == 0 &&

@@ -117,8 +117,8 @@ static void view_readlink(fuse_req_t req, fuse_ino_t nodeid)
 
 /* ---- extended attributes ----
  *
- * The view shows the stored attributes with the POSIX ACLs, and the virtual ones (virtual.h). It leaves out file
- * capabilities, because they grant privileges as set-user-ID does. */
+ * The view shows the stored attributes, including POSIX ACLs, and the virtual attributes (virtual.h). It leaves out
+ * file capabilities, because they grant privileges as set-user-ID does. */
 
 static bool is_named(const Wire__Xattr *xattr, const char *name)
 {

@@ -2,7 +2,7 @@
  *
  * The table of the nodes that the kernel knows in the view of the past (view.h).
  *
- * The table holds at most VIEW_NODES_BYTES_MAX. To make room it drops the unreferenced nodes that were used least
+ * The table takes at most VIEW_NODES_BYTES_MAX bytes. To make room it drops the unreferenced nodes that were used least
  * recently. The kernel then gets ESTALE for their nodeids and looks the path up again, as it does after a restart of
  * the mount process. No nodeid is ever used twice on one FUSE connection.
  */

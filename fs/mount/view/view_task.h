@@ -25,7 +25,8 @@ struct view_task {
     size_t reply_len;
     bool is_full; /* an entry did not fit into `reply` */
 
-    /* The following fields belong to view_moments.c. DIR is the directory whose past is shown (view.h). */
+    /* The following fields belong to view_moments.c, except that view_past.c uses `path` for the path of a child. DIR
+     * is the directory whose past is shown (view.h). */
     uint64_t dir;        /* ino of DIR */
     struct buffer path;  /* current path of DIR, with a NUL */
     uint64_t zxid;       /* the moment's zxid */
@@ -58,7 +59,7 @@ struct stat view_stat(const struct mount *mount, const struct view_node *node,
                       const Wire__Attr *attr);
 
 /* Finds or adds a child of the task's node, raises its lookup count and fills in its entry. `attr` has the same meaning
- * as in view_stat. Returns false if memory runs out. */
+ * as in view_stat. Returns false if memory runs out or the table of nodes is full. */
 bool view_fill_entry(struct view_task *view, const struct view_key *key, const char *name,
                      const char *path, const Wire__Attr *attr, struct fuse_entry_param *out);
 
