@@ -21,8 +21,8 @@ struct kv {
     bool (*get)(void *context, const void *key, size_t key_len, struct buffer *out);
     /* Like `get`, but reads the state that would survive a crash now. */
     bool (*get_durable)(void *context, const void *key, size_t key_len, struct buffer *out);
-    /* Points to a flag that is true if some rows were recently only on disk ("cold"). Only then is is_cached() worth
-     * calling. NULL if rows are never cold. */
+    /* Points to a flag that is true if a recent read needed a "cold" row, one that was only on disk. While the flag is
+     * false, there is no need to call is_cached(). NULL if rows are never cold. */
     const bool *has_cold_rows;
     /* True if `get` needs no disk access for this key. If prefix_len is not 0, tests the start of a `scan` instead.
      * When it returns false, the store starts fetching the rows, and wakes the event loop once it has them. */
@@ -30,7 +30,7 @@ struct kv {
     void (*put)(void *context, const void *key, size_t key_len, const void *value,
                 size_t value_len);
     void (*remove)(void *context, const void *key, size_t key_len);
-    /* Applies all rows and tombstones of `rows`, and leaves that map empty. */
+    /* Writes all rows of `rows` to the kv, removes the keys that have a tombstone there, and leaves `rows` empty. */
     void (*take)(void *context, struct omap *rows);
     /* Calls each() in key order for entries with a key >= from that begin with the first
      * prefix_len bytes of `from`, until it returns false. The pointers are valid during the call;

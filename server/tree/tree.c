@@ -261,7 +261,8 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
     enum err err = find_readable(tree, at, who, place);
 
     const struct node_attr *attr = &place->node->attr;
-    /* A directory's data is treated like a file inside the directory, so reading it needs search permission. */
+    /* A directory's data is treated like a file inside the directory, so a ZooKeeper client needs search permission to
+     * read it. */
     if (err == ERR_OK && attr->kind == NODE_DIR && attr->data_bytes != 0 &&
         who->zookeeper_len != 0) {
         err = access_check_search(tree, attr, who);
@@ -355,7 +356,7 @@ enum err tree_children(struct tree *tree, const struct tree_address *at,
         return err;
     }
     *out_attr = place->node->attr;
-    /* past directories are listed by tree_past_children */
+    /* For a past directory, only the attributes are read here. tree_past_children lists the children. */
     CHECK(cookie == UINT64_MAX || at->zxid == 0);
     *out_end = cookie == UINT64_MAX ||
                row_scan_children(tree, out_attr->ino, cookie + 1, child_found, &children);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The replicated tree: applies committed commands to nodes, sessions and saved answers, and reads them. Pure and
- * deterministic: results depend only on the rows in the kv and on the entry, which supplies times, ids and identities
- * (docs/consensus.md, "Applying entries"). A "saved answer" is the stored result of a command, for its retries. A
- * "turn" is one iteration of the event loop.
+ * The replicated tree: applies committed commands to nodes, sessions and saved answers, and reads them. It is
+ * deterministic: results depend only on the rows in the kv and on the log entry, which supplies times, ids and
+ * identities (docs/consensus.md, "Applying entries"). A "saved answer" is the stored result of a command, which is
+ * returned again if the command is retried. A "turn" is one iteration of the event loop.
  * Call all functions from one thread. Names are bytes, not NUL-terminated.
  */
 #pragma once
@@ -79,7 +79,7 @@ bool tree_command_is_known(const uint8_t *bytes, size_t len, uint32_t level);
 
 /* True if commands with this operation belong to a session. */
 bool tree_op_has_session(const Wire__Op *op);
-/* True if the operation, or one of its parts, uses more space. */
+/* True if the operation, or one of its parts, may make the tree use more space. */
 bool tree_op_grows(const Wire__Op *op);
 /* True if the operation or one of its parts gives a node a name for which is_meant() returns true. */
 bool tree_op_makes_name(const Wire__Op *op, bool (*is_meant)(const Wire__Address *name));
@@ -130,8 +130,8 @@ enum err tree_lookup(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct node_attr *out,
                      struct node_attr *parent_attr);
 
-/* Like tree_lookup, for a path. *out_moved is the zxid of the newest rename that gave the node this path, or 0 if there
- * was none. The renamed node may be an ancestor. */
+/* Like tree_lookup, for a path. Sets *out_moved to the zxid of the newest rename or link that gave the node or one of
+ * its ancestors its current name, or to 0 if there was none. */
 enum err tree_lookup_moved(struct tree *tree, const struct tree_address *at,
                            const struct tree_identity *who, struct node_attr *out,
                            uint64_t *out_moved);
@@ -142,14 +142,16 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
                    struct node_attr *out_attr, struct buffer *out);
 
 /* Calls each() for the extended attributes, ascending by name. The pointers given to each() are valid during the call.
- * Replaces *out_holder with the holder, which names the process that created the node. Fails like tree_read. */
+ * Replaces *out_holder with the holder, which names the process that created the node. Fails like tree_read, except
+ * that a caller without read permission still gets the POSIX ACLs of a node that has an access ACL. */
 typedef void tree_xattr_fn(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
                            size_t value_len);
 enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, tree_xattr_fn *each, void *arg,
                      struct node_attr *out_attr, struct buffer *out_holder);
 
-/* Replaces *out with the last writer of the data (empty if unknown), and sets the time. Fails like tree_read. */
+/* Replaces *out with the data's last writer (empty if unknown), and sets the time of that write. Fails like
+ * tree_read. */
 enum err tree_writer(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct buffer *out, int64_t *out_time_ns);
 
@@ -211,7 +213,7 @@ struct tree_lock {
     uint64_t start;
     uint64_t end;     /* last byte */
     uint64_t zxid;    /* zxid of the grant; for a waiting request, its ticket */
-    uint64_t asked;   /* log entry that requested exactly this held range; 0 once merged or split */
+    uint64_t asked;   /* zxid of the request for this held lock; 0 once its range is merged or split */
     int64_t since_ns; /* time of the log entry `zxid`; 0 below FEATURE_CLIENTS */
     uint32_t pid;
 };
@@ -236,8 +238,8 @@ bool tree_lock_involves(struct tree *tree, uint64_t ino, uint64_t session);
 /* Returns the zxid of the newest lock held on the node, or 0 if no lock is held. */
 uint64_t tree_lock_fence(struct tree *tree, uint64_t ino);
 
-/* The age of the ensemble is the total time in ms during which it has had a leader. Returns the age as of the last
- * ReapOp. From FEATURE_GUARDS on, a node's time to live is measured against this age. */
+/* The age of the ensemble is the total time in ms during which it has had a leader. Returns the age that the last
+ * ReapOp or ExpireOp recorded. From FEATURE_GUARDS on, a node's time to live is measured against this age. */
 uint64_t tree_age_ms(struct tree *tree);
 
 /* Calls each() for the nodes for which a ReapOp is due. `now` is the ensemble's age (below FEATURE_GUARDS, the date in

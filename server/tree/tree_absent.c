@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Negative lookup cache for busy directories. Every create looks up a name that should not exist, and a miss is the
- * store's slowest lookup. The cache is not part of the replicated state.
+ * Negative lookup cache for busy directories. Every create first checks that its name is free, and the lookup of a
+ * missing key (a "miss") is the slowest lookup in the store. The cache is not part of the replicated state.
  *
  * The names of a busy directory are loaded gradually, in cookie order, into a Bloom filter that all directories share.
  *
- * Invariant: the filter contains every name of the directory dirs[i] whose cookie is below dirs[i].known. It may also
- * match removed names and names of other directories. After a match, the lookup asks the store.
+ * Invariant: the filter contains every name of the directory dirs[i] whose cookie is below dirs[i].known. So if such a
+ * name is not in the filter, it does not exist. The filter may also match names that do not exist, so after a match the
+ * lookup must still ask the store.
  */
 #include "server/tree/tree_internal.h"
 
@@ -21,7 +22,8 @@
 struct absent_dir {
     uint64_t ino;
     uint64_t known;
-    /* Grows with each miss, up to MISSES_BUSY. A miss in another directory that maps to this slot decrements it. */
+    /* Grows with each miss, up to MISSES_BUSY. A miss in another directory that maps to the same slot decrements it. At
+     * 0, that directory takes over the slot. */
     uint32_t misses;
 };
 
@@ -130,8 +132,8 @@ void absent_missed(struct tree *tree, const struct row_key *key)
         absent->pause = NAMES_MAX;
     } else if (get_be64(key->bytes + 9) >= dir->known && tree->draft == NULL &&
                tree->multi == NULL) {
-        /* The condition excludes transactions. During a transaction the scan would miss the names that it has removed,
-         * and a rollback would bring those names back. */
+        /* Never load names during a transaction. The scan would not see the names that the transaction has removed, so
+         * the filter would lack them if a rollback brought them back. */
         load_names(tree, dir);
     }
 }

@@ -33,7 +33,8 @@ enum err access_check_node(struct tree *tree, const struct node_attr *attr,
 /* Checks search permission on a node. Fails with ERR_ACCESS if it is missing. */
 enum err access_check_search(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who);
-/* Checks only the mode and the POSIX ACL. */
+/* Checks `wanted` (enum access) against the mode and the POSIX ACL only. Trusted identities and ZooKeeper clients
+ * always pass. */
 enum err access_check(struct tree *tree, const struct node_attr *attr,
                       const struct tree_identity *who, unsigned wanted);
 /* Checks that a name may be removed from `parent`. Fails with ERR_ACCESS, or with ERR_PERM if a sticky directory
@@ -57,8 +58,8 @@ enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
                            const struct node_attr *node, const struct tree_identity *who);
 /* Saves a copy of the ACL of a node that is being removed, and records the copy's position in `change`. */
 void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_change *change);
-/* Sets the node's ACL, or removes it if `list` is empty. A node that is not native also gets the matching mode. Call
- * node_store next. */
+/* Sets the node's ZooKeeper ACL, or removes it if `list` is empty. If the node is not native, also sets or clears the
+ * read bits for group and others in its mode, to match the ACL. Call node_store next. */
 void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len);
 
 /* ---- tree_xattr.c ---- */

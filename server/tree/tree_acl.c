@@ -6,8 +6,8 @@
  * mode follows the ACL: others may read only while the ACL lets everybody read. Otherwise a private node would be open
  * to all users of mounts.
  *
- * Invariant: a node has an 'A' row exactly while has_acl is set. An open ACL is stored only where it has a different
- * effect from no ACL.
+ * Invariant: a node has an 'A' row exactly while has_acl is set. An open ACL, which allows everything to everybody, is
+ * stored only for a native node (see acl_store).
  */
 #include "server/tree/tree_internal.h"
 #include "server/tree/tree_posix_acl.h"
@@ -243,8 +243,8 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
     if (!attr->native && !anyone_may_read(list, len)) {
         attr->mode &= ~MODE_OTHERS_READ;
     } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
-        /* Everybody may read by the ZooKeeper ACL, so the mode allows it too. A node with a POSIX ACL is left alone,
-         * because only users may loosen such an ACL. */
+        /* The ZooKeeper ACL lets everybody read, so the mode allows it too. The mode of a node with a POSIX ACL is left
+         * alone, because changing it would also loosen that ACL, which a user of a mount has set. */
         attr->mode |= MODE_OTHERS_READ;
     }
 }

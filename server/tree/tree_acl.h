@@ -5,9 +5,9 @@
  *   1. If a node has an ACL, only the ACL decides.
  *   2. A node without an ACL that a mount or quorumctl created grants the permissions of "others" in its mode.
  *   3. A node without an ACL that a ZooKeeper client or an import created grants everything.
- *   4. If a directory was created by a mount, a client with no right on it cannot access anything below it. Where the
- *      mode decides, the required right is search permission. Other nodes never block access to their descendants, and
- *      the root never blocks access to the nodes of ZooKeeper clients.
+ *   4. A directory that a mount or quorumctl created also guards everything below it. To pass it, a client needs any
+ *      permission in the directory's ACL or, if there is no ACL, search permission for "others". Other nodes never
+ *      guard their descendants, and the root does not guard the nodes that ZooKeeper clients created.
  *   5. If the root has no ACL, clients may always set its data and ACL, create nodes in it, and remove the nodes of
  *      ZooKeeper clients from it.
  *   6. An ACL that a ZooKeeper client set on the root applies in addition to the mode: it never grants more than rules
@@ -24,7 +24,7 @@ struct tree;
 struct tree_address;
 struct tree_identity;
 
-/* True if an ACL (empty: open) grants a ZooKeeper client any of `perms`, a sum of enum acl_perm. */
+/* True if an ACL grants a ZooKeeper client any of `perms`, a sum of enum acl_perm. An empty ACL grants everything. */
 bool tree_acl_grants(const uint8_t *list, size_t len, const struct tree_identity *who,
                      uint32_t perms);
 /* Gets the ACL of a node, or the open ACL if it has none. Needs no permission on the node. Sets *out_of_mode if the
@@ -35,7 +35,7 @@ enum err tree_acl(struct tree *tree, const struct tree_address *at, const struct
 enum err tree_acl_check(struct tree *tree, const struct node_attr *attr,
                         const struct tree_identity *who, uint32_t perms);
 
-/* A node, perhaps a removed one, with its ACL. */
+/* A node and its ACL, for access checks. The caller supplies both, so the node need not exist any more. */
 struct tree_guard {
     const struct node_attr *attr;
     const uint8_t *acl; /* valid only if attr->has_acl is set */

@@ -6,9 +6,9 @@
  *   1. Each slot of the ring holds the answer with the highest sequence number that was applied or canceled in that
  *      slot. So a repeated command finds either its own answer or a newer one, and in both cases it is not applied
  *      again. This holds even if the client has more than SESSION_WINDOW commands outstanding.
- *   2. An in-order (ZooKeeper) session has only one slot, because it never needs an answer again: its replica either
- *      sent the answer when the command was first applied, or has lost the connection. The slot serves only to suppress
- *      duplicates and to refuse commands that arrive out of order.
+ *   2. An in-order (ZooKeeper) session has only one slot, because a ZooKeeper client never asks for an answer again.
+ *      Either it got the answer when the command was first applied, or it has lost its connection. The slot serves only
+ *      to suppress duplicates and to refuse commands that arrive out of order.
  *   3. A saved answer records what the command did, not the state of the node. A replay reads the node's current
  *      attributes, and checks whether a lock request still waits.
  */
@@ -176,7 +176,7 @@ void tree_answers_drop(struct tree *tree, uint64_t session)
     row_remove_prefix(tree, key_of(ANSWER_ROW, session));
 }
 
-/* Loads the node, preferably by the name that the entry `zxid` gave it. */
+/* Loads the node by the name that it got in the log entry `zxid`, or by any other name if that one is gone. */
 static bool load_now(struct tree *tree, uint64_t ino, uint64_t zxid, struct node *out)
 {
     return link_load_made(tree, ino, zxid, out) || node_load(tree, ino, out);
@@ -242,7 +242,8 @@ void tree_answer_replay(struct apply *apply, const struct saved_answer *saved)
     fill_in(apply, saved);
 }
 
-/* True if undoing the create or link of entry `zxid` would destroy the work of others. */
+/* True if undoing the create or link of log entry `zxid` could destroy the work of other clients. That is the case if
+ * the node has children. It is also the case if this is the node's only name and its data is not from that entry. */
 static bool is_in_use(const struct tree *tree, const struct node_attr *attr, uint64_t zxid)
 {
     bool is_as_made = attr->czxid == zxid && attr->mzxid == zxid;
@@ -290,7 +291,8 @@ enum err tree_answer_cancel(struct apply *apply, const void *message)
         fill_in(apply, &saved);
         return saved.err;
     }
-    /* If the canceled command arrives later, it finds this answer. */
+    /* Save ERR_CANCELED as the answer of the canceled command, so that the command is not applied if it arrives
+     * later. */
     saved =
         (struct saved_answer){.sequence = op->sequence, .err = ERR_CANCELED, .zxid = apply->zxid};
     tree_answer_save(apply->tree, apply->session, &saved);

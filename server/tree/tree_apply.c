@@ -7,8 +7,9 @@
  *
  * Invariants:
  *   1. Entries are applied in order, without gaps.
- *   2. A refused operation has written nothing; only its answer is kept. Exception: a failed conversion of an flock to
- *      the other type releases the lock, as on Linux.
+ *   2. A refused operation has written nothing; only its answer is kept. There are three exceptions. A failed
+ *      conversion of an flock to the other type releases the lock, as on Linux. A failed transaction drops its staged
+ *      parts. A cancel that takes effect returns ERR_CANCELED.
  *   3. The state row is written once per entry, last, so that rows and applied index stay consistent.
  */
 #include "common/plant.h"
@@ -35,8 +36,8 @@ static bool command_is_valid(const Wire__Command *command, uint32_t level)
 }
 
 /* Unpacks a command and runs all checks that need only the feature level. Fails with ERR_MALFORMED if the command is
- * invalid. Even then *out is set if the command's session is known; otherwise it is NULL. Release *out with
- * wire_free. */
+ * invalid. Even then *out is set, unless the bytes could not be unpacked or contain a field that the level does not
+ * define. In those cases *out is NULL. Release *out with wire_free. */
 static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t feature_level,
                                Wire__Command **out)
 {
@@ -61,8 +62,8 @@ static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t featur
     return command_is_valid(*out, feature_level) ? ERR_OK : ERR_MALFORMED;
 }
 
-/* Checks the session and looks up the saved answer. Fails with ERR_SESSION_EXPIRED, ERR_SESSION_MOVED or
- * ERR_ANSWER_LOST. */
+/* Checks the session and looks up the saved answer. Fails with ERR_SESSION_EXPIRED, ERR_SESSION_MOVED, ERR_ANSWER_LOST
+ * or ERR_OUT_OF_ORDER. */
 static enum err admit(struct tree *tree, const Wire__Command *command, struct saved_answer *saved,
                       bool *out_found)
 {
@@ -184,7 +185,8 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
     }
 }
 
-/* The state that every entry changes. The old values are restored while an entry waits for its next turn. */
+/* The state that every log entry changes. If an entry needs another turn, these values are set back, so that readers do
+ * not see the entry as applied yet. */
 struct applied_state {
     uint64_t index;
     uint64_t term;
@@ -205,7 +207,7 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
         tree->output.over = (struct tree_quota_excess){0};
         tree->is_refused_by_mode = false;
     }
-    tree->scope.id = 0; /* invalidates the cached key */
+    tree->scope.id = 0; /* invalidates the cached client key */
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
     tree->term = entry->term;

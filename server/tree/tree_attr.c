@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The setattr operation: chmod, chown, utimens, ACLs, and the lifetime of new nodes in a directory. The rules are those
- * of chmod(2), chown(2) and utimensat(2).
+ * The setattr operation: chmod, chown, utimens, ZooKeeper ACLs, and the lifetime of new nodes in a directory. The rules
+ * are those of chmod(2), chown(2) and utimensat(2).
  *
  * The stamp operation gives an imported node the versions and times that it had elsewhere. This is needed because
  * applications remember the versions of ZooKeeper nodes and refuse to continue if they differ. For a node from a
@@ -44,7 +44,7 @@ static enum err check_owner(const struct apply *apply, const struct node_attr *a
     return ERR_OK;
 }
 
-/* Setting a time to "now" needs write permission. Only the owner may set other times. */
+/* The owner may set any time. Other users may only set a time to "now", and need write permission for that. */
 static enum err check_times(const struct apply *apply, const struct node_attr *attr,
                             const Wire__SetattrOp *op)
 {
@@ -157,7 +157,7 @@ static enum err raise_creates(struct apply *apply, struct node *node, uint64_t c
     return attr_commit(apply, node);
 }
 
-/* True if the operation combines set_acl or creates_min with no other change. */
+/* True if the operation changes nothing besides either the ACL or creates_min. */
 static bool is_alone(const Wire__SetattrOp *op)
 {
     return !sets_rights(op) && !op->set_atime && !op->set_mtime && !op->of_data &&
@@ -181,8 +181,9 @@ bool setattr_is_valid(const void *message)
 }
 
 /* Removes from `op` a change of mode, owner or group if another client has set that value since this client read it.
- * Also removes a change to the value that the node already has. Such a change is not harmless: a chown to the same
- * owner would clear a set-user-ID bit that another client has set. */
+ * op->yields holds the values that this client read. Also removes a change to the value that the node already has,
+ * because even that has an effect: a chown to the same owner would clear a set-user-ID bit that another client has
+ * set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
     const Wire__Rights *known = op->yields;

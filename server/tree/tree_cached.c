@@ -3,8 +3,8 @@
  * Tests whether a node can be read without waiting for the disk, so that a read can be postponed until its rows are in
  * memory.
  *
- * Each step needs the node of the previous step. That node is left in tree->scratch.walker, with ino NONE if it does
- * not exist.
+ * The test walks to the node one row at a time, because each row is needed to build the key of the next. Each step
+ * leaves the node that it reached in tree->scratch.walker, with ino NONE if the node does not exist.
  */
 #include "server/tree/tree_cached.h"
 

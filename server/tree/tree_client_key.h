@@ -50,7 +50,8 @@ bool tree_scope_has(struct tree *tree, uint64_t key, uint64_t ino);
 /* True if `ino` is the key's directory. A client with the key must not see its ancestors. */
 bool tree_scope_is_top(struct tree *tree, uint64_t key, uint64_t ino);
 
-/* Limits the path of a change to the key's scope. A path at or below the key's directory is unchanged. The path of an
- * ancestor is replaced with the path of the key's directory, which is valid until the next entry or the next call with
- * another key. Returns false if the change does not concern the key. */
+/* Adapts the path of a change for a client with this key, which must not learn of anything outside the key's directory.
+ * A path at or below that directory is left unchanged. The path of one of its ancestors is replaced with the
+ * directory's own path, which is valid until the next log entry or the next call with another key. Returns false for
+ * any other path, because such a change does not concern the client. */
 bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_t *len);

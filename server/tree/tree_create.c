@@ -97,8 +97,9 @@ static enum err check_session(const struct apply *apply, const Wire__CreateOp *o
     return ephemeral_check_room(apply->tree, session);
 }
 
-/* Sets the session of a new node in `dir`, and the lifetime of its future children. A staging directory inherits
- * nothing from `dir`, so that the nodes in it get only the lifetimes and ACLs that are explicitly set on them. */
+/* Sets the session of a new node in `dir`, and the lifetime of its future children, which it inherits from `dir`. A
+ * staging directory does not inherit that lifetime, so that the nodes built in it get only the lifetimes that are
+ * explicitly set on them. */
 static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
                          const struct node_attr *dir, struct node_attr *attr)
 {
@@ -319,8 +320,8 @@ enum err tree_create(struct apply *apply, const void *message)
     }
     const struct stage stage = plan.stage;
     err = find_free(apply, op, at, &name);
-    /* Replace a node that is left over from an ended session, unless the create has long data. Such data is written
-     * over several turns, and the tree must not change before the last turn. */
+    /* Replace a node that is left over from an ended session, unless the new data comes from a stage or an O_TMPFILE
+     * file. Writing such data may take several turns, and the tree must not change before the last turn. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
         is_left_over(tree, &at->node->attr)) {
         err = remove_left_over(apply, op, &name, (int64_t)plan.bytes);

@@ -5,17 +5,19 @@
  *
  * Data longer than DATA_INLINE_BYTES_MAX is stored in chunks of DATA_CHUNK_BYTES; the last may be shorter.
  *
- * Clients may still read the data of a removed node. Copying large data at removal would take far more than a turn, so
- * its rows stay in place until the removal hook drops them. Each replica has its own hook, so these rows are no longer
- * part of the replicated state, and the digest treats them as removed with their node. They cannot affect a later log
- * entry, because inos are never reused.
+ * Clients may still read the data of a removed node; the removal hook (tree.h) decides whether it is kept for them.
+ * Copying large data at removal would stall the event loop, so its rows stay in place until tree_removed_drop is
+ * called. The hooks of different replicas decide differently, so these rows are no longer part of the replicated state,
+ * and the digest treats them as removed with their node. They cannot affect a later log entry, because inos are never
+ * reused.
  *
  * Invariants:
  *   1. The row of chunk 0 is always complete, for compatibility with the format that had only this chunk.
  *   2. The row of a later chunk may be shorter than the chunk, or missing: the rest is zeros. It is never longer.
  *   3. No chunk after the end of the data has a row.
- *   4. A 'Z' row marks a removed node whose data is kept for the hook, and the hook can drop only marked data. So if a
- *      rollback restores the node, which also undoes the 'Z' row, its data is safe.
+ *   4. A 'Z' row marks a removed node whose data is kept for the hook, and tree_removed_drop drops only marked data. A
+ *      rollback that restores the node also undoes the 'Z' row. So a later tree_removed_drop does not harm the restored
+ *      node.
  *   5. If a history keeps the same data (an 'I' row exists), the data is removed only when both the hook and the
  *      history have released it.
  *   6. At startup the tree drops all data that was kept for the hook, because the new hook does not know about it.
@@ -50,8 +52,8 @@ static const uint8_t *chunk_load(struct tree *tree, const struct node *node, uin
         return node_inline_data(node);
     }
     (void)past_row_get(tree, &node->attr, key_of_chunk_at(node, at), &tree->scratch.large);
-    /* Appending to a chunk saves no old version of it. So a chunk read for a past state may include bytes that were
-     * appended later. Cut them off. */
+    /* An append does not save the old version of a chunk in the history. So a chunk that is read for a past state may
+     * include bytes that were appended later. Cut them off. */
     if (node->attr.past_zxid != 0) {
         tree->scratch.large.len = MIN(tree->scratch.large.len, whole);
     }
@@ -250,8 +252,8 @@ static bool must_change(const struct data_patch *patch, uint64_t at)
     uint64_t old_bytes = patch->node->attr.data_bytes;
 
     if (at == 0) {
-        /* Always rewrite small data, even if it is unchanged, because releases without chunks did so. Skipping the
-         * write would give this replica a different digest from theirs. */
+        /* Always rewrite data that fits into one chunk, even if it is unchanged, because older releases do so. Every
+         * write changes the digest, so skipping one would give this replica a different digest from theirs. */
         return patch->bytes <= DATA_CHUNK_BYTES || patch->kept < DATA_CHUNK_BYTES;
     }
     /* A chunk that contains the truncation point must be rewritten. Otherwise its truncated bytes would reappear when

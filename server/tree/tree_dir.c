@@ -4,7 +4,7 @@
  *
  * Invariants:
  *   1. `children` is the number of 'N' rows below a node, and `subdirs` the number of those of kind DIR.
- *   2. `creates` never decreases and grows with every added name: it is the next sequence number.
+ *   2. `creates` never decreases and grows with every added name. It is the number that the next sequential child gets.
  */
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
@@ -179,7 +179,7 @@ static enum err find_removed_by_acl(const struct apply *apply, const Wire__Remov
     return err == ERR_ACCESS ? err : ERR_NO_NODE;
 }
 
-/* Like find_removed_by_acl, for clients other than ZooKeeper's. */
+/* Finds the node to remove and its parent, and checks permissions, for a mount or quorumctl. */
 static enum err find_removed(const struct apply *apply, const Wire__RemoveOp *op, struct place *at)
 {
     enum err err = place_find_wire(apply, op->at, at);

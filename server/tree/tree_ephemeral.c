@@ -10,8 +10,8 @@
  *   2. If a node with an owner is in an ephemeral directory, both belong to the same session. (The exception is a node
  *      that was put there below FEATURE_ZOOKEEPER.)
  *   3. tree->owned_count is the number of nodes with an owner.
- *   4. A session's count covers the nodes that have the session as owner or `within`. Each name of a node counts once.
- *      A count of 0 has no row.
+ *   4. The row 'E' be64(session) counts the nodes that have the session as `owner` or `within`. A hard-linked file
+ *      counts once per name. The row is absent if the count is 0.
  */
 #include "server/tree/tree_internal.h"
 

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Drops the oldest entries of a history, by age and by size. An entry that overfills a history drops a batch itself;
- * the leader's ExpireOp does the rest.
+ * Drops the oldest entries of a history when they are too old or the history is too large. A log entry that makes a
+ * history too large drops one batch at once. All other batches are dropped by ExpireOps, which the leader proposes.
  *
  * Time is measured by the age of the ensemble (tree_reap.c), so that a wrong clock drops nothing. But ordinary log
  * entries do not carry the age. So from time to time an ExpireOp writes a "tick", a row that pairs the current age with
  * the newest zxid. When the tick is keep_ms old, all entries up to its zxid expire. Entries therefore never expire
  * early, and expire late by at most the time between two ticks.
  *
- * Invariant: every state from since_zxid on is complete. So since_zxid is raised to an entry's zxid before any row of
- * that entry is removed.
+ * Invariant: every state from since_zxid on can be read completely. The rows saved by an entry are needed to read the
+ * states before that entry. So since_zxid is raised to the entry's zxid before any of its rows is removed.
  */
 #include "common/plant.h"
 #include "server/tree/tree_operation.h"
@@ -19,7 +19,7 @@
 #define BATCH_ROWS  512u /* approximate number of rows that one log entry removes */
 #define BATCH_PARTS 128u /* maximum number of journal rows in one batch */
 #define BATCH_BYTES (256u * KIB)
-/* A full history frees an extra 1/64 of its size limit, so that most entries need not free anything. */
+/* A history that exceeds its size limit is shrunk to 1/64 below the limit, so that it is not full again at once. */
 #define SLACK_DIVISOR 64u
 
 /* ---- the journal ---- */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The write operation: a patch that a mount publishes as one entry. It may include parts staged earlier, or the data of
- * another node.
+ * The write operation, which applies a patch to a node's data in one log entry. A patch may truncate, overwrite ranges
+ * and append. It may include parts that were staged earlier, or the data of another node.
  *
  * Invariant: no node ever has more than FILE_BYTES_LIMIT bytes. A patch that would exceed the allowed length is refused
  * as a whole.
@@ -154,9 +154,9 @@ bool write_is_valid(const void *message)
            (op->stage == 0) == (op->stage_parts == 0) && op->bytes_max <= FILE_BYTES_LIMIT;
 }
 
-/* True if the file's owner is writing through a mount. Such a write is allowed whatever the current mode is, because
- * the kernel checked the mode at open. This matters because many programs create a file with a read-only mode and then
- * write to it. */
+/* True if the file's owner is writing through a mount (only writes from mounts have keeps_face set). Such a write is
+ * allowed whatever the current mode is, because the kernel checked the mode at open. This matters because many programs
+ * create a file with a read-only mode and then write to it. */
 static bool is_opened_by_owner(const struct apply *apply, const Wire__WriteOp *op,
                                const struct node_attr *attr)
 {

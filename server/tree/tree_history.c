@@ -143,8 +143,8 @@ bool history_has_setting(struct tree *tree, uint64_t ino)
     return history != NULL && !history->is_removed;
 }
 
-/* This function may run in the middle of any row write. So it avoids node_parent, which overwrites
- * tree->scratch.value. */
+/* This function may be called in the middle of any row write, while the caller still needs tree->scratch.value. So it
+ * does not use node_parent, which overwrites that buffer. */
 struct history *history_of_dir(struct tree *tree, uint64_t dir)
 {
     struct buffer *row = &tree->histories.row;
@@ -271,10 +271,11 @@ static bool visit_node(void *arg, const struct node_attr *attr)
     return true;
 }
 
-/* Separates a subtree from `outer`, the history that has applied to it so far, which may be NULL. `outer` saves no more
- * old rows of the subtree, so it must not show its nodes any more. A node that has changed may have had a name outside
- * the subtree earlier, so each such node is hidden individually. Fails with ERR_LIMIT if the subtree is too large, and
- * with ERR_CROSS_HISTORY if a file also has a name outside it. */
+/* Separates a subtree from `outer`, the history that has applied to it so far, which may be NULL. From now on `outer`
+ * saves no old rows of the subtree, so it can no longer show the subtree's nodes in any earlier state. Hiding the top
+ * directory is not enough, because a node that has changed may have been moved in from elsewhere in `outer` and could
+ * still be found there. So each such node is hidden too. Fails with ERR_LIMIT if the subtree is too large, and with
+ * ERR_CROSS_HISTORY if a file also has a name outside it. */
 static enum err separate_subtree(struct tree *tree, uint64_t dir, const struct history *outer)
 {
     struct walk walk = {.tree = tree,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the histories of directories. Nodes of the past are read with the functions of tree.h, by
- * an address with a zxid.
+ * Reads the histories of directories. To read a node as it was in the past, call the functions of tree.h with an
+ * address that has a zxid.
  */
 #pragma once
 
@@ -79,8 +79,8 @@ bool tree_history_log(struct tree *tree, const struct tree_history *history, str
                       struct tree_log_cursor *cursor, tree_logged_fn *each, void *arg);
 
 /* Returns the zxid of the newest change that tree_history_log lists for this path. If there is none, returns the zxid
- * at which the history started. For a path with more levels than the journal indexes, the search may stop early, to
- * bound the work per turn. The result is then only an upper bound. */
+ * at which the history started. For a path with more levels than the journal indexes, the search may reach its work
+ * limit first. It then returns the zxid at which it stopped, which is only an upper bound. */
 uint64_t tree_history_newest(struct tree *tree, const struct tree_history *history,
                              struct node_name path);
 

@@ -6,9 +6,10 @@
  * file's ACL, `native` flag and kind.
  *
  * Invariants:
- *   1. A file that a mount has renamed has at most one 'B' row under its ino, with the name that it vacated last. The
- *      'B' row of that name points to this file, or to a file that vacated the same name later.
- *   2. tree->has_vacated is set if any such row may exist, so that trees without them pay nothing.
+ *   1. A renamed file has at most one 'B' row under its ino, which holds the name that the file had before its last
+ *      rename. A second 'B' row, under that name, points back to the file, unless another file has vacated the same
+ *      name since.
+ *   2. tree->has_vacated is set if any 'B' row may exist. While it is false, no such row is looked up.
  */
 #include "server/tree/tree_internal.h"
 

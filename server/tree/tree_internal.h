@@ -21,13 +21,14 @@
 #include "server/tree/tree_place.h"
 #include "server/tree/tree_zk_quota.h"
 
-/* From entry `from` on, ZooKeeper clients see zxids increased by `added`. */
+/* ZooKeeper clients see the zxid of each log entry from index `from` on as that index plus `added`. */
 struct zxid_base {
     uint64_t from;
     uint64_t added;
 };
 
-/* The key at which scans of a lock set start. No row of the set sorts before `from` (tree_lock_row.c). */
+/* Caches the key at which scans of one node's locks start, so that they need not skip tombstones. None of these locks
+ * has a row that sorts before `from` (tree_lock_row.c). */
 struct lock_front {
     struct row_key from;
     size_t prefix_len; /* length of the set's key prefix, or 0 if nothing is cached */
@@ -77,7 +78,7 @@ struct tree {
     uint64_t refused_by;
 
     struct omap *draft;   /* rows of the transaction that is being applied, or NULL */
-    uint64_t draft_bytes; /* total size of the long rows in `draft` */
+    uint64_t draft_bytes; /* size of the rows in `draft` that exceed DATA_INLINE_BYTES_MAX */
     uint64_t put_bytes;   /* bytes of all rows written so far, as a measure of work */
     /* The state of an entry that continues in the next turn. All three are NULL if there is no such entry. */
     Wire__Command *command;
@@ -102,9 +103,10 @@ struct apply {
 /* Discards the changes and names of the previous entry. */
 void tree_event_clear(struct tree *tree);
 void tree_event_done(struct tree *tree);
-/* Reserves room for `count` changes in advance: copying a long list later would take more than a turn. */
+/* Reserves room for `count` changes in advance, because growing a long list later would copy it and stall the event
+ * loop. */
 void tree_event_reserve(struct tree *tree, size_t count);
-/* A copy of the name for the results of this entry. */
+/* Copies a name into the memory for this entry's results. The copy is valid until the next entry. */
 struct node_name tree_event_name(struct tree *tree, struct node_name name);
 /* Appends a change that describes the node. Fields that do not come from the node are zero. */
 struct tree_change *tree_event_add(struct apply *apply, enum change_kind kind,
@@ -160,7 +162,8 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino);
 
 /* ---- tree_ephemeral.c ---- */
 
-/* Returns the session that new nodes in this directory would belong to, or 0 if they would be persistent. */
+/* If `dir` is an ephemeral directory or lies in one, returns the session whose end would remove a new node in `dir`.
+ * Returns 0 for any other directory, and for a staging directory. */
 uint64_t ephemeral_session(const struct tree *tree, const struct node_attr *dir);
 /* Checks that the session may have one more ephemeral node, and fails with ERR_EPHEMERALS_FULL if not. Session 0 always
  * passes. A ZooKeeper session has no limit, because its nodes have no children and can be removed one by one. */
@@ -184,7 +187,8 @@ enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
 void ephemeral_count_name(struct tree *tree, const struct node_attr *attr, int more);
 /* Removes a node and its subtree. Fails with ERR_NO_NODE unless the node exists and the command's session owns it. */
 enum err ephemeral_remove(struct apply *apply, uint64_t ino);
-/* On the upgrade to FEATURE_ZOOKEEPER, counts the existing ephemeral nodes and sets their `within`. */
+/* On the upgrade to FEATURE_ZOOKEEPER, counts the existing ephemeral nodes, and sets `within` in the contents of
+ * ephemeral directories. */
 void ephemerals_count(struct tree *tree);
 
 /* ---- tree_quota.c ---- */
@@ -229,7 +233,8 @@ void tree_file_replace(struct apply *apply, struct node *node, const struct buff
 void attr_touch(const struct apply *apply, struct node_attr *attr);
 /* Stores a node with changed attributes and a new azxid, reports the change and sets the result. Returns ERR_OK. */
 enum err attr_commit(struct apply *apply, struct node *node);
-/* Records in the node which of mode, owner and group are being set. `rights` is a sum of RIGHTS_SET_* bits. */
+/* Call when the node's mode, owner, group or ACL is set. Increments aversion. If the node is a file that was never
+ * written, also adds `rights`, a sum of RIGHTS_SET_* bits, to attr->rights_set. */
 void attr_note_rights(const struct tree *tree, struct node_attr *attr, unsigned rights);
 
 /* ---- tree_multi.c ---- */
@@ -247,7 +252,7 @@ struct tree_part *tree_parts_reserve(struct tree *tree, size_t count);
 
 /* Counts the ZooKeeper sessions and finds a session that is ending. */
 void sessions_load(struct tree *tree);
-/* Removes the contents of a staging directory, but stops when the entry has `changes_max` changes. Returns true if the
- * directory is now empty, or if the node is not a staging directory. */
+/* Removes the contents of a staging directory, but stops once the current log entry has made `changes_max` changes.
+ * Returns true if the directory is now empty, or if the node is not a staging directory. */
 bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max);
 void tree_state_store(struct tree *tree);

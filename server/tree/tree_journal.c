@@ -14,7 +14,8 @@
 
 #define JOURNAL_FORMAT 1u
 #define PART_RECORDS   64u
-/* path levels that are indexed; readers filter deeper paths themselves */
+/* Only this many levels of a path are indexed. For a deeper path, a reader looks up that prefix and filters the
+ * changes. */
 #define INDEX_DEPTH  16u
 #define TURN_ENTRIES 256u /* entries that one call of tree_history_log examines */
 

@@ -4,9 +4,10 @@
  * level of the tree.
  *
  * The check reads the packed bytes, because an unpacked command does not show which fields were present. That matters
- * if a new field is encoded with its default value. An older replica would refuse the field as unknown, but after
- * unpacking a newer replica could not tell it from an absent field, so their trees would diverge. A packed message is a
- * sequence of fields, each a tag (varint of `field << 3 | wire type`) and a value.
+ * if a new field is encoded with its default value. An older replica would refuse the command because of the unknown
+ * field. A newer replica would take the field for absent and apply the command, so their trees would diverge.
+ *
+ * A packed message is a sequence of fields, each a tag (varint of `field << 3 | wire type`) and a value.
  */
 #include "server/tree/tree_operation.h"
 

@@ -4,12 +4,12 @@
  *
  * A file with one name is a single row, stored under that name. When it gets a second name, the row moves unchanged to
  * an 'F' row under its ino, and the 'N' row of each name only points there. When one name is left, the row moves back.
- * So files without links pay nothing. Large data, attributes, ACL and locks are keyed by ino and never move.
+ * So files without links pay nothing. Large data, extended attributes, ACL and locks are keyed by ino and never move.
  *
  * Invariants:
  *   1. A file has an 'F' row exactly while it has more than one name. Then its 'P' row is empty, and each name has a
  *      'P' row of its own.
- *   2. Only a node that cannot have children has several names; else a directory could have two parents.
+ *   2. Only a node that cannot have children may have several names. Otherwise a directory could have two parents.
  *   3. All names of a file lie below the same quotas, and end with the same session or with none.
  */
 #include "server/tree/tree_operation.h"
@@ -121,7 +121,7 @@ size_t link_names(struct tree *tree, const struct node *node)
         add_link(tree, node->attr.parent, node->name);
     }
     CHECK_OP(tree->links.names.len, ==, node->attr.links * sizeof(struct link_name));
-    /* set the pointers now that the buffer is final */
+    /* Set the pointers to the names only now, because appending may have moved the buffer. */
     for (size_t i = 0; i < node->attr.links; i++) {
         struct link_name *link = (struct link_name *)(void *)tree->links.names.data + i;
         link->name.bytes = tree->links.bytes.data + at;
@@ -247,8 +247,9 @@ bool link_is_valid(const void *message)
     return address_is_valid(op->at) && address_is_valid(op->to);
 }
 
-/* True if the user may create a hard link to the file. As with Linux's fs.protected_hardlinks, users may link only
- * files that they could have created themselves. */
+/* True if the user may create a hard link to the file. As with Linux's fs.protected_hardlinks, a user other than the
+ * owner needs read and write permission, and the file must be a regular one that does not run set-user-ID or
+ * set-group-ID. */
 static bool may_be_linked_by(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who)
 {

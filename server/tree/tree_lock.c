@@ -2,15 +2,15 @@
  *
  * Ensemble-wide locks: flock, byte ranges and semaphores.
  *
- * The queue is fair: a request waits for all earlier requests that conflict with it. The exception is an owner that
- * already holds a lock on the node, which skips the queue. Otherwise it could end up waiting behind a request that in
- * turn waits for the owner's lock, which would be a deadlock.
+ * The queue is fair: a request waits for all earlier requests that conflict with it. However, an owner that already
+ * holds a lock on the node, in the same lock space, skips the queue. Otherwise it could end up waiting behind a request
+ * that in turn waits for the owner's lock, which would be a deadlock.
  *
  * Invariants:
  *   1. Overlapping held locks of different owners are all read locks. The exception is a semaphore (LOCK_SLOTS), where
  *      `end` is the number of slots: a request is granted only if fewer than `end` other locks are held.
  *   2. The held locks of one owner do not overlap, and those of the same type are not adjacent.
- *   3. After each entry, every waiting request is blocked.
+ *   3. After each log entry, no waiting request could be granted.
  */
 #include "server/tree/tree_lock.h"
 

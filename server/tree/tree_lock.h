@@ -8,7 +8,7 @@
 
 /* ---- tree_lock_row.c ---- */
 
-/* The locks of one node in one space. */
+/* Identifies the locks of one node in one lock space (flock, byte ranges or semaphore). */
 struct lock_set {
     uint64_t ino;
     enum lock_space space;
@@ -123,12 +123,14 @@ bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_
 
 /* ---- for the rest of the tree ---- */
 
-/* True if the session still holds a lock on the node, and the session was opened before the entry `fence`. */
+/* True if a write with this fence (the zxid of a lock) may proceed. For that, the session must still hold a lock on the
+ * node, and must have been opened before the log entry `fence`. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence);
 /* Undoes the lock request that the command's session made in log entry `zxid`, whether it still waits or was granted.
  * Returns false if the lock is gone or has changed since, or if the owner already held part of the range before the
  * request. */
 bool tree_lock_undo(struct apply *apply, uint64_t ino, enum lock_space space, uint64_t zxid);
-/* Releases the locks of an ending session, and grants the requests that waited for them. Returns true if some locks are
- * left for a later entry to release. */
+/* Removes the waiting requests of an ending session and, unless `waits_only` is set, its held locks. Then grants the
+ * requests that are no longer blocked. Returns true if the session still has locks, which a later log entry must
+ * remove. */
 bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only);

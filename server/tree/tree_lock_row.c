@@ -3,8 +3,9 @@
  * Stores locks as rows.
  *
  * Invariants:
- *   1. 'L' and 'K' rows correspond one to one. The end of a session finds its locks by the 'K' rows.
- *   2. A session's count is the number of its 'K' rows. A count of 0 has no row.
+ *   1. Each lock has an 'L' row, keyed by its node, and a 'K' row, keyed by its session. When a session ends, its locks
+ *      are found by the 'K' rows.
+ *   2. The row 'K' be64(session) counts the session's locks. It is absent if the count is 0.
  *   3. No row of a set sorts before the `from` key of the set's lock_front.
  */
 #include "server/tree/tree_lock.h"

@@ -16,11 +16,11 @@
 struct tree_scratch {
     uint8_t key[PAST_KEY_BYTES_MAX]; /* a full key, including its name */
     struct buffer value;             /* value of a small row that was just read */
-    struct buffer large;             /* value of a 'D' row that was just read */
+    struct buffer large;             /* value of a 'D' or 'X' row that was just read */
     struct buffer data;              /* the current window of a patch, or a node's new xattrs */
     struct buffer part;              /* one part of a staged write */
     struct buffer acl;               /* ACL of the node just checked */
-    struct buffer list;              /* be64 inos of nodes to remove */
+    struct buffer list;              /* the inos, children or keys that a scan has collected */
     struct place at;                 /* the node that a request addresses */
     struct place to;                 /* second node: a rename or link target, or a copy source */
     struct node walker;              /* the current node of a walk through the tree */

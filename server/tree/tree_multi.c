@@ -2,8 +2,8 @@
  *
  * Transactions (multi): applies all parts, or rolls all back if one fails.
  *
- * Invariant: a multi that failed, or waits for its next turn, has changed no row, no counter and not the digest, and
- * has reported no change.
+ * Invariant: a transaction that failed, or that waits for its next turn, has left the rows, the counters and the digest
+ * as they were, and has reported no change. The only exception is that a failed transaction drops its stage.
  */
 #include "server/tree/tree_operation.h"
 
@@ -90,8 +90,8 @@ enum err multi_as_one(struct apply *apply,
 /* The progress of a transaction. */
 struct progress {
     size_t tried;       /* number of parts tried */
-    struct stage stage; /* holds the transaction's first parts, if it was split */
-    uint32_t unpacked;  /* number of stage parts unpacked */
+    struct stage stage; /* holds the first parts, if they did not all fit into one entry */
+    uint32_t unpacked;  /* number of pieces of the stage that are unpacked */
     /* The most recently unpacked piece of the stage (owned), or NULL when the operation's own parts are next. */
     Wire__MultiOp *staged;
     size_t next; /* index of the next part in `staged` or in the operation */

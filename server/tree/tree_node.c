@@ -2,8 +2,8 @@
  *
  * Encodes nodes as rows. The operations load nodes, change their attributes and store them again.
  *
- * A node's row has a fixed part (ROW_*), optional fields, the holder, and then the data if it is small. The format
- * determines the optional fields:
+ * A node's row has a fixed part (enum row_offset), optional fields, the holder (the process that created the node), and
+ * then the data if it is small. The format determines the optional fields:
  *     ROW_FORMAT          none
  *     ROW_FORMAT_FLAGS    a flags byte and the fields that it announces
  *     ROW_FORMAT_WRITER   as FLAGS (the byte may be 0), then byte(length) writer; the time of writing is the mtime

@@ -8,7 +8,8 @@
 
 #include "server/tree/tree_row.h"
 
-/* A node in memory with its row. Callers change attributes in `attr`; the holder and inline data stay in `row`. */
+/* A node in memory. Callers change its attributes in `attr`, and node_store encodes them into `row`. The holder (the
+ * process that created the node), the last writer and small ("inline") data exist only in `row`. */
 struct node {
     struct node_attr attr;
     struct node_name name; /* set by node_set_name; empty for the root */
@@ -59,7 +60,7 @@ bool node_parent(struct tree *tree, uint64_t ino, uint64_t *out_parent);
 
 /* Initialises a new node without data. The caller sets its attributes and name. */
 void node_init(struct node *node, const uint8_t *holder, size_t holder_len);
-/* Writes the node's row. Its key is attr.parent and the name, or the ino for a hard-linked file. */
+/* Writes the node's row. The key is built from attr.parent and the name, or from the ino if the file is hard-linked. */
 void node_store(struct tree *tree, struct node *node);
 /* Writes the row that maps the node's ino to its name. */
 void node_store_path(struct tree *tree, const struct node *node);
@@ -67,11 +68,12 @@ void node_store_path(struct tree *tree, const struct node *node);
 void node_unlink(struct tree *tree, const struct node *node);
 /* Removes all rows of a node that has one name. */
 void node_remove(struct tree *tree, const struct node *node);
-/* The inline data, or the holder, in the node's row; valid until the node is loaded again. */
+/* Return the inline data and the holder. Both point into the node's row, so they are valid only until the node is
+ * changed, stored or loaded again. */
 const uint8_t *node_inline_data(const struct node *node);
 struct node_name node_holder(const struct node *node);
 /* Returns the name of the last writer of the data, or an empty name if the writer is unknown. Sets *out_time_ns to the
- * time of that write. The name is valid until the node is loaded again. */
+ * time of that write. The name points into the node's row, like the holder. */
 struct node_name node_writer(const struct node *node, int64_t *out_time_ns);
 /* Sets the name of the last writer in the row, or removes it if `len` is 0. The caller must call node_store. */
 void node_set_writer(struct node *node, const uint8_t *writer, size_t len, int64_t time_ns);
@@ -115,7 +117,7 @@ struct data_patch {
     uint64_t at;       /* offset of the window */
     size_t len;        /* length of the window, or 0 between two windows */
     size_t touched;    /* number of chunks changed so far */
-    uint64_t saved_at; /* truncated chunks below this offset are already saved in the history */
+    uint64_t saved_at; /* offset of the next chunk that data_patch_save copies into the history */
     bool overwrites;   /* the patch changes or truncates old data, rather than only appending */
     bool is_loaded[PATCH_CHUNKS];
 };

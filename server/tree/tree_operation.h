@@ -15,7 +15,8 @@
 
 /* `message` always has the type that the operation's row in the table names. */
 typedef bool operation_check(const void *message);
-/* Applies an operation and fills in apply->out. If it returns an error, it has changed nothing. */
+/* Applies an operation and fills in apply->out. If it returns an error, it has changed nothing, apart from the
+ * exceptions listed at the top of tree_apply.c. */
 typedef enum err operation_apply(struct apply *apply, const void *message);
 
 enum operation_session {
@@ -43,7 +44,7 @@ struct operation {
     enum operation_scope scope;
     operation_check *is_valid; /* runs the checks that do not need the tree; may be NULL */
     operation_apply *apply;
-    operation_check *grows; /* true if the operation uses more space; NULL if it never does */
+    operation_check *grows; /* true if it may use more space; NULL if it never does */
     /* returns the name that the operation creates, or NULL */
     const Wire__Address *(*new_name)(const void *message);
 };

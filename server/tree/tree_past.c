@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps the rows that an entry overwrites below a history, and reads nodes as they were after an earlier entry.
+ * Saves the old values of the rows that a log entry overwrites in a directory with a history, and uses them to read
+ * nodes as they were in the past.
  *
  * An old version is kept as an 'H' row, under the zxid of the entry that overwrote it. So the value of a row as of some
  * zxid is its first 'H' row with a higher zxid. If there is none, the row has not changed since, and its current value
@@ -8,7 +9,7 @@
  * found by path, never by ino.
  *
  * Invariants:
- *   1. An entry keeps a row at most once, before its first write.
+ *   1. A log entry saves the old value of a row at most once, before it first writes the row.
  *   2. Old versions of the history's own directory are kept under an 'F' key (by ino), not by name, because its name
  *      belongs to its parent, which is outside the history.
  *   3. A past state never shows a node whose rows may have been overwritten without being kept. These are ephemeral
@@ -38,8 +39,9 @@ static void key_add(struct past_key *key, const uint8_t *bytes, size_t len)
     key->len += len;
 }
 
-/* Builds an 'H' key: 'H', the row's key, and the zxid. All versions of one row sort next to each other, even if its
- * name is a prefix of another name. That is because a zxid starts with a zero byte, which no name contains. */
+/* Builds an 'H' key: 'H', the row's key, and the zxid. All versions of one row sort next to each other, even if the
+ * row's name is a prefix of another name. That is because the first byte of a zxid is zero, which sorts before every
+ * byte that a name can contain. */
 static struct row_key key_of_version(struct past_key *out, struct row_key row, uint64_t zxid)
 {
     uint8_t number[ZXID_BYTES] = {0};
@@ -114,8 +116,8 @@ struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
 }
 
 /* True if a directory's row changes only because an ephemeral child was added or removed. The history skips such
- * changes, because otherwise ephemeral lock nodes would fill it. If the child were persistent, the current log entry
- * would already have saved the child's row, and histories.added would not be NULL. */
+ * changes, because otherwise ephemeral lock nodes would fill it. The test for "ephemeral" is that histories.added is
+ * still NULL: for a persistent child, the current log entry would already have saved the child's row. */
 static bool is_about_ephemeral_child(const struct tree *tree, const struct node_attr *attr,
                                      struct row_key key, const struct buffer *old_row)
 {

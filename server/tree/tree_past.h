@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The functions behind the histories of directories. Private to server/tree.
+ * The functions that implement the histories of directories. Private to server/tree.
  *
- * Below a directory with a history, an entry keeps the old value of each node row that it overwrites (tree_past.c). The
- * entry also lists its changes and the kept rows in a journal (tree_journal.c). The oldest entries of the journal
- * expire with their rows (tree_expire.c). tree_history.c holds the settings.
+ * When a log entry overwrites a row of a node below a directory with a history, the row's old value is saved
+ * (tree_past.c). The entry's changes and the keys of these saved rows are recorded in the history's journal
+ * (tree_journal.c). When the oldest entries of the journal expire, their saved rows are removed with them
+ * (tree_expire.c). tree_history.c holds the settings.
  */
 #pragma once
 
@@ -93,8 +94,8 @@ bool past_row_get(struct tree *tree, const struct node_attr *attr, struct row_ke
  * fails like tree_history_find. May also fail with ERR_HISTORY_EXPIRED or ERR_HISTORY_FUTURE. */
 enum err past_enter(struct tree *tree, const struct tree_address *at,
                     const struct tree_identity *who, struct place *place, size_t *out_dir_len);
-/* True if the history has a node at a prefix of at->path, as of at->zxid. The prefix has `len` bytes. The first dir_len
- * bytes of the path name the history's directory. */
+/* True if the history had a node, as of at->zxid, at the path that consists of the first `len` bytes of at->path. The
+ * first dir_len bytes of that path name the history's directory. */
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,
                    size_t dir_len, size_t len);
 /* Like node_load_child, for a directory of the past. */

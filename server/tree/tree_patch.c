@@ -2,8 +2,9 @@
  *
  * Applies the patch of a write, over several turns if needed: writing 60 MiB takes a third of a second.
  *
- * Each turn applies the entry from its beginning, until the patch has done that turn's share. Finished rows go into a
- * draft, so readers see the tree as it was before the entry. The last turn commits the draft to the kv.
+ * In each turn, the log entry is applied again from its beginning. It repeats its checks, and the patch then continues
+ * where it stopped and does a limited amount of work. Finished rows go into a draft, so readers still see the tree as
+ * it was before the entry. The last turn commits the draft to the kv.
  *
  * Invariants:
  *   1. No other entry is applied while a patch waits, so every turn sees the same tree.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes to the data of a node, and stages: writes that arrive in several parts. Private to server/tree.
+ * Applies writes to the data of a node. A write that is too large for one log entry arrives in several parts, which are
+ * stored in a "stage" until the write is applied. Private to server/tree.
  */
 #pragma once
 
@@ -29,8 +30,9 @@ struct stage_part {
     uint64_t append_at;
     uint64_t append_to;
 };
-/* Fills in `parts`, starting at index `known`, and stops after reading about `bytes` bytes. append_at is the offset at
- * which the first part appends. Returns the number of parts that are now filled in. */
+/* Reads the parts of a stage, starting at number `known`, and records in `parts` which file offsets each one writes.
+ * Stops after reading about `bytes` bytes. append_at is the file offset at which part 0 appends. Returns the number of
+ * elements of `parts` that are now filled in. */
 uint32_t stage_scan(struct tree *tree, const struct stage *stage, struct stage_part *parts,
                     uint32_t known, uint64_t append_at, size_t bytes);
 /* Writes the staged bytes that fall into the patch's window. `parts` must be complete. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rollout operation, which sets and removes pins. A pin changes no node. Each host asks which state it may take,
- * and obeys the answer.
+ * The rollout operation, which sets and removes pins. A pin changes no node and hides nothing from readers. It works
+ * because each host asks up to which zxid it may load changes, and obeys the answer.
  *
  * Invariants:
  *   1. The tree has at most PINS_MAX pins, so a reader can load them all.

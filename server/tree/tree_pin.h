@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Pins, and the reports of hosts about their reloads. A pin lets only selected hosts take new changes of a path. All
- * other hosts stay at an earlier state. Private to server/tree.
+ * Rollouts (docs/rollout.md). A host that reloads a service when a path changes sends a "report" with the outcome. A
+ * "pin" lets only selected hosts load new changes of a path; all other hosts stay at an earlier state. Private to
+ * server/tree.
  */
 #pragma once
 

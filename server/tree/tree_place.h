@@ -38,8 +38,8 @@ struct path_cache {
 
 /* Invalidates the path cache, because a node's path may have changed or vanished. */
 void path_cache_clear(struct tree *tree);
-/* Call whenever a node is stored. If the node's permissions may block a ZooKeeper client, the cache stops assuming that
- * its path is open to all, because the node could be on that path. */
+/* Call whenever a node is stored. If the node's permissions may block a ZooKeeper client, this clears
+ * path_above.is_open, because the node could be an ancestor of the cached directory. */
 void path_cache_note_stored(struct tree *tree, const struct node_attr *attr);
 
 void place_init(struct place *place);
@@ -62,8 +62,8 @@ void place_load_parent(struct tree *tree, struct place *place);
 /* Descends from the current node to the child with this name, which may be missing. */
 enum err place_step(struct tree *tree, const struct tree_identity *who, struct place *place,
                     struct node_name name);
-/* Splits an address into a directory and a last name, and loads the directory. The name is not validated yet. A
- * ZooKeeper client needs `perms` on the directory. */
+/* Splits an address into a directory and a last name, and loads the directory into out->node. The name is not validated
+ * yet. A ZooKeeper client needs `perms` on the directory. */
 enum err place_find_dir(const struct apply *apply, const Wire__Address *at, uint32_t perms,
                         struct place *out, struct node_name *out_name);
 bool address_is_valid(const Wire__Address *at);

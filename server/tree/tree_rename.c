@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * rename(2): moves, replaces or exchanges names. The subtree of a directory is not touched, because its rows are keyed
- * by ino.
+ * rename(2): moves, replaces or exchanges names. Moving a directory does not touch its subtree, because each node's row
+ * is keyed by its parent's ino rather than by its path.
  *
  * Invariant: no node becomes its own ancestor.
  */
 #include "server/tree/tree_operation.h"
 
-/* True if `node` is `below` or one of its ancestors. */
+/* True if the directory with the ino `below` is `node` itself or a descendant of `node`. */
 static bool is_above(struct tree *tree, const struct node *node, uint64_t below)
 {
     if (!node_may_have_children(&node->attr)) {
@@ -131,7 +131,8 @@ static bool ends_with_session(struct tree *tree, const struct node_attr *dir)
     return dir->staging;
 }
 
-/* Refuses to move a history into a directory that is removed when a session ends. */
+/* Fails with ERR_HAS_HISTORY if `node` or a descendant has its own history and `to` is a directory that is removed when
+ * a session ends, because the history would be lost with it. */
 static enum err check_histories(struct tree *tree, const struct node *node, const struct node *to)
 {
     struct tree_history history;

@@ -9,9 +9,10 @@
  * Invariants:
  *   1. There is at most one report per session, and at most one per name. Each 'Y' 'r' row has one 'Y' 'n' row that
  *      points to it.
- *   2. The row 'Y' 's' counts the reports. The count stays below REPORTS_KEPT_MAX + SESSIONS_MAX, so no report has to
- *      be refused. The bound holds because above REPORTS_KEPT_MAX the cursor removes every report whose session has
- *      ended, and it visits reports twice as fast as they are added.
+ *   2. The row 'Y' 's' counts the reports. No report is ever refused for lack of room, yet the count stays below
+ *      REPORTS_KEPT_MAX + SESSIONS_MAX. At most SESSIONS_MAX reports have a live session. While there are more than
+ *      REPORTS_KEPT_MAX reports, the cursor removes each report of an ended session that it visits, and it visits
+ *      reports twice as fast as they are added.
  */
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_pin.h"

@@ -273,7 +273,8 @@ static struct group *group_of(struct page *page, const struct watched_path *at)
 
 /* ---- hosts ---- */
 
-/* Returns the newest zxid of the group's path that the pins let this host load, or 0 if no pin restricts the host. */
+/* Returns the zxid up to which the pins let this host load changes of the group's path, or 0 if no pin restricts the
+ * host. */
 static uint64_t allowed_zxid(struct page *page, const struct group *group, struct node_name host)
 {
     char name[HOST_NAME_BYTES_MAX + 1];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads which hosts run the newest change of the paths that they watch, one page at a time. A page
- * takes a few milliseconds at most.
+ * Reads the state of rollouts: for each path that hosts watch, which of those hosts have loaded its newest change. The
+ * result is read in pages, and a page takes a few milliseconds at most.
  *
  * A reader sees only the paths that it may read. A report's output is restricted further, because the output of a
  * failed check may quote any file below the path. So the reader sees the output only if it may read all these files, or

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Builds the keys and values of rows. All access to the kv passes through here and updates the digest.
+ * Builds the keys and values of rows, and reads and writes rows. Each write of a replicated row also updates the
+ * digest, a running hash by which replicas can compare their trees.
  *
  * A transaction writes into a draft. Reads look there first, so each part sees the parts before it. If all parts
  * succeed, the draft is committed to the kv, each row once; otherwise it is discarded.
@@ -218,9 +219,9 @@ bool row_is_cached(struct tree *tree, struct row_key key, size_t prefix_len)
     return tree->kv.is_cached(tree->kv.context, row.bytes, row.len, prefix_len);
 }
 
-/* Adds the size of a long row to draft_bytes. If the row overwrites a long value in the draft, subtracts the size of
- * that value. Removed rows are deliberately not subtracted: which rows are removed depends on each replica's removal
- * hook, but draft_bytes must be equal on all replicas. */
+/* Adds the size of a long row (above DATA_INLINE_BYTES_MAX) to draft_bytes. If the row overwrites a long value in the
+ * draft, subtracts the size of that value. Removed rows are deliberately not subtracted: which rows are removed depends
+ * on each replica's removal hook, but draft_bytes must be equal on all replicas. */
 static void count_draft(struct tree *tree, const struct node_name *row, size_t len)
 {
     const struct omap_entry *old = omap_get(tree->draft, row->bytes, row->len);

@@ -90,7 +90,8 @@ enum row_kind {
     REMOVED_ROW = 'Z',
 };
 
-/* A key. The name is stored separately, because keys are copied often and most have no name. */
+/* The key of a row: `bytes`, followed by `name`. The name is only pointed to, because keys are copied often and a name
+ * can be long. */
 struct row_key {
     size_t len;
     uint8_t bytes[ROW_HEAD_BYTES];
@@ -184,16 +185,18 @@ bool row_get_numbered(struct tree *tree, struct row_key key, uint64_t *out_numbe
 /* True if the row can be read without waiting for the disk. For prefix_len, see is_cached in kv.h. */
 bool row_is_cached(struct tree *tree, struct row_key key, size_t prefix_len);
 /* Calls each() in key order, starting at `from`, for the rows that share its first prefix_len bytes, until each()
- * returns false. Returns true if it reached the end. each() must not write rows, nor read any if `from` has a name. */
+ * returns false. Returns true if it reached the end. each() must not write rows. If `from` has a name, each() must not
+ * read rows either, because the scan keeps its key in tree->scratch.key, which a read may overwrite. */
 typedef bool row_fn(void *arg, const struct row *row);
 bool row_scan(struct tree *tree, struct row_key from, size_t prefix_len, row_fn *each, void *arg);
-/* Like row_scan, but may stop after `last`, a key of the same length without a name. See kv.scan_to. */
+/* Like row_scan, but the caller needs no row after the key `last`, so the scan may stop there (see kv.scan_to). `from`
+ * and `last` must have the same length and no name. */
 void row_scan_to(struct tree *tree, struct row_key from, struct row_key last, size_t prefix_len,
                  row_fn *each, void *arg);
 /* Scans the 'N' rows of a directory, from this cookie on. */
 bool row_scan_children(struct tree *tree, uint64_t dir, uint64_t cookie, row_fn *each, void *arg);
-/* Scans, starting at `from`, the keys that differ from it only in their last number. Replaces *out with those last
- * numbers, each as be64, up to count_max of them. */
+/* Collects the numbers at the end of keys. Scans the keys that differ from `from` only in their last be64, starting at
+ * `from`. Replaces *out with at most count_max of these be64 numbers. */
 void row_scan_numbers(struct tree *tree, struct row_key from, size_t count_max, struct buffer *out);
 /* True if the key of any row begins with `prefix`. */
 bool row_has_prefix(struct tree *tree, struct row_key prefix);
@@ -208,7 +211,7 @@ void row_put_number(struct tree *tree, struct row_key key, uint64_t number);
 /* Writes a row that holds `number` as be64, followed by `bytes`. Overwrites tree->scratch.value. */
 void row_put_numbered(struct tree *tree, struct row_key key, uint64_t number,
                       struct node_name bytes);
-/* Like row_put_number, but a count of 0 has no row. */
+/* Like row_put_number, but removes the row if the count is 0. */
 void row_put_count(struct tree *tree, struct row_key key, uint64_t count);
 /* Adds `more`, which may be negative, to a count. Overwrites tree->scratch.value. */
 void row_add_count(struct tree *tree, struct row_key key, int64_t more);

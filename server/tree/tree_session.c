@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sessions, which only log entries open, attach and close.
+ * Opens, attaches and closes sessions. Each of these steps is a log entry, so all replicas agree on the sessions.
  *
  * Invariants:
  *   1. A session's id is the index of the entry that opened it, so it is never reused.
  *   2. The epoch grows with every attach, and only then.
- *   3. Every session has one 'O' row, by which a repeated open finds it.
+ *   3. Until it is closed, a session has an 'O' row under the nonce of its open. So a retried open finds the session
+ *      instead of opening a second one.
  *   4. A session belongs to the client key of its last open or attach, and ends when that key is removed. So a client
  *      can keep its session by attaching with another key before the old one is removed.
- *   5. No client can use an ending session. It has only ephemeral nodes and locks left, which successive
- *      SessionCloseOps remove.
+ *   5. A session is "ending" if it was closed but had too many ephemeral nodes or locks to remove in one log entry. No
+ *      client can use it any more. Further SessionCloseOps remove the remaining nodes and locks.
  */
 #include "common/plant.h"
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_operation.h"
 
-/* All formats have the same layout. */
+/* The format byte says whether a session is in-order and whether it is ending. The layout is the same for all four. */
 #define SESSION_FORMAT                 1u
 #define SESSION_FORMAT_IN_ORDER        2u /* the session of a ZooKeeper client */
 #define SESSION_FORMAT_IN_ORDER_ENDING 3u
@@ -131,7 +132,7 @@ static bool name_is_valid(const Wire__ClientName *name)
            (name->host.len <= HOST_NAME_BYTES_MAX && name->program.len <= PROGRAM_BYTES_MAX);
 }
 
-/* Copies a name as a C string. Names contain no NUL. */
+/* Copies a name and terminates it with a NUL. */
 static void copy_name(char *to, const ProtobufCBinaryData *name)
 {
     if (name->len != 0) {

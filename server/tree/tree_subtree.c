@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Removes subtrees depth-first, a batch with each entry: for a recursive RemoveOp, and for a staging directory.
+ * Removes a subtree depth-first, one batch of nodes per log entry. This is used for a recursive RemoveOp, which the
+ * client repeats until the subtree is gone, and for the staging directory of a session that has ended.
  *
  * For a RemoveOp, the caller needs the same permissions as for listing each directory and removing each node by itself.
  *
@@ -21,7 +22,7 @@
 
 #define COUNT_BYTES     8u
 #define CURSOR_BYTES    16u /* size of one directory's ino and cookie in the cursor */
-#define LEVELS_PER_WORK 8u  /* this many levels of depth cost as much as one node */
+#define LEVELS_PER_WORK 8u  /* levels of depth that add 1 to the cost of removing a node */
 
 /* A directory that is being emptied. */
 struct level {
@@ -279,7 +280,8 @@ enum err subtree_remove(struct apply *apply, const Wire__Address *at)
     struct tree_address top = address_from_wire(at);
 
     if (apply->who.zookeeper_len != 0) {
-        /* ZooKeeper has no recursive delete, so this file checks no ACLs. */
+        /* This file checks no ZooKeeper ACLs, so refuse ZooKeeper clients. Their protocol has no recursive delete
+         * anyway. */
         return ERR_UNSUPPORTED;
     }
     cursor_load(&removal);

@@ -69,28 +69,29 @@ struct node_attr {
     uint32_t version;
     uint32_t cversion;
     uint32_t aversion;
-    uint64_t creates; /* number of children ever created, which is the next sequence number */
+    uint64_t creates; /* number of children ever added; used to number the next sequential child */
     uint64_t children;
     uint64_t subdirs;
     uint64_t links; /* number of names; 0 for a removed node */
     uint64_t owner;
     uint64_t within; /* session that owns an ephemeral ancestor; 0 if none or if `owner` is set */
     enum node_lifetime lifetime;
-    bool staging; /* a session owns this directory, but not its contents (tree_subtree.c) */
+    bool staging; /* a directory in which a session builds a subtree to move out (tree_subtree.c) */
     bool container;
     uint64_t ttl_ms; /* at most one of owner, container and ttl_ms is set */
     bool has_xattrs;
     /* A zookeeper_stats node (tree_zk_quota.c). Its data changes without updating mzxid. */
     bool counts;
     bool has_acl; /* has an ACL for ZooKeeper clients */
-    /* Used for the root only. True if a ZooKeeper client set the ACL, in which case the mode applies as well. */
+    /* Used for the root only. True if a ZooKeeper client set the root's ACL. Such an ACL does not replace the mode:
+     * both must allow an access (rule 6 in tree_acl.h). */
     bool mode_binds_too;
     bool null_data; /* a ZooKeeper client set the data to null, which differs from empty */
     /* Created by a mount or quorumctl. If such a node has no ACL, its mode restricts ZooKeeper clients. */
     bool native;
     enum node_face face;
     bool unfinished; /* the creator is about to write the first content */
-    /* which of mode, owner and group were set before the first content (RIGHTS_SET_*) */
+    /* RIGHTS_SET_* bits: which of mode, owner and group were set before the file was first written */
     uint8_t rights_set;
 };
 
@@ -108,7 +109,7 @@ struct node_name {
     const uint8_t *bytes;
 };
 
-/* A moment between two entries. */
+/* A point in time between two log entries. */
 struct tree_moment {
     uint64_t zxid;     /* the last entry before the moment */
     uint64_t next_ino; /* nodes created later have at least this ino */
@@ -206,7 +207,8 @@ struct tree_result {
     struct node_name name; /* create: the name, with its sequence number */
     bool created;          /* the command only created `ino`, or a new name for it */
     bool removed;          /* the command removed the node `ino` */
-    /* Number of nodes that a recursive removal removed. If it failed, `name` holds the path of the refused node. */
+    /* The number of nodes that a recursive removal removed. If the removal failed, `name` holds the path of the node
+     * that could not be removed. */
     uint64_t removed_nodes;
     uint8_t lock_space;  /* lock: the requested enum lock_space, else 0 */
     uint32_t timeout_ms; /* open, attach */
@@ -216,7 +218,7 @@ struct tree_result {
     bool session_open;   /* the command was an open or attach, even if refused */
     bool session_opened; /* the command opened a new session */
     bool session_attached;
-    /* `session` has ended, though nodes may remain (tree_session_ending) */
+    /* `session` has ended; some of its nodes and locks may still await removal (tree_session_ending) */
     bool session_closed;
     bool session_close;            /* the command was a close, even if refused */
     uint64_t key;                  /* open, attach: the session's client key, or 0 */
@@ -226,7 +228,7 @@ struct tree_result {
     size_t change_count;
     const struct tree_change *changes; /* in order; valid until the next tree_apply */
     const uint8_t *acls;               /* ACLs of removed nodes; valid until the next tree_apply */
-    struct tree_quota_excess over;     /* the last limit that this entry exceeded */
+    struct tree_quota_excess over;     /* the last ZooKeeper quota limit that the entry exceeded */
     /* True if the lock request waits in the queue (for a replayed command, if it still waits). `zxid` is its ticket. */
     bool queued;
     struct node_name pin_path; /* the path whose pin a rollout has changed, or empty */

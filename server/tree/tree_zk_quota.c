@@ -25,7 +25,7 @@ static const struct node_name limits_name = {.len = 16,
                                              .bytes = (const uint8_t *)"zookeeper_limits"};
 static const struct node_name stats_name = {.len = 15, .bytes = (const uint8_t *)"zookeeper_stats"};
 
-/* The fields of ZooKeeper's StatsTrack; -1: absent. */
+/* The numbers in a zookeeper_limits or zookeeper_stats node (ZooKeeper's StatsTrack). A missing number is -1. */
 struct numbers {
     int64_t count;
     int64_t bytes;
@@ -110,7 +110,7 @@ static bool push_path(struct tree *tree, uint64_t ino, uint64_t top)
     return true;
 }
 
-/* ---- the quota of a place ---- */
+/* ---- the quota that covers a name ---- */
 
 /* Finds the deepest quota that covers `name` in `dir`. Returns the ino of the quota's directory, or 0 if there is none.
  * Sets *out_is_whole if the whole path also exists below /zookeeper/quota. Only then can there be quotas further

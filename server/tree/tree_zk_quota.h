@@ -3,8 +3,7 @@
  * ZooKeeper's quotas. Private to server/tree.
  *
  * A node /zookeeper/quota/PATH/zookeeper_limits puts PATH under a quota, whether or not PATH exists. Its sibling
- * zookeeper_stats counts PATH and its subtree, except for nodes that a deeper quota counts. A "place" here is the ino
- * of a directory and a name in it.
+ * zookeeper_stats counts the nodes and bytes at and below PATH, except for those that a deeper quota counts.
  */
 #pragma once
 
@@ -47,8 +46,8 @@ struct zk_quota_change {
 };
 
 /* Checks a change against the quotas. Fails with ERR_QUOTA if it exceeds a hard limit and the command enforces limits.
- * A removal is never refused. As in ZooKeeper, even a write that shrinks the data is refused if the count stays above a
- * hard limit. Records an exceeded limit in tree->output.over. */
+ * A removal is never refused. As in ZooKeeper, even a write that shrinks the data is refused if the bytes in use stay
+ * above a hard limit. Records an exceeded limit in tree->output.over. */
 enum err zk_quota_check(struct apply *apply, const struct zk_quota_change *change);
 
 /* Updates the counts for a change, after its rows were stored. */

@@ -5,10 +5,10 @@
  * The member list has its own row, because /zookeeper/config need not exist: the first ZooKeeper session creates it,
  * and a mount may remove it. If the node exists, its data is the text of the list.
  *
- * A server refuses a client that has seen a larger zxid than its own, which is likely for a client that moves over from
- * another ensemble. So before an import, our zxids jump above those of that ensemble. Only new log entries get the
- * higher zxids; older entries keep theirs. Zxids therefore still ascend, and clients can compare them across the jump,
- * even if they stay connected.
+ * A ZooKeeper server refuses a client that has seen a larger zxid than the server's own. That is likely for a client
+ * that moves over from another ensemble. So before an import, the zxids that we show to ZooKeeper clients jump above
+ * those of that ensemble. Only new log entries get the higher zxids; older entries keep theirs. Zxids therefore still
+ * ascend, and clients can compare them across the jump, even if they stay connected.
  *
  * Invariant: each jump is an element of tree->zxid_bases, and both `from` and `added` ascend in that array.
  */
@@ -167,7 +167,7 @@ enum err tree_config_set(struct apply *apply, const void *message)
 
     if (row_get_numbered(tree, CONFIG_KEY, &entry, old) &&
         name_equals(name_of(old->data, old->len), members)) {
-        return ERR_OK; /* A leader proposed it twice. */
+        return ERR_OK; /* The list is unchanged, because a leader proposed it twice. */
     }
     row_put_numbered(tree, CONFIG_KEY, apply->zxid, members);
     apply->who = (struct tree_identity){.trusted = true};
