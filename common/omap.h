@@ -22,7 +22,8 @@ struct omap_entry {
     size_t key_len;
     const uint8_t *value; /* NULL if `deleted` is set */
     size_t value_len;
-    bool deleted; /* a tombstone: marks the key as deleted for a caller that merges the map with older data */
+    bool
+        deleted; /* a tombstone: marks the key as deleted for a caller that merges the map with older data */
 };
 
 /* Reads eight bytes of a key as a number that sorts like the bytes. */

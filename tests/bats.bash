@@ -153,8 +153,9 @@ tell()
 
 end_file()
 {
-    local status=$? name
-    if [ "$number" -eq 0 ]; then # no test ran, because setup_file failed or skipped
+    local status=1 name
+    if [ "$number" -eq 0 ]; then # setup_file has failed or skipped, or a signal has ended the first test.
+        [ ! -e "$work/skip" ] || status=0
         for name in "${names[@]}"; do
             tell "$status" "$name"
         done

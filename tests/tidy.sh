@@ -258,7 +258,8 @@ check_symbols()
 {
     allowed=$(sed -n 's/^symbols *: *//p' tests/layers.txt | tr -s ' \n' '|')
     for folder in raft tree; do
-        objects=$(find "$BUILD/obj/server/$folder" -name '*.o' 2>/dev/null | sort)
+        # Start from the sources, because the build folder may still hold the object of a removed file.
+        objects=$(printf "$BUILD/obj/%s\n" "server/$folder"/*.c | sed 's/c$/o/' | xargs ls 2>/dev/null)
         if [ -z "$objects" ]; then
             echo "no objects of server/$folder in $BUILD"
             continue

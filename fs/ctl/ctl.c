@@ -294,14 +294,14 @@ static void fill_tables(const struct command *command, struct getopt_tables *out
     }
 }
 
-static enum ctl_exit bad_option(const struct ctl *ctl, int option)
+static enum ctl_exit bad_option(const struct ctl *ctl, int option, const char *letters)
 {
     const char *word = ctl->argv[optind - 1];
 
     if (option == ':') {
         return ctl_usage(ctl, "option '%s' needs an argument", word);
     }
-    if (optopt != 0 && strncmp(word, "--", 2) == 0) {
+    if (optopt >= OPTION_SERVER || (optopt >= 'A' && strchr(letters, optopt) != NULL)) {
         return ctl_usage(ctl, "option '%.*s' takes no value", (int)strcspn(word, "="), word);
     }
     if (optopt >= ' ' && optopt < 128) {
@@ -339,7 +339,7 @@ static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
     while (code == CTL_OK && !*out_done &&
            (option = getopt_long(ctl->argc, ctl->argv, tables.letters, tables.longs, NULL)) != -1) {
         if (option == '?' || option == ':') {
-            return bad_option(ctl, option);
+            return bad_option(ctl, option, tables.letters);
         }
         code = option >= OPTION_SERVER ? take_global_option(ctl, option, out_done)
                                        : take_command_option(ctl, option);

@@ -159,13 +159,9 @@ static enum ctl_exit refused(const struct ctl *ctl, const char *path, enum err e
     static const char *const reasons[] = {
         [ERR_PERM] = "only root may change a history setting",
         [ERR_NOT_DIR] = "not a directory: set the history of the directory that contains it",
-        [ERR_INVALID] = "an ephemeral directory, a container or a node with a time to live cannot "
-                        "have a history setting",
-        [ERR_NO_HISTORY] = "the directory has no history of its own: quorumctl history shows which "
-                           "one applies",
-        [ERR_CROSS_HISTORY] =
-            "a file has hard links both inside and outside the directory: replace one of "
-            "them with a copy",
+        [ERR_INVALID] = "ephemeral nodes, containers and nodes with a time to live have no history",
+        [ERR_NO_HISTORY] = "no history of its own: quorumctl history shows which one applies",
+        [ERR_CROSS_HISTORY] = "a file has hard links inside and outside: replace one with a copy",
     };
 
     if ((size_t)err < sizeof reasons / sizeof reasons[0] && reasons[err] != NULL) {

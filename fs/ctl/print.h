@@ -64,7 +64,8 @@ struct field field_buffer(const char *key, struct buffer value);
  * boolean. Use FLAG for booleans. */
 /* clang-format off */
 #define FIELD(key, value)                                                                \
-    _Generic((value), json_t *: field_json, const char *: field_string,                  \
+    _Generic((value), json_t *: field_json, char *: field_string,                        \
+             const char *: field_string,                                                 \
              double: field_real, int64_t: field_signed,                                  \
              uint32_t: field_unsigned, uint64_t: field_unsigned,                         \
              ProtobufCBinaryData: field_bytes, struct buffer: field_buffer)(key, value)

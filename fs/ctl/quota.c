@@ -12,7 +12,7 @@ static void print_limit(const char *key, uint64_t used, uint64_t max)
     if (max != 0) {
         (void)printf("%-6s %" PRIu64 " of %" PRIu64 "\n", key, used, max);
     } else {
-        (void)printf("%-6s %" PRIu64 " (no limit)\n", key, used);
+        (void)printf("%-6s %" PRIu64 " of any number\n", key, used);
     }
 }
 

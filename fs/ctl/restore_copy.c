@@ -23,7 +23,8 @@
 #define SHORT_BYTES      (64u * KIB)
 #define TRANSACTIONS_MAX 4u    /* transactions in flight */
 #define PAGE_MAX         1000u /* children that are read at once */
-#define STAGE            1u    /* id of the stage (upload buffer) for long data; files are uploaded one at a time */
+#define STAGE \
+    1u /* id of the stage (upload buffer) for long data; files are uploaded one at a time */
 
 static const struct tree_identity everything = {.trusted = true};
 

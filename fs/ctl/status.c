@@ -103,7 +103,7 @@ static void print_text(const Wire__Status *status)
     ctl_row_number("promises", status->promises);
     ctl_row("uptime", "%" PRIu64 ".%03" PRIu64 " s", status->uptime_ms / 1000,
             status->uptime_ms % 1000);
-    ctl_row("feature level", "%u (this replica supports %u)", status->feature_level,
+    ctl_row("feature level", "%u (this replica knows %u)", status->feature_level,
             status->feature_level_known);
     ctl_row("ensemble", "%s", ensemble_text(status).text);
     print_members(status->health);

@@ -50,9 +50,10 @@ struct migrate_node {
     struct buffer names; /* children's names, each as be16 length and bytes */
     uint64_t more_names; /* cursor for OP_LIST, or 0 if `names` is complete */
     struct buffer data;
-    bool null_data;    /* the data is null rather than empty */
-    struct buffer acl; /* in the format of common/acl.h; OP_READ leaves it empty if the node has no ACL */
-    bool acl_is_lost;  /* the source lacks the node's ACL, so all access is denied */
+    bool null_data; /* the data is null rather than empty */
+    struct buffer
+        acl; /* in the format of common/acl.h; OP_READ leaves it empty if the node has no ACL */
+    bool acl_is_lost; /* the source lacks the node's ACL, so all access is denied */
 };
 
 /* The operations of a side. Each works on task->path and task->subject. */

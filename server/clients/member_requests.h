@@ -16,6 +16,7 @@ void member_requests_client_closed(struct replica *replica, const struct client 
 void member_requests_turn(struct replica *replica);
 
 /* Handles a request from another replica that believes this replica to be the leader. Fails with ERR_MALFORMED. */
-enum err member_requests_take(struct replica *replica, uint64_t from, const Wire__MembersAsk *ask);
+enum err member_requests_take(struct replica *replica, uint64_t from,
+                              const Wire__MembersAsk *request);
 /* Handles the leader's reply. */
 void member_requests_answered(struct replica *replica, const Wire__MembersTold *reply);

@@ -144,7 +144,7 @@ static enum err check(const struct config *config, const char *path, struct buff
         err = as_service_check(config, path, error);
     }
     if (err == ERR_OK) {
-        (void)puts(is_running ? "configuration is good; the replica is already running"
+        (void)puts(is_running ? "configuration is good; the replica runs"
                               : "configuration is good");
     }
     return err;

@@ -45,7 +45,8 @@ struct raft_log {
     uint64_t truncations; /* number of truncations so far */
     struct raft_run runs[RAFT_RUNS_MAX];
     size_t run_count;
-    bool scanning; /* the terms of entries from before this process started are being read from disk */
+    bool
+        scanning; /* the terms of entries from before this process started are being read from disk */
     uint64_t scan_next;
     struct raft_run scan[RAFT_RUNS_MAX];
     size_t scan_count;

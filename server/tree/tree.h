@@ -211,9 +211,10 @@ struct tree_lock {
     uint64_t session;
     uint64_t owner;
     uint64_t start;
-    uint64_t end;     /* last byte */
-    uint64_t zxid;    /* zxid of the grant; for a waiting request, its ticket */
-    uint64_t asked;   /* zxid of the request for this held lock; 0 once its range is merged or split */
+    uint64_t end;  /* last byte */
+    uint64_t zxid; /* zxid of the grant; for a waiting request, its ticket */
+    uint64_t
+        asked; /* zxid of the request for this held lock; 0 once its range is merged or split */
     int64_t since_ns; /* time of the log entry `zxid`; 0 below FEATURE_CLIENTS */
     uint32_t pid;
 };

@@ -100,7 +100,7 @@ number() { grep -oE "[0-9]+ $1" "$T/out" | cut -d' ' -f1; }
 @test "a target that is not empty is refused; --merge changes only the nodes that differ" {
     ctl 1 import "${AUTH[@]}" "zk://$ZOOKEEPER/app" /to/app
     run -1 ctl 1 import "${AUTH[@]}" "zk://$ZOOKEEPER/app" /to/app
-    says "import /to/app: the ensemble: the directory is not empty: the target is not empty: use --merge (NOT_EMPTY)"
+    says "import /to/app: the ensemble: the directory is not empty: the target is not empty: use --merge to copy into it anyway (NOT_EMPTY)"
     ctl 1 set /to/app/a/n000000 other
     ctl 1 acl --set world:anyone:r /to/app/b/n000001
     ctl 1 rm /to/app/size-3

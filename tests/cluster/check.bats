@@ -197,7 +197,7 @@ check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - quorumd --
 @test "--check beside a running replica accepts that replica's addresses and refuses those of others" {
     start_ensemble 3
     for i in 1 2 3; do
-        prints '*the replica is already running*' check "$T/$i/conf"
+        prints '*the replica runs*' check "$T/$i/conf"
     done
     with listen "127.0.0.1:${CLIENT_PORTS[2]}"
     fails 1 '*Address already in use*' check "$T/bad"

@@ -11,6 +11,7 @@ HOSTS_ARE="10.77.0.1 10.77.0.2 10.77.0.3"
 
 setup()
 {
+    export ASAN_OPTIONS=detect_leaks=0 # The leak check cannot stop threads across pid namespaces.
     ensemble_setup
     needs_root
     netns_setup 3

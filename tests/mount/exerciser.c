@@ -642,6 +642,8 @@ int main(int argc, char **argv)
     state.buffer = malloc((size_t)bytes + PIECE_BYTES);
     CHECK(state.model != NULL && state.buffer != NULL);
     state.handle[0] = open(path(), O_RDWR | O_CREAT | O_TRUNC, 0644);
+    /* New readers see the old content until the truncation is published. */
+    stop_if(state.handle[0] < 0 || fsync(state.handle[0]) != 0, "create", 0);
     for (size_t i = 1; i < HANDLES; i++) {
         state.handle[i] = -1;
         reopen(i);

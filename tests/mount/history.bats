@@ -350,6 +350,8 @@ shadow:sort = desc"
     logs install -m 640 /dev/null empty
     logs sed -i s/a/b/ f
     logs unlink d/g
+    logs bash -c 'echo data >d/.znode-data'
+    logs rm d/.znode-data
     logs rmdir d
     logs bash -c "echo 'create -d /config/by-line' >$A/.quorumfs/ctl"
     cd /

@@ -138,6 +138,16 @@ TEST(wrong_usage_exits_with_2_and_a_hint)
                    "restore --dry-run file /a");
 }
 
+TEST(the_error_names_the_wrong_option)
+{
+    expect_refused("ls --json -zl");
+    assert_non_null(strstr(output, "unknown option '-z'"));
+    expect_refused("ls --long=1");
+    assert_non_null(strstr(output, "'--long' takes no value"));
+    expect_refused("ls --json=1");
+    assert_non_null(strstr(output, "'--json' takes no value"));
+}
+
 TEST(help_fits_80_columns_and_names_every_command)
 {
     assert_int_equal(ctl("--help"), 0);

@@ -83,7 +83,7 @@ enum err publish_collapse(struct publish *publish);
  * client_close will call publish_answered exactly once. Its errors are those of client_call. publish_progressed is
  * called whenever a part of a large patch has reached the log. */
 enum err publish_send(struct publish *publish);
-void publish_answered(void *publish, enum err err, const Wire__Answer *answer);
+void publish_answered(void *arg, enum err err, const Wire__Answer *answer);
 void publish_progressed(struct publish *publish);
 
 /* Frees `publish` if no change is left. This may free the inode too. */

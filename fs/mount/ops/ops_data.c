@@ -16,6 +16,7 @@
 #include "fs/mount/files/writer.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
+#include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/stale.h"
 
@@ -124,6 +125,8 @@ static void unlink_known(struct named_task *named)
         task_fail_in_order(task, err);
         return;
     }
+    owner_guard_path(task->inode, ops_tid(task));
+    publish_note_author(task->inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
     /* Ignore signals, because EINTR would wrongly tell the caller that nothing has changed. */
     task->uninterruptible = true;
     task_publish(task, emptied);
