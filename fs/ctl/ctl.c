@@ -43,7 +43,7 @@ static const struct option global_options[GLOBAL_OPTIONS] = {
     {"version", no_argument, NULL, OPTION_VERSION},
 };
 
-static const struct command *const commands[] = {
+const struct command *const ctl_commands[] = {
     &command_status,   &command_members, &command_ls,      &command_stat,  &command_get,
     &command_set,      &command_create,  &command_rm,      &command_mv,    &command_sync,
     &command_watch,    &command_lock,    &command_run,     &command_elect, &command_session,
@@ -52,7 +52,7 @@ static const struct command *const commands[] = {
     &command_import,   &command_export,  &command_setup,   &command_locks, &command_top,
     &command_slow,
 };
-#define COMMANDS (sizeof commands / sizeof commands[0])
+const size_t ctl_command_count = sizeof ctl_commands / sizeof ctl_commands[0];
 
 static const char global_help[] =
     "Options of every command:\n"
@@ -172,8 +172,8 @@ static void print_help(const struct command *command)
                "Show and change the tree of a quorumfs ensemble.\n"
                "\n"
                "Commands:");
-    for (size_t i = 0; i < COMMANDS; i++) {
-        (void)printf("  %-9s %s\n", commands[i]->name, commands[i]->summary);
+    for (size_t i = 0; i < ctl_command_count; i++) {
+        (void)printf("  %-9s %s\n", ctl_commands[i]->name, ctl_commands[i]->summary);
     }
     (void)printf("\n%s%s", global_help, general_tail);
 }
@@ -352,9 +352,9 @@ static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
 
 static const struct command *find_command(const char *name)
 {
-    for (size_t i = 0; i < COMMANDS; i++) {
-        if (strcmp(commands[i]->name, name) == 0) {
-            return commands[i];
+    for (size_t i = 0; i < ctl_command_count; i++) {
+        if (strcmp(ctl_commands[i]->name, name) == 0) {
+            return ctl_commands[i];
         }
     }
     return NULL;

@@ -135,6 +135,10 @@ extern const struct command command_locks;
 extern const struct command command_top;
 extern const struct command command_slow;
 
+/* All commands, in the order of the help. */
+extern const struct command *const ctl_commands[];
+extern const size_t ctl_command_count;
+
 /* ---- ctl.c ---- */
 
 /* The main function of quorumctl. */

@@ -172,7 +172,8 @@ static void print_no_copy(const struct rounds *rounds, enum err err)
                       (unsigned)(RELOAD_BYTES_MAX / MIB));
     } else {
         (void)fprintf(stderr, "%s\n",
-                      err == ERR_BAD_VERSION ? "the directory keeps changing; give it a history"
+                      err == ERR_BAD_VERSION ? "the directory keeps changing during the copy; "
+                                               "enable a history for it (quorumctl history)"
                                              : err_text(err));
     }
 }

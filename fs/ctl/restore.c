@@ -90,7 +90,7 @@ static enum ctl_exit check_target(struct restore *restore)
     if (err == ERR_OK && setting == attr.ino) {
         return complain(
             restore->to,
-            "has a history setting, which replacing it would discard; restore its contents "
+            "cannot be replaced, because its history would be lost; restore its contents "
             "separately, or remove the setting with quorumctl history --inherit");
     }
     return err == ERR_NO_NODE ? CTL_OK : ctl_end(ctl, restore->to, err);
@@ -226,7 +226,7 @@ static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tr
     }
     if (err == ERR_HAS_HISTORY) {
         return complain(restore->to,
-                        "contains a directory with a history, which replacing it would discard; "
+                        "cannot be replaced, because a directory in it would lose its history; "
                         "restore its contents separately, or remove that history");
     }
     return ctl_end(restore->ctl, restore->to, err);

@@ -266,8 +266,8 @@ static enum ctl_exit plan_failed(const struct restore *restore, enum err err)
     }
     const char *why = err_text(err);
     if (plan->err == ERR_NOT_EMPTY) {
-        why = "would have to be replaced, but contains nodes that the history does not cover: move "
-              "it away";
+        why = "is in the way of a restored node, and contains nodes that the history does not "
+              "cover: move it away";
     } else if (is_conflict(err)) {
         why = "keeps changing: stop the program that writes it";
     }

@@ -88,7 +88,7 @@ enum err ports_check_overlap(const struct config *config, struct buffer *error)
                 return EXPLAIN(
                     error, ERR_BUSY,
                     "cannot listen on %s:%u (%s): %s already uses this port on %s; choose "
-                    "another port, or only one of the addresses",
+                    "another port, or keep only one of the two addresses",
                     later->host, (unsigned)later->port, ports[i].key, ports[j].key,
                     ports[j].address->host);
             }

@@ -96,8 +96,9 @@ static enum err take_entries(struct recovery *recovery, const struct log_group *
     size_t position = 0;
 
     if (group->first_index != last->index + 1 || group->count == 0) {
-        return corrupt(recovery, offset, "a group out of sequence", group->first_index,
-                       last->index + 1);
+        return corrupt(recovery, offset,
+                       "a group of entries that is empty or starts at the wrong index",
+                       group->first_index, last->index + 1);
     }
     for (uint32_t i = 0; i < group->count; i++) {
         if (!log_entry_next(bytes, group, &position, &entry)) {
@@ -143,8 +144,8 @@ static enum err take_group(struct recovery *recovery, const struct log_group *gr
     struct log_segment *tail = log_tail(recovery->log);
 
     if (group->chain != tail->chain) {
-        return corrupt(recovery, tail->end, "a group whose predecessor is missing", group->chain,
-                       tail->chain);
+        return corrupt(recovery, tail->end, "a group of entries with the wrong chain value",
+                       group->chain, tail->chain);
     }
     enum err err = group->kind == LOG_GROUP_ENTRIES ? take_entries(recovery, group, bytes)
                                                     : take_truncation(recovery, group, bytes);

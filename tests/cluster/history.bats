@@ -354,11 +354,11 @@ END
     q quota --nodes 100 /config # a quota above a directory with a history setting
     q restore --replace "$T/snapshot" /config/run/sub
     for directory in /config /config/run; do
-        fails 1 "*$directory: has a history setting*restore its contents*" \
+        fails 1 "*$directory: cannot be replaced, because its history*restore its contents*" \
             q restore --replace "$T/snapshot" "$directory"
     done
     q create -p --dir /above/config
     q history --keep 1d /above/config
-    fails 1 '*/above: contains a directory with a history*' q restore --replace "$T/snapshot" /config /above
+    fails 1 '*/above: *would lose its history*' q restore --replace "$T/snapshot" /config /above
     q history /above/config | grep keeps
 }

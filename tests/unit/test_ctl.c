@@ -12,16 +12,6 @@
 #define HELP_COLUMNS  80u
 #define MAN_PAGE      "packaging/man/quorumctl.1"
 
-static const struct command *const commands[] = {
-    &command_status, &command_members, &command_ls,     &command_stat,    &command_get,
-    &command_set,    &command_create,  &command_rm,     &command_mv,      &command_sync,
-    &command_watch,  &command_lock,    &command_run,    &command_elect,   &command_session,
-    &command_quota,  &command_acl,     &command_import, &command_export,  &command_setup,
-    &command_locks,  &command_top,     &command_slow,   &command_history, &command_log,
-    &command_diff,   &command_restore,
-};
-#define COMMANDS (sizeof commands / sizeof commands[0])
-
 /* The standard output and standard error of one run. */
 static char output[OUTPUT_BYTES];
 
@@ -151,11 +141,11 @@ TEST(the_error_names_the_wrong_option)
 TEST(help_fits_80_columns_and_names_every_command)
 {
     assert_int_equal(ctl("--help"), 0);
-    for (size_t i = 0; i < COMMANDS; i++) {
-        assert_non_null(strstr(output, commands[i]->name));
+    for (size_t i = 0; i < ctl_command_count; i++) {
+        assert_non_null(strstr(output, ctl_commands[i]->name));
     }
-    for (size_t i = 0; i <= COMMANDS; i++) {
-        show_help(i < COMMANDS ? commands[i]->name : "");
+    for (size_t i = 0; i <= ctl_command_count; i++) {
+        show_help(i < ctl_command_count ? ctl_commands[i]->name : "");
         assert_int_equal(strncmp(output, "Usage: quorumctl ", 17), 0);
         for (const char *at = output; *at != '\0';) {
             size_t len = strcspn(at, "\n");
@@ -186,10 +176,10 @@ TEST(options_appear_in_help_and_man_page)
     char *man = read_man_page();
     size_t seen = 0;
 
-    for (size_t i = 0; i < COMMANDS; i++) {
-        show_help(commands[i]->name);
-        assert_non_null(strstr(man, commands[i]->name));
-        for (const struct ctl_option *option = commands[i]->options; option->letter != '\0';
+    for (size_t i = 0; i < ctl_command_count; i++) {
+        show_help(ctl_commands[i]->name);
+        assert_non_null(strstr(man, ctl_commands[i]->name));
+        for (const struct ctl_option *option = ctl_commands[i]->options; option->letter != '\0';
              option++) {
             assert_true(help_begins_a_line_with(option));
         }
@@ -201,7 +191,7 @@ TEST(options_appear_in_help_and_man_page)
             seen++;
         }
     }
-    assert_true(seen > COMMANDS); /* The loop checked at least something. */
+    assert_true(seen > ctl_command_count); /* The loop checked at least something. */
 }
 
 TEST(an_unreachable_ensemble_is_reported_as_having_changed_nothing)

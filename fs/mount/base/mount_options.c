@@ -373,7 +373,10 @@ static enum err check_subtree(struct mount_options *out, struct buffer *error)
         out->subtree[--len] = '\0';
     }
     if (path_check(out->subtree, len, NAME_BYTES_MAX) != ERR_OK) {
-        return REFUSE(error, "'%s' is not an absolute path of the tree", out->subtree);
+        return REFUSE(error,
+                      "invalid subtree '%s': it must be an absolute path without '.', '..', "
+                      "empty or overlong names",
+                      out->subtree);
     }
     return ERR_OK;
 }
