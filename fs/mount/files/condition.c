@@ -20,7 +20,8 @@
 #define LINEAGE_MAX    4u  /* processes recorded: setfattr, two sudo processes and the shell */
 #define ANCESTORS_MAX  32u /* ancestors of a writer that are checked */
 
-/* How long a condition still applies to the thread that set it after another thread has consumed it. */
+/* A condition can be consumed by a thread that did not set it. The condition then stays valid for this time, but only
+ * for the thread that set it. */
 #define CONSUMED_MS 10000u
 
 struct process_id {
@@ -74,8 +75,10 @@ static const struct process_id *owner_of(const struct condition *condition)
     return NULL;
 }
 
-/* True if the condition has expired. That is the case CONSUMED_MS after it was consumed, when its thread has exited
- * while the process still runs, or when all its possible owners have exited. */
+/* True if the condition has expired. There are three cases:
+ * - It was consumed more than CONSUMED_MS ago.
+ * - Its thread has exited, but the thread's process still runs.
+ * - All processes in its `lineage` have exited. */
 static bool has_expired(const struct condition *condition)
 {
     const struct process_id *owner = owner_of(condition);
@@ -131,9 +134,10 @@ static bool applies_to_file(const struct condition *condition, const struct inod
            (len > 0 && inode_is_named(inode, condition->parent, condition->name, len));
 }
 
-/* True if `condition` replaces `old`. That is the case if the same thread has set both. It is also the case if an
- * ancestor has inherited `old` from a process that exited, and `condition` comes from that ancestor or from one of its
- * descendants. An example is a shell that runs setfattr(1) twice. */
+/* True if `condition` replaces `old`. There are two cases:
+ * - The same thread has set both.
+ * - The process that set `old` has exited, and an ancestor has inherited `old`. That ancestor or one of its descendants
+ *   has then set `condition`. An example is a shell that runs setfattr(1) twice. */
 static bool replaces(const struct condition *condition, const struct condition *old)
 {
     const struct process_id *owner = owner_of(old);

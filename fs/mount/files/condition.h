@@ -6,13 +6,13 @@
  * it. It can apply to other threads in these cases:
  * - A thread without a condition of its own uses the newest condition of its process, because some languages move work
  *   between threads. If its process has none either, it uses a condition of an ancestor process.
- * - If the process that set the condition has exited, its nearest living ancestor inherits the condition, which then
- *   also applies to that ancestor's descendants. This serves shell scripts, where setfattr(1) and any sudo(8) above it
- *   have exited by the time the shell writes.
+ * - If the process that set the condition has exited, its nearest living ancestor inherits the condition. The condition
+ *   then also applies to that ancestor's descendants. This serves shell scripts: setfattr(1) and any sudo(8) have
+ *   exited by the time the shell writes.
  *
- * A condition applies to one change and is then consumed. But if another thread or a child process consumed it, that
- * change may not be the one that the condition was meant for. So in this case the condition still applies for a while
- * to the thread that set it.
+ * A condition applies to one change and is then consumed. But the consumer might be a different thread or a child
+ * process. The condition was possibly not meant for that change. So in this case the condition still applies for a
+ * while to the thread that set it.
  */
 #pragma once
 

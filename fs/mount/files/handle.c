@@ -189,8 +189,8 @@ void handle_note_page(struct inode *inode)
 }
 
 /* True if this process or one of its children appears to have a copy of the handle's descriptor. /proc does not show
- * which handle a descriptor belongs to. So the function counts the descriptors that these processes have open for
- * writing the file. If the count exceeds the number of other handles that the process has opened on the file, one
+ * which handle a descriptor belongs to. So the function counts the writable descriptors that these processes have on
+ * the file. It also counts the process's other handles on the file. If there are more descriptors than handles, one
  * descriptor is assumed to be a copy. */
 static bool has_copy(const struct mount *mount, const struct handle *handle, pid_t tgid)
 {
@@ -217,8 +217,8 @@ static bool is_last_copy_closed(const struct mount *mount, const struct handle *
            (parent == opener || (parent != 0 && !has_copy(mount, handle, parent)));
 }
 
-/* Returns false if the writer is exiting, has closed the file or has exited. The exit is checked last, because the
- * first two checks read /proc and so prove nothing if the process exits meanwhile. */
+/* Returns false if the writer is exiting, has closed the file or has exited. The first two checks read /proc, so they
+ * prove nothing if the process exits meanwhile. That is why the exit is checked last. */
 static bool may_write_more(const struct mount *mount, const struct handle *handle,
                            const struct process *writer)
 {

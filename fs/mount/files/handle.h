@@ -22,7 +22,8 @@ struct handle {
     struct handle *all_previous; /* in mount->handles */
     struct handle *all_next;
     uint64_t nodeid; /* the kinode that was opened (version.h), or 0 */
-    /* True if this handle reads that kinode's version. False if it sees every change of the file. */
+    /* True if this handle reads the version that the kinode `nodeid` keeps. False if the handle sees every change of
+     * the file. */
     bool keeps_version;
     /* The value of kinode->contents at this reader's last GETATTR. If the two are still equal, the reader has already
      * requested the length of the current version. */
@@ -34,9 +35,9 @@ struct handle {
     uint64_t opened_mzxid; /* the file's mzxid at the open */
     /* True if this open created the file and readers on other hosts may be waiting for its content (unfinished.h). */
     bool owes_finish;
-    /* Like owes_finish, for watchers on other hosts that are waiting for CLOSE_WRITE. */
+    /* True if watchers on other hosts might be waiting for the CLOSE_WRITE of this handle. Compare owes_finish. */
     bool owes_close;
-    /* The file's name may have changed before the open, so the first lock request must check it (lock.c). */
+    /* The file's name might have changed before the open. So the first lock request must check the name (lock.c). */
     bool names_unchecked;
     bool path_is_doubtful; /* locks are refused, because a directory on the path had just moved */
     pid_t opener_tid;
@@ -48,8 +49,8 @@ struct handle {
     bool written;         /* there are unpublished writes made through this handle */
     bool truncated;       /* this handle's O_TRUNC is not yet published */
     bool sent;            /* this handle's changes are being published */
-    /* If not ERR_OK, this handle was replacing the file's content, and the new content was lost with this error. Later
-     * writes would end up in the old content, so they fail with the same error until the program starts over
+    /* If not ERR_OK, this handle was replacing the file's content, and the new content was lost with this error.
+     * Further writes would end up in the old content. So they fail with the same error until the program starts over
      * (handle_resize). */
     enum err lost;
     enum err failed;     /* error of a failed publish, not yet reported to the program */
@@ -68,24 +69,25 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
 void handle_close(struct mount *mount, struct handle *handle);
 void handle_close_all(struct mount *mount);
 
-/* True if the kinode will probably be unused soon. That is assumed if it has readers or writers, and all of them were
- * opened a moment ago by threads other than `tid`. */
+/* True if the kinode will probably be unused soon. This is assumed if the kinode has readers or writers, and all of
+ * them opened the file a moment ago. The result is false if thread `tid` is one of them. */
 bool handle_users_may_leave(const struct mount *mount, const struct inode *inode,
                             const struct kinode *kinode, pid_t tid);
 
-/* Returns an open file of this thread that reads the version of the kinode `nodeid`, or NULL. */
+/* Returns a handle that thread `tid` opened and that reads the version of the kinode `nodeid`. Returns NULL if there is
+ * none. */
 struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid);
 
-/* Returns a handle that this thread has opened for writing, provided that the file has not changed since. Otherwise
- * returns NULL. */
+/* Returns a handle that thread `tid` has opened for writing. Returns NULL if there is none, or if the file has changed
+ * since that open. */
 struct handle *handle_find_unwritten(const struct inode *inode, pid_t tid);
 
-/* True if the file has unpublished changes from a handle that this thread's process opened. */
+/* True if the file has unpublished changes from a handle that was opened by the process of thread `tid`. */
 bool handle_is_written_by(const struct inode *inode, pid_t tid);
 
 bool handle_is_writer(const struct handle *handle);
 
-/* True if an open(2) with these flags may change the file. That includes O_RDONLY with O_TRUNC. */
+/* True if an open(2) with these flags is able to change the file. That includes O_RDONLY with O_TRUNC. */
 bool handle_may_change(int flags);
 /* True for the flags of an OPEN for execve(2). */
 bool handle_executes(int flags);
@@ -93,8 +95,8 @@ bool handle_executes(int flags);
 /* Records a write by thread `tid`. `tid` is 0 if the thread is unknown. */
 void handle_note_write(struct handle *handle, pid_t tid);
 
-/* Records the writeback of a mapped page. Marks all O_RDWR handles as written, because the kernel may send the page
- * through any handle that has a mapping, not only through the writer's. */
+/* Records the writeback of a mapped page. Marks all O_RDWR handles as written, because the writer is unknown. The
+ * kernel can send the page through any handle that has a mapping. */
 void handle_note_page(struct inode *inode);
 
 /* The facts about one FLUSH of one open file. */
@@ -108,28 +110,29 @@ struct flush_facts {
     size_t writers_alive; /* processes other than the flusher that wrote and still run */
 };
 
-/* Collects the facts about a FLUSH by this thread. */
+/* Collects the facts about a FLUSH by thread `tid`. */
 struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *handle, pid_t tid);
 
 /* Decides whether a FLUSH publishes the file (docs/filesystem.md, "When a file is published"). If the result is false,
  * the file is published at RELEASE at the latest. This function has no side effects.
  *
  * The kernel sends a FLUSH whenever any copy of a descriptor is closed. Publishing each time would expose half-written
- * files: shells close a copy before anything is written, and `{ cat a; cat b; } > f` closes a copy after each cat. So
- * the file is published only if no other process that has written through the descriptor can still write, and if:
- * - the opener closes the file after something was written;
- * - or a writer closes the file after the opener has exited;
- * - or the last copy of the descriptor is closed. This covers an opener that passes the file to a child as output, and
+ * files: shells close a copy before anything is written, and `{ cat a; cat b; } > f` closes a copy after each cat. So a
+ * FLUSH publishes the file only if all other processes that wrote through the descriptor can no longer write. In
+ * addition, one of these conditions must hold:
+ * - The opener closes the file after something was written.
+ * - A writer closes the file after the opener has exited.
+ * - The last copy of the descriptor is closed. This covers an opener that passes the file to a child as output, and
  *   closes its own copy before the child writes. */
 bool publish_at_flush(const struct flush_facts *facts);
 
-/* Call when a local operation has removed or replaced a node, before the name is removed from the cached inode. If the
- * node is open, marks it as gone. Programs can keep using it. */
+/* Call when a local operation has removed or replaced a node. The cached inode must still have its name. If the node is
+ * open, this function marks it as gone. Programs can keep using the open file. */
 void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len);
 
-/* True if the handle's changes should be dropped instead of published, because this thread is being killed by a signal
- * and is closing the last copy of the descriptor. This applies only if the file was truncated but not written, or if
- * the changes are conditional on a version. */
+/* True if the handle's changes should be dropped instead of published. That is the case if a signal is killing thread
+ * `tid`, and the thread is closing the last copy of the descriptor. The rule applies only if the file was truncated but
+ * not written, or if the changes are conditional on a version. */
 bool handle_is_abandoned(const struct mount *mount, const struct handle *handle, pid_t tid);
 
 /* True if changes made through the handle wait to be published. */
@@ -142,7 +145,7 @@ enum err handle_resize(struct handle *handle, off_t length);
 /* These functions record the outcome of the inode's changes in all its handles:
  * - sent: the changes are in flight.
  * - failed: the publish failed. Returns false if all handles that made the changes are closed.
- * - lost: the failed publish was to replace the whole content. Stores the error in handle->lost.
+ * - lost: a publish that replaces the whole content has failed. Stores the error in handle->lost.
  * - dropped: the changes were discarded before being sent. `lost` is stored in handle->lost; pass ERR_OK if the changes
  *   only modified the existing content. */
 void handle_changes_sent(struct inode *inode);

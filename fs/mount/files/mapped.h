@@ -11,7 +11,7 @@
 void mapped_open(struct mount *mount, struct inode *inode);
 void mapped_close(struct inode *inode);
 
-/* Records the `len` bytes that answer a page cache READ of `size` bytes. */
+/* Records the reply to a READ that fills the page cache. The kernel requested `size` bytes and gets `len` bytes. */
 void mapped_note_read(struct inode *inode, uint64_t offset, const void *bytes, size_t len,
                       size_t size);
 

@@ -2,8 +2,8 @@
  *
  * Keeps a copy of the pages of one file as they were sent to the kernel. This module does no I/O.
  *
- * At writeback only the bytes that differ from the copy are published, because the rest of the page may have been
- * changed by other hosts in the meantime.
+ * A writeback publishes only the bytes that differ from the copy. Other hosts might have changed the rest of the page
+ * in the meantime.
  *
  * A zeroed struct pages is empty. Not thread safe.
  */

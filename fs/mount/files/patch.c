@@ -186,8 +186,8 @@ static void ranges_clip(struct patch *patch, uint64_t bytes)
     }
 }
 
-/* Turns the appended bytes into a range at the currently known end of the data, so that a later write or truncation can
- * apply to them. */
+/* Turns the appended bytes into a range, so that a later write or truncation can apply to them. The range starts at the
+ * currently known end of the data. */
 static enum err turn_append_into_range(struct patch *patch, uint64_t base_bytes)
 {
     if (patch->append.len == 0) {

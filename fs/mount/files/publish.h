@@ -14,8 +14,8 @@
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
 
-/* Waits for a publish. The caller embeds this struct and must keep it alive until `done` is called or until
- * publish_cancel. */
+/* Waits for a publish. The caller embeds this struct. The struct must stay alive until `done` or publish_cancel is
+ * called. */
 struct publish_waiter {
     struct publish_waiter *next;
     struct publish *publish; /* NULL if not waiting */
@@ -45,26 +45,26 @@ enum err publish_write(struct mount *mount, struct inode *inode, uint64_t offset
 enum err publish_append(struct mount *mount, struct inode *inode, const void *bytes, size_t len);
 enum err publish_touch(struct mount *mount, struct inode *inode); /* changes only the mtime */
 
-/* These functions set whether publishing the pending changes clears suid and sgid. Call publish_keep_suid_sgid after a
- * chmod, so that earlier writes do not clear bits that the chmod has set. */
+/* These functions set whether the next publish clears suid and sgid. Call publish_keep_suid_sgid after a chmod.
+ * Otherwise the publish of earlier writes would clear the bits that the chmod has set. */
 void publish_kill_suid_sgid(struct inode *inode);
 void publish_keep_suid_sgid(struct inode *inode);
 
-/* Records that the last change was made under the lock with this fence, or under no lock if `fence` is 0 (owner_guard).
+/* Records the fence of the lock under which the last change was made (owner_guard). `fence` is 0 if there was no lock.
  * The ensemble refuses the publish if the lock is gone by then. This protects against a session that has ended
  * unnoticed. */
 void publish_guard(struct inode *inode, uint64_t fence);
 
 /* Records the user and the thread that made the last change. `tid` is 0 if unknown. If several users have pending
- * changes, the patch is published with the first user's identity, which is safe because each of them has write
+ * changes, the patch is published with the first user's identity. That is safe because each of these users has write
  * permission. The last user is reported as the author. */
 void publish_note_author(struct inode *inode, struct caller *caller, pid_t tid, uint32_t uid);
 
 /* True if a pending change was made under a lock. */
 bool publish_is_guarded(const struct inode *inode);
 
-/* Call when this session unlocks the inode in the normal way. Changes that are not sent yet then no longer depend on
- * the lock. */
+/* Call when this session unlocks the inode in the normal way. The unsent changes lose their fence, so they no longer
+ * depend on the lock. */
 void publish_unguard(struct inode *inode, uint64_t session);
 
 /* Records that a write or a change of length through this handle was refused with `err`. For an append, `offset` is the
@@ -97,7 +97,7 @@ void publish_overtake(struct inode *inode, const struct handle *handle);
 /* Drops the pending changes of this handle, unless other handles have changed the file too. */
 void publish_abandon(const struct handle *handle);
 
-/* Call when the handle is closed. The handle's conditional changes are invisible from then on, until they are
+/* Call when the handle is closed. From then on, no reader sees the handle's conditional changes until they are
  * committed. */
 void publish_closed(const struct handle *handle);
 
@@ -117,8 +117,7 @@ void publish_set_mtime(struct inode *inode, int64_t mtime_ns);
 void publish_set_mtime_now(struct inode *inode);
 void publish_set_atime(struct inode *inode, int64_t atime_ns);
 
-/* True if the file as `viewer` sees it depends on the committed data. In that case, call content_fetch before
- * reading. */
+/* True if `viewer` needs the committed data to see the file. In that case, call content_fetch before reading. */
 bool publish_needs_base(const struct inode *inode, const struct handle *viewer);
 
 /* Returns the file's data with one reference, or NULL if memory runs out. Requires inode->content if publish_needs_base
@@ -143,20 +142,20 @@ struct content *publish_replaced_content(struct inode *inode);
 /* Returns the handle that has uncommitted conditional changes, or NULL. No other handle sees these changes. */
 const struct handle *publish_conditional_writer(const struct inode *inode);
 
-/* Returns the loop time at which a publish of the file last made progress, or 0 if there has been none. While the patch
- * waits to be sent, the progress of other files counts instead. */
+/* Returns the loop time at which a publish of the file last made progress. Returns 0 if no publish has made progress.
+ * While the patch waits to be sent, the progress of other files counts instead. */
 uint64_t publish_progress_ms(const struct inode *inode);
 
-/* Allows the conditional changes of this handle to be published. Only their writer may decide that, because the new
- * content may still be incomplete. */
+/* Allows the conditional changes of this handle to be published. The decision is left to the writer, because the new
+ * content might still be incomplete. */
 void publish_mark_complete(const struct handle *handle);
 
 /* True if publish_now has changes to publish. */
 bool publish_is_ready(const struct inode *inode);
 
-/* Publishes the pending changes. Calls the waiter when these and all earlier changes are done, which may be before the
- * function returns. If no program waits for the result, the publish is retried as long as the session lives. `waiter`
- * may be NULL. Returns false if there is nothing to wait for. */
+/* Publishes the pending changes. Calls the waiter when these and all earlier changes are done. That call can happen
+ * before the function returns. If no program waits for the result, the publish is retried as long as the session lives.
+ * `waiter` may be NULL. Returns false if there is nothing to wait for. */
 bool publish_now(struct inode *inode, struct publish_waiter *waiter);
 
 /* Waits for the patch in flight, without publishing anything. Returns false if no patch is in flight. */

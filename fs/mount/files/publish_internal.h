@@ -14,15 +14,17 @@
 struct precondition {
     bool is_set;
     uint32_t version;
-    const struct handle *by; /* the writer's handle; NULL if changed by path or since closed */
-    bool is_complete;        /* the writer has allowed the publish */
+    /* The writer's handle. NULL if the change was made by path, or if the handle has been closed. */
+    const struct handle *by;
+    bool is_complete; /* the writer has allowed the publish */
 };
 
-/* The changes that are published as one entry. */
+/* The changes that are published as one log entry. */
 struct change {
     struct patch patch;
     uint64_t bytes; /* memory used */
-    /* When the change emptied a non-empty file (CLOCK_MONOTONIC), or 0 if it did not. */
+    /* The time (CLOCK_MONOTONIC) at which this change emptied a non-empty file. 0 if the change emptied no such
+     * file. */
     uint64_t replaces_ns;
     struct precondition precondition;
     struct rights rights;
@@ -71,8 +73,8 @@ struct publish {
     uint32_t view_of;       /* inode->content_number that `view` was built on */
 };
 
-/* These functions return the length and the data that the pending patch applies to, assuming that the patch in flight
- * succeeds. publish_base_content returns a content with one reference, or NULL if memory runs out. */
+/* These functions return the length and the data that the pending patch applies to. They assume that the patch in
+ * flight succeeds. publish_base_content returns a content with one reference, or NULL if memory runs out. */
 uint64_t publish_base_length(const struct inode *inode);
 struct content *publish_base_content(const struct publish *publish);
 

@@ -3,7 +3,7 @@
  * Records which part of a file's new content the mount has refused to write (file too big, quota, no leader, ...). This
  * module does no I/O.
  *
- * A program that replaces a file's content and cannot write all of it must not destroy the old content on all hosts.
+ * A program might fail halfway through replacing a file's content. That must not destroy the old content on all hosts.
  * So the new content is not published while a part is missing. The program can write that part again, or truncate the
  * file so that the part is cut off.
  *
@@ -26,8 +26,8 @@ struct refused {
  * treated as missing. */
 void refused_write(struct refused *refused, uint64_t offset, uint64_t bytes, enum err err);
 
-/* Records a refused change of length. Any later change clears the record, because a program may carry on after such a
- * failure. */
+/* Records that a change of length was refused. The next change of the file clears the record, because a program might
+ * carry on after such a failure. */
 void refused_length(struct refused *refused, enum err err);
 
 /* These functions record writes and truncations that the mount has accepted. */

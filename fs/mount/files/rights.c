@@ -119,8 +119,8 @@ bool rights_take_acl(struct rights *rights, const void *acl, size_t len)
 
 /* ---- which changes may wait ---- */
 
-/* True if this thread's process created the file and has the only handle on it. Changes made by other processes are not
- * deferred, because the file may stay open for a long time. */
+/* True if the process of thread `tid` created the file and has the only handle on it. Changes by other processes are
+ * not deferred, because the file might stay open for a long time. */
 static bool is_sole_creator(const struct inode *inode, pid_t tid)
 {
     const struct handle *handle = inode->handles;

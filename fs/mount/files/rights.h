@@ -4,7 +4,7 @@
  * in the same log entry as the content, so both take effect or neither.
  *
  * Until then, other hosts still check access against the rights that the file was created with. So a change is deferred
- * only if it takes no permission away. That way the old rights never admit a user whom the new rights would refuse.
+ * only if it takes no permission away. The old rights then admit only users whom the new rights admit too.
  */
 #pragma once
 
@@ -20,14 +20,15 @@ struct rights {
     uint32_t mode; /* 07777 */
     uint32_t uid;
     uint32_t gid;
-    /* The node's committed owner, group and mode at the time when the change was deferred. If a field has another value
-     * by the time of the publish, another host has changed it, and that value is kept. */
+    /* The node's committed owner, group and mode at the time when the change was deferred. A field might have a
+     * different value by the time of the publish. Another host has then changed the field, and that host's value is
+     * kept. */
     struct {
         uint32_t mode;
         uint32_t uid;
         uint32_t gid;
-        /* True if attr.rights_set was 0. A field that is marked there later was set by another host, and is kept even
-         * if its value is the same (wire.proto, Rights). */
+        /* True if attr.rights_set was 0 when the change was deferred. If attr.rights_set later marks a field, another
+         * host has set that field. The field is then kept, even if its value has not changed (wire.proto, Rights). */
         bool none_set;
     } known;
 };
@@ -46,8 +47,8 @@ struct rights rights_of(const struct inode *inode);
 /* Sets the mode from an access ACL (acl(5)), as setxattr(2) does. Returns false if no mode can express the ACL. */
 bool rights_take_acl(struct rights *rights, const void *acl, size_t len);
 
-/* Tries to defer a change of rights by this thread, which the kernel has permitted. Returns true if the change will be
- * sent with the next publish, and false if it must be sent now. */
+/* Tries to defer a change of rights by thread `tid`. The kernel must already have permitted the change. Returns true if
+ * the change will be sent with the next publish, and false if it must be sent now. */
 bool rights_defer(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted);
 
 /* True if a deferred change of owner or mode is not committed yet. Any other change of owner, mode or ACL must be sent
@@ -64,8 +65,8 @@ void rights_undo_send_first(struct inode *inode);
 /* Builds the operation that sets the rights. `out` contains pointers to itself and to `at`, so it must not be moved. */
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out);
 
-/* Call before sending a change. Clears the change's `are_set` if its rights would no longer alter the node, because
- * they are already committed or another host has overridden them. */
+/* Call before sending a change. Clears the change's `are_set` if its rights would no longer alter the node. That
+ * happens if the rights are already committed, or if another host has overridden them. */
 void rights_drop_if_outdated(struct publish *publish);
 
 /* Call when the file has been removed. Applies the deferred rights to the local inode. */

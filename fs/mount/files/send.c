@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Sends a change to the log. A patch of up to FILE_BYTES_MAX bytes becomes one log entry. A larger patch is uploaded in
- * parts (a "stage"), several at a time, which readers do not see. A final entry then applies the parts to the file
- * (wire.proto, StageOp). If the upload fails, the parts are dropped by one more entry or at the end of the session.
+ * parts (a "stage"), several at a time. Readers do not see these parts. A final log entry then applies the parts to the
+ * file (wire.proto, StageOp). If the upload fails, the parts are dropped by one more log entry or at the end of the
+ * session.
  */
 #include "fs/mount/files/publish_internal.h"
 
@@ -26,8 +27,8 @@ static enum err call(struct publish *publish, Wire__Request *request, client_ans
     return err;
 }
 
-/* Sends the write in a transaction that first sets owner and mode, so that no event shows the new content with the old
- * permissions. If another host has changed owner or mode meanwhile, that host's values are kept. */
+/* Sends a transaction that sets owner and mode first and then writes. This way no event shows the new content with the
+ * old permissions. If another host has changed owner or mode meanwhile, that host's values are kept. */
 static enum err call_with_rights(struct publish *publish, Wire__Request *request,
                                  client_answer_fn *done)
 {

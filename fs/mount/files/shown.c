@@ -12,9 +12,9 @@
 
 #define NS_PER_S 1000000000
 
-/* The value of st_blksize. It must not be much larger, because gdbm uses it as its page size and the four pages of an
- * empty database must fit into a file of 1 MiB. A smaller value would cause more requests, because Python writes text
- * in pieces of this size. cp(1) writes at least 128 KiB at a time anyway. */
+/* The value of st_blksize. It must not be much larger, because gdbm uses st_blksize as its page size. The four pages of
+ * an empty gdbm database must fit into a file of 1 MiB. A smaller value would cause more requests, because Python
+ * writes text in pieces of this size. cp(1) writes at least 128 KiB at a time anyway. */
 #define BLOCK_BYTES (16 * 1024)
 
 static struct timespec timespec_of(int64_t ns)

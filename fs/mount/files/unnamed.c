@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Keeps the state of an O_TMPFILE file with the inode's unpublished changes (publish_internal.h). These changes begin
- * with a truncation, so they are never empty and inode->publish exists as long as the file has no name.
+ * with a truncation, so they are never empty. As a result, inode->publish exists as long as the file has no name.
  */
 #include "fs/mount/files/unnamed.h"
 

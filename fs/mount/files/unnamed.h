@@ -2,9 +2,9 @@
  *
  * Files that were opened without a name (O_TMPFILE).
  *
- * Only this mount knows such a file. Its inode is `gone` and has a number that no node of the tree has, and its content
- * is a pending change. The first link creates the node with its content and attributes in one log entry. A file that
- * never gets a name is never stored.
+ * Only this mount knows such a file. Its inode is marked `gone`, and its ino differs from all inos in the tree. Its
+ * content is a pending change. The first link creates the node with its content and attributes in one log entry. A file
+ * that never gets a name is never stored.
  *
  *     (none) --open--> unnamed --link--> being named --done--> an ordinary file
  *                         |   ^               |
@@ -25,8 +25,8 @@ enum err unnamed_new(struct mount *mount, const Wire__Attr *attr, struct inode *
 /* True if the inode is an O_TMPFILE file that has no name yet. */
 bool unnamed_is(const struct inode *inode);
 
-/* Makes the next publish give the file this name. If that publish fails, the file stays unnamed. No publish of the file
- * may be in flight. */
+/* Makes the next publish give the file this name. If that publish fails, the file stays unnamed. Call only while no
+ * publish of the file is in flight. */
 void unnamed_name(const struct inode *inode, uint64_t parent, const char *name, size_t len);
 
 /* Call when the kernel forgets a nodeid. Discards the file if it is still unnamed. */
@@ -44,8 +44,8 @@ enum err unnamed_set_xattr(const struct inode *inode, const char *name, const vo
 /* Returns the operation that creates the node, without its data. Returns NULL unless the file is being given a name.
  * The result is valid until the answer arrives. */
 const Wire__CreateOp *unnamed_create(const struct unnamed *unnamed);
-/* Turns the unnamed file into the node that was created. After a reconnect, a lookup of the new name may be answered
- * before the creation, so the mount may already have another inode for that node. In that case this function fails with
+/* Turns the unnamed file into the node that was created. After a reconnect, a lookup of the new name might be answered
+ * before the creation. The mount then already has a second inode for the node. In that case this function fails with
  * ERR_TIMEOUT, and the file stays unnamed. */
 enum err unnamed_created(struct publish *publish, const Wire__Answer *answer);
 /* Call when the creation failed. The sent changes become pending again. */

@@ -10,7 +10,8 @@
  * Invariant 3: the kernel is allowed to cache the attributes of a version only after it has accepted the version's
  * length. Cached attributes must be invalidated when the file changes, and such an invalidation could overtake the
  * reply that carries the length. The kernel would then ignore that reply and read with its old length. The length
- * counts as accepted once a reader has requested it, and has then either requested it again or closed the file.
+ * counts as accepted after two steps. First a reader requests the length. Then the same reader requests it again or
+ * closes the file.
  */
 #include "fs/mount/files/version.h"
 
@@ -134,8 +135,8 @@ void version_adopt(struct mount *mount, struct handle *handle, struct kinode *ki
     count_open(handle, kinode, keeps_version);
 }
 
-/* Records that the kernel has accepted the length of the version, if this reader has requested that length before. Call
- * on the reader's next request, which proves that the kernel has processed the earlier reply. */
+/* If this reader has already requested the version's length, records that the kernel has accepted that length. Call on
+ * the reader's next request. That request proves that the kernel has processed the earlier reply. */
 static void note_length_is_known(struct kinode *kinode, const struct handle *handle)
 {
     if (handle->keeps_version && handle->contents_asked == kinode->contents) {

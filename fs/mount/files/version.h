@@ -17,9 +17,9 @@
 /* Registers a new open file with its kinode. Fails with ERR_MEMORY.
  *
  * If a writer has the kinode open, a reader keeps no version and sees every change. Otherwise the reader shares the
- * kinode's version. If there is none yet, it is created, so the committed content must be loaded. A new version
- * normally holds the file as it is now. But while a writer is replacing the content, the version holds the previous
- * content in two cases: if the writer has so far only emptied the file, or if it started after the open began.
+ * kinode's version. If the kinode has no version yet, this function creates one, so the committed content must be
+ * loaded. A new version normally holds the file as it is now. But a writer might be replacing the content. The version
+ * then holds the previous content if the writer has so far only emptied the file, or started after the open began.
  * `began_ns` is the time at which the open began (CLOCK_MONOTONIC). */
 enum err version_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
                       uint64_t began_ns);
@@ -34,10 +34,10 @@ void version_leave(struct mount *mount, struct handle *handle);
 /* Makes all readers of the kinode see every change of the file from now on. */
 void version_end(struct mount *mount, struct inode *inode, struct kinode *kinode);
 
-/* True if the file may merely have grown, so that it still begins with the version. In that case it is worth fetching
+/* True if the file might only have grown, and so might still begin with the version. In that case it is worth fetching
  * the content for version_check. */
 bool version_may_grow(const struct inode *inode, const struct kinode *kinode);
-/* Compares an unchecked version with the file, whose committed content must be loaded. If the version grows, the
+/* Compares an unchecked version with the file. The file's committed content must be loaded. If the version grows, the
  * kernel is told to drop its pages. */
 void version_check(struct mount *mount, struct inode *inode, struct kinode *kinode);
 /* Replaces the version by the current content of the file. The committed content must be loaded. */
@@ -46,15 +46,15 @@ void version_replace(struct mount *mount, struct inode *inode, struct kinode *ki
  * yet. */
 bool version_is_growing(const struct mount *mount, struct kinode *kinode);
 
-/* Records a GETATTR of the kinode by this thread. `handle` is the open file used, or NULL. */
+/* Records a GETATTR of the kinode by thread `tid`. `handle` is the open file used, or NULL. */
 void version_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
                           pid_t tid);
 
-/* Records a lookup of the file by this thread. If the thread has an old version open with O_NONBLOCK, that version
- * ends, and the thread sees every change from now on. This is for nginx with open_file_cache. It keeps a file open with
- * O_NONBLOCK but takes the length from stat(2) of the name, so it would combine the new length with the old content.
- * The version stays if readers without O_NONBLOCK share it. Returns true if the kernel is told to drop its cached
- * pages. */
+/* Records that thread `tid` has looked up the file. If the thread has an old version open with O_NONBLOCK, that version
+ * ends. The thread then sees every change. This rule exists for nginx with open_file_cache. nginx keeps a file open
+ * with O_NONBLOCK, but gets the length by calling stat(2) on the name. Without the rule, nginx would combine the new
+ * length with the old content. The version does not end if readers without O_NONBLOCK share it. Returns true if the
+ * kernel is told to drop its cached pages. */
 bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid);
 
 /* True if a program is reading an old version of any file. A new mount process could not fetch that version from the

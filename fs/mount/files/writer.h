@@ -14,7 +14,7 @@
 
 #include "fs/mount/files/handle.h"
 
-/* Call immediately before this thread changes the file through `handle`. If `handle` is NULL, the change is made by
+/* Call immediately before thread `tid` changes the file through `handle`. If `handle` is NULL, the change is made by
  * path and is published at once. Fails with ERR_BAD_VERSION or `handle->lost`, in which case the change must be
  * refused. */
 enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *handle, pid_t tid);
@@ -24,10 +24,10 @@ enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *h
  * publish_set_length. */
 enum err writer_truncate_at_open(struct mount *mount, struct handle *handle);
 
-/* Undoes this thread's O_TRUNC if the thread has written nothing yet. Call when the thread gets a version mismatch, so
- * that a program that lost the race does not empty the file. */
+/* Undoes the O_TRUNC of thread `tid` if the thread has written nothing yet. Call when the thread gets a version
+ * mismatch. Otherwise a program that lost the race would empty the file. */
 void writer_undo_truncation(struct inode *inode, pid_t tid);
 
-/* Call before this thread publishes the handle's changes. Applies a version condition that the thread set only after it
- * had made the changes. */
+/* Call before thread `tid` publishes the handle's changes. The thread might have set a version condition after making
+ * the changes. This function applies such a condition. */
 void writer_before_publish(struct mount *mount, struct handle *handle, pid_t tid);

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Protects open files that depend on the mount's session. An open file depends on the session if a lock was taken
- * through the file, or if its node is removed when the file is closed.
+ * Protects open files that depend on the mount's session. An open file depends on the session if it was used to take a
+ * lock, or if closing it removes its node.
  *
- * Once the session's lease has expired, other clients may hold the lock or the name. Such a descriptor is then "dead":
- * every call on it fails with EIO, permanently. Calls that are already waiting also fail with EIO, although their
- * outcome is unknown. Files that are opened later work as usual. An open file that holds no lock and only waits for one
- * does not become dead, and can wait as long as the session lasts.
+ * Once the session's lease has expired, other clients might hold the lock or the name. Such a descriptor is then
+ * "dead": every call on it fails with EIO, permanently. Calls that are already waiting also fail with EIO, although
+ * their outcome is unknown. Files that are opened later work as usual. Merely waiting for a lock does not make an open
+ * file dead. Such a wait can last as long as the session.
  */
 #pragma once
 
 #include "fs/mount/base/mount.h"
 #include "fs/mount/files/handle.h"
 
-/* True if programs may hold locks or ephemeral nodes of the session. */
+/* True if programs might hold locks or ephemeral nodes of the session. */
 bool lease_is_needed(const struct mount *mount);
 
 /* Starts watching for the expiry of the lease. Call when a handle acquires a lock or an ephemeral node. */
@@ -23,17 +23,17 @@ void lease_watch(struct mount *mount);
  * becomes dead, its unsent writes are dropped. */
 bool lease_is_dead(struct mount *mount, struct handle *handle);
 
-/* True if this thread's process held locks or an ephemeral node through open files of the inode, and all those open
- * files are now dead. Call before a change by path. */
+/* True if the process of thread `tid` has lost its claim on the inode. That means that the process held locks or an
+ * ephemeral node through open files, and all those open files are now dead. Call before a change by path. */
 bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid);
 
-/* Call when the ensemble refuses a change of the inode that was made under the lock with this fence. If that lock
- * belonged to the current session, the session has lost all its locks on the inode. The open files that held those
- * locks are then marked dead. */
+/* Call when the ensemble refuses a change of the inode. `fence` identifies the lock under which the change was made. If
+ * that lock belonged to the current session, the session has lost all its locks on the inode. The open files that held
+ * those locks are then marked dead. */
 void lease_refused(struct mount *mount, const struct inode *inode, uint64_t fence);
 
-/* True if the inode's pages must not be served from the page cache, because a dead handle could read them without a
- * request to the mount. */
+/* True if the kernel must not serve the inode from its page cache. A dead handle could read cached pages without
+ * sending a request to the mount. */
 bool lease_forbids_page_cache(const struct inode *inode);
 
 /* Call when a replica answers again, as the lease may have been renewed. */
@@ -47,7 +47,8 @@ struct lease {
     int fd;         /* timerfd; fires at the end of the lease, or at once */
     uv_poll_t poll; /* polls `fd` */
     bool watched;   /* the timer is set for the end of the lease */
-    /* True if the timer is set to fire at once, so that it fails the tasks of a handle that has just become dead. */
+    /* True if the timer is set to fire at once, because a handle has just become dead. The timer's callback then fails
+     * the tasks of that handle. */
     bool fires_at_once;
     uint64_t lost_sessions;
     uint64_t lost_locks; /* number of open files whose locks were lost */

@@ -160,8 +160,8 @@ void lifetime_forget(struct mount *mount, struct inode *inode)
     lifetime_drop(mount, inode->owned);
 }
 
-/* The removal may have been handled already, which is harmless. If the replica had promised to report changes of the
- * node, it sent an event for the removal before it answered the operation. */
+/* The mount might have handled this removal already, which is harmless. For a node with a promise, the replica sends
+ * the removal event before it answers the operation. */
 void lifetime_removed(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = ino != 0 ? inode_find(mount, ino) : NULL;

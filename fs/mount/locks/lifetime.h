@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Removes ephemeral nodes before their session ends. Such a node has an owner, which is either the open file that
- * created it or a process: the creator, its parent or its group leader (docs/filesystem.md, "Lifetimes"). The node is
- * removed when that file is closed or that process exits. The policy of the directory selects the owner (wire.proto,
- * Lifetime).
+ * Removes ephemeral nodes before their session ends. Such a node has an owner (docs/filesystem.md, "Lifetimes"). The
+ * owner is either the open file that created the node, or a process. That process is the creator, or the creator's
+ * parent or group leader. The node is removed when that file is closed or that process exits. The policy of the
+ * directory selects the owner (wire.proto, Lifetime).
  *
  * All such nodes are ephemerals of the mount's session, so the ensemble removes them when the mount is gone. This
  * module only removes them earlier.
@@ -24,9 +24,9 @@ struct lifetime_choice {
     struct owned *owned;
 };
 
-/* Chooses the lifetime of a node that this thread creates, based on the policy of its directory. `opens` is true if
- * open(2) creates the node. Fails with ERR_MEMORY, or with ERR_LIMIT if no file descriptor is available to watch the
- * process. */
+/* Chooses the lifetime of a node that thread `tid` creates. `policy` is the policy of the node's directory. `opens` is
+ * true if open(2) creates the node. Fails with ERR_MEMORY, or with ERR_LIMIT if no file descriptor is available to
+ * watch the process. */
 enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, bool opens, pid_t tid,
                          struct lifetime_choice *out);
 
@@ -40,14 +40,15 @@ void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *ha
 /* Removes the node that the handle owns. Call when the handle is closed or dead. */
 void lifetime_closed(struct mount *mount, struct handle *handle);
 
-/* Stops watching the owner of a node that is gone. If the node had an owner, this drops a reference to the inode and so
- * may free it. */
+/* Stops watching the owner of a node that is gone. If the node had an owner, this function drops a reference to the
+ * inode. That might free the inode. */
 void lifetime_forget(struct mount *mount, struct inode *inode);
 
 /* Call when a local operation has removed the node `ino`. Does nothing if `ino` is 0. */
 void lifetime_removed(struct mount *mount, uint64_t ino);
 
-/* Call when a local operation has replaced the node with this name, while the tables still show the old node. */
+/* Call when a local operation has replaced the node that had this name. The mount's tables must still show the old
+ * node. */
 void lifetime_note_replaced(struct mount *mount, uint64_t parent, const char *name,
                             size_t name_len);
 

@@ -2,20 +2,20 @@
  *
  * Runs lock requests: orders them after earlier unlocks, sends them and waits for the grant.
  *
- * Invariant 1: a lock is recorded in its handle (a "note", owner.h) before it is requested. It is recorded again when
- * it is granted, because a close by another thread may have removed the note meanwhile. The note is dropped once the
- * ensemble has confirmed that the owner holds nothing. When the lease ends, the handle becomes dead (lease.h) only if
- * the program was told that it has the lock. A note alone is not enough for that.
+ * Invariant 1: a lock is recorded in its handle (a "note", owner.h) before it is requested. The note is written again
+ * at the grant, because a close by another thread may have removed the note meanwhile. The note is dropped once the
+ * ensemble has confirmed that the owner holds nothing. When the lease ends, a note alone does not make the handle dead
+ * (lease.h). The program must also have been told that it has the lock.
  *
  * Invariant 2: an owner's earlier locks are released before its next request is sent (release.c).
  *
- * Invariant 3: a request that is queued in the ensemble (it has a "ticket") waits until the ensemble reports the
- * outcome or the session ends. A grant is accepted only while the lease is valid. If the lease has expired, the request
- * waits until a reconnect renews the lease, and then queries its ticket again.
+ * Invariant 3: a request that is queued in the ensemble has a "ticket". Such a request waits until the ensemble reports
+ * the outcome or the session ends. A grant is accepted only while the lease is valid. If the lease has expired, the
+ * request waits until a reconnect renews the lease, and then queries its ticket again.
  *
  * Invariant 4: no lock is granted through a descriptor if another host had already removed the file's name when the
- * descriptor was opened. The mount can only be sure of this after a read barrier. An open for writing or of an empty
- * file runs that barrier itself. For other descriptors, the first lock request runs it.
+ * descriptor was opened. The mount can only be sure of this after a read barrier. The open runs that barrier if it is
+ * for writing or if the file is empty. For other descriptors, the first lock request runs it.
  */
 #include "fs/mount/locks/lock.h"
 
@@ -52,8 +52,8 @@ static bool is_of_same_owner(const struct lock_task *other, const struct lock_ta
            other->wanted.space == lock->wanted.space && other->wanted.owner == lock->wanted.owner;
 }
 
-/* True if an unlock of this owner is in progress. Also true while an earlier request of the owner, which has already
- * been answered with EIO, is still being undone. */
+/* True if an unlock of this owner is in progress. Also true while the mount is undoing an earlier request of the owner.
+ * The program has already got EIO for that request. */
 static bool owner_is_busy(const struct lock_task *lock)
 {
     const struct mount *mount = lock->task.mount;
@@ -69,9 +69,9 @@ static bool owner_is_busy(const struct lock_task *lock)
 
 /* True if the request need not wait for any unlock of the file. A lock request waits for:
  * - its own owner's unlocks until they are answered, because a late unlock would release the new lock too;
- * - other owners' unlocks until they are sent, because those owners have already closed their files, and so their locks
- *   must not block the request.
- * A query waits until all unlocks are answered, because it could overtake even an unlock that was sent. */
+ * - other owners' unlocks until they are sent, because those owners have already closed their files. Their locks must
+ *   not block the request.
+ * A query waits until all unlocks are answered, because a query could overtake an unlock that was merely sent. */
 static bool has_turn(const struct lock_task *lock)
 {
     const struct task *task = &lock->task;
@@ -100,7 +100,7 @@ void lock_resume(struct mount *mount)
     }
 }
 
-/* Calls `then` once the request no longer has to wait for earlier unlocks, which may be at once. */
+/* Calls `then` when the request no longer has to wait for earlier unlocks. The call can happen at once. */
 static void take_turn(struct lock_task *lock, void (*then)(struct task *task))
 {
     lock->task.then = then;
@@ -137,9 +137,9 @@ void lock_session_lost(struct mount *mount)
     }
 }
 
-/* Replies to a granted lock request. A queued request counts as granted once the replica reports it as "not queued".
- * But a replica reports the same after the session has ended. So the grant is trusted only while the lease of the
- * requesting session is valid. */
+/* Replies to a lock request that was granted. A queued request counts as granted once the replica reports it as "not
+ * queued". But a replica reports the same after the session has ended. So the grant is trusted only while the lease of
+ * the requesting session is valid. */
 static void reply_granted(struct task *task)
 {
     const struct lock_task *lock = (void *)task;
@@ -315,7 +315,8 @@ static void ask(struct task *task)
 
 /* ---- explicit unlocks ---- */
 
-/* True if the same owner has another lock request in progress, which may have been granted after the unlock. */
+/* True if the same owner has another lock request in progress. That request might have been granted after the
+ * unlock. */
 static bool is_requested_again(const struct lock_task *lock)
 {
     const struct lock_task *other = NULL;
@@ -378,10 +379,11 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
 
 /* ---- requests ---- */
 
-/* True if the owner may still hold the lock after the task ends, and nothing else would release it. There are two such
- * cases: an unlock gave up while it waited for a publish, or a close removed the owner's note while a lock request was
- * in progress. The result is false if the handle is dead or the session has ended, because the lock was released
- * then. */
+/* True if the owner might still hold the lock after the task ends, and nothing else would release the lock. There are
+ * two such cases:
+ * - An unlock gave up while it waited for a publish.
+ * - A close removed the owner's note (owner.h) while a lock request was in progress.
+ * The result is false if the handle is dead or the session has ended, because both events release the lock. */
 static bool may_leave_lock(const struct lock_task *lock)
 {
     return lock->task.req != NULL && lock->task.err != ERR_SESSION_EXPIRED &&
@@ -495,8 +497,8 @@ static void change(struct lock_task *lock)
     }
 }
 
-/* Refuses the lock if the file had already lost its name when it was opened. At this point the mount has seen every
- * change that was committed before the request. */
+/* Refuses the lock if the file had already lost its name at the time of the open. At this point the mount has seen
+ * every change that was committed before the request. */
 static void check_names(struct task *task)
 {
     struct handle *handle = task->handle;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps a struct release in handle->locks for each owner that may hold locks through the handle.
+ * Keeps a struct release in handle->locks for each owner that might hold locks through the handle.
  *
- * Invariant: every lock that an owner may hold is either recorded in its handle or being released. So closing the
+ * Invariant: every lock that an owner might hold is either recorded in its handle or being released. So closing the
  * handle releases the lock, whatever the outcome of the lock request was.
  */
 #include "fs/mount/locks/owner.h"
@@ -144,7 +144,7 @@ void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, 
 }
 
 /* The exit of a watched process is detected by its pidfd. Any other process counts as exited if its pid no longer
- * exists. That second test is skipped for locks taken through the requester's own handle. Such a lock may belong to the
+ * exists. The pid test is skipped for locks taken through the requester's own handle. Such a lock might belong to the
  * open file rather than to the process, and a child can still be using that open file. */
 void owner_end_gone(const struct handle *requester, uint64_t owner)
 {

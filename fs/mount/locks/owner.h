@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Records which lock owners may hold locks through which open files. Such a record is a "note". An owner is either a
+ * Records which lock owners might hold locks through which open files. Such a record is a "note". An owner is either a
  * process or an open file, and the kernel identifies it by a number.
  */
 #pragma once
@@ -8,7 +8,7 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/locks/release.h"
 
-/* Records that the owner may hold a lock through this handle from now on. Repeated calls are harmless. Fails with
+/* Records that the owner might hold a lock through this handle from now on. Repeated calls are harmless. Fails with
  * ERR_MEMORY. */
 enum err owner_note(struct mount *mount, struct handle *handle, const struct lock_wanted *wanted);
 
@@ -22,24 +22,26 @@ bool owner_holds(const struct handle *handle);
 
 /* These functions tie a change to a lock (Request.fence).
  *
- * Call owner_guard after a change through this handle. It uses the newest lock taken through the handle or, if there is
- * none, a byte-range lock that the opener holds through another descriptor. Call owner_guard_pages after the writeback
- * of a mapped page. It does the same for all O_RDWR handles, because any of them may have changed the page. */
+ * Call owner_guard after a change through `handle`. The function uses the newest lock taken through that handle. If the
+ * handle has no lock, the function uses a byte-range lock that the opener holds through another descriptor. Call
+ * owner_guard_pages after the writeback of a mapped page. That function does the same for all O_RDWR handles, because
+ * any of them might have changed the page. */
 void owner_guard(const struct handle *handle);
 void owner_guard_pages(const struct inode *inode);
 
-/* Call after a change by path. Ties it to the newest lock that this thread's process has taken on the file. */
+/* Call after a change by path. Ties the change to the newest lock that the process of thread `tid` has taken on the
+ * file. */
 void owner_guard_path(struct inode *inode, pid_t tid);
 
-/* Call when the owner releases some of its locks on the inode. Removes the fence from the changes that are still
- * unpublished, and from the owner's later writes until it acquires another lock. Otherwise the ensemble would refuse
- * these changes, because their lock is gone. */
+/* Call when the owner releases some of its locks on the inode. Removes the fence from the unpublished changes. The
+ * owner's next writes get no fence either, until the owner acquires a new lock. With the fence of a released lock, the
+ * ensemble would refuse these changes. */
 void owner_forget_fence(const struct mount *mount, struct inode *inode, Wire__LockSpace space,
                         uint64_t owner);
 
-/* Watches this thread's process, so that its byte-range lock is released when it exits, even if a child keeps the file
- * open. This is needed for handles that get no FLUSH. If no file descriptor is available for the watch, the lock lives
- * as long as the open file. */
+/* Watches the process of thread `tid`. When that process exits, its byte-range lock is released, even if a child keeps
+ * the file open. This is needed for handles that get no FLUSH. If no file descriptor is available for the watch, the
+ * lock lives as long as the open file. */
 void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, pid_t tid);
 
 /* Call before requesting a byte-range lock. Releases the locks of an exited process that had the same owner number. The
@@ -50,7 +52,7 @@ void owner_end_gone(const struct handle *requester, uint64_t owner);
 bool owner_has_locks(const struct inode *inode, uint64_t owner);
 
 /* Handles a close: publishes all writes, then releases the owner's byte-range locks on the inode. If `task` is not
- * NULL, it waits for the release (release_await). Returns false if the owner has no locks; the task is then not
+ * NULL, the task waits for the release (release_await). Returns false if the owner has no locks; the task is then not
  * called. */
 bool owner_release(struct inode *inode, uint64_t owner, struct task *task);
 

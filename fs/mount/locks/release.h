@@ -50,7 +50,7 @@ struct release {
     enum owner_state state;  /* lock.c: valid until the release begins */
     struct watcher process;  /* watches the process whose exit releases the lock, if any */
     bool writes;             /* the owner has held a write lock (lock.c) */
-    /* Fence of the owner's newest lock, or 0 if the owner may no longer hold a lock (lock.c). */
+    /* Fence of the owner's newest lock. 0 if the owner might have no lock left (lock.c). */
     uint64_t fence;
     bool only_publishes; /* publish the writes, but do not unlock */
     bool begun;

@@ -6,10 +6,10 @@
  * 2. The kernel writes back and drops the pages of mappings.
  * 3. Those pages are published, and all publishes are awaited.
  *
- * The order matters to databases, which write data to one file with write(2) and then announce it in a mapped file.
- * Other programs may read the mapped file without a lock, so the data must be published first. Sending it first is
- * usually enough, because the log entries of a session keep their order. But a publish that is sent in several parts
- * could be overtaken, so the flush waits for such a publish before it starts the next phase.
+ * The order matters to databases, which write data to one file with write(2) and then announce the data in a mapped
+ * file. Other programs might read the mapped file without a lock, so the data must be published first. Sending the data
+ * first is usually enough, because the log entries of a session keep their order. But a publish that is sent in several
+ * parts could be overtaken, so the flush waits for such a publish before it starts the next phase.
  *
  * Two kinds of changes stay unpublished, because their writers are not finished and the lock does not cover them:
  * - new content that another program is writing, because no reader may see half of it;
@@ -52,7 +52,7 @@ static bool is_relative(const struct process_family *holder, pid_t tgid)
            (tgid != 0 && (tgid == holder->parent || process_parent(tgid) == holder->tgid));
 }
 
-/* Classifies the writers of a file that may still write more. If the file has writers of several classes, the highest
+/* Classifies the processes that might still write to a file. If the file has writers of several classes, the highest
  * value applies. */
 enum writers {
     WRITERS_GONE,
@@ -142,8 +142,8 @@ static void file_done(struct publish_waiter *waiter, enum err err)
     struct unlock_flush *flush = file->flush;
     bool publishes_next = file->publishes_next;
     (void)err; /* The writer gets the error. */
-    /* After the patch that was in flight, publish at most one more. That patch holds all remaining writes from before
-     * the unlock, so later patches need not be awaited. */
+    /* The patch in flight has ended. Publish at most one more patch, because the next patch holds all remaining writes
+     * from before the unlock. */
     file->publishes_next = false;
     if (!publishes_next || !file_publish(file)) {
         file_free(file);
@@ -240,8 +240,8 @@ static bool run(struct unlock_flush *flush)
 
 static void resume(struct unlock_flush *flush)
 {
-    /* A publish may complete while run() is still starting it, and then calls this function. `runs` keeps run() from
-     * being entered twice. */
+    /* A publish might complete while run() is still starting it. This function is then called from within run(). `runs`
+     * keeps run() from being entered twice. */
     if (!flush->runs && run(flush)) {
         flush->done(flush);
     }

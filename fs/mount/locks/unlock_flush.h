@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Publishes everything that programs of this host have written, in all files and through mappings too,
- * before a lock is released. So the next owner of the lock sees those writes on any host.
+ * Publishes this host's writes before a lock is released. This covers all programs and all files, and includes writes
+ * through mappings. So the next owner of the lock sees those writes on any host.
  */
 #pragma once
 
@@ -19,7 +19,7 @@ enum unlock_flush_phase {
     PHASE_DONE
 };
 
-/* The caller embeds this struct and must keep it alive until `done` is called or until unlock_flush_cancel. */
+/* The caller embeds this struct. The struct must stay alive until `done` or unlock_flush_cancel is called. */
 struct unlock_flush {
     void (*done)(struct unlock_flush *flush);
     /* This and the following fields are private. `mount` is NULL unless the flush is waiting. */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Polls one pidfd per watched process and calls its watchers when it exits.
+ * Polls one pidfd per watched process. When a process exits, its watchers are called.
  *
- * Invariant: a process is in the table, under its pid, exactly while it is not known to have exited. A new process
- * with the same pid gets a new entry.
+ * Invariant: the table is keyed by pid. It holds a process exactly until the mount learns of its exit. A new process
+ * with the same pid gets a new table entry.
  */
 #include "fs/mount/locks/watched.h"
 

@@ -12,8 +12,8 @@
 
 struct watched;
 
-/* Receives a callback when a process exits. The caller embeds this struct and must keep it alive until `ended` is
- * called or until watched_leave. */
+/* Receives a callback when a process exits. The caller embeds this struct. The struct must stay alive until `ended` or
+ * watched_leave is called. */
 struct watcher {
     struct watched *process; /* NULL if not watching */
     struct watcher *previous;
@@ -21,9 +21,9 @@ struct watcher {
     void (*ended)(struct watcher *watcher); /* `process` is already NULL when this is called. */
 };
 
-/* Watches this thread's process, its parent or its group leader, as `relative` selects. If that process cannot be
- * identified, returns ERR_OK and leaves watcher->process NULL. Fails with ERR_MEMORY, or with ERR_LIMIT if no file
- * descriptor is available. */
+/* Watches a process. `relative` selects the process of thread `tid`, or the parent or group leader of that process. If
+ * the selected process cannot be identified, returns ERR_OK and leaves watcher->process NULL. Fails with ERR_MEMORY, or
+ * with ERR_LIMIT if no file descriptor is available. */
 enum err watched_join(struct mount *mount, pid_t tid, enum process_relative relative,
                       struct watcher *watcher);
 

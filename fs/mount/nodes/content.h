@@ -36,8 +36,8 @@ void content_drop(struct mount *mount, struct inode *inode);
 
 /* content_fetch reads the inode's data from the replica. All waiters for one inode share one read. `done` is called
  * from the event loop, never from within content_fetch. On success, inode->content is set by then. The caller embeds
- * the waiter and must keep it alive until `done` is called or until content_fetch_cancel, which may be called
- * repeatedly. If content_fetch returns an error, `done` is not called. */
+ * the waiter. The waiter must stay alive until `done` or content_fetch_cancel is called. Canceling twice is harmless.
+ * If content_fetch returns an error, `done` is not called. */
 struct fetch_waiter {
     struct fetch_waiter *next;
     struct fetch *fetch;   /* NULL if not waiting */

@@ -136,8 +136,8 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
         }
     }
     if (inode->attr.azxid < attr->azxid) {
-        /* The node may have reappeared, if it was moved out of the subtree that this host's key can access and then
-         * back in. */
+        /* The node can reappear. This host's key gives access to one subtree, and the node might have been moved out of
+         * that subtree and back in. */
         inode->gone = false;
     }
     bool missed = mount->events_missing && inode->attr.azxid != attr->azxid;

@@ -33,7 +33,7 @@ struct inode {
     struct kinode kinode;    /* slot 0, the first in the list of the file's kinodes */
     uint64_t named;          /* nodeid that the kernel's cached names resolve to, or 0 */
     uint64_t written_nodeid; /* the kernel inode last opened for writing or truncated */
-    /* True if a writer has one kinode open while the file's name resolves to another. */
+    /* True if a writer has a kinode open, but the file's name now resolves to a different kinode. */
     bool writer_is_unnamed;
     uint32_t refs;        /* held by handles, tasks, publishes and fetches */
     bool promised;        /* the replica has promised to report changes of this node */
@@ -46,8 +46,7 @@ struct inode {
     /* Loop time at which a replay worker last looked up the node by nodeid, or 0. */
     uint64_t visited_ms;
     uint64_t moved_mark; /* mount->change_count at moved_ms */
-    /* True if the node had already lost a name shortly before moved_ms, so it was moved twice in quick succession
-     * (moved.c). */
+    /* True if the node was moved twice in quick succession: once at moved_ms and once shortly before (moved.c). */
     bool moves_often;
     uint64_t names_mark; /* mount->change_count when this directory's entries last changed */
     /* Key under which this directory's names are cached, or 0 if none are (names.c). */
@@ -96,7 +95,7 @@ static inline bool inode_is_own(uint64_t nodeid)
     return (nodeid & OWN_NODEID) != 0;
 }
 
-/* True if the node is shown as a directory, or may be later. */
+/* True if the node is a directory, or a plain node. A plain node can be shown as a file or as a directory. */
 bool inode_may_be_dir(const Wire__Attr *attr);
 
 /* Returns whether the node is currently shown as a file or as a directory. */
@@ -126,8 +125,8 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
  * are not known yet. Returns NULL if memory runs out. */
 struct inode *inode_adopt(struct mount *mount, struct handover_node *record);
 
-/* Turns an O_TMPFILE file that has just been linked into the tree node described by `attr`. The kernel keeps using the
- * old nodeid. Returns false if that node already has an inode or if memory runs out. */
+/* Call when an O_TMPFILE file has just been linked. Turns the inode into the tree node that `attr` describes. The
+ * kernel keeps using the old nodeid. Returns false if that node already has an inode or if memory runs out. */
 bool inode_become(struct mount *mount, struct inode *inode, const Wire__Attr *attr);
 
 void inode_ref(struct inode *inode);
@@ -149,8 +148,8 @@ void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
 
 bool inode_has_lookups(const struct inode *inode);
 
-/* True if `face` is the file face of a node that is shown as a directory, that is, the file DATA_NAME. That file has
- * the mode and owner of the directory, and they cannot be set separately. */
+/* True if the inode and `face` denote the file DATA_NAME. That file is the file face of a node that is shown as a
+ * directory. It has the mode and owner of the directory, and these cannot be set separately. */
 bool inode_is_data(const struct inode *inode, enum face face);
 
 /* S_IFDIR, S_IFREG, ... */
@@ -160,5 +159,5 @@ mode_t inode_type(const Wire__Attr *attr, enum face face);
  * changes, or if the replica has not promised to report changes. */
 double inode_attr_timeout(const struct mount *mount, const struct inode *inode);
 
-/* Frees all inodes at exit. No file may be open any more. */
+/* Frees all inodes at exit. All files must have been closed. */
 void inode_free_all(struct mount *mount);

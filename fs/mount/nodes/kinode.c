@@ -216,8 +216,8 @@ struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purp
     return kinode;
 }
 
-/* True if a reader with O_NONBLOCK (a "poller") reads an old version. The kernel must then not cache the name, so that
- * the mount sees the lookups of that program (version_note_lookup). */
+/* True if a reader with O_NONBLOCK (a "poller") reads an old version. The mount needs to see that program's lookups
+ * (version_note_lookup), so the kernel must not cache the name. */
 static bool is_old_version_polled(const struct inode *inode)
 {
     const struct kinode *kinode = &inode->kinode;
@@ -287,8 +287,8 @@ void kinode_add_lookup(struct inode *inode, struct kinode *kinode)
 void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kinode, uint64_t count)
 {
     uint64_t nlookup = nlookup_of(inode, kinode);
-    /* The count inherited from the previous process may be too small, if that process was killed or was of an older
-     * release. */
+    /* The count inherited from the previous mount process might be too small. This happens if that process was killed
+     * or ran an older release. */
     count = MIN(count, nlookup);
     if (kinode != &inode->kinode) {
         kinode->record->nlookup[RECORD_NLOOKUP] -= count;
@@ -338,9 +338,9 @@ void kinodes_outdate(struct mount *mount, struct inode *inode)
 
 void kinodes_note_write(struct mount *mount, struct inode *inode)
 {
-    /* If the file has only one kinode and it keeps no version, the write went through that kinode, so the kernel
-     * already knows of it. In all other cases, invalidate the attributes. The pages need no invalidation, because the
-     * kernel drops them when it sees the new mtime. */
+    /* Invalidate the attributes. The exception is a file that has a single kinode without a version. The write went
+     * through that kinode, so the kernel already knows of the write. The pages need no invalidation, because the kernel
+     * drops them when it sees the new mtime. */
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
         bool is_updated_by_reply =
             inode->kinode.next == NULL && kinode->version.state == VERSION_NONE;

@@ -3,9 +3,9 @@
  * Kinodes: the inodes that the kernel has for one file.
  *
  * The kernel keeps one length and one set of pages for each of its inodes. So programs that must see different contents
- * of a file use different kinodes, which all show the same st_ino. While programs read a kinode, it keeps showing the
- * content that they opened, its "version" (files/version.h). A kinode without a version shows the file as it is now,
- * and changes in place.
+ * of a file use different kinodes, which all show the same st_ino. A kinode with readers keeps showing the content that
+ * the readers opened. That content is the kinode's "version" (files/version.h). A kinode without a version shows the
+ * file as it is now, and changes in place.
  *
  * The nodeid of a kinode is computed from the fields below, so every host and every later mount process understands it:
  *

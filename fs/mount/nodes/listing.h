@@ -3,9 +3,9 @@
  * Caches a page of a directory's children, as the replica sent it. The kernel asks for a few entries at a time, so the
  * inode keeps the page until it has been consumed or an entry changes.
  *
- * Invariant: with each page the replica promises to report changes of its children, and these promises are kept as long
- * as the page. So the mount learns of each change of a child, and drops the page (changes.c). Dropping a page releases
- * the promises on children that have not been looked up.
+ * Invariant: with each page the replica promises to report changes of the listed children. The mount keeps these
+ * promises as long as it keeps the page. So the mount learns of each change of a child, and drops the page (changes.c).
+ * Dropping a page releases the promises on children that have not been looked up.
  */
 #pragma once
 
@@ -41,17 +41,18 @@ enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
                       const Wire__Answer *answer);
 void listing_drop(struct mount *mount, struct inode *inode);
 
-/* Drops the parent's cached listing page if it contains this node. Call when the mount releases the replica's promise
- * to report changes of the node, because the page could then become stale unnoticed. */
+/* Drops the parent's cached listing page if the page contains `child`. Call when the mount stops receiving change
+ * events for `child` (it releases the replica's promise). Without those events, the page could become stale
+ * unnoticed. */
 void listing_of_child_drop(struct mount *mount, const struct inode *child);
 
 /* Drops all cached listing pages that contain the file under any name. Call when the file's link count changes. */
 void listings_of_file_drop(struct mount *mount, uint64_t ino);
 
 /* Returns the cookie that the kernel gets for the position after this entry. The last entry of a directory gets a
- * different cookie in each reply. The reason is that the kernel assembles one cached listing from the replies to
- * several threads, and matches those replies by cookie. With equal cookies, it could append the end of a newer listing
- * to an older listing, and would then accept the stale listing as complete. */
+ * different cookie in each reply. This is needed because the kernel builds one cached listing from the replies to
+ * several threads. The kernel matches those replies by cookie. With equal cookies, it could append the end of a newer
+ * listing to an older listing. The stale listing would then count as complete. */
 uint64_t listing_cookie(struct inode *inode, size_t index);
 
 /* Finds the index of the first entry after `cookie`. The index can equal `count` only on the last page (`end`). Returns
@@ -59,9 +60,9 @@ uint64_t listing_cookie(struct inode *inode, size_t index);
 bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_index);
 
 /* The kernel caches a listing reply by reply, and uses the cached listing once any thread has reached the end. Each
- * reply is stored by the thread that requested it, whenever that thread next runs. So a reply that was sent before a
- * name changed may be stored after the invalidation for that change. The stale names would then stay in the cache
- * forever.
+ * reply is stored by the thread that requested it, whenever that thread next runs. Suppose that a name changes after a
+ * reply was sent. The thread might store that reply only after the invalidation for the change. The stale names would
+ * then stay in the cache forever.
  *
  * These functions record that a listing has begun, that a name has changed, and that a listing has ended. listing_ended
  * returns true if the kernel may have cached stale parts. In that case the mount must invalidate the kernel's listing
@@ -70,7 +71,7 @@ void listing_begun(struct inode *inode);
 void listing_outdated(struct inode *inode);
 bool listing_ended(struct inode *inode);
 
-/* True if a name changed during a recent listing of this directory. The mount then sends entries without attributes,
- * because attributes could be stale by the time the reading thread runs, and the kernel would still cache them as
+/* True if a name changed during a recent listing of this directory. The mount then sends directory entries without
+ * attributes. The attributes could be stale by the time the reading thread runs, but the kernel would cache them as
  * fresh. */
 bool listing_is_changing(const struct inode *inode);

@@ -108,13 +108,13 @@ bool names_find(const struct mount *mount, const struct inode *dir, const void *
 }
 
 /* In a directory with has_all_names, a name that is missing from the cache counts as nonexistent. So a cached name is
- * marked as CHANGED instead of being removed. If the name is not cached, has_all_names is cleared. Changes made on this
- * host normally find the name cached, because the kernel looks up a name before it changes the name. */
+ * marked as CHANGED instead of being removed. If the name is not cached, has_all_names is cleared. For a change on this
+ * host the name is normally cached, because the kernel looks up a name before changing it. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);
-    /* A change of a long name always clears has_all_names. Such a name can also be looked up by a shortened form, which
-     * the mount cannot compute and so cannot mark as changed. */
+    /* A change of a long name always clears has_all_names. Programs can also look up such a name by a shortened form.
+     * The mount cannot compute that form, so it cannot mark the form as changed. */
     dir->has_all_names = dir->has_all_names && known != NULL && len <= SHORT_NAME_BYTES_MAX;
     if (dir->has_all_names) {
         known->ino = CHANGED;

@@ -16,9 +16,9 @@
 
 #define PAGE_BYTES (64u * KIB)
 
-/* A prefetch starts after MISSES_MIN cache misses, each within MISS_MS of the previous one. In a large directory it
- * also takes at least one miss per CHILDREN_PER_MISS children, so that the listing costs no more than about what the
- * misses have cost. */
+/* A prefetch starts after MISSES_MIN cache misses, each within MISS_MS of the previous one. A large directory needs
+ * more misses: one for every CHILDREN_PER_MISS children. The listing then costs at most about as much as the misses
+ * did. */
 #define MISSES_MIN        32u
 #define MISS_MS           200u
 #define CHILDREN_PER_MISS 128u

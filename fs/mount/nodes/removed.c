@@ -48,8 +48,8 @@ static void copied(struct fetch_waiter *waiter, enum err err)
     } /* Otherwise no replica was reachable: retry at the next tick. */
 }
 
-/* True if nothing is left to copy. That is the case if the kernel has forgotten the file, if the mount already has its
- * data, if the file has unpublished changes, or if the replica no longer keeps the data. */
+/* True if nothing is left to copy, for one of four reasons. The kernel has forgotten the file. Or the mount already has
+ * the data. Or the file has unpublished changes. Or the replica no longer keeps the data. */
 static bool is_finished(const struct removed *removed, uint64_t now_ms)
 {
     const struct inode *inode = removed->inode;
@@ -81,7 +81,7 @@ static void on_timer(void *arg)
 }
 
 /* Invalidates the name of a removed file, because the stale dentry would keep the inode in the kernel. This is needed
- * only if the mount does not invalidate names through epochs, as before Linux 6.16 (order.h). */
+ * only if the mount does not use epochs to invalidate names (order.h). Linux before 6.16 has no epochs. */
 static void forget_name(const struct mount *mount, const struct inode *inode)
 {
     if (mount->inval != NULL && !mount->names_promised && inode->name != NULL) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handles removed files that programs on this host still use, through a bind mount, an open in progress or an open
- * file. As on a local disk, such files keep working until the kernel forgets them.
+ * Handles removed files that programs on this host still use. The use can be a bind mount, an open(2) in progress or an
+ * open file. As on a local disk, such files keep working until the kernel forgets them.
  *
  * The replica keeps the data of a removed file for REMOVED_NODES_KEEP_MS. Most removed files are not in use, and the
  * kernel forgets them along with their names. The data of files that are in use is copied into this process's memory,

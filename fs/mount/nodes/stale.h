@@ -6,8 +6,8 @@
 
 #include "fs/mount/nodes/inode.h"
 
-/* Invalidates the attributes of the inode, and also its data unless `attr_only` is set. Applies to the file and to the
- * directory form of the inode, as far as the kernel references them. */
+/* Invalidates the attributes of the inode, and also its data unless `attr_only` is set. This covers both faces of the
+ * inode (file and directory), if the kernel references them. */
 void stale_inode(struct mount *mount, struct inode *inode, bool attr_only);
 
 /* Invalidates everything about the inode. Call when an answer shows that changes were missed. */
@@ -20,8 +20,8 @@ void stale_names(struct mount *mount, struct inode *dir);
  * the change. */
 void stale_name(struct mount *mount, struct inode *dir, const char *name, size_t len);
 
-/* Invalidates the name DATA_NAME in a node shown as a directory. Call when the node's data, as this host sees it, has
- * become empty or non-empty, because the name exists only while there is data. */
+/* Invalidates the name DATA_NAME in a node shown as a directory. That name exists only while the node has data. So call
+ * this function when the data has become empty or non-empty on this host. */
 void stale_data_name(struct mount *mount, struct inode *inode);
 
 /* Call after this host has changed an inode through `face` (as a file or as a directory). Invalidates the other face.

@@ -124,7 +124,7 @@ static enum err write_usage(const char *what, uint64_t used, uint64_t limit, str
     return buffer_printf(out, "%s %" PRIu64 " %" PRIu64 "\n", what, used, limit);
 }
 
-/* Writes the usage and the limits of the nearest quota, which is set on this directory or on an ancestor. */
+/* Writes the usage and the limits of the nearest quota. That quota is set on this directory or on an ancestor. */
 static enum err value_quota(struct source node, struct buffer *out)
 {
     const Wire__Quota *quota = node.asked->quota;

@@ -32,8 +32,8 @@
 static void on_init(void *userdata, struct fuse_conn_info *conn)
 {
     const struct mount *mount = userdata;
-    /* FUSE_CAP_POSIX_ACL makes the kernel always check modes. So the flag stays off if a mount option replaces the
-     * modes that are shown (show_mode), because those modes must not be checked. */
+    /* FUSE_CAP_POSIX_ACL makes the kernel always check modes. With show_mode, a mount option replaces the real modes,
+     * and the replacements must not be checked. So the flag stays off in that case. */
     const bool has_acls = mount->options->default_permissions && !mount->options->show_mode;
     const unsigned wanted =
         FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_CACHE_SYMLINKS |
@@ -78,8 +78,8 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
      : ops_unnamed.op != NULL && is_unnamed(req, nodeid) ? ops_unnamed.op     \
                                                          : ops_##op)
 
-/* Dispatches an operation on a name in `parent`. The test for replay workers precedes the test for the mount's own
- * files, because workers also use names in the directory of those files. */
+/* Dispatches an operation on a name in `parent`. Replay workers also use names in OWN_NAME. So the test for workers
+ * comes before the test for the mount's own files. */
 #define BY_NAME(op)                              \
     (view_has(parent)       ? view_operations.op \
      : IS_FOR_WORKER(op)    ? ops_replayer.op    \
@@ -90,8 +90,8 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 #define BY_NODE_REFUSAL (view_has(nodeid) ? EROFS : EPERM)
 #define BY_NAME_REFUSAL (view_has(parent) ? EROFS : EPERM)
 
-/* A read-only mount refuses the operations marked CHANGES, except those of a replay worker, which change nothing. WRITE
- * and FALLOCATE are marked READS because ops_open has already refused to open the file for writing. */
+/* A read-only mount refuses the operations marked CHANGES. Replay workers are exempt, because their operations change
+ * nothing. WRITE and FALLOCATE are marked READS because ops_open has already refused to open the file for writing. */
 #define READS   true
 #define CHANGES (is_worker(req) || ops_may_change(req))
 
@@ -166,9 +166,9 @@ static void on_create_or_tmpfile(fuse_req_t req, fuse_ino_t parent, const char *
     }
 }
 
-/* OWN_NAME is not part of the tree. In the root it is the directory of the mount's own files. A new replay worker
- * identifies itself by looking up a name in that directory. In any other directory of the tree, OWN_NAME contains only
- * the view of the past. */
+/* OWN_NAME is not part of the tree. In the root, this name refers to the directory of the mount's own files. A new
+ * replay worker identifies itself by looking up a name in that directory. In any other directory of the tree, OWN_NAME
+ * contains only the view of the past. */
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     bool is_folder = strcmp(name, OWN_NAME) == 0;

@@ -82,8 +82,8 @@ uint64_t ops_nodeid_of_name(struct mount *mount, struct inode *inode, enum face 
 bool ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
                          struct fuse_entry_param *out);
 
-/* Call after a local operation has changed the file through one of its kernel inodes. Makes the file's other kernel
- * inodes show the change and report it to their watchers. */
+/* Call after a local operation has changed the file through one of its kernel inodes. The file's other kernel inodes
+ * then show the change too, and their watchers get an event. */
 void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
                               uint64_t nodeid);
 
@@ -124,10 +124,10 @@ void ops_readlink(fuse_req_t req, fuse_ino_t nodeid);
 
 /* ops_moved.c: as ops_reply_entry, for LOOKUP. */
 void ops_reply_found(struct task *task);
-/* Call before the kernel retries the caller's system call after ESTALE. Pauses replay workers and name invalidations,
- * because the retry fails if they hold a kernel lock that it needs (ops_moved.c). `dir` is a directory whose lock the
- * caller may hold, or NULL. Returns true if a worker or an invalidation already holds a lock, in which case the task
- * must wait. */
+/* Call before the kernel retries the caller's system call after ESTALE. Pauses replay workers and name invalidations.
+ * Both take kernel locks, and the retry fails if a lock that it needs is taken (ops_moved.c). `dir` is a directory
+ * whose lock the caller might hold, or NULL. Returns true if a worker or an invalidation already holds a lock, in which
+ * case the task must wait. */
 bool ops_pause_for_retry(const struct task *task, const struct inode *dir);
 
 /* ops_make.c */
@@ -215,7 +215,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
  * content (rights.h). */
 bool ops_rights_wait(struct task *task, const struct rights *wanted);
 
-/* ops_statfs.c: STATFS is answered from mount->statfs, which is fetched at startup. A STATFS that finds it older than a
- * second refreshes it in the background. */
+/* ops_statfs.c: STATFS is answered from mount->statfs, which is fetched at startup. If mount->statfs is older than a
+ * second, a STATFS refreshes it in the background. */
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid);
 void ops_refresh_statfs(struct mount *mount);

@@ -31,9 +31,9 @@ struct attr_task {
 
 /* ---- getattr ---- */
 
-/* Reports to a process the file length that includes its own conditional changes (user.znode.if-version). Other
- * processes do not see those changes yet. The writer is identified by its process, because the kernel does not say
- * which open file an fstat(2) uses. */
+/* Adjusts the file length for a process that has made conditional changes (user.znode.if-version). Other processes do
+ * not see those changes yet. The writer is identified by its process, because the kernel does not say which open file
+ * an fstat(2) uses. */
 static void show_length(const struct inode *inode, pid_t tid, struct stat *stat)
 {
     const struct handle *handle = publish_conditional_writer(inode);
@@ -62,8 +62,8 @@ static void getattr_reply(struct task *task)
     task_end(task);
 }
 
-/* The attributes in a SETATTR reply must not be cached. The kernel stores them only when the caller next runs, and does
- * so even if they were invalidated in the meantime. */
+/* The attributes in a SETATTR reply must not be cached. The kernel stores the attributes only when the caller next
+ * runs. An invalidation that arrives in the meantime does not prevent this. */
 static void setattr_reply(struct task *task)
 {
     reply(task->req, task->inode, ((struct attr_task *)(void *)task)->nodeid,
@@ -141,8 +141,8 @@ static void setattr_published(struct task *task, enum err err)
     ops_finish(task, error_by_path(task, err), setattr_reply);
 }
 
-/* True if the request changes the file by path and its program has lost a lock on the file. Such a change is refused,
- * because it could overwrite the data of the next lock holder. */
+/* True if the request changes the file by path, and the calling program has lost a lock on the file. Such a change is
+ * refused, because it could overwrite the data of the next lock holder. */
 static bool is_lock_lost(const struct task *task)
 {
     return task->handle == NULL && lease_is_lost_to(task->mount, task->inode, ops_tid(task));
@@ -298,8 +298,8 @@ static void chown_mode(const struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Sends the deferred owner and mode (rights.h) before this change, in the same log entry. They are not sent again with
- * the content. */
+/* Sends one log entry with two operations: first the deferred owner and mode (rights.h), then this change. The deferred
+ * values are not sent again with the content. */
 static void call_behind_rights(struct task *task, Wire__SetattrOp *setattr)
 {
     struct rights_op rights;
@@ -329,9 +329,9 @@ static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Sends the SETATTR. This runs only after the publish in flight has ended. A large publish is sent in parts, so it
- * could otherwise be committed after the SETATTR and overwrite the new times. A failure of that publish is reported to
- * the writer, not here. */
+/* Sends the SETATTR. This runs only after the publish in flight has ended. A large publish is sent in parts, so the
+ * SETATTR could otherwise overtake it. The publish would then overwrite the new times. A failure of that publish is
+ * reported to the writer, not here. */
 static void setattr_call(struct task *task, enum err published)
 {
     struct attr_task *set = (void *)task;
@@ -413,8 +413,8 @@ static bool is_just_made(const struct mount *mount, const struct inode *inode)
            clock_realtime_ns() - inode->attr.ctime_ns < (int64_t)TICK_MS * 1000000;
 }
 
-/* True if the request can be skipped. rsync(1) begins each file with mkstemp(3) and an fchmod(2) to the mode that the
- * file already has. Such a call would change only ctime, and by less than a tick. */
+/* True if the request can be skipped. rsync(1) creates each file with mkstemp(3), and then calls fchmod(2) with the
+ * mode that the file already has. Such a call would change only ctime, and by less than a tick. */
 static bool changes_nothing(const struct attr_task *set)
 {
     const struct task *task = &set->task;
@@ -471,8 +471,8 @@ static void setattr_begin(struct task *task)
     }
 }
 
-/* Prevents truncate(2) from truncating a kernel inode that readers are using. Returns true if it has ended the task, so
- * that the kernel retries with another kernel inode. */
+/* Protects readers from truncate(2). If readers use the kernel inode, this function ends the task and returns true. The
+ * kernel then retries with a different kernel inode. */
 static bool avoids_readers(struct attr_task *set)
 {
     struct task *task = &set->task;

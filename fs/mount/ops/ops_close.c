@@ -19,8 +19,8 @@ static void barrier_passed(struct task *task)
 }
 
 /* Returns and clears the error of earlier changes made through this open file. An exiting thread would never see the
- * error. So for such a thread the function returns ERR_OK and leaves the error stored, where another process that
- * shares the descriptor can get it. */
+ * error. So for such a thread the function returns ERR_OK and leaves the error stored. Another process that shares the
+ * descriptor can then get the error. */
 static enum err take_error(struct handle *handle, pid_t tid)
 {
     bool reports_errors =
@@ -108,8 +108,8 @@ void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         publish_mark_complete(handle);
     }
     bool has_lock = owner_has_locks(inode, fi->lock_owner);
-    /* A timer or another program may have started a publish that contains changes of this program. The close must wait
-     * for that publish. */
+    /* A publish in flight might already contain this program's changes, if a timer or another program started it. The
+     * close must wait for that publish. */
     bool sent = handle_is_writer(handle) && publish_is_in_flight_for(inode, handle) &&
                 !(has_lock && publish_is_pending(inode));
     if (!publishes && !sent && !has_lock) {

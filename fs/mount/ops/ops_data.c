@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A node that is shown as a directory has its data in the file DATA_NAME inside it (docs/filesystem.md, "Nodes").
- * That file is the same inode as the directory, shown as a file, so it is read and written like any file. This module
- * handles only the name DATA_NAME, which exists exactly when the data, as this host sees it, is not empty.
+ * A node that is shown as a directory has its data in the file DATA_NAME inside it (docs/filesystem.md, "Nodes"). That
+ * file is just the file face of the directory's inode. So the normal handlers read and write it. This module handles
+ * only the name DATA_NAME. The name exists exactly when this host sees non-empty data.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -186,7 +186,7 @@ static void move_to_data(struct rename_task *rename, bool may_replace)
     struct named_task *from = &rename->from;
     const struct inode *dir = from->parent;
     Wire__Address *file = AT_NAME(dir->ino, from->name, from->name_len);
-    /* The last part changes nothing. It is there because its answer carries the new attributes of the directory. */
+    /* The last part changes nothing. It only makes the answer carry the new attributes of the directory. */
     Wire__Part *parts[] = {
         WRITE_PART(.at = AT_INO(dir->ino), .from = file, .if_version = !may_replace,
                    .version = dir->attr.version, .set_mtime = true,
@@ -228,8 +228,8 @@ static bool is_being_written(const struct inode *inode)
     return handle != NULL || inode->publish != NULL;
 }
 
-/* True if the caller may copy the source's data. The check is needed because the copy gets different permissions than
- * the source, and for a rename the kernel checks only the directory's permissions. */
+/* True if the caller is allowed to copy the source's data. The check is needed because the copy does not get the
+ * source's permissions. The kernel does not help here: for a rename it checks only the directory's permissions. */
 static bool may_copy(const struct task *task, const struct inode *source)
 {
     uid_t uid = fuse_req_ctx(task->req)->uid;

@@ -274,8 +274,8 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
         fill_add(fill, child->name, &entry, cookie);
         return;
     }
-    /* Create the inode only if its entry fits into the reply. Otherwise the unreferenced inode would be freed again,
-     * and that would release the replica's promise to report its changes. */
+    /* Create the inode only if its directory entry fits into the reply. An inode outside the reply would be
+     * unreferenced and freed again. Freeing it would release the replica's promise to report changes of the node. */
     struct inode *inode = fill_has_room(fill, child->name)
                               ? inode_take(mount, &child->attr, listing->grant, true /* make */)
                               : NULL;
@@ -395,8 +395,8 @@ static void readdir_done(struct task *task, enum err err, const Wire__Answer *an
     readdir_reply(list, from);
 }
 
-/* True if a READDIR at this offset may use the cached page. A listing in progress always may. A new listing (offset 0)
- * may only if the replica has promised to report every change to that page. */
+/* True if a READDIR at this offset is allowed to use the cached page. A listing in progress can always use the page. A
+ * new listing (offset 0) needs the replica's promise to report every change to the page. */
 static bool may_begin_with(const struct listing *listing, off_t offset)
 {
     return offset != 0 || (listing->grant != 0 && !listing->has_links);

@@ -204,8 +204,8 @@ void ops_create_open(struct task *task)
 
 #define CREATE_TRIES_MAX 20u
 
-/* True if the caller owns the existing file and its mode allows the access. CREATE may return an existing file only in
- * that case, because the kernel checks no permissions on a file that CREATE returns. */
+/* True if the caller owns the existing file, and the file's mode allows the access. CREATE must not return an existing
+ * file otherwise, because the kernel checks no permissions on the result of CREATE. */
 static bool may_open(const struct task *task, const struct inode *inode)
 {
     struct stat stat;

@@ -6,10 +6,10 @@
  * this it needs the filesystem's rename lock and the lock of the old parent. If either lock is taken, the kernel walks
  * the path once more. If the second try fails too, the program gets ESTALE.
  *
- * Replay workers and name invalidations take the same locks. The mount cannot delay the first try until they are done,
- * because they may in turn be waiting for the program. But it can protect the second try: it pauses workers and
- * invalidations, and delays its replies to the thread's lookups until the locks are free. The pause ends when the
- * thread has entered the directory.
+ * Replay workers and name invalidations take the same locks. Both might in turn be waiting for the program, so the
+ * mount cannot delay the first try until they are done. But the mount can protect the second try. It pauses workers and
+ * invalidations, and answers the thread's lookups only when the locks are free. The pause ends when the thread has
+ * entered the directory.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -20,8 +20,8 @@
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
-/* Limits how often a request pauses to wait for a kernel lock. A limit is needed because the holder of that lock may
- * itself be waiting for the program, in a way that the mount cannot see. */
+/* Limits how often a request pauses to wait for a kernel lock. A limit is needed because the holder of that lock might
+ * itself be waiting for the program. The mount cannot always detect such a deadlock. */
 #define PAUSES_MAX 100u
 
 /* Each lookup pauses workers and invalidations for RETRY_PAUSE_MS. Further lookups extend the pause to about
@@ -55,7 +55,7 @@ bool ops_pause_for_retry(const struct task *task, const struct inode *dir)
            (locked != 0 && (dir == NULL || locked != inode_nodeid(mount, dir->ino, FACE_DIR)));
 }
 
-/* True if the kernel may know the directory by another name: either an old name, or the name that a replay worker
+/* True if the kernel might know the directory by another name: either an old name, or the name that a replay worker
  * used. */
 static bool may_be_elsewhere(const struct mount *mount, const struct inode *dir)
 {
@@ -71,8 +71,8 @@ void ops_reply_found(struct task *task)
     pid_t tid = ops_tid(task);
     bool is_for_program = inode != NULL && !replay_is_worker(mount, tid);
     bool is_known_dir = is_for_program && inode->nlookup[FACE_DIR] > 0;
-    /* If the directory's move is still to be replayed, treat the directory as known to the kernel. The worker will give
-     * it a dentry under its old name, possibly before the kernel has processed this reply. */
+    /* If the directory's move is still to be replayed, treat the directory as known to the kernel. The worker will
+     * create a dentry for the directory's old name, possibly before the kernel has processed this reply. */
     bool will_move = is_for_program && replay_will_move(mount, inode);
     bool is_moved = (is_known_dir || will_move) && may_be_elsewhere(mount, inode);
     bool may_be_retry = retry_is_possible(mount, tid);
@@ -85,9 +85,8 @@ void ops_reply_found(struct task *task)
         }
     }
     /* Pause the workers if this directory has just moved. Also pause them if this lookup may be part of a second try,
-     * because the moved directory may come later in the path. But do not pause for a directory whose move is older and
-     * still to be replayed. A program that polls such a directory would keep the workers paused, and they would never
-     * catch up. */
+     * because the moved directory may come later in the path. But do not pause for an older move that is still waiting
+     * for its replay. A program that polls the moved directory would keep the workers paused forever. */
     bool needs_pause = is_moved || (may_be_retry && is_known_dir && !will_move);
     if (needs_pause && ops_pause_for_retry(task, named->parent) && named->pauses++ < PAUSES_MAX) {
         task_pause(task, ops_reply_found);

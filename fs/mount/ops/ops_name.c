@@ -16,8 +16,8 @@
 
 /* ---- removing ---- */
 
-/* Updates all kinodes of the file except the one that the name resolved to, which the kernel updates itself. `inode`
- * may be NULL. */
+/* Updates the other kinodes of the file. The kernel itself updates the kinode that the name resolved to. `inode` may be
+ * NULL. */
 static void notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind)
 {
     if (inode != NULL) {
@@ -248,9 +248,9 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     if (ops_data_is_name(name) || ops_data_is_name(to_name)) {
         ops_data_rename(rename);
     } else {
-        /* A program may rename a file over another before it closes the file. So publish the file's writes first.
-         * Otherwise other hosts would see an empty file under the target name. And if the later publish failed, for
-         * example for lack of space, both the old and the new content would be lost. */
+        /* A program might rename a file over an existing file before closing the renamed file. So publish the file's
+         * writes first. Otherwise other hosts would see an empty file under the target name. And if the later publish
+         * failed, for example for lack of space, both the old and the new content would be lost. */
         publish_before(&rename->from, rename->from.parent, name, first_published);
     }
 }

@@ -3,10 +3,10 @@
  * Handles OPEN, in these steps:
  *
  * 1. The name is checked. The kernel opens the file that it has cached for a name, but another host may just have
- *    removed or renamed that file. Data written to it would be lost, and a lock on it would exclude nobody. So a read
- *    barrier precedes every open for writing, and every open of an empty file, which may be a lock file. If the name
- *    has changed, the kernel is made to retry the open (retry.h). If the file found by the retry is gone too, it was
- *    removed during the open(2), and is opened with its last content (removed.h).
+ *    removed or renamed that file. Writes to the file would then be lost, and a lock would exclude nobody. So a read
+ *    barrier precedes every open for writing. The same goes for an empty file, which might be a lock file. If the name
+ *    has changed, the kernel is made to retry the open (retry.h). If the retry also finds a removed file, that file was
+ *    removed during the open(2). The program then gets the file's last content (removed.h).
  * 2. A reader waits briefly if the content is being written.
  * 3. The content is fetched.
  * 4. If the kernel inode (kinode) does not suit the program, the kernel is made to retry and gets another kinode. If
@@ -47,8 +47,8 @@ struct open_task {
 /* ---- the open file ---- */
 
 /* True if the open file bypasses the page cache. Writers normally do. The exception is O_RDWR before Linux 6.6, because
- * those kernels cannot map a file that bypasses the cache. The exception does not apply during a conditional change,
- * which other programs must not see before it is committed. */
+ * those kernels cannot map a file that bypasses the cache. During a conditional change even O_RDWR bypasses the cache,
+ * because other programs must not see the change before the commit. */
 static bool is_direct(const struct mount *mount, const struct inode *inode, int flags)
 {
     if (lease_forbids_page_cache(inode) || (flags & O_ACCMODE) == O_WRONLY) {
@@ -256,15 +256,17 @@ static bool must_wait(const struct open_task *open)
     if (handle_may_change(task->fi.flags)) {
         return false;
     }
-    /* An execve(2) waits for a replay that opens the file for writing, because it would otherwise fail with ETXTBSY. */
+    /* A replay might open the file for writing, which would make execve(2) fail with ETXTBSY. So execve(2) waits for
+     * that replay. */
     bool is_busy = handle_executes(task->fi.flags) && replay_will_open(task->mount, task->inode);
     return (is_busy || is_half_written(open) || unfinished_is_awaited(task->mount, task->inode)) &&
            may_wait(open);
 }
 
-/* True if the open should be retried, because the file or a directory above it has just moved and the path may now
- * resolve to another file. The exception is a reader below a directory that is moved often (is_path_doubtful). Its
- * retry could collide with the next move and fail with ESTALE, so it is retried only if the file itself has moved. */
+/* True if the open should be retried. That is the case if the file or an ancestor has just moved, because the path
+ * might now resolve to a different file. The exception is a reader below a directory that is moved often
+ * (is_path_doubtful). That reader's retry could collide with the next move and fail with ESTALE. So its open is retried
+ * only if the file itself has moved. */
 static bool has_lost_path(const struct open_task *open)
 {
     const struct task *task = &open->task;
@@ -278,7 +280,8 @@ static bool has_lost_path(const struct open_task *open)
 static bool look_up_again(struct open_task *open)
 {
     struct task *task = &open->task;
-    /* The kernel retries only once, so wait until replay workers and invalidations cannot make the retry fail. */
+    /* The kernel retries only once, and replay workers or invalidations could make that retry fail. So pause both, and
+     * wait until they hold no kernel lock. */
     if (moved_lately(task->mount, inode_parent(task->mount, task->inode)) &&
         ops_pause_for_retry(task, NULL) && may_wait(open)) {
         task_pause(task, open_start);

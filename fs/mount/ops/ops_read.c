@@ -58,9 +58,9 @@ static void replace(struct task *task, enum err err)
     task_reply(task, reply_attr);
 }
 
-/* Handles a GETATTR of an old version. If the caller behaves like `tail -f` and has read the whole version, switches it
- * to the newest content, because it would otherwise wait forever for the version to grow. Other programs that read the
- * same version keep it. */
+/* Handles a GETATTR of an old version. A caller that behaves like `tail -f` would wait forever for that version to
+ * grow. So once such a caller has read the whole version, it is switched to the newest content. Other readers keep the
+ * version. */
 static void follow_for_tail(struct task *task)
 {
     const struct kinode *kinode = kinode_of(task);
@@ -97,8 +97,8 @@ static void check(struct task *task, enum err err)
 }
 
 /* True if the caller has requested a lock through this kinode. For fstat(2) the kernel does not say which open file is
- * used, so the answer is a guess: if any open file of the kinode has requested a lock, the result is true unless the
- * calling thread is known to be a plain reader. */
+ * used, so the answer is a guess. The result is false if the calling thread is known to be a plain reader. Otherwise it
+ * is true if any open file of the kinode has requested a lock. */
 static bool is_caller_locker(struct task *task, const struct kinode *kinode)
 {
     const struct handle *handle = NULL;
@@ -224,8 +224,8 @@ static void read_fetched(struct task *task, enum err err)
     }
 }
 
-/* Continues a read of a version that was inherited from an earlier mount process without its content. The content can
- * be recovered only if the version is still a prefix of the file. */
+/* Continues a read of an inherited version. An earlier mount process passed on the version, but not its content. The
+ * content can be recovered only if the version is still a prefix of the file. */
 static void read_recovered(struct task *task, enum err err)
 {
     const struct read_task *read = (void *)task;

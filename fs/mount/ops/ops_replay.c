@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handles the requests of replay workers. A worker may perform only the operation that it was ordered to perform
- * (replay.h), and a request that does not match its order fails with EIO. The operation changes nothing, and its
- * replies are built from committed state. A worker's lookups see the names as they were before the oldest pending
- * replay.
+ * Handles the requests of replay workers. A worker is allowed to perform only the operation in its order (replay.h).
+ * Any other request fails with EIO. The operation changes nothing, and its replies are built from committed state. A
+ * worker's lookups see the names as they were before the oldest pending replay.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -270,8 +269,8 @@ static void replay_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t 
     (void)fuse_reply_err(req, 0);
 }
 
-/* The kernel removes file capabilities before a change of data. Ignore the removal: the original writer has already
- * done it, and may have set new capabilities since. */
+/* The kernel removes file capabilities before a change of data. Ignore this request. The original writer has already
+ * removed the capabilities, and might have set new ones since. */
 static void replay_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 {
     (void)nodeid, (void)name;

@@ -118,8 +118,8 @@ static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bo
     }
 }
 
-/* True if the quota may be too small for this write. A synchronous write needs no check, because it is published at
- * once and so gets the replica's error. A page written back from a mapping is not checked either, because no program
+/* True if the quota may be too small for this write. A synchronous write needs no check. It is published at once, so
+ * the program gets the replica's error. A page written back from a mapping is not checked either, because no program
  * would see the error. */
 static bool may_exceed_quota(struct mount *mount, const struct inode *inode, size_t size,
                              uint64_t offset, const struct fuse_file_info *fi)
@@ -417,8 +417,8 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, of
  * data. All other copies get EOPNOTSUPP, and the kernel then reads and writes the data itself. Such writes go into the
  * patch, so a copy that takes several calls is still published as one change. */
 
-/* The minimum size for a copy on the replica. A new file is published at close anyway, so for a smaller file sending
- * the data is cheaper than an extra log entry. */
+/* The minimum size for a copy on the replica. A new file is published at close anyway. So for a small file, it is
+ * cheaper to send the data than to add a log entry for the copy. */
 #define COPY_BYTES_MIN (64u * KIB)
 
 /* True if the cached inode is current and has no unpublished changes. */

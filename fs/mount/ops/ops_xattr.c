@@ -275,9 +275,9 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     task_reply(task, task_reply_ok);
 }
 
-/* Before a write, the kernel first reads the file's capabilities and then removes them. A writer on another host may
- * remove them between the two steps, so that our removal fails with ERR_XATTR_NONE. That error is ignored, because it
- * would make write(2) fail. */
+/* Before a write, the kernel first reads the file's capabilities and then removes them. A writer on another host might
+ * remove the capabilities between the two steps. This mount's removal then fails with ERR_XATTR_NONE. That error is
+ * ignored, because it would make write(2) fail. */
 static void removed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_XATTR_NONE && is_capability(task) && task->inode->showed_capability) {
@@ -306,8 +306,8 @@ static enum err parse_number(const struct new_value *value, uint64_t max, uint64
     return parse_u64(text, 0, max, out);
 }
 
-/* Sets the condition for this program's next change: the data must have this version both now and when the change is
- * committed. */
+/* Sets the condition for this program's next change. The data must have the given version now, and must still have it
+ * at the commit. */
 static void set_if_version(struct task *task, const struct new_value *value)
 {
     struct inode *inode = task->inode;
@@ -521,8 +521,8 @@ static bool is_behind_rights(struct task *task)
            (strcmp(name, ACL_OF_USERS) == 0 || strcmp(name, VIRTUAL_ACL) == 0);
 }
 
-/* Tries to defer an ACL that is equivalent to a mode, like a chmod(2) (rights.h). cp(1) and install(1) set the mode of
- * a new file in this way. */
+/* If the ACL is equivalent to a mode, tries to defer the change as for chmod(2) (rights.h). cp(1) and install(1) set
+ * the mode of a new file in this way. */
 static bool waits_as_mode(struct task *task, const struct new_value *value)
 {
     struct rights rights = rights_of(task->inode);
@@ -543,9 +543,9 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const cha
     if (waits_as_mode(task, &new_value)) {
         task_reply(task, task_reply_ok);
     } else if (is_capability(task) || is_behind_rights(task)) {
-        /* Publishing a write removes the file's capabilities. So earlier writes, including those through mappings, must
-         * be published before capabilities are set. cp(1) needs this, because it sets capabilities before it closes the
-         * file. */
+        /* Publishing a write removes the file's capabilities. So earlier writes must be published before capabilities
+         * are set. This includes writes through mappings. cp(1) needs this, because it sets capabilities before it
+         * closes the file. */
         change_later(task, &new_value, flags);
     } else {
         change(task, &new_value, flags);

@@ -187,7 +187,7 @@ void replay_op_free(struct replay *replay, struct replay_op *op)
     free(op);
 }
 
-/* Dequeues and frees the operation; its names may be cached again. */
+/* Dequeues and frees the operation. The kernel is then allowed to cache the operation's names again. */
 static void op_end(struct replay *replay, struct replay_op *op)
 {
     CHECK(op->order == NULL);

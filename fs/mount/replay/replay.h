@@ -41,14 +41,14 @@ struct replay_op {
     uint64_t used_nodeid; /* the nodeids of `node` and `other` that the worker has used */
     uint64_t other_used_nodeid;
     uint64_t ticket; /* the operation waits for the invalidations up to this number */
-    /* If not 0, the worker moves an empty stand-in directory with this number (own_folder) instead of `node`. This is
-     * done if the kernel does not reference `node`. Moving the real directory would make the kernel reference it, and
-     * programs that look up its new name during the move would then get ESTALE. */
+    /* If not 0, the worker does not move `node`. It moves an empty stand-in directory with this number instead
+     * (own_folder). A stand-in is used if the kernel does not reference `node`. Moving the real directory would make
+     * the kernel reference it. A program that looks up the new name during the move would then get ESTALE. */
     uint64_t stand_in;
     const struct replay_order *order; /* the order sent to a worker; NULL until then */
     unsigned failures;
     unsigned collisions;
-    /* True for an ATTRIB that is sent in place of lost events (replay.c). If it is lost too, no further one is
+    /* True for an ATTRIB that is sent in place of lost events (replay.c). If this ATTRIB is lost too, no replacement is
      * queued. */
     bool is_catch_up;
     bool is_moved; /* the kernel has already performed the rename */
@@ -79,8 +79,9 @@ struct replay_before replay_before(struct mount *mount, const Wire__Event *event
 void replay_event(struct mount *mount, const Wire__Event *event,
                   const struct replay_before *before);
 
-/* Call these when the mount starts and finishes reclaiming its cache promises after a reconnect. All inodes stay in
- * memory from the start until the resulting replays are queued, so that the old names of changed nodes remain known. */
+/* After a reconnect, the mount reclaims its cache promises. Call replay_reclaiming at the start and replay_reclaimed at
+ * the end. All inodes stay in memory from the start until the resulting replays are queued. This keeps the old names of
+ * changed nodes known. */
 void replay_reclaiming(struct mount *mount);
 void replay_reclaimed(struct mount *mount);
 
@@ -88,21 +89,22 @@ void replay_reclaimed(struct mount *mount);
  * node's earlier attributes. */
 void replay_resync(struct mount *mount, struct inode *node, const Wire__Attr *old);
 
-/* Replays a change on all kinodes of the file except `nodeid`, whose watchers have already seen it. */
+/* Replays a change on all kinodes of the file except `nodeid`. The watchers of `nodeid` have already seen the
+ * change. */
 void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum replay_kind kind,
                              uint64_t nodeid);
 /* Like replay_on_other_kinodes, for data that this host has published. */
 void replay_published(struct mount *mount, struct inode *file);
 
-/* True if the node is a directory whose move may be queued or running. The result may also be true while some other
- * operation on the directory's name is being replayed. */
+/* True if the node is a directory and its move might be queued or running. The result can be a false positive while
+ * some other operation on the directory's name is being replayed. */
 bool replay_will_move(const struct mount *mount, const struct inode *dir);
 
 /* True if a worker is about to open the file for writing, or has it open. */
 bool replay_will_open(const struct mount *mount, const struct inode *file);
 
-/* True if a request should wait for a worker that is changing a name, because the worker may hold kernel locks. `dir`
- * is the directory whose lock the request holds, or NULL. A worker that needs the lock of `dir` does not count, because
+/* True if a request should wait because a worker is changing a name. Such a worker might hold kernel locks. `dir` is
+ * the directory whose lock the request holds, or NULL. A worker that needs the lock of `dir` does not count, because
  * waiting for it would deadlock. */
 bool replay_holds_other_lock(const struct mount *mount, const struct inode *dir);
 /* Prevents workers from starting name changes before `until_ms` (clock_monotonic_ms). A value of 0 ends the pause. */
@@ -114,7 +116,7 @@ void replay_progress(struct mount *mount);
 /* Drops the pending replays on a name that this host has just changed. */
 void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t len);
 
-/* True if a replay is pending on the name, which must then not be cached. */
+/* True if a replay is pending on the name. Such a name must not be cached. */
 bool replay_is_pending(const struct mount *mount, uint64_t parent, const char *name, size_t len);
 
 /* True if `pid`, the caller of the current request, is a worker or an abandoned worker. */
@@ -128,8 +130,8 @@ void replay_greeted(const struct mount *mount, const char *name, pid_t pid);
 struct replay_op *replay_op_of(const struct mount *mount, pid_t pid);
 
 /* Finds the node that had this name before the oldest pending replay for the name. Returns false if no replay is
- * pending. Otherwise sets *out_node to that node, or to NULL if the name did not exist, and *out_face to whether it was
- * a file or a directory. */
+ * pending. Otherwise sets *out_node to that node, or to NULL if the name did not exist. *out_face says whether the node
+ * was a file or a directory. */
 bool replay_old_name(const struct mount *mount, uint64_t parent, const char *name,
                      struct inode **out_node, enum face *out_face);
 

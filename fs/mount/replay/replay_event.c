@@ -28,7 +28,7 @@ bool replay_is_referenced_dir(struct mount *mount, uint64_t ino)
     return dir != NULL && dir->nlookup[FACE_DIR] > 0;
 }
 
-/* True if the name or the node itself may have a watcher. */
+/* True if the name or the node itself might have a watcher. */
 static bool may_have_watcher(struct mount *mount, uint64_t parent, const struct inode *node)
 {
     return replay_is_referenced_dir(mount, parent) || inode_has_lookups(node);
@@ -95,8 +95,9 @@ void replay_queue_removal(struct replay *replay, const struct replay_subject *su
     replay_queue_one(replay, subject->face == FACE_DIR ? REPLAY_RMDIR : REPLAY_UNLINK, subject);
 }
 
-/* Merges a change into a queued operation of the same kind on the same node. Returns true if it was merged. Changes
- * made through names in different directories are merged only if one of those directories cannot have watchers. */
+/* Merges a change into a queued operation of the same kind on the same node. Returns true if it was merged. The two
+ * changes might have used names in different directories. In that case they are merged only if one of the directories
+ * cannot have watchers. */
 static bool merge(struct replay *replay, enum replay_kind kind,
                   const struct replay_subject *subject)
 {
@@ -172,8 +173,9 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
 void replay_published(struct mount *mount, struct inode *file)
 {
     replay_on_other_kinodes(mount, file, REPLAY_WRITE, file->written_nodeid);
-    /* The name may now resolve to a reader's kinode instead of the writer's. In that case the write is also replayed by
-     * name, because a directory watch with IN_EXCL_UNLINK gets no events from a kinode that has no name. */
+    /* The name might now resolve to a reader's kinode instead of the writer's. In that case the write is also replayed
+     * by name. This is needed because a directory watch with IN_EXCL_UNLINK gets no events from a kinode that has no
+     * name. */
     if (has_other_kinodes(mount->replay, file, file->written_nodeid) && file->writer_is_unnamed &&
         file->name != NULL && !file->gone && !inode_is_data(file, FACE_FILE)) {
         const struct replay_subject subject =
@@ -210,8 +212,8 @@ enum replay_kind replay_kind_creating(const struct inode *inode)
 
 /* ---- events ---- */
 
-/* Returns the event's node with a reference. Creates the inode if the kernel references the node's directory. Returns
- * NULL if nobody can be watching the node. */
+/* Returns the event's node and takes a reference to it. A missing inode is created if the kernel references the node's
+ * directory. Returns NULL if nobody can be watching the node. */
 static struct inode *node_of(struct mount *mount, uint64_t parent, uint64_t ino,
                              const Wire__Attr *attr)
 {
@@ -306,8 +308,9 @@ static void replay_attr(struct replay *replay, const Wire__Event *event, struct 
     }
 }
 
-/* Returns the node that a rename has replaced or exchanged, with a reference, or NULL. If the kernel does not reference
- * the target directory, a replaced node is left to replay_other, and the result is NULL. */
+/* Returns the node that a rename has replaced or exchanged, and takes a reference to it. Returns NULL if there is no
+ * such node. Also returns NULL for a replaced node if the kernel does not reference the target directory. replay_other
+ * handles that case. */
 static struct inode *other_of(struct mount *mount, const Wire__Event *event)
 {
     bool is_known = replay_is_referenced_dir(mount, event->to_parent);
@@ -372,9 +375,9 @@ static void replay_renamed(struct replay *replay, const Wire__Event *event, stru
     }
 }
 
-/* Handles the node that had the target name of a rename, if the kernel does not reference the target directory. That
- * node may still have a watcher of its own. So if it was replaced, its removal is replayed. If it was exchanged with a
- * node that the mount does not know, its own move is replayed. */
+/* Handles the node that previously had the target name of a rename. This is needed only if the kernel does not
+ * reference the target directory. The node itself might still have a watcher. For a replaced node, the removal is
+ * replayed. For an exchanged node, the move is replayed here if the mount does not know the second node. */
 static void replay_other(struct replay *replay, const Wire__Event *event, bool is_node_known)
 {
     struct mount *mount = replay->mount;

@@ -14,8 +14,8 @@
 #define REPLAY_QUEUE_MAX     4096u /* limit on queued operations; further events are lost */
 #define REPLAY_ABANDONED_MAX 64u   /* limit on workers that were killed but have not exited */
 #define REPLAY_TRIES         3u    /* maximum number of tries of one operation */
-/* Maximum number of extra tries when the kernel cannot move a directory's dentry because a program is looking up the
- * directory at the same time. */
+/* Maximum number of extra tries to move a directory. The kernel cannot move the dentry while a program is looking up
+ * the directory. */
 #define REPLAY_COLLISIONS_MAX 100u
 
 struct lost;
@@ -35,8 +35,8 @@ struct worker {
     uv_poll_t poll;
     struct replay_op *op;
     struct replay_order order; /* the order sent for `op` */
-    /* The random number in the name that the worker looks up to identify itself. It is 0 until that lookup is
-     * ordered. */
+    /* The worker identifies itself by looking up a name that contains this random number. 0 until the daemon orders
+     * that lookup. */
     uint64_t greeting;
     bool greets;       /* the worker's identifying lookup is in progress */
     uint64_t since_ms; /* when `op` or the greeting started */
@@ -73,24 +73,24 @@ struct replay {
 
 /* Takes ownership of the operation and starts it when its turn comes. */
 void replay_queue(struct replay *replay, struct replay_op *op);
-/* The first operation that may start now, or NULL. */
+/* Returns the first operation that can start now, or NULL. */
 struct replay_op *replay_next(const struct replay *replay);
 /* Handles a worker's result, which is an errno or 0. */
 void replay_answered(struct replay *replay, struct replay_op *op, int error);
 void replay_op_free(struct replay *replay, struct replay_op *op);
-/* Removes from the queue an operation that has not started, and records its event as lost. */
+/* Drops a queued operation that has not started. Records the operation's event as lost. */
 void replay_op_drop(struct replay *replay, struct replay_op *op, const char *reason);
 /* Queues events that compensate for lost events. If replay is shutting down, only frees the records of the losses. */
 void replay_catch_up(struct replay *replay);
 
-/* True if the operation changes a directory entry rather than the node that the entry refers to. */
+/* True if the operation changes a directory entry, and false if it changes a node. */
 static inline bool replay_changes_names(enum replay_kind kind)
 {
     return kind != REPLAY_WRITE && kind != REPLAY_ATTR && kind != REPLAY_TOUCH &&
            kind != REPLAY_CLOSE;
 }
 
-/* True if the operation moves a directory, which changes all paths through it. */
+/* True if the operation moves a directory. Such a move changes all paths through the directory. */
 static inline bool replay_moves_dir(const struct replay_op *op)
 {
     return replay_has_two_places(op->what.kind) && S_ISDIR(op->what.mode);
@@ -103,7 +103,7 @@ void replay_path(const struct replay *replay, uint64_t ino, char *path, size_t p
 /* Fills in the worker's order for an operation that starts now. */
 void replay_order_fill(struct replay *replay, const struct replay_op *op,
                        struct replay_order *order);
-/* Invalidates the names that the worker used for this order in the directory of the mount's own files. */
+/* Invalidates the names in OWN_NAME that the worker used for this order. */
 void replay_order_ended(struct replay *replay, const struct replay_order *order);
 
 /* ---- replay_event.c ---- */

@@ -2,11 +2,11 @@
  *
  * Converts names in the tree to paths that a worker can open.
  *
- * A worker normally reaches a directory by its real path, because a lookup by another name would make the kernel move
- * the directory's dentry away from where programs see it. That path may be unknown for two reasons. The kernel may have
- * forgotten ancestors, because an inotify watch pins only the watched inode. Or another host may have moved an ancestor
- * into a directory that is unknown here. In both cases the worker's path starts in the directory of the mount's own
- * files, where a worker can look up any node by its nodeid.
+ * A worker normally reaches a directory by its real path. A lookup by any other name would make the kernel move the
+ * directory's dentry away from that path. That path may be unknown for two reasons. The kernel may have forgotten
+ * ancestors, because an inotify watch pins only the watched inode. Or another host may have moved an ancestor into a
+ * directory that is unknown here. In both cases the worker's path starts in OWN_NAME. In that directory a worker can
+ * look up any node by its nodeid.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -35,8 +35,8 @@ bool replay_parse_node_name(const char *name, uint64_t *out_nodeid)
            parse_u64(name + len, 0, UINT64_MAX, out_nodeid) == ERR_OK;
 }
 
-/* Returns the name that workers see for a directory, which is its name before the queued moves. Returns NULL if the
- * name is unknown. */
+/* Returns the name that workers see for a directory. Workers see the name that the directory had before the queued
+ * moves. Returns NULL if the name is unknown. */
 static const char *name_of(const struct replay *replay, const struct inode *dir,
                            uint64_t *out_parent)
 {
@@ -154,8 +154,8 @@ void replay_order_fill(struct replay *replay, const struct replay_op *op,
     }
 }
 
-/* If the place is in the directory of the mount's own files, invalidates its name there. A cached dentry in that
- * directory would obstruct lookups by the real path. */
+/* If the place is in OWN_NAME, invalidates the name that the worker used there. A cached dentry in that directory would
+ * obstruct lookups by the real path. */
 static void forget_own_name(const struct replay *replay, const struct replay_place *place)
 {
     const char *name = place->path + sizeof OWN_NAME;

@@ -147,8 +147,8 @@ static void note_abandoned(struct replay *replay, const struct process *process)
     }
 }
 
-/* Kills a worker that is blocked in the kernel on a lock of another process. The worker's requests fail with EIO until
- * it has exited (replay_op_of). */
+/* Kills a stuck worker. The worker is blocked in the kernel, waiting for a lock that another process holds. The
+ * worker's requests fail with EIO until it has exited (replay_op_of). */
 static void worker_abandon(struct worker *worker)
 {
     struct replay *replay = worker->replay;
@@ -370,8 +370,8 @@ void replay_greeted(const struct mount *mount, const char *name, pid_t pid)
     }
 }
 
-/* True if `pid`, the caller of a request, is `process`. A caller is always alive, so if `process` has exited, the
- * caller is another process that has reused the pid. A `pid` of 0 means a caller in another namespace. */
+/* True if the caller of a request (`pid`) is `process`. A caller is always alive. So if `process` has exited, the
+ * caller merely reuses the same pid. `pid` is 0 for a caller in another namespace. */
 static bool is_caller(const struct process *process, pid_t pid)
 {
     return pid != 0 && process->tgid == pid && !process_is_gone(process);

@@ -131,7 +131,8 @@ static struct timespec time_of(int64_t ns)
     return (struct timespec){.tv_sec = (ns - rest) / NS_PER_S, .tv_nsec = rest};
 }
 
-/* Sets the times of the node itself, of any type. Setting both raises ATTRIB, mtime alone MODIFY. */
+/* Sets the times of the node itself, whatever its type. Setting both times raises ATTRIB. Setting only mtime raises
+ * MODIFY. */
 static int touch(int dir, const struct replay_order *order, bool both)
 {
     struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, time_of(order->what.mtime_ns)};
@@ -143,8 +144,8 @@ static int touch(int dir, const struct replay_order *order, bool both)
     return fd < 0 ? -1 : close_and_return(fd, utimensat(fd, "", times, AT_EMPTY_PATH));
 }
 
-/* Raises MODIFY with fallocate(2), because its reply carries no file size. The kernel would treat a size in a reply as
- * the newest one, although another event may have changed the size since. */
+/* Raises MODIFY. fallocate(2) is used because the reply to FALLOCATE carries no file size. The kernel would treat a
+ * size in a reply as the newest size, but a later event might have changed the size. */
 static int modify(int fd)
 {
     return fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1);
