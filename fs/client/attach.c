@@ -24,8 +24,9 @@
 
 #define NONCE_BYTES   16u
 #define DOUBLINGS_MAX 3u /* maximum number of times that failures double a timeout */
-#define SLOW_PONGS    4u /* a pong may take this many times as long as recent pongs */
-/* When a pong has taken this many times pong_limit_ms, the client disconnects from the replica, even if no other
+/* A pong is allowed to take this multiple of the recent round-trip time. */
+#define SLOW_PONGS 4u
+/* The longest wait for a pong, in multiples of pong_limit_ms. After this wait the client disconnects, even if no other
  * replica answers. */
 #define OVERDUE_PONGS_MAX 4u
 
@@ -53,11 +54,11 @@ static uint64_t within_timeout(const struct client *client, uint64_t ms, uint32_
 
 /* ---- sending ---- */
 
-/* Lengthens a timeout when the replicas seem overloaded, as when thousands of clients connect at once. If all these
- * clients gave up early and retried, none would get in, and the load would only move from one replica to the next.
- * There are two signs of overload, and the one that gives the longer timeout applies. First, if the replica requests a
- * longer ping interval, the timeout grows in proportion. Second, the timeout doubles with each recent failure, up to
- * DOUBLINGS_MAX times. */
+/* Lengthens a timeout when the replicas seem overloaded, for example because thousands of clients connect at once. If
+ * all these clients gave up early and retried, none would get in. The load would only move from one replica to the
+ * next. There are two signs of overload. If the replica requests a longer ping interval, the timeout grows in
+ * proportion. If connections have failed recently, each failure doubles the timeout, up to DOUBLINGS_MAX times. The
+ * longer of the two timeouts applies. */
 static uint64_t scaled_ms(const struct client *client, uint64_t ms)
 {
     uint64_t loaded_ms = ms * client->asked_ping_ms / client->timers.ping_ms;
@@ -65,8 +66,8 @@ static uint64_t scaled_ms(const struct client *client, uint64_t ms)
     return MAX(loaded_ms, ms << MIN(client->failures, DOUBLINGS_MAX));
 }
 
-/* Returns how long a pong may take. The limit grows when the replica is slow, because moving to another replica would
- * only slow that one down too. */
+/* Returns the time limit for a pong. The limit grows when the replica is slow. If the client moved instead, it would
+ * only slow down the next replica too. */
 static uint64_t pong_limit_ms(const struct client *client)
 {
     uint64_t limit_ms = scaled_ms(client, client->timers.pong_limit_ms);
@@ -97,7 +98,7 @@ static void send_open(struct client *client)
 
 static uint64_t ping_interval_ms(const struct client *client)
 {
-    /* Ping often while no leader is known: a replica below feature level 7 does not announce a new leader by itself. */
+    /* Ping often while no leader is known. A replica below feature level 7 does not announce a new leader unasked. */
     bool is_busy = client->leader == 0 || client->sent_reads != NULL || client->sent_writes != NULL;
     uint64_t interval = is_busy ? client->timers.ping_busy_ms : client->timers.ping_ms;
 
@@ -105,8 +106,8 @@ static uint64_t ping_interval_ms(const struct client *client)
     return interval > 0 ? interval : 1;
 }
 
-/* Returns when the next ping is due. No ping is due while one is unanswered, because a second ping would only add work
- * for the replica. */
+/* Returns the time at which the next ping is due. No ping is due while a ping is unanswered, because a second ping
+ * would only add work for the replica. */
 static uint64_t ping_due_ms(const struct client *client)
 {
     return client->silent_since_ms != 0 ? UINT64_MAX
@@ -125,8 +126,9 @@ static void send_ping(struct client *client, uint64_t now_ms)
 
 /* ---- disconnecting and connecting ---- */
 
-/* Returns the pause before the next connection attempt. There is no pause until every server was tried once, so that a
- * dead server costs no time. Later pauses have random jitter, so that clients do not all retry at the same moment. */
+/* Returns the pause before the next connection attempt. The first round through the servers has no pauses, so a dead
+ * server costs no time. After that round, pauses have random jitter, so that clients do not all retry at the same
+ * moment. */
 static uint64_t backoff_ms(const struct client *client)
 {
     size_t count = client->servers.count;
@@ -273,14 +275,14 @@ static void set_leader(struct client *client, uint64_t leader)
     note_stale(client);
     if (client->leaderless_ms == 0) {
         client->leaderless_ms = now_ms;
-        /* Schedule the first probe. If the session is not attached yet, use the shorter delay, which is still long
+        /* Schedule the first probe. If the session is not attached yet, use the shorter delay. Even that delay is long
          * enough for an election to finish. */
         uint32_t wait_ms =
             client->phase == PHASE_OPENED ? client->timers.probe_after_ms : client->timers.probe_ms;
         client->probe_next_ms = now_ms + scaled_ms(client, wait_ms);
     }
-    /* This replica cannot attach the session without a leader, but it can still answer reads. So a client that already
-     * has a session reports that it is ready. Its writes wait for the attach. */
+    /* Without a leader this replica cannot attach the session, but it can still answer reads. So a client that already
+     * has a session reports CLIENT_READY. Writes wait until the session is attached. */
     if (client->session != 0 && client->phase != PHASE_OPENED && client->state != CLIENT_READY) {
         client_notify_state(client, CLIENT_READY);
     }
@@ -414,8 +416,8 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     if (client->phase != PHASE_OPENING) {
         attach_leave(client, "unexpected answer to a session request", LEAVE_FOR_NEXT);
     } else if (err == ERR_SESSION_EXPIRED || err == ERR_BAD_PASSWORD) {
-        /* ERR_BAD_PASSWORD also means that our session has expired. We always send the password that we were given, so
-         * the id must now belong to another client's session. */
+        /* ERR_BAD_PASSWORD also means that our session has expired. The client always sends the correct password for
+         * its session. So the session id must now belong to a different client. */
         attach_expired(client);
     } else if (err == ERR_NO_LEADER) {
         phase_set(client, PHASE_WELCOMED);
@@ -459,8 +461,9 @@ static bool lease_renew(struct client *client, uint64_t confirmed_ping)
 
 static void on_pong(struct client *client, const Wire__Pong *pong)
 {
-    /* A pong must not refer to a ping that we have not sent. It may repeat an old number, though: when the leader
-     * changes, a replica sends an extra pong with the number of the newest ping, or with 0 if there was none. */
+    /* A pong must not refer to a ping that we have not sent. But a pong is allowed to repeat an old number. When the
+     * leader changes, a replica sends an extra pong. That pong carries the number of the newest ping, or 0 before the
+     * first ping. */
     if (pong->ping > client->last_ping || pong->confirmed_ping > client->last_ping) {
         attach_leave(client, "malformed pong", LEAVE_FOR_NEXT);
         return;
@@ -478,8 +481,8 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
     client->status.replica_zxid = pong->applied_zxid;
     if (client->phase == PHASE_OPENED) {
         /* Record the replica's mark (the hash of a log entry) only if the session is attached. The attach verifies that
-         * the replica's log agrees with what this client has seen; before that, the mark could be from a different
-         * history. */
+         * the replica's log agrees with what this client has seen. Before the attach, the mark could come from a log
+         * that has diverged. */
         note_mark(client, pong->applied_zxid, pong->mark);
     }
     if (pong->file_bytes_max != 0) { /* An older replica does not send it. */
@@ -569,8 +572,8 @@ void attach_message(struct client *client, Wire__ToClient *message)
 
 /* ---- time ---- */
 
-/* Returns the time at which the pong of a silent replica becomes overdue. If the pong is already overdue, returns the
- * time at which the client disconnects from the replica. */
+/* Returns the next deadline for a silent replica. At the first deadline the pong becomes overdue. At the second
+ * deadline the client disconnects. */
 static uint64_t silence_due_ms(const struct client *client)
 {
     uint64_t limit_ms = pong_limit_ms(client);
@@ -583,10 +586,10 @@ static uint64_t silence_due_ms(const struct client *client)
     return client->silent_since_ms + limit_ms;
 }
 
-/* Marks the pong as overdue. The client does not disconnect yet, because the other replicas may be just as overloaded.
- * It stays until another replica answers a probe (probe.c) or a longer time limit expires. Returns false if the client
- * must disconnect now, either because that limit has expired or because the client does not probe (it uses no session,
- * or knows no other server). */
+/* Marks the pong as overdue. The client does not disconnect yet, because the other replicas might be just as
+ * overloaded. The client stays until a different replica answers a probe (probe.c) or a longer time limit expires.
+ * Returns false if the client must disconnect now. That is the case if the longer limit has expired or the client does
+ * not probe. A client does not probe if it uses no session or knows only one server. */
 static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
 {
     uint64_t spread_ms = pong_limit_ms(client);
@@ -624,8 +627,8 @@ static void welcomed_tick(struct client *client, uint64_t now_ms)
 
 static void connecting_tick(struct client *client, uint64_t now_ms)
 {
-    /* When the connect deadline passes, extend it once, but only if the host has answered. Such a host may just be
-     * overloaded, whereas a dead host is not worth waiting for. */
+    /* Extend the connect deadline once if the server's host has answered. That host might only be overloaded. A dead
+     * host is not worth waiting for. */
     if (now_ms >= client->deadline_ms && !client->is_deadline_extended &&
         stream_is_reached(client->link->stream)) {
         client->is_deadline_extended = true;
@@ -677,7 +680,7 @@ void attach_shift(struct client *client, uint64_t gap_ms)
     if (client->silent_since_ms != 0) {
         client->silent_since_ms += gap_ms;
     }
-    /* Extend the probe's deadline too, because its answer may have arrived during the stall. */
+    /* Extend the probe's deadline too. The probe's answer might have arrived during the stall. */
     if (client->probe != NULL) {
         client->probe_next_ms += gap_ms;
     }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of calls in flight: assigns sequence numbers, limits writes to the window, resends
- * after a reconnect and matches answers to calls. Adapts requests to older replicas, which a client meets during an
- * upgrade.
+ * Manages the calls in flight. This file assigns sequence numbers and limits the number of unanswered writes. It
+ * resends calls after a reconnect and matches answers to calls. It also converts requests for older replicas, which a
+ * client meets during an upgrade.
  *
  * Invariants: see struct client.
  */
@@ -196,8 +196,8 @@ static bool may_send(const struct client *client, bool write)
     if (write) {
         return client->phase == PHASE_OPENED && client->leader != 0 && call_window_is_open(client);
     }
-    /* Reads wait until the session is attached, because only then does the replica promise to report changes of the
-     * nodes read. But without a leader the attach may never finish, so reads are then sent anyway and get no
+    /* Reads wait until the session is attached. Only then does the replica promise to report changes of the nodes that
+     * were read. Without a leader the attach might never finish. In that case reads are sent anyway and get no
      * promise. */
     return !client->options.session || client->phase == PHASE_OPENED || client->leader == 0;
 }
@@ -244,9 +244,9 @@ static enum err call_repack(struct client *client, struct call *call)
     return err;
 }
 
-/* Moves a waiting call to the list of sent calls, and gives it a sequence number if it is a write. If the replica is
- * too old for the request, ends the call and returns ERR_OLD_REPLICAS. If memory runs out, leaves the call waiting and
- * returns ERR_MEMORY. */
+/* Moves a waiting call to the list of sent calls. A write also gets its sequence number. If the replica is too old for
+ * the request, ends the call and returns ERR_OLD_REPLICAS. If memory runs out, leaves the call waiting and returns
+ * ERR_MEMORY. */
 static enum err call_number(struct client *client, struct call *call)
 {
     struct call **list = call_list(client, call);
@@ -297,8 +297,8 @@ void calls_resend(struct client *client)
 {
     struct call *call = NULL;
 
-    /* The client may have moved to an older replica. Convert the sent writes to that replica's feature level, and
-     * cancel the writes that cannot be converted. */
+    /* The new replica might be older than the previous one. Convert the sent writes to its feature level. Cancel each
+     * write that cannot be converted. */
     DL_FOREACH(client->sent_writes, call)
     {
         if (client->replica_level < FEATURE_LEVEL_MAX && call->cancel == NULL &&
@@ -306,8 +306,8 @@ void calls_resend(struct client *client)
             giveup_write(client, call, ERR_OLD_REPLICAS);
         }
     }
-    /* Mark the waiting cancel requests as sent before resending anything. The loop below then skips the writes that
-     * they cancel, so a write that the ensemble has not received yet is never applied. */
+    /* Mark the waiting cancel requests as sent before resending anything. The loop below then skips the canceled
+     * writes. So a canceled write is never applied if the ensemble has not received it yet. */
     while (client->waiting_writes != NULL && client->waiting_writes->target != NULL &&
            call_window_is_open(client) && call_number(client, client->waiting_writes) == ERR_OK) {
     }
@@ -352,8 +352,8 @@ struct call *call_new(struct client *client, bool write, const struct call_optio
     return call;
 }
 
-/* Checks whether client_call may accept the request. Returns ERR_OK, or the error to refuse it with. May convert the
- * request for an older replica. */
+/* Checks whether client_call can accept the request. Returns ERR_OK, or the reason for the refusal. If the replica is
+ * older, this function might convert the request. */
 static enum err call_admit(const struct client *client, Wire__Request *request)
 {
     if (client->closing) {
@@ -368,12 +368,12 @@ static enum err call_admit(const struct client *client, Wire__Request *request)
     return downgrade(client, request);
 }
 
-/* Checks whether an accepted call must fail without being sent. Returns the error, which the call gets in the next turn
- * of the loop, or ERR_OK. */
+/* Checks whether an accepted call must fail without being sent. Returns the error or ERR_OK. The call receives the
+ * error in the next turn of the loop. */
 static enum err call_early_error(const struct client *client, bool write, uint32_t timeout_ms)
 {
     if (write && client->is_restored) {
-        /* After the restore, an inode number in this write may belong to another node. */
+        /* The ensemble was restored, so an inode number in this write might now belong to a different node. */
         return ERR_SESSION_EXPIRED;
     }
     return write && client->no_leader_failed && timeout_ms != 0 ? ERR_NO_LEADER : ERR_OK;

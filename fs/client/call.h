@@ -61,8 +61,8 @@ void call_enter(struct client *client, struct call *call);
 void call_leave(struct client *client, struct call *call);
 void call_free(struct call *call);
 
-/* Removes a call from its list and the table. `done` is called in the next turn; a call without
- * `done` is freed. */
+/* Removes a call from its list and from the table. The next loop turn calls the `done` callback. A call that has no
+ * callback is freed. */
 void call_end(struct client *client, struct call *call, enum err err);
 
 /* Ends a call with its answer: `done` is called now. */
@@ -89,6 +89,6 @@ void giveup_write(struct client *client, struct call *call, enum err why);
 void giveup_canceled(struct client *client, struct call *cancel, enum err err,
                      const Wire__Answer *answer);
 
-/* Called when the answer to a write arrives. Returns true if that answer may end the call, and false if the call must
+/* Called when the answer to a write arrives. Returns true if that answer ends the call. Returns false if the call must
  * wait for the answer to its cancel request. */
 bool giveup_may_end(struct client *client, struct call *call, enum err err);

@@ -58,7 +58,7 @@ static void on_idle(uv_idle_t *idle)
     (void)idle; /* An active idle handle keeps the loop from waiting. */
 }
 
-/* True if client_close need not wait any longer: the session is closed, there is none to close, or the time limit has
+/* True if client_close can stop waiting. The wait is over if no session is left to close, or if the time limit has
  * passed. */
 static bool close_is_over(const struct client *client)
 {
@@ -173,8 +173,8 @@ void client_handle_closed(struct client *client)
     }
 }
 
-/* Ignores SIGPIPE, unless the program has installed a handler. libuv writes without MSG_NOSIGNAL, so the signal would
- * kill this process when a replica closes the connection. */
+/* Ignores SIGPIPE, unless the program has installed a handler. libuv writes without MSG_NOSIGNAL. So SIGPIPE would kill
+ * this process when a replica closes the connection. */
 static void ignore_sigpipe(void)
 {
     struct sigaction action;

@@ -30,8 +30,8 @@ struct call;
 
 enum client_state {
     CLIENT_CONNECTING, /* no replica is connected; the client tries the servers in turn */
-    /* A replica is connected. If the client wants a session, the session is attached too, except while the replica
-     * knows no leader. */
+    /* A replica is connected. If the client uses a session, the session is attached too. The exception is a replica
+     * that knows no leader. */
     CLIENT_READY,
     /* The session has expired. The client opens a new one and then reports CLIENT_READY with the new id. */
     CLIENT_LOST,
@@ -55,11 +55,11 @@ struct client_options {
     bool session;        /* if false, the client opens no session and can only read */
     bool promises;       /* for mounts: receive pushed changes and discover the other replicas */
     uint32_t timeout_ms; /* session timeout; 0 selects the default */
-    /* If not NULL, the client attaches to this session instead of opening a new one. This is meant for closing the
-     * session of a process that has ended. The client cannot write in that session, because it does not know which
-     * sequence numbers were used. If the session has expired, the client reports CLIENT_LOST. The struct is copied. */
+    /* If not NULL, the client attaches to this session instead of opening a new one. This option serves to close the
+     * session of a process that has ended. The client cannot write in that session, because the sequence numbers
+     * already used are unknown. If the session has expired, the client reports CLIENT_LOST. The struct is copied. */
     const struct client_key *resume;
-    /* newest zxid that an earlier client saw; this client reads no older state */
+    /* The newest zxid that an earlier client has seen. This client never reads a state older than that zxid. */
     uint64_t zxid_seen;
     /* Each callback may be NULL. `event` delivers the changes in commit order, and its argument is valid only during
      * the callback. `state` is called when the client's state changes or the client moves to another replica. After a
@@ -77,7 +77,7 @@ struct client_options {
 enum err client_new(uv_loop_t *loop, const struct client_options *options, struct client **out,
                     struct buffer *error);
 
-/* Closes the session with a log entry (waits at most 1 s), ends all calls with ERR_CLOSED, frees
+/* Closes the session with a log entry, and waits at most 1 s for that. Ends all calls with ERR_CLOSED. Finally frees
  * the client and calls `done`. */
 void client_close(struct client *client, void (*done)(void *arg), void *arg);
 
@@ -105,26 +105,31 @@ struct call_options {
  * On failure, returns NULL and never calls `done`. *out_err is then ERR_MEMORY, ERR_LIMIT, ERR_TOO_BIG,
  * ERR_OLD_REPLICAS, ERR_CLOSED, or ERR_INVALID for a write by a client that uses no session.
  *
- * While no replica is connected, calls wait in order. Writes also wait while too many writes are unanswered. Once a
- * write has timed out while no leader could be reached, further writes that have a timeout fail at once with
- * ERR_NO_LEADER, until a replica names a leader again. Writes without a timeout keep waiting. */
+ * While no replica is connected, calls wait in order. Writes also wait while too many writes are unanswered. If a write
+ * times out for lack of a leader, further writes with a timeout fail at once with ERR_NO_LEADER. This lasts until a
+ * replica names a leader again. Writes without a timeout keep waiting. */
 struct call *client_call(struct client *client, Wire__Request *request,
                          const struct call_options *options, enum err *out_err);
 
-/* Cancels a call. An unsent call or a sent read ends with ERR_CANCELED on the next turn. For a sent write the client
- * sends a cancel command. The call then ends with ERR_CANCELED or, if the write took effect, with the write's answer.
- * If the cancel command gets no answer in time, the call ends with ERR_TIMEOUT. */
+/* Cancels a call. If the call is a read or has not been sent, it ends with ERR_CANCELED on the next turn. If the call
+ * is a write that was already sent, the client sends a cancel command. The call then ends with ERR_CANCELED, or with
+ * the write's answer if the write took effect. If the cancel command gets no answer in time, the call ends with
+ * ERR_TIMEOUT. */
 void client_cancel(struct client *client, struct call *call);
 
-/* Tells the replica that the kernel has dropped a node from its cache, so that the replica can stop reporting changes
- * of that node. These notices are sent together at the end of the loop turn. */
+/* Tells the replica that the kernel has dropped a node from its cache. The replica can then stop reporting changes of
+ * that node. The client sends these notices together at the end of the loop turn. */
 void client_forget(struct client *client, uint64_t ino, uint64_t grant);
 
-/* Asks the replica to renew its promises (to report changes of cached nodes) after a reconnect. Each promise is a pair
- * of an inode number and the newest zxid known for it. `done` is called once the replica has answered for all promises
- * and any resulting RESYNC events have been delivered. If `done` gets ERR_CLOSED, the connection broke again, and the
- * caller must repeat the reclaim after the next state callback. Fails without calling `done` with ERR_CLOSED if the
- * session is not attached, ERR_BUSY if a reclaim is running, ERR_INVALID without options.promises, or ERR_MEMORY. */
+/* A replica promises to report changes of cached nodes. After a reconnect, client_reclaim asks the replica to renew
+ * these promises. Each promise consists of an inode number and the node's newest known zxid.
+ *
+ * `done` is called after the replica has answered for all promises. Any resulting RESYNC events are delivered first. If
+ * `done` gets ERR_CLOSED, the connection broke again. The caller must then repeat the reclaim after the next state
+ * callback.
+ *
+ * If client_reclaim returns an error, `done` is never called. The errors are ERR_CLOSED (the session is not attached),
+ * ERR_BUSY (a reclaim is running), ERR_INVALID (options.promises is not set) and ERR_MEMORY. */
 struct client_promise {
     uint64_t ino;
     uint64_t zxid;
@@ -143,7 +148,7 @@ struct client_status {
     uint64_t calls;        /* number of requests to the replica, excluding heartbeats */
     uint64_t reconnects;
     /* Number of times that the ensemble was restored from an older copy. When this number changes, everything cached so
-     * far may be wrong. */
+     * far might be wrong. */
     uint64_t restores;
     uint64_t file_bytes_max;
     bool quotas;             /* the newest answer says that there are quotas */
@@ -153,7 +158,8 @@ struct client_status {
     /* The session timeout that the ensemble has granted. After the lease ends, the session lasts for at least a quarter
      * of this timeout. */
     uint32_t timeout_ms;
-    /* Since when (CLOCK_BOOTTIME) reads may be stale. 0 while the client is connected and a leader is known. */
+    /* The time (CLOCK_BOOTTIME) since which reads might return stale data. 0 while the client is connected and a leader
+     * is known. */
     uint64_t stale_since_ms;
     const char *server; /* the address in use, "" if none; valid until the next turn */
     bool trusted;

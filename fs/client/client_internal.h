@@ -84,8 +84,8 @@ struct reclaim {
 struct client {
     uv_loop_t *loop;
     struct stream_hub hub;
-    /* A copy of the caller's options. `servers` and `resume` are NULL in it, `program` is owned, and the key is copied
-     * to the next field. */
+    /* A copy of the caller's options. In this copy `servers` and `resume` are NULL, and `program` is owned. The field
+     * `key` below holds a copy of the key. */
     struct client_options options;
     struct tls_psk key;
     struct servers servers;
@@ -108,7 +108,8 @@ struct client {
     uint64_t retry_ms;
     uint64_t deadline_ms;
     bool is_deadline_extended; /* the connect deadline has been extended */
-    uint64_t good_ms;          /* when `failures` may be reset; UINT64_MAX while not attached */
+    /* time at which `failures` can be reset; UINT64_MAX while not attached */
+    uint64_t good_ms;
     /* connection that asks another server for a leader (probe.c), or NULL */
     struct link *probe;
     size_t probe_server;
@@ -147,8 +148,8 @@ struct client {
     /* zxid of the newest log entry whose hash is known, or 0; `mark` is that hash */
     uint64_t marked_zxid;
     uint64_t mark;
-    /* The ensemble was restored from an older copy, and client_reclaim has not finished since. Writes are refused
-     * meanwhile, because a cached inode number may now belong to another node. */
+    /* True from a restore of the ensemble (from an older copy) until client_reclaim has finished. Writes are refused
+     * meanwhile, because a cached inode number might now belong to a different node. */
     bool is_restored;
 
     /* Calls. */
@@ -160,10 +161,11 @@ struct client {
     struct call *bucket[CALL_BUCKETS];
     uint64_t last_call;
     uint64_t next_sequence;
-    uint64_t calls_wake_ms; /* when to check the deadlines; never after the earliest one */
+    uint64_t calls_wake_ms; /* time of the next deadline check; no call has an earlier deadline */
     size_t call_count;
     size_t call_bytes;
-    bool no_leader_failed; /* a write timed out without a leader, and none was seen since */
+    /* A write timed out for lack of a leader. Cleared when a leader is known again. */
+    bool no_leader_failed;
 
     /* Promises. */
     Wire__Forget__One *forgets;
@@ -197,8 +199,7 @@ static inline struct server *client_server(struct client *client)
 /* Replaces the client's timeouts. Tests call this before the loop runs. */
 void client_set_timers(struct client *client, const struct client_timers *timers);
 
-/* Call this when a handle or a link has been closed. If the client is torn down and this was its last handle, frees the
- * client. */
+/* Call this when a handle or a link has been closed. Frees the client if it is torn down and has no handles left. */
 void client_handle_closed(struct client *client);
 
 /* Sets the state and calls the owner's state callback. That callback may call any function of client.h. */
@@ -225,8 +226,8 @@ void attach_leave(struct client *client, const char *reason, enum leave how);
 /* Call when the ensemble reports that the session has expired. */
 void attach_expired(struct client *client);
 void attach_stop(struct client *client);
-/* True if the sender of `welcome` belongs to our ensemble, which is the ensemble of the first replica that we
- * reached. */
+/* True if the sender of `welcome` belongs to our ensemble. The first replica that the client reached defines our
+ * ensemble. */
 bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *welcome);
 /* Switches to a link on which `welcome` has just arrived. */
 void attach_adopt(struct client *client, struct link *link, size_t server,
@@ -250,8 +251,8 @@ void promises_send(struct client *client);
 void watches_changes(struct client *client, const Wire__WatchChanges *message);
 /* Call when the link is gone, so that the watches are registered again on the next link. */
 void watches_detached(struct client *client);
-/* Call this after the ensemble was restored from an older copy, because the zxids of the watches are then meaningless.
- * Resets each watch to zxid 0, so that the replica reports a gap to it. */
+/* Resets each watch to zxid 0, so that the replica reports a gap to the watch. Call this after the ensemble was
+ * restored from an older copy. A restore makes the zxids of the watches meaningless. */
 void watches_restored(struct client *client);
 /* Sends the watches that the replica of this link does not have yet. */
 void watches_send(struct client *client);

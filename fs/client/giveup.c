@@ -2,13 +2,13 @@
  *
  * Ends calls that have no answer yet, because their deadline has passed or the caller has canceled them.
  *
- * A write that was already sent may still be applied, so the client cannot simply forget it. Instead it sends a
- * CancelOp, which has its own sequence number (docs/consensus.md, "Exactly once"), and stops resending the write. The
- * answer to the cancel decides the outcome. It is either ERR_CANCELED (the write has no effect and never will) or the
- * write's result. Once the cancel is sent, an answer to the write itself is ignored, because the cancel may still undo
- * a lock or a create.
+ * A write that was already sent might still be applied, so the client cannot simply forget it. Instead the client stops
+ * resending the write and sends a CancelOp. The CancelOp has its own sequence number (docs/consensus.md, "Exactly
+ * once"). The answer to the cancel decides the outcome. That answer is either ERR_CANCELED (the write has no effect and
+ * never will) or the write's result. Once the cancel is sent, an answer to the write itself is ignored, because the
+ * cancel might still undo a lock or a create.
  *
- * Without a leader, the cancel may still be unsent when the write's answer arrives. The cancel is then dropped, and
+ * Without a leader, the cancel might still be unsent when the write's answer arrives. The cancel is then dropped, and
  * that answer ends the call. There is one exception: the write has succeeded, but its caller has already got
  * ERR_TIMEOUT. The cancel is then still sent, because otherwise the caller might hold a lock without knowing it.
  */
@@ -97,8 +97,9 @@ bool giveup_may_end(struct client *client, struct call *call, enum err err)
 
 /* ---- deadlines ---- */
 
-/* Ends a write with ERR_TIMEOUT, because its outcome is unknown. Its sequence number must stay in use until the
- * ensemble has answered the cancel, so a copy of the call, without `done`, takes its place in sent_writes. */
+/* Ends a write with ERR_TIMEOUT, because the outcome is unknown. The sequence number must stay in use until the
+ * ensemble has answered the cancel request. So a copy of the call replaces the original in sent_writes. The copy has no
+ * `done` callback. */
 static void end_with_timeout(struct client *client, struct call *call)
 {
     struct call *copy = calloc(1, sizeof *copy);
@@ -130,8 +131,8 @@ static void deadline_passed(struct client *client, struct call *call)
     if (!call->write) {
         call_end(client, call, ERR_TIMEOUT);
     } else if (call->state == CALL_WAITING) {
-        /* Make further writes fail at once if no leader can be reached. A session that is not attached cannot reach one
-         * either. */
+        /* If no leader can be reached, make further writes fail at once. A client whose session is not attached cannot
+         * reach a leader either. */
         if (client->leader == 0 || client->phase != PHASE_OPENED) {
             client->no_leader_failed = true;
         }
@@ -150,8 +151,8 @@ void calls_expire(struct client *client, uint64_t now_ms)
     struct call *call = NULL;
     struct call *after = NULL;
 
-    /* Recompute calls_wake_ms from scratch. The loop lowers it for each remaining deadline, and deadline_passed does so
-     * for each new one. */
+    /* Recompute calls_wake_ms from scratch. The loop below lowers the value for each remaining deadline.
+     * deadline_passed lowers it for each new deadline. */
     client->calls_wake_ms = UINT64_MAX;
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         DL_FOREACH_SAFE(lists[i], call, after)

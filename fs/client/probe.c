@@ -6,8 +6,8 @@
  * replica knows no leader or does not answer (docs/consensus.md, "Without a leader"). If the other server knows a
  * leader, the client switches to the probe's link. Otherwise the client stays with its replica.
  *
- * Invariant: a probe exists only while the client's own link has received the Welcome, and the replica on that link
- * knows no leader or its pong is overdue.
+ * Invariant: a probe exists only while two conditions hold. First, the client's own link has received the Welcome.
+ * Second, the replica on that link knows no leader or is late with its pong.
  */
 #include <string.h>
 
@@ -36,8 +36,8 @@ void probe_learn_servers(struct client *client)
     bool is_local = strncmp(client_server(client)->address, "unix:", 5) == 0;
     enum err err = ERR_OK;
 
-    /* A mount that uses the local Unix socket and has no key does not look for other replicas, because they would not
-     * trust it. Without a key, a replica can tell who a client is only through a Unix socket. */
+    /* A mount on the local Unix socket does not look for other replicas unless it has a key. Without a key, a replica
+     * can identify a client only through a Unix socket. So the other replicas would not trust this mount. */
     if (client->options.promises && uv_now(client->loop) >= client->learn_ms &&
         (!is_local || client->options.key != NULL)) {
         client->learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;
@@ -71,7 +71,7 @@ void probe_message(struct client *client, const Wire__ToClient *message)
     struct link *probe = client->probe;
 
     if (message->body_case == WIRE__TO_CLIENT__BODY_HEALTH) {
-        /* Ignore the health report and keep the probe open, because its Welcome may still arrive. */
+        /* Ignore the health report. Keep the probe open, because the server might still send a Welcome. */
         return;
     }
     if (message->body_case == WIRE__TO_CLIENT__BODY_WELCOME &&

@@ -18,7 +18,8 @@
 #define AT_NAME(directory, text, text_len) \
     WIRE(Address, address, .ino = (directory), .name = wire_bytes(text, text_len))
 #define AT_PATH(text, text_len) WIRE(Address, address, .path = wire_bytes(text, text_len))
-/* The node that had this path after the entry `zxid_`; with 0, the node that has the path now. */
+/* Addresses the node that had this path after the log entry `zxid_`. If `zxid_` is 0, addresses the node that has the
+ * path now. */
 #define AT_PAST(text, text_len, zxid_) \
     WIRE(Address, address, .path = wire_bytes(text, text_len), .zxid = (zxid_))
 

@@ -37,8 +37,8 @@ struct servers {
 enum err servers_parse(const char *text, struct servers *out, struct buffer *error);
 void servers_done(struct servers *servers);
 
-/* Moves the servers on this host to the front, in their given order, and shuffles the rest, so that
- * clients with the same list do not all choose the same replica. */
+/* Moves the servers on this host to the front and keeps their order. Shuffles the remaining servers, so that clients
+ * with the same list do not all choose the same replica. */
 void servers_spread(struct servers *servers);
 
 /* Records why the server cannot be used. `reason` is a phrase for a message. */

@@ -6,8 +6,8 @@
  * is registered again from its current position.
  *
  * Invariants:
- *   1. The position (zxid, skip) separates the delivered changes from those still to come. Delivered are all changes up
- *      to log entry `zxid`, and the first `skip` changes of entry zxid + 1.
+ *   1. The position (zxid, skip) separates the delivered changes from those still to come. All changes up to log entry
+ *      `zxid` have been delivered. So have the first `skip` changes of log entry zxid + 1.
  *   2. `asked` is true exactly if the Watch was sent on this link.
  *   3. A batch is delivered only after client_watch_more, because the replica sends no batch until it is asked.
  */
@@ -106,8 +106,7 @@ static void fail(struct client_watch *watch, enum err err)
     }
 }
 
-/* Fails all watches. The loop starts over after each `failed` callback, because the owner may end any watch in that
- * callback. */
+/* Fails all watches. A `failed` callback is allowed to end any watch, so the loop starts over after each callback. */
 static void fail_unsupported(struct client *client)
 {
     for (struct client_watch *watch = client->watches; watch != NULL;) {
@@ -179,7 +178,7 @@ static void move(struct client_watch *watch, const Wire__WatchChanges *message)
     const Wire__Change *last =
         message->n_changes > 0 ? message->changes[message->n_changes - 1] : NULL;
 
-    /* If the message has only some of the changes of its last log entry, the position is inside that entry. */
+    /* A message can end in the middle of a log entry's changes. The position then lies inside that log entry. */
     if (last != NULL && last->zxid > message->zxid) {
         watch->zxid = last->zxid - 1;
         watch->skip = last->number;
@@ -187,8 +186,8 @@ static void move(struct client_watch *watch, const Wire__WatchChanges *message)
         watch->zxid = message->zxid;
         watch->skip = 0;
     } else {
-        /* The message did not move the position. Return without raising zxid_seen, because the position may still be
-         * the since_zxid that the owner passed in, and the ensemble may not have reached that zxid. */
+        /* The message did not move the position. So the position might still be the owner's since_zxid, which the
+         * ensemble might not have reached. Do not raise zxid_seen to that value. */
         return;
     }
     watch->has_position = true;

@@ -20,7 +20,8 @@ struct client_watch_options {
     /* If true, the watch covers the path and everything below it. If false, it covers the path and its direct
      * children. */
     bool recursive;
-    bool rollouts; /* also deliver a change with `rollout` set when a pin of the path changes */
+    /* If true, the watch also reports when a pin of the path changes. Such a change has `rollout` set. */
+    bool rollouts;
     /* If false, since_zxid is ignored and the watch starts now. The first call of `progress` reports the starting
      * zxid. */
     bool has_since;
@@ -31,11 +32,12 @@ struct client_watch_options {
      * gaps are delivered until the owner calls client_watch_more again. */
     void (*changes)(void *arg, Wire__Change *const *changes, size_t count);
     /* Reports that the changes of the log entries `from` to `to` cannot be delivered. Either the replica was started
-     * after them, or the client was too slow. Some changes of entry `to` may still follow. The owner must call
-     * client_watch_more, as it does after `changes`. */
+     * after those log entries, or the client was too slow. Some changes of log entry `to` might still follow. The owner
+     * must then call client_watch_more, just as after `changes`. */
     void (*gap)(void *arg, uint64_t from, uint64_t to);
-    /* Reports that all changes up to `zxid` have been delivered, so a new watch that starts at `zxid` would miss
-     * nothing. Called at the start, after each batch, and about once a second while other paths change. May be NULL. */
+    /* Reports that all changes up to `zxid` have been delivered. A new watch that starts at `zxid` would miss nothing.
+     * Called at the start and after each batch. Also called about once a second while unwatched paths change. May be
+     * NULL. */
     void (*progress)(void *arg, uint64_t zxid);
     /* Called when the watch has failed. Afterwards the owner may only call client_watch_end. The error is ERR_LIMIT if
      * the connection has too many watches, ERR_UNSUPPORTED if the replica is too old, or ERR_MEMORY. The callback may
@@ -54,7 +56,7 @@ enum err client_watch(struct client *client, const struct client_watch_options *
 void client_watch_more(struct client_watch *watch);
 
 /* Ends and frees the watch. None of its callbacks is called afterwards. The owner must end every watch before the
- * client is freed, that is, before the `done` callback of client_close. No watch callback is called after
+ * `done` callback of client_close runs, because the client is freed at that point. No watch callback is called after
  * client_close. */
 void client_watch_end(struct client_watch *watch);
 

@@ -54,8 +54,8 @@ enum err watch_text_change(const Wire__Change *change, const char *root, struct 
         return ERR_OK;
     }
     if (change->to_path.len > 0 && (path.len == 0 || to.len == 0)) {
-        /* One path lies outside `root`, so the rename appears as a create or a remove. An exchange appears as a create,
-         * because another node takes the path. */
+        /* One of the two paths lies outside `root`. So a rename appears as "created" or "removed". An exchange always
+         * appears as "created", because a different node now has the path inside `root`. */
         event = path.len > 0 && !change->exchanged ? "removed" : "created";
         path = path.len > 0 ? path : to;
         to.len = 0;

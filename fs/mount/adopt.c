@@ -101,8 +101,9 @@ static void content_fetched(struct fetch_waiter *waiter, enum err err)
     free(recovery);
 }
 
-/* Fetches the content now. The handover has only the length and hash of each reader's version, so a version can be
- * recovered only while the file still has that content. If the fetch fails, the next read tries again. */
+/* Fetches the file's content at once, to recover the versions that its readers had. The handover stores only the length
+ * and hash of each version. So recovery works only while the file still has that content. If the fetch fails, the next
+ * read tries again. */
 static void recover_versions(struct mount *mount, struct inode *inode)
 {
     struct recovery *recovery = inode->fetch == NULL ? calloc(1, sizeof *recovery) : NULL;
@@ -137,8 +138,8 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     handle->flushes = (record->open_flags & FOPEN_NOFLUSH) == 0;
     handle->dead = record->locked != 0;
     if (handle_is_writer(handle) && inode->record->unpublished != 0) {
-        /* The unpublished writes are lost. A program that appends gets the error once and can continue. Other writers
-         * keep getting it, because their further data would follow a hole. */
+        /* The unpublished writes are lost. A program that appends gets the error once and can continue. All other
+         * writers get the error permanently, because their next data would follow a hole. */
         handle->failed = ERR_IO;
         if ((handle->flags & O_APPEND) == 0) {
             handle->lost = ERR_IO;
@@ -170,7 +171,7 @@ static void on_name(void *arg, enum err err, const Wire__Answer *answer)
     ask_name(naming);
 }
 
-/* Requests the names one at a time, because there may be many. */
+/* Requests the names one at a time, because the number of names can be large. */
 static void ask_name(struct naming *naming)
 {
     if (naming->count == 0 ||

@@ -26,7 +26,8 @@
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/replay/replay.h"
 
-/* Handles a name in this directory that was created or removed, or now refers to another node. */
+/* Handles a change of one name in the directory `ino`. The name was created or removed, or it now refers to a different
+ * node. */
 static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *attr,
                          const ProtobufCBinaryData *name)
 {
@@ -114,8 +115,8 @@ static void node_renamed(struct mount *mount, const Wire__Event *event)
     name_changed(mount, event->to_parent,
                  event->to_parent_attr != NULL ? event->to_parent_attr : event->parent_attr,
                  &event->to_name);
-    /* Set the name before taking the attributes. They also carry the new parent, so set_name would afterwards miss a
-     * move that keeps the name. */
+    /* Call set_name before attr_changed, because attr_changed also stores the new parent. In the opposite order,
+     * set_name would not notice a move that keeps the name. */
     set_name(mount, event->ino, event->to_parent, &event->to_name);
     attr_changed(mount, event->attr);
     if (event->exchanged) {
@@ -126,8 +127,8 @@ static void node_renamed(struct mount *mount, const Wire__Event *event)
     }
 }
 
-/* Marks the open files of an inode as dead. The ensemble has lost the node, so the ino may now or later belong to
- * another node. The open files must not read or write that other node. */
+/* Marks the open files of an inode as dead. The ensemble has lost the node, so a different node might get the same ino
+ * or have it already. The open files must not read or write that node. */
 static void kill_handles(struct inode *inode)
 {
     struct handle *handle = NULL;
@@ -138,7 +139,7 @@ static void kill_handles(struct inode *inode)
     publish_drop_pending(inode);
 }
 
-/* Handles a node whose events were missed or whose promise was revoked. The individual changes are unknown; the event
+/* Handles a node whose events were missed or whose promise was revoked. The individual changes are unknown. The event
  * carries at most the node's new state. */
 static void node_resynced(struct mount *mount, const Wire__Event *event)
 {
@@ -146,7 +147,7 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
     if (inode == NULL) {
         return;
     }
-    /* Take a reference, because the pending changes that are dropped below may hold the last one. */
+    /* Take a reference. The code below drops the pending changes, which might hold the last reference to the inode. */
     inode_ref(inode);
     const Wire__Attr old = inode->attr;
     if (event->kind == WIRE__EVENT_KIND__EVENT_REVOKED) {
@@ -157,8 +158,8 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
         }
         (void)inode_take(mount, event->attr, 0, false /* make */);
     } else {
-        /* The node no longer exists. An azxid of 0 means that the ensemble was restored (changes_restored), so the node
-         * may have been lost rather than removed, and its ino may be used again. */
+        /* The node no longer exists. An azxid of 0 means that the ensemble was restored (changes_restored). In that
+         * case the restore might have lost the node, and a new node might get the same ino. */
         if (inode->attr.azxid == 0) {
             kill_handles(inode);
         }
@@ -178,7 +179,7 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
         replay_resync(mount, inode, &old);
     }
     if (old.links > 1 && inode->name != NULL) {
-        /* The file may have lost the hard link that is recorded as its name. */
+        /* The mount records one name for each file. That hard link might have been removed. */
         inode_lose_name(inode, inode->attr.parent, inode->name, strlen(inode->name));
     }
     inode_unref(mount, inode);
@@ -193,8 +194,8 @@ static void forget_gone(struct mount *mount, uint64_t ino)
     }
 }
 
-/* If the event has changed a file's link count, drops all cached listings that contain the file. All listings are
- * searched, because the event does not say which directories hold the file's other names. */
+/* If the event has changed a file's link count, drops all cached listings that contain the file. The event does not say
+ * which directories hold the file's other names. So this function searches all listings. */
 static void link_count_changed(struct mount *mount, const Wire__Event *event)
 {
     bool is_linked = event->kind == WIRE__EVENT_KIND__EVENT_CREATED && event->attr != NULL &&
@@ -279,8 +280,8 @@ void changes_restored(struct mount *mount)
         listing_drop(mount, inode);
         names_forget_all(inode);
         if (inode->gone || !inode->promised) {
-            /* changes_attached will ask the replica only about promised inodes that are not gone. Nothing confirms that
-             * this node still exists, so its open files must not be used. */
+            /* The replica will not confirm that this node still exists, because changes_attached skips inodes that are
+             * gone or have no promise. So the node's open files must not be used. */
             kill_handles(inode);
         }
         next = inode->hh.next;
@@ -303,7 +304,7 @@ void changes_attached(struct mount *mount)
         }
     }
     /* Without a leader the session is not attached, so the reclaim fails with ERR_CLOSED. The mount then keeps serving
-     * from its caches, although they may be stale. The reclaim is repeated once the session is attached. */
+     * from its caches, which might be stale. The reclaim is repeated once the session is attached. */
     enum err err = client_reclaim(mount->client, promises, count, on_reclaimed, mount);
     mount->reclaiming = err == ERR_OK;
     if (!mount->reclaiming) {

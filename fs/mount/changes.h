@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Applies the changes that other clients have made to this mount's tables and to the kernel's caches. The changes
- * arrive as events from the replica.
+ * The changes of other clients arrive as events from the replica. This module applies these changes to the mount's
+ * tables and to the kernel's caches.
  */
 #pragma once
 
@@ -16,6 +16,6 @@ void changes_attached(struct mount *mount);
 /* Records that the connection is lost and that the mount is missing events. */
 void changes_detached(struct mount *mount);
 
-/* Forgets the cached state so that it is fetched again. Call before changes_attached when the ensemble has come back
- * with older data than this mount has seen (client_status.restores). */
+/* Forgets the cached state, so that the mount fetches it again. Call before changes_attached if the ensemble was
+ * restored from an older copy (client_status.restores). */
 void changes_restored(struct mount *mount);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Supervises the serving process. To restart that process, the holder execs the whole program. So both processes run
- * the new binary after an upgrade, and systemd sees one uninterrupted service, because the holder keeps its pid. State
- * that must survive the exec is in the environment.
+ * the new binary after an upgrade. The holder keeps its pid, so systemd sees one uninterrupted service. State that must
+ * survive the exec is in the environment.
  */
 #include "fs/mount/holder.h"
 
@@ -32,11 +32,11 @@
 /* This environment variable holds the failure count and the descriptors of the shared memory and the device. */
 #define VARIABLE     "QUORUMFS_HOLDER"
 #define FAILURES_MAX 10u /* consecutive kills after which the holder gives up */
-/* After this many kills the FUSE connection is dropped, because a resent request may be causing the crashes. */
+/* After this many kills the holder drops the FUSE connection, because a resent request might be causing the crashes. */
 #define ADOPTIONS_MAX 5u
 #define RESTART_CODE  33     /* exit code that asks for a restart */
 #define STEADY_MS     60000u /* the failure count is reset after serving for this long */
-#define PAUSE_MS      100u   /* doubled once for each earlier failure to give the pause */
+#define PAUSE_MS      100u   /* base pause before a restart; each earlier failure doubles it */
 #define PAUSE_MS_MAX  30000u
 #define STUCK_MS      1000 /* interval between checks for a stuck process */
 
@@ -100,7 +100,8 @@ static sigset_t ending_signals(void)
     return set;
 }
 
-/* The holder blocks these signals, also across exec, so they stay pending until holder_wait. */
+/* The holder blocks these signals, and they stay blocked across exec. So a signal stays pending until holder_wait
+ * handles it. */
 static sigset_t watched_signals(void)
 {
     sigset_t set = ending_signals();
@@ -188,9 +189,9 @@ static void take_device(int device)
     holder.device = device;
 }
 
-/* True if the serving process was killed but cannot finish exiting, so that the holder gets no SIGCHLD. This happens if
- * one of its threads was invalidating a name in a directory. That thread waits until a request in the directory is
- * answered, and only the next serving process can answer it. */
+/* True if the serving process was killed but cannot finish exiting. The holder then gets no SIGCHLD. The cause is a
+ * thread that was invalidating a name in a directory. That thread waits for the answer to a request in the same
+ * directory. Only the next serving process can send this answer. */
 static bool is_stuck(struct watch *watch)
 {
     bool was_ending = watch->is_ending;
@@ -261,8 +262,8 @@ static void restart(unsigned failures)
     log_error("holder", "failed", "program=%s error=%s", holder.program, strerror(errno));
 }
 
-/* Returns true if the program has to be restarted. Closes the FUSE device unless the next process will take it over.
- * Closing the device kills the mount. */
+/* Returns true if the program has to be restarted. The FUSE device stays open if the next process will take it over.
+ * Otherwise this function closes the device, which kills the mount. */
 static bool needs_restart(const struct watch *watch, bool is_killed, const char *mountpoint)
 {
     bool has_begun = watch->served_ms != 0 || holder.has_restarted;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A mount has two processes: the serving process and the holder. If the serving process is killed, or its FUSE
- * connection ends without an unmount, the holder restarts the program from the binary that is on disk at that time.
- * Without the holder, every program would get ENOTCONN until somebody mounts again. The holder keeps the FUSE
- * connection open, so requests wait during the restart, and the new process takes the connection over (adopt.h).
+ * A mount has two processes: the serving process and the holder. The holder restarts the program if the serving process
+ * is killed, or if the FUSE connection ends without an unmount. The restart uses the binary that is on disk at that
+ * time. Without the holder, every program would get ENOTCONN until somebody mounts again. The holder keeps the FUSE
+ * connection open, so requests wait during the restart. The new process then takes the connection over (adopt.h).
  */
 #pragma once
 
@@ -29,8 +29,8 @@ int holder_device(void);
  * next process can take it over, and -1 otherwise. */
 void holder_serving(int device);
 
-/* Runs in the serving process. Exits, so that a new process takes over as it would after a kill. Returns only if the
- * holder process is gone. */
+/* Runs in the serving process. Exits the process, and a new process then takes over just as after a kill. Returns only
+ * if the holder process is gone. */
 void holder_restart(void);
 
 /* Runs in the holder process. Waits until the mount at this absolute path has ended, and returns the exit code.

@@ -66,7 +66,7 @@ struct life {
     int exit_code;
     uint64_t previous_session; /* session of the previous process if that was killed, else 0 */
     uint64_t restores;         /* number of ensemble restores that the mount has handled */
-    uv_timer_t timer;          /* for the deadline of the start, a reload, and the shutdown */
+    uv_timer_t timer;          /* shared by three phases: start, reload and shutdown */
     uint64_t drain_until_ms;
     uv_timer_t root_timer; /* timer for look_for_root */
     bool looks_for_root;   /* a lookup of the root is in flight */
@@ -127,7 +127,8 @@ static void begin_close(struct life *life)
     }
 }
 
-/* Publishes the remaining changes, then closes once they are done or the deadline has passed. */
+/* Publishes the remaining changes. Starts closing the mount once all changes are published or the deadline has
+ * passed. */
 static void on_drain(uv_timer_t *timer)
 {
     struct life *life = timer->data;
@@ -165,7 +166,8 @@ static void on_reload_tick(uv_timer_t *timer)
     }
 }
 
-/* Schedules a restart. The delay gives this process time to notice if the holder process has just been killed. */
+/* Schedules a restart. The holder process might just have been killed, and the delay gives this process time to notice
+ * that. */
 static void reload(struct life *life)
 {
     if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
@@ -192,10 +194,10 @@ static void on_root_seen(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* Runs periodically if the key is confined to a directory. The key names that directory by path, so it gives access to
- * whichever directory has the path now. If the mount's root may be gone, this function looks up the mounted path. If
- * another directory is there, the mount restarts. The next process then uses the new root and updates the names that
- * the kernel has cached. */
+/* Runs periodically if the key is confined to a directory. The key names that directory by path, so the key follows the
+ * path to whichever directory is there now. If the mount's root might be gone, this function looks up the mounted path.
+ * If a different directory is there, the mount restarts. The next process then uses the new root and updates the
+ * kernel's cached names. */
 static void look_for_root(uv_timer_t *timer)
 {
     struct life *life = timer->data;
@@ -349,7 +351,7 @@ static void apply_key_limits(struct life *life)
     options->read_only = options->read_only || status.read_only;
     life->mount.names_callers = status.no_root;
     if (strcmp(options->subtree, "/") == 0 && strcmp(status.root, "/") != 0) {
-        /* An error can be ignored here, because the replica will then refuse the lookup of "/". */
+        /* Ignore an error here. The mount would then look up "/", and the replica would refuse that lookup. */
         (void)mount_options_enter(options, status.root);
     }
 }

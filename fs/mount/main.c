@@ -43,8 +43,8 @@ static void notify_parent(const char *text)
     }
 }
 
-/* Redirects the standard descriptors of the daemon. Log lines go to the log file, or to standard error if that is a
- * regular file. In the background, a terminal or pipe is replaced by /dev/null. */
+/* Redirects the standard descriptors of the daemon. Log lines go to the log file. Without a log file they go to
+ * standard error. In the background, /dev/null replaces standard error unless it is a regular file. */
 static bool redirect_descriptors(void)
 {
     struct stat stat_buffer;

@@ -43,8 +43,9 @@ static bool set_flags(const char *mountpoint, unsigned long flags)
     return mount(NULL, mountpoint, NULL, MS_REMOUNT | flags, NULL) == 0;
 }
 
-/* Asks the mount process whether it is read-only, because the flags of the mount point may not show that. If the
- * process is of an older release, *read_only is left unchanged. On failure, returns false and sets errno. */
+/* Asks the mount process whether the mount is read-only. The flags of the mount point do not always show the mode. A
+ * process of an older release does not report the mode, and *read_only then stays unchanged. On failure, returns false
+ * and sets errno. */
 static bool ask_process(const char *mountpoint, bool *read_only)
 {
     static const char key[] = "read_only ";
@@ -67,7 +68,7 @@ static bool ask_process(const char *mountpoint, bool *read_only)
     return true;
 }
 
-/* Makes the mount point writable first, because the mount process is notified by a write to one of its files. */
+/* Makes the mount point writable first, because notify_process has to write to a file inside the mount. */
 static bool change(const char *mountpoint, const struct mount_options *options)
 {
     unsigned long flags = options->kernel_flags;
@@ -75,8 +76,8 @@ static bool change(const char *mountpoint, const struct mount_options *options)
            (!options->read_only || set_flags(mountpoint, flags | MS_BIND | MS_RDONLY));
 }
 
-/* Applies the change, and restores the previous state if that fails. On failure, returns false and sets errno. EBUSY
- * means that files are open for writing. */
+/* Applies the change. If the change fails, restores the previous state, sets errno and returns false. EBUSY means that
+ * files are open for writing. */
 static bool change_or_restore(const char *mountpoint, const struct mount_options *options)
 {
     struct statvfs before;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The "caller" is the user on whose behalf the mount sends a request. Normally the kernel checks this user's
- * permissions. If the host's key may not act as root (mount->names_callers), the replicas check them, so each request
- * must carry the caller's identity. With other keys only `.quorumfs/ctl` and the view of the past use a caller. All
- * other caller pointers are then NULL, which the functions below accept.
+ * permissions. Some keys do not allow the host to act as root (mount->names_callers). With such a key the replicas
+ * check the permissions, so each request must carry the caller's identity. With any other key, only `.quorumfs/ctl` and
+ * the view of the past use a caller. All other caller pointers are then NULL. The functions below accept NULL.
  */
 #pragma once
 
@@ -26,15 +26,15 @@ struct caller *caller_new(uint32_t uid, uint32_t gid);
 struct caller *caller_ref(struct caller *caller);
 void caller_unref(struct caller *caller);
 
-/* The identity to put in a request. If `caller` is NULL but the replicas need an identity, the mount makes the request
- * on its own behalf and acts as the node's owner. */
+/* The identity to put in a request. A NULL `caller` means that the mount acts on its own behalf. If the replicas need
+ * an identity in that case, the node's owner is used. */
 #define CALLER_IDENTITY(mount, caller, attr)                                                     \
     ((caller) != NULL         ? &(caller)->identity                                              \
      : (mount)->names_callers ? WIRE(Identity, identity, .uid = (attr)->uid, .gid = (attr)->gid) \
                               : NULL)
 
 /* True if the caller is root and the user `nobody` lacks the requested access. Replicas treat root as `nobody`, but the
- * kernel grants root any access. So without this check root could read data from the cache, or change data that others
- * are writing, before a replica could refuse it. */
+ * kernel grants root any access. Some accesses do not reach a replica in time to be refused. Without this check, root
+ * could read cached data or change data that other users are writing. */
 bool caller_is_squashed_root(const struct caller *caller, const Wire__Attr *attr, bool reads,
                              bool writes);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Three tables of records in a sparse memfd. Each has its maximum size from the start, so a kill never interrupts a
- * table that is growing or moving.
+ * Three tables of records in a sparse memfd. Each table has its maximum size from the start and never grows or moves.
+ * So a kill cannot interrupt a resize.
  */
 #include "fs/mount/base/handover.h"
 
@@ -63,7 +63,8 @@ static void convert_layout_3(struct handover *handover)
 struct handover *handover_open(int fd)
 {
     struct handover *handover = calloc(1, sizeof *handover);
-    /* Set the size first: the holder process that created the memory may be an older version with fewer tables. */
+    /* Set the size first. The holder process created the memory, and an older holder might have allowed for fewer
+     * tables. */
     void *memory = handover != NULL && ftruncate(fd, ALL_BYTES) == 0
                        ? mmap(NULL, ALL_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0)
                        : MAP_FAILED;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state that a new mount process needs to take over the FUSE connection if this one is killed: the nodes that
- * the kernel references, and the open files. The memory is shared with the holder process (holder.h).
+ * If the mount process is killed, a new process takes over the FUSE connection. This header defines the state that the
+ * new process needs: the nodes that the kernel references, and the open files. The memory is shared with the holder
+ * process (holder.h).
  *
  * Invariant: the state is valid at every moment, because a kill comes without warning.
  *
@@ -13,8 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Raise this number if the structs below change so that an older program would misread them or fill them wrongly. A
- * program that finds a layout that it cannot convert discards the state and mounts afresh. */
+/* Raise this number after any change of the structs below that an older program would misread or fill wrongly. If a
+ * program cannot convert the layout, it discards the state and mounts afresh. */
 #define HANDOVER_LAYOUT 4u
 
 /* Room for the negotiated INIT with its header; the kernel sends it only once. */
@@ -37,8 +38,8 @@ struct handover_node {
     uint32_t unpublished; /* the node has unpublished writes */
 };
 
-/* Describes the file version that the readers of a kernel inode see (version.h). This record has the same index as the
- * kernel inode's own record. */
+/* The readers of a kernel inode see one version of the file (version.h). This record describes that version. It has the
+ * same index as the handover_node of the kernel inode. */
 struct handover_version {
     uint64_t bytes;
     uint64_t hash; /* hash of the content; 0 if there is no version */
@@ -51,7 +52,7 @@ struct handover_file {
     int32_t flags;           /* open(2) flags */
     uint32_t open_flags;     /* flags of the reply to OPEN */
     int32_t opener_tid;
-    uint32_t locked; /* locks were taken through this file and may still be held */
+    uint32_t locked; /* locks were taken through this file and might still be held */
 };
 
 struct handover_head {
@@ -66,7 +67,7 @@ struct handover_head {
     uint64_t nodeids;                      /* temporary nodeids issued so far (kinode.c) */
     int32_t workers[HANDOVER_WORKERS_MAX]; /* pids of the replay workers; 0 in unused slots */
     enum remounted remounted;
-    uint32_t has_layers; /* a directory is an overlay layer (overlay.h) */
+    uint32_t has_layers; /* at least one directory is an overlay layer (overlay.h) */
 };
 
 struct handover {

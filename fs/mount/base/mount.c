@@ -48,12 +48,13 @@ bool mount_is_without_replica(struct mount *mount)
 void mount_note_outage(struct mount *mount, enum err err)
 {
     if (err == ERR_NO_LEADER || err == ERR_TIMEOUT) {
-        /* A flag may be set needlessly here. That is harmless, because the functions that read the flags also check the
+        /* This code might set a flag needlessly. That is harmless, because every reader of the flags also checks the
          * client's status. */
         mount->no_leader = true;
         mount->no_replica = err == ERR_TIMEOUT;
     } else {
-        /* These calls clear a flag if its outage is over, so that requests wait again in the next outage. */
+        /* Each function below clears its outage flag if the outage is over. In the next outage, requests then wait
+         * again before they fail. */
         (void)mount_is_without_leader(mount);
         (void)mount_is_without_replica(mount);
     }

@@ -42,7 +42,7 @@ struct mount {
     struct replay *replay; /* NULL with the option inotify=off */
     struct view_nodes *view_nodes;
 
-    /* Tables and lists, each maintained by the file of the same name. */
+    /* Tables and lists. Each belongs to the source file with the same name. */
     struct inode *inodes;          /* by ino */
     struct handle *handles;        /* all open files */
     struct condition *conditions;  /* the newest first */
@@ -57,7 +57,7 @@ struct mount {
     uint64_t grant_seen; /* newest grant number received on this connection */
 
     /* content.c */
-    struct inode *cached;  /* inodes that hold a content, the least recently loaded first */
+    struct inode *cached;  /* inodes with cached content, the least recently loaded first */
     uint64_t cached_bytes; /* total size of the contents in `cached` */
 
     /* prefetch.c */
@@ -66,19 +66,19 @@ struct mount {
     struct timer *prefetch_timer;
 
     /* removed.c */
-    struct removed *removed; /* removed files whose data may have to be copied */
+    struct removed *removed; /* removed files whose data might have to be copied */
     struct timer *removed_timer;
 
     /* changes.c */
-    /* Number of changes seen so far; stale.c raises it too. It serves as a logical clock: code that handles an answer
-     * late can tell whether something has changed since the answer arrived. */
+    /* Number of changes seen so far. stale.c also raises this counter. The counter serves as a logical clock. Code that
+     * handles an answer with a delay uses the counter to detect changes since the answer arrived. */
     uint64_t change_count;
     bool reclaiming;     /* promises are being reclaimed, so replies must wait */
     bool events_missing; /* no replica pushes changes at the moment */
 
     /* device.c */
     uint64_t requests;   /* from the kernel, not counting FORGET and INTERRUPT */
-    bool names_promised; /* the kernel has FUSE_NOTIFY_INC_EPOCH, so it may cache names */
+    bool names_promised; /* the kernel has FUSE_NOTIFY_INC_EPOCH, so it is allowed to cache names */
     bool direct_maps;    /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
 
     /* locks/lock.c and locks/release.c */
@@ -91,8 +91,8 @@ struct mount {
     bool statfs_in_flight;
     uint64_t statfs_asked_ms; /* time of the last request */
 
-    /* The current pause of replay workers and name invalidations, which lets a program's retry after ESTALE succeed
-     * (ops_moved.c). */
+    /* The mount pauses replay workers and name invalidations, so that a program's retry after ESTALE can succeed
+     * (ops_moved.c). This struct describes the current pause. */
     struct retry_pause {
         pid_t tid; /* the thread that the pause is for; -1 if there are several */
         uint64_t since_ms;
@@ -104,11 +104,12 @@ struct mount {
     uint64_t level_due_ms;  /* earliest time to ask for the level again */
 
     /* mount.c */
-    bool no_leader;  /* a write failed without a leader; cleared when one is seen */
+    /* A write failed for lack of a leader. Cleared when a leader is known again. */
+    bool no_leader;
     bool no_replica; /* a call timed out while disconnected; cleared on reconnect */
 };
 
-/* Returns how long the kernel may cache some state, in seconds. `promised` is true if the replica reports changes to
+/* Returns the kernel's cache timeout for some state, in seconds. `promised` is true if the replica reports changes to
  * that state. */
 static inline double mount_timeout(const struct mount *mount, bool promised)
 {
@@ -128,17 +129,18 @@ static inline struct client_status mount_status(const struct mount *mount)
     return status;
 }
 
-/* Sends a request on the mount's own behalf; no program waits for it. The timeout is the mount option `timeo`. If this
- * function returns an error, `done` is not called. */
+/* Sends a request on the mount's own behalf. No program waits for the answer. The timeout is the mount option `timeo`.
+ * If this function returns an error, `done` is not called. */
 enum err mount_ask(const struct mount *mount, Wire__Request *request, client_answer_fn *done,
                    void *arg);
 
 /* True if the whole tree is mounted. The path of the mount's root then never changes. */
 bool mount_is_whole_tree(const struct mount *mount);
 
-/* Returns the current path of the mount's root in the tree; other clients may have renamed the root. `answer` is the
- * answer to a StatfsRead of root_ino, which fails with ERR_STALE if the root was removed. The result is valid as long
- * as `answer` is. If `answer` is NULL or comes from an old replica, returns the path at mount time. */
+/* Returns the current path of the mount's root in the tree. The path changes if a client renames the root. `answer`
+ * comes from a StatfsRead of root_ino. (That read fails with ERR_STALE if the root was removed.) The result is valid as
+ * long as `answer` is valid. If `answer` is NULL or comes from an old replica, the result is the path that the root had
+ * at mount time. */
 ProtobufCBinaryData mount_root_path(const struct mount *mount, const Wire__Answer *answer);
 
 /* Returns the maximum size of a file, in bytes. */
@@ -152,5 +154,6 @@ bool mount_is_without_leader(struct mount *mount);
  * option `hard`. */
 bool mount_is_without_replica(struct mount *mount);
 
-/* Call with the outcome of every call to the replica. Sets the flags that the two functions above test. */
+/* Call this function with the result of every request to the replica. It sets the flags that mount_is_without_leader
+ * and mount_is_without_replica test. */
 void mount_note_outage(struct mount *mount, enum err err);

@@ -3,7 +3,7 @@
  * Parses argv into struct mount_options. The meaning of a released option must never change.
  *
  * `mount -t quorumfs` and fstab call this program as mount.quorumfs SOURCE TARGET -o OPTIONS and also pass generic
- * options. The parser accepts those that have no effect here.
+ * options. The parser also accepts the generic options that have no effect on this filesystem.
  */
 #include "fs/mount/base/mount_options.h"
 
@@ -422,8 +422,8 @@ static enum err take_arguments(int argc, char *const *argv, struct mount_options
         {"foreground", no_argument, NULL, 'F'},    {"debug", no_argument, NULL, 'd'},
         {"help", no_argument, NULL, 'h'},          {"version", no_argument, NULL, 'V'},
         {"options", required_argument, NULL, 'o'}, {NULL, 0, NULL, 0}};
-    /* mount(8) runs this program as mount.TYPE and gives -f and -s its own meanings. The options -n, -v and -t of
-     * mount(8) need no action. */
+    /* mount(8) runs this program under the name mount.TYPE. The options -f and -s then have the meanings that mount(8)
+     * defines. Its options -n, -v and -t need no action. */
     bool helper = strncmp(basename(argv[0]), "mount.", 6) == 0;
     const char *letters = helper ? ":fdhVsnvN:t:o:" : ":fdhVsnvo:";
     enum err err = ERR_OK;

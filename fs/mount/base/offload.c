@@ -133,7 +133,8 @@ static bool wait_for(const struct job *job)
     unsigned asleep = 0;
     wait_a_moment(job);
     while (!job->is_done && asleep < ASLEEP_CHECKS_MAX && clock_monotonic_ms() < until_ms) {
-        /* Unlock during the check, so that a worker that waits for the mutex is not mistaken for a blocked one. */
+        /* Release the mutex during the check. Otherwise the worker could be waiting for the mutex and would seem
+         * blocked. */
         (void)pthread_mutex_unlock(&mutex);
         asleep = is_asleep() ? asleep + 1 : 0;
         (void)pthread_mutex_lock(&mutex);

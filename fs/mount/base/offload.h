@@ -11,7 +11,7 @@
 /* Time limit of a job. It is longer than a runnable thread has to wait for a CPU on a busy machine. */
 #define OFFLOAD_MS 1000u
 
-/* Calls run() on a copy of the job, waits for it to finish and copies the result back to *job. Returns false and leaves
- * *job unchanged if run() has slept for 10 ms, if it takes longer than OFFLOAD_MS, or if memory runs out. May be called
- * from any thread. */
+/* Calls run() on a copy of the job, waits, and copies the result back to *job. Returns false if run() sleeps for 10 ms,
+ * if run() takes longer than OFFLOAD_MS, or if memory runs out. *job is then unchanged. Any thread can call this
+ * function. */
 bool offload_run(void (*run)(void *job), void *job, size_t job_bytes);

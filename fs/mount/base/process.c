@@ -8,9 +8,10 @@
  *
  * Reading /proc can deadlock the event loop. The thread that reads /proc briefly holds a reference to the memory
  * (get_task_mm in fs/proc) or to an open file of the inspected process. If that process exits just then, the reading
- * thread drops the last reference. It must then tear down the mappings of the process, and so waits for this very mount
- * to write back their dirty pages. A process with a thread that is blocked on this mount cannot drop its own references
- * yet, so that thread is safe to inspect directly. All other threads are inspected from a helper thread (offload.h).
+ * thread drops the last reference. The reading thread must then tear down the mappings of the process. That step waits
+ * until this very mount has written back the dirty pages. A thread that is blocked on this mount is safe to inspect
+ * directly, because its process cannot drop the references yet. All other threads are inspected from a helper thread
+ * (offload.h).
  */
 #include "fs/mount/base/process.h"
 
@@ -187,8 +188,9 @@ bool process_will_continue(pid_t tid)
     if (!read_proc(tid, "status", status, sizeof status)) {
         return false;
     }
-    /* A pending signal is fatal unless it is caught, ignored or blocked, or only stops the process. Signals that are
-     * ignored by default need no test, because the kernel does not leave them pending. */
+    /* A pending signal is harmless if it is caught, ignored or blocked, or if it only stops the process. Any other
+     * pending signal is fatal. Signals that are ignored by default need no test, because the kernel does not leave them
+     * pending. */
     uint64_t fatal = number_after(status, "\nSigPnd:", 16) | number_after(status, "\nShdPnd:", 16);
     fatal &= ~(number_after(status, "\nSigCgt:", 16) | number_after(status, "\nSigIgn:", 16) |
                number_after(status, "\nSigBlk:", 16));
@@ -383,7 +385,8 @@ struct process process_open(pid_t tid)
     if (tid == 0) {
         return process;
     }
-    /* pidfd_open accepts only the leader of a thread group. Trying it first saves reading /proc. */
+    /* Try pidfd_open on the thread first, to avoid reading /proc. This works only if the thread is the leader of its
+     * thread group. */
     process.pidfd = pidfd_open(tid);
     process.tgid = tid;
     if (process.pidfd < 0 && !has_no_descriptor()) {
@@ -418,18 +421,17 @@ bool process_has_ended(pid_t tgid)
     return ended;
 }
 
-/* True if `parent` is not the real parent, but init or a subreaper that has adopted the process. A child shares its
- * parent's session unless it starts its own, so a parent in another session is taken for an adopter. If the child has
- * started its own session, only pid 1 counts as an adopter. An adopter in the same session, such as tini(1) in a
- * container, is mistaken for the real parent. */
+/* True if `parent` has only adopted the process, as init or a subreaper does. A child normally shares the session of
+ * its real parent. So a parent in a different session counts as an adopter. If the child has started its own session,
+ * only pid 1 counts as an adopter. This test misses an adopter in the same session, such as tini(1) in a container. */
 static bool is_adopter(pid_t parent, pid_t tgid)
 {
     pid_t session = getsid(tgid);
     return getsid(parent) != session && (session != tgid || parent == 1);
 }
 
-/* Returns the pid of the parent or group leader that `relative` selects, which may be the process itself. Returns 0 if
- * that process is in an outer namespace or /proc hides the process (hidepid). */
+/* Returns the pid of the parent or group leader, as selected by `relative`. The result can be `tgid` itself. Returns 0
+ * if the selected process is in an outer namespace, or if /proc hides the process (hidepid). */
 static pid_t relative_of(pid_t tgid, enum process_relative relative)
 {
     if (relative == PROCESS_PARENT) {

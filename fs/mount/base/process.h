@@ -22,8 +22,8 @@ struct process {
     int pidfd;  /* readable after the exit; -1 if the exit cannot be detected */
 };
 
-/* Returns the pid of this thread's process. Returns 0 if the thread has exited, or if `tid` is 0 because the thread is
- * in another pid namespace. */
+/* Returns the pid of the process that contains thread `tid`. Returns 0 if the thread has exited. Also returns 0 for
+ * `tid` 0, which stands for a thread in a different pid namespace. */
 pid_t process_tgid(pid_t tid);
 
 /* The pids of a process and of its current parent. A pid is 0 if it is unknown. */
@@ -32,10 +32,10 @@ struct process_family {
     pid_t parent;
 };
 
-/* Returns the pids of this thread's process and of that process's parent. */
+/* Returns the pid of the process that contains thread `tid`, and the pid of that process's parent. */
 struct process_family process_family(pid_t tid);
 
-/* Starts watching the process of this thread; release with process_close. */
+/* Starts watching the process that contains thread `tid`. Release the result with process_close. */
 struct process process_open(pid_t tid);
 void process_close(struct process *process);
 
@@ -46,13 +46,13 @@ enum process_relative {
     PROCESS_LEADER, /* the leader of the process group */
 };
 
-/* Starts watching the given relative of this thread's process. Watches the process itself if the relative has exited
- * (init or a subreaper has adopted the process, or the group leader is gone). The result has tgid 0 if the process
- * cannot be identified: the thread, the relative or /proc is in another pid namespace, or the process is hidden in
- * /proc or has exited. The result has pidfd -1 if no file descriptor is available. */
+/* Starts watching a relative of the process that contains thread `tid`. If the relative has exited, the process itself
+ * is watched. (A parent has exited if init or a subreaper has adopted the process.) The result has tgid 0 if the
+ * process is hidden in /proc or has exited. The tgid is also 0 if the thread, the relative or /proc is in a different
+ * pid namespace. The result has pidfd -1 if no file descriptor is available. */
 struct process process_open_relative(pid_t tid, enum process_relative relative);
 
-/* True if this blocked thread is exiting, and so is closing all files of its process. */
+/* True if the blocked thread `tid` is exiting. An exiting thread closes all files of its process. */
 bool process_is_ending(pid_t tid);
 
 /* Like process_is_ending, for a thread that is not blocked on this mount. */
@@ -62,43 +62,46 @@ bool process_other_is_ending(pid_t tid);
  * uniquely. Returns 0 if the process has exited or is not visible, or if reading /proc blocks. */
 uint64_t process_started(pid_t tgid);
 
-/* True if this blocked thread is exiting because of a signal. Finding out needs ptrace access. Returns false if the
+/* True if the blocked thread `tid` is exiting because of a signal. This test needs ptrace access. Returns false if the
  * cause is unknown. */
 bool process_is_killed(pid_t tid);
 
-/* Counts the descriptors that have the file with this st_ino open for writing, separately for the process and for each
- * of its children. Returns the largest count, or SIZE_MAX if it is unknown. */
+/* Counts the descriptors that have the file `st_ino` open for writing. The process and each of its children are counted
+ * separately. Returns the largest count, or SIZE_MAX if a count is unknown. */
 size_t process_writers(pid_t tgid, uint64_t st_ino);
 
 /* Returns the current parent of this process, or 0 if it is unknown. */
 pid_t process_parent(pid_t tgid);
 
-/* True if this blocked thread has no fatal signal pending, and so will continue after the reply. Returns false if that
- * cannot be determined. */
+/* True if the blocked thread `tid` has no fatal signal pending. Such a thread will continue after the reply. Returns
+ * false if the answer is unknown. */
 bool process_will_continue(pid_t tid);
 
-/* True if this thread, which is blocked in fcntl(2), requests a process-associated lock rather than an open file
- * description lock (F_OFD_SETLK). Finding out needs ptrace access. Returns false if the kind of lock is unknown. */
+/* True if thread `tid` requests a process-associated lock, and false for an open file description lock (F_OFD_SETLK).
+ * The thread must be blocked in fcntl(2). This test needs ptrace access. Returns false if the kind of lock is
+ * unknown. */
 bool process_locks_for_itself(pid_t tid);
 
-/* True if this blocked thread is creating a mount. Without ptrace access only mount(8) is recognized. */
+/* True if the blocked thread `tid` is creating a mount. Without ptrace access only mount(8) is recognized. */
 bool process_mounts(pid_t tid);
 
-/* True if this thread is blocked in read(2). Finding out needs ptrace access. Returns false if the system call is
+/* True if thread `tid` is blocked in read(2). This test needs ptrace access. Returns false if the system call is
  * unknown. */
 bool process_reads(pid_t tid);
 /* Like process_reads, for openat(2). */
 bool process_opens(pid_t tid);
 
-/* True if this blocked thread belongs to an NFS server that runs as root: the kernel's nfsd or NFS-Ganesha. */
+/* True if the blocked thread `tid` belongs to an NFS server that runs as root. Two servers are recognized: the kernel's
+ * nfsd and NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);
 
-/* True if this thread, which is blocked in fstat(2), is polling the end of a file as `tail -f` does. That means that
- * its descriptor refers to st_ino, has O_NONBLOCK and is positioned at or past `end`. Finding out needs ptrace access.
- * Returns false if it cannot be determined. */
+/* True if thread `tid` is polling the end of a file, as `tail -f` does. The thread must be blocked in fstat(2). It is
+ * polling if its descriptor refers to st_ino, has O_NONBLOCK and is positioned at or past `end`. This test needs ptrace
+ * access. Returns false if the answer is unknown. */
 bool process_polls_end(pid_t tid, uint64_t st_ino, uint64_t end);
 
-/* True if this thread has CAP_SYS_ADMIN and is in the mount process's user namespace. False if unknown. */
+/* True if thread `tid` has CAP_SYS_ADMIN and is in the user namespace of the mount process. False if the answer is
+ * unknown. */
 bool process_is_admin(pid_t tid);
 
 /* process_describe writes `host tid command` as a C string. If `host` is NULL, it uses the machine's host name. */
@@ -111,14 +114,14 @@ bool process_is_gone(const struct process *process);
 /* Like process_is_gone, but takes the pid of a process that is not watched. Returns false for pid 0. */
 bool process_has_ended(pid_t tgid);
 
-/* The program that makes a change, as user.znode.writer and the log of a history show it. */
+/* The program that makes a change. The author appears in user.znode.writer and in the log of a history. */
 struct author {
     pid_t tid; /* 0 if unknown */
     uint32_t uid;
     char name[PROGRAM_NAME_BYTES];
 };
 
-/* Fills *author for this thread, unless it already describes the thread. */
+/* Fills *author for thread `tid`. Does nothing if *author already describes that thread. */
 void process_author(pid_t tid, uint32_t uid, struct author *author);
 /* Adds the author to the request, which then points into *author. `author` may be NULL. */
 void process_set_author(const struct author *author, Wire__Request *request);

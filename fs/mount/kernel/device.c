@@ -136,9 +136,9 @@ static bool asks_to_kill_privilege(uint32_t opcode, const void *body, size_t len
     return false;
 }
 
-/* True if `pid` is a replay worker of the previous mount process (replayer.h). Such a worker repeats other hosts'
- * changes only to generate inotify events. Its requests must be refused, because this process would execute them as
- * real changes. The worker has already been killed, and exits as soon as it gets any reply. */
+/* True if `pid` is a replay worker of the previous mount process (replayer.h). A replay worker repeats the changes of
+ * other hosts, only to generate inotify events. This process would execute the worker's requests as real changes, so it
+ * must refuse them. The worker has already been killed and exits after any reply. */
 static bool is_old_worker(const struct device *device, pid_t pid)
 {
     for (size_t i = 0; device->is_inherited && i < HANDOVER_WORKERS_MAX; i++) {
@@ -150,7 +150,8 @@ static bool is_old_worker(const struct device *device, pid_t pid)
     return false;
 }
 
-/* Like read(2). A request that must not reach libfuse is answered here, and the result is then EINTR. */
+/* Like read(2). Some requests must not reach libfuse. This function answers such a request itself and then fails with
+ * EINTR. */
 static ssize_t read_request(struct device *device, int fd, void *bytes, size_t len)
 {
     if (device->repeats_init) {
@@ -320,9 +321,9 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 /* ---- open, close ---- */
 
-/* Builds the arguments for libfuse. If replay is enabled, the kernel must let the replay workers write, so `ro` is not
- * passed and the mount enforces it (ops_may_change). Only flags that differ from libfuse's defaults are passed, because
- * libfuse 3.15 and later refuse `atime`. */
+/* Builds the arguments for libfuse. If replay is enabled, the kernel must let the replay workers write. In that case
+ * `ro` is not passed, and the mount process itself refuses changes (ops_may_change). Flags that match libfuse's
+ * defaults are omitted, because libfuse 3.15 and later refuse `atime`. */
 static enum err make_arguments(const struct mount *mount, struct fuse_args *args)
 {
     const struct mount_options *options = mount->options;
@@ -507,7 +508,7 @@ struct detaching {
     char mountpoint[];
 };
 
-/* Runs in the thread pool, because unmounting may wait for the loop to answer requests. */
+/* Runs in the thread pool, because unmounting can block until the event loop has answered requests. */
 static void detach_work(uv_work_t *work)
 {
     const struct detaching *detaching = work->data;

@@ -42,8 +42,8 @@ enum err device_resume(struct device *device);
 /* Returns the descriptor to hand to the next process, or -1 if the kernel cannot resend requests (before Linux 6.9). */
 int device_descriptor(const struct device *device);
 
-/* True if no request is in flight that opens or closes a file, or that would fail if a new mount process executed it
- * again (opened_is_idle). */
+/* True if a new mount process could safely take over now (opened_is_idle). The result is false while a request opens or
+ * closes a file. It is also false while a request is in flight that would fail if executed twice. */
 bool device_is_idle(const struct device *device);
 
 /* The device number of the mounted filesystem. */
@@ -70,7 +70,7 @@ struct fuse_session *device_session(struct device *device);
 /* Invalidates all names that the kernel has cached (FUSE_NOTIFY_INC_EPOCH). */
 void device_epoch(struct device *device);
 
-/* Makes the next process that inherits the connection assume that the kernel lacks FUSE_NOTIFY_INC_EPOCH. */
+/* Hides the kernel's support for FUSE_NOTIFY_INC_EPOCH from the next process that inherits the connection. */
 void device_hide_epochs(struct device *device);
 
 /* Invalidates the attributes of a kinode. Safe within an operation: it takes no lock that an operation could hold. */

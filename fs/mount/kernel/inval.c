@@ -9,10 +9,10 @@
  *
  * An invalidation can overtake our reply to a lookup, because the kernel creates the inode only when the calling
  * program wakes up and consumes the reply. The invalidation then fails with ENOENT, and the kernel goes on to cache the
- * old attributes from the reply. So such an invalidation is retried for a while. Replies to other requests wait only
- * for the first few retries, because the program may have exited, and then no retry ever succeeds. If the program is
- * merely slow, the old attributes can still enter the cache. To keep other programs from using them, order.c makes the
- * kernel look up all names again.
+ * old attributes from the reply. So such an invalidation is retried for a while. If the program has exited, no retry
+ * ever succeeds. Therefore replies to other requests wait only for the first few retries. If the program is merely
+ * slow, the old attributes can still enter the cache. To keep other programs from using them, order.c makes the kernel
+ * look up all names again.
  */
 #include "fs/mount/kernel/inval.h"
 
@@ -121,7 +121,7 @@ static void queue_wait(struct queue *queue)
     CHECK(result == 0 || result == ETIMEDOUT);
 }
 
-/* Removes and returns an item that may start now, or returns NULL. */
+/* Removes and returns an item that is ready to start, or returns NULL. */
 static struct item *queue_next(struct queue *queue)
 {
     struct item *item = first_retry(queue);
@@ -176,7 +176,8 @@ static int store_last_byte(struct fuse_session *session, const struct item *item
     return fuse_lowlevel_notify_store(session, item->key.nodeid, (off_t)item->bytes - 1, &bytes, 0);
 }
 
-/* Sends the invalidation to the kernel. Returns false if the kernel does not know the inode, which may be temporary. */
+/* Sends the invalidation to the kernel. Returns false if the kernel does not know the inode. A later attempt might then
+ * succeed. */
 static bool notify(struct fuse_session *session, const struct item *item)
 {
     int result = 0;
@@ -194,8 +195,8 @@ static bool notify(struct fuse_session *session, const struct item *item)
             result = store_last_byte(session, item);
         }
     }
-    /* For a name, ENOENT needs no retry. A lookup holds the directory lock, so the invalidation has waited for any
-     * lookup in progress, and the name is really not cached. ENODEV and EBADF mean that the filesystem is being
+    /* ENOENT for a name needs no retry, because the name is really not cached. The invalidation takes the directory
+     * lock, so it has waited for any lookup in progress. ENODEV and EBADF mean that the filesystem is being
      * unmounted. */
     if (result != 0 && result != -ENOENT && result != -ENODEV && result != -EBADF &&
         result != -ENOTCONN) {
@@ -417,14 +418,14 @@ void inval_inode_forget(struct inval *inval, uint64_t nodeid)
     }
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
     if (dropped) {
-        /* Answers may be waiting for the dropped items. */
+        /* Wake the event loop, because replies might be waiting for the dropped items. */
         CHECK(uv_async_send(&inval->async) == 0);
     }
 }
 
 uint64_t inval_inodes_queued(const struct inval *inval)
 {
-    return inval->inodes.last_number; /* Only this thread changes it. */
+    return inval->inodes.last_number; /* Only the event loop thread changes this field. */
 }
 
 uint64_t inval_inodes_done(struct inval *inval)

@@ -24,8 +24,8 @@ struct inval;
 enum err inval_new(uv_loop_t *loop, struct fuse_session *session, void (*progress)(void *arg),
                    void *arg, struct inval **out);
 
-/* Stops both threads and drops the queued items. Waits for the invalidations that are running. These can block in the
- * kernel for as long as a request to this mount is unanswered. `closed` is called from the loop afterwards. */
+/* Stops both threads and drops the queued items. Waits for the running invalidations. An invalidation can block in the
+ * kernel while a request to this mount is unanswered. Afterwards the event loop calls `closed`. */
 void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg);
 
 /* Queues an invalidation of a nodeid's data and attributes, or of only the attributes if `attr_only` is set. Fails with
@@ -41,8 +41,8 @@ void inval_inode_forget(struct inval *inval, uint64_t nodeid);
 /* Queues an invalidation of a name in a directory. Fails with ERR_LIMIT if the queue is full, or with ERR_MEMORY. */
 enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len);
 
-/* Inode invalidations are numbered. inval_inodes_queued() is the number of the latest; all up to inval_inodes_done()
- * have taken effect. */
+/* Inode invalidations are numbered. inval_inodes_queued() returns the number of the latest invalidation. All
+ * invalidations up to number inval_inodes_done() have taken effect. */
 uint64_t inval_inodes_queued(const struct inval *inval);
 uint64_t inval_inodes_done(struct inval *inval);
 
@@ -53,8 +53,8 @@ bool inval_inode_waits(struct inval *inval, uint64_t nodeid);
  * running. */
 uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid);
 
-/* True if, since the last call, an invalidation has failed because the kernel did not know the inode yet. This means
- * that a program has not yet consumed the reply to its lookup. When it does, the old attributes in that reply will
+/* True if an invalidation has failed since the last call because the kernel did not know the inode yet. Such a failure
+ * means that a program has not yet consumed the reply to its lookup. That reply holds old attributes, which will still
  * enter the kernel's cache. */
 bool inval_inodes_missed(struct inval *inval);
 

@@ -27,7 +27,8 @@ struct latency_request {
 /* A zeroed struct latency is valid and empty. */
 struct latency {
     struct latency_kind kinds[LATENCY_KINDS];
-    struct latency_request current; /* its `unique` is 0 if none is unanswered */
+    /* The request being handled. Its `unique` is 0 if there is none or it is answered. */
+    struct latency_request current;
     struct latency_request *waiting;
 };
 

@@ -9,17 +9,17 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-/* Checks that `path` is an empty directory and not yet a mount point, after detaching any dead quorumfs mount there.
- * Stores the absolute path in *out, which the caller frees. On failure, returns ERR_INVALID and writes a message to
- * `error`. */
+/* Checks that `path` is an empty directory and not yet a mount point. A dead quorumfs mount at `path` is detached
+ * first. Stores the absolute path in *out, which the caller frees. On failure, returns ERR_INVALID and writes a message
+ * to `error`. */
 enum err mountpoint_prepare(const char *path, char **out, struct buffer *error);
 
 /* Appends to `error` a sentence that explains why mounting on this path failed. It names the likely cause and the
  * remedy, both for a host and for a container. */
 void mountpoint_explain_failure(const char *path, struct buffer *error);
 
-/* If quorumfs is mounted at `path`, even as a dead mount, returns the absolute path, which the caller frees. Otherwise
- * returns NULL. */
+/* Returns the absolute form of `path` if quorumfs is mounted there, and NULL otherwise. A dead mount counts too. The
+ * caller frees the result. */
 char *mountpoint_find(const char *path);
 
 /* Unmounts a dead mount of ours on this path, if there is one. */

@@ -155,7 +155,7 @@ static void lock_taken(struct opened *opened, const struct request *request)
         }
     }
     struct held_lock *held = malloc(sizeof *held);
-    if (held != NULL) { /* Otherwise the file counts as locked until it is closed. */
+    if (held != NULL) { /* Without memory, the file counts as locked until it is closed. */
         *held = (struct held_lock){.file = request->locks, .owner = request->lock_owner};
         DL_PREPEND(opened->held_locks, held);
     }
@@ -275,8 +275,8 @@ int opened_request(struct opened *opened, void *message, size_t len)
 {
     const struct fuse_in_header *header = message;
     void *body = (char *)message + sizeof *header;
-    /* Refuse unknown requests. Such a request may carry a file number that this code cannot find and translate. A newer
-     * libfuse would pass that number on, and the handler would mistake it for an address. */
+    /* Refuse unknown requests. Such a request might carry a file number that this code cannot find and translate. A
+     * newer libfuse would pass the number on. The handler would then mistake the number for an address. */
     if (header->opcode > OPCODE_STATX) {
         return -ENOSYS;
     }
@@ -326,8 +326,8 @@ void opened_answer(struct opened *opened, const struct iovec *iov, int count)
     const struct request *request = request_find(opened, header->unique);
     if (request != NULL && (header->unique & UNIQUE_RESENT) != 0 &&
         (header->error == -EEXIST || header->error == -ENOENT || header->error == -ENODATA)) {
-        /* The outcome is unknown, because the previous process may have executed the request and so caused this
-         * error. */
+        /* The outcome is unknown. The previous process might have executed the request already, which would explain
+         * this error. */
         header->error = -ETIMEDOUT;
     }
     if (request != NULL && request->locks != NULL && header->error == 0) {

@@ -30,11 +30,11 @@ void opened_free(struct opened *opened);
 int opened_request(struct opened *opened, void *message, size_t len);
 
 /* Call opened_answer before writing a reply, and opened_answered afterwards. iov[0] is the header of the reply. If the
- * reply opens a file, the file is assigned its number. If a resent request changes names or attributes, an EEXIST,
- * ENOENT or ENODATA in its reply becomes ETIMEDOUT, because the previous process may already have made the change. */
+ * reply opens a file, the file gets its number. A resent request might repeat a change of names or attributes that the
+ * previous process has already made. So in the reply to such a request, EEXIST, ENOENT and ENODATA become ETIMEDOUT. */
 void opened_answer(struct opened *opened, const struct iovec *iov, int count);
 void opened_answered(struct opened *opened, uint64_t unique, bool is_delivered);
 
-/* True if no request is in flight that opens or closes a file, or that creates or removes a name or an attribute. A
- * restart must wait for such requests, because the new mount process could not determine whether they were executed. */
+/* True if no request in flight opens or closes a file, and none creates or removes a name or an attribute. A restart
+ * must wait for such requests. The new mount process could not determine whether they were executed. */
 bool opened_is_idle(const struct opened *opened);

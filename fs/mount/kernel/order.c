@@ -5,10 +5,10 @@
  * Invariant 1: waiters are sorted by ticket, which is the number of the last invalidation that they wait for.
  *
  * Invariant 2: no reply waits for the invalidation of a name. That invalidation needs the directory lock, which the
- * kernel may be holding for the waiting operation itself. Instead the mount starts a new "epoch", which invalidates all
- * cached names and needs no lock. But an epoch misses the names of a listing in progress, because the kernel stamps
- * them with the new epoch even if they are stale. So the name invalidations stay queued as well. They need the
- * directory lock, so they run after the listing and remove those names.
+ * kernel might be holding for the waiting operation itself. Instead the mount starts a new "epoch", which invalidates
+ * all cached names and needs no lock. But an epoch misses the names of a listing in progress. The kernel stamps those
+ * names with the new epoch even if they are stale. So the name invalidations stay queued as well. They wait for the
+ * directory lock, run after the listing and remove the stale names.
  *
  * Invariant 3: a new epoch also protects against old attributes in a lookup reply that the kernel has not consumed yet.
  * A program that uses the name after the epoch has to look it up again, and so gets fresh attributes.
@@ -25,9 +25,9 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 
-/* An invalidation counts as stuck after `timeo` plus this slack. Up to then it may legitimately be waiting for a page.
- * A write request keeps its pages locked while it waits for a leader, which takes up to `timeo`, and then while the
- * write is being canceled. */
+/* An invalidation counts as stuck after `timeo` plus this slack. Until then it might simply be waiting for a page that
+ * a write request has locked. A write waits up to `timeo` for a leader, and canceling the write takes more time. The
+ * pages stay locked throughout. */
 #define STUCK_SLACK_MS 5000u
 /* If an invalidation stays stuck for this much longer, the FUSE connection is aborted. */
 #define ABORT_MS 5000u
@@ -74,8 +74,8 @@ void order_stop_caching_names(struct mount *mount)
     }
 }
 
-/* Starts a new epoch if the kernel may still trust names that are stale or lead to stale attributes. Call just before
- * an answer is sent to the kernel. */
+/* Starts a new epoch if the kernel's cached names might be stale or might lead to stale attributes. Call just before an
+ * answer is sent to the kernel. */
 static void expire_stale_names(struct mount *mount)
 {
     if (inval_inodes_missed(mount->inval) ||
@@ -131,9 +131,8 @@ static void send_answer(struct mount *mount, struct order_waiter *answer)
 
 /* ---- stuck invalidations ---- */
 
-/* Updates how long the running invalidation has been blocked. Time during which this process was stalled or the
- * ensemble was unavailable is excluded, because during an outage requests may legitimately hold pages for a long
- * time. */
+/* Updates how long the running invalidation has been blocked. Stalls of this process and outages of the ensemble do not
+ * count. During an outage it is normal that requests hold pages for a long time. */
 static void update_stuck_time(struct mount *mount, uint64_t *out_nodeid)
 {
     struct order *order = mount->order;

@@ -35,8 +35,8 @@
  *   FALLOCATE                        the node's lock                       nothing
  *   COPY_FILE_RANGE                  the lock of the target node           replica
  *
- * No thread waits for the lock of a node or directory while it has a page locked. A thread that needs both locks the
- * page last. tests/mount/mapped.py has calls for each row.
+ * No thread waits for the lock of a node or directory while it has a page locked. A thread that needs both kinds of
+ * lock takes the page lock last. tests/mount/mapped.py has calls for each row.
  */
 #pragma once
 
@@ -56,13 +56,13 @@ struct order_waiter {
     void (*done)(struct order_waiter *waiter);
 };
 
-/* Calls waiter->done from the loop when all invalidations queued so far have taken effect. Returns false, and does not
- * call it, if they already have. */
+/* Registers a waiter. The event loop calls waiter->done once all invalidations queued so far have taken effect. If
+ * there is nothing to wait for, returns false and never calls waiter->done. */
 bool order_await(struct mount *mount, struct order_waiter *waiter);
 
-/* Like order_await, for a reply to the kernel. Returns false if the caller can reply now. A reply also waits while
- * promises are being reclaimed after a reconnect, because the missed changes are not known yet. `at_once` skips the
- * wait. Set it if the kernel keeps pages locked until it gets this reply. */
+/* Like order_await, for a reply to the kernel. Returns false if the caller can reply now. A reply also waits while the
+ * mount reclaims its promises after a reconnect, because the missed changes are not known yet. `at_once` skips the
+ * wait. Set `at_once` if the kernel keeps pages locked until this reply arrives. */
 bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool at_once);
 
 /* Cancels the wait. Does nothing if the waiter is not waiting. */
@@ -70,12 +70,13 @@ void order_leave(struct order_waiter *waiter);
 
 /* Call when invalidations have finished, periodically while one is running, and after promises have been reclaimed.
  *
- * Also detects a stuck invalidation, which is one that lasts longer than any reply of this mount can take. The replies
- * that wait for it are then sent anyway, except that lock requests get EIO. If the invalidation stays stuck, the FUSE
- * connection is aborted, so that no process waits forever. The holder process then mounts again (holder.h). */
+ * Also detects a stuck invalidation. An invalidation is stuck if it lasts longer than the slowest possible reply of
+ * this mount. The waiting replies are then sent anyway, but lock requests get EIO. If the invalidation stays stuck, the
+ * FUSE connection is aborted, so that no process waits forever. The holder process then mounts again (holder.h). */
 void order_progress(struct mount *mount);
 
-/* Makes the kernel look up every cached name again. Takes no lock, so it may be called within an operation. */
+/* Makes the kernel look up every cached name again. Takes no lock, so a request handler can safely call this
+ * function. */
 void order_epoch(struct mount *mount);
 
 /* Invalidates all names one last time. From then on the kernel caches no names, as before Linux 6.16. */
@@ -89,10 +90,10 @@ void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only);
 /* Like order_inode, for a file whose last byte is known. Afterwards the kernel knows that the file is at least `bytes`
  * long. */
 void order_extend(struct mount *mount, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
-/* Invalidates the attributes synchronously. May be called while an operation is being handled. */
+/* Invalidates the attributes synchronously. A request handler can safely call this function. */
 void order_attr_now(struct mount *mount, uint64_t nodeid);
 
-/* True if an invalidation of this inode is pending, so the kernel may still write back its dirty pages. */
+/* True if an invalidation of this inode is pending. The kernel might then still write back the inode's dirty pages. */
 bool order_inode_waits(const struct mount *mount, uint64_t nodeid);
 
 /* Call when the kernel no longer references this nodeid. Drops its invalidations. */

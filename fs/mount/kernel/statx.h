@@ -14,12 +14,12 @@ struct statx_asked;
 
 #define OPCODE_STATX 52u /* newer than the header of Debian 12 */
 
-/* Turns the request into a GETATTR whose reply will carry `birth_ns` (0 if unknown). If memory runs out, the request
- * stays unchanged. libfuse then refuses it, and the kernel never asks for a birth time again. */
+/* Turns the request into a GETATTR. The reply will carry `birth_ns`, which is 0 if the birth time is unknown. If memory
+ * runs out, the request stays a STATX and libfuse refuses it. The kernel then never asks for a birth time again. */
 void statx_ask(struct statx_asked **asked, struct fuse_in_header *header, int64_t birth_ns);
 
-/* Call for each reply, with the arguments of writev(2). If the reply is for a STATX, writes it, stores the result of
- * writev(2) in *out_written and returns true. */
+/* Call for each reply, with the arguments of writev(2). Returns true if the reply answers a STATX. In that case this
+ * function has written the reply, and *out_written holds the result of writev(2). */
 bool statx_answer(struct statx_asked **asked, int fd, const struct iovec *iov, int count,
                   ssize_t *out_written);
 

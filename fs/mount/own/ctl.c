@@ -188,7 +188,7 @@ static size_t failed_part(const Wire__Answer *answer)
 /* ---- transactions ---- */
 
 /* Records the nodes that the lines created or changed. If a node's lifetime is tied to an owner, the mount keeps the
- * node's inode and its promise, so that it is notified if another client removes the node. */
+ * node's inode and promise. The replica then notifies the mount if a different client removes the node. */
 static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
 {
     for (size_t i = 0; i < answer->n_parts && i < ctl->line_count; i++) {
@@ -203,8 +203,8 @@ static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
             line->owned = NULL;
             inode_unref(ctl->mount, inode);
         }
-        /* If the line removed a node, record that here. No event reports the removal of a node that an earlier line of
-         * the same transaction created. */
+        /* If the line removed a node, record the removal here. No event reports the removal if the same transaction
+         * also created the node. */
         lifetime_removed(ctl->mount, part->removed_ino);
     }
 }
@@ -259,8 +259,8 @@ out:
 
 static void policy_answered(struct task *task, enum err err, const Wire__Answer *answer);
 
-/* Fetches the lifetime policy of the parent directory for the next `create` line that needs it. Sends the transaction
- * once all policies are known. */
+/* Finds the next `create` line that needs a lifetime policy, and fetches the policy of the new node's parent directory.
+ * Sends the transaction once all policies are known. */
 static void ask_policies(struct ctl *ctl)
 {
     for (; ctl->policy_at < ctl->line_count; ctl->policy_at++) {
@@ -299,11 +299,11 @@ static void policy_answered(struct task *task, enum err err, const Wire__Answer 
         (void)task_take_answer(ctl->mount, answer, false /* make */);
         err = answer->attr != NULL ? take_policy(ctl, answer->attr->lifetime) : ERR_MALFORMED;
     } else if (err == ERR_NO_NODE) {
-        /* A missing directory is not an error here. If an earlier line creates it, the new node shares its lifetime.
-         * Otherwise the create will fail later. */
+        /* A missing directory is not an error here. An earlier line might create the directory, and the new node then
+         * shares the directory's lifetime. Otherwise the transaction will fail at this `create` line. */
         err = ERR_OK;
     } else if (err == ERR_TIMEOUT) {
-        /* ERR_TIMEOUT would mean that the outcome is unknown. But nothing was changed, so report a refusal. */
+        /* No change has been sent yet, so report a refusal. ERR_TIMEOUT would claim that the outcome is unknown. */
         err = ERR_NO_LEADER;
     }
     if (err != ERR_OK) {
@@ -324,7 +324,7 @@ static void placed(struct task *task, enum err err, const Wire__Answer *answer)
         err = ctl_line_place(&ctl->lines[i], (const char *)root.data, root.len);
     }
     if (err != ERR_OK) {
-        /* ERR_TIMEOUT would mean that the outcome is unknown. But nothing was changed, so report a refusal. */
+        /* No change has been sent yet, so report a refusal. ERR_TIMEOUT would claim that the outcome is unknown. */
         task_fail_in_order(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     } else {
         ask_policies(ctl);
@@ -409,7 +409,7 @@ static enum err set_read_only(struct ctl *ctl, bool read_only)
     return buffer_printf(&ctl->answer, "ok\n");
 }
 
-/* Executes the steps of a line that need no replica. */
+/* Executes a line as far as is possible without a replica. */
 static enum err take_line(struct ctl *ctl, struct ctl_line *line)
 {
     ctl->reason = NULL;
@@ -433,7 +433,7 @@ static enum err take_line(struct ctl *ctl, struct ctl_line *line)
     return buffer_printf(&ctl->answer, "ok\n");
 }
 
-/* Executes the lines of ctl->text until one has to wait or fails, or all are done. */
+/* Executes the lines of ctl->text in order. Stops early if a line has to wait or fails. */
 static void execute_text(struct ctl *ctl)
 {
     while (ctl->at < ctl->text.len) {

@@ -118,8 +118,8 @@ static enum err take_path(struct word word, struct buffer *out)
                                                 : text_unescape(out, word.text, word.len);
 }
 
-/* Checks only the directory part of the path. The path of a create may end in a slash; the sequence number is then the
- * whole name. */
+/* Checks only the directory part of the path. The path of a `create` line is allowed to end in a slash. The sequence
+ * number is then the whole name. */
 static enum err check_created(const char *path, size_t len, bool sequential)
 {
     const char *slash = memrchr(path, '/', len);
@@ -133,8 +133,8 @@ static enum err check_created(const char *path, size_t len, bool sequential)
     return dir_len == 1 ? ERR_BAD_NAME : path_check(path, dir_len, NAME_BYTES_MAX);
 }
 
-/* Confines a line to the mount's root and below. The root itself cannot be created or deleted, because that would
- * change its parent directory. */
+/* Checks that a line affects only the mount's root and the nodes below it. A line must not create or delete the root,
+ * because that would change the root's parent directory. */
 static enum err check_inside(const struct ctl_line *line, const struct buffer *name,
                              const char **out_reason)
 {

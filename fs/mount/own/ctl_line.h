@@ -61,8 +61,8 @@ struct ctl_line {
 enum err ctl_line_parse(const char *text, size_t len, struct ctl_line *out,
                         const char **out_reason);
 
-/* Prefixes the line's paths with `root`, the current path of the mount's root in the tree (at most PATH_BYTES_MAX).
- * Fails with ERR_NAME_TOO_LONG or ERR_MEMORY. */
+/* Prefixes the line's paths with `root`. `root` is the current path of the mount's root in the tree and has at most
+ * PATH_BYTES_MAX bytes. Fails with ERR_NAME_TOO_LONG or ERR_MEMORY. */
 enum err ctl_line_place(struct ctl_line *line, const char *root, size_t root_len);
 void ctl_line_done(struct ctl_line *line);
 

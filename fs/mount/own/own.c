@@ -28,17 +28,18 @@ static const struct own_file files[] = {
     {.name = "status", .mode = S_IFREG | 0444, .text = status_text},
     {.name = "metrics", .mode = S_IFREG | 0444, .text = metrics_text},
     {.name = "members", .mode = S_IFREG | 0444, .text = members_text},
-    /* The mode is 0600 because this file shows changes in directories that other users may not be allowed to read. */
+    /* The mode is 0600, because this file also shows changes in directories for which other users lack read
+     * permission. */
     {.name = "events", .mode = S_IFREG | 0600, .operations = &stream_operations},
-    /* All users may open this file, because permissions are checked for each line. The kernel locks an inode during a
-     * write, and a write to this file lasts until its command is done. So each lookup gets its own inode, and writers
-     * do not block each other. */
+    /* All users are allowed to open this file, because permissions are checked for each line. The kernel locks an inode
+     * during a write, and a write to this file lasts until its command is done. So each lookup gets its own inode, and
+     * writers do not block each other. */
     {.name = "ctl", .mode = S_IFREG | 0666, .operations = &ctl_operations, .is_private = true},
 };
 
 #define FILE_COUNT (sizeof files / sizeof files[0])
 
-/* Opening this name with a zxid appended gives the `events` stream, starting after that zxid. */
+/* A program can append a zxid to this name. It then gets an `events` stream that starts after that zxid. */
 #define SINCE_NAME "events?since="
 
 /* The nodeid of an own file has the bit OWN_NODEID set. Its low bits hold the file's index in `files`, and the bits
@@ -116,8 +117,8 @@ static void own_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
     (void)fuse_reply_attr(req, &attr, CACHE_SECONDS);
 }
 
-/* Entry n has the cookie n + 1: ".", "..", then the files. With `plus` the entries carry no nodeid, so the kernel
- * does not count them as lookups. */
+/* Lists ".", ".." and then the files. Directory entry n has the cookie n + 1. Even with `plus` the entries carry no
+ * nodeid, so the kernel does not count them as lookups. */
 static void list(fuse_req_t req, size_t size, off_t offset, bool plus)
 {
     static const char *const dots[] = {".", ".."};

@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The mount's own files. They are in the directory OWN_NAME in the mount's root, which does not appear in listings
- * (docs/filesystem.md, "The mount's own files").
+ * The mount's own files. They are in the directory OWN_NAME in the mount's root. That directory does not appear in
+ * listings (docs/filesystem.md, "The mount's own files").
  */
 #pragma once
 
 #include "fs/mount/tasks/task.h"
 
-/* The operations on nodeids for which inode_is_own() is true. The table that own_operations returns for the nodeid is
- * tried first. Next comes own_files, the table that all files share. An operation that is in neither table is
- * refused. */
+/* The operations on the nodeids that satisfy inode_is_own(). An operation is looked up in two tables. The first is the
+ * nodeid's own table, which own_operations returns. The second is own_files, which all files share. An operation that
+ * is in neither table is refused. */
 const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid);
 extern const struct fuse_lowlevel_ops own_files;
 
-/* Returns the number that the nodeid holds besides the file's index, or 0 if there is none. For `events?since=ZXID` it
- * is ZXID + 1. For `ctl` and for stand-in directories it only tells inodes apart. */
+/* A nodeid can hold a number besides the file's index. Returns that number, or 0 if there is none. For
+ * `events?since=ZXID` the number is ZXID + 1. For `ctl` and for stand-in directories the number only distinguishes
+ * inodes. */
 uint64_t own_number(fuse_ino_t nodeid);
 
 /* Returns the nodeid of an empty stand-in directory that `number` identifies (replay.h). `number` must not be 0. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Implements `.quorumfs/events`, a stream with one line for each change below the mount (fs/client/watch_text.h). Paths
- * are relative to the mount's root. Each open file is a separate stream. A stream starts at the time of the open, or
- * after a zxid that is given in the file name or in the first write.
+ * are relative to the mount's root. Each open file is a separate stream. A stream starts at the time of the open,
+ * unless the program names a zxid in the file name or in the first write. The stream then starts after that zxid.
  *
  * A read blocks until the next line, without a timeout. The next batch of changes is requested only when all lines
  * have been read. So a slow reader holds only one batch in memory, and eventually gets a line that reports a gap.
@@ -122,7 +122,7 @@ static bool leads_to_root(const struct stream *stream, const ProtobufCBinaryData
            (path->len == root->len || root->data[path->len] == '/');
 }
 
-/* The mount's root or an ancestor was renamed. Restarts the watch at the new path. */
+/* Restarts the watch at the new path of the mount's root, after the root or one of its ancestors was renamed. */
 static enum err follow_root(struct stream *stream, const Wire__Change *change)
 {
     bool leaves = leads_to_root(stream, &change->path);
@@ -157,8 +157,8 @@ static bool take_change(struct stream *stream, const Wire__Change *change)
             stream->err = follow_root(stream, change);
             return false;
         }
-        /* Skip this rename. It moved the root to the path that the stream already watches, so it happened before that
-         * path was determined. */
+        /* Skip this rename. Its destination is the path that the stream already watches. So the rename happened before
+         * the stream determined the root's path. */
         return true;
     }
     stream->err = watch_text_change(change, (const char *)stream->root.data, &stream->text);
@@ -221,8 +221,8 @@ static void stream_free(struct stream *stream)
     free(stream);
 }
 
-/* Begins the watch at the current path of the mount's root. `statfs` is the replica's answer with that path, or NULL
- * (mount_root_path). */
+/* Begins the watch at the current path of the mount's root. `statfs` is the replica's answer that contains this path.
+ * It may be NULL (see mount_root_path). */
 static void begin_at_root(struct stream *stream, const Wire__Answer *statfs)
 {
     const ProtobufCBinaryData root = mount_root_path(stream->mount, statfs);

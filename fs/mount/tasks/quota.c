@@ -2,8 +2,8 @@
  *
  * Checks the quota before a file grows.
  *
- * Invariant: events and answers arrive in a single ordered stream. So the usage reported in an answer counts this file
- * with the length that inode->attr has when the answer is handled.
+ * Invariant: events and answers arrive in a single ordered stream. So an answer's usage and inode->attr are consistent
+ * when the answer is handled: both reflect the same length of the file.
  */
 #include "fs/mount/tasks/quota.h"
 
@@ -33,7 +33,7 @@ static void answered(struct task *task, enum err err, const Wire__Answer *answer
     inode->quota_length = UINT64_MAX;
     if (quota != NULL && quota->bytes_max != 0) {
         uint64_t left = quota->bytes < quota->bytes_max ? quota->bytes_max - quota->bytes : 0;
-        /* Add the space that other files will free, because they may be published before this file. */
+        /* Add the space that other files will free, because those files might be published before this file. */
         left = add_saturating(left, publish_bytes_freed(task->mount, inode));
         inode->quota_length = add_saturating(inode->attr.data_bytes, left);
     }

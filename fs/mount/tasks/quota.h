@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Checks that a quota has room for unpublished writes, so that write(2) itself fails with EDQUOT. Otherwise only
- * close(2) would fail, and shells ignore its errors. Nothing is reserved, so other writers may use the room first.
+ * close(2) would fail, and shells ignore its errors. Nothing is reserved, so other writers might use the room first.
  *
  * Only a replica knows the usage. The mount requests the usage when an unpublished write first makes the file longer,
  * and again before it refuses a write. In a tree without quotas it sends no such requests.
@@ -11,10 +11,10 @@
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/tasks/task.h"
 
-/* True unless a replica has confirmed that the quota has room for this length. If the result is still true after
- * quota_ask, the quota is full. */
+/* Returns false if a replica has confirmed that the quota has room for `length`. Otherwise returns true. If the result
+ * is still true after quota_ask, the quota is full. */
 bool quota_may_be_full(struct mount *mount, const struct inode *inode, uint64_t length);
 
-/* Asks a replica how much the quota still allows task->inode to grow. The event loop calls `known` later. If no replica
- * answers, `known` is still called and no limit applies. A signal fails the task. */
+/* Asks a replica how much room the quota leaves for task->inode to grow. The event loop calls `known` afterwards. If no
+ * replica answers, `known` is still called and no limit applies. A signal fails the task. */
 void quota_ask(struct task *task, void (*known)(struct task *task));

@@ -9,7 +9,8 @@
 /* How long the mount expects a retry. The kernel retries at once, but the machine may be busy. No retry arrives if the
  * path no longer resolves. */
 #define RETRY_MS 10000u
-/* How long the mount expects a retry that it has not provoked with ESTALE. Such a retry is unlikely. */
+/* The kernel can also retry without an ESTALE from the mount. Such a retry is unlikely, so the mount expects it only
+ * for this long. */
 #define UNASKED_MS 500u
 
 struct retry {

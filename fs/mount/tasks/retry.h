@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tracks the kernel's retries. After ESTALE the kernel looks up the whole path again and repeats the request, at most
- * once per system call. The mount uses this second try to redirect a program to another file or kernel inode, and must
- * not reply to it with ESTALE again. The two tries of one system call are matched by the id of the calling thread.
+ * once per system call. The mount uses this second try to redirect a program to another file or kernel inode. The mount
+ * must not answer the second try with ESTALE. The two tries of one system call are matched by the id of the calling
+ * thread.
  */
 #pragma once
 
@@ -12,7 +13,8 @@
 enum attempt {
     ATTEMPT_FIRST,
     ATTEMPT_UNKNOWN, /* possibly a retry that the kernel has started on its own */
-    /* A second try without a lookup. This happens if the path ends in a bind mount, /proc/PID/fd or a file handle. */
+    /* A second try that no lookup preceded. The kernel skips the lookup if the path ends in a bind mount, /proc/PID/fd
+     * or a file handle. */
     ATTEMPT_SAME_PATH,
     ATTEMPT_LOOKED_UP, /* a second try after a lookup */
 };
@@ -23,10 +25,11 @@ enum attempt {
  * - The kernel is opening the file for a fanotify listener, and would not retry. */
 bool retry_ask(struct task *task, enum purpose purpose);
 
-/* Records that the kernel may retry this thread's system call, although the mount did not answer ESTALE. */
+/* Records that the kernel might retry the system call of thread `tid`, although the mount did not answer ESTALE. */
 void retry_may_come(struct mount *mount, pid_t tid);
 
-/* True if retry_may_come was called for this thread a short time ago, so that its request may be such a retry. */
+/* True if retry_may_come was called for thread `tid` a short time ago. The thread's current request might then be a
+ * retry. */
 bool retry_is_possible(struct mount *mount, pid_t tid);
 
 /* Records that the thread looks up a file. If the lookup is part of a retry, returns the purpose of that retry.

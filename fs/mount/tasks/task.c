@@ -17,13 +17,13 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/device.h"
 
-/* A request that is interrupted by a signal still gets this much time to finish, and more if a leader will soon
- * complete it. The reason is that signals such as SIGCHLD and SIGURG also arrive as INTERRUPT, and many programs do not
- * expect EINTR from mkdir or open. */
+/* A request that is interrupted by a signal still gets this much time to finish. The request gets more time if a leader
+ * will soon complete it. Even signals such as SIGCHLD and SIGURG cause an INTERRUPT, and many programs do not expect
+ * EINTR from mkdir or open. */
 #define INTERRUPT_GRACE_MS 100u
 
-/* A task that waits for another program's publish times out after `timeo` plus this slack, because it could otherwise
- * wait forever. The slack exceeds the time that the client needs to cancel a write. */
+/* A task could wait forever for the publish of a different program. So such a task times out after `timeo` plus this
+ * slack. The slack exceeds the time that the client needs to cancel a write. */
 #define DEADLINE_SLACK_MS 2500u
 
 #define PAUSE_MS 1u
@@ -186,7 +186,7 @@ void task_lose(struct task *task)
     content_fetch_cancel(&task->fetch);
     publish_cancel(&task->publish);
     if (task->call != NULL) {
-        /* A call that queries or cancels a waiting lock request must run to completion. */
+        /* Do not cancel a call that queries or cancels a waiting lock request. Such a call must run to completion. */
         if (!gave_up && task->hooks.give_up == NULL) {
             client_cancel(task->mount->client, task->call);
         }
@@ -213,8 +213,8 @@ void task_lose_dead(struct mount *mount)
 
 /* ---- the order of answers ---- */
 
-/* Checks again whether the open file is dead. A stalled mount process may notice that the lease has expired only after
- * the replica has answered. */
+/* Checks again whether the open file is dead. If the mount process was stalled, it might handle the replica's answer
+ * first and notice the expired lease only afterwards. */
 static void reply_unless_dead(struct task *task)
 {
     if (is_dead(task)) {
@@ -263,7 +263,7 @@ static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct task *task = arg;
     task->mark = task->mount->change_count;
-    /* Ignore calls with a special, short timeout, because their failure is no evidence of an outage. */
+    /* A call with its own short timeout can fail without an outage, so do not record its result. */
     if (task->call_ms == 0) {
         mount_note_outage(task->mount, err);
     }
@@ -281,9 +281,9 @@ static bool changes_data(const Wire__Op *op)
 }
 
 /* Adds the author (program and user) of a change to the request, for user.znode.writer and for histories. Every change
- * carries an author, because a history may have begun that the mount does not know of yet. But reading the program's
- * name from /proc each time is expensive. So the name is reused if the same thread made the previous change and the
- * replica is unlikely to store the author (no history is known, and no data changes). */
+ * carries an author, because the mount might not know of a new history yet. Reading the program's name from /proc is
+ * expensive, so consecutive changes by one thread can reuse the name. The name is read anew if the replica is likely to
+ * store it: when a history is known, or when data changes. */
 static void add_author(const struct task *task, Wire__Request *request)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(task->req);
@@ -315,8 +315,7 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     return err;
 }
 
-/* During a known outage, returns the error with which the call fails at once instead of timing out. Otherwise returns
- * ERR_OK. */
+/* During a known outage, a call fails at once instead of timing out. Returns the error for such a call, or ERR_OK. */
 static enum err outage_error(struct mount *mount, const Wire__Request *request)
 {
     if (request->body_case == WIRE__REQUEST__BODY_OP) {
@@ -455,8 +454,8 @@ void task_await_publish(struct task *task, void (*done)(struct task *task, enum 
 
 /* ---- signals and deadlines ---- */
 
-/* True if the task ignores its signal for now: an answer is expected, and the program is alive to receive it. A wait
- * for a lock is always interruptible. */
+/* True if the task ignores its signal for now. A task does so while an answer is expected and the program is alive to
+ * receive the answer. A wait for a lock is always interruptible. */
 static bool defers_signal(const struct task *task, uint64_t now_ms)
 {
     return task->hooks.give_up == NULL && mount_status(task->mount).leader != 0 &&
@@ -473,8 +472,8 @@ static void task_interrupt(struct task *task)
         return;
     }
     if (task->hooks.give_up != NULL || (task->call == NULL && task->uninterruptible)) {
-        /* The signal cannot end this task yet: the task is uninterruptible, like a close, or its lock request must be
-         * canceled first. Either could wait forever, so set a deadline, even on a `hard` mount. */
+        /* The signal cannot end this task yet. Either the task is uninterruptible (a close, for example), or its lock
+         * request must be canceled first. Both cases could wait forever. So set a deadline, even on a `hard` mount. */
         uint64_t until_ms = uv_now(mount->loop) + mount->options->timeo_ms;
         task->deadline_ms = task->deadline_ms != 0 ? task->deadline_ms : until_ms;
     }
@@ -492,8 +491,8 @@ static void task_interrupt(struct task *task)
     }
 }
 
-/* Extends the deadline of a large publish, which may take longer than `timeo` as long as it makes progress. Returns
- * false if there was no recent progress. */
+/* Extends the deadline of a large publish. A publish is allowed to take longer than `timeo` while it makes progress.
+ * Returns false if there was no recent progress. */
 static bool extend_deadline(struct task *task)
 {
     struct mount *mount = task->mount;

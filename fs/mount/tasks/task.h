@@ -39,7 +39,7 @@ struct task {
     struct inode *inode;   /* one reference, or NULL */
     struct handle *handle; /* the open file of the request, or NULL */
     struct caller *caller; /* the requester, or the opener of `handle`; one reference, or NULL */
-    uint64_t mark;         /* mount->change_count when the answer came */
+    uint64_t mark;         /* the value of mount->change_count when the answer arrived */
 
     /* The things that a task can wait for, and their callbacks. */
     struct call *call;
@@ -70,7 +70,7 @@ struct task {
         /* Called instead of task_end for a lost task that has no call in flight. */
         void (*lose)(struct task *task);
         void (*give_up)(struct task *task); /* cancels the task's queued lock request */
-        /* returns when the awaited work last made progress */
+        /* Returns the time of the latest progress of the work that the task awaits. */
         uint64_t (*progress_ms)(const struct task *task);
     } hooks;
     bool has_lock; /* A lock was granted, so the caller must not read stale data after the reply. */
@@ -163,8 +163,9 @@ void task_await_publish(struct task *task, void (*done)(struct task *task, enum 
  * write. Does nothing with the option `hard`. */
 void task_limit_wait(struct task *task);
 
-/* Updates the cached inodes from all attributes in an answer. If `make` is set, creates the inode of the answer's main
- * node if needed. Returns that inode, or NULL. The main node of a transaction is the node of its last part. */
+/* Copies all attributes in an answer to the cached inodes. Returns the inode of the answer's main node, or NULL. If
+ * `make` is set, a missing inode is created for that node. The main node of a transaction is the node of its last
+ * part. */
 struct inode *task_take_answer(struct mount *mount, const Wire__Answer *answer, bool make);
 
 /* Fails all tasks at shutdown, after their calls have ended. */

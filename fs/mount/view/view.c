@@ -221,8 +221,8 @@ static void open_answered(struct task *task, enum err err, const Wire__Answer *a
     task_end(task);
 }
 
-/* Sends a read of zero bytes, to check that the moment still exists and that the replica lets this user read the
- * file. */
+/* Opens a file by reading zero bytes from the replica. The read checks that the moment still exists and that the user
+ * has read permission. */
 static void view_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     if (handle_may_change(fi->flags)) {
@@ -243,8 +243,8 @@ static void read_answered(struct task *task, enum err err, const Wire__Answer *a
     }
 }
 
-/* The kernel treats a short reply as the end of the file. One call to the replica is enough, because the kernel
- * requests at most max_write bytes and that many fit into one answer. */
+/* The kernel treats a short reply as the end of the file, so the reply must be complete. One call to the replica is
+ * enough for that. The kernel requests at most max_write bytes, and max_write bytes fit into one answer. */
 static void view_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
                       struct fuse_file_info *fi)
 {
@@ -290,8 +290,8 @@ static void view_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *
     (void)fuse_reply_poll(req, POLLIN | POLLRDNORM);
 }
 
-/* Exclusive locks are refused, so shared locks never conflict and are granted without being recorded. SQLite and Samba
- * need shared locks. */
+/* Grants every shared lock without recording it, because SQLite and Samba need shared locks. No conflict can arise,
+ * because exclusive locks are refused. */
 static void view_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int operation)
 {
     (void)nodeid, (void)fi;

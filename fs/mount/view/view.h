@@ -10,13 +10,14 @@
 
 #include "fs/mount/view/view_node.h"
 
-/* The name of the directory inside OWN_NAME that has one entry for each point in the history ("moment"). */
+/* The name of the directory that lists the "moments", which are the points in a history. This directory is inside
+ * OWN_NAME. */
 #define VIEW_MOMENTS_NAME "at"
 
 /* Operations on nodeids for which view_has() is true. The table lacks all operations that change something. */
 extern const struct fuse_lowlevel_ops view_operations;
 
-/* Handles the LOOKUP by which a program enters the view of the past of `dir`. That is normally the lookup of OWN_NAME
- * in `dir`. In the root of the mount OWN_NAME holds the mount's own files, so there it is the lookup of
- * VIEW_MOMENTS_NAME inside OWN_NAME. Replies with ENOENT if no history covers `dir`. */
+/* Handles the LOOKUP by which a program enters the view of the past of `dir`. Normally the program looks up OWN_NAME in
+ * `dir`. The mount's root is an exception, because OWN_NAME holds the mount's own files there. In the root, the view
+ * begins at VIEW_MOMENTS_NAME inside OWN_NAME. Replies with ENOENT if no history covers `dir`. */
 void view_enter(fuse_req_t req, fuse_ino_t dir);

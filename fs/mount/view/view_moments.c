@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Implements the directories DIR/.quorumfs and DIR/.quorumfs/at. A "moment" is a point in the history of DIR, named by
- * a zxid or by a time in UTC, each in exactly one spelling. This file finds the history that applies to DIR, resolves
- * the names of moments, and lists some of the moments.
+ * Implements the directories DIR/.quorumfs and DIR/.quorumfs/at. A "moment" is a point in the history of DIR. Its name
+ * is a zxid or a time in UTC. Each zxid and each time has exactly one valid spelling. This file finds the history that
+ * applies to DIR, resolves the names of moments, and lists some of the moments.
  *
  * Each request first fetches the current path of DIR, because the replica looks up past states by path.
  */
@@ -20,7 +20,7 @@
 #define NS_PER_HOUR (3600ll * NS_PER_S)
 #define DAY_HOURS   24
 
-/* A replica may not yet have applied the changes made within this time before now. */
+/* A replica might not have applied a change yet if the change is younger than this. */
 #define RECENT_NS (60ll * NS_PER_S)
 
 /* ---- names of moments ---- */
@@ -80,7 +80,7 @@ static void path_answered(struct task *task, enum err err, const Wire__Answer *a
         history_answered);
 }
 
-/* Sets view->path and calls view->found, if a history applies to view->dir. */
+/* Asks the replica whether a history applies to view->dir. If one applies, sets view->path and calls view->found. */
 static void find_history(struct task *task)
 {
     task_call(task, REQUEST_STATFS(AT_INO(view_of(task)->dir)), path_answered);
@@ -136,15 +136,15 @@ static void moment_answered(struct task *task, enum err err, const Wire__Answer 
     bool is_filled =
         view_fill_entry(view, &key, view->name, (const char *)view->path.data, attr, &entry);
     if (view->checks_parents) {
-        /* Do not cache the entry, because the next user may have other permissions. */
+        /* Do not cache the directory entry, because the next user might have different permissions. */
         entry.entry_timeout = 0.0;
     }
     view_reply_entry(view, is_filled ? &entry : NULL);
 }
 
 /* Looks up DIR as it was at the moment. The user must have had access to DIR at that moment. The kernel cannot check
- * that alone: for the directories above DIR it sees only today's permissions. So if DIR lies below the root of the
- * history, the replica checks the past permissions of the directories in between, for the calling user. */
+ * this fully, because it sees only today's permissions of DIR's ancestors. So the replica checks the user's past access
+ * to the directories between the root of the history and DIR. */
 static void look_up_moment(struct view_task *view, const Wire__History *history)
 {
     struct task *task = &view->task;
@@ -161,7 +161,7 @@ static void look_up_moment(struct view_task *view, const Wire__History *history)
               moment_answered);
 }
 
-/* True if the moment is so recent that the replica may not have all changes up to it yet. Older moments can be read
+/* True if the moment is so recent that the replica might still lack some earlier changes. Older moments can be read
  * without a leader. */
 static bool is_recent(const struct view_task *view)
 {
@@ -196,8 +196,8 @@ static int64_t first_time_ns(const struct view_task *view, const Wire__History *
     return is_younger ? dir->attr.birth_ns : history->since_ns;
 }
 
-/* Lists a moment for each full hour of the last day, and for each midnight before that. The cookie of an entry is its
- * number of hours since 1970. */
+/* Lists one moment for each full hour of the last day. For earlier days, lists only midnight. The cookie of a directory
+ * entry is the number of hours since 1970. */
 static void list_times(struct view_task *view, const Wire__History *history)
 {
     const int64_t last = clock_realtime_ns() / NS_PER_HOUR;

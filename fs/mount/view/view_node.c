@@ -45,7 +45,7 @@ static unsigned key_bytes_of(const struct view_node *node)
     return (unsigned)(bytes_of(node) - offsetof(struct view_node, key));
 }
 
-/* Frees a node that is in no list, and the ancestors that nothing else references. */
+/* Frees `node`, which must not be in any list. Also frees each ancestor that is left without references and lookups. */
 static void drop(struct view_nodes *nodes, struct view_node *node)
 {
     while (node != NULL) {

@@ -3,8 +3,8 @@
  * The table of the nodes that the kernel knows in the view of the past (view.h).
  *
  * The table takes at most VIEW_NODES_BYTES_MAX bytes. To make room it drops the unreferenced nodes that were used least
- * recently. The kernel then gets ESTALE for their nodeids and looks the path up again, as it does after a restart of
- * the mount process. No nodeid is ever used twice on one FUSE connection.
+ * recently. The kernel then gets ESTALE for their nodeids and looks the path up again, just as after a restart of the
+ * mount process. No nodeid is ever used twice on one FUSE connection.
  */
 #pragma once
 
@@ -26,8 +26,8 @@ struct view_key {
     enum view_kind kind;
 };
 
-/* A node of the view. A directory gets a separate node for each path that leads to it, because the kernel allows a
- * directory only one name. */
+/* A node of the view. The kernel allows only one name for each directory. So a directory with several paths gets a
+ * separate node for each path. */
 struct view_node {
     uint64_t nodeid;
     UT_hash_handle by_nodeid;
@@ -56,7 +56,7 @@ enum err view_nodes_new(struct mount *mount); /* Fails with ERR_MEMORY. */
 void view_nodes_free(struct view_nodes *nodes);
 
 /* Finds or adds a node and raises its lookup count. If the parent is in the view, the caller must hold a reference to
- * it. Returns NULL if memory runs out, or if the table is full and all its nodes are referenced. */
+ * the parent. Returns NULL if memory runs out, or if the table is full of referenced nodes. */
 struct view_node *view_node_look_up(struct mount *mount, const struct view_key *key,
                                     const char *name, const char *path);
 

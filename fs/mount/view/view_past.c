@@ -12,7 +12,7 @@
 
 #define COOKIE_DATA (VIEW_COOKIE_PARENT + 1)
 
-/* A directory entry takes about this many times more space in the replica's answer than in a READDIR reply. */
+/* The approximate size of a directory entry in the replica's answer, divided by its size in a READDIR reply. */
 #define PAGE_FACTOR 4u
 
 /* Sets view->path to the path of a child. DATA_NAME has the path of its directory. */
@@ -61,8 +61,8 @@ static void data_answered(struct task *task, enum err err, const Wire__Answer *a
     }
 }
 
-/* True if the replica searched the same directory whose permissions the kernel checked. The two can differ after a
- * rename, because the path may then resolve to a directory of another history. */
+/* True if the replica searched the directory whose permissions the kernel checked. After a rename the replica might
+ * search a different directory, because the path can then lead into a different history. */
 static bool is_of_directory(const struct view_task *view, const Wire__Answer *answer)
 {
     const Wire__Attr *dir = answer->parent_attr;

@@ -168,8 +168,8 @@ void view_list_add_name(struct view_task *view, const char *name, uint64_t st_in
     view_list_add(view, name, &entry, cookie);
 }
 
-/* Sends the listing. If the caller has been killed, the kernel drops the reply and the lookup counts of the listed
- * nodes stay too high. Such nodes are evicted when the node table is full. */
+/* Sends the listing. If the caller has been killed, the kernel drops the reply. The lookup counts of the listed nodes
+ * then stay too high. Such nodes are evicted when the node table is full. */
 void view_list_end(struct view_task *view)
 {
     struct task *task = &view->task;

@@ -9,8 +9,8 @@
 #include "fs/mount/tasks/task.h"
 #include "fs/mount/view/view.h"
 
-/* How long the kernel caches names and attributes. The kernel checks the attributes before it uses cached pages or
- * listings, so an expired part of the history stays readable for at most this time. */
+/* How long the kernel caches names and attributes. The kernel checks the attributes before using cached pages or
+ * listings. So an expired part of the history stays readable for at most this time. */
 #define VIEW_CACHE_SECONDS 1.0
 
 struct view_task {
@@ -25,8 +25,8 @@ struct view_task {
     size_t reply_len;
     bool is_full; /* an entry did not fit into `reply` */
 
-    /* The following fields belong to view_moments.c, except that view_past.c uses `path` for the path of a child. DIR
-     * is the directory whose past is shown (view.h). */
+    /* The following fields belong to view_moments.c. Only `path` has a second user: view_past.c stores the path of a
+     * child there. DIR is the directory whose past is shown (view.h). */
     uint64_t dir;        /* ino of DIR */
     struct buffer path;  /* current path of DIR, with a NUL */
     uint64_t zxid;       /* the moment's zxid */
@@ -75,10 +75,10 @@ void view_reply_entry(struct view_task *view, const struct fuse_entry_param *ent
 bool view_list_begin(struct view_task *view);
 /* True if an entry with this name fits into the reply. After one false result, all later calls return false too. */
 bool view_list_has_room(struct view_task *view, const char *name);
-/* Adds an entry if it fits. The kernel counts it as a lookup if entry->ino is not 0. */
+/* Adds a directory entry if it fits. If entry->ino is not 0, the kernel counts the entry as a lookup. */
 void view_list_add(struct view_task *view, const char *name, const struct fuse_entry_param *entry,
                    uint64_t cookie);
-/* Adds an entry that does not count as a lookup, if it fits. */
+/* Adds a directory entry if it fits. The kernel does not count this entry as a lookup. */
 void view_list_add_name(struct view_task *view, const char *name, uint64_t st_ino, mode_t type,
                         uint64_t cookie);
 /* Sends the reply and ends the task. */
