@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Checks that a configuration will work for the systemd service. Its paths are first checked against the restrictions
- * in packaging/systemd/quorumd.service, and then accessed as the service's user. A file that the unit will chown to
- * that user (owner.h) need not be readable yet; the user only has to be able to reach it.
+ * in packaging/systemd/quorumd.service, and then accessed as the service's user. The unit will chown some files to that
+ * user (owner.h). These files must be reachable, but need not be readable yet.
  */
 #include "server/host/as_service.h"
 
@@ -106,7 +106,7 @@ static void list_needs(const struct config *config, const char *config_path, str
 
 /* ---- the unit ---- */
 
-/* Refuses a path that the systemd unit hides from the service or makes read-only. */
+/* Refuses a path if the systemd unit makes it invisible or read-only for the service. */
 static enum err check_sandbox(const struct need *need, struct buffer *error)
 {
     static const struct {

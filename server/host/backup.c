@@ -50,8 +50,8 @@ static void write_bytes(struct writing *writing, const void *bytes, size_t len)
     }
 }
 
-/* True while the disk has ample room. A backup must give up long before the disk is nearly full, because the log is on
- * the same disk and the ensemble would begin to refuse changes. */
+/* True while the disk has ample room. A backup must give up long before the disk is full. The log is on the same disk,
+ * and low space makes the ensemble refuse changes. */
 static bool has_room(const struct writing *writing)
 {
     struct statvfs disk;

@@ -25,15 +25,15 @@ struct backup_work {
     const char *store; /* folder of a checkpoint */
     const char *path;  /* the output file, which must not exist; mode 0600 */
     bool with_keys;    /* include the keys of hosts, with their secrets */
-    atomic_bool *stop; /* another thread sets this to abort with ERR_CANCELED */
+    atomic_bool *stop; /* any thread can set this flag; the backup then fails with ERR_CANCELED */
 };
 
 /* Writes the file and syncs it. Fails with ERR_NO_SPACE, ERR_IO, ERR_EXISTS or ERR_CANCELED, and then removes any file
  * that it has created. May be called on any thread. */
 enum err backup_write(const struct backup_work *work);
 
-/* Loads all rows of the file into an empty store, in key order, and calls `each_mib` after each MiB. Fails with
- * ERR_CORRUPT, ERR_IO, or ERR_UNSUPPORTED if the file is from a newer release. On failure, `error` gets a sentence and
- * the rows already loaded are useless. */
+/* Loads all rows of the file into an empty store, in key order. Calls `each_mib` after each MiB. Fails with
+ * ERR_UNSUPPORTED if the file is from a newer release. Can also fail with ERR_CORRUPT or ERR_IO. On failure, `error`
+ * gets a sentence and the loaded rows are useless. */
 enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(void *arg), void *arg,
                      struct buffer *error);

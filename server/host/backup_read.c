@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads a backup file (backup.h). Separate from backup.c because quorumctl, which has no store, links it too.
+ * Reads a backup file (backup.h). quorumctl links this file too. It cannot link backup.c, because it has no store.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -73,8 +73,7 @@ static bool read_row(const struct reading *reading, const struct kv *to, uint64_
     size_t key_len = get_be32(head);
     size_t value_len = get_be32(head + 4);
     if (key_len == 0) {
-        /* Read past the last byte, because only then does zlib verify the checksum, or report that the checksum is
-         * missing. */
+        /* Try to read past the last byte. Only then does zlib report a wrong or missing checksum. */
         int code = Z_OK;
         bool is_whole = value_len == 0 && read_bytes(reading, end, sizeof(end)) &&
                         get_be64(end) == count && gzread(reading->file, end, 1) == 0 &&

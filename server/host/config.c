@@ -65,8 +65,8 @@ void config_default(struct config *config)
 
 /* ---- lines ---- */
 
-/* Returns the value of the line. For a path, older releases took the text literally, including quotes and a trailing
- * comment. So that such a configuration keeps working, the literal text is returned if a file of that name exists. */
+/* Returns the value of the line. Older releases took a path literally, including quotes and a trailing comment. If a
+ * file with that literal name exists, returns the literal text. This rule keeps old configurations working. */
 static const char *value_of(const struct ini_line *line, const struct config_key *key)
 {
     bool is_old = key->is_literal && line->literal[0] != '\0' &&
@@ -176,8 +176,8 @@ static enum err read_key(struct reading *reading, const struct key_file *file, i
     return ERR_OK;
 }
 
-/* Warns if the key file has invisible bytes, which an editor may have added on only one host. They matter because every
- * byte of the file is part of the key. */
+/* Warns if the key file has invisible bytes. An editor might have added such bytes on only one host. The keys would
+ * then differ, because every byte of the file is part of the key. */
 static void warn_of_editors(const struct key_file *file)
 {
     const char *what = NULL;

@@ -38,7 +38,7 @@ struct config {
     char socket[CONFIG_PATH_BYTES];    /* "": none */
     struct config_address peer_listen; /* the host is empty for a single replica without peers */
     struct config_address http;        /* host "": none */
-    /* `http` was not configured, so it is not an error if its port is in use. */
+    /* True if `http` was not configured. The replica then starts even if the HTTP port is in use. */
     bool http_is_default;
     char key_file[CONFIG_PATH_BYTES]; /* "": none */
     uint8_t key[KEY_BYTES_MAX];       /* content of key_file */
@@ -55,7 +55,7 @@ struct config {
     /* limit on a node's data, between FILE_BYTES_MAX and FILE_BYTES_LIMIT */
     uint64_t file_bytes_max;
     uint64_t cache_bytes_max; /* 0 selects a fraction of the available memory */
-    /* interval at which the leader removes empty containers and nodes whose TTL has expired */
+    /* Interval between two cleanups by the leader. A cleanup removes expired TTL nodes and empty containers. */
     uint32_t container_check_ms;
     uint64_t log_keep_bytes; /* log retained for replicas that fall behind */
     struct zk_options zookeeper;
@@ -73,20 +73,22 @@ struct config {
 /* The built-in default: one replica, id 1, data in ./quorum-data, 127.0.0.1:2181, the socket in the data folder. */
 void config_default(struct config *config);
 
-/* Reads the file on top of the defaults. With a file, the default socket is /run/quorumfs/quorumd.sock. Fails with
- * ERR_CONFIG for an unknown section or key, a duplicate key or address, a bad value, a missing `id` or `data`, or an id
- * that is not among the members. It also fails with ERR_CONFIG if a key file is unreadable, accessible to others, or
- * has a wrong length. `error` then gets one sentence that names the file, the line (if any), the key and the value. */
+/* Reads the file. Its values override the defaults. With a file, the default socket is /run/quorumfs/quorumd.sock.
+ * Fails with ERR_CONFIG for an unknown section or key, a duplicate key or address, a bad value, or a missing `id` or
+ * `data`. Also fails with ERR_CONFIG if the id is not among the members, or if a key file is unreadable, accessible to
+ * others or of the wrong length. `error` then gets one sentence that names the file, the line (if any), the key and the
+ * value. */
 enum err config_read(const char *path, struct config *config, struct buffer *error);
 
-/* Rereads the file while the replica is running. Updates the settings in `config` that can change at run time, which
- * are the log level, the peer keys and the certificate files. Changes to other keys are only logged. If the file is
- * invalid, logs the reason, changes nothing and returns false. */
+/* Rereads the file while the replica is running. Only the log level, the peer keys and the certificate files can change
+ * at run time. Updates these settings in `config`. Changes to other settings are only logged. If the file is invalid,
+ * logs the reason, changes nothing and returns false. */
 bool config_reload(const char *path, struct config *config);
 
-/* Writes the host:port that is advertised to clients. That is `advertise` if set, else the first `listen` address that
- * other hosts can reach, else the first `listen` address. A wildcard address is replaced by this replica's host under
- * [members]. Writes "" if the replica accepts no TCP clients or the text does not fit. */
+/* Writes the host:port that is advertised to clients. The first choice is `advertise`. The second choice is the first
+ * `listen` address that other hosts can reach. The last choice is the first `listen` address. A wildcard host is
+ * replaced with the host that [members] lists for this replica. Writes "" if the replica accepts no TCP clients or the
+ * text does not fit. */
 void config_clients_at(const struct config *config, char *out, size_t out_bytes);
 
 #define CONFIG_PORTS_MAX (LISTEN_MAX + 2u)

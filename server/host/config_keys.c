@@ -232,7 +232,7 @@ static const char *take_super_user(struct setting *setting)
     return has_scheme && value[5] != '\0' ? take_text(setting) : "must be sasl:USER or x509:NAME";
 }
 
-/* Checks that the ACL is valid, and stores it as text. The replica parses it again when it is created. */
+/* Checks that the ACL is valid, and stores it as text. The text is parsed again when the replica is created. */
 static const char *take_default_acl(struct setting *setting)
 {
     struct buffer list = {0};

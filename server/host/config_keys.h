@@ -18,7 +18,7 @@ struct config_key {
     uint64_t max;
     bool is_live;     /* a reload applies this key; other keys need a restart */
     bool is_repeated; /* the key may appear more than once */
-    /* True for a path in which older releases treated quotes and a trailing # comment as part of the path. */
+    /* True if the value is a path that older releases took literally, including quotes and a trailing # comment. */
     bool is_literal;
 };
 

@@ -201,7 +201,7 @@ static void env_disk_space(void *context, uint64_t *out_total, uint64_t *out_fre
     store_disk_space(((struct daemon *)context)->data.store, out_total, out_free);
 }
 
-/* Exits at once after a fatal error, because anything the replica sent from here on might be wrong. */
+/* Exits at once after a fatal error. Any further message from this replica might be wrong. */
 _Noreturn static void env_fail(void *context, enum err err, const char *what)
 {
     (void)context;
@@ -255,8 +255,8 @@ static void env_formed(void *context, const struct replica_identity *identity)
 
 /* ---- snapshots ---- */
 
-/* Called when all files of a snapshot are in the data folder. Restarts the replica, which installs the files at
- * startup. */
+/* Called when all files of a snapshot are in the data folder. Restarts the replica. The files are installed during that
+ * restart. */
 static void snapshot_complete(void *arg)
 {
     struct daemon *daemon = arg;
@@ -278,7 +278,8 @@ static void on_woken(uv_async_t *async)
     (void)async; /* only wakes the loop */
 }
 
-/* Reports the log's state to the replica even if nothing new was saved, so that the replica notices a hung disk. */
+/* Reports the log's state to the replica. The report is made even if nothing new was saved, so that the replica notices
+ * a hung disk. */
 static void poll_log(struct daemon *daemon, uint64_t now_ms)
 {
     struct log_saved saved;
@@ -316,8 +317,8 @@ static void notify_systemd(struct daemon *daemon, uint64_t now_ms)
     }
 }
 
-/* A SIGHUP may arrive while no loop runs, as during startup. It must not kill the process, so it is recorded here and
- * handled when the loop starts. */
+/* A SIGHUP can arrive while no loop runs, for example during startup. The signal must not kill the process. So the
+ * handler sets this flag, and the signal is processed when the loop starts. */
 static volatile sig_atomic_t has_hup;
 
 static void note_hup(int number)
@@ -343,7 +344,7 @@ static void stop(struct daemon *daemon)
     (void)signal(SIGHUP, note_hup);
 }
 
-/* True if the loop may end now. On shutdown, a leader waits until another has taken over or the deadline passes. */
+/* True if the loop can end now. On shutdown, a leader waits until a new leader takes over or the deadline passes. */
 static bool may_stop(const struct daemon *daemon, uint64_t now_ms)
 {
     struct raft_status status;
@@ -562,7 +563,7 @@ static enum err open_http(struct daemon *daemon)
                                 : ERR_MEMORY;
 }
 
-/* Initialises the loop and its own handles. */
+/* Initialises the loop and the daemon's basic libuv handles. */
 static enum err open_loop(struct daemon *daemon)
 {
     if (uv_loop_init(&daemon->loop) != 0 ||

@@ -139,7 +139,7 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
 /* Resets the log so that it starts after a snapshot. This loses no committed entry, because each old entry either is
  * contained in the snapshot or conflicts with it.
  *
- * The exception is a log that starts after the snapshot's last entry, because it holds acknowledged entries that the
+ * The exception is a log that starts after the snapshot's last entry. Such a log holds acknowledged entries that the
  * snapshot lacks. snapshots_compactable should prevent that case. If it occurs anyway, the function fails with
  * ERR_CORRUPT. */
 static enum err restart_log(struct data *data, uint64_t index, uint64_t term)

@@ -46,17 +46,17 @@ struct log_io data_read_only_io(void);
 /* Opens DATA/log, as log_open does. `flags` is a set of enum data_log_flag. */
 enum err data_open_log(const struct config *config, unsigned flags, struct log **out,
                        struct log_state *state, struct buffer *error);
-/* Opens DATA/store, as store_open does, and fills in options.folder for that. */
+/* Opens DATA/store with store_open. Sets options.folder itself. */
 enum err data_open_store(const char *folder, struct store_options options, struct store **out,
                          struct buffer *error);
 /* Appends an entry with these members to the log. */
 enum err data_append_members(struct log *log, const struct raft_members *members, uint64_t index,
                              uint64_t term, int64_t time_ns);
-/* Finds the newest members in the open log or, if it has none, in the tree. */
+/* Finds the newest member list in the open log. If the log has no member list, takes the list from the tree. */
 enum err data_find_members(const struct data *data, struct tree *tree, struct newest_members *out);
 /* Fails with ERR_CORRUPT if the ensemble has formed but the open log is empty. */
 enum err data_check_log(const struct data *data, struct buffer *error);
-/* Fails with ERR_CORRUPT if the open log has lost the replica's vote and another replica may rely on that vote. */
+/* Fails with ERR_CORRUPT if the open log has lost a vote on which another replica might rely. */
 enum err data_check_vote(const struct data *data, struct buffer *error);
 /* Returns ERR_CORRUPT, and explains that the log does not match a tree with this applied index. */
 enum err data_explain_mismatch(const struct data *data, uint64_t applied, struct buffer *error);

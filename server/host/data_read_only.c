@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * File operations with which the log can recover in memory, without changing its files.
+ * File operations that change no file. With these operations, the log recovers in memory only.
  */
 #include <fcntl.h>
 
 #include "server/host/data.h"
 
-/* Opens a file read-only. The recovery of the log may try to create or truncate a file in order to rewrite the end of
- * the log. It then gets /dev/null instead, so that nothing changes. */
+/* Opens a file read-only. Log recovery might try to create or truncate a file, in order to rewrite the end of the log.
+ * In that case this function opens /dev/null instead, so that nothing changes. */
 static int pretend_open(void *context, const char *path, int flags, mode_t mode)
 {
     bool is_written = (flags & (O_CREAT | O_TRUNC)) != 0;

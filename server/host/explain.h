@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Helpers for errors that come with an explanation for the operator. A function whose failure can prevent the replica
- * from starting writes this explanation, one sentence, to its parameter `error`.
+ * Helpers for errors that come with an explanation for the operator. The explanation is one sentence in the parameter
+ * `error`. A function has this parameter if its failure can prevent the replica from starting.
  */
 #pragma once
 

@@ -11,8 +11,8 @@
 #include "common/logging.h"
 #include "server/ensemble/health.h"
 
-/* Hashes the health without the disk, clock and lag figures, which change all the time. Returns 0 if the ensemble is
- * healthy. */
+/* Hashes the health. The figures for disk, clock and lag are left out, because they change all the time. Returns 0 if
+ * the ensemble is healthy. */
 static uint64_t fingerprint(const struct health *health)
 {
     uint64_t hash = XXH3_64bits(health->refusal, strlen(health->refusal));

@@ -14,6 +14,6 @@ struct health_log {
     uint64_t logged; /* fingerprint of the health last logged */
 };
 
-/* Call once a second. A state is reported only after two consecutive calls find it, so the short outage during an
- * election is not reported. */
+/* Call once a second. A state is reported only if two consecutive calls find it. This delay hides the short outage
+ * during an election. */
 void health_log_update(struct health_log *health_log, const struct replica *replica);

@@ -17,7 +17,7 @@
 
 #include "server/host/identity.h"
 
-#define FILES_MAX 100000u /* most files scanned per folder */
+#define FILES_MAX 100000u /* maximum number of files scanned per folder */
 
 /* The total size of the files in a folder. */
 static uint64_t folder_bytes(const char *path)

@@ -139,8 +139,7 @@ static enum err print_identity(const struct replica_identity *identity, struct b
     struct buffer founders = {0};
     enum err err = ERR_OK;
 
-    /* Reserve all memory first. Otherwise a line could fail to be appended, and the incomplete text would get a valid
-     * checksum. */
+    /* Reserve all memory first, so that no append can fail. Otherwise an incomplete text could get a valid checksum. */
     if (buffer_reserve(out, FILE_BYTES) == NULL) {
         return ERR_MEMORY;
     }
@@ -388,9 +387,9 @@ static bool has_comment(const char *entry, const char *name)
     return blanks > 0 && entry[len + blanks] == '#';
 }
 
-/* Refuses to start with an empty folder "q" if there is a replica in a folder such as "q # tree" beside it. Older
- * releases created such folders, because they treated a comment after `data = q` as part of the name. An operator who
- * later removes the comment would otherwise start the replica without its data. */
+/* Refuses to start with an empty folder "q" if a sibling folder such as "q # tree" holds a replica. Older releases
+ * created such folders: they treated a comment after `data = q` as part of the name. Without this check, removing the
+ * comment would start the replica without its data. */
 static enum err refuse_commented_name(const char *data, struct buffer *error)
 {
     char folder[DATA_PATH_BYTES];
@@ -416,7 +415,7 @@ static enum err refuse_commented_name(const char *data, struct buffer *error)
     return err;
 }
 
-/* Checks that a folder without an identity may get one. */
+/* Checks that a folder without an identity is safe to use for a new replica. */
 static enum err check_unused(const char *data, struct buffer *error)
 {
     enum err err = refuse_files(data, "log", error);
@@ -471,7 +470,7 @@ enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,
 
 /* ---- read-only checks ---- */
 
-/* Checks that `path` could be written, or created in its folder if it is missing. */
+/* Checks that `path` is writable. If `path` is missing, checks that it could be created in `folder`. */
 static enum err try_writing(const char *path, const char *folder, const char *what,
                             struct buffer *error)
 {

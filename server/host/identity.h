@@ -9,8 +9,8 @@
  *     DATA/store/      server/store
  *
  * The identity file is replaced atomically and durably: a temporary file is synced and renamed, and then the folder is
- * synced. A folder with a log or a store but without an identity is refused, because the replica may have voted under
- * its old identity and must not forget that vote. Any thread.
+ * synced. A folder with a log or a store but without an identity is refused. The replica might have voted under its old
+ * identity, and it must not forget that vote. Any thread.
  */
 #pragma once
 
@@ -50,19 +50,20 @@ struct identity_found {
     struct replica_identity identity;
 };
 
-/* Makes the checks of identity_lock and identity_open without changing anything. It is not an error if the folder is in
- * use. */
+/* Runs the same checks as identity_lock and identity_open, but changes nothing. A folder that is in use passes the
+ * checks. */
 enum err identity_inspect(const char *data, uint64_t id, struct identity_found *out,
                           struct buffer *error);
 
-/* Reads DATA/identity. If the file does not exist, durably creates an identity with `id` and `incarnation` (a random
- * number from the caller) that belongs to no ensemble yet. Fails with ERR_CONFIG if the file has another id, or if an
- * older release put the replica into a folder with a similar name. Fails with ERR_CORRUPT if the file is damaged, or is
- * missing although there is a log or a store. May also fail with an I/O error. */
+/* Reads DATA/identity. If the file does not exist, durably creates an identity with `id` and `incarnation`. The new
+ * identity belongs to no ensemble yet. `incarnation` is a random number. Fails with ERR_CONFIG if the file has a
+ * different id, or if an older release put the replica into a folder with a similar name. Fails with ERR_CORRUPT if the
+ * file is damaged, or if a log or a store exists without the file. Can also fail with an I/O error. */
 enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,
                        struct replica_identity *out, struct buffer *error);
 
-/* Durably records that the tree in the folder differs from that of a majority of the voters at entry `index`. */
+/* Durably records that this replica's tree has diverged: at log entry `index`, a majority of the voters had a different
+ * tree. */
 enum err identity_note_diverged(const char *data, uint64_t index, struct buffer *error);
 /* Fails with ERR_CORRUPT and a sentence in `error` if a divergence was recorded. */
 enum err identity_refuse_diverged(const char *data, struct buffer *error);

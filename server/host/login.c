@@ -208,8 +208,9 @@ static void strip_principal(char *name)
 
 /* ---- the exchange ---- */
 
-/* Gets the authenticated user's name in the form that ACLs use. For Kerberos, libsasl2 omits the default realm, so the
- * realm is added before strip_principal is applied. For DIGEST-MD5, libsasl2 may append a realm, which is removed. */
+/* Gets the name of the authenticated user, in the form that ACLs use. For Kerberos, libsasl2 omits the default realm.
+ * This function adds that realm and then calls strip_principal. For DIGEST-MD5, libsasl2 might append a realm. This
+ * function removes that realm. */
 static bool name_of(const struct login *login, char *to, size_t to_bytes)
 {
     const void *found = NULL;
@@ -332,8 +333,8 @@ static bool is_own_realm(const char *text, size_t len)
            memcmp(text + 1, service.realm, realm_len) == 0;
 }
 
-/* Allows a client to act only as the user that it has authenticated as. The two names may still differ in a trailing
- * @REALM, because the Java client appends the realm to `wanted` but libsasl2 omits it from `proved`. */
+/* Allows a client to act only as its authenticated user. `wanted` is allowed to have a trailing @REALM that `proved`
+ * lacks. The Java client appends the realm to `wanted`, but libsasl2 omits the realm from `proved`. */
 /* NOLINTNEXTLINE(readability-function-size): libsasl2 wants these parameters */
 static int on_authorize(sasl_conn_t *sasl, void *context, const char *wanted, unsigned wanted_len,
                         const char *proved, unsigned proved_len, const char *realm,

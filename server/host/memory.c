@@ -3,8 +3,8 @@
  * Finds the memory limit of this process.
  *
  * A cgroup is subject to its own limits and to those of all its ancestors. So the limit files are read at every level
- * of the cgroup's path. Missing levels are skipped, because a process in a container may be given the path as the host
- * sees it, and only the topmost folders of that path exist in the container.
+ * of the cgroup's path. Missing levels are skipped. They occur in containers: the process might be given the host's
+ * path, and only the topmost folders of that path exist in the container.
  */
 #include "server/host/memory.h"
 

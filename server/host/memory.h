@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds out how much memory this process may use. That is the machine's memory, unless a container or a systemd unit
- * sets a lower limit.
+ * Finds out how much memory this process is allowed to use. That is the machine's memory, unless a container or a
+ * systemd unit sets a lower limit.
  */
 #pragma once
 

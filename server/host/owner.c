@@ -24,7 +24,8 @@
 #define FOLDERS_OPEN_MAX 16
 #define PACKAGE_DATA     "/var/lib/quorumfs"
 
-/* The names that a replica creates in its data folder. Any other entry may belong to another program. */
+/* The names that a replica creates in its data folder. A file with any other name might belong to an unrelated
+ * program. */
 static const char *const replica_names[] = {
     "identity", "identity.new",      "lock",       "log",    "diverged", "store", "store.old",
     "incoming", "incoming.complete", "checkpoint", "saving", "saved"};
@@ -53,8 +54,8 @@ static int chown_entry(const char *path, const struct stat *found, int kind, str
     if (place->level == 0) {
         walk.device = found->st_dev;
     }
-    /* Do not descend into another filesystem. Only folders are checked for this, because on overlayfs a file has a
-     * different device than its folder. For the same reason, FTW_MOUNT cannot be used. */
+    /* Do not descend into a different filesystem. Compare the devices of folders only: on overlayfs, a file and its
+     * folder have different devices. For the same reason, FTW_MOUNT cannot be used. */
     if (kind == FTW_D && found->st_dev != walk.device) {
         return FTW_SKIP_SUBTREE;
     }
@@ -63,8 +64,8 @@ static int chown_entry(const char *path, const struct stat *found, int kind, str
     return chown_one(path, path + place->base, found) ? FTW_CONTINUE : FTW_STOP;
 }
 
-/* True for a directory entry that an unused data folder would not have. A new disk has lost+found, and a failed start
- * leaves the lock file and the log folder behind. */
+/* True if this directory entry shows that the data folder has been used. lost+found does not count, because every new
+ * disk has it. The lock file and the log folder do not count, because a failed start leaves them behind. */
 static bool is_foreign(const struct dirent *entry)
 {
     static const char *const names[] = {".", "..", "lost+found", "lock", "log"};
@@ -113,8 +114,8 @@ static enum err chown_tree(const char *path)
     return ERR_IO;
 }
 
-/* Fails if a replica is running on the folder as another user, because that replica would lose access to its files and
- * exit. This applies even to root, since a replica installed by `make install` runs as root without capabilities. */
+/* Fails if a replica is running on the folder as a different user. After the chown, that replica would lose access to
+ * its files and exit. Root is no exception: a replica from `make install` runs as root without capabilities. */
 static enum err refuse_running(const struct config *config)
 {
     struct identity_found found;
@@ -135,8 +136,8 @@ static enum err refuse_running(const struct config *config)
                    config->data, found.pid, walk.user->pw_name);
 }
 
-/* Refuses a data folder that does not exist, because it may be on a disk that is not mounted. If a new folder were
- * created in its place, the replica would assume that it has lost its disk, or would form an empty ensemble. */
+/* Refuses a data folder that does not exist. The folder might be on a disk that is not mounted. With a new folder in
+ * its place, the replica would assume a lost disk or form an empty ensemble. */
 static enum err refuse_missing(const char *data)
 {
     char parent[PATH_MAX];

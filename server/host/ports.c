@@ -13,8 +13,8 @@
 #include "server/host/identity.h"
 #include "server/net/listener.h"
 
-/* Two addresses count as overlapping only if they collide this many times in a row, because a single bind may also fail
- * when another program happens to use the test port. */
+/* Two addresses count as overlapping only after this many collisions in a row. A single collision proves nothing,
+ * because an unrelated program might be using the test port. */
 #define TRIES 3u
 
 /* ---- overlapping addresses ----
@@ -41,8 +41,8 @@ static int bind_to(const char *host, const char *port, bool *out_is_used)
     return fd;
 }
 
-/* True if the two hosts cannot listen on the same port. Returns false if an address cannot be bound at all, because the
- * later attempt to listen reports that error. */
+/* True if the two addresses cannot be bound to the same port. Returns false if an address cannot be bound at all.
+ * ports_open reports that error later. */
 static bool collide(const char *host, const char *other_host)
 {
     struct sockaddr_storage bound;
@@ -114,8 +114,8 @@ static enum err open_port(struct ports *ports, uv_loop_t *loop, enum port_kind k
     return err;
 }
 
-/* Opens the HTTP port. If the port was not configured explicitly, a failure is ignored, because another program may be
- * using the default port. */
+/* Opens the HTTP port. A failure is ignored unless the port was configured explicitly. The default port might belong to
+ * an unrelated program. */
 static enum err open_http(struct ports *ports, uv_loop_t *loop, const struct config *config,
                           struct buffer *error)
 {

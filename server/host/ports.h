@@ -26,14 +26,16 @@ struct ports {
     } port[PORTS_MAX];
 };
 
-/* Fails with ERR_BUSY and a sentence in `error` if two of the replica's addresses overlap, such as the same port on
- * 127.0.0.1 and on 0.0.0.0. Works even while a replica is listening on these ports. Blocks while names are resolved. */
+/* Checks that no two of the replica's addresses overlap. For example, 127.0.0.1 and 0.0.0.0 overlap if they have the
+ * same port. On an overlap, fails with ERR_BUSY and a sentence in `error`. The check works even while a replica is
+ * listening on these ports. Blocks while names are resolved. */
 enum err ports_check_overlap(const struct config *config, struct buffer *error);
 /* Binds all configured addresses, and records the TCP ports in the lock file. Accepts no connection yet. On failure,
  * `error` gets one sentence, and the sockets already opened stay open. */
 enum err ports_open(struct ports *ports, uv_loop_t *loop, const struct config *config, int lock_fd,
                     struct buffer *error);
-/* `ready` gets the descriptors of new connections of that kind (listener_start). */
+/* Starts accepting connections of this kind. Calls `ready` with the descriptor of each new connection
+ * (listener_start). */
 enum err ports_start(struct ports *ports, enum port_kind kind, void (*ready)(void *arg, int fd),
                      void *arg);
 void ports_close(struct ports *ports);

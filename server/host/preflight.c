@@ -24,8 +24,8 @@
 
 /* ---- addresses ---- */
 
-/* True if a replica is running on the data folder and listens on this port. An older release does not record its ports,
- * so every port counts as one of its ports. */
+/* True if a replica is running on the data folder and listens on this port. A replica of an older release does not
+ * record its ports. Such a replica is assumed to listen on every port. */
 static bool has_port(const struct identity_found *found, uint16_t port)
 {
     char text[16];
@@ -102,8 +102,8 @@ static enum err resolve_members(const struct config *config, struct buffer *erro
 }
 
 /* Resolves the members' host names. At the first start a failure is an error, because the replica would wait forever
- * for that member. At later starts it is only a warning, because the log defines the members by then, and a host that
- * was removed from the DNS must not make a reload fail. */
+ * for that member. At later starts a failure is only a warning. By then the log defines the members, and a reload must
+ * succeed even if a host has left the DNS. */
 static enum err try_members(const struct config *config, const struct identity_found *found,
                             struct buffer *error)
 {
@@ -153,8 +153,8 @@ static enum err check_tree(const struct config *config, const struct data *data,
     return ERR_OK;
 }
 
-/* Checks the store. The check is skipped if there is no store yet, since a start would create one, or if a pending
- * snapshot will replace the store. */
+/* Checks the store. Skips the check if there is no store yet, because a start would create the store. Also skips the
+ * check if a pending snapshot will replace the store. */
 static enum err try_store(const struct config *config, struct data *data, struct buffer *error)
 {
     if (!data_has(data->folder, "store") || data_has(data->folder, "incoming.complete")) {

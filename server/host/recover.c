@@ -69,8 +69,8 @@ static enum err new_ensemble(struct survivor *survivor, struct buffer *error)
     return identity_save(survivor->data.folder, identity, error);
 }
 
-/* Opens the log. A damaged log is an error unless `yes` is set. With `yes`, it is opened read-only and truncated only
- * in memory, so that nothing is changed before all checks have passed. */
+/* Opens the log. A damaged log is an error unless `yes` is set. With `yes`, a damaged log is opened read-only and
+ * truncated only in memory. So the files stay unchanged until all checks have passed. */
 static enum err open_log(struct survivor *survivor, bool yes, struct buffer *error)
 {
     struct data *data = &survivor->data;
@@ -99,8 +99,8 @@ static enum err open_tree(struct survivor *survivor, struct buffer *error)
     return survivor->tree != NULL ? ERR_OK : ERR_MEMORY;
 }
 
-/* If truncating the damaged log has made it end before the tree's applied index, resets the log so that it starts after
- * that index. */
+/* Truncating a damaged log can make the log end before the tree's applied index. In that case, resets the log so that
+ * it starts after the applied index. */
 static enum err align_truncated_log(struct survivor *survivor)
 {
     struct log_state *state = &survivor->data.log_state;
@@ -117,7 +117,8 @@ static enum err align_truncated_log(struct survivor *survivor)
     return log_reset(survivor->data.log, applied, term);
 }
 
-/* Refuses a log that does not match the tree, as a start would. Even an ensemble of one could not run on such a log. */
+/* Refuses a log that does not match the tree. A normal start does the same. Even an ensemble of one could not run on
+ * such a log. */
 static enum err check_log_matches(struct survivor *survivor, struct buffer *error)
 {
     const struct log_state *state = &survivor->data.log_state;
@@ -170,8 +171,8 @@ static enum err find_members(struct survivor *survivor, struct buffer *error)
     return err;
 }
 
-/* Finds this replica among the members. Returns NULL if it was removed, or if the member with its id had another data
- * folder. */
+/* Finds this replica among the members. Returns NULL if the replica was removed. Also returns NULL if the member with
+ * this id had a different data folder. */
 static const struct raft_member *find_self(const struct survivor *survivor)
 {
     const struct raft_member *self =
@@ -328,8 +329,8 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
                        struct buffer *text, struct buffer *error)
 {
     const struct data *data = &survivor->data;
-    /* A replica that is the only voter still needs recovery if its folder is marked as diverged. The mark then means
-     * that the folder is an old copy, made before the ensemble gained members. Recovery separates the replica from that
+    /* The only voter still needs recovery if its folder is marked as diverged. The mark then means that the folder is
+     * an old copy. The ensemble has gained members since the copy was made. Recovery separates the replica from that
      * ensemble. */
     bool is_alone = newest_members_is_alone(&survivor->newest, &data->log_state, &data->identity) &&
                     !data_has(data->folder, "diverged");

@@ -29,10 +29,10 @@ enum recover_result {
     RECOVER_DONE,
 };
 
-/* Opens the folder as a start would, and describes in `text` what it holds and what will be lost. Recovers the replica
- * if `yes` is true. The process must exit afterwards. On failure `error` gets one sentence. Fails with ERR_CONFIG if
- * the folder has another id, with ERR_INVALID if it holds no ensemble or has a pending snapshot, and with ERR_BUSY if a
- * replica is running on it. After ERR_CORRUPT, ERR_IO, ERR_NO_SPACE or ERR_MEMORY, the operator can fix the cause and
- * try again. */
+/* Opens the data folder in the same way as a normal start. `text` gets a description of the folder's content and of the
+ * data that will be lost. Recovers the replica if `yes` is true. The process must exit afterwards. On failure, `error`
+ * gets one sentence. Fails with ERR_CONFIG if the folder has a different id. Fails with ERR_INVALID if the folder holds
+ * no ensemble or has a pending snapshot. Fails with ERR_BUSY if a replica is running on the folder. After ERR_CORRUPT,
+ * ERR_IO, ERR_NO_SPACE or ERR_MEMORY, the operator can fix the cause and try again. */
 enum err recover_alone(const struct config *config, bool yes, enum recover_result *out,
                        struct buffer *text, struct buffer *error);

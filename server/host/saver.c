@@ -6,8 +6,8 @@
  *                         |                  |
  *                         +------ error -----+--> FAILED --reported, or timeout--> IDLE
  *
- * If the client stops polling, another client may take over. The save then starts again for the new client, as soon as
- * the running checkpoint or write has ended.
+ * If the client stops polling, a different client is allowed to take over. The save then starts again for the new
+ * client, as soon as the running checkpoint or write has ended.
  */
 #include "server/host/saver.h"
 
@@ -24,8 +24,8 @@
 #include "server/store/snapshot.h"
 
 #define ABANDONED_MS 30000u /* a client that has not polled for this long is gone */
-/* Another client may take over a save whose client has not polled for this long. Clients normally poll ten times a
- * second. */
+/* If a client has not polled for this long, a different client is allowed to take over the save. Clients normally poll
+ * ten times a second. */
 #define SILENT_MS 1000u
 
 enum saver_state {
@@ -96,7 +96,7 @@ static enum err start(struct saver *saver)
     return err;
 }
 
-/* Restarts the save after the running step of the abandoned save has ended. */
+/* Starts the save again for a new client. Call when the last step of the abandoned save has ended. */
 static void restart(struct saver *saver)
 {
     discard(saver);
@@ -175,7 +175,7 @@ static enum err begin(struct saver *saver, const Wire__Save *wanted)
         atomic_store(&saver->stop, true);
         saver->must_restart = true;
     } else {
-        /* It is safe to delete the old file, because a client that is still copying it has it open. */
+        /* Deleting the old file is safe. A client that is still copying the file holds an open descriptor. */
         discard(saver);
         err = start(saver);
     }

@@ -5,8 +5,7 @@
  * replica to install them.
  *
  * Invariant: while a snapshot is being transferred, the log keeps all entries after the snapshot's index, because the
- * receiver continues from there. This holds both for a snapshot that this replica sends (`pinned`) and for one that it
- * receives.
+ * receiver continues from there. The invariant holds for outgoing snapshots (`pinned`) and for incoming snapshots.
  */
 #include "server/host/snapshots.h"
 

@@ -33,7 +33,8 @@ void snapshots_wanted(struct snapshots *snapshots, uint64_t replica);
 enum err snapshots_save(struct snapshots *snapshots, const Wire__Save *wanted,
                         struct save_state *out);
 
-/* Lowers `index`, the limit for log compaction, so that the log keeps the entries after any snapshot in transfer. */
+/* Returns the index up to which the log can be compacted, at most `index`. While a snapshot is being transferred, the
+ * log must keep the entries after that snapshot. */
 uint64_t snapshots_compactable(const struct snapshots *snapshots, uint64_t index);
 
 /* Call when consensus has started. Offers are accepted from then on. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The handlers of the HTTP pages, one function each. Requests are anonymous, so a reply must not reveal a node that an
- * unauthenticated client cannot reach. Event loop thread only; a handler blocks the replica, so it must be quick.
+ * The handlers of the HTTP pages, one function each. Requests are anonymous, so a reply must reveal only nodes that an
+ * unauthenticated client can reach. Event loop thread only; a handler blocks the replica, so it must be quick.
  */
 #pragma once
 
@@ -53,8 +53,8 @@ json_t *json_of_name(const void *bytes, size_t len);
 struct tree_identity anonymous(void);
 /* Returns the path of a node, or json_null if the node no longer exists or an anonymous client cannot reach it. */
 json_t *json_of_path(struct replica *replica, uint64_t ino);
-/* Appends one value of a metric with the label `path`, and with the label `state` unless that is NULL. If `path` is not
- * a JSON string, the path counts as hidden and the label `path` gets the value "(other)". Fails with ERR_MEMORY. */
+/* Appends one value of a metric. The value gets the label `path`, and also the label `state` if `state` is not NULL. If
+ * `path` is not a JSON string, the label shows "(other)" in place of the hidden path. Can fail with ERR_MEMORY. */
 enum err metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
                         uint64_t value);
 

@@ -45,7 +45,7 @@ static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     return true;
 }
 
-/* Returns `len` without the last UTF-8 character if that character is incomplete. */
+/* Returns `len`, minus the bytes of an incomplete UTF-8 character at the end. */
 static size_t whole_characters(const uint8_t *data, size_t len)
 {
     size_t tail = 1; /* bytes of the last character */
@@ -60,8 +60,8 @@ static size_t whole_characters(const uint8_t *data, size_t len)
     return needed > tail ? len - tail : len;
 }
 
-/* Returns the first DATA_SHOWN bytes of the data, or JSON null if they are not UTF-8 or an anonymous client may not
- * read them. */
+/* Returns the first DATA_SHOWN bytes of the data. Returns JSON null if the bytes are not UTF-8, or if an anonymous
+ * client is not allowed to read the node. */
 static json_t *data_json(struct replica *replica, const struct tree_address *at, size_t *out_shown)
 {
     const struct tree_identity who = anonymous();

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reports on the directories that have a history. /histories?after=COOKIE lists them with their latest changes, and the
- * metrics show their sizes. A change is shown only if an anonymous client was allowed to list its directory at the time
- * of the change. Even then it is hidden if the directory denies access to such a client now.
+ * metrics show their sizes. A change is shown only if anonymous clients had permission to list its directory when the
+ * change was made. They must also still have access to the directory.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +14,7 @@
 
 #define CHANGES_SHOWN    8u  /* changes shown per history */
 #define CHANGES_EXAMINED 16u /* changes examined per history, including hidden ones */
-/* approximate limit on the histories and changes examined for one reply */
+/* Approximate limit on the work for one reply. The work is the number of histories and changes examined. */
 #define REPLY_WORK_MAX 48u
 
 /* The last changes of one history. */
@@ -40,7 +40,7 @@ static enum err check_listable(struct tree *tree, const uint8_t *path, size_t le
                          &is_end);
 }
 
-/* Gets the path of a directory. Returns false if an anonymous client may not list the directory. */
+/* Gets the path of a directory. Returns false if an anonymous client is not allowed to list the directory. */
 static bool find_public_path(struct tree *tree, uint64_t ino, struct buffer *out)
 {
     return tree_path(tree, ino, out) == ERR_OK &&

@@ -23,8 +23,8 @@
 #define CONNECTIONS_EVICTED 64u
 #define CONNECTION_SECONDS  10u /* idle timeout */
 #define CONNECTION_BYTES    32768u
-/* Once a call of MHD_run has taken this long, its remaining requests for slow pages are refused, because the replica is
- * blocked during the call. */
+/* MHD_run blocks the replica. Once a run has lasted this long, requests for slow pages are refused for the rest of the
+ * run. */
 #define RUN_NS UINT64_C(10000000)
 
 struct http_client {
@@ -307,8 +307,8 @@ void http_accept(void *arg, int fd)
     }
     /* The library closes the descriptor, also on failure. */
     (void)MHD_add_connection(http->daemon, fd, (struct sockaddr *)&address, len);
-    /* Start the timer instead of running the library now. The library then runs only once for all connections accepted
-     * in this turn, which matters because each run may take RUN_NS. */
+    /* Start the timer instead of running the library now. A single run then serves all connections that this turn
+     * accepts. Runs should be few, because each run can take RUN_NS. */
     uv_timer_start(&http->timer, on_timer, 1, 0);
 }
 

@@ -27,6 +27,6 @@ void http_accept(void *arg, int fd);
 void http_close(struct http *http);
 void http_free(struct http *http);
 
-/* True if a Host header names an IP address, localhost, or one of `names`. This check prevents DNS rebinding, with
- * which a foreign web page could read our pages. */
+/* True if a Host header names an IP address, localhost, or one of `names`. This check prevents DNS rebinding. That
+ * attack would let a foreign web page read our pages. */
 bool http_host_is_known(const struct http_names *names, const char *host);

@@ -14,7 +14,7 @@
 
 #define PAGE_PAUSE_MS   5u
 #define SURVEY_PAUSE_MS 1000u
-/* The pause after a survey grows by this much per page that it read, so that surveys use at most 1 % of a CPU. */
+/* Each page of a survey adds this much to the pause before the next survey. So surveys use at most 1 % of a CPU. */
 #define PAUSE_PER_PAGE_MS   200u
 #define PATHS_SHOWN         200u
 #define PATH_BYTES_SHOWN    256u

@@ -12,8 +12,9 @@
 
 struct replica;
 
-/* Must start zeroed. `result` and `partial` are JSON objects with one row per path, in the form that /status shows.
- * Paths that an anonymous client may not read, or that exceed a limit, are added up in one row under the key "". */
+/* Must start zeroed. `result` and `partial` are JSON objects with one row per path, in the format of /status. The row
+ * with the key "" sums up the paths that are not shown. A path is not shown if it exceeds a limit or is unreadable for
+ * anonymous clients. */
 struct rollout_survey {
     json_t *result;  /* the last complete survey; NULL: none */
     json_t *partial; /* the survey in progress; NULL: none */

@@ -120,8 +120,8 @@ static json_t *time_series_json(const struct time_series *series)
 
 /* ---- sessions and their locks ---- */
 
-/* Formats a session id in hexadecimal. The prefix 0x is needed because users copy the id to quorumctl, which would
- * otherwise read it as a decimal number. */
+/* Formats a session id in hexadecimal, with the prefix 0x. Users copy the id to quorumctl. Without the prefix,
+ * quorumctl would read the id as a decimal number. */
 static json_t *session_id_json(uint64_t id)
 {
     return json_sprintf("0x%" PRIx64, id);

@@ -266,7 +266,7 @@ enum err log_write_group(struct log *log)
     return err;
 }
 
-/* Encodes the entries for the end of the tail. */
+/* Encodes the entries as the next group of the tail segment. */
 static enum err encode_entries(struct log *log, struct raft_entry *const *entries, size_t count)
 {
     const struct log_segment *tail = log_tail(log);
@@ -275,7 +275,7 @@ static enum err encode_entries(struct log *log, struct raft_entry *const *entrie
 }
 
 /* True if a group of `len` bytes must go into a new segment. A tail segment without entries (new or fully truncated) is
- * never full, because segments are named by their first index and its successor would get the same name. */
+ * never full. Segments are named by their first index, so the successor of an empty segment would get the same name. */
 static bool is_full(struct log *log, size_t len)
 {
     const struct log_segment *tail = log_tail(log);

@@ -56,12 +56,12 @@ struct log_options {
     bool give_up_damaged;
 };
 
-/* Space counts as low if fewer than this many bytes are free, because the next segment would not fit. On a small file
- * system, the threshold is a sixteenth of the file system instead. Once low, space counts as sufficient again only at
- * 25% above the threshold. */
+/* Space counts as low when fewer bytes than this are free. The next segment would then not fit. On a small file system,
+ * the threshold is a sixteenth of the file system instead. Space stays low until the free space is 25% above the
+ * threshold. */
 #define LOG_LOW_SPACE_BYTES ((uint64_t)LOG_SEGMENT_BYTES)
-/* The reserve file has a quarter of the size of a segment, but at most a sixteenth of the file system. That is enough
- * to log node removals and session closes until old segments can be removed. */
+/* The reserve file is a quarter as large as a segment, but takes at most a sixteenth of the file system. This space
+ * lets the log record the removal of nodes and the end of sessions, until old segments can be deleted. */
 #define LOG_RESERVE_PART 4u
 #define LOG_SPACE_PART   16u
 
@@ -78,10 +78,10 @@ struct log_state {
     uint64_t torn_bytes;  /* size of a torn last group that was dropped; only for logging */
     bool gave_up;         /* damaged entries were removed, as options.give_up_damaged asks */
     bool vote_is_lost;    /* the vote record is missing or damaged: term and vote are 0 */
-    /* If entries were lost, the index up to which the log was once durable. Otherwise 0. */
+    /* If entries were lost, this is the last index that was once durable. Otherwise it is 0. */
     uint64_t lost_index;
     uint64_t lost_term;    /* term of the entry lost_index */
-    bool members_are_lost; /* one of the lost entries may have changed the members */
+    bool members_are_lost; /* one of the lost entries might have changed the members */
 };
 
 struct log;
@@ -90,9 +90,9 @@ struct log;
  * synced, because after an earlier failed sync its content may exist only in the page cache.
  *
  * Fails with ERR_CORRUPT if a group was damaged after it was durable, or if entries are missing; the replica must then
- * not vote. Can also fail with ERR_IO or ERR_MEMORY. Fails with ERR_NO_SPACE only if the disk is so full that neither
- * releasing the reserve nor rewriting the files in place helps. On failure, `error` (if not NULL) gets one sentence
- * with the file, offset and values.
+ * not vote. Can also fail with ERR_IO or ERR_MEMORY. On a full disk, the function releases the reserve and tries to
+ * rewrite the files in place. Fails with ERR_NO_SPACE only if both measures fail. On failure, `error` (if not NULL)
+ * gets one sentence with the file, offset and values.
  *
  * A lost vote record is not an error here, because only the caller knows whether other replicas rely on that vote. It
  * is reported in state->vote_is_lost, and its file is left untouched until log_save_term. */
@@ -101,14 +101,14 @@ enum err log_open(const struct log_options *options, struct log **out, struct lo
 void log_close(struct log *log);
 
 /* The writing functions below return ERR_NO_SPACE if the disk is full, the reserve is used up, and no sync has failed.
- * The caller may then repeat the call, and must do so before any other write except log_compact. After any other error
- * the caller must end the process and never retry (docs/consensus.md, "The log on disk"). */
+ * The caller is then allowed to repeat the call. No other write is allowed before that retry, except log_compact. After
+ * any other error the caller must end the process and never retry (docs/consensus.md, "The log on disk"). */
 
 /* Makes {term, vote} durable in both slots, so that one bad sector cannot destroy it. */
 enum err log_save_term(struct log *log, uint64_t term, uint64_t vote);
 
-/* Durably records that the log once had this entry and has lost it, as another replica reported. Until the log has
- * caught up again, log_open reports the entry as state->lost_index. */
+/* Durably records that the log has lost the entry with this index and term. Call when another replica reports the loss.
+ * log_open then sets state->lost_index to `index`, until the log has caught up again. */
 enum err log_save_end(struct log *log, uint64_t index, uint64_t term);
 
 /* Syncs the file `end` if it has unsynced changes. */
@@ -117,28 +117,28 @@ enum err log_sync_end(struct log *log);
 /* Removes all entries >= index, durably. */
 enum err log_truncate(struct log *log, uint64_t index);
 
-/* Appends entries in groups of at most LOG_GROUP_BYTES_MAX and makes them durable, with one fdatasync per group. The
- * first entry must have the index last_index + 1. After ERR_NO_SPACE some groups may already be durable, so retry with
- * only the entries after log_last_index. */
+/* Appends entries and makes them durable. Writes groups of at most LOG_GROUP_BYTES_MAX, with one fdatasync per group.
+ * The first entry must have the index last_index + 1. After ERR_NO_SPACE, some groups might already be durable. A retry
+ * must therefore pass only the entries after log_last_index. */
 enum err log_append(struct log *log, struct raft_entry *const *entries, size_t count);
 
 /* Durably removes the segments that hold only entries < index, oldest first. If the newest segment is removed too, an
- * empty one replaces it. The caller must keep the entries that members or a snapshot need. After ERR_NO_SPACE some
- * segments may have been removed, and the log stays usable. */
+ * empty segment replaces it. The caller must choose `index` so that members and snapshots still find the entries they
+ * need. After ERR_NO_SPACE the log stays usable, but some segments might be gone. */
 enum err log_compact(struct log *log, uint64_t index);
 
 /* Drops all entries, for the installation of a snapshot. The log restarts after the entry with this index and term. The
- * {term, vote} record is kept. A crash at any point leaves either the old log or the new one. No log_thread may be
- * running. */
+ * {term, vote} record is kept. A crash at any point leaves either the old log or the new one. The log thread must not
+ * be running. */
 enum err log_reset(struct log *log, uint64_t index, uint64_t term);
 
 /* Sets *out_low if the reserve is used up or free space is low (see LOG_LOW_SPACE_BYTES). Recreates the reserve file if
  * there is room for it. */
 enum err log_check_space(struct log *log, bool *out_low);
 
-/* Reads entries from `index` on, up to `bytes_max` of data, but at least one entry. The caller must unref each entry.
- * Fails with ERR_NO_NODE if `index` is not in the log. A thread other than the writer may call this for durable
- * entries; the function locks internally. */
+/* Reads entries, starting at `index`. Reads up to `bytes_max` of data, but at least one entry. The caller must unref
+ * each entry. Fails with ERR_NO_NODE if `index` is not in the log. The function locks internally, so any thread can
+ * read durable entries. */
 enum err log_read(struct log *log, uint64_t index, size_t bytes_max, size_t count_max,
                   struct raft_entry **out, size_t *out_count);
 
@@ -152,8 +152,9 @@ uint64_t log_last_index(struct log *log);
 /* Returns the total size of all segments, without their unused preallocated space. Any thread may call this. */
 uint64_t log_bytes(struct log *log);
 
-/* Returns the index to pass to log_compact so that at least `bytes` of log remain. This is the first index of a
- * segment. If the whole log is smaller than `bytes`, it is the first index of the log. Any thread may call this. */
+/* Returns an index for log_compact that keeps at least `bytes` of the log. The result is the first index of a segment.
+ * If the whole log is smaller than `bytes`, the result is the first index of the log. Any thread can call this
+ * function. */
 uint64_t log_index_of_bytes(struct log *log, uint64_t bytes);
 
 /* ---- the log on a thread of its own ---- */
@@ -185,7 +186,7 @@ struct log_saved {
     uint64_t first_index;
     uint64_t before_term;
     bool low_space; /* current result of log_check_space; `wake` is called when it changes */
-    /* duration of the slowest write and sync since the last poll, including a running one */
+    /* longest time that a write with its sync has taken since the last poll; a running write counts too */
     uint64_t sync_us_max;
 };
 
@@ -203,9 +204,9 @@ enum err log_thread_submit(struct log_thread *thread, const struct log_save *sav
  * highest index is used. */
 void log_thread_compact(struct log_thread *thread, uint64_t index);
 
-/* Call from the loop. Reports in *out the work that has become durable since the last poll, and releases the references
- * to its entries. Several saves are merged into the newest term and the last index. Returns false if nothing is new;
- * low_space and sync_us_max are set even then. */
+/* Call from the loop. *out gets the work that has become durable since the last poll. The references to the saved
+ * entries are released. If several saves have finished, *out has the newest term and the last index. Returns false if
+ * nothing is new. low_space and sync_us_max are set even then. */
 bool log_thread_poll(struct log_thread *thread, struct log_saved *out);
 
 /* Finishes all submitted work, except work blocked by a full disk, and ends the thread. The log stays open. */

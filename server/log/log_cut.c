@@ -40,8 +40,8 @@ static enum err remove_segment(struct log *log, size_t at)
 
 /* ---- truncate ---- */
 
-/* Makes `before` the last entry that readers see. Then removes, newest first, the segments whose first index is above
- * before->index + 1. */
+/* Makes `before` the last entry that readers see. Then removes the segments whose first index is above before->index +
+ * 1. The newest segment is removed first. */
 static enum err truncate_after(struct log *log, const struct log_position *before)
 {
     CHECK(pthread_mutex_lock(&log->lock) == 0);
@@ -113,7 +113,8 @@ enum err log_truncate(struct log *log, uint64_t index)
 
 /* ---- compact ---- */
 
-/* True if the only segment has entries and all of them may be removed. */
+/* True if the log has a single, non-empty segment, and compaction up to `index` is allowed to remove all its
+ * entries. */
 static bool may_remove_all(struct log *log, uint64_t index)
 {
     return log->segment_count == 1 && !log->truncation_due && index > log->last.index &&

@@ -39,8 +39,8 @@ static enum err failed(struct log_disk *disk, const char *call, const char *name
     return errno_value == ENOMEM ? ERR_MEMORY : ERR_IO;
 }
 
-/* Records a failed sync and always returns ERR_IO, so that it is not retried. The kernel reports lost data only once,
- * so a retry could falsely succeed. */
+/* Records a failed sync. Always returns ERR_IO, so that the caller does not retry the sync. The kernel reports lost
+ * data only once, so a retry could falsely succeed. */
 static enum err sync_failed(struct log_disk *disk, const char *call, const char *name)
 {
     (void)failed(disk, call, name, 0, errno);
@@ -154,12 +154,12 @@ enum err log_file_reserve(struct log_file *file, uint64_t len)
             return ERR_OK;
         }
     } while (is_interrupted(&interrupts));
-    /* Treat EINTR like missing support, so that the file grows as it is written. Some file systems restart fallocate
-     * after each signal, and frequent signals can keep it from ever finishing. */
+    /* Treat EINTR like EOPNOTSUPP: the file then grows with each write. Some file systems restart fallocate after each
+     * signal, so with frequent signals the call might never finish. */
     if (errno != EOPNOTSUPP && errno != EINTR) {
         err = failed(file->disk, "fallocate", file->name.text, 0, errno);
     }
-    /* A failed fallocate may have allocated part of the space. Release that part, because the log can still use it for
+    /* A failed fallocate might have allocated part of the space. Release that space, so that it stays available for
      * small groups. */
     if ((err == ERR_NO_SPACE || err == ERR_UNSUPPORTED) && log_file_truncate(file, 0) != ERR_OK) {
         return ERR_IO;
@@ -209,7 +209,7 @@ enum err log_disk_unlink(struct log_disk *disk, const char *name)
 
 enum err log_disk_list(struct log_disk *disk, void (*each)(void *arg, const char *name), void *arg)
 {
-    /* Retrying after EINTR lists no name twice, because only the opening of the folder can be interrupted. */
+    /* A retry after EINTR cannot list a name twice. Only the opening of the folder can be interrupted. */
     long result = TEMP_FAILURE_RETRY(disk->io->list(disk->io->context, disk->folder, each, arg));
 
     return result == 0 ? ERR_OK : failed(disk, "readdir", ".", 0, errno);

@@ -6,8 +6,8 @@
  *
  *     sector: magic number, index, term, members index, zeros, checksum (struct log_slot)
  *
- * The members index is the index of the last entry that may have changed the members. After a loss, a replica that
- * seems to be the only voter uses it to tell whether the lost entries may have added other voters.
+ * The members index is the index of the last entry that might have changed the members. After a loss, a replica might
+ * seem to be the only voter. The members index then tells whether the lost entries could have added other voters.
  *
  * The file is written after each group, but the log thread syncs it only about once a second, so that an append needs
  * no second sync. After a power failure the file may therefore lag behind the log, which is harmless.
@@ -73,7 +73,7 @@ enum err log_end_open(struct log *log)
     return err;
 }
 
-/* True if the file `end` records a later last entry than the log has, which means that entries were lost. */
+/* True if the file `end` is ahead of the log's last entry. In that case entries were lost. */
 static bool is_ahead(const struct log *log)
 {
     return is_older(&log->last, &log->end);
@@ -89,13 +89,13 @@ enum err log_end_compare(struct log *log, struct log_state *state)
     if (is_ahead(log)) {
         state->lost_index = log->end.index;
         state->lost_term = log->end.term;
-        /* A lost entry may have changed the members if members_index lies beyond the log. But if the lost entries have
-         * a newer term, their indexes may be lower than the log's last index. The second test covers that case:
-         * write_end caps members_index at the recorded end. */
+        /* If members_index lies beyond the log, a lost entry might have changed the members. That test is not enough:
+         * lost entries of a newer term can have indexes below the log's last index. The second test covers this case,
+         * because write_end caps members_index at the recorded end. */
         state->members_are_lost =
             log->members_index > log->last.index || log->members_index == log->end.index;
     } else if (is_older(&log->end, &log->last)) {
-        /* The file `end` does not cover the last entries, so assume that they may change the members. */
+        /* The file `end` does not cover the last entries, so assume that one of them changed the members. */
         log_end_note_members(log, log->last.index);
     }
     return log_end_note(log);
@@ -113,7 +113,7 @@ enum err log_end_note(struct log *log)
 
 enum err log_end_cut(struct log *log, const struct log_position *before)
 {
-    /* Write the record even if it seems up to date, because after an earlier failed sync it may exist only in the page
+    /* Write the record even if it seems up to date. An earlier failed sync might have left the record only in the page
      * cache. */
     enum err err = PLANT(END_NOT_CUT, true, is_ahead(log)) ? ERR_OK : write_end(log, before);
 
@@ -129,7 +129,7 @@ enum err log_save_end(struct log *log, uint64_t index, uint64_t term)
     enum err err = ERR_OK;
 
     if (is_older(&log->end, &end)) {
-        /* The types of the lost entries are unknown, so assume that they may change the members. */
+        /* The types of the lost entries are unknown, so assume that one of them changed the members. */
         log_end_note_members(log, index);
         err = write_end(log, &end);
     }

@@ -56,7 +56,7 @@ enum log_group_kind {
 #define LOG_TRAILER_BYTES      16u
 /* The overhead of each group: its header and trailer. */
 #define LOG_GROUP_FRAME_BYTES (LOG_GROUP_HEADER_BYTES + LOG_TRAILER_BYTES)
-/* Data of the largest entry that fits a group. */
+/* Maximum data size of an entry. Such an entry fills a whole group. */
 #define LOG_ENTRY_BYTES_MAX (LOG_GROUP_BYTES_MAX - LOG_GROUP_FRAME_BYTES - LOG_ENTRY_HEADER_BYTES)
 
 /* Identifies an entry, often the one before a segment or a truncation. */
@@ -129,8 +129,8 @@ bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t 
 /* A mark in the sparse index of a segment. There is one mark per about 64 KiB of file, and one after each truncation.
  *
  * To find an entry, take the last mark whose index is not above the entry's, and scan the groups from that mark's
- * offset. The scan cannot find a truncated entry with the same index, because the mark that a truncation adds points
- * behind all the entries that it removed. */
+ * offset. The scan cannot find a truncated entry with the same index. Each truncation adds a mark, and that mark's
+ * offset is past all the removed entries. */
 struct log_mark {
     uint64_t index;
     uint64_t offset;
@@ -178,7 +178,7 @@ struct log_rest {
 /* Adds the next sector of the file; `len` is less than a sector only at the end of the file. */
 void log_rest_add(struct log_rest *rest, const uint8_t *bytes, size_t len);
 /* True if `rest` can be the result of an interrupted write. False means that durable data has been damaged. The last
- * intact group ends at `offset` and has the checksum `chain`. No intact group may begin within `rest`. */
+ * intact group ends at `offset` and has the checksum `chain`. `rest` must not contain the start of an intact group. */
 bool log_rest_is_torn(const struct log_rest *rest, uint64_t offset, uint64_t chain);
 
 /* ---- the files `vote` and `end` (log_segment.c) ---- */

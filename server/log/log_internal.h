@@ -92,13 +92,13 @@ struct log {
     uint64_t vote_counter; /* counter of the newest vote record */
     struct log_file end_file;
     struct log_position end; /* content of the file `end`; time_ns is not used */
-    uint64_t members_index;  /* no entry after this index, present or lost, changes the members */
+    /* upper bound on the index of any entry that changes the members, even a lost entry */
+    uint64_t members_index;
     bool end_is_unsynced;
     struct buffer group; /* the group that is being written */
     struct log_position last;
     uint32_t generation;
-    /* Set if a truncation has taken effect in `last`, but its truncation group is not on disk yet because the disk was
-     * full. */
+    /* Set if a full disk has delayed the write of a truncation group. `last` already reflects the truncation. */
     bool truncation_due;
     bool has_reserve;
     bool no_reserve; /* the file system cannot preallocate space */
@@ -126,9 +126,10 @@ void log_segments_add(struct log *log, const struct log_header *header);
 /* Creates a segment under a temporary name, and preallocates at least `bytes` if there is space. The segment exists
  * only after log_file_publish. (log.c) */
 enum err log_segment_begin(struct log *log, uint64_t bytes, struct log_file *out);
-/* Frees the space of an unpublished segment after `err`, and closes it. Returns the error to report. (log.c) */
+/* Call when `err` has prevented the publication of a segment. Frees the segment's space and closes the file. Returns
+ * the error to report. (log.c) */
 enum err log_segment_abandon(struct log_file *file, enum err err);
-/* Makes the file of a new segment after header->before. (log.c) */
+/* Creates the file of a new segment. The segment starts after the entry header->before. (log.c) */
 enum err log_segment_make(struct log *log, struct log_header *header, struct log_file *out);
 /* Creates a new tail segment after log->last. (log.c) */
 enum err log_segment_create(struct log *log);
@@ -137,8 +138,8 @@ enum err log_segment_create(struct log *log);
  * visible to readers. On ERR_NO_SPACE nothing is written. (log.c) */
 enum err log_write_group(struct log *log);
 
-/* If *err is ERR_NO_SPACE and the reserve file exists, removes that file and stores the result in *err. Returns true if
- * the failed call should now be retried. (log_space.c) */
+/* If *err is ERR_NO_SPACE, frees space by removing the reserve file, if there is one. *err then gets the result of the
+ * removal. Returns true if the failed call should now be retried. (log_space.c) */
 bool log_make_room(struct log *log, enum err *err);
 /* Checks whether the reserve file exists. (log_space.c) */
 enum err log_space_open(struct log *log);
@@ -151,22 +152,23 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
 /* Looks up the position of the live entry `index`. Fails with ERR_NO_NODE if there is none. (log_read.c) */
 enum err log_position_of(struct log *log, uint64_t index, struct log_position *out);
 
-/* Reads the vote record and writes it to a new file, because it may exist only in the page cache. If the record is
- * lost, its file is left untouched. (log_vote.c) */
+/* Reads the vote record. The record might exist only in the page cache, so it is rewritten to a new file. If the record
+ * is lost, its file is left untouched. (log_vote.c) */
 enum err log_vote_open(struct log *log, struct log_state *state);
 
 /* ---- the file `end` (log_end.c) ---- */
 
 /* Reads the file `end`, or makes it. */
 enum err log_end_open(struct log *log);
-/* Notes that this entry may change the members. The next write of the file `end` records this. */
+/* Notes that this log entry might change the members. The next write of the file `end` saves the note. */
 void log_end_note_members(struct log *log, uint64_t index);
-/* Compares the file `end` with the log after recovery. If the file is ahead, reports the lost entries in `state`. If it
- * lags behind, as after a power failure or if an older release wrote the log, updates it. */
+/* Compares the file `end` with the recovered log. If the file is ahead, reports the lost entries in `state`. If the
+ * file is behind, updates the file. The file can be behind after a power failure, or if an older release wrote the
+ * log. */
 enum err log_end_compare(struct log *log, struct log_state *state);
 /* Records that the log is durable up to log->last. */
 enum err log_end_note(struct log *log);
-/* Durably moves the recorded end back to `before`. Call before removing the entries after `before`, so that their
- * removal is not mistaken for a loss. A record that is ahead of the log is kept. After ERR_NO_SPACE the call may be
- * repeated. */
+/* Durably moves the recorded end back to `before`. Call this function before a truncation, so that the removed entries
+ * are not mistaken for lost entries. If the recorded end is ahead of the log, it stays unchanged. After ERR_NO_SPACE
+ * the call can be repeated. */
 enum err log_end_cut(struct log *log, const struct log_position *before);

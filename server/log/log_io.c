@@ -85,9 +85,9 @@ static bool is_segment(const char *path)
     return len > 4 && strcmp(path + len - 4, ".log") == 0;
 }
 
-/* Removes a file. Freeing the blocks of a segment takes 50 ms or more, which would delay later syncs. So a segment is
- * kept open across the unlink, and its blocks are freed when a separate thread closes it. The reserve file is unlinked
- * normally, because its space is needed at once. */
+/* Removes a file. Freeing the blocks of a segment takes 50 ms or more and would delay the next syncs. So a segment
+ * stays open across the unlink. A separate thread then closes the segment, which frees the blocks. The reserve file is
+ * unlinked normally, because its space is needed at once. */
 static int system_unlink(void *context, const char *path)
 {
     int fd = is_segment(path) ? open(path, O_RDONLY | O_CLOEXEC) : -1;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads durable entries, to apply them after a start and to send them to slow followers. Reads run on the loop
+ * Reads durable entries. The replica applies them after a start, or sends them to slow followers. Reads run on the loop
  * while the log thread writes.
  *
  * A reader never shares a descriptor with the writer and never reads past a durable end, so the data cannot change

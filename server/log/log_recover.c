@@ -290,8 +290,8 @@ static enum err write_tail(struct log *log)
     return err;
 }
 
-/* Copies the intact part of the tail segment to a new file. This puts on disk any pages that a failed sync left only in
- * memory, and ensures that only zeros follow the last group. */
+/* Copies the intact part of the tail segment to a new file. A failed sync might have left some pages only in memory,
+ * and the copy puts them on disk. The copy also ensures that only zeros follow the last group. */
 static enum err recreate_tail(struct log *log)
 {
     const struct log_segment *tail = log_tail(log);
@@ -306,9 +306,9 @@ static enum err recreate_tail(struct log *log)
     return err == ERR_OK ? err : log_segment_abandon(&log->tail_file, err);
 }
 
-/* The fallback for recreate_tail if there is no space for a new file: writes the same bytes again in place. A crash
- * during this write is harmless, because a durable sector is only overwritten with the same bytes. A sector can be lost
- * only if it was never durable, and nothing has relied on such a sector yet. */
+/* Rewrites the tail segment in place. This is the fallback for recreate_tail when there is no space for a new file. A
+ * crash during the write is harmless, because each durable sector is overwritten with the same bytes. Only a sector
+ * that was never durable can be lost. Nothing has relied on such a sector yet. */
 static enum err renew_tail_in_place(struct recovery *recovery)
 {
     struct log *log = recovery->log;
@@ -338,7 +338,7 @@ static enum err renew_tail(struct recovery *recovery)
     if (err == ERR_NO_SPACE) {
         err = renew_tail_in_place(recovery);
     }
-    /* The window may still have the replaced file open. */
+    /* log->window might still hold a descriptor of the replaced file. */
     log_window_close(&log->window);
     return err;
 }
@@ -413,7 +413,7 @@ static enum err recover_segments(struct recovery *recovery, struct listed *segme
     for (size_t i = 0; i < count && err == ERR_OK; i++) {
         recovery->is_last = i + 1 == count;
         err = recover_segment(recovery, segments[i].first_index);
-        /* Remove the segments after the damage newest first, so that a crash leaves no hole. */
+        /* Remove the segments that follow the damage. Start with the newest, so that a crash leaves no hole. */
         while (err == ERR_OK && recovery->gave_up && count > i + 1) {
             err = remove_listed(recovery->log, &segments[--count]);
         }

@@ -50,14 +50,15 @@ struct log_thread {
     struct buffer entries; /* log thread only: pointers to the entries of the batch */
     uint64_t end_synced_us;
 
-    pthread_mutex_t lock;    /* guards the following fields */
-    pthread_cond_t has_work; /* waiting is not empty, compact_index is set, or stop */
+    pthread_mutex_t lock; /* guards the following fields */
+    /* signaled when a job is queued, or when compact_index or `stop` is set */
+    pthread_cond_t has_work;
     struct job_queue waiting;
     struct job_queue done;
     struct job_queue dropped; /* jobs abandoned at shutdown because the disk was full */
     bool stop;
     uint64_t compact_index; /* argument of the pending log_compact, or 0 */
-    struct log_saved stats; /* results for the next poll that belong to no job */
+    struct log_saved stats; /* results that belong to no job; the next poll returns them */
     bool has_stats;         /* `stats` has changed */
     uint64_t busy_since_us; /* start of the running write or sync, or 0 if there is none */
 };
@@ -286,7 +287,7 @@ static bool must_retry(struct log_thread *thread, const struct log_save *save, c
     return err == ERR_NO_SPACE && wait_for_space(thread);
 }
 
-/* Writes one batch. Returns false if the thread was told to stop while a full disk was blocking the batch. */
+/* Writes one batch. Returns false if a stop request arrived while a full disk blocked the batch. */
 static bool write_batch(struct log_thread *thread, const struct log_save *save)
 {
     enum err err = ERR_OK;
@@ -325,8 +326,8 @@ static void wait_for_work(struct log_thread *thread)
     }
 }
 
-/* Writes one batch and reports it to the loop. Returns false if the thread was told to stop while a full disk was
- * blocking the batch. */
+/* Writes one batch and reports it to the loop. Returns false if a stop request arrived while a full disk blocked the
+ * batch. */
 static bool do_batch(struct log_thread *thread, struct batch *batch)
 {
     gather(thread, batch);

@@ -7,9 +7,9 @@
  * Unwritten space reads as zeros, and a crash keeps or loses each sector of an unfinished write as a whole. So a
  * torn group is correct except for some sectors that are all zeros. Every other difference is damage.
  *
- * But the data in a group may itself contain all-zero sectors, so the trailer records their number. If there are more,
- * some sector was not written. If the end of the group was not written, the trailer is missing. That is detected
- * because a trailer never ends in a zero byte.
+ * But the data in a group can itself contain all-zero sectors, so the trailer records their number. A group with more
+ * all-zero sectors than recorded was not fully written. If the end of the group was not written, the trailer is
+ * missing. That is detected because a trailer never ends in a zero byte.
  *
  * This file does no I/O.
  */
@@ -96,8 +96,8 @@ bool log_rest_is_torn(const struct log_rest *rest, uint64_t offset, uint64_t cha
     if (group.bytes != rest->bytes) {
         return group.bytes > rest->bytes;
     }
-    /* The group has its full length. With a trailer, it is torn only if the end of the trailer is missing. A group of
-     * an older release has no trailer, and counts as torn if any of its sectors is all zeros. */
+    /* The group has its full length. A group with a trailer is torn only if the end of the trailer is missing. Older
+     * releases wrote groups without a trailer. Such a group counts as torn if any of its sectors is all zeros. */
     return log_group_has_trailer(rest->first) ? rest->trailer[LOG_TRAILER_BYTES - 1] == 0
                                               : rest->zeros > 0;
 }

@@ -23,18 +23,19 @@
 #include "common/logging.h"
 #include "server/store/no_wait.h"
 
-/* The longest upper bound of a scan that is passed to RocksDB. A scan with a longer bound runs without one. That is
- * safe, because the scan checks the prefix of each key anyway. */
+/* Maximum length of the key that RocksDB gets as the upper bound of a scan. If the key is longer, the scan runs without
+ * a bound. That is safe, because the scan checks the prefix of each key anyway. */
 #define BOUND_BYTES_MAX 512u
 
 /* After this many rows a scan switches to readahead and stops filling the block cache. */
 #define LONG_SCAN_ROWS       200u
 #define LONG_SCAN_READ_BYTES (256u * KIB)
 
-/* Rows in one page of a directory listing. A mount lists 64 KiB at a time, and each name takes at least 160 bytes. */
+/* Maximum number of rows in one page of a directory listing. A mount requests 64 KiB at a time, and each name takes at
+ * least 160 bytes. */
 #define PAGE_ROWS 400u
 
-/* A write batch up to this size is reused, because allocating its memory takes longer than filling it. */
+/* A write batch is reused if it does not exceed this size. Allocating a batch takes longer than filling it. */
 #define BATCH_BYTES_KEPT (4u * MIB)
 
 #define STALL_TEXT "Write stall" /* in the status of a write that RocksDB would have stalled */
@@ -200,13 +201,14 @@ enum err database_flush(struct database *database, bool wait)
     rocksdb_flush(database->db, options, &error);
     rocksdb_flushoptions_destroy(options);
     enum err err = classify_error("flush_failed", error);
-    /* Check that the flush really happened. RocksDB reports success if a flush finds the disk full while RocksDB is
-     * recovering from an earlier failure (facebook/rocksdb#8046). */
+    /* Check that the flush really happened, because RocksDB can falsely report success (facebook/rocksdb#8046). The bug
+     * occurs if the disk is full while RocksDB is still recovering from an earlier failure. */
     return err == ERR_OK && wait && has_unflushed(database) ? ERR_NO_SPACE : err;
 }
 
-/* Computes the smallest byte string that sorts after all keys with this prefix: drops trailing 0xff bytes and
- * increments the last byte. Returns its length, or 0 if there is none or it exceeds BOUND_BYTES_MAX. */
+/* Computes the smallest byte string that sorts after all keys with this prefix. To do so, drops trailing 0xff bytes and
+ * increments the last byte. Returns the length of the string. Returns 0 if no such string exists or if its length
+ * exceeds BOUND_BYTES_MAX. */
 static size_t bound_of_prefix(const void *prefix, size_t prefix_len, char *bound)
 {
     const unsigned char *bytes = prefix;
@@ -233,8 +235,8 @@ struct database_cursor *database_cursor_open(const struct database *database, co
     cursor->db = database->db;
     cursor->rows = 0;
     cursor->options = rocksdb_readoptions_create();
-    /* We never delete ranges, so turn off RocksDB's handling of range deletions. Before RocksDB 8.7, that code loses a
-     * read error between two table files, and the scan then silently skips rows. */
+    /* Turn off RocksDB's handling of range deletions, which we never use. Before RocksDB 8.7, that code loses a read
+     * error that occurs between two table files. The scan then silently skips rows. */
     rocksdb_readoptions_set_ignore_range_deletions(cursor->options, 1);
     /* Set an upper bound, so that RocksDB does not step over deleted rows after the last row that we want. */
     size_t bound_len = bound_of_prefix(last, last_len, cursor->bound);
@@ -270,8 +272,8 @@ bool database_cursor_get(const struct database_cursor *cursor, struct omap_entry
     return true;
 }
 
-/* Continues from the same row with a new iterator that is tuned for long scans. The new iterator may see rows written
- * since the first one was created. That is harmless, because these rows are also in the overlay, which takes
+/* Continues from the same row with a new iterator that is tuned for long scans. The new iterator might see rows that
+ * the old iterator could not see yet. That is harmless: these rows are also in the overlay, and the overlay takes
  * precedence. */
 static void switch_to_long_scan(struct database_cursor *cursor)
 {

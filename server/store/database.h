@@ -2,7 +2,7 @@
  *
  * The store's interface to RocksDB: point reads, scans, batch writes and checkpoints. A failed read, write or flush
  * ends the process, because a replica that cannot trust its disk must stop. Nothing is lost by that, since the log has
- * all changes that the store lacks. The exception is a full disk, for which the store waits until there is space.
+ * all changes that the store lacks. A full disk does not end the process: the store waits until there is space.
  *
  * A row is "cached" if it can be read without waiting for the disk, else "cold".
  */
@@ -57,9 +57,9 @@ enum err database_write(struct database *database, const struct omap *map);
  * as for database_write. Any thread may call this. */
 enum err database_flush(struct database *database, bool wait);
 
-/* Creates the folder with a database that has all writes so far, and syncs the folder and its parent. After
+/* Creates `folder` and puts a database with all writes so far into it. Syncs the folder and its parent. After
  * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the folder does not exist. After ERR_EXISTS the existing folder is
- * untouched. Any thread may call this, as long as no other thread writes. */
+ * untouched. Any thread can call this function, as long as no other thread writes. */
 enum err database_checkpoint(struct database *database, const char *folder);
 
 /* Opens a cursor. It starts at the key `from`, and ends after the last key that has the prefix `last`. `from` must stay

@@ -80,8 +80,8 @@ static int copy_manifest(int from, int to)
     return copy_file(from, to, name);
 }
 
-/* Hard-links a table or blob file into the checkpoint. A missing file is ignored: it was already being deleted when
- * deletions were disabled, so the copied MANIFEST does not name it. */
+/* Hard-links a table or blob file into the checkpoint. A missing file is ignored. Its deletion began before deletions
+ * were disabled, so the copied MANIFEST does not name the file. */
 static int link_table(void *arg, int folder_fd, const char *name)
 {
     const int *to_fd = arg;
@@ -106,9 +106,8 @@ static int fill(const struct database *database, const char *folder)
     return disk_close(from, disk_close(to, result));
 }
 
-/* These two wrappers call rocksdb_enable_file_deletions() with and without the argument `force`, which RocksDB 9
- * dropped. We pass 0 for it. RocksDB's C header has no version macro, so the wrapper is selected by the type of the
- * function. */
+/* RocksDB 9 dropped the argument `force` of rocksdb_enable_file_deletions(). These two wrappers call the two variants;
+ * `force` is 0. RocksDB's C header has no version macro, so the type of the function selects the wrapper. */
 __attribute__((unused)) static void allow_deletions(void (*enable)(rocksdb_t *, char **),
                                                     rocksdb_t *db, char **error)
 {

@@ -17,7 +17,7 @@ struct database {
     rocksdb_writebatch_t *batch;              /* owned; empty between two writes */
 };
 
-/* Maps an error text of RocksDB, whose C API has no error codes, to ERR_NO_SPACE or ERR_IO. */
+/* Maps a RocksDB error text to ERR_NO_SPACE or ERR_IO. RocksDB's C API has no error codes. */
 enum err database_error(const char *text);
 
 /* True if the file name ends with this extension, such as ".sst". */

@@ -26,12 +26,13 @@
 #include "server/store/database_internal.h"
 
 #define BLOCK_CACHE_BYTES_DEFAULT (16u * MIB)
-/* The write buffer is so large that the growth of the log (STORE_FLUSH_LOG_BYTES) usually triggers a flush first.
- * Flushes should be rare, because each one adds a file that must be searched and compacted. */
+/* The write buffer is large, so it rarely fills up. Usually the growth of the log triggers the flush instead
+ * (STORE_FLUSH_LOG_BYTES). Flushes should be rare, because each flush adds a file that must be searched and
+ * compacted. */
 #define WRITE_BUFFER_BYTES_DEFAULT (32u * MIB)
 #define WRITE_BUFFER_BYTES_MIN     (64u * KIB) /* RocksDB's own minimum */
 #define WRITE_BUFFERS_MAX          3 /* one being filled, one being flushed, one for bursts */
-/* Caps the blocks in which a memtable allocates memory. RocksDB's default is an eighth of the write buffer. */
+/* Maximum size of the memory blocks that a memtable allocates. RocksDB's default is an eighth of the write buffer. */
 #define ARENA_BLOCK_BYTES_MAX (256u * KIB)
 #define OPEN_FILES_MAX        256
 #define BLOOM_BITS_PER_KEY    10.0
@@ -97,9 +98,8 @@ static void set_memory_options(rocksdb_options_t *options, size_t buffer_bytes)
     rocksdb_options_set_stats_persist_period_sec(options, 0);
 }
 
-/* Sets up a cache for recently read large values. Without it, RocksDB verifies the whole value at each read, which
- * takes a millisecond for 1 MiB. The cache is not split into shards, because a shard might be too small for one such
- * value. */
+/* Sets up a cache for large values. Without this cache, RocksDB verifies the whole value at each read. That takes a
+ * millisecond for 1 MiB. The cache is not split into shards, because a shard might be too small for one large value. */
 static void set_blob_cache(rocksdb_options_t *options)
 {
     rocksdb_lru_cache_options_t *lru = rocksdb_lru_cache_options_create();
@@ -125,13 +125,13 @@ static void set_file_options(rocksdb_options_t *options)
     rocksdb_options_set_blob_gc_age_cutoff(options, BLOB_GARBAGE_PART);
     rocksdb_options_set_blob_gc_force_threshold(options, BLOB_GARBAGE_PART);
     rocksdb_options_set_bytes_per_sync(options, SYNC_STEP_BYTES);
-    /* Skip two steps of RocksDB's open that visit the table files. They would make the start time depend on the number
-     * of files. */
+    /* By default, RocksDB visits the table files twice when it opens. Skip both steps, so that the start time does not
+     * depend on the number of files. */
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
     rocksdb_options_set_skip_checking_sst_file_sizes_on_db_open(options, 1);
-    /* Make RocksDB write only the header of its info log, so that a full disk cannot abort the process. After one line
-     * of that log has failed to be written, the next line fails an assertion, and Debian builds RocksDB with
-     * assertions. We lose nothing, because errors appear in our own log. */
+    /* Make RocksDB write only the header of its info log. Otherwise a full disk could abort the process: after a failed
+     * write to that log, the next write fails an assertion. Debian builds RocksDB with assertions. We lose nothing,
+     * because errors appear in our own log. */
     rocksdb_options_set_info_log_level(options, INFO_LOG_LEVEL_FATAL);
     rocksdb_options_set_max_log_file_size(options, INFO_LOG_BYTES_MAX);
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES_MAX);
@@ -141,13 +141,13 @@ static void set_file_options(rocksdb_options_t *options)
 static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
 {
     static const char text[] =
-        /* Let the memtable search from the previous insert whose key has the same first byte. This makes inserts
-         * faster, because the rows of a batch are sorted by key. */
+        /* The rows of a batch are sorted by key, so an insert hint speeds up the memtable. Each search then starts at
+         * the last inserted key that has the same first byte. */
         "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.1;"
         /* Turn off preallocation. RocksDB would reserve megabytes for each new file, which could take all the space
          * left on a nearly full disk. */
         "allow_fallocate=false;"
-        /* Ignore a failure to write the file OPTIONS, which nothing reads. Otherwise RocksDB 8.8 and later fail to
+        /* Nothing reads the file OPTIONS, so ignore a failure to write it. By default, RocksDB 8.8 and newer fail to
          * start if there is no space for that file. */
         "fail_if_options_file_error=false";
     rocksdb_options_t *all = rocksdb_options_create();
@@ -250,15 +250,15 @@ static bool take_space(const char *path, size_t bytes)
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     int result = fd >= 0 ? 0 : -1;
 
-    /* Allocate in steps, because on some file systems one large fallocate allocates nothing if it does not fit. */
+    /* Allocate in small steps. On some file systems, fallocate allocates nothing unless the whole request fits. */
     for (size_t at = 0; at < bytes && result == 0; at += RESERVE_STEP_BYTES) {
         result = fallocate(fd, 0, (off_t)at, RESERVE_STEP_BYTES);
     }
     return disk_err(disk_close(fd, result)) != ERR_NO_SPACE;
 }
 
-/* Opens RocksDB for writing. The reserve file is deleted first, so that RocksDB can use its space. It is recreated for
- * the next start afterwards, even if the open fails. Stores RocksDB's error text in *out_text. */
+/* Opens RocksDB for writing. Deletes the reserve file first, so that RocksDB can use the space. Afterwards recreates
+ * the reserve file for the next start, even if the open has failed. Stores RocksDB's error text in *out_text. */
 static enum err open_with_reserve(struct database *database, const rocksdb_options_t *options,
                                   char **out_text, struct buffer *error)
 {

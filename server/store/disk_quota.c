@@ -52,8 +52,8 @@ int open(const char *file, int oflag, ...)
     va_list arguments;
     mode_t mode = 0;
 
-    /* Refuse to open files while this thread must not wait for the disk (no_wait.h). Otherwise RocksDB would open a
-     * table file, get EAGAIN when it reads the Bloom filter, and go on using the table without the filter. */
+    /* In non-blocking mode (no_wait.h), refuse to open files. Otherwise RocksDB would open a table file and get EAGAIN
+     * while reading the Bloom filter. RocksDB would then keep using the table without the filter. */
     if (no_wait_refuses()) {
         errno = EAGAIN;
         return -1;

@@ -149,8 +149,8 @@ static bool fetch_locked(struct fetch *fetch, const void *key, size_t key_len, s
         }
     }
     struct request *slot = find_state(fetch, FREE);
-    /* If no slot is free, reuse one whose read has finished but was not collected. If the loop still wants that slot's
-     * row, it will request the row again. */
+    /* If no slot is free, reuse a slot with a finished but uncollected read. The loop will request that row again if
+     * necessary. */
     slot = slot != NULL ? slot : find_state(fetch, READ);
     if (slot != NULL) {
         slot->state = WANTED;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The overlay holds the rows that applied log entries have changed but that are not yet in RocksDB. It consists of an
- * active map, which takes the writes, and up to two frozen maps that wait to be written to RocksDB. Only the loop
- * changes the overlay. The store thread may read a frozen map at the same time.
+ * Applying a log entry changes rows. The overlay holds the changed rows until they are in RocksDB. One active map takes
+ * the writes. Up to two frozen maps wait to be written to RocksDB. Only the loop changes the overlay. The store thread
+ * may read a frozen map at the same time.
  */
 #pragma once
 
@@ -13,7 +13,8 @@
 #include "common/limits.h"
 #include "common/omap.h"
 
-/* The active map is full at this size, so that it and one frozen map stay within OVERLAY_BYTES_MAX. */
+/* The active map counts as full at this size. So the active map and one frozen map together fit into
+ * OVERLAY_BYTES_MAX. */
 #define OVERLAY_HALF_BYTES (OVERLAY_BYTES_MAX / 2)
 
 /* At most two maps are frozen: one that is being written to RocksDB, and one for a checkpoint. A checkpoint freezes the
@@ -46,7 +47,7 @@ const struct omap_entry *overlay_get(const struct overlay *overlay, const void *
  * changed. */
 enum err overlay_freeze(struct overlay *overlay);
 
-/* Removes the oldest frozen map, which must be in RocksDB by now, and returns it. The caller frees it. */
+/* Removes the oldest frozen map and returns it. The map's rows must already be in RocksDB. The caller frees the map. */
 struct omap *overlay_take_frozen(struct overlay *overlay);
 
 bool overlay_is_empty(const struct overlay *overlay);

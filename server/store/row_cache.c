@@ -193,8 +193,8 @@ static bool split(struct row_cache *cache, struct page *page, uint64_t hash)
     return true;
 }
 
-/* Returns the maximum length of the hash directory. It is several times the number of pages, because a page that splits
- * earlier than the others already doubles the directory. */
+/* Returns the maximum length of the hash directory. The length is several times the number of pages, because the split
+ * of a single page can double the directory. */
 static size_t directory_len_for(size_t pages_max)
 {
     size_t len = DIRECTORY_PER_PAGE;

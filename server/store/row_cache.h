@@ -3,8 +3,8 @@
  * A cache of recently read rows. A lookup in RocksDB takes ten times as long, and longer in a large
  * tree. The cache grows on demand up to a limit; then new rows evict old ones. Only the loop uses it.
  *
- * Invariant: a cached row may be out of date only while the overlay has a newer version. So readers must search the
- * overlay first, and before a row leaves the overlay, its cached copy must be updated or dropped.
+ * Invariant: a cached row can be out of date only while the overlay has a newer version. So readers must search the
+ * overlay first. Before a row leaves the overlay, its cached copy must be updated or dropped.
  */
 #pragma once
 
@@ -14,7 +14,7 @@
 
 #include "common/err.h"
 
-/* The largest row (key plus value) that is cached. It leaves room for the file data that a node's row may contain
+/* Maximum size of a cached row (key plus value). A node's row fits even with inline file data
  * (DATA_INLINE_BYTES_MAX). */
 #define ROW_CACHE_ROW_BYTES 1276u
 
@@ -30,8 +30,8 @@ struct row_cache {
     unsigned depth;
 };
 
-/* Creates a cache that may grow to bytes_max, or to 1 MiB if bytes_max is less. If that much address space is not
- * available, the cache is made smaller. Fails with ERR_MEMORY if not even one page is available. */
+/* Creates a cache that can grow to bytes_max. Values below 1 MiB count as 1 MiB. The cache is made smaller if there is
+ * not enough address space. Fails with ERR_MEMORY if not even one page is available. */
 enum err row_cache_init(struct row_cache *cache, size_t bytes_max);
 
 /* Frees the cache. Accepts a zeroed struct. */

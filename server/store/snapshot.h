@@ -58,8 +58,8 @@ enum err snapshot_receive_begin(const char *data);
 enum err snapshot_receive_end(const char *data, const struct snapshot *snapshot);
 
 /* Does step 2 of an installation, if a complete snapshot is waiting. Call at startup, before the store is opened. Sets
- * *out_installing if steps 3 and 4 must follow. Also removes DATA/checkpoint, and the remains of a transfer that was
- * interrupted before step 1. On failure, `error` gets one sentence. */
+ * *out_installing if steps 3 and 4 must follow. Also removes DATA/checkpoint. If a transfer was interrupted before step
+ * 1, removes its files too. On failure, `error` gets one sentence. */
 enum err snapshot_install(const char *data, bool *out_installing, struct buffer *error);
 
 /* Does step 4 of an installation: removes incoming.complete and store.old. Call at startup, once the log matches the

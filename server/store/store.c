@@ -57,10 +57,11 @@ struct store {
     uint64_t now_ms;   /* time of the last store_poll */
     uint64_t since_ms; /* when store_poll first saw rows in the active overlay */
     bool has_since;
-    uint64_t flushed_log_bytes;         /* log_bytes when the last flush was asked for */
-    bool has_log_bytes;                 /* store_poll was called */
-    bool job_has_map;                   /* the thread writes the oldest frozen map */
-    const struct omap_entry *to_update; /* the first row of that map not yet updated in the cache */
+    uint64_t flushed_log_bytes; /* log_bytes when the last flush was asked for */
+    bool has_log_bytes;         /* store_poll was called */
+    bool job_has_map;           /* the thread writes the oldest frozen map */
+    /* the next row of the frozen map to copy into the row cache */
+    const struct omap_entry *to_update;
     void (*wake)(void *arg);
     void *wake_arg;
     enum checkpoint_state checkpoint;
@@ -285,9 +286,9 @@ static void begin_checkpoint(struct store *store)
     give(store, /* flush */ false, store->checkpoint_folder);
 }
 
-/* Copies the rows of the oldest frozen map into the row cache, because they are about to leave the overlay and the
- * cache would then serve old values. Only rows that are already cached are updated. Each call handles a limited number
- * of rows, so that it does not delay the event loop. */
+/* Copies the rows of the oldest frozen map into the row cache. These rows are about to leave the overlay, and the cache
+ * must not serve their old values afterwards. A row that is not cached is skipped. Each call handles a limited number
+ * of rows, to keep the event loop responsive. */
 static void update_cache(struct store *store)
 {
     const struct omap_entry *row = store->to_update;
@@ -306,8 +307,8 @@ static void update_cache(struct store *store)
     }
 }
 
-/* Collects the store thread's job if it has finished. Returns false only if the thread has given up writing the map
- * because the store is closing. */
+/* Collects the store thread's job if the job has finished. Returns false only if the store is closing and the thread
+ * has abandoned the write. */
 static bool take_back(struct store *store)
 {
     struct store_result result = {.is_written = true};
@@ -326,7 +327,7 @@ static bool take_back(struct store *store)
     return result.is_written;
 }
 
-/* Collects a finished job and starts a checkpoint that waited for it. */
+/* Collects a finished job. Then starts the checkpoint that was waiting for the job, if any. */
 static void advance(struct store *store)
 {
     update_cache(store);
@@ -396,7 +397,8 @@ enum err store_checkpoint_start(struct store *store, const char *folder)
         return ERR_MEMORY;
     }
     advance(store);
-    /* Freeze now, so that the checkpoint has no later entry. Another map may still be in flight. */
+    /* Freeze the active map now, so that the checkpoint includes no log entry applied after this call. The store thread
+     * might still be writing the previous map. */
     freeze(store);
     store->checkpoint = CHECKPOINT_WAITS;
     if (!store_thread_is_busy(store->thread)) {
@@ -429,8 +431,8 @@ uint64_t store_deadline_ms(const struct store *store)
     if (!store->has_log_bytes) {
         return UINT64_MAX; /* no deadline yet: polling begins only when consensus starts */
     }
-    /* The deadline follows from the age of the oldest row. If store_poll has not seen any row yet, all rows were
-     * written after its last call, so use the time of that call. */
+    /* The deadline depends on the age of the oldest row. If store_poll has seen no row yet, all rows are newer than the
+     * last poll. In that case use the time of the last poll. */
     return (store->has_since ? store->since_ms : store->now_ms) + OVERLAY_FREEZE_MS;
 }
 

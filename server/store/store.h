@@ -52,21 +52,21 @@ struct kv store_kv(struct store *store);
  * `now_ms` is monotonic. `log_bytes` counts the bytes appended to the log so far, from any starting value. */
 void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes);
 
-/* True if the active overlay is full while a frozen one is still being written. The caller must then apply no further
- * entries until `wake` is called. If the disk is full, the write is retried every 500 ms, and this function returns
- * true until it succeeds. Any other disk error is logged and ends the process with status 1. */
+/* True if the active overlay is full and a frozen overlay is still being written. The caller must then stop applying
+ * log entries until `wake` is called. On a full disk, the write is retried every 500 ms. The store stays full until the
+ * write succeeds. Any other disk error is logged and ends the process with status 1. */
 bool store_is_full(const struct store *store);
 
-/* Reads a row as of the last flush, that is, as it would be after a crash. Appends the value to *out. Returns false if
- * there is no such row. The call is cheap. It is used to read the durable applied index, which determines how far the
- * log may be compacted. */
+/* Reads a row as of the last flush. A crash would leave the row in this state. Appends the value to *out. Returns false
+ * if there is no such row. The call is cheap. Its purpose is to read the durable applied index, which limits the
+ * compaction of the log. */
 bool store_get_persisted(const struct store *store, const void *key, size_t key_len,
                          struct buffer *out);
 
-/* Starts a checkpoint of all current rows, including the applied index, in `folder`. Call between two entries. The
- * folder must not exist. Its parent must exist on the store's file system, because files are hard-linked. Entries may
- * be applied while the checkpoint runs; `wake` is called when it ends. Fails with ERR_BUSY if a checkpoint is running
- * or its result has not been polled, or with ERR_MEMORY. */
+/* Starts a checkpoint in `folder`. The checkpoint has all current rows, including the applied index. Call between two
+ * log entries. The folder must not exist. Its parent must exist on the store's file system, because files are
+ * hard-linked. The caller is allowed to apply log entries meanwhile. `wake` is called when the checkpoint ends. Fails
+ * with ERR_BUSY if an earlier checkpoint is still running or has not been polled. Can also fail with ERR_MEMORY. */
 enum err store_checkpoint_start(struct store *store, const char *folder);
 
 /* Returns true once, when the checkpoint has ended, and stores the result in *out_err. Call between two entries. With
@@ -74,8 +74,8 @@ enum err store_checkpoint_start(struct store *store, const char *folder);
  * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the folder does not exist. */
 bool store_checkpoint_poll(struct store *store, enum err *out_err);
 
-/* Returns the time at which store_poll must be called because of the overlay's age, or UINT64_MAX if there is no such
- * deadline. */
+/* Returns the time at which the overlay becomes old enough to be frozen. The caller must call store_poll then. Returns
+ * UINT64_MAX if there is no such deadline. */
 uint64_t store_deadline_ms(const struct store *store);
 
 /* Returns the total and free bytes of the store's file system. The values are cached; the store thread refreshes them

@@ -35,19 +35,19 @@
 #include "common/limits.h"
 #include "common/logging.h"
 
-/* Interval for refreshing the disk statistics. Without this refresh, a replica that refuses writes for lack of space
- * would never notice that space is free again. */
+/* Interval for refreshing the disk statistics. A replica refuses writes while space is low. Without the refresh, the
+ * replica would never notice that space is free again. */
 #define DISK_SPACE_RENEW_S 1
 
 /* Retry interval on a full disk. RocksDB itself looks for space every 5 s. */
 #define RETRY_MS 500
-/* If RocksDB reports a full disk this many times although there is space, only a restart helps. */
+/* The process needs a restart after this many "disk full" errors from RocksDB on a disk that has space. */
 #define RETRIES_WITH_SPACE_MAX 120
 #define ENOUGH_SPACE_BYTES     (256u * MIB) /* more than a flush of all memtables needs */
 
-/* Retry interval for a write that RocksDB stalls. */
+/* Interval between retries while RocksDB stalls a write. */
 #define STALL_RETRY_MS 10
-/* After this many retries a write stall is logged, and store_close no longer waits for the stall to end. */
+/* After this many retries, a write stall is logged. From then on, store_close does not wait for the stall to end. */
 #define STALL_RETRIES_LONG 1000
 
 enum job_state {
@@ -70,7 +70,8 @@ struct store_thread {
     unsigned retries_with_space;
 
     pthread_mutex_t lock;
-    pthread_cond_t changed; /* signals any change below; at most one waiter on each side */
+    /* signaled when a field below changes; the loop and the store thread can both wait on it */
+    pthread_cond_t changed;
     enum job_state state;
     struct store_job job;
     struct store_result result;
@@ -130,8 +131,8 @@ static void wait_for_work(struct store_thread *thread)
     CHECK(code == 0 || code == ETIMEDOUT);
 }
 
-/* True if ENOUGH_SPACE_BYTES can really be allocated. This tries the allocation, because a disk quota may deny us
- * blocks that the file system counts as free. */
+/* True if ENOUGH_SPACE_BYTES can really be allocated. The test calls fallocate, because free blocks might be
+ * unavailable under a disk quota. */
 static bool has_space(const struct store_thread *thread)
 {
     int fd = openat(thread->folder_fd, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
@@ -142,7 +143,7 @@ static bool has_space(const struct store_thread *thread)
 }
 
 /* Decides whether to retry a step that ended with `err`. If the disk was full, waits RETRY_MS and returns true. Returns
- * false for any other outcome, and once the store is closing. */
+ * false for any other outcome. Always returns false once the store is closing. */
 static bool try_again(struct store_thread *thread, enum err err)
 {
     struct timespec until = time_after(RETRY_MS);

@@ -25,7 +25,7 @@ struct store_job {
 };
 
 struct store_result {
-    bool is_written; /* false if a full disk or a stall prevented the write at close */
+    bool is_written; /* false if the store closed while a full disk or a stall blocked the write */
     enum err checkpoint_err;
 };
 
@@ -39,7 +39,7 @@ void store_thread_begin_close(struct store_thread *thread);
 /* Ends the thread after its current job. Call store_thread_begin_close first. */
 void store_thread_close(struct store_thread *thread);
 
-/* Submits a job. No other job may be outstanding. */
+/* Submits a job. The previous job must have been taken back. */
 void store_thread_give(struct store_thread *thread, const struct store_job *job);
 
 /* True if a job was submitted and not yet taken back. */

@@ -26,14 +26,14 @@ struct store_warm {
     pthread_t thread;
     sem_t stop;
     /* Only the thread uses the following fields. */
-    uint64_t left;         /* bytes that may still be read */
+    uint64_t left;         /* remaining number of bytes to read */
     const char *extension; /* selects the files of the current pass */
     uint8_t *bytes;
     char folder[];
 };
 
-/* Sleeps for as long as the read that began at begin_ns has taken. This leaves the disk free for the log's syncs half
- * of the time. */
+/* Sleeps for the duration of the last read, which began at begin_ns. So the log's syncs have the disk to themselves
+ * half of the time. */
 static void pause_after(struct store_warm *warm, uint64_t begin_ns)
 {
     uint64_t until_ns = 2 * clock_monotonic_ns() - begin_ns;

@@ -7,8 +7,8 @@
 
 struct store_warm;
 
-/* Starts reading the files in this folder, up to half of the free memory. Returns NULL on failure; reads are then
- * slower at first. */
+/* Starts reading the files in this folder. Reads at most half as many bytes as there is free memory. Returns NULL on
+ * failure; the store's first reads are then slower. */
 struct store_warm *store_warm_begin(const char *folder);
 
 /* Stops the thread and frees `warm`, which may be NULL. */

@@ -19,9 +19,10 @@
  * and waits, and reports their outcomes through zk_protocol.
  *
  * The requests of a session are answered in arrival order (docs/zookeeper.md, "Order"). A read waits until all earlier
- * requests are answered, so the local tree already holds their changes when the read runs. A command is proposed at
- * once, unless an earlier read that is still waiting could then see its result. Watches are set by path and are local
- * to this replica. The watch events of a log entry are sent before any answer that shows the changes of that entry.
+ * requests are answered, so the local tree already holds their changes when the read runs. A command is normally
+ * proposed at once. It is deferred if an earlier, still waiting read could see the command's result. Watches are set by
+ * path and are local to this replica. The watch events of a log entry are sent before any answer that shows the changes
+ * of that entry.
  *
  * All functions run on the event loop thread. A "turn" is one iteration of that loop.
  */
@@ -47,18 +48,18 @@ struct zk_options;
 struct zk *zk_new(const struct zk_options *options);
 void zk_free(struct zk *zk); /* accepts NULL; all clients must be closed */
 
-/* Handles one packet of a client, without its length prefix. On an error the caller closes the connection, as ZooKeeper
- * does. A SetWatches may be split into several packets (server/net/set_watches.h): all but the last have ZK_CONTINUES
- * added to their type and get no answer. */
+/* Handles one packet of a client. `packet` excludes the length prefix. On an error the caller closes the connection, as
+ * ZooKeeper does. A SetWatches request can arrive as several packets (server/net/set_watches.h). In each packet except
+ * the last, the type includes ZK_CONTINUES. Only the last packet gets an answer. */
 #define ZK_CONTINUES 0x40000000
 enum err zk_packet(struct replica *replica, struct client *client, const uint8_t *packet,
                    size_t len);
 /* True if the feature level allows a transaction to be split into several packets. A split never falls inside a part
  * (one operation of the transaction). */
 bool zk_takes_parts(const struct replica *replica);
-/* If a request exceeds ZK_PACKET_BYTES_MAX, its long data fields are cut out and delivered first, in pieces. In the
- * rest of the request, three be32 replace each such field: ZK_CUT_MARK, the field's number and its length. The mark
- * cannot be mistaken for the length of an ordinary field, because no client can send it as a length. */
+/* If a request exceeds ZK_PACKET_BYTES_MAX, its long data fields are cut out and delivered first, in pieces. Three be32
+ * values take the place of each such field: ZK_CUT_MARK, the field's number and the field's length. No client can send
+ * ZK_CUT_MARK as a length, so an ordinary field never looks like a mark. */
 #define ZK_CUT_MARK        0x80000000u
 #define ZK_CUT_FIELD_BYTES 12u
 #define ZK_CUT_BYTES_MIN   1024u /* shorter data is not cut out */
@@ -76,21 +77,21 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
 /* Answers a four-letter word, which a client sends instead of packets, and closes the connection. Fails with
  * ERR_MALFORMED if the word is unknown, or with ERR_MEMORY. */
 enum err zk_word(struct replica *replica, struct client *client, const uint8_t name[static 4]);
-/* Appends the answer to a four-letter word, even if the configuration does not allow the word. Fails with ERR_NO_NODE
- * if the word is unknown or its answer consists only of a report, which may take several turns. For `stat`, appends
- * only the heading. */
+/* Appends the answer to a four-letter word, even if the configuration does not allow the word. Reports are left out,
+ * because they can take several turns. So for `stat`, only the heading is appended. Fails with ERR_NO_NODE if the word
+ * is unknown or if its whole answer is a report. */
 enum err zk_word_text(struct replica *replica, const char *name, struct buffer *out);
 /* The maximum packet size: ZooKeeper's jute.maxbuffer. */
 uint32_t zk_packet_bytes_max(const struct replica *replica);
 /* Counts a packet that was refused for exceeding zk_packet_bytes_max. */
 void zk_too_large(struct replica *replica);
 
-/* Call after an entry is applied, before its changes are reported. */
+/* Call after a log entry is applied and before its changes are reported. */
 void zk_events_begin(struct replica *replica, const struct tree_result *result);
 /* Updates the cached directory names. Call for each change, in order, before any client is notified of it. */
 void zk_names_apply_change(struct replica *replica, const struct tree_change *change);
-/* Notifies the clients that watch the change in `record`. If there was no memory for the record, `record` is NULL and
- * all clients with watches are disconnected instead. */
+/* Notifies the clients whose watches match the change in `record`. `record` is NULL if its allocation failed. In that
+ * case, disconnects every client that has a watch. */
 void zk_event(struct replica *replica, const struct tree_result *result,
               const struct change_record *record);
 
@@ -101,6 +102,6 @@ void zk_proposed(struct zk *zk, size_t bytes);
  * being built or are waiting for send buffer space. Returns true if more work is ready. */
 bool zk_turn(struct replica *replica);
 
-/* True while the replica must not apply log entries, so that a read of large data can finish. Such a read restarts
- * whenever the data changes, and could otherwise restart forever. The pause lasts a few turns. */
+/* True while the replica must not apply log entries. This pause lets a read of large data finish. Such a read restarts
+ * whenever the data changes, so without the pause it might never end. The pause lasts a few turns. */
 bool zk_blocks_apply(const struct zk *zk);

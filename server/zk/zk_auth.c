@@ -199,8 +199,8 @@ struct line {
     struct jute_bytes id;
 };
 
-/* Expands the scheme `auth` to the ids that the client has authenticated as. The ids of the schemes `ip` and `super`
- * are left out. Fails with ERR_ACL_INVALID if the client has no other id. */
+/* Expands the scheme `auth` to the client's authenticated ids. Skips the ids of the schemes `ip` and `super`. Fails
+ * with ERR_ACL_INVALID if no id remains. */
 static enum err add_proved(struct buffer *out, uint32_t perms, const struct zk_client *zk)
 {
     enum err err = ERR_ACL_INVALID;

@@ -19,7 +19,7 @@ enum err zk_auth_add_user(const struct zk_options *options, struct zk_client *zk
 void zk_authenticate(struct replica *replica, struct client *client, const struct zk_call *call);
 /* Answers one step of a SASL login. */
 void zk_sasl(struct replica *replica, struct client *client, const struct zk_call *call);
-/* Reads an ACL from `in` into its stored form, replacing the scheme `auth` with the client's ids. Fails with
- * ERR_ACL_INVALID if the ACL is not acceptable, with ERR_MALFORMED if an id is null, or with ERR_MEMORY. Consumes the
- * whole ACL even after an error. */
+/* Reads an ACL from `in` and converts it to the stored form. Replaces the scheme `auth` with the client's ids. Fails
+ * with ERR_ACL_INVALID if the ACL is not acceptable, and with ERR_MALFORMED if an id is null. Can also fail with
+ * ERR_MEMORY. Consumes the whole ACL even after an error. */
 enum err zk_acl_take(struct jute_in *in, const struct zk_client *zk, struct buffer *out);

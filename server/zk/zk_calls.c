@@ -21,14 +21,15 @@
 
 #define KEEP_BYTES (64u * KIB) /* buffer capacity kept for the next answer */
 
-/* The maximum total answer size of a client's quick reads. A quick read must run before the client's later commands are
- * applied, so it cannot wait for room in the send queue. This limit keeps such reads from overfilling the queue. */
+/* Limit on the total size of the answers to a client's quick reads. A quick read must run before the client's next
+ * command is applied. So the read cannot wait for room in the send queue. This limit keeps such reads from overfilling
+ * the queue. */
 #define QUICK_BYTES_MAX (SEND_QUEUE_BYTES_MAX / 2)
 
-/* Approximate size of the deferred writes that are proposed in one turn: about 10 ms of work. */
+/* Approximate number of bytes of deferred writes to propose per turn. This amount takes about 10 ms. */
 #define DEFERRED_BYTES_TURN (256u * KIB)
 
-/* True if no later command may be proposed while `call` is pending. */
+/* True if the commands queued behind `call` must not be proposed yet. */
 static bool is_barrier(const struct zk_call *call)
 {
     switch (call->state) {
@@ -146,8 +147,9 @@ static bool is_cached(struct replica *replica, int32_t type, const uint8_t *body
     return is_cached;
 }
 
-/* Like is_cached, with a limit while stalled clients are resumed. Once ROWS_FETCHED_MAX of them wait for the disk in
- * this turn, the result for the others is simply false, because the store cannot fetch more rows at a time. */
+/* Like is_cached, but limits the fetches while stalled clients are being resumed. The store can fetch only
+ * ROWS_FETCHED_MAX rows at a time. Once that many clients wait for the disk in this turn, the function returns false
+ * without checking. */
 static bool is_cached_within_limit(struct replica *replica, int32_t type, const uint8_t *body,
                                    size_t len)
 {
@@ -163,8 +165,8 @@ static bool is_cached_within_limit(struct replica *replica, int32_t type, const 
     return false;
 }
 
-/* True if the read may run now. A read waits while its client has many unread answers, or while its rows are not in
- * memory. A large read also waits while many clients ask for large answers at once. */
+/* True if the read can run now. A read waits while its client has many unread answers. A read also waits until its rows
+ * are in memory. In addition, a large read waits while many clients are requesting large answers. */
 static bool can_read_now(struct replica *replica, struct client *client, int32_t type,
                          const uint8_t *body, size_t len)
 {
@@ -185,7 +187,8 @@ static void set_stalled(struct zk *all, struct zk_client *zk, bool is_stalled)
     zk->is_stalled = is_stalled;
 }
 
-/* Decides whether a queued read is quick, that is, whether later commands may be proposed before it runs. */
+/* Decides whether a queued read is quick. The commands queued behind a quick read can be proposed before the read
+ * runs. */
 static void classify_read(struct replica *replica, struct client *client, struct zk_call *header,
                           const uint8_t *body, size_t len)
 {
@@ -197,8 +200,8 @@ static void classify_read(struct replica *replica, struct client *client, struct
     header->quick_bytes = header->is_quick ? bytes : 0;
 }
 
-/* Makes the first call the barrier, so that later writes are deferred. Used when that call is a read that has to
- * wait. */
+/* Call when the first call in the queue is a read that has to wait. Makes that read the barrier, so that the writes
+ * behind it are deferred. */
 static void defer_writes(struct zk_client *zk, struct zk_call *call)
 {
     CHECK_OP(zk->proposed, ==, 0u);
@@ -244,9 +247,9 @@ static void answer_sync(struct replica *replica, struct client *client, const st
     zk_answer_send(replica, client, &out);
 }
 
-/* Refuses a change in a read-only session, which exists only while there is no leader. A closeSession is not refused,
- * but it only closes the connection. If the ensemble knows the session, the session expires later. Returns false if the
- * call is not a change. */
+/* Refuses a change in a read-only session. Such a session exists only while there is no leader. A closeSession
+ * succeeds, but only closes the connection. If the ensemble knows the session, the session expires later. Returns false
+ * if the call is not a change. */
 static bool refuse_change(struct replica *replica, struct client *client,
                           const struct zk_call *call)
 {
@@ -319,10 +322,9 @@ static enum err propose(struct replica *replica, struct client *client, struct z
     return err;
 }
 
-/* True if the call must still hold up later writes. A queued read is classified again once the client's send queue has
- * room, because its only obstacle may have been that earlier reads had used up QUICK_BYTES_MAX. This is skipped for the
- * first call in the queue: a quick read runs when the command before it is applied, and the first call has no such
- * command. */
+/* True if the call must still hold up the writes behind it. A read might be a barrier only because earlier reads had
+ * used up QUICK_BYTES_MAX. So the read is classified again once the client's send queue has room. The first call in the
+ * queue cannot become quick. A quick read is triggered by the preceding command, and the first call has none. */
 static bool remains_barrier(struct replica *replica, struct client *client, struct zk_call *call)
 {
     struct zk_client *zk = zk_of(client);
@@ -336,7 +338,7 @@ static bool remains_barrier(struct replica *replica, struct client *client, stru
     return is_barrier(call);
 }
 
-/* Proposes the parts in a packet of a split transaction other than the last. Only the last packet gets an answer. */
+/* Proposes the parts in one packet of a split transaction. The packet is not the last, so it gets no answer. */
 static enum err propose_parts(struct replica *replica, struct client *client, struct zk_call *call)
 {
     enum err err = zk_write(replica, client, call, call->body, call->len);
@@ -407,8 +409,8 @@ void zk_applied_call(struct replica *replica, struct client *client, uint64_t nu
     struct zk_call *call = TAILQ_FIRST(&zk_of(client)->calls);
 
     (void)tell_me;
-    /* The applied command normally belongs to the first call, with two exceptions. A command that stages long data has
-     * no call at all. And once the session has ended, its commands may be refused in any order. */
+    /* The applied command normally belongs to the first call. There are two exceptions. A command that stages long data
+     * has no call at all. And after the end of a session, its commands can be refused in any order. */
     if (call != NULL && call->state == CALL_PROPOSED && call->number == number) {
         if (result->err == ERR_ACCESS) {
             zk_log_refusal(replica, client);
@@ -436,8 +438,8 @@ static void synced(struct replica *replica, struct client *client, struct wait *
     run_calls(replica, client);
 }
 
-/* Accepts a packet of a split transaction other than the last. Such a packet gets no answer, so it needs a call only if
- * it is deferred. */
+/* Accepts one packet of a split transaction. The packet is not the last, so it gets no answer. A call is therefore
+ * needed only if the packet is deferred. */
 static enum err take_parts(struct replica *replica, struct client *client, struct zk_call *header,
                            const uint8_t *body, size_t len)
 {
@@ -461,8 +463,8 @@ static enum err take_write(struct replica *replica, struct client *client, struc
 
     zk->written_bytes =
         TAILQ_EMPTY(&zk->calls) || bytes > zk->written_bytes ? bytes : zk->written_bytes;
-    /* The long data of a deferred write stays staged in the tree, which has room for little more than one request of
-     * the maximum size (STAGED_BYTES_MAX). So count that data as pending, which throttles the client. */
+    /* The long data of a deferred write stays staged in the tree. The staging area (STAGED_BYTES_MAX) holds little more
+     * than one request of the maximum size. So count that data as pending, in order to throttle the client. */
     header->pending_bytes = is_deferred ? zk->pieces.bytes : 0;
     zk_pieces_assign(zk, header);
     header->state = is_deferred ? CALL_DEFERRED : CALL_PROPOSED;

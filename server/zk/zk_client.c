@@ -12,13 +12,13 @@
 #include "common/version.h"
 #include "server/zk/zk_internal.h"
 
-/* Clients are disconnected after this time without a leader, so that they can connect to another replica before their
- * sessions expire. */
+/* Clients are disconnected when there has been no leader for this long. They can then connect to a different replica
+ * before their sessions expire. */
 #define LEADERLESS_MS   1000u
 #define CONNECT_VERSION 0
 /* Set in the ids of read-only sessions. Other session ids are log indexes, which are far smaller. */
 #define READ_ONLY_SESSION (1ull << 62)
-#define WATCHES_PAGE      4000u /* watches of closed clients dropped per turn */
+#define WATCHES_PAGE      4000u /* number of watches to drop per turn, for closed clients */
 
 const struct tree_identity zk_trusted = {.trusted = true};
 
@@ -49,8 +49,8 @@ struct zk *zk_new(const struct zk_options *options)
     return zk;
 }
 
-/* Drops up to `watches_max` watches of one closed client, and frees the client if none is left. This is done in steps
- * because a client may have 400,000 watches. */
+/* Drops up to `watches_max` watches of one closed client. Frees the client after its last watch. The limit exists
+ * because a client can have 400,000 watches. */
 static void free_closed(struct zk *all, size_t watches_max)
 {
     struct zk_client *zk = LIST_FIRST(&all->closed);
@@ -220,8 +220,8 @@ static void refuse_session(struct replica *replica, struct client *client)
     client_end(replica, client, "no such session");
 }
 
-/* Opens a read-only session, which exists only on this connection. A client that already has a session keeps its id,
- * although without a majority we cannot tell whether that session is still alive. The client finds out when it
+/* Opens a read-only session. Such a session exists only on this connection. A client that already has a session keeps
+ * its session id. Without a majority we cannot tell whether that session is still alive. The client finds out when it
  * reconnects. */
 static void open_read_only(struct replica *replica, struct client *client, uint64_t session,
                            const struct jute_bytes *password)
@@ -303,7 +303,8 @@ static enum err take_connect(struct replica *replica, struct client *client, con
 static void opened(struct replica *replica, struct client *client, const struct tree_result *result)
 {
     if (result->err == ERR_LIMIT) {
-        /* Disconnect without an answer, so that the client retries. If we answered "no session", it would give up. */
+        /* Disconnect without an answer, so that the client retries. The answer "no session" would make the client give
+         * up. */
         client_end(replica, client, "too many sessions");
         return;
     }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Caches the names of directories with at least ZK_DIR_CACHE_NAMES_MIN children. Caching starts when a client lists
- * such a directory, or when one reaches that size while ZooKeeper clients are connected. The names are loaded once, one
- * page per turn, and zk_names_apply_change then applies each change. A directory is evicted after long disuse
+ * such a directory, or when a directory reaches that size while ZooKeeper clients are connected. The names are loaded
+ * once, one page per turn, and zk_names_apply_change then applies each change. A directory is evicted after long disuse
  * or when memory is needed.
  *
  * Invariant: after each applied log entry, cached->packed holds exactly those names of the directory whose cookies are
@@ -88,8 +88,8 @@ static bool load_name(void *arg, struct node_name name, uint64_t cookie)
     return page->err == ERR_OK;
 }
 
-/* True if the complete list would be too large to cache. The size is extrapolated from the loaded names, which are a
- * fair sample because names are sorted by hash. */
+/* True if the complete list would be too large to cache. The size is extrapolated from the loaded names. These names
+ * are a fair sample, because a directory is sorted by hash. */
 static bool is_too_long(const struct zk_cached_dir *cached)
 {
     uint64_t count = cached->packed.count;

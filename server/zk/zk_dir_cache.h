@@ -35,9 +35,9 @@ struct zk_dir_cache {
 
 void zk_dir_cache_done(struct zk_dir_cache *dir_cache);
 
-/* Returns the cache entry of the directory whose current attributes are `dir`. The entry may still be loading. Returns
- * NULL if the directory is not cached; the caller must then read the tree. If `may_begin` is set, a large directory
- * that is not cached yet is added to the cache. */
+/* Returns the cache entry of a directory. `dir` holds the directory's current attributes. The cache entry might still
+ * be loading. Returns NULL if the directory is not cached; the caller must then read the tree. If `may_begin` is set, a
+ * large uncached directory is added to the cache. */
 struct zk_cached_dir *zk_dir_cache_find(struct replica *replica, const struct node_attr *dir,
                                         bool may_begin);
 bool zk_cached_dir_is_complete(const struct zk_cached_dir *cached);

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides whether a client may receive an event. ZooKeeper (since 3.8.4) sends no events for a node that the client may
- * not read. File modes also hide everything below a directory that the client may not enter.
+ * Decides whether a client is allowed to receive an event. Since 3.8.4, ZooKeeper sends an event only if the client has
+ * read permission on the node. With file modes, the client also needs permission to enter each directory above the
+ * node.
  */
 #include "server/zk/zk_event_access.h"
 
-/* A node on the path of an event, as it is after the log entry. If the entry removed the node, this is its last
- * state. */
+/* A node on the path of an event. The struct holds the node's state after the log entry. If the log entry removed the
+ * node, the struct holds the node's last state. */
 struct ancestor {
     struct node_attr attr;
     struct buffer acl;
@@ -18,9 +19,10 @@ static bool removes(const struct tree_change *change, uint64_t ino)
            (change->replaced && change->replaced_attr.ino == ino);
 }
 
-/* Finds the change that removed a node, or returns NULL. One log entry may remove thousands of directories, deepest
- * first. So the wanted change is usually just after the previous hit or, for an ancestor, near the end of the list. The
- * search therefore runs forwards from the previous hit and backwards from the end at the same time. */
+/* Returns the change that removed a node, or NULL. One log entry can remove thousands of directories, deepest first. So
+ * the wanted change is usually just after the previous hit. The change of an ancestor is usually near the end of the
+ * list. The search therefore runs in two directions at once: forwards from the previous hit, and backwards from the
+ * end. */
 static const struct tree_change *find_removal(const struct zk_event_node *subject, uint64_t ino)
 {
     const struct tree_change *changes = subject->result->changes;
@@ -75,8 +77,9 @@ static bool may_see(const struct zk_event_node *subject, const struct tree_ident
 
     is_allowed = is_allowed && tree_guard_grants(subject->tree, &guard, who, ACL_READ);
     while (is_allowed && ino != ROOT_INO) {
-        /* When the walk reaches `top`, continue with `dir`, its parent at the time of the event. Do this only once: the
-         * same transaction may have moved `dir` below `top` afterwards, and the walk would then loop forever. */
+        /* When the walk reaches `top`, continue with `dir`, the parent of `top` at the time of the event. Do this only
+         * once. The same transaction might have moved `dir` below `top` afterwards, and the walk would then loop
+         * forever. */
         bool is_top = ino == subject->top && !is_placed;
         is_placed = is_placed || is_top;
         ino = is_top ? subject->dir : node.attr.parent;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Access check for watch events: a client is notified only if it may read the node and traverse its path.
+ * Access check for watch events: a client is notified only if it is allowed to read the node and traverse its path.
  */
 #pragma once
 
@@ -10,12 +10,13 @@
  * `top` and `dir`, which say where the node was at the time of the event. */
 struct zk_event_node {
     struct tree *tree;
-    const struct tree_result *result; /* result of the entry; describes the removed nodes */
+    const struct tree_result *result; /* result of the log entry; describes the removed nodes */
     /* Points to a search hint, initially 0: the index in result->changes where the previous removed node was found. */
     size_t *gone_at;
-    const struct node_attr *attr; /* state after the entry, or last state if it was removed */
-    uint64_t top;                 /* the node or one of its ancestors */
-    uint64_t dir;                 /* the directory that contains `top` */
+    /* state after the log entry; for a removed node, its last state */
+    const struct node_attr *attr;
+    uint64_t top; /* the node or one of its ancestors */
+    uint64_t dir; /* the directory that contains `top` */
     enum {
         VISIBILITY_UNKNOWN, /* initial value */
         VISIBLE_TO_ALL,

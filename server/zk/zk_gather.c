@@ -5,8 +5,8 @@
  * The tree can change between turns. So the parts of a multiRead may show different states, but no part shows an older
  * state than the part before it. The size of a multiRead answer is limited, because a request could name the same large
  * node any number of times. A read of large data restarts if the node changes. After repeated restarts, no log entry is
- * applied until the read ends (zk_blocks_apply). Descendants that are created or removed during a count may or may not
- * be counted.
+ * applied until the read ends (zk_blocks_apply). If a descendant is created or removed during a count, the count might
+ * include it or omit it.
  */
 #include <string.h>
 
@@ -16,7 +16,7 @@
 #define PART_HEADER_BYTES 9u
 #define LENGTH_BYTES      4u
 #define DATA_BYTES_PAGE   (1u * MIB)
-/* The number of the last attempt to read a node's data. No log entries are applied during that attempt. */
+/* Maximum number of attempts to read a node's data. No log entries are applied during the last attempt. */
 #define DATA_ATTEMPTS_MAX 3u
 #define EPHEMERALS_PAGE   200u /* nodes per turn; each takes several lookups, perhaps on disk */
 #define DIR_COST          8u   /* finding a directory costs as much as reading this many names */
@@ -116,7 +116,7 @@ static bool has_valid_parts(struct jute_in in)
     return !in.bad;
 }
 
-/* Replaces the output of a part, from offset `before` on, with an error. */
+/* Discards the output of a part, which starts at offset `before`. Writes an error instead. */
 static enum err fail_part(struct zk_listing *listing, size_t before, enum err err)
 {
     struct jute_out out = {.buffer = &listing->packet};
@@ -168,7 +168,8 @@ static enum err put_data_part(struct replica *replica, struct zk_listing *listin
     return fail_part(listing, before, err);
 }
 
-/* Writes a getChildren part, with the names as of the part's start. Sets *out_end after the last name. */
+/* Writes a getChildren part. The result lists the names that existed when the part was started. Sets *out_end after the
+ * last name. */
 static enum err put_names_part(struct replica *replica, struct zk_listing *listing,
                                const struct jute_bytes *path, bool *out_end)
 {
@@ -282,8 +283,9 @@ static enum err gather_ephemerals(struct zk_listing *listing, bool *out_end)
 
 /* ---- getAllChildrenNumber ---- */
 
-/* A directory on the stack listing->dirs. After each page of names, the non-empty subdirectories in that page are
- * counted before the next page is read. So the stack holds at most one page of directories per level of depth. */
+/* A directory on the stack listing->dirs. The count reads one page of names at a time. It descends into the non-empty
+ * subdirectories of a page before reading the next page. So the stack holds at most one page of directories per level
+ * of depth. */
 struct dir {
     uint64_t ino;
     uint64_t cookie; /* cookie of the last name counted; UINT64_MAX: all are counted */
@@ -335,8 +337,8 @@ static enum err count_page(struct zk_listing *listing)
     }
     enum err err = tree_children(listing->replica->tree, &(struct tree_address){.ino = dir.ino},
                                  &zk_trusted, dir.cookie, count_child, &page, &attr, &is_end);
-    /* An error means that the directory was removed or has become a file since it was pushed. It then has no more names
-     * to count. */
+    /* An error means that the directory has been removed or has become a file. In both cases no names are left to
+     * count. */
     dir.cookie = err != ERR_OK || is_end ? UINT64_MAX : page.cookie;
     memcpy(listing->dirs.data + top, &dir, sizeof dir);
     listing->count += page.count;
@@ -356,7 +358,7 @@ static enum err begin_count(struct zk_listing *listing)
         err = zk_check_acl(listing->replica, listing->client, &attr, ACL_READ);
     }
     if (err == ERR_OK && attr.ino == ROOT_INO) {
-        /* The count excludes the root for the path "/", but includes it for the empty path, as in ZooKeeper. */
+        /* As in ZooKeeper, the path "/" does not count the root itself, but the empty path does. */
         listing->count = tree_node_count(listing->replica->tree) - (path.len != 0 ? 1 : 0);
     } else if (err == ERR_OK) {
         err = push_dir(listing, &attr);

@@ -14,12 +14,13 @@
  * header.
  *
  * The other answers are "gathered": built whole in memory (zk_gather.c), because their length is not known earlier.
- * Only one answer is gathered at a time, and none starts while gathered answers of more than LARGE_ANSWERS_BYTES_MAX
- * bytes are being sent. Gathered answers are sent in pages, because copying a million paths takes more than a turn.
+ * Only one answer is gathered at a time. No gathering starts while the gathered answers in transmission exceed
+ * LARGE_ANSWERS_BYTES_MAX in total. Gathered answers are sent in pages, because copying a million paths takes more than
+ * a turn.
  *
  * Invariant: while an answer is being sent in pages, the client is sent nothing else, because the answer is a single
- * packet. Other packets, such as watch events, are deferred until its end. If the connection ends first, they are lost
- * with the rest of the answer.
+ * packet. Other packets, such as watch events, are deferred until its end. If the connection ends first, the deferred
+ * packets are lost with the rest of the answer.
  */
 #include <stdlib.h>
 
@@ -94,8 +95,8 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
     enum err err = ERR_OK;
 
     if (!listing->counts) {
-        /* Ask the cache only once to load a directory. If we have asked before and the directory is no longer in the
-         * cache, it was too large or memory ran out. The names are then counted in the tree instead. */
+        /* Ask the cache to load a directory only on the first attempt. If the cache has dropped the directory since
+         * then, the directory was too large or memory ran out. In that case, count the names in the tree. */
         cached = zk_dir_cache_find(replica, dir, /* may_begin */ listing->awaited != dir->ino);
         listing->counts = cached == NULL;
         listing->awaited = dir->ino;
@@ -115,7 +116,8 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
     return err;
 }
 
-/* Finds the directory and, once the size of its names is known, starts the answer with the current state. */
+/* Finds the directory and determines the size of its names. Once the size is known, starts the answer from the
+ * directory's current state. */
 static enum err begin_children(struct replica *replica, struct zk_listing *listing)
 {
     struct jute_in in = listing->request;
@@ -232,8 +234,8 @@ static void free_listing(struct zk *zk, struct zk_listing *listing)
     free(listing);
 }
 
-/* Sends the rest of the answer after the names, and then the deferred packets. Each packet is sent separately, because
- * ZooKeeper's C client overlooks a second packet in the same TLS record (net/stream_write.c). */
+/* Sends the bytes of the answer that follow the names. Then sends the deferred packets. Each packet is sent separately,
+ * because ZooKeeper's C client overlooks a second packet in the same TLS record (net/stream_write.c). */
 static void send_trailer(struct replica *replica, struct zk_listing *listing)
 {
     const struct buffer *trailer = &listing->trailer;

@@ -32,7 +32,8 @@ struct zk_listing {
     size_t sending_bytes;  /* size of a gathered answer that is being sent */
     struct buffer trailer; /* the Stat and any deferred packets, sent after the names */
 
-    size_t data_part_at;   /* multiRead: offset in `packet` of the part being read in pages */
+    /* multiRead: offset in `packet` where the output of the current large getData begins */
+    size_t data_part_at;
     struct node_attr node; /* the node whose data is being read, as it was when the read began */
     unsigned attempts;     /* attempts to read the node's data, or 0 if none is being read */
     struct buffer dirs;    /* getAllChildrenNumber: stack of directories still to count */

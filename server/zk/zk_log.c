@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Logs exceeded quotas and requests that a file mode refused, which an operator would not notice otherwise. Clients
- * repeat such requests, so both log lines are rate limited.
+ * Writes a log line when a request exceeds a quota, or when a file mode denies a request. An operator would not notice
+ * these events otherwise. Clients repeat such requests, so both log lines are rate limited.
  */
 #include <inttypes.h>
 

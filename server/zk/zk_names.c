@@ -70,8 +70,8 @@ enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, 
 
     *left = page.left;
     if (err == ERR_NOT_DIR || (err == ERR_STALE && names->is_writing)) {
-        /* Neither case is an error. A file simply has no children. A directory that was removed during the read had to
-         * be emptied first, and zk_names_changed wrote each missing name when that name was removed. */
+        /* Neither case is an error. ERR_NOT_DIR means a file, which has no children. ERR_STALE means that the directory
+         * was emptied and removed during the read. zk_names_changed has already written the names that were removed. */
         err = ERR_OK;
         *out_end = true;
     }

@@ -117,7 +117,7 @@ static size_t find_slot(const struct zk_packed *packed, uint64_t cookie)
     return low;
 }
 
-/* Returns the slot's part for writing, after copying it if it is shared. Returns NULL if out of memory. */
+/* Returns the slot's part for writing. A shared part is copied first. Returns NULL if out of memory. */
 static struct part *writable_part(struct zk_packed *packed, size_t at)
 {
     struct slot *slot = slot_at(packed, at);
@@ -175,7 +175,7 @@ static enum err split(struct zk_packed *packed, size_t slot)
     enum err err = ERR_OK;
 
     if (middle == 0) {
-        return ERR_TOO_BIG; /* The part cannot be split, and must not grow without limit. */
+        return ERR_TOO_BIG; /* The part is full and cannot be split. */
     }
     for (size_t at = 0; at < names->len && err == ERR_OK;) {
         struct jute_bytes entry = take_entry(names, &at);

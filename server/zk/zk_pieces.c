@@ -59,7 +59,8 @@ void zk_pieces_assign(struct zk_client *zk, struct zk_call *call)
     zk->pieces.bytes = 0;
 }
 
-/* Drops the stages of a refused call. A command normally consumes its stages, but a refused one does not. */
+/* Drops the staged data of a refused call. A command normally consumes its staged data, but a refused command does
+ * not. */
 void zk_pieces_drop(struct replica *replica, struct client *client, const struct zk_call *call)
 {
     for (uint32_t data = call->data_from + 1; data <= call->data_to; data++) {

@@ -111,8 +111,8 @@ static enum err read_data(struct reading *reading, const struct jute_bytes *path
 {
     struct node_attr attr;
 
-    /* If later writes of this client are already proposed, a read over several turns could see them. In that case the
-     * read is done at once, whatever its size. */
+    /* A read that spans several turns could see writes that the client sent after it. So if such writes are already
+     * proposed, do the whole read now, whatever its size. */
     reading->is_long = zk_of(reading->client)->proposed == 0 &&
                        zk_look_up(reading->replica, reading->client, path, &attr) == ERR_OK &&
                        attr.data_bytes > ZK_DATA_TURN;
@@ -147,8 +147,8 @@ static enum err read_children(struct reading *reading, const struct jute_bytes *
     struct node_attr dir;
     enum err err = zk_find_dir(reading->replica, reading->client, path, &dir);
 
-    /* If later writes of this client are already proposed, a read over several turns could see them. In that case the
-     * read is done at once, whatever its size. */
+    /* A read that spans several turns could see writes that the client sent after it. So if such writes are already
+     * proposed, do the whole read now, whatever its size. */
     reading->is_long =
         err == ERR_OK && zk_of(reading->client)->proposed == 0 && dir.children > ZK_LISTING_PAGE;
     if (err != ERR_OK || reading->is_long) {
@@ -285,8 +285,8 @@ static enum err add_watch(struct reading *reading)
 }
 
 /* Converts a Watcher.WatcherType to watch bits, or returns 0 for an unknown type. `current` holds the client's current
- * watches. Clients before 3.9 have no types for persistent watches. So Children and Data mean the one-shot watch if the
- * client has one, and the persistent watches otherwise. */
+ * watches. Clients before 3.9 have no types for persistent watches. So the types Children and Data have two meanings.
+ * They select the one-shot watch if the client has such a watch. Otherwise they select the persistent watches. */
 static unsigned bits_of_type(int32_t type, unsigned current)
 {
     static const unsigned persistent = WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT;
@@ -339,8 +339,8 @@ enum watch_list {
     LISTS,
 };
 
-/* Returns the event that a watch has missed since the client's `zxid`, or 0 if none. If a node was renamed to the path
- * since then, both its data and its children count as changed. */
+/* Returns the event that a watch has missed since the client's `zxid`, or 0 if there is none. A rename might have moved
+ * a node to the path since then. That counts as a change of both data and children. */
 static enum zk_event missed(const struct reading *reading, const struct jute_bytes *path,
                             enum watch_list list, uint64_t zxid)
 {
@@ -406,8 +406,8 @@ static enum err set_watches(struct reading *reading, size_t lists)
             err = set_watch(reading, &path, (enum watch_list)list, zxid);
         }
     }
-    /* If the watch limit is reached, return ERR_TOO_BIG, which closes the connection. Clients ignore an error in this
-     * answer, so they would otherwise miss events without knowing it. */
+    /* At the watch limit, return ERR_TOO_BIG in order to close the connection. An error in the answer would not help:
+     * clients ignore it and would silently miss events. */
     return err == ERR_LIMIT ? ERR_TOO_BIG : err;
 }
 

@@ -11,9 +11,9 @@
  *
  * The changes are computed as the difference between the request and this replica's text. The leader accepts them only
  * if its text has the same version, so they are never applied to a different membership. The request is retried while a
- * previous change is not complete yet, or while a leader that is to be removed transfers its leadership. A new server
- * joins as a learner (an observer, in ZooKeeper's terms). The ensemble promotes it to participant when it has caught
- * up.
+ * previous change is incomplete. A request that removes the leader is also retried while the leadership is being
+ * transferred. A new server joins as a learner (an observer, in ZooKeeper's terms). The ensemble promotes it to
+ * participant when it has caught up.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -24,7 +24,8 @@
 #include "server/ensemble/quorum_text.h"
 #include "server/zk/zk_internal.h"
 
-#define WAIT_MS     5000u /* time to wait out transient errors, and for new members to catch up */
+/* maximum time for retries after transient errors, and for new members to catch up */
+#define WAIT_MS     5000u
 #define RETRY_MS    100u
 #define CHANGES_MAX (3u * MEMBERS_MAX) /* two changes per joining server, one per leaving server */
 
@@ -193,8 +194,8 @@ static void plan_server(struct plan *plan, const struct quorum_server *known,
     if (known == NULL) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_ADD, wanted);
     }
-    /* A server that is to be an observer is demoted even if it is still a learner. Otherwise the ensemble would promote
-     * it once it has caught up. */
+    /* If the request asks for an observer, demote the server even if it is still a learner. Otherwise the ensemble
+     * would promote the learner after its catch-up. */
     if (!wanted->voter) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE, wanted);
     } else if (known != NULL && !known->voter) {

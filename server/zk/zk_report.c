@@ -10,10 +10,10 @@
 
 #include "server/zk/zk_words.h"
 
-#define PAGE_STEPS    1000u        /* most connections or watches in a turn */
+#define PAGE_STEPS    1000u        /* maximum number of connections or watches per turn */
 #define PAGE_BYTES    (128u * KIB) /* approximate maximum of bytes sent per turn */
 #define SESSIONS_PAGE 200u         /* sessions collected in one step */
-/* steps charged per node; finding its path takes several lookups */
+/* Each node counts as this many steps, because finding its path takes several lookups. */
 #define NODE_COST 4u
 
 /* The phases of `dump`, in their order. */
@@ -134,8 +134,8 @@ static bool step_watches(struct zk_report *report)
     bool is_by_path = report->kind == REPORT_WCHP;
     struct zk_watched watch;
 
-    /* A new cursor iterates over all paths, which is what wchp needs. wchc lists the watches by client, so it must not
-     * read from the cursor before the code below has moved the cursor to a client. */
+    /* A new cursor iterates over all paths. That suits wchp. wchc lists the watches by client, so wchc skips this step
+     * until zk_cursor_move below has selected a client. */
     if ((is_by_path || report->cursor.path == NULL) && zk_cursor_next(&report->cursor, &watch)) {
         put_watch(report, &watch);
         return true;
@@ -159,7 +159,8 @@ static struct expiry *expiry_at(const struct dump *dump, size_t at)
     return (struct expiry *)(void *)dump->expiries.data + at;
 }
 
-/* Rounds a time up to the end of its ZooKeeper tick. `dump` lists the sessions that expire in one tick as a set. */
+/* Rounds a time up to the end of its ZooKeeper tick. `dump` groups the sessions into sets, one set for each tick in
+ * which sessions expire. */
 static uint64_t end_of_tick(uint64_t ms)
 {
     return (ms / ZK_TICK_MS + 1) * ZK_TICK_MS;

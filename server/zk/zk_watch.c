@@ -117,7 +117,7 @@ bool zk_cursor_next(struct zk_watch_cursor *cursor, struct zk_watched *out)
     return true;
 }
 
-/* Advances the iterators that point to a watch that is being removed. */
+/* `watch` is being removed. Advances every iterator that points to it. */
 static void cursors_skip(struct zk_watches *watches, const struct zk_watch *watch)
 {
     struct zk_watch_cursor *cursor = NULL;
@@ -230,7 +230,7 @@ static void set_bits(struct zk_watches *watches, struct zk_watch *watch, unsigne
     }
 }
 
-/* True if the client may watch one more path of this length. */
+/* True if the watch limits allow the client one more path of this length. */
 static bool is_within_limits(const struct zk_watches *watches, struct zk_watcher *watcher,
                              size_t len, size_t all_bytes_max)
 {
@@ -344,7 +344,7 @@ static void set_node(struct watch_event *event, const struct node_attr *attr, ui
     event->subject.visibility = VISIBILITY_UNKNOWN;
 }
 
-/* Sends the event, unless the client has got it already or may not see the node. */
+/* Sends the event to the client. Does nothing if the client already has the event or is not allowed to see the node. */
 static void notify(struct watch_event *event, struct zk_watcher *watcher)
 {
     struct replica *replica = event->replica;
@@ -359,7 +359,8 @@ static void notify(struct watch_event *event, struct zk_watcher *watcher)
     }
 }
 
-/* Notifies the clients that watch the path `bytes` with any of `bits`, and clears their one-shot bits. */
+/* Notifies the clients that have a watch on the path `bytes`. Only watches with any of `bits` match. Clears the
+ * one-shot bits that matched. */
 static void notify_watchers(struct watch_event *event, const uint8_t *bytes, size_t len,
                             unsigned bits)
 {
@@ -453,8 +454,8 @@ static enum err gather_below(const struct zk_watches *watches, struct side sides
 }
 
 /* Sends `event` (deleted or created) for one side of a rename. `attr` is the root of the renamed subtree. A node below
- * that root gets an event only if its own path is watched. Such nodes are looked up under `now`, the subtree's current
- * path. */
+ * that root gets an event only if the node's own path is watched. `now` is the subtree's current path, which is needed
+ * to look up such nodes. */
 static enum err subtree_event(const struct side *side, enum zk_event event,
                               const struct node_attr *attr, const struct watch_event *now)
 {
@@ -565,8 +566,8 @@ static enum err record_event(struct replica *replica, const struct tree_result *
     return ERR_OK;
 }
 
-/* Disconnects all clients that have watches, because there is no memory to send them an event. They then reconnect and
- * send setWatches, which makes the server send the events that they missed. */
+/* Disconnects every client that has a watch. Call when there is no memory to send an event. The clients then reconnect
+ * and send setWatches. The server responds with the missed events. */
 static void disconnect_watchers(struct replica *replica)
 {
     struct zk_client *zk = NULL;

@@ -76,17 +76,17 @@ struct zk_watches {
     LIST_HEAD(, zk_watch_cursor) cursors;
 };
 
-/* Adds a watch. Ignores a path that is too long for any node, since it can have no events. Fails with ERR_LIMIT if the
- * client has reached ZK_WATCHES_BYTES_MAX, or all clients together have reached ZK_WATCHES_ALL_BYTES_MAX. May also fail
- * with ERR_MEMORY. */
+/* Adds a watch. Ignores a path that is longer than any node's path can be. Fails with ERR_LIMIT if the client has
+ * reached ZK_WATCHES_BYTES_MAX, or if all clients together have reached ZK_WATCHES_ALL_BYTES_MAX. Can also fail with
+ * ERR_MEMORY. */
 enum err zk_watch_add(struct replica *replica, struct client *client, const struct jute_bytes *path,
                       unsigned bits);
-/* Like zk_watch_add, for a watch that the client had before it reconnected, perhaps at another replica. Such a watch
- * must not be lost, so the limit for all clients together is doubled. The limit per client stays the same. */
+/* Like zk_watch_add, but restores a watch after the client has reconnected. The watch might have been set at a
+ * different replica. Such a watch must not be lost, so the total limit for all clients is doubled. The limit per client
+ * stays the same. */
 enum err zk_watch_restore(struct replica *replica, struct client *client,
                           const struct jute_bytes *path, unsigned bits);
-/* Clears `bits`, which may be 0, in the client's watch on the path `name`. Returns the bits that the watch had
- * before. */
+/* Clears `bits` in the client's watch on the path `name`. `bits` can be 0. Returns the previous bits of the watch. */
 unsigned zk_watch_clear(struct replica *replica, struct client *client,
                         const struct jute_bytes *name, unsigned bits);
 /* Drops at most `max` watches of a disconnected client. Returns true if none is left. */

@@ -221,9 +221,9 @@ static unsigned long peer_port(const struct replica *replica)
     return colon != NULL ? strtoul(colon + 1, NULL, 10) : 0;
 }
 
-/* Writes the ensemble's settings for `conf`. electionPort is the peer port, because elections use that port too.
- * initLimit and syncLimit both show the election timeout in ticks, because a follower looks for another leader after
- * that time. The members are listed as in /zookeeper/config. */
+/* Writes the ensemble's settings for `conf`. electionPort shows the peer port, because elections use that port too.
+ * initLimit and syncLimit both show the election timeout, in ticks. After that timeout a follower looks for a new
+ * leader. The members are listed as in /zookeeper/config. */
 static void put_members(const struct replica *replica, struct zk_text *out)
 {
     unsigned limit = (replica->options.election_max_ms + ZK_TICK_MS - 1) / ZK_TICK_MS;
@@ -330,13 +330,14 @@ static void word_srst(struct replica *replica, struct zk_text *out)
 struct word {
     char name[5];
     bool always; /* answered even if the replica is not serving */
-    /* A word with neither `answer` nor `report` is always refused as not being in the whitelist. */
+    /* A word that has neither `answer` nor `report` is always refused. The refusal says that the word is not in the
+     * whitelist. */
     void (*answer)(struct replica *replica, struct zk_text *out);
     enum zk_report_kind report; /* the lines that follow `answer` */
 };
 
-/* gtmk and stmk are always refused, because they get and set the trace mask of ZooKeeper's log, which quorumfs
- * lacks. */
+/* gtmk and stmk are always refused. They get and set the trace mask of ZooKeeper's log, and quorumfs has no such
+ * mask. */
 static const struct word words[] = {
     {"ruok", true, word_ruok, REPORT_NONE},  {"srvr", false, word_srvr, REPORT_NONE},
     {"stat", false, word_stat, REPORT_STAT}, {"mntr", false, word_mntr, REPORT_NONE},
@@ -359,8 +360,8 @@ static const struct word *find_word(const uint8_t name[static 4])
     return NULL;
 }
 
-/* Follows ZooKeeper's 4lw.commands.whitelist. srvr is always allowed because zkServer.sh needs it, and isro is allowed
- * if zk_read_only is set because read-only clients need it. */
+/* True if the word is allowed, by the rules of ZooKeeper's 4lw.commands.whitelist. srvr is always allowed, because
+ * zkServer.sh needs it. Read-only clients need isro, so zk_read_only allows that word. */
 static bool is_allowed(const struct zk_options *options, const char *name)
 {
     const char *at = options->words;

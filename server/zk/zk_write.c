@@ -3,9 +3,9 @@
  * Turns the write requests of ZooKeeper clients into log commands (see the table in zk.h), and their results into
  * answers.
  *
- * An invalid request is not answered at once. It goes into the log as a RefusedOp that holds the error, and so does an
- * invalid part of a multi. In this way errors are reported in the same order as by ZooKeeper, and every write request
- * has a log entry.
+ * An invalid request is not answered at once. It goes into the log as a RefusedOp that holds the error. An invalid part
+ * of a multi is treated the same way. In this way errors are reported in the same order as by ZooKeeper, and every
+ * write request has a log entry.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -342,8 +342,8 @@ static void parts_free(struct part *parts, size_t count)
     free(parts);
 }
 
-/* Parses the parts of a multi, which may only be changes and checks. If `continues` is set, the end marker comes in a
- * later packet. Fails with ERR_MALFORMED or ERR_MEMORY. */
+/* Parses the parts of a multi. Only changes and checks are allowed as parts. If `continues` is set, the end marker
+ * comes in a later packet. Fails with ERR_MALFORMED or ERR_MEMORY. */
 static enum err take_parts(struct jute_in *in, const struct zk_client *zk, bool stores_null,
                            bool continues, struct part **out_parts, size_t *out_count)
 {

@@ -24,10 +24,11 @@ struct zk_parts {
 
 /* The staged data of a connection's large requests (zk_pieces.c). Each long data field gets a number, from 1. */
 struct zk_pieces {
-    uint32_t arrived;   /* number of the newest long data field */
-    uint32_t assigned;  /* number of the newest field assigned to a request */
-    size_t bytes;       /* size of the fields not yet assigned to a request */
-    size_t names_bytes; /* bytes that the arriving transaction's new names add to a listing */
+    uint32_t arrived;  /* number of the newest long data field */
+    uint32_t assigned; /* number of the newest field assigned to a request */
+    size_t bytes;      /* size of the fields not yet assigned to a request */
+    /* listing bytes needed for the names that the arriving transaction creates */
+    size_t names_bytes;
     struct zk_parts parts;
     /* Byte N is 1 if part N of the arriving transaction is answered with a Stat. Trailing zeros are not stored. */
     struct buffer stats;
@@ -45,12 +46,13 @@ void zk_pieces_assign(struct zk_client *zk, struct zk_call *call);
 /* Drops the long data of a refused call. */
 void zk_pieces_drop(struct replica *replica, struct client *client, const struct zk_call *call);
 
-/* Records that part `number` (from 0) of the arriving transaction is to be answered with a Stat. May fail with
- * ERR_MEMORY. */
+/* Records that the answer to part `number` of the arriving transaction must include a Stat. Parts are numbered from 0.
+ * Can fail with ERR_MEMORY. */
 enum err zk_parts_want_stat(struct zk_client *zk, size_t number);
 
-/* Stages a packet of a transaction other than the last. `op` holds the packet's parts, and `err` is any error found in
- * them. Fails with ERR_MALFORMED if the feature level does not allow split transactions yet, or with ERR_MEMORY. */
+/* Stages one packet of a split transaction. The packet must not be the last. `op` holds the packet's parts, and `err`
+ * is any error found in them. Fails with ERR_MALFORMED if the feature level does not allow split transactions yet. Can
+ * also fail with ERR_MEMORY. */
 enum err zk_parts_take(struct replica *replica, struct client *client, const Wire__Op *op,
                        enum err err);
 /* Attaches the staged parts of a transaction to `op`, which holds the last parts. `err` is any error found in those
@@ -62,15 +64,15 @@ enum err zk_parts_attach(struct replica *replica, const struct client *client, c
 enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused);
 
 /* Proposes the client's next command. If command_change rejects the command as invalid, proposes a RefusedOp with that
- * error instead. `is_checked` means that command_check_op has already checked the changes that `op` stages. May fail
- * with ERR_MEMORY. */
+ * error instead. `is_checked` means that the changes staged by `op` have already passed through command_check_op. Can
+ * fail with ERR_MEMORY. */
 enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_checked);
 /* Turns a request into a command and proposes it. May fail with ERR_MEMORY. If call->continues is set, only stages the
  * parts of the transaction, and may also fail with ERR_MALFORMED. */
 enum err zk_write(struct replica *replica, struct client *client, const struct zk_call *call,
                   const uint8_t *body, size_t len);
 bool zk_is_create(int32_t type);
-/* Returns an upper bound on the bytes that the names created by this request add to a directory listing. */
+/* Returns an upper bound on the bytes that this request adds to directory listings by creating names. */
 size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len);
 /* Builds the answer in zk->out. For a create, `call` must still have its body. */
 struct jute_out zk_write_answer(struct replica *replica, const struct zk_call *call,
