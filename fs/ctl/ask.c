@@ -33,7 +33,7 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct 
     options.servers = ctl->servers;
     options.program = "quorumctl";
     enum err err = client_new(&ctl->loop, &options, out, &error);
-    /* Only a server list taken from a mount can be invalid here; other lists were checked earlier. */
+    /* The list of servers can be invalid here only if it came from a mount. All other lists were checked earlier. */
     if (err == ERR_INVALID) {
         (void)fprintf(stderr,
                       "quorumctl: the mount's list of servers is invalid: %s; use --server\n",
@@ -133,7 +133,7 @@ struct pending {
     Wire__Answer **out; /* NULL if the caller does not want the answer */
 };
 
-/* The copy is needed because an answer from fs/client is valid only during its callback. */
+/* The copy is needed because fs/client keeps an answer valid only during the callback. */
 enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out)
 {
     struct buffer bytes = {0};

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl ca: makes certificates for trying out TLS with ZooKeeper clients, for users who have no certificate
- * authority. All files are in one folder. The authority is created with the first certificate. No replica is contacted.
+ * quorumctl ca: makes certificates, so that users without a certificate authority can try TLS with ZooKeeper clients.
+ * All files are in one folder. The authority is created with the first certificate. No replica is contacted.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -80,8 +80,8 @@ static bool close_written(FILE *file, const char *name, bool is_written)
     return is_written;
 }
 
-/* Creates two files: the key, readable only by its owner, and the certificate, readable by all. After an error it
- * reports on stderr, removes the files that it created and returns false. */
+/* Creates two files. The key file is readable only by its owner, and the certificate is readable by all. On failure,
+ * prints an error, removes the new files and returns false. */
 static bool write_identity(const char *name, const struct identity *identity)
 {
     const struct file_name files[] = {file_name(name, ".key"), file_name(name, ".pem")};
@@ -242,8 +242,8 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
     return CTL_OK;
 }
 
-/* Makes the service's user the owner of a replica's key file, because the service must be able to read the key. Does
- * nothing unless run as root. The key of the certificate authority remains owned by root. */
+/* Changes the owner of a replica's key file to the user that runs the service. The service must be able to read the
+ * key. Does nothing unless run as root. The key of the certificate authority remains owned by root. */
 static bool give_to_service(const char *name)
 {
     const struct file_name key = file_name(name, ".key");

@@ -42,7 +42,7 @@ static bool write_file(const char *path, const struct buffer *data)
 }
 
 /* Sets the mode and the mtime of a copied node. If we run as root, also sets the owner. A refused chown is not an
- * error, because the owner may have no mapping in this user namespace. The copy then remains owned by root. */
+ * error, because the owner might have no mapping in this user namespace. The copy then remains owned by root. */
 static bool set_metadata(const char *path, const Wire__Attr *attr, bool is_dir)
 {
     int64_t time_ns = is_dir ? attr->children_mtime_ns : attr->mtime_ns;
@@ -68,8 +68,8 @@ static bool is_copied(const struct subtree_node *node)
     return node->attr.kind <= WIRE__KIND__KIND_SYMLINK;
 }
 
-/* Creates the directory, symbolic link or file at the path `local`. If a directory has data of its own, the name of the
- * file for that data is appended to `local`. */
+/* Creates the directory, symbolic link or file at the path `local`. If a directory has data of its own, also writes
+ * that data to the file SUBTREE_DATA_NAME and appends this name to `local`. */
 static enum err write_node(const struct ctl *ctl, const struct subtree_node *node,
                            struct buffer *data, struct buffer *local)
 {
@@ -161,8 +161,8 @@ static enum err stamp_and_check_size(const struct subtree *subtree, struct check
     return checkout->bytes_max != 0 && bytes > checkout->bytes_max ? ERR_TOO_BIG : ERR_OK;
 }
 
-/* Reads the metadata of all nodes again, and fails with ERR_BAD_VERSION if any node has changed. If none has, the copy
- * is consistent: it shows the subtree as it was at one moment between the two reads. */
+/* Reads the metadata of all nodes again. Fails with ERR_BAD_VERSION if any node has changed. Otherwise the copy is
+ * consistent: it shows the subtree at one moment between the two reads. */
 static enum err verify(const struct subtree *copied)
 {
     struct subtree now = {.ctl = copied->ctl, .top = copied->top, .nodes_max = copied->nodes_max};

@@ -2,16 +2,16 @@
  *
  * Copies a file or a directory of the tree, as of one moment, into a private local folder.
  *
- * The copy has the data, permission bits and modification times of the nodes. If root makes the copy, it also has their
- * owners. Set-user-ID and set-group-ID bits, extended attributes, devices, FIFOs and sockets are not copied. In the
- * copy, the owner may always read each file and change each directory. Symbolic links are copied and never followed. If
- * a directory has data of its own, that data appears as a file in the directory, as it does in mounts.
+ * The copy has the data, permission bits and modification times of the nodes. Owners are copied only if the user is
+ * root. Set-user-ID and set-group-ID bits, extended attributes, devices, FIFOs and sockets are not copied. In the copy,
+ * the owner is always allowed to read each file and change each directory. Symbolic links are copied and never
+ * followed. If a directory has data of its own, that data appears as a file in the directory, as it does in mounts.
  */
 #pragma once
 
 #include "fs/ctl/ctl.h"
 
-/* The caller may set the first three fields, and zeroes the rest. */
+/* The caller can set the first three fields, and must zero the rest. */
 struct checkout {
     size_t nodes_max;     /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
     uint64_t bytes_max;   /* limit on the total data size; 0 means no limit */

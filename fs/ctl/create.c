@@ -28,7 +28,7 @@ static enum err create_parents(struct ctl *ctl)
     return failed != ERR_OK ? failed : err;
 }
 
-/* Prints the path of the new node, which with -s ends in the sequence number. */
+/* Prints the path of the new node. With -s, the path ends in the sequence number. */
 static void print_made(const struct ctl *ctl, const Wire__Answer *answer)
 {
     const char *path = (const char *)ctl->path.data;
@@ -61,8 +61,8 @@ static enum ctl_exit keep_until_signal(struct ctl *ctl, const char *argument)
     return ctl->interrupted ? CTL_OK : ctl_fail(ctl, argument, ERR_SESSION_EXPIRED);
 }
 
-/* The kind of the new node. A container is a directory; a node with a time to live is a plain node, which may have both
- * data and children. */
+/* Returns the kind of the new node. A container is a directory. A node with a time to live is a plain node, which can
+ * have both data and children. */
 static Wire__Kind kind_of(const struct ctl *ctl)
 {
     if (ctl->given['l']) {
@@ -109,7 +109,7 @@ static enum ctl_exit make(struct ctl *ctl, const struct node *node)
         return CTL_FAILED;
     }
     if (node->ephemeral) {
-        /* Catch signals first, because one may arrive as soon as the path is printed. */
+        /* Catch signals before the path is printed, because a signal might arrive immediately afterwards. */
         ctl_catch_signals(ctl);
     }
     enum err err = ctl->path.len == 1 ? ERR_EXISTS /* the root */ : ERR_OK;

@@ -325,8 +325,8 @@ static enum ctl_exit take_command_option(struct ctl *ctl, int letter)
     return CTL_OK;
 }
 
-/* Parses options and removes them from ctl->argv. While the command is not known yet, these are the options in front of
- * it. Afterwards they are the command's own options. */
+/* Parses options and removes them from ctl->argv. While ctl->command is NULL, parses the options before the command's
+ * name. Otherwise parses the command's own options. */
 static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
 {
     struct getopt_tables tables;

@@ -185,7 +185,8 @@ bool ctl_connect(struct ctl *ctl, bool session);
 /* Like ctl_connect, but takes all client options. The fields `servers`, `key` and `program` are filled in here. */
 bool ctl_connect_as(struct ctl *ctl, const struct client_options *options);
 
-/* Makes a further client after ctl_connect, as ctl_connect_as does. The caller closes it. */
+/* Creates an additional client with options as for ctl_connect_as. Call this after ctl_connect. The caller closes the
+ * new client. */
 bool ctl_client_new(struct ctl *ctl, const struct client_options *options, struct client **out);
 
 /* Starts a command that works on a node: resolves `argument` into ctl->path and connects. On failure, prints an error
@@ -219,7 +220,7 @@ enum err answers_fetch(struct answers *answers, struct ctl *ctl, Wire__Request *
                        Wire__Answer **out);
 void answers_done(struct answers *answers);
 
-/* Fails with ERR_OLD_REPLICAS if the ensemble is below this feature level. May also fail with the errors of ctl_ask. */
+/* Fails with ERR_OLD_REPLICAS if the ensemble is below this feature level. Errors of ctl_ask are returned unchanged. */
 enum err ctl_require_level(struct ctl *ctl, uint32_t level);
 
 /* Copies an answer into *out, which the caller frees with ctl_free. On ERR_MEMORY, *out is NULL. */
@@ -237,8 +238,8 @@ enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out);
 /* Ends the session and the loop. */
 void ctl_close(struct ctl *ctl);
 
-/* Changes that are in flight together, so that they can share a disk flush. The ensemble normally applies them in the
- * order in which they were sent, but a change that has to be resent may be applied after a later one. */
+/* Changes that are in flight together, so that they can share a disk flush. The ensemble normally applies the changes
+ * in the order of sending. But a resent change might be applied after changes that were sent later. */
 struct pipeline {
     struct ctl *ctl;
     enum err harmless; /* error to ignore: another client has already made the change */
@@ -259,9 +260,9 @@ enum err pipeline_wait(struct pipeline *pipeline);
  * false. */
 bool ctl_use_mount(struct ctl *ctl, const char *path);
 
-/* Converts an argument to a path in the tree, and stores it in `out` as a C string. Call this before ctl_connect. If
- * neither --server nor --mount was given, a path inside a quorumfs mount also selects the ensemble of that mount. Fails
- * with ERR_BAD_NAME or ERR_NAME_TOO_LONG, or with ERR_INVALID if an earlier argument was in another mount. */
+/* Converts an argument to a path in the tree, and stores the path in `out` as a C string. Call this before ctl_connect.
+ * Without --server and --mount, a path inside a quorumfs mount also selects the ensemble of that mount. Fails with
+ * ERR_BAD_NAME or ERR_NAME_TOO_LONG. Fails with ERR_INVALID if an earlier argument was in a different mount. */
 enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out);
 
 /* Returns $TMPDIR, or `fallback` if that is unset or empty. */

@@ -95,7 +95,7 @@ static enum err spawn_diff(struct comparison *comparison, const struct buffer la
     if (WIFSIGNALED(status) && WTERMSIG(status) != SIGPIPE) {
         return trouble(comparison, "diff was killed", strsignal(WTERMSIG(status)));
     }
-    /* If diff(1) has failed, print no message of our own. Either it has printed one itself, or its output pipe was
+    /* Print no message if diff(1) has failed. Either diff has printed its own message, or its output pipe was
      * closed. */
     comparison->is_reported = !WIFEXITED(status) || WEXITSTATUS(status) > EXIT_DIFFERS;
     return comparison->is_reported ? ERR_IO : ERR_OK;

@@ -13,9 +13,10 @@
 #include <sys/types.h>
 
 struct family {
-    pid_t program;         /* pid, also of its process group; 0 before the program starts */
-    bool has_all_children; /* this process had no children before, and can list its children */
-    bool ended;            /* the program has ended; `status` is from waitpid */
+    pid_t program; /* pid, also of its process group; 0 before the program starts */
+    /* This process had no children before family_begin, and the kernel can list the process's children. */
+    bool has_all_children;
+    bool ended; /* the program has ended; `status` is from waitpid */
     int status;
     int stopped;   /* signal that stopped the program since the last check, or 0 */
     bool is_empty; /* no process of the family is left */

@@ -9,7 +9,7 @@
 #include "fs/ctl/journal.h"
 #include "fs/ctl/moment.h"
 
-#define SAMPLE_MAX 1000u /* the busiest path is chosen from this many of the newest changes */
+#define SAMPLE_MAX 1000u /* number of recent changes that are searched for the busiest path */
 #define SAMPLE_MIN 100u  /* below this many changes, no busiest path is reported */
 
 enum {
@@ -106,7 +106,7 @@ static enum err show(struct ctl *ctl)
     enum err err = ctl_fetch(ctl, REQUEST_HISTORY_READ(AT_TARGET(ctl)), &answer);
 
     if (err == ERR_NO_HISTORY) {
-        /* This lookup reports the error if the path does not exist. */
+        /* Look up the path only to get an error if it does not exist. */
         err = ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL);
     } else if (err == ERR_OK) {
         err = journal_read(&journal, SAMPLE_MAX);

@@ -2,8 +2,8 @@
  *
  * Reads a history page by page, with LogRead requests. See journal.h.
  *
- * A replica lists the changes of one log entry oldest first. This file collects them until the entry is complete, and
- * then reverses them. The path being followed is called the scope. If an entry renames the scope, the entry's older
+ * A replica lists the changes of one log entry oldest first. This file collects all changes of the entry and then
+ * reverses their order. The scope is the path whose changes are read. If an entry renames the scope, the entry's older
  * changes are read again under the old path.
  */
 #include "fs/ctl/journal.h"
@@ -11,15 +11,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Maximum number of renames that are followed within one log entry. One entry may rename a node back and forth many
- * times. */
+/* The journal follows at most this number of renames within one log entry. A limit is needed because one log entry can
+ * rename a node back and forth many times. */
 #define RENAMES_MAX 16u
 
 /* ---- renamed directories ---- */
 
-/* True if the purpose of the rename was to replace the content at its target path. That is the case for an exchange,
- * and for the last step of restoring a snapshot. The journal does not follow such a rename, because the user wants the
- * earlier history of the target path, not that of the replacement. */
+/* True if the rename has put new content at its target path. This applies to an exchange, and to the last step of a
+ * restore from a snapshot. The journal does not follow such a rename. The user wants the earlier history of the target
+ * path, not the history of the replacement. */
 static bool is_new_content(const Wire__LoggedChange *rename)
 {
     static const char staging[] = "/.quorumctl-restore-";
@@ -30,9 +30,9 @@ static bool is_new_content(const Wire__LoggedChange *rename)
                                                         staging, strlen(staging)) != NULL);
 }
 
-/* The journal reads backwards in time. If this change renamed a directory at or above journal->scope, older changes
- * were recorded under the old path. In that case, sets journal->scope to the old path and journal->rename to this
- * change. */
+/* Checks whether `logged` renamed a directory at or above journal->scope. If so, sets journal->scope to the old path
+ * and journal->rename to `logged`. This is needed because the journal reads backwards in time, and older changes were
+ * recorded under the old path. */
 static enum err follow_rename(struct journal *journal, const Wire__LoggedChange *logged)
 {
     ProtobufCBinaryData scope = wire_bytes(journal->scope, strlen(journal->scope));
@@ -69,9 +69,9 @@ static bool is_same_rename(const Wire__LoggedChange *a, const Wire__LoggedChange
            ctl_is_equal(a->to_path, b->to_path);
 }
 
-/* Call this when all changes of a log entry have been read. Reverses them, so that the newest is first, and adds them
- * to journal->count. If one of them is a rename that changes journal->scope, the older ones are dropped, because they
- * must be read again under the old path. */
+/* Call this when all changes of a log entry have been read. Reverses these changes, so that the newest is first, and
+ * adds their number to journal->count. If a rename among them changes journal->scope, the changes before that rename
+ * are dropped. They must be read again under the old path. */
 static enum err end_entry(struct journal *journal)
 {
     struct journal_change *entry = journal->changes + journal->count;
@@ -79,8 +79,8 @@ static enum err end_entry(struct journal *journal)
     size_t count = journal->pending;
     enum err err = ERR_OK;
 
-    /* If this log entry is being read again under the old path, drop the rename and the changes after it, because they
-     * were already read under the new path. */
+    /* This log entry might be read for the second time, now under the old path. In that case, drop the rename and all
+     * newer changes. They were already read under the new path. */
     for (size_t i = 0; rename != NULL && i < count; i++) {
         count = is_same_rename(entry[i].logged, rename) ? i : count;
     }
@@ -166,8 +166,8 @@ enum err journal_read(struct journal *journal, size_t count)
     while (err == ERR_OK && !journal->is_complete && journal->count < count) {
         err = read_page(journal);
     }
-    /* After following a rename, we may reach an old path that the user cannot read or that no longer has a history.
-     * That is not an error: the journal just ends there. */
+    /* After a rename, the journal reads the old path. That path might be unreadable for the user, or might no longer
+     * have a history. This is not an error: the journal just ends there. */
     if (journal->rename != NULL && (err == ERR_ACCESS || err == ERR_NO_HISTORY)) {
         journal->is_complete = true;
         return ERR_OK;

@@ -20,22 +20,24 @@ struct journal {
     const char *scope;
     const Wire__History *history;   /* set when the first page is read */
     struct journal_change *changes; /* newest first, also within one log entry */
-    /* Number of usable elements in `changes`. The changes of a log entry are counted only when all of them have been
-     * read. */
+    /* Number of usable elements in `changes`. The changes of a log entry are counted only after the whole entry has
+     * been read. */
     size_t count;
     bool is_complete; /* the history has no older change */
     /* Private. */
-    /* Number of changes stored after the first `count`. Their log entry may continue on the next page. */
+    /* Number of changes that are stored after the first `count` changes. Their log entry might continue on the next
+     * page. */
     size_t pending;
     uint64_t next_zxid;
     uint32_t next_skip;
     const Wire__LoggedChange *rename; /* the last rename that changed the scope */
-    unsigned renames; /* number of renames that were followed in the same log entry as `rename` */
+    /* number of renames that the journal has followed within the log entry of `rename` */
+    unsigned renames;
     struct answers pages;
     struct buffer scopes; /* the earlier values of `scope`, as an array of owned strings */
 };
 
-/* Reads until the journal has at least `count` changes or is complete. May be called again for more. */
+/* Reads until the journal has at least `count` changes or is complete. Call it again to read more changes. */
 enum err journal_read(struct journal *journal, size_t count);
 void journal_done(struct journal *journal);
 

@@ -3,8 +3,8 @@
  * Holds the session and supervises the program: signals, terminal and lease. See keeper.h.
  *
  * Invariants:
- *   1. While a program that needs the session is running, the keeper keeps extending a deadline that the launcher
- *      watches. If the keeper freezes, the launcher kills it at that deadline, before the session can expire.
+ *   1. If the running program needs the session, the keeper regularly extends a deadline. The launcher watches that
+ *      deadline. So the launcher kills a frozen keeper before the session can expire.
  *   2. Once `is_killing` is set, no lock or node is released until the program and all its descendants are gone.
  */
 #include "fs/ctl/keeper.h"
@@ -28,16 +28,16 @@ static void kill_all(struct keeper *keeper)
     family_kill(&keeper->family);
 }
 
-/* True if the launcher runs as a job of a shell, which can continue it after a stop. We assume that there is no such
- * shell if the launcher is in the same process group as the leader of its terminal session. The kernel ignores ^Z for
- * that group. */
+/* True if the launcher runs as a job of a shell, so that the shell can continue a stopped launcher. We assume that no
+ * such shell exists if the launcher shares its process group with the leader of the terminal session. The kernel
+ * ignores ^Z for that group. */
 static bool is_job(const struct launcher *launcher)
 {
     return getsid(launcher->pid) != launcher->group;
 }
 
-/* Stops the launcher after the program was stopped by ^Z or by a terminal read in the background. This is needed
- * because the shell watches only the launcher, and would not notice that the program has stopped. */
+/* Stops the launcher because the program has stopped, after ^Z or after reading the terminal from the background. The
+ * shell watches only the launcher, so it would not notice the stopped program otherwise. */
 static void stop_launcher(const struct keeper *keeper, int number)
 {
     const struct launcher *launcher = &keeper->launcher;
@@ -74,8 +74,8 @@ static void on_child(struct keeper *keeper)
     }
     if (family->ended && !keeper->is_killing &&
         (WIFSIGNALED(family->status) || keeper->is_terminating)) {
-        /* The program was killed or asked to end, so kill its remaining descendants too. Their work may be half done,
-         * or may depend on the lock. */
+        /* The program was killed or asked to end, so kill its remaining descendants too. Their work might be half done,
+         * or might depend on the lock. */
         kill_all(keeper);
     }
 }
@@ -167,7 +167,8 @@ static void notify_launcher(struct keeper *keeper, uint64_t kill_at_ms)
     uint64_t before = atomic_exchange(&keeper->launcher.shared->kill_at_ms, kill_at_ms);
 
     if (before > kill_at_ms && !keeper->orphaned) {
-        /* Wake the launcher, which would otherwise sleep until the old, later deadline. */
+        /* Wake the launcher, because the deadline is now earlier. The launcher would otherwise sleep until the old
+         * deadline. */
         (void)kill(keeper->launcher.pid, SIGCHLD);
     }
 }
@@ -342,7 +343,7 @@ static void supervise_program(struct keeper *keeper)
 
     keeper->running = true;
     atomic_store(&keeper->launcher.shared->program, family->program);
-    check_lease(keeper); /* Starting the program may have taken long. */
+    check_lease(keeper); /* The lease might have ended while the program was starting. */
     while (!family->ended || (keeper->is_killing && !family->is_empty)) {
         ctl_wait(keeper->ctl, UINT64_MAX);
         if (keeper->turn != NULL && !family->ended) {
@@ -381,7 +382,7 @@ void keeper_begin_cleanup(struct keeper *keeper)
     keeper->ctl->timeout_ms = keeper->session_ms;
 }
 
-/* Gives the keeper a name of its own, so that `pkill quorumctl` kills only the launcher. If both processes died at
+/* Gives the keeper its own process name, so that `pkill quorumctl` kills only the launcher. If both processes died at
  * once, nothing would end the program. */
 static void set_process_name(const struct keeper *keeper)
 {

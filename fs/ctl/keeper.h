@@ -61,16 +61,16 @@ bool keeper_take_options(struct keeper *keeper);
 /* Forks as launcher_run does. The keeper process connects and calls keeper.work. */
 enum ctl_exit keeper_launch(struct keeper *keeper, bool again);
 
-/* Returns CTL_OK if the keeper may continue. Otherwise returns the exit code for the reason to stop: the death of the
- * launcher, a signal, or the timeout of keeper_limit_wait (CTL_NOT_ACQUIRED). Prints nothing, so the caller must report
- * a timeout itself. */
+/* Returns CTL_OK if the keeper can continue. Otherwise returns an exit code that says why the keeper must stop. The
+ * reasons are the death of the launcher, a signal, and the timeout of keeper_limit_wait (CTL_NOT_ACQUIRED). Prints
+ * nothing, so the caller must report a timeout itself. */
 enum ctl_exit keeper_stop_code(const struct keeper *keeper);
 
 /* If the keeper was told to stop, returns keeper_stop_code. Otherwise reports the error as ctl_fail does. */
 enum ctl_exit keeper_fail(const struct keeper *keeper, const char *path, enum err err);
 
-/* Limits how long the command may wait for its lock or nodes before the program starts. After wait_ms, sets
- * ctl->interrupted. */
+/* Limits the time that the command waits for its lock or nodes before the program starts. When wait_ms has elapsed,
+ * ctl->interrupted is set. */
 void keeper_limit_wait(struct keeper *keeper, uint64_t wait_ms);
 
 /* Call when the lock or nodes have been acquired. Cancels the timeout of keeper_limit_wait, even if it has just
@@ -80,10 +80,10 @@ void keeper_end_wait(struct keeper *keeper);
 /* True if the session's lease is valid now. */
 bool keeper_has_lease(const struct keeper *keeper);
 
-/* Runs the program until it ends, unless keeper_stop_code already gives a reason to stop. Returns the exit code for the
- * launcher. This is the program's own exit code, or else a code that says why the program did not run or was
- * terminated. If it is CTL_LOST, the loss was already reported on stderr and to the launcher. Descendants of the
- * program survive only if the program exited by itself. */
+/* Runs the program until it ends. Does not start the program if keeper_stop_code already gives a reason to stop.
+ * Returns the exit code for the launcher. Normally this is the program's own exit code. Otherwise the code says why the
+ * program did not run or was terminated. CTL_LOST means that the loss was already reported on stderr and to the
+ * launcher. Descendants of the program survive only if the program exited by itself. */
 enum ctl_exit keeper_run(struct keeper *keeper);
 
 /* Call after the program has ended, before releasing locks and nodes. From now on signals do not cancel requests, and

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl key: manages the keys of hosts without a replica. The secret is generated here, sent to
- * the ensemble once and printed once: no command shows it again.
+ * quorumctl key: manages the keys for hosts that run no replica. This command generates the secret, sends it to the
+ * ensemble and prints it once. No command shows the secret again.
  */
 #include <errno.h>
 #include <string.h>

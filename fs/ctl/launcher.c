@@ -18,7 +18,7 @@
 #include "fs/ctl/family.h"
 
 #define WAIT_MS_MAX 3600000u /* longest wait for a signal */
-/* While processes of the family survive, the launcher kills them again at least this often. */
+/* The launcher repeats SIGKILL at least this often, until no process of the family is left. */
 #define REAP_MS 100u
 
 #define END_SESSION_MS 3000u /* time to reach the ensemble and close the session */
@@ -190,7 +190,8 @@ static void launcher_init(struct launcher *launcher)
     launcher->has_terminal = tcgetpgrp(STDIN_FILENO) == launcher->group;
     launcher->ignores_pipe = launcher_ignores(SIGPIPE);
     (void)signal(SIGCHLD, SIG_DFL);
-    /* Block SIGTTOU, so that launcher and keeper can take the terminal and write from the background. */
+    /* Block SIGTTOU. The launcher and the keeper can then call tcsetpgrp and write to the terminal from the
+     * background. */
     (void)sigaddset(&blocked, SIGTTOU);
     (void)sigprocmask(SIG_BLOCK, &blocked, &launcher->mask);
 }
@@ -248,7 +249,7 @@ static void reset_signals(const struct launcher *launcher)
     (void)sigprocmask(SIG_SETMASK, &launcher->mask, NULL);
 }
 
-/* Runs in the child. May call only functions that are safe between fork and exec. */
+/* Runs in the child. Must call only functions that are safe between fork and exec. */
 static void exec_program(const struct launcher *launcher, char *const *arguments, pid_t keeper,
                          int error_pipe)
 {

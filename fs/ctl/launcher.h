@@ -28,8 +28,8 @@
 
 #include "fs/ctl/ctl.h"
 
-/* The signals that launcher and keeper handle. They pass all but SIGCHLD on to the program. A signal that was ignored at
- * the start stays ignored. */
+/* The signals that the launcher and the keeper handle. All except SIGCHLD are forwarded to the program. A signal that
+ * was ignored at the start stays ignored. */
 #define LAUNCHER_SIGNALS 10u
 extern const int launcher_signal_numbers[LAUNCHER_SIGNALS];
 
@@ -59,8 +59,8 @@ struct launcher {
 /* The keeper's main function, which makes its own connection. Returns the exit code. */
 typedef enum ctl_exit launcher_keeper_fn(const struct launcher *launcher, void *arg);
 
-/* Forks into launcher and keeper. Call this before connecting. The function returns in both processes: in the keeper
- * with the result of `keep`, and in the launcher with the exit code for the user. If `again` is set, the launcher
+/* Forks into launcher and keeper. Call this before connecting. The function returns in both processes. In the keeper it
+ * returns the result of `keep`. In the launcher it returns the exit code for the user. If `again` is set, the launcher
  * starts a new keeper after the lock or nodes were lost (shared->lost). */
 enum ctl_exit launcher_run(struct ctl *ctl, launcher_keeper_fn *keep, void *arg, bool again);
 
@@ -70,12 +70,13 @@ sigset_t launcher_signals(void);
 /* True if this process ignores the signal. */
 bool launcher_ignores(int number);
 
-/* Makes the launcher's process group the terminal's foreground group again, if the program's group is in the
- * foreground. Both the keeper and the launcher may call this. */
+/* If the program's process group is in the terminal's foreground, moves the launcher's group back to the foreground.
+ * Both the keeper and the launcher can call this. */
 void launcher_take_terminal(const struct launcher *launcher, pid_t program);
 
-/* Starts the program as the leader of a new process group. Called by the keeper. The program gets the original signal
- * settings, and becomes the terminal's foreground job if the launcher was. The program is killed when the keeper ends.
- * Returns CTL_OK after the exec, with the pid in *out. On failure, prints an error and returns the exit code. */
+/* Starts the program as the leader of a new process group. Only the keeper calls this function. The program gets the
+ * original signal settings. If the launcher was the terminal's foreground job, the program takes over that role. The
+ * program is killed when the keeper ends. Returns CTL_OK after the exec, with the pid in *out. On failure, prints an
+ * error and returns the exit code. */
 enum ctl_exit launcher_start_program(const struct ctl *ctl, const struct launcher *launcher,
                                      char *const *arguments, pid_t *out);

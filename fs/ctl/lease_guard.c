@@ -35,8 +35,8 @@ enum lease_guard_state lease_guard_update(struct lease_guard *guard,
         move(guard, LEASE_LOST);
     }
     if (guard->state == LEASE_VALID && input->lease_until_ms > guard->lease_until_ms) {
-        /* Accept the extension even if the lease lapsed briefly since the last check. That is safe, because the session
-         * never ended and so never lost the lock. */
+        /* Accept the extension even if the lease lapsed briefly since the last check. The session never ended, so it
+         * still holds the lock. */
         guard->lease_until_ms = input->lease_until_ms;
     }
     if (guard->state == LEASE_VALID && input->now_ms >= guard->lease_until_ms) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides how long a program that depends on a session's lock may run. It reads no clock; the caller passes the time.
+ * Decides how long a program is allowed to run under a session's lock. This module reads no clock; the caller passes
+ * the time.
  *
  *     LEASE_VALID ----> LEASE_ENDED ----> LEASE_LOST
  *         |                                  ^
@@ -8,7 +9,7 @@
  *
  * VALID  The lease is valid, so no other session has the lock.
  * ENDED  The lease has ended, and the program is asked to exit.
- * LOST   The program must be killed at once, because the ensemble has ended the session or may soon do so.
+ * LOST   The program must be killed at once, because the ensemble has ended the session or might do so soon.
  * The state never goes back, even if the lease is renewed.
  *
  * The following happens after the lease has ended. Times are fractions of the session timeout.
@@ -16,7 +17,7 @@
  *     at once  the keeper asks the program to exit (SIGTERM)
  *     2/16     the keeper kills the program and all its descendants
  *     3/16     the launcher assumes that the keeper is frozen, and kills it (launcher.h)
- *     4/16     the ensemble may end the session and grant the lock to another client (client.h)
+ *     4/16     the ensemble is allowed to end the session and grant the lock to another client (client.h)
  */
 #pragma once
 
@@ -50,5 +51,5 @@ void lease_guard_begin(struct lease_guard *guard, uint32_t timeout_ms,
 enum lease_guard_state lease_guard_update(struct lease_guard *guard,
                                           const struct lease_guard_input *input);
 
-/* Returns the time at which the launcher kills the keeper, unless the keeper extends that deadline first. */
+/* Returns the deadline at which the launcher kills the keeper. The keeper avoids this by extending the deadline. */
 uint64_t lease_guard_launcher_kills_ms(const struct lease_guard *guard);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl locks: shows the holders of and waiters for a node's locks (flock, fcntl, `quorumctl
- * lock`). Also shows the node's creator, because mkdir can serve as a lock too.
+ * quorumctl locks: shows who holds a node's locks (flock, fcntl, `quorumctl lock`) and who waits for them. Also shows
+ * the node's creator, because mkdir can serve as a lock too.
  */
 #include "fs/ctl/ctl.h"
 

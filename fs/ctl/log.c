@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl log: prints the changes at and below a path with their writers, oldest first.
+ * quorumctl log: prints the changes at and below a path, oldest first. Each line names the writer.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -28,8 +28,8 @@ struct log {
     struct buffer cell; /* the result of path_cell */
 };
 
-/* Reads changes until they yield at least one line more than `wanted`. The extra line is needed because the oldest line
- * may be incomplete. */
+/* Reads changes until there are more than `wanted` lines. One extra line is needed because the oldest line might be
+ * incomplete. */
 static enum err read_lines(struct log *log, size_t wanted, bool joins)
 {
     struct journal *journal = &log->journal;
@@ -61,7 +61,8 @@ static const char *writer_cell(const struct log_line *line)
     return line->last->writer.len != 0 ? ESCAPED(line->last->writer) : "- - quorumd";
 }
 
-/* Returns `path`, which belongs to the line, relative to the directory that has the history. */
+/* Converts `path`, one of the line's paths, for display. The result is relative to the directory that has the
+ * history. */
 static const char *path_cell(struct log *log, const struct log_line *line, ProtobufCBinaryData path)
 {
     ProtobufCBinaryData dir = log->journal.history->path;

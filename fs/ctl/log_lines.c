@@ -8,7 +8,8 @@
  *   remove, create, write                            git, tar, install
  *
  * Invariants:
- *   1. All changes of a line are by one writer, and no other writer has changed the line's path between them.
+ *   1. All changes of a line are by one writer. Between these changes, no other writer has changed the node at that
+ *      path.
  *   2. A line covers at most one non-empty version of a file. So the output shows a separate zxid for every version,
  *      except for the versions of temporary files.
  */
@@ -21,7 +22,7 @@
 #include "common/omap.h"
 
 #define PAUSE_MAX_NS 2000000000 /* longest pause between two steps of one save */
-/* How many lines before and after a temporary file's line are searched for a line of the same action. */
+/* is_part_of_save searches this number of lines in each direction for a line of the same action. */
 #define NEIGHBOURS 64u
 #define NO_LINE    SIZE_MAX
 
@@ -36,9 +37,9 @@ struct joining {
     enum err err;
 };
 
-/* True if changes by this writer may be merged into one line, as the steps of saving one file. Changes by quorumctl are
- * not merged, because each run is a separate action. Changes whose writer is hidden from the user ("- - -") are not
- * merged either, because they may come from different writers. */
+/* True if it is safe to merge this writer's changes into one line, as the steps of saving one file. Changes by
+ * quorumctl are not merged, because each run is a separate action. A writer that is hidden from the user appears as "-
+ * - -". Such changes are not merged either, because they might come from different writers. */
 static bool may_merge(ProtobufCBinaryData writer)
 {
     static const char hidden[] = "- - -";
@@ -60,8 +61,8 @@ static bool is_one_action(const Wire__LoggedChange *a, const Wire__LoggedChange 
             (uint64_t)later->time_ns - (uint64_t)earlier->time_ns <= PAUSE_MAX_NS);
 }
 
-/* Returns the newest line for this path, if the change being processed belongs to the same action and so may be merged
- * into that line. Otherwise returns NULL. */
+/* Returns the line that can absorb the current change, or NULL. This is the newest line for `path`, provided that the
+ * line and the change belong to the same action. */
 static struct log_line *continued_line(const struct joining *joining, ProtobufCBinaryData path)
 {
     const struct omap_entry *entry = omap_get(joining->newest, path.data, path.len);
@@ -104,7 +105,7 @@ static struct log_line *add_line(struct joining *joining, enum log_line_kind kin
     return line;
 }
 
-/* True if the line records that content was written to the path, and the file is still there. */
+/* True if the line records a write to `path`, and the file is still at that path. */
 static bool is_save_of(const struct log_line *line, ProtobufCBinaryData path)
 {
     return line != NULL && ctl_is_equal(line->path, path) &&
@@ -144,8 +145,8 @@ static void arrive(struct joining *joining, ProtobufCBinaryData path, bool repla
     }
     line->has_content = joining->change->data_bytes != 0;
     if (line->other.len != 0 && !journal_is_within(line->other, joining->scope)) {
-        /* The old file was renamed to a backup outside the path being followed. Do not show the backup's path, because
-         * we cannot see whether the backup was removed later. */
+        /* The old file was renamed to a backup outside joining->scope. The journal cannot show whether that backup
+         * still exists, so omit its path. */
         line->other.len = 0;
     }
 }
@@ -242,8 +243,8 @@ static void take_change(struct joining *joining)
 
 /* ---- the result ---- */
 
-/* True if the temporary file of this line was only a step in saving another file, so that its line need not be printed.
- * We assume this if the same action has also produced a nearby line that is not about a temporary file. */
+/* True if this line's temporary file was only a step in saving another file. Such a line need not be printed. The
+ * evidence is a nearby line of the same action whose kind is not LOG_LINE_TEMPORARY. */
 static bool is_part_of_save(const struct joining *joining, size_t index)
 {
     const struct log_line *line = &joining->lines[index];

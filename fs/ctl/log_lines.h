@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns the changes of a journal into the lines of `quorumctl log`. The steps that one program takes to save one file
- * become one line (docs/history.md, "Who changed a file"). This module does no I/O.
+ * Turns the changes of a journal into the lines of `quorumctl log`. A program often saves a file in several steps.
+ * These steps become one line (docs/history.md, "Who changed a file"). This module does no I/O.
  */
 #pragma once
 
@@ -23,8 +23,8 @@ enum log_line_kind {
 struct log_line {
     enum log_line_kind kind;
     ProtobufCBinaryData path;
-    /* For RENAMED and EXCHANGED, the other path. For REPLACED, the path that the old file has now, which is empty if
-     * the old file is gone or its path is unknown. */
+    /* For RENAMED and EXCHANGED, the second path of the change. For REPLACED, the current path of the old file. That
+     * path is empty if the old file is gone or its path is unknown. */
     ProtobufCBinaryData other;
     const Wire__LoggedChange *first;
     /* The line's last change. It supplies the writer, and the resulting size and permissions. */
@@ -39,7 +39,7 @@ struct log_line {
     bool is_dropped;
 };
 
-/* Makes the lines, oldest first, from changes that are given newest first. If `joins` is false, each change gets its
- * own line. The caller frees *out. Fails with ERR_MEMORY. */
+/* Converts changes to lines. `changes` is ordered newest first, and the lines are ordered oldest first. If `joins` is
+ * false, each change gets its own line. The caller frees *out. Fails with ERR_MEMORY. */
 enum err log_lines_make(const struct journal_change *changes, size_t count, bool joins,
                         struct log_line **out, size_t *out_count);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl, the command line of an ensemble. Tests can link everything except this function.
+ * The entry point of quorumctl, the command-line tool for an ensemble. Tests can link everything except this function.
  */
 #include "fs/ctl/ctl.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl members: shows the members as the answering replica sees them, or changes them. A
- * change is retried until it is accepted, then polled until it is complete.
+ * quorumctl members: shows or changes the members. The list is the view of the replica that answers. A change is
+ * retried until it is accepted, then polled until it is complete.
  */
 #include <string.h>
 
@@ -182,7 +182,7 @@ static bool is_complete(struct ctl *ctl, const struct wanted *wanted)
     if (ctl_ask(ctl, REQUEST_MEMBERS(), &answer) != ERR_OK) {
         return removes_connected_replica(wanted);
     }
-    /* Confirm the change with a sync, because this replica may show an uncommitted change that never reaches the other
+    /* Confirm the change with a sync. This replica might show an uncommitted change that never reaches the other
      * replicas. */
     bool ended = is_applied(wanted, answer) && (ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK ||
                                                 removes_connected_replica(wanted));
@@ -217,9 +217,9 @@ static bool await_completion(struct ctl *ctl, const struct wanted *wanted, uint6
     return true;
 }
 
-/* Requests the change and waits until it is complete. If a transfer of leadership does not complete in time, it is
- * requested again, because the leader abandons it. Other changes need no retry, because the ensemble resumes them by
- * itself. */
+/* Requests the change and waits until it is complete. The leader abandons a transfer of leadership that takes too long,
+ * so such a transfer is requested again. Other changes need no retry, because the ensemble resumes them
+ * automatically. */
 static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
 {
     bool is_transfer = wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER;

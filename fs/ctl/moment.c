@@ -21,7 +21,7 @@ bool moment_parse(const struct ctl *ctl, char option, struct moment *out)
     return true;
 }
 
-/* Sets *out to the replica's answer if one has arrived, even if the result is an error. */
+/* Sends the request for the moment. If the replica has answered, sets *out to the answer, even after an error. */
 static enum err ask(struct ctl *ctl, const struct buffer *path, struct moment *moment,
                     Wire__Answer **out)
 {
@@ -72,7 +72,7 @@ bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argumen
     Wire__Answer *answer = NULL;
     enum err err = ask(ctl, path, moment, &answer);
 
-    /* The moment may come from another replica that is ahead of this one. Sync and ask again. */
+    /* This replica might lag behind the replica from which the user got the moment. Sync and ask again. */
     if (err == ERR_HISTORY_FUTURE && ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK) {
         err = ask(ctl, path, moment, &answer);
     }

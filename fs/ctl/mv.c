@@ -21,8 +21,8 @@ static enum ctl_exit move(struct ctl *ctl, const struct buffer *to)
         ctl_json_print(
             OBJECT(FIELD("from", ctl->path), FIELD("path", *to), FIELD("zxid", answer->zxid)));
     }
-    /* Decide which of the two paths the error message should name. ERR_NO_NODE can mean either: if the source exists,
-     * the missing node must be the parent directory of TO. */
+    /* Decide which of the two paths the error message names. ERR_NO_NODE can refer to either path. If the source
+     * exists, the missing node must be the parent directory of TO. */
     bool is_about_to = err == ERR_EXISTS || err == ERR_NOT_EMPTY ||
                        (err == ERR_NO_NODE && node_stat(ctl, AT_TARGET(ctl), &attr) == ERR_OK);
     return ctl_end(ctl, ctl->argv[is_about_to ? 1 : 0], err);

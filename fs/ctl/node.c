@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define ENSURE_TRIES 16 /* other clients may create and remove the node between attempts */
-/* limit on restarts of a read when the node changes between two parts */
+#define ENSURE_TRIES 16 /* other clients might create and remove the node between attempts */
+/* A read restarts if the node changes between two parts. This is the maximum number of attempts. */
 #define READ_TRIES        100u
 #define HOLDER_TEXT_BYTES 160u
 

@@ -27,8 +27,8 @@ enum err node_create(struct ctl *ctl, Wire__Address *at, const struct node *node
 /* Like node_create, but pipelined with other changes. */
 enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct node *node);
 
-/* Looks up a node. On success, *out is an answer with the node's attributes, which the caller frees with ctl_free. On
- * failure, *out is NULL. */
+/* Looks up a node. On success, *out is an answer with the node's attributes. The caller frees the answer with ctl_free.
+ * On failure, *out is NULL. */
 enum err node_lookup(struct ctl *ctl, Wire__Address *at, Wire__Answer **out);
 
 /* Like node_lookup, for the attributes alone. An error leaves *out unchanged. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the ensemble and the path in its tree from --mount and from paths of mounted files. No file
- * inside a quorumfs mount is accessed: that would hang if the mount's ensemble is gone.
+ * Converts a local path inside a mount, or the value of --mount, to an ensemble and a path in its tree. No file inside
+ * a quorumfs mount is accessed, because the access would hang if the mount's ensemble is gone.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -16,8 +16,8 @@
 
 #define LINKS_MAX 40 /* as in the kernel */
 
-/* True if the path is in a quorumfs mount and no other filesystem is mounted over it. Replaces the content of *out,
- * which the caller frees with mounted_done. */
+/* True if the path is in a quorumfs mount, and no other filesystem covers the path. Overwrites *out. The caller frees
+ * *out with mounted_done. */
 static bool find_mount(const struct buffer *path, struct mounted *out)
 {
     mounted_done(out);
@@ -56,8 +56,8 @@ static enum err append_last(const char *path, struct buffer *out)
     return err == ERR_OK ? buffer_printf(out, "%s", out->len == 0 ? "/" : "") : err;
 }
 
-/* Resolves one name: moves the first name of `rest` to the end of `real`, a path without symbolic links. If the name is
- * a symbolic link, its target is prepended to `rest` instead. */
+/* Resolves one name by moving it from the start of `rest` to the end of `real`. `real` never contains symbolic links.
+ * So if the name is a symbolic link, the link's target is prepended to `rest` instead. */
 static enum err enter(struct buffer *real, struct buffer *rest, int *links)
 {
     char target[PATH_BYTES_MAX + 1];
@@ -109,7 +109,7 @@ static enum err find_real(struct buffer *path, struct mounted *out, bool *out_fo
     if (err == ERR_OK) {
         err = append_last((const char *)path->data, &real);
     }
-    /* Check the full path again, because another filesystem may be mounted inside the quorumfs mount. */
+    /* Check the full path again, because a different filesystem might be mounted inside the quorumfs mount. */
     *out_found = err == ERR_OK && *out_found && find_mount(&real, out);
     buffer_done(path);
     *path = real;
@@ -135,8 +135,8 @@ static enum err take_source(struct ctl *ctl, const struct mounted *found)
     return ERR_OK;
 }
 
-/* Resolves the local path into `real`, and selects the quorumfs mount that contains it, if any. Fails with ERR_INVALID
- * if a different mount is already selected. */
+/* Resolves the local path into `real`. If the path is inside a quorumfs mount, selects that mount. Fails with
+ * ERR_INVALID if a different mount is already selected. */
 static enum err use_mount_of(struct ctl *ctl, const char *path, struct buffer *real,
                              bool *out_found)
 {

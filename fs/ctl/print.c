@@ -77,7 +77,7 @@ json_t *ctl_json_add(json_t *object, const struct field *fields)
     for (; fields->key != NULL; fields++) {
         char key[64];
         (void)snprintf(key, sizeof key, "%s%s", fields->key, fields->is_hex ? "_hex" : "");
-        (void)json_object_set_new(object, key, fields->value); /* It ignores a NULL value. */
+        (void)json_object_set_new(object, key, fields->value); /* Jansson ignores a NULL value. */
     }
     return object;
 }

@@ -14,8 +14,8 @@
 /* ---- text ---- */
 
 /* Escapes a name so that it prints on one line. Unprintable bytes and backslashes become \xNN, and UTF-8 is unchanged.
- * The result is meant as an argument of printf and is valid only until the fourth call after this one. Returns "" if
- * memory runs out. */
+ * The result is meant as an argument of printf. Four buffers are used in turn, so only the last four results are valid.
+ * Returns "" if memory runs out. */
 const char *ctl_escape(const void *bytes, size_t len);
 #define ESCAPED(bytes) \
     ctl_escape((bytes).data, (bytes).len) /* for a struct buffer or a field of an answer */

@@ -3,9 +3,9 @@
  * Acquires and releases a keeper's lock. See queue.h.
  *
  * A lock belongs to the node, not to its path. If the node is removed and recreated, one client could lock the old node
- * while another locks the new one. So a client that is granted the lock checks that the path still names the same node.
- * If it does not, the client queues at the new node, and only then releases the old lock. The next waiter then does the
- * same, so the waiters keep their order.
+ * while another locks the new one. So after a grant, the client checks that the path still names the same node. If the
+ * node is different, the client queues at the new node, and only then releases the old lock. The next waiter then does
+ * the same, so the waiters keep their order.
  */
 #include "fs/ctl/queue.h"
 
@@ -31,8 +31,8 @@ static enum err request_lock(struct ctl *ctl, const struct queue_lock *lock,
         out);
 }
 
-/* Asks whether our request, identified by `ticket`, is still queued, and treats it as granted if it is not. This is
- * needed after a reconnect, because the event that grants the lock may have been lost. */
+/* Asks the replica whether the lock request `ticket` is still queued. A request that is no longer queued counts as
+ * granted. This check is needed after a reconnect, because the LOCK_GRANTED event might have been lost. */
 static enum err recheck_ticket(struct keeper *keeper, const struct queue_lock *lock,
                                uint64_t ticket)
 {
@@ -49,8 +49,8 @@ static enum err recheck_ticket(struct keeper *keeper, const struct queue_lock *l
     return err;
 }
 
-/* Waits until the lock is granted. Fails with ERR_SESSION_EXPIRED if the session ends, which also loses the place in
- * the queue. */
+/* Waits until the lock is granted. Fails with ERR_SESSION_EXPIRED if the session ends. The request then loses its place
+ * in the queue. */
 static enum err await_grant(struct keeper *keeper, struct queue_lock *lock, uint64_t ticket)
 {
     for (;;) {
@@ -80,8 +80,8 @@ bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock)
     return keeper->losses == lock->losses && keeper_has_lease(keeper);
 }
 
-/* Waits for a valid lease, which proves that we hold the lock. It is not enough that our request is no longer queued,
- * because that also happens when the session ends. */
+/* Waits for a valid lease, which proves that we hold the lock. Leaving the queue is no proof, because a request also
+ * leaves the queue when its session ends. */
 static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock)
 {
     while (!queue_holds(keeper, lock)) {
@@ -106,8 +106,8 @@ static enum err check_path(struct ctl *ctl, uint64_t ino)
 }
 
 /* Makes one attempt to acquire the lock. After ERR_SESSION_EXPIRED or ERR_STALE the caller starts over. ERR_STALE means
- * that the lock was granted, but the path no longer names the locked node. That lock is then stored in *old, and the
- * next attempt releases it after requesting the new one. old->ino is 0 if there is no such lock. */
+ * that the lock was granted, but the path no longer names the locked node. The stale lock is stored in *old. The next
+ * attempt first requests the new lock and then releases *old. old->ino is 0 if there is no stale lock. */
 static enum err try_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
                             struct queue_lock *old, struct queue_lock *lock)
 {

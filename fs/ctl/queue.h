@@ -25,11 +25,12 @@ struct queue_lock {
 };
 
 /* Acquires the lock of ctl->path. On success, a session with a valid lease holds the lock, and the path still names the
- * locked node. The timeout of keeper_limit_wait is canceled, and QUORUMFS_LOCK and QUORUMFS_FENCE are set in the
+ * locked node. The timeout of keeper_limit_wait is canceled. QUORUMFS_LOCK and QUORUMFS_FENCE are set in the
  * environment for the program.
  *
  * Fails with ERR_LOCKED if the lock is taken and `nowait` is set. Fails with ERR_CANCELED if the keeper must stop (see
- * keeper_stop_code); closing the session then withdraws the request. Errors of requests are returned unchanged. */
+ * keeper_stop_code). In that case the request stays queued until the session is closed. Errors of requests are returned
+ * unchanged. */
 enum err queue_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
                        struct queue_lock *out);
 

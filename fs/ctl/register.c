@@ -30,8 +30,8 @@ static void on_gap(void *arg, uint64_t from, uint64_t to)
     waiting->changed = true;
 }
 
-/* The watch has started. Wake the caller so that it checks the node again, because the watch does not report earlier
- * changes. */
+/* The watch has started, but it does not report changes from before its start. So wake the caller, which then checks
+ * the node again. */
 static void on_progress(void *arg, uint64_t zxid)
 {
     struct waiting *waiting = arg;

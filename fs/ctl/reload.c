@@ -3,8 +3,9 @@
  * quorumctl watch --exec: runs a command for each new state of a node.
  *
  * A round reads the state that this host is allowed to apply, runs the commands once and reports the result. The
- * allowed state is the current one, unless `quorumctl rollout only` has pinned the host to an older state. A round
- * starts after a change, once no further change has arrived for a while. A change during a round causes another round.
+ * allowed state is the current one, unless `quorumctl rollout only` has pinned the host to an older state. After a
+ * change, the next round starts once no further change has arrived for a while. A change during a round causes another
+ * round.
  *
  * Invariants:
  *   1. Commands run one after the other, and none is left running.
@@ -13,12 +14,12 @@
  *   3. No change is missed: after a round, watching->pending is false only if that round has read a state that includes
  *      the newest change, or if the host is pinned.
  *   4. A host never applies a state newer than the one it is pinned to. To ensure this, the host reads the current
- *      state first and queries the pin afterwards. In the opposite order, it could miss a pin that was set between the
- *      two requests.
+ *      state first and queries the pin afterwards. In the opposite order, the host could miss a pin that was set
+ *      between the two requests.
  *   5. If the path has a history, every new state is reported, even if no command ran, because `rollout wait` waits for
  *      that report.
- *   6. `running_content` is cleared when the --exec command fails, because it may have installed half of the new state.
- *      The command therefore runs for the next state, even if that state equals the last one that worked.
+ *   6. `running_content` is cleared when the --exec command fails, because the command might have installed half of the
+ *      new state. The command therefore runs for the next state, even if that state equals the last one that worked.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -53,7 +54,7 @@ struct rounds {
     bool has_history;     /* the path had a history at the last query */
     uint64_t asked_zxid;  /* the ensemble's zxid at the last query */
     uint64_t pinned_zxid; /* zxid of the state to which this host is pinned, or 0 */
-    /* this host has not yet reported on the newest change, according to the ensemble */
+    /* According to the ensemble, this host has not yet sent a report for the newest change. */
     bool is_waiting;
 
     struct report report; /* result of the last round */
@@ -85,7 +86,7 @@ static void report_send(struct rounds *rounds, uint64_t zxid)
     }
 }
 
-/* Records a refusal in the report. Of a long output only the end is kept, starting at a line boundary if possible. */
+/* Records a refusal in the report. Long output is cut down to its end, at a line boundary if possible. */
 static void report_refusal(struct rounds *rounds, int status, const uint8_t *text, size_t len)
 {
     struct report *report = &rounds->report;
@@ -118,12 +119,12 @@ static void take_rollout(struct rounds *rounds, const Wire__Answer *answer)
     rounds->pinned_zxid = answer->allowed_zxid;
     rounds->is_waiting = own == NULL || own->state == WIRE__HOST_STATE__HOST_WAITING;
     if (report->running_zxid > answer->zxid) {
-        /* This host runs a state that is newer than the ensemble's. The ensemble must have been restored from an older
-         * copy, so the zxid of that state has lost its meaning. */
+        /* This host runs a state that is newer than the ensemble's newest state. So the ensemble must have been
+         * restored from an older copy, and running_zxid is meaningless. */
         report->running_zxid = 0;
     }
     if (report->running_zxid == 0 && own != NULL) {
-        /* Use what this host reported before this process started. */
+        /* Use the zxid from the report that this host sent before this process started. */
         report->running_zxid = own->running_zxid;
     }
 }
@@ -195,8 +196,9 @@ static enum err add_copy(struct rounds *rounds, struct state *state)
     return ERR_OK;
 }
 
-/* Reads the state of the node that this host may apply: the pinned state if the host is pinned, and otherwise the
- * current one. If the path has a history, sets *out_zxid to the zxid of that state, even if the node cannot be read. */
+/* Reads the state of the node that this host is allowed to apply. For a pinned host this is the pinned state, otherwise
+ * the current state. If the path has a history, sets *out_zxid to the zxid of that state, even if the node cannot be
+ * read. */
 static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t *out_zxid)
 {
     struct ctl *ctl = rounds->ctl;
@@ -245,8 +247,8 @@ static int try_command(struct rounds *rounds, const struct state *state, const c
 }
 
 /* Makes sure that rounds->running holds the last state that worked. Returns false if that state is not available. The
- * state must be read from the history again in two cases: this process has restarted since the state was applied, or a
- * command or a cleanup of /tmp has changed the state's private copy. */
+ * state is read from the history again if this process has restarted since the state was applied. It is also read again
+ * if its private copy has changed, for example through a command or a cleanup of /tmp. */
 static bool find_running(struct rounds *rounds)
 {
     struct state *running = &rounds->running;
@@ -342,7 +344,7 @@ static enum round take_state(struct rounds *rounds, struct state *state)
     return state_export(rounds->ctl, state) ? run_commands(rounds, state) : ROUND_FAILED;
 }
 
-/* Handles a round that has no state to apply, for the reason `err`. The host continues to run its current state. */
+/* Handles a round that has no state to apply. `err` is the reason. The host continues to run its current state. */
 static void keep_current_state(struct rounds *rounds, enum err err, uint64_t zxid)
 {
     static const char gone[] = "the node does not exist";
@@ -401,8 +403,8 @@ static enum round run_round(struct rounds *rounds, struct state *state)
     watching->pending = watching->pending && watching->changed_zxid > zxid;
     err = add_copy(rounds, state);
     enum round round = err == ERR_OK ? take_state(rounds, state) : fail(rounds, err);
-    /* Do not report a refusal after a signal, because the signal may have killed the command too. Such a report would
-     * make `rollout wait --undo` revert a good change. */
+    /* Do not report a refusal after a signal. The signal might have killed the command, although the change was good. A
+     * refusal would then make `rollout wait --undo` revert that change. */
     if (round != ROUND_FAILED && !(watching->ctl->interrupted && rounds->report.refused)) {
         report_send(rounds, zxid);
     }
@@ -411,21 +413,21 @@ static enum round run_round(struct rounds *rounds, struct state *state)
 
 /* ---- between rounds ---- */
 
-/* True if we must poll, because the ensemble may start to expect a report without our watch delivering a change. There
- * are two such cases. If the path has no history, somebody may enable one. If a directory is watched without -r, a node
- * deeper than its children may change. */
+/* True if we must poll the ensemble. In two cases the ensemble can start to expect a report although our watch delivers
+ * no change. First, somebody might enable a history on a path that has none. Second, a node below a directory's
+ * children might change, which a watch without -r does not see. */
 static bool needs_polls(const struct rounds *rounds)
 {
     return rounds->report.zxid != 0 &&
            (!rounds->has_history || (rounds->is_directory && !rounds->ctl->given['r']));
 }
 
-/* Sends a report if the ensemble is waiting for one although no round was triggered (see needs_polls). Call this only
- * while no change is pending. */
+/* Sends a report if the ensemble expects one although no round was triggered (see needs_polls). Call this only while no
+ * change is pending. */
 static void poll_rollout(struct rounds *rounds)
 {
     struct report *report = &rounds->report;
-    /* No change is pending, so the result of the last round still holds at the zxid that the watch has reached. */
+    /* No change is pending. So the result of the last round is still valid at the watch's current zxid. */
     uint64_t zxid = client_watch_zxid(rounds->watching->watch);
 
     if (ask_rollout(rounds) != ERR_OK || !rounds->has_history || !rounds->is_waiting ||
@@ -519,9 +521,9 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
 {
     struct watching *watching = rounds->watching;
     const struct reload_options *options = rounds->options;
-    /* Whether the next round waits for the random delay of --splay. The round at the start does not wait, because a
-     * starting host needs its configuration at once. (With --once there is no such round: the first one follows a
-     * change.) The retry of a failed round does not wait either, because the failed round has already waited. */
+    /* True if the next round waits for the random delay of --splay. The initial round does not wait, because a starting
+     * host needs its configuration at once. (--once has no initial round; its first round follows a change.) A retry
+     * does not wait either, because the failed round has already waited. */
     bool splays = watching->once;
 
     for (;;) {

@@ -27,7 +27,8 @@ static void on_timer(uv_timer_t *timer)
     send_if_due(reporter);
 }
 
-/* Schedules the next report after a random 50 to 100 % of wait_ms, so that the hosts do not all report at once. */
+/* Schedules the next report. The delay is random, 50 to 100 % of wait_ms, so that the hosts do not all report at
+ * once. */
 static void send_later(struct reporter *reporter, uint64_t wait_ms)
 {
     (void)uv_timer_start(&reporter->timer, on_timer, wait_ms - jitter_below(wait_ms / 2),
@@ -91,8 +92,8 @@ static void send_if_due(struct reporter *reporter)
     }
 }
 
-/* Sends the report again after the session was lost, because the ensemble lists the host as away until the new session
- * has reported. */
+/* Resends the report after the session was lost. The ensemble lists the host as "away" until the new session has sent a
+ * report. */
 static void on_state(void *arg, enum client_state state)
 {
     struct reporter *reporter = arg;

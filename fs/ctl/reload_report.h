@@ -31,7 +31,7 @@ struct reporter {
 };
 
 /* Replaces the host's report, without waiting for the ensemble. The reporter resends the report after a failure, in
- * each new session and once a day. When reports begin to fail, the reporter writes one line to stderr. */
+ * each new session and once a day. At the first of a series of failures, the reporter writes one line to stderr. */
 void reporter_send(struct reporter *reporter, const struct report *report);
 
 /* Waits a moment for a report that is in flight, then ends the session. */

@@ -2,8 +2,8 @@
  *
  * Starts /bin/sh and relays its output. See reload_shell.h.
  *
- * All commands share two pipes that stay open, because a command may start a daemon that inherits the pipes. Waiting
- * for EOF on such a pipe would never end, and closing it would send SIGPIPE to the daemon.
+ * All commands share two pipes, which are never closed. The reason is that a command might start a daemon that inherits
+ * the pipes. Waiting for EOF on such a pipe would never end, and closing it would send SIGPIPE to the daemon.
  */
 #include "fs/ctl/reload_shell.h"
 
@@ -15,8 +15,8 @@
 
 #define STATUS_SIGNALS 128 /* as in the shell: 128 plus the number of the signal */
 #define STATUS_NOT_RUN 127 /* as in the shell: no such program */
-/* Maximum number of reads when a pipe is drained. This is enough for the largest pipe. A limit is needed because a
- * daemon may keep writing for ever. */
+/* Maximum number of read() calls that drain a pipe. This is enough for the largest pipe. A limit is needed because a
+ * daemon might keep writing for ever. */
 #define DRAIN_READS 256u
 
 /* ---- output ---- */

@@ -28,9 +28,8 @@ struct shell {
  * streams of quorumctl. */
 int shell_run(struct shell *shell, const char *command, bool captures);
 
-/* Appends the last bytes of the last command's standard output, followed by the last bytes of its standard error. The
- * real order between the two streams is unknown. The errors come last so that they survive if the text is cut to its
- * end. */
+/* Appends the end of the last command's standard output, then the end of its standard error. The real order between the
+ * two streams is unknown. Standard error comes last because a long report keeps only the end of this text. */
 void shell_tail(const struct shell *shell, struct buffer *out);
 
 void shell_done(struct shell *shell);

@@ -73,7 +73,7 @@ static int by_name(const FTSENT **a, const FTSENT **b)
     return strcmp((*a)->fts_name, (*b)->fts_name);
 }
 
-/* Hashes the names, modes, owners and data of the copy as it is on the disk now. Returns 0 if the copy cannot be
+/* Hashes the local copy in its current state on disk: names, modes, owners and data. Returns 0 if the copy cannot be
  * read. */
 static uint64_t hash_of_copy(const struct state *state)
 {
@@ -234,7 +234,7 @@ void state_unexport(struct state *state)
     buffer_clear(&state->file);
 }
 
-/* The length of `name` if the bytes begin with it, else 0. */
+/* Returns the length of `name` if `bytes` begins with `name`, and 0 otherwise. */
 static size_t match(const uint8_t *bytes, size_t len, const struct buffer *name)
 {
     return name->len != 0 && name->len <= len && memcmp(bytes, name->data, name->len) == 0

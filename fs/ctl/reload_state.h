@@ -14,7 +14,8 @@ struct state {
     struct buffer file;   /* name of the private file with the data; empty if there is none */
     struct checkout copy; /* private copy of the directory; copy.path is empty if there is none */
     bool copy_failed;
-    /* A hash of everything that is passed to the commands. It is 0 (unknown) if the node's children were not copied. */
+    /* A hash of everything that the commands receive. The value is 0 (unknown) if the node's children were not
+     * copied. */
     uint64_t content;
     /* A hash like `content`, except that it also changes when the same content is written again. */
     uint64_t version;
@@ -29,7 +30,7 @@ enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out);
  * copy. On failure, sets copy_failed and returns the error of checkout_make. */
 enum err state_copy(struct ctl *ctl, struct state *state, bool is_past);
 
-/* True if the state holds all that the commands need, and nobody has changed its copy. */
+/* True if the state is complete enough for the commands, and its private copy is unchanged. */
 bool state_is_intact(const struct state *state);
 
 /* Writes the private file and sets the environment variables. On failure, prints an error and returns false. */
@@ -38,8 +39,7 @@ bool state_export(const struct ctl *ctl, struct state *state);
 /* Removes the private file that state_export has written. */
 void state_unexport(struct state *state);
 
-/* Appends a command's output to `out`. Wherever the output names one of the private files, that name is replaced by the
- * watched path. */
+/* Appends a command's output to `out`. Each name of a private file in the output is replaced by the watched path. */
 void state_rewrite_paths(const struct ctl *ctl, const struct state *state, const uint8_t *output,
                          size_t len, struct buffer *out);
 

@@ -3,9 +3,9 @@
  * quorumctl restore: atomically restores one directory or file of a snapshot into the running ensemble. For --at, see
  * restore_past.h.
  *
- * The copy is built in a staging directory (server/tree/tree_subtree.c) and then renamed into place. If it replaces a
- * node, that node moves into the staging directory. The ensemble removes the staging directory when our session ends,
- * so nothing is left behind even if this command is killed.
+ * The copy is built in a staging directory (server/tree/tree_subtree.c) and then renamed into place. If the copy
+ * replaces a node, the old node moves into the staging directory. The ensemble removes the staging directory when our
+ * session ends, so nothing is left behind even if this command is killed.
  */
 #include <string.h>
 #include <sys/random.h>
@@ -55,7 +55,7 @@ static size_t parent_len(const struct ctl *ctl)
     return slash != path ? (size_t)(slash - path) : 1;
 }
 
-/* Finds the nearest directory that has a history setting, searching upwards from the node whose path is the first `len`
+/* Finds the nearest directory that has a history setting. The search goes upwards from the path in the first `len`
  * bytes of ctl->path. Sets *out to the directory's inode number, or to 0 if there is no such directory. */
 static enum err find_setting(struct ctl *ctl, size_t len, uint64_t *out)
 {
@@ -107,10 +107,10 @@ static enum err find_quota(struct ctl *ctl, uint64_t directory, uint64_t *out)
     return err;
 }
 
-/* Chooses where to create the staging directory. The copy is later renamed from there to the target, and a rename
- * cannot enter or leave a directory that has a quota or a history setting. So we choose the target's nearest ancestor
- * that has one of these, or the root if there is none. If any ZooKeeper quota exists, we choose the target's own parent
- * instead, because those quotas count nodes by path. */
+/* Chooses where to create the staging directory. The finished copy is renamed from there to the target. But a rename
+ * cannot enter or leave a directory that has a quota or a history setting. So we choose the nearest such directory
+ * above the target, or the root if there is none. If any ZooKeeper quota exists, we choose the target's parent instead,
+ * because ZooKeeper quotas count nodes by path. */
 static enum err choose_directory(const struct restore *restore, uint64_t *out)
 {
     static const char limits[] = "/zookeeper/quota";
@@ -130,8 +130,8 @@ static enum err choose_directory(const struct restore *restore, uint64_t *out)
         return err;
     }
     if (setting != 0 && quota_of_setting == *out) {
-        /* The same quota applies to the target and to the directory with the history setting. So no directory between
-         * the two has a quota, and the directory with the setting is the nearest one. */
+        /* The target falls under the same quota as the directory `setting`. So no directory between the two has a quota
+         * of its own, and `setting` is the nearest ancestor that qualifies. */
         *out = setting;
     }
     if (node_stat(ctl, AT_PATH(limits, strlen(limits)), &attr) == ERR_OK && attr.children != 0) {

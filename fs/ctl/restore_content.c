@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Adds the operations (parts) to a restore's transaction that create one node and restore its content. See
- * restore_plan.h.
+ * Plans the operations (parts) that create one node and restore its content. See restore_plan.h.
  *
- * The order is data, owner, attributes, mode. It matters because a write or a change of owner clears set-user-ID and
- * file capabilities, and setting an ACL changes the mode. Times are not restored, so that make and rsync notice the
+ * The order is data, owner, attributes, mode. This order matters for two reasons. A write or a chown clears set-user-ID
+ * and file capabilities. Setting an ACL changes the mode. Times are not restored, so that make and rsync notice the
  * change.
  */
 #include <string.h>
@@ -26,7 +25,7 @@ struct content {
     struct plan_node *node;
     const struct subtree_node *past;
     const struct subtree_node *today; /* NULL if the plan creates the node */
-    /* True if a planned write or change of owner will clear the node's set-user-ID bit and file capabilities. */
+    /* True if a planned write or chown will clear the node's set-user-ID bit and file capabilities. */
     bool loses_privileges;
 };
 
@@ -41,7 +40,8 @@ static bool is_own(const struct content *content)
     return content->plan->user.is_root || content->node->uid == content->plan->user.uid;
 }
 
-/* Addresses an existing node by inode number, so that a file that has replaced it meanwhile is not changed. */
+/* Returns the node's address. An existing node is addressed by inode number. So if another file has replaced the node
+ * meanwhile, that file is not changed. */
 static Wire__Address address_of(const struct content *content)
 {
     return is_new(content) ? *PLAN_AT(content->plan, content->index, 0)
@@ -60,7 +60,7 @@ static void add_setattr(const struct content *content, Wire__SetattrOp *op)
 
 /* ---- new nodes ---- */
 
-/* Sets the owner and mode of a new node in the plan's model to the values that the replicas will assign. */
+/* Predicts the owner and mode that the replicas will assign to a new node. Stores both in the plan's model. */
 static void predict_rights(const struct plan *plan, const struct subtree_node *past,
                            struct plan_node *node)
 {
@@ -121,8 +121,8 @@ void plan_create(struct plan *plan, size_t index)
 
 /* ---- data ---- */
 
-/* True if the node already has its past data. Reads and compares the data only if the sizes and versions leave the
- * answer open. A file that the user may not read is treated as different. */
+/* True if the node already has its past data. Compares the data itself only if sizes and versions are inconclusive. A
+ * file counts as different if the user lacks read permission. */
 static bool has_past_data(const struct content *content)
 {
     struct plan *plan = content->plan;
@@ -179,7 +179,7 @@ static void restore_data(struct content *content)
 
 /* ---- owner ---- */
 
-/* Restores owner and group as far as the user may set them, as cp -p does. */
+/* Restores the owner and the group if the user is allowed to set them. cp -p does the same. */
 static void restore_owner(struct content *content)
 {
     const struct restore_user *user = &content->plan->user;
@@ -236,17 +236,17 @@ static bool add_xattr(const struct content *content, ProtobufCBinaryData name,
     return true;
 }
 
-/* True if this attribute holds the file capabilities and an earlier operation of the plan has cleared them as a side
- * effect. */
+/* True if this attribute holds the file capabilities, and the plan has already cleared them. A write or a change of
+ * owner clears capabilities as a side effect. */
 static bool is_cleared(const struct content *content, const Wire__Xattr *xattr)
 {
     return content->loses_privileges && xattr->name.len == strlen(CAPABILITY) &&
            begins_with(xattr->name, CAPABILITY);
 }
 
-/* Adds the operations that restore the extended attributes. Returns true if any attribute changes. `today` is NULL for
- * a new node. The attributes are set in reverse order of their names, so that `user.*` comes before the access ACL
- * (`system.*`). Otherwise the ACL could take away the write permission that is needed to set `user.*`. */
+/* Adds the operations that restore the extended attributes. Returns true if at least one attribute is changed. `today`
+ * is NULL for a new node. The attributes are set in reverse order of their names, so that `user.*` comes before the
+ * access ACL (`system.*`). Setting `user.*` needs write permission, and the ACL could remove that permission. */
 static bool add_xattrs(const struct content *content, const Wire__Answer *past,
                        const Wire__Answer *today)
 {
@@ -309,8 +309,8 @@ static void restore_xattrs(const struct content *content)
     if (err == ERR_OK && today != NULL && !subtree_has_same_acl(past, today)) {
         restore_zookeeper_acl(content, past);
     }
-    /* The current mode may forbid even the owner to read the node's current attributes. That must not stop the restore,
-     * because the owner may change the mode. So set all past attributes without comparing them. */
+    /* The current mode might deny even the owner read access to the node's attributes. The restore must still work,
+     * because the owner is allowed to change the mode. So set all past attributes without comparing them. */
     if (err == ERR_ACCESS && past != NULL && is_own(content)) {
         err = ERR_OK;
         (void)add_xattrs(content, past, NULL);
@@ -347,8 +347,8 @@ static void restore_mode(const struct content *content)
     }
 }
 
-/* Restores a directory's lifetime. A directory that the plan creates would inherit the lifetime of its parent, so its
- * own lifetime is always set explicitly. */
+/* Restores a directory's lifetime. A new directory would inherit the lifetime of its parent, so the plan always sets
+ * the lifetime of a new directory explicitly. */
 static void restore_lifetime(const struct content *content)
 {
     Wire__Lifetime lifetime = content->past->attr.lifetime;

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Copies a subtree of a snapshot into the ensemble; see restore_copy.h. Nodes are batched into transactions, directory
- * by directory, parents first. A directory's metadata is restored only after all nodes exist, for two reasons. Creating
- * a child would change that metadata again, and the child would inherit the directory's default ACL and lifetime.
+ * by directory, parents first. A directory's metadata is restored only after all nodes exist, for two reasons. First,
+ * creating a child would change that metadata again. Second, the child would inherit the directory's default ACL and
+ * lifetime.
  *
- * Several transactions are in flight at once. They may be applied in any order, because they are resent after a change
- * of leader. So a step that depends on an earlier transaction first waits for all of them (drain).
+ * Several transactions are in flight at once. They might be applied in any order, because they are resent after a
+ * change of leader. If a step depends on an earlier transaction, the step first calls drain, which waits for all
+ * transactions.
  *
  * Memory holds all directories, one page of children, the hard-linked files and the transactions.
  */
@@ -17,14 +19,13 @@
 #include "common/omap.h"
 #include "fs/ctl/node.h"
 
-#define BATCH_PARTS 400u /* operations in one transaction; this many take about 10 ms */
+#define BATCH_PARTS 400u /* operations in one transaction; a full one takes about 10 ms */
 #define BATCH_BYTES (512u * KIB)
 /* longer data is written by separate requests, not in a batch */
 #define SHORT_BYTES      (64u * KIB)
 #define TRANSACTIONS_MAX 4u    /* transactions in flight */
 #define PAGE_MAX         1000u /* children that are read at once */
-#define STAGE \
-    1u /* id of the stage (upload buffer) for long data; files are uploaded one at a time */
+#define STAGE            1u /* id of the upload buffer for long data; files are uploaded one at a time */
 
 static const struct tree_identity everything = {.trusted = true};
 
@@ -39,9 +40,9 @@ struct dir {
 
 /* A new node whose inode number is needed later. */
 struct wanted_inode {
-    size_t part; /* index of the operation that creates the node in its transaction */
-    /* If true, `what` is an index into `dirs`. If false, `what` is the inode number that a hard-linked file has in the
-     * snapshot. */
+    size_t part; /* index of the node's create operation in the transaction */
+    /* If is_dir is true, `what` is an index into work->dirs. Otherwise the node is a hard-linked file, and `what` is
+     * its inode number in the snapshot. */
     bool is_dir;
     uint64_t what;
 };
@@ -277,9 +278,9 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
 
 /* ---- nodes ---- */
 
-/* Sets work->acl to the ZooKeeper ACL that the copy of a node gets. If the node has no ACL, its mode decides what
- * ZooKeeper clients may do. work->acl is then left empty, so that the mode protects the copy too. In all other cases
- * the ACL is sent, even if it is the open ACL, because the replica would otherwise apply its default ACL. */
+/* Sets work->acl to the ZooKeeper ACL for the copy of a node. A node without an ACL is protected by its mode. work->acl
+ * then stays empty, so that the mode protects the copy too. Any existing ACL is sent, even the open ACL. Otherwise the
+ * replica would apply its default ACL. */
 static enum err read_acl(struct work *work, const struct tree_address *from)
 {
     struct node_attr attr;
@@ -330,7 +331,7 @@ static enum err add_create(struct work *work, const struct node_attr *attr, Wire
     return err == ERR_OK && is_long ? write_long(work, attr, at) : err;
 }
 
-/* Arranges to record the inode number of the node that the next operation of the batch creates. */
+/* Call this before adding a create operation to the batch. The new node's inode number will then be recorded. */
 static enum err want_inode(struct work *work, bool is_dir, uint64_t what)
 {
     const struct wanted_inode node = {.part = work->parts, .is_dir = is_dir, .what = what};
@@ -368,9 +369,9 @@ static enum err make_node(struct work *work, const struct node_attr *attr, Wire_
         counts->ephemerals++;
         return err;
     }
-    /* A hard-linked file is created under the first name found. Its later names become links. */
+    /* Create a hard-linked file at the first of its names. Create its other names as links. */
     if (err == ERR_OK && attr->links > 1) {
-        err = drain(work); /* The file's creation may still be pending. */
+        err = drain(work); /* The file's create operation might still be in flight. */
         const struct omap_entry *made = omap_get(work->linked, &attr->ino, sizeof attr->ino);
         if (err == ERR_OK && made != NULL) {
             return add(work, PART(LINK, Link, link, .at = AT_INO(get_be64(made->value)), .to = at));
@@ -407,8 +408,8 @@ struct page {
     enum err err;
 };
 
-/* Adds a child to the page. Children with the same cookie stay on one page, because the next page starts after that
- * cookie and would skip the rest of them. */
+/* Adds a child to the page. Children with the same cookie must stay on one page. The next page starts after that
+ * cookie, so it would skip the remaining ones. */
 static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
                        const struct node_attr *attr)
 {
@@ -463,9 +464,9 @@ static enum err make_children(struct work *work, const struct dir *dir)
     return err;
 }
 
-/* Sets a directory's quota. This is called twice for each quota. The first call sets no limits and comes before the
- * children are created. The usage is then counted node by node, which avoids a slow count of the whole subtree, and no
- * node is refused. The second call sets the real limits at the end. */
+/* Sets a directory's quota. This function is called twice for each quota. The first call comes before the children are
+ * created, and sets no limits. The replicas then count the usage node by node and refuse no node. This avoids a slow
+ * count of the whole subtree. The second call sets the real limits at the end. */
 static enum err set_quota(struct work *work, uint64_t made, const struct tree_quota *quota)
 {
     enum err err = drain(work);
@@ -483,7 +484,7 @@ static enum err fill_dir(struct work *work, size_t i)
     static const struct tree_quota open = {.nodes_max = UINT64_MAX, .bytes_max = UINT64_MAX};
     struct tree_quota quota;
     enum err err = dir_at(work, i)->made == 0 ? drain(work) : ERR_OK;
-    /* Copy the struct, because work->dirs may be reallocated when subdirectories are added. */
+    /* Copy the struct, because adding subdirectories can reallocate work->dirs. */
     const struct dir dir = *dir_at(work, i);
 
     if (err == ERR_OK && has_own_quota(work, dir.saved, &quota)) {
@@ -517,8 +518,8 @@ static bool add_session_id(void *arg, const struct tree_session *session)
     return buffer_append_be64(&work->data, session->id) == ERR_OK;
 }
 
-/* True if any session in the snapshot holds locks. If there are no locks, the copy need not look for them at each node,
- * which is slow. */
+/* True if any session in the snapshot holds locks. If no session does, the copy can skip the slow search for locks at
+ * each node. */
 static bool has_locks(struct work *work)
 {
     bool is_any = false;
@@ -552,7 +553,8 @@ enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *fro
     if (err == ERR_OK) {
         err = drain(&work);
     }
-    (void)wait_for_transactions(&work, 0); /* Their callbacks point to `work`. */
+    /* The callbacks of pending transactions still use `work`. */
+    (void)wait_for_transactions(&work, 0);
     for (size_t i = 0; i < TRANSACTIONS_MAX; i++) {
         buffer_done(&work.transactions[i].wanted);
     }

@@ -11,7 +11,7 @@
 struct restore_copy_counts {
     uint64_t nodes; /* nodes created */
     uint64_t bytes; /* total data of the nodes created */
-    /* These count what was not restored because it belonged to sessions of the snapshot, which no longer exist. */
+    /* Ephemeral nodes and locks are not restored, because their sessions no longer exist. These fields count them. */
     uint64_t ephemerals; /* ephemeral nodes, skipped with their subtrees */
     uint64_t locked;     /* nodes that were created without their locks */
 };

@@ -3,9 +3,9 @@
  * Matches past names with current nodes; see restore_match.h. There are four passes: directories, nodes that have not
  * moved, nodes that have moved, and the rest.
  *
- * Directories come first, because a directory may have been renamed. Its past children must then be looked up in the
+ * Directories come first, because a directory might have been renamed. Its past children must then be looked up in the
  * matching current directory, not under their old paths. The roots of the two subtrees are matched only with each
- * other, because nothing outside the subtrees may change.
+ * other, because the restore must not change anything outside the subtrees.
  */
 #include "fs/ctl/restore_match.h"
 
@@ -69,7 +69,7 @@ static bool may_have_children(const struct subtree_node *node)
     return node->attr.kind == WIRE__KIND__KIND_DIR || node->attr.kind == WIRE__KIND__KIND_PLAIN;
 }
 
-/* Finds the past node in today's subtree by its inode number, under a name that is not matched yet. */
+/* Searches today's subtree for the past node's inode number. Names that are already matched are skipped. */
 static size_t find_moved(const struct matching *matching, size_t index)
 {
     const Wire__Attr *attr = &matching->past->nodes[index].attr;
@@ -114,7 +114,8 @@ static bool has_no_other_names(const struct matching *matching, size_t index,
     return today->links <= 1 || shared == today->links;
 }
 
-/* True if the node that currently has the past node's name can be reused in place of the original node. */
+/* True if the restore can reuse a different node instead of the original. The candidate is the node that has the past
+ * node's name today. */
 static bool is_substitute(const struct matching *matching, size_t index)
 {
     const struct restore_user *user = matching->user;
@@ -125,8 +126,8 @@ static bool is_substitute(const struct matching *matching, size_t index)
         return false;
     }
     const struct subtree_node *today = &matching->today->nodes[namesake];
-    /* If the past file belonged to the user, but the file that now has its name belongs to somebody else, only root
-     * could change the owner back. Any other user must create the file anew. */
+    /* Suppose that the user owned the past file, but somebody else owns the current file of that name. Only root could
+     * change the owner back. Any other user must create a new file. */
     bool is_foreign = !user->is_root && !subtree_is_dir(past) && past->attr.uid == user->uid &&
                       today->attr.uid != user->uid;
     bool is_needed_elsewhere = index != 0 && may_have_children(today) &&

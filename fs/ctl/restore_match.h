@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Matches each name of a past subtree with the current node that the restore will reuse for it. If the past node still
- * exists, it is reused, even if it has moved. Otherwise the node that now has the name is reused, if it is of the same
- * kind. Reusing nodes preserves their watches, locks and open files. This module does no I/O.
+ * Chooses, for each name of a past subtree, the current node that the restore will reuse. The first choice is the past
+ * node itself, even if it has moved. The second choice is the node that now has the name, provided that its kind is the
+ * same. Reusing nodes preserves their watches, locks and open files. This module does no I/O.
  */
 #pragma once
 
@@ -10,12 +10,12 @@
 
 struct restore_match {
     size_t today; /* index of the current node to reuse; SUBTREE_NONE if one must be created */
-    /* Index of the primary name of this past node. A node with one name has its own index here. If the node has several
-     * names (hard links), the primary name is the first one that was matched with a current node. If none was matched,
-     * it is the name that the restore creates first. */
+    /* Index of the primary name of this past node. A node with one name has its own index here. For a node with hard
+     * links, the primary name is the first name that was matched with a current node. If no name was matched, the
+     * primary name is the name that the restore creates first. */
     size_t first;
-    /* True if this name is not restored, because it or an ancestor is now taken by a node that the history does not
-     * record (subtree.h). */
+    /* True if the restore skips this name. That happens if an unrecorded node (subtree.h) now occupies the name or one
+     * of its ancestors. */
     bool is_skipped;
 };
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the past and the current subtree, plans the transaction (restore_plan.h), sends it and reports. If somebody has
- * changed the subtree meanwhile, the transaction fails as a whole, and the current subtree is read and compared again.
+ * Reads the past subtree and the current subtree. Then plans the transaction (restore_plan.h), sends it and prints the
+ * result. If somebody has changed the subtree meanwhile, the whole transaction fails. The current subtree is then read
+ * and compared again.
  */
 #include "fs/ctl/restore_past.h"
 
@@ -38,8 +39,8 @@ struct restore {
  * newer one and delete it. A directory that merely had another path at that moment is not unseen.
  */
 
-/* Sets *out to true if the directory at `path` is missing from the history at `zxid`. The directory may have been
- * renamed since, so the journal is used to find the path that it had then. */
+/* Sets *out to true if the history at `zxid` lacks the directory that is now at `path`. The directory might have been
+ * renamed since `zxid`, so the journal is used to find its old path. */
 static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool *out)
 {
     struct journal journal = {.ctl = ctl, .scope = path};
@@ -61,11 +62,11 @@ static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool
     return *out || err == ERR_ACCESS ? ERR_OK : err;
 }
 
-/* Marks each current directory that is "unseen" (see above) as unrecorded, together with everything in it. Both
- * subtrees have the same root. */
+/* Marks each "unseen" directory (see above) of `today` as unrecorded. Everything in such a directory is marked too.
+ * `past` and `today` have the same root. */
 static enum err mark_unseen(const struct subtree *past, struct subtree *today)
 {
-    /* the inode numbers of the past nodes that may be directories today */
+    /* the inode numbers of the past nodes that might be directories today */
     struct omap *seen = omap_new();
     enum err err = seen != NULL ? ERR_OK : ERR_MEMORY;
 
@@ -132,8 +133,8 @@ static size_t make_rows(const struct plan *plan, struct row *rows)
     return count;
 }
 
-/* Sets `out` to the escaped name of a row, which is its path below the root of the subtree. The root itself is shown as
- * "./" if it is a directory, and by its own name otherwise. */
+/* Sets `out` to the escaped name of a row. The name is the row's path below the root of the subtree. If the root is a
+ * directory, it is shown as "./". Any other root is shown by its own name. */
 static void name_row(const struct restore *restore, const struct row *row, struct buffer *out)
 {
     const char *name = row->path[0] != '\0' ? row->path + 1 : strrchr(restore->today.top, '/') + 1;
@@ -282,8 +283,8 @@ static bool is_in_place(const struct restore *restore)
     return strcmp(restore->today.top, restore->past.top) == 0;
 }
 
-/* Checks the target against the current subtree, and gets the attributes of its parent directory. On failure, prints an
- * error and returns false. */
+/* Checks whether the restore is allowed to write to the target. Also gets the attributes of the target's parent
+ * directory. On failure, prints an error and returns false. */
 static bool check_target(const struct restore *restore, Wire__Attr *out_above)
 {
     struct ctl *ctl = restore->ctl;
@@ -300,8 +301,8 @@ static bool check_target(const struct restore *restore, Wire__Attr *out_above)
         out_above->kind != WIRE__KIND__KIND_PLAIN) {
         err = ERR_NOT_DIR;
     } else if (restore->today.count != 0 && err == ERR_ACCESS) {
-        /* Ignore the error. The client's key may be confined to the directory being restored, and then it cannot read
-         * the parent. */
+        /* Ignore the error. The client's key might give access only to the restored directory, and not to its
+         * parent. */
         err = ERR_OK;
     }
     if (err == ERR_NO_NODE) {

@@ -9,11 +9,11 @@
 /* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run) and -r (replace). */
 enum ctl_exit restore_past(struct ctl *ctl);
 
-/* The parameters of a restore that another quorumctl command performs. */
+/* The parameters of restore_past_path, through which other quorumctl commands start a restore. */
 struct restore_request {
     const char *path;    /* path in the tree */
     uint64_t at_zxid;    /* the state to restore */
-    const char *program; /* the history shows this as the writer */
+    const char *program; /* program name that the history records for the restore */
     /* Called after each read of the current state. If it returns false, nothing is restored. */
     bool (*may_restore)(struct ctl *ctl, void *arg);
     void *arg;

@@ -116,7 +116,8 @@ const char *plan_path(const struct plan *plan, size_t node)
     return past != SUBTREE_NONE ? plan->past->nodes[past].path : plan->today->nodes[node].path;
 }
 
-/* Makes the transaction fail unless an existing node still has the same inode number and data version. */
+/* Adds a check of an existing node. The transaction fails if the node's inode number is gone or its data version has
+ * changed. */
 static void guard(struct plan *plan, size_t node)
 {
     const Wire__Attr *attr = &plan->today->nodes[node].attr;
@@ -191,10 +192,9 @@ static void remove_unneeded(struct plan *plan)
     }
 }
 
-/* Finishes a current node that the restore does not reuse, and describes its fate for the user. Normally the node has
- * been removed. But a directory stays if it contains nodes that the history does not record. Such a directory gets its
- * mode back, in case plan_permit has changed it. If its name is needed for a past node, the plan fails with
- * ERR_NOT_EMPTY. */
+/* Handles a current node that the restore does not reuse, and describes the outcome for the user. Normally the node has
+ * been removed. But a directory stays if it contains unrecorded nodes. Such a directory gets its mode back, in case
+ * plan_permit has changed the mode. If a past node needs the directory's name, the plan fails with ERR_NOT_EMPTY. */
 static void finish_unneeded(struct plan *plan, size_t index)
 {
     const struct plan_node *node = &plan->nodes[index];
@@ -237,9 +237,9 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
                   .no_replace = true));
 }
 
-/* Returns the node in the directory `parent` that occupies the name which the past node needs, or SUBTREE_NONE. The
- * only candidate is the node that had this name before the restore, because the plan gives the name to no other past
- * node. The candidate counts unless the plan has already moved or removed it. */
+/* The node `past` needs its name in the directory `parent`. Returns the node that occupies this name, or SUBTREE_NONE.
+ * The plan gives the name to no other past node, so only the node that had the name before the restore can occupy it.
+ * That node is returned unless the plan has already moved or removed it. */
 static size_t find_occupant(struct plan *plan, size_t past, size_t parent)
 {
     const struct subtree_node *wanted = &plan->past->nodes[past];
@@ -257,7 +257,7 @@ static size_t find_occupant(struct plan *plan, size_t past, size_t parent)
     return is_there ? found : SUBTREE_NONE;
 }
 
-/* The escaped path of a node other than the top, without its first slash. */
+/* Returns the node's escaped path without the first slash. The node must not be the top node. */
 static const char *relative(const struct subtree_node *node)
 {
     return ctl_escape(node->path + 1, strlen(node->path + 1));

@@ -12,8 +12,8 @@
 #include "fs/ctl/node.h"
 #include "fs/ctl/restore_match.h"
 
-/* One name in the plan's model of the subtree. The model begins with the current nodes, which have the same indexes as
- * in `today`. The nodes that the plan creates follow. */
+/* One name in the plan's model of the subtree. The model begins with the current nodes, at the same indexes as in
+ * plan->today. Nodes that the plan creates are appended. */
 struct plan_node {
     size_t parent;    /* SUBTREE_NONE stands for the parent directory of the subtree */
     const char *name; /* NULL while the node has a temporary name */
@@ -22,8 +22,8 @@ struct plan_node {
     uint32_t mode;
     uint32_t uid;
     uint32_t gid;
-    bool passes_acl;        /* new children may inherit a default ACL */
-    bool is_mode_uncertain; /* an operation may have changed the mode as a side effect */
+    bool passes_acl;        /* new children might inherit a default ACL */
+    bool is_mode_uncertain; /* an operation might have changed the mode as a side effect */
     bool is_removed;
     bool is_kept;      /* this node or a descendant survives the current round of removals */
     struct buffer why; /* text that tells the user what happens to this name; may be empty */
@@ -46,14 +46,14 @@ struct plan {
     size_t failed;          /* the node that caused `err`, or SUBTREE_NONE */
 };
 
-/* Makes the plan. This reads the data and attributes of nodes that may differ. Fails with ERR_TOO_BIG if the changes do
- * not fit in one transaction, and with ERR_NOT_EMPTY if a directory that must be removed contains nodes that the
- * history does not record. Errors of read requests are returned unchanged. */
+/* Makes the plan. Reads the data and attributes of the nodes that might differ. Fails with ERR_TOO_BIG if the changes
+ * do not fit in one transaction. Fails with ERR_NOT_EMPTY if a directory must be removed but contains unrecorded nodes
+ * (subtree.h). Errors of read requests are returned unchanged. */
 enum err plan_make(struct plan *plan);
 void plan_done(struct plan *plan);
 
-/* Returns the path to show for a node, relative to the root of the subtree. This is the node's past path if it has one,
- * and its current path otherwise. */
+/* Returns the path to show for a node. This is the node's past path, or its current path if there is no past path. The
+ * result is relative to the root of the subtree. */
 const char *plan_path(const struct plan *plan, size_t node);
 
 /* ---- for restore_content.c ---- */
@@ -64,8 +64,8 @@ bool plan_check(struct plan *plan, size_t node, enum err err);
 /* Appends an operation on the given node to the transaction. */
 void plan_add(struct plan *plan, size_t node, Wire__Part *part);
 
-/* Returns the absolute path that the node has after the operations planned so far. `slot` (0 or 1) selects the buffer
- * for the result, which is valid until the next call with the same slot. */
+/* Returns the node's absolute path after the operations that are planned so far. `slot` (0 or 1) selects the buffer for
+ * the result. The result is valid until the next call with the same slot. */
 ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot);
 #define PLAN_AT(plan, node, slot) WIRE(Address, address, .path = plan_at(plan, node, slot))
 
@@ -78,8 +78,8 @@ void plan_permit(struct plan *plan, size_t node, uint32_t bits);
 
 /* ---- restore_content.c ---- */
 
-/* Adds the operation that creates a past node anew, at the place that the node has in the model. */
+/* Adds the operation that recreates a past node. The model says where the node is created. */
 void plan_create(struct plan *plan, size_t index);
 
-/* Adds the operations that restore a node's past data, owner, attributes and mode to the transaction. */
+/* Adds operations to the transaction that restore a node's past data, owner, attributes and mode. */
 void plan_content(struct plan *plan, size_t index);

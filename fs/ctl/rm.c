@@ -4,7 +4,7 @@
  *
  * Normally the replicas remove the subtree themselves, one batch of nodes for each log entry. Replicas below the
  * feature level FEATURE_SUBTREES cannot do that, so this command then lists the subtree and removes the nodes one by
- * one. It sends the requests for a directory without waiting for their answers, so that they can share a disk flush.
+ * one. The requests for one directory are pipelined, so that they can share a disk flush.
  */
 #include "common/limits.h"
 #include "common/version.h"
@@ -37,7 +37,7 @@ static enum err remove_batches(struct removal *removal)
             removal->pipeline.done += answer->removed_nodes;
             show_progress(removal);
         } else if (answer != NULL && answer->name.len != 0) {
-            /* The answer names the refused node by its path below ctl->path. */
+            /* answer->name is the path of the refused node, relative to ctl->path. */
             (void)buffer_printf(&removal->where, "%s%.*s",
                                 ctl->path.len > 1 ? (const char *)ctl->path.data : "",
                                 (int)answer->name.len, (const char *)answer->name.data);
@@ -94,7 +94,8 @@ static enum err remove_children(struct removal *removal, struct buffer *path, un
     return err != ERR_OK ? err : failed;
 }
 
-/* `remove` is the request for the node itself; its address is filled in here. */
+/* Removes ctl->path with one request per node. `remove` is the request for the top node. This function fills in its
+ * address. */
 static enum err remove_singly(struct removal *removal, Wire__Request *remove)
 {
     struct ctl *ctl = removal->pipeline.ctl;
@@ -102,7 +103,7 @@ static enum err remove_singly(struct removal *removal, Wire__Request *remove)
     bool is_root = path->len == 1;
     enum err err = ctl->given['r'] ? remove_children(removal, path, 0) : ERR_OK;
 
-    /* `rm -r /` removes only the root's children. */
+    /* `rm -r /` removes the root's children, but not the root itself. */
     if (err == ERR_OK && !(is_root && ctl->given['r'])) {
         remove->op->remove->at = AT_PATH(path->data, path->len);
         err = ctl_ask(ctl, remove, NULL);

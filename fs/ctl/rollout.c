@@ -50,8 +50,8 @@ static uint64_t hosts_with_newest(const struct rollout_table *table)
     return count;
 }
 
-/* Returns the exit status for the current table. A table in which no host is waiting is not enough for success: at
- * least one host must also have applied the newest change. */
+/* Returns the exit status for the current table. Success requires that at least one host has applied the newest change,
+ * even if no host is waiting. */
 static enum ctl_exit verdict(const struct rollout_table *table, const struct goal *goal)
 {
     bool is_done = hosts_with_newest(table) >= (goal->hosts != 0 ? goal->hosts : 1);
@@ -65,8 +65,8 @@ static enum ctl_exit verdict(const struct rollout_table *table, const struct goa
     return is_done ? CTL_OK : CTL_INCOMPLETE;
 }
 
-/* If no host is able to apply the change, prints the reason with a hint, and returns true. This is needed because the
- * table alone would not show why nothing happens. */
+/* If no host is able to apply the change, prints the reason with a hint and returns true. The table alone would not
+ * show why the rollout makes no progress. */
 static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *table)
 {
     const char *why = "no host runs 'quorumctl watch --exec' on this path or below it; "
@@ -113,8 +113,8 @@ static bool parse_goal(const struct ctl *ctl, struct goal *out)
     return false;
 }
 
-/* Connects, and waits until the replica has caught up with the leader. Otherwise we could miss a change that the user
- * made through another replica a moment ago. */
+/* Connects, and waits until the replica has caught up with the leader. The user might just have made a change through a
+ * different replica, and we must not miss that change. */
 static bool open_synced(struct ctl *ctl, const char *argument, bool session)
 {
     if (!ctl_open(ctl, argument, session)) {
@@ -134,8 +134,8 @@ static ProtobufCBinaryData variable(const char *name)
     return wire_bytes(value, value != NULL ? strlen(value) : 0);
 }
 
-/* Reads the table. If a `watch --exec` has started this command, that watch is left out of the table. Otherwise we
- * would wait for it in vain, because it can report only after this command has ended. */
+/* Reads the table. If a `watch --exec` has started this command, that watch is left out of the table. The watch can
+ * report only after this command has ended, so waiting for its report would be futile. */
 static enum err read_table(struct ctl *ctl, struct rollout_table *table)
 {
     return rollout_table_read(
@@ -225,8 +225,8 @@ static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
 
 /* ---- only and all ---- */
 
-/* Warns if the path does not exist. Pinning such a path is allowed. But if the path is a typing error, all hosts will
- * apply a change that was meant for only a few. */
+/* Warns if the path does not exist. Pinning such a path is allowed, but the path might be mistyped. In that case all
+ * hosts would apply a change that was meant for only a few. */
 static void warn_if_missing(struct ctl *ctl)
 {
     if (ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL) == ERR_NO_NODE) {
@@ -267,7 +267,8 @@ static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryD
     return ctl_end(ctl, argument, err);
 }
 
-/* Joins the patterns with single commas. Blanks and line ends separate them too, as in "$(cat canaries)". */
+/* Rewrites a list of patterns so that single commas separate them. In the input, blanks and line ends are separators
+ * too, as in "$(cat canaries)". */
 static enum err join_patterns(const char *text, struct buffer *out)
 {
     static const char separators[] = ", \t\r\n";

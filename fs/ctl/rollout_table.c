@@ -2,7 +2,8 @@
  *
  * Reads the pages of a RolloutRead and merges them into one table.
  *
- * A path may change between the reads of two pages, so the pages can disagree about which change is the newest.
+ * A path might change after one page is read and before the next. So the pages can disagree about which change is the
+ * newest.
  *
  * Invariant: a host counts as "applied" or "refused" only if its report covers the newest change that any page shows.
  */

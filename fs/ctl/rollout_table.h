@@ -35,8 +35,8 @@ json_t *rollout_json(const struct rollout_table *table);
 
 /* ---- rollout_undo.c ---- */
 
-/* Undoes the changes that hosts have refused, by restoring each affected path of the table. A path that has changed
- * again since `begin_zxid` is left alone. Prints the outcome for each path or, if `json` is not NULL, adds the outcomes
- * to it as the list "undo". The client must have a session. */
+/* Undoes the changes that hosts have refused, by restoring each affected path of the table. A path is skipped if it has
+ * changed again since `begin_zxid`. If `json` is NULL, prints the outcome for each path. Otherwise adds the outcomes to
+ * `json` as the list "undo". The client must have a session. */
 void rollout_undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
                   json_t *json);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl rollout wait --undo: when hosts have refused a change, restores the path to the state that they still run.
+ * quorumctl rollout wait --undo: reverts a change that hosts have refused. The path gets back the state that these
+ * hosts still run.
  *
  * Invariants:
  *   1. An undo never reverts a change that was made after the wait began. The author of that change is expected to run
@@ -13,7 +14,7 @@
 #include "fs/ctl/restore_past.h"
 #include "fs/ctl/rollout_table.h"
 
-#define PROGRAM "quorumctl undo" /* the history shows this writer */
+#define PROGRAM "quorumctl undo" /* program name that the history records for an undo */
 
 enum outcome {
     UNDO_RESTORED,
@@ -42,8 +43,8 @@ struct undo {
     enum outcome outcome;
 };
 
-/* Returns the zxid of the newest state that any of the refusing hosts runs, or 0 if none is known. Restoring the newest
- * of these states reverts the fewest changes. */
+/* Each refusing host still runs some older state. Returns the zxid of the newest of these states, or 0 if none is
+ * known. Restoring the newest state reverts the fewest changes. */
 static uint64_t running_zxid(const struct rollout_table *table, const Wire__Rollout *row)
 {
     uint64_t zxid = 0;
@@ -66,9 +67,9 @@ static bool is_by_undo(const Wire__LoggedChange *change)
            memcmp(change->writer.data + change->writer.len - len, PROGRAM, len) == 0;
 }
 
-/* Returns false if the path has changed since the wait began, or if its last change is an undo. A write that comes
- * after this check is not overwritten either: the restore has already read the current state, and its transaction fails
- * if an affected node has changed since. */
+/* Returns false if the path has changed since the wait began, or if its last change is an undo. A write after this
+ * check is safe too. The restore has already read the current state, and its transaction fails if an affected node
+ * changes after that read. */
 static bool may_restore(struct ctl *ctl, void *arg)
 {
     struct undo *undo = arg;

@@ -18,7 +18,7 @@ struct running {
     uint64_t losses;    /* keeper.losses when all nodes were last registered */
 };
 
-/* Creates the nodes of all registrations. After an error, some of the nodes may exist. */
+/* Creates the nodes of all registrations. After an error, some of the nodes might already exist. */
 static enum err register_all(struct running *running)
 {
     struct keeper *keeper = &running->keeper;
@@ -115,8 +115,8 @@ static enum ctl_exit run(struct ctl *ctl)
         return ctl_usage(ctl, "missing program after --");
     }
     for (size_t i = 0; code == CTL_OK && i < ctl->list_count; i++) {
-        /* If a host has died, its ephemeral node remains until its session times out. Wait that long for the path to
-         * become free. */
+        /* The ephemeral node of a dead host remains until the host's session times out. So wait for one session timeout
+         * for the path to become free. */
         running.list[i].wait_ms_max = running.keeper.session_ms + WAIT_MS_MAX;
         code = ctl_end(ctl, ctl->list[i], take_registration(ctl, ctl->list[i], &running.list[i]));
     }

@@ -31,7 +31,7 @@ struct window {
 
 struct block {
     uint64_t at; /* offset in the file */
-    /* offset in `keys` of the block's first key, stored as be32(length) and the bytes */
+    /* offset of the block's first key in `keys`; a key is stored as be32(length) and its bytes */
     size_t key;
 };
 
@@ -40,8 +40,8 @@ struct saved {
     uint64_t bytes;
     struct buffer blocks; /* array of struct block */
     struct buffer keys;
-    /* Read buffers for `get`, selected by the first byte of the key, which is the kind of row. Rows of one kind tend to
-     * be read in order, so with a buffer for each kind the next row is usually in memory already. */
+    /* Read buffers for `get`, one for each kind of row. The first byte of a key is its kind and selects the buffer.
+     * Rows of one kind tend to be read in order, so the next row is usually in that buffer already. */
     struct window for_get[WINDOWS];
     struct window for_scan;
     struct tree *tree;

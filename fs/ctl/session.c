@@ -83,8 +83,7 @@ static enum ctl_exit list_sessions(struct ctl *ctl)
     return CTL_OK;
 }
 
-/* Parses a session id. It is either decimal, as quorumctl prints it, or hexadecimal with 0x, as ZooKeeper's tools print
- * it. */
+/* Parses a session id. The id is decimal, as in quorumctl's output, or hexadecimal with 0x, as in ZooKeeper's tools. */
 static bool parse_id(const char *text, uint64_t *out)
 {
     if (strncmp(text, "0x", 2) != 0) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl set: replaces the data of a node atomically. Large data is staged in parts, invisible
- * to readers, and then replaces the old data in one step.
+ * quorumctl set: replaces the data of a node atomically. Large data is first uploaded in parts, which readers cannot
+ * see. The upload then replaces the old data in one step.
  */
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl setup: makes this host a replica of a new ensemble. The same command runs on each host.
- * It writes the configuration and the key that docs/operations.md, "A first ensemble" describes,
- * and replaces no file. setup_key.c distributes the first host's key to the others.
+ * quorumctl setup: makes this host a replica of a new ensemble. The same command runs on each host. It writes the
+ * configuration and the key (docs/operations.md, "A first ensemble"). It never replaces a file. setup_key.c distributes
+ * the first host's key to the others.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -157,9 +157,9 @@ static bool make_key(struct setup *setup)
     return setup_write_key(setup);
 }
 
-/* Reads the key file of an earlier run. The file must be a single line that ends with a newline, because
- * setup_write_key writes that form on the other hosts. Every byte of the file is part of the key, so with any other
- * form the hosts would have different keys. */
+/* Reads the key file that an earlier run has written. The file must be a single line that ends with a newline, because
+ * setup_write_key writes that form on the other hosts. Every byte of the file is part of the key. Any other form would
+ * therefore give the hosts different keys. */
 static bool read_key(struct setup *setup)
 {
     FILE *file = fopen(KEY_FILE, "re");

@@ -23,11 +23,11 @@
 #include "fs/ctl/setup.h"
 #include "net/tls.h"
 
-/* The code has 80 bits, which is too many to guess while the command runs. Afterwards the code is useless. The alphabet
- * omits 0, 1, I and O, because they are easily confused. */
+/* The code has 80 bits, so nobody can guess it while the command runs. Afterwards the code is useless. The alphabet
+ * omits the easily confused characters 0, 1, I and O. */
 #define CODE_LETTERS "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
 #define CODE_BYTES   16u
-/* prefix of the name of the pre-shared TLS key; the id of the requesting host follows */
+/* The pre-shared TLS key is named with this prefix and the id of the requesting host. */
 #define KEY_NAME           "setup-"
 #define WAIT_MS            3600000u
 #define POLL_MS            1000u
@@ -73,7 +73,8 @@ static bool parse_code(const char *text, struct code *code)
     return len == CODE_BYTES;
 }
 
-/* Reads the code from the terminal or a pipe, never from the command line, which other users can see. */
+/* Reads the code from the terminal or a pipe. The code is never an argument, because other users can see the command
+ * line. */
 static bool ask_code(const char *host, struct code *code)
 {
     char line[128];
@@ -333,8 +334,8 @@ static void serve(struct key_server *key_server, int listener, const char *membe
     }
     set_timeout(exchange.fd, EXCHANGE_MS);
     if (recv(exchange.fd, &first, 1, MSG_PEEK) == 1 && first != TLS_FIRST_BYTE) {
-        /* The peer does not speak TLS, so it is not `quorumctl setup`. It may be the replica of a host that is already
-         * set up, so check which hosts run one. */
+        /* The peer does not speak TLS, so it is not `quorumctl setup`. The peer might be the replica of a host that is
+         * already set up. So check which hosts run a replica. */
         look_for_replicas(key_server->setup);
     } else if (first != 0 && (exchange.tls = tls_new_server(&server)) != NULL) {
         send_key(key_server, &exchange, members);
@@ -353,8 +354,8 @@ static bool all_are_done(const struct setup *setup)
     return true;
 }
 
-/* Listens on all addresses, because this host's name may resolve to a different address here than on the other hosts.
- * Returns the socket, or -1 with errno set. */
+/* Listens on all addresses, because the other hosts might resolve this host's name differently. Returns the socket, or
+ * -1 with errno set. */
 static int listen_on(uint16_t port)
 {
     const int on = 1;

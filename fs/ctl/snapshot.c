@@ -19,8 +19,8 @@
 
 #define COPY_BYTES (256u * KIB)
 #define LINE_BYTES 256u
-/* Number of attempts while another client is saving, with one ctl_pause between attempts. If that client was killed,
- * the replica abandons its save before these attempts run out. */
+/* Maximum number of attempts while another client is saving. There is one ctl_pause between attempts. If that client
+ * was killed, the replica abandons the client's save before the last attempt. */
 #define BUSY_TRIES 30u
 
 static enum ctl_exit complain(const char *what, const char *path, const char *why)
@@ -38,7 +38,7 @@ static void show_progress(uint64_t bytes)
     }
 }
 
-/* Copies a file. Returns false with errno set if that fails, or if ctl_catch_signals has caught a signal. */
+/* Copies a file. Returns false with errno set if the copy fails, or if a signal has set ctl->interrupted. */
 static bool copy(struct ctl *ctl, int from, int to)
 {
     static uint8_t bytes[COPY_BYTES];
@@ -57,8 +57,8 @@ static bool copy(struct ctl *ctl, int from, int to)
     return len == 0;
 }
 
-/* Hard-links the file, which works if it is on the same filesystem and needs no extra space. The link is made from the
- * descriptor, because the old name may refer to another client's snapshot by now. */
+/* Hard-links the file. This needs no extra space, but works only within one filesystem. The link is made from the
+ * descriptor, because the old name might refer to another client's snapshot by now. */
 static bool link_file(int from, const char *name)
 {
     char source[64];
@@ -75,7 +75,7 @@ static bool link_file(int from, const char *name)
     return true;
 }
 
-/* Renames the open `file` durably. If the directory is writable but not readable, it cannot be opened for fsync, so the
+/* Renames the open `file` durably. A directory without read permission cannot be opened for fsync. In that case the
  * whole filesystem is synced instead. On failure, returns false with errno set. */
 static bool rename_durably(int file, const char *name, const char *path)
 {
@@ -97,8 +97,8 @@ static bool rename_durably(int file, const char *name, const char *path)
     return is_durable;
 }
 
-/* Stores the snapshot under a temporary name, and renames it to `path` when it is complete. The temporary name contains
- * the `id` of this save, because other hosts may save to the same path on a shared disk. */
+/* Stores the snapshot under a temporary name, then renames the complete file to `path`. The temporary name contains
+ * `id`, because other hosts might save to the same path on a shared disk. */
 static enum ctl_exit store_in_file(struct ctl *ctl, uint64_t id, int from, const char *path)
 {
     char *name = NULL;
@@ -128,8 +128,8 @@ static enum ctl_exit store_in_file(struct ctl *ctl, uint64_t id, int from, const
     return code;
 }
 
-/* True for a device or a pipe. Such a file is written to rather than replaced, because replacing /dev/null, for
- * example, would break every program that uses it. */
+/* True for a device or a pipe. The snapshot is written into such a file and does not replace it. Replacing /dev/null,
+ * for example, would break other programs. */
 static bool is_special(const char *path)
 {
     struct stat attr;
@@ -149,8 +149,8 @@ static enum ctl_exit store_in_special(struct ctl *ctl, int from, const char *pat
     return code;
 }
 
-/* True if the file has the size that the replica reported. If it does not, the file was probably written by another
- * replica that uses the same path on this host. */
+/* True if the file has the size that the replica reported. A different size probably means that a second replica on
+ * this host has written to the same path. */
 static bool has_saved_size(int file, const Wire__Saved *saved)
 {
     struct stat attr;
@@ -198,8 +198,8 @@ static enum err await_file(struct ctl *ctl, uint64_t id, Wire__Answer **out)
         enum err err =
             ctl_ask(ctl, REQUEST_SAVE(id, .begin = begin, .with_keys = ctl->given['k']), out);
         if (err == ERR_NO_NODE && !begin) {
-            /* The replica no longer knows this save. Either it has restarted, or this client was silent for so long
-             * that another client could start a save. Begin again. */
+            /* The replica no longer knows this save, so start the save again. Either the replica has restarted, or this
+             * client was silent for too long and another client has started a save. */
             begin = true;
             continue;
         }

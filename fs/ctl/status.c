@@ -177,7 +177,7 @@ static void keep_health(void *arg, const Wire__Health *health)
                    out_answer);
 }
 
-/* Reports that no replica is serving, with the reason that one of them has given. */
+/* Reports that no replica is serving. The message includes the reason from one replica's health report. */
 static enum ctl_exit fail_with_health(const struct ctl *ctl, enum err err,
                                       const Wire__Health *health)
 {
@@ -211,8 +211,8 @@ static enum ctl_exit run(struct ctl *ctl)
     } else {
         print_text(status);
     }
-    /* `refusal` says why the replica refuses changes. Older replicas do not send it, so also check that there is a
-     * leader. */
+    /* `refusal` is the reason why the replica refuses changes. Older replicas do not send this field, so also check
+     * that there is a leader. */
     return status->refusal.len == 0 && status->leader != 0 ? CTL_OK : CTL_FAILED;
 }
 

@@ -14,7 +14,7 @@
 #include "common/path.h"
 #include "fs/ctl/node.h"
 
-/* The node address for the path that the last call of subtree_join wrote to subtree->path. */
+/* The address of the node at subtree->path. Call subtree_join first to set that path. */
 #define AT_JOINED(subtree) AT_PAST((subtree)->path.data, (subtree)->path.len, (subtree)->zxid)
 
 static size_t room_of(const struct subtree *subtree)
@@ -76,8 +76,8 @@ static enum err mark(struct subtree *subtree, struct subtree_node *node)
     return err == ERR_NO_HISTORY ? ERR_OK : err;
 }
 
-/* True if the node's children must be listed. A directory is listed even if its count of children is 0, because that
- * count may have been read at a different moment. */
+/* True if the node's children must be listed. A directory is listed even if attr.children is 0, because that number
+ * might have been read at a different moment. */
 static bool has_children(const struct subtree_node *node)
 {
     return subtree_is_dir(node) ||

@@ -24,7 +24,7 @@ struct subtree_node {
 struct subtree {
     struct ctl *ctl;
     const char *top; /* a path of the tree; must outlive the subtree */
-    /* zxid to read at; 0 reads the current state, which may change during the read */
+    /* zxid to read at; 0 reads the current state, which might change during the read */
     uint64_t zxid;
     bool marks_unrecorded;
     size_t nodes_max;           /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
@@ -64,12 +64,12 @@ enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node
 /* True if mounts show the node as a directory. */
 bool subtree_is_dir(const struct subtree_node *node);
 
-/* True if `a` and `b` are the same node with the same data version. If this returns false, their data may still be
- * equal. */
+/* True if `a` and `b` are the same node with the same data version. A result of false does not prove that the data
+ * differs. */
 bool subtree_is_same_version(const struct subtree_node *a, const struct subtree_node *b);
 
-/* True if `a` and `b` are the same node, and nothing about it has changed. If this returns false, their data and
- * metadata may still be equal. */
+/* True if `a` and `b` are the same node, and the node has not changed at all. A result of false does not prove that
+ * data or metadata differ. */
 bool subtree_is_unchanged(const struct subtree_node *a, const struct subtree_node *b);
 
 /* ---- answers of subtree_xattrs ---- */

@@ -188,7 +188,7 @@ static void print_text(const struct top *top, const struct sample *sample)
         if (load->session->is_here) {
             (void)printf("%10.1f", load->reads);
         } else {
-            /* Only the replica that a session is connected to counts the session's reads. */
+            /* A session's reads are counted only by the replica to which the session is connected. */
             (void)printf("%10s", "-");
         }
         (void)printf(" %6" PRIu64 " %10" PRIu64 "  ", load->session->locks,

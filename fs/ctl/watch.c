@@ -202,15 +202,15 @@ static enum ctl_exit watch_path(struct watching *watching, uint64_t since_zxid,
     return code;
 }
 
-/* True if the character is allowed in a host name. Commas are not, because they separate the patterns of `rollout
- * only`. Blanks are not, because they separate table columns. */
+/* True if the character is allowed in a host name. Commas are forbidden because they separate the patterns of `rollout
+ * only`. Blanks are forbidden because they separate table columns. */
 static bool is_host_letter(char letter)
 {
     return (unsigned char)letter > ' ' && letter != ',' && letter != '\x7f';
 }
 
-/* Gets the host name to use in reports: the value of --name, or else the system's host name with invalid characters
- * replaced by '_'. Returns false if --name is invalid. */
+/* Gets the host name for reports. This is the value of --name, or by default the system's host name. Invalid characters
+ * in the system's name become '_'. Returns false if --name is invalid. */
 static bool take_host(const struct ctl *ctl, char host[static HOST_NAME_BYTES_MAX + 1])
 {
     const char *name = ctl->value[NAME];

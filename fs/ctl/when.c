@@ -177,8 +177,7 @@ static int64_t time_on(struct tm day, const struct time_of_day *time)
     return clock_date_ns(&(struct timespec){.tv_sec = seconds, .tv_nsec = time->ns});
 }
 
-/* Returns the point in time that has this time of day and lies `days` days before today. Days are counted in the zone
- * of `time`. */
+/* Returns the given time of day on the date `days` days before today. Days are counted in the zone of `time`. */
 static int64_t time_days_ago(int64_t now_ns, int days, const struct time_of_day *time)
 {
     time_t now = (time_t)(now_ns / NS_PER_S) + time->offset_s;

@@ -97,7 +97,7 @@ static int64_t ns_of_ms(int64_t ms)
 struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ctime_ms,
                                    int64_t mtime_ms)
 {
-    /* Negative versions become 0. They occur for /zookeeper/config, which has -1 because no client has set it. */
+    /* Negative versions become 0. For example, /zookeeper/config has -1, because no client has set it. */
     return (struct migrate_stamp){.version = version > 0 ? (uint32_t)version : 0,
                                   .aversion = aversion > 0 ? (uint32_t)aversion : 0,
                                   .birth_ns = ns_of_ms(ctime_ms),
@@ -123,8 +123,8 @@ static bool has_passes(const struct migration *migration)
     return migration->imports && migration->from[1] == '\0' && migration->to[1] == '\0';
 }
 
-/* True for a quota's limits node during PASS_QUOTAS. That pass creates the node without data, and PASS_LIMITS sets the
- * data later. */
+/* True if the task copies a LIMITS_NAME node during PASS_QUOTAS. That pass creates the node without data. PASS_LIMITS
+ * sets the data afterwards. */
 static bool is_open_quota(const struct migrate_task *task)
 {
     return task->migration->pass == PASS_QUOTAS && is_quota_named(&task->to, LIMITS_NAME);
@@ -139,8 +139,8 @@ static bool is_in_other_pass(const struct migrate_task *task)
     return task->migration->dry && is_open_quota(task);
 }
 
-/* True for /zookeeper and the nodes below it, which are not copied because each ensemble maintains its own. The quotas
- * there are an exception, but only in an import whose source and target paths are the same. */
+/* True for /zookeeper and its descendants. These nodes are not copied, because each ensemble maintains its own. Quotas
+ * are an exception: an import copies them if its source and target paths are the same. */
 static bool is_per_ensemble(const struct migration *migration, const char *from, const char *to)
 {
     if (migration->imports && strcmp(from, to) == 0) {
@@ -194,7 +194,7 @@ static void dir_free(struct migration *migration, struct migrate_dir *dir)
     free(dir);
 }
 
-/* Starts an operation at the source or the target. The walk calls `then` after it has ended. */
+/* Starts an operation at the source or the target. When the operation has ended, the walk calls `then`. */
 static void ask(struct migrate_task *task, struct migrate_side *side, enum migrate_op op,
                 void (*then)(struct migrate_task *task))
 {
@@ -241,7 +241,7 @@ static void task_fail(struct migrate_task *task, const char *hint)
     task_end(task);
 }
 
-/* Leaves out a node that the target cannot store, with its subtree. */
+/* Skips a node and its subtree, because the target cannot store the node. */
 static void refuse(struct migrate_task *task, enum err err)
 {
     bool expires = err == ERR_UNSUPPORTED && task->node.ttl_ms != 0;
@@ -254,8 +254,8 @@ static void refuse(struct migrate_task *task, enum err err)
     task_end(task);
 }
 
-/* If the sequence number could not be raised, future sequential nodes may get names that were used before. The summary
- * warns of this. */
+/* If OP_RAISE has failed, future sequential nodes might get names that were used before. The summary warns about this
+ * risk. */
 static void after_raise(struct migrate_task *task)
 {
     if (task->err != ERR_OK) {
@@ -318,8 +318,8 @@ static void skip_node(struct migrate_task *task)
     descend(task);
 }
 
-/* Leaves a node below /zookeeper unchanged because the target already has it. If the source's node holds quota limits,
- * the summary lists it as not copied. */
+/* Skips a node below /zookeeper that already exists at the target. If the source's node holds quota limits, the summary
+ * lists the node as not copied. */
 static void keep_system_node(struct migrate_task *task)
 {
     if (is_quota(&task->to) && task->node.data.len > 0 && !is_quota_named(&task->to, USAGE_NAME)) {
@@ -407,8 +407,8 @@ static bool end_on_error(struct migrate_task *task)
     return err != ERR_OK;
 }
 
-/* Updates the data, the ACL, and the versions and times of an existing node, one after the other. Skips whatever is
- * already equal. */
+/* Updates an existing node in three steps: data, ACL, then versions and times. A step is skipped if the target already
+ * has the right values. */
 static void update(struct migrate_task *task)
 {
     bool is_same_data = task->node.null_data == task->there.null_data &&
@@ -432,7 +432,7 @@ static void after_read_target(struct migrate_task *task)
 {
     bool sets_limits = task->migration->pass == PASS_LIMITS;
 
-    /* PASS_QUOTAS has created the limits nodes without data, so PASS_LIMITS counts an empty one as new. */
+    /* PASS_QUOTAS has created each LIMITS_NAME node without data. So PASS_LIMITS counts an empty node as new. */
     task->existed = !sets_limits || task->there.data.len > 0;
     if (task->err == ERR_OK && sets_limits && task->existed && !task->migration->merge) {
         keep_system_node(task);
@@ -494,7 +494,7 @@ static void after_read(struct migrate_task *task)
     if (is_open_quota(task)) {
         buffer_clear(&task->node.data);
     }
-    /* Replace the number of bytes that was reserved for the data with the number actually read. */
+    /* buffered_bytes includes the expected size of the data. Replace that with the size that was actually read. */
     migration->buffered_bytes += task->node.data.len;
     migration->buffered_bytes -= task->node.data_bytes;
     if (task->err == ERR_OK && task->node.acl.len == 0) {
@@ -530,7 +530,7 @@ static void read_source(struct migrate_task *task)
     ask(task, task->migration->source, OP_READ, after_read);
 }
 
-/* Handles a node of which only the list of children has changed since it was copied. */
+/* Handles an already copied node whose only change is in its list of children. */
 static void after_look_copied(struct migrate_task *task)
 {
     if (task->err == ERR_NO_NODE) {
@@ -564,8 +564,8 @@ static void after_look(struct migrate_task *task)
         migrate_note_gone(migration, task->path, task->from.len);
         task_end(task);
     } else if (migrate_seen_has(&migration->seen, migrate_hash_node(task->path, &task->node))) {
-        /* The source node has not changed since it was copied. Do not copy it again, because that would overwrite later
-         * writes to the target. */
+        /* The source node has not changed since it was copied. A second copy would overwrite what clients have written
+         * to the target since then. */
         if (migrate_seen_has(&migration->seen, migrate_hash_names(task->path, &task->node))) {
             skip_node(task);
         } else {
@@ -604,7 +604,7 @@ static void begin_child(struct migrate_task *task)
         migrate_no_memory(migration);
         task_end(task);
     } else if (is_per_ensemble(migration, text(&task->from), text(&task->to))) {
-        /* PASS_LIMITS meets the same nodes as PASS_QUOTAS did, so it must not record them again. */
+        /* PASS_QUOTAS has already recorded this node, so PASS_LIMITS must not record it again. */
         if (migration->pass != PASS_LIMITS) {
             migrate_note_loss(migration, LOST_SYSTEM, text(&task->from));
         }
@@ -634,7 +634,7 @@ static void after_list(struct migrate_task *task)
     task_end(task);
 }
 
-/* Fetches the next page of names of task->dir, once all children of the current page have started. */
+/* Fetches the next page of names for task->dir. Called when all children of the current page have a task. */
 static void begin_list(struct migrate_task *task)
 {
     task->node.more_names = task->dir->more_names;
@@ -726,8 +726,8 @@ static void run_pass(struct migration *migration, enum migrate_pass pass, const 
 
 /* ---- before the first node ---- */
 
-/* Runs one operation on the path made of the first `len` bytes of the target's path, and waits for the result. No other
- * operation may be pending. */
+/* Runs one operation at the target and waits for the result. The path is the first `len` bytes of migration->to. Call
+ * this only while no operation is pending. */
 static enum err ask_target_now(struct migrate_task *task, enum migrate_op op, size_t len)
 {
     struct migration *migration = task->migration;
@@ -756,7 +756,7 @@ static bool is_empty(const struct migrate_node *node, bool is_root)
     return node->data_bytes == 0;
 }
 
-/* Checks that the target is missing or empty, unless --merge is given, and creates its ancestors. */
+/* Creates the target's ancestors. Without --merge, first checks that the target is missing or empty. */
 static void prepare_target(struct migration *migration)
 {
     struct migrate_task task = {.migration = migration, .node.creates = 1};

@@ -43,7 +43,8 @@ struct migrate_node {
     bool container;
     bool ephemeral;      /* the node belongs to a session, and sessions cannot be copied */
     bool has_attributes; /* has extended attributes, which ZooKeeper lacks */
-    /* only a mode protects the node; ZooKeeper has no modes, so there the node is open to everybody */
+    /* The node has no ACL and is protected only by its mode. ZooKeeper has no modes, so the copy is open to
+     * everybody. */
     bool has_mode;
     bool linked;         /* has hard links */
     bool special;        /* a type that ZooKeeper lacks, such as a symbolic link or FIFO */
@@ -78,15 +79,15 @@ struct migrate_side {
     size_t path_bytes_max; /* longest path that this side accepts; 0 means no limit */
     bool is_new;           /* the side is empty, without even a root */
     bool has_stamps; /* if false, the side assigns versions and times itself and gets no OP_STAMP */
-    /* Returns true if the side can store the node. May be NULL if the side can store every node. */
+    /* Returns true if the side can store the node. The pointer is NULL if the side can store every node. */
     bool (*fits)(const char *path, const struct migrate_node *node);
     /* Starts task->op. The operation ends with exactly one call of migrate_done, possibly before this function
      * returns. */
     void (*start)(struct migrate_task *task);
-    /* Makes a target durable after the last node. On failure, prints an error and returns false. May be NULL if there
-     * is nothing to save. */
+    /* Makes the target durable after the last node is written. On failure, prints an error and returns false. The
+     * pointer is NULL if the side has nothing to save. */
     bool (*save)(struct migrate_side *side);
-    /* Frees the side and discards unsaved nodes. No operation may be pending. */
+    /* Frees the side and discards unsaved nodes. Call this only while no operation is pending. */
     void (*free)(struct migrate_side *side);
 };
 
@@ -101,7 +102,7 @@ struct migrate_task {
     struct migrate_node there; /* the node that exists at the target */
     bool existed;
     bool changed;
-    /* The connection was lost during the create: if the node exists, this task may have created it. */
+    /* The connection was lost during OP_MAKE. So if the node exists, this task might have created it. */
     bool uncertain;
 
     /* The current operation. */
@@ -154,9 +155,9 @@ struct migrate_lost {
 };
 
 /* The passes of the tree walk. An import of a whole tree copies ZooKeeper's quotas in two extra passes. PASS_QUOTAS
- * runs first and creates the quotas without limits. The ensemble then counts each node as it is created, and never has
- * to recount a large tree. The limits are set only at the end, in PASS_LIMITS, because the source's tree may already
- * exceed them. */
+ * runs first and creates the quotas without limits. The ensemble then counts each new node at once, and never has to
+ * recount a large tree. PASS_LIMITS sets the limits only at the end, because the source's tree might already exceed
+ * them. */
 enum migrate_pass {
     PASS_TREE,
     PASS_QUOTAS, /* /zookeeper */
@@ -182,7 +183,7 @@ struct migration {
     bool imports;
     bool follows;
     enum migrate_pass pass;
-    /* with --follow: do not set quota limits yet, because another import will run */
+    /* Used with --follow. True if quota limits must not be set yet, because another import will run. */
     bool without_limits;
     struct migrate_counts counts;
     struct migrate_lost lost[LOST_KINDS];
@@ -203,11 +204,12 @@ struct migration {
 
 /* ---- migrate.c ---- */
 
-/* Copies the tree. Returns CTL_FAILED after an error or a signal, or if the target could not store some node. Errors
- * are printed here, but a signal is not. migration->counts is accurate even after a failure. */
+/* Copies the tree. Returns CTL_FAILED after an error or a signal, or if the target could not store some node. This
+ * function prints errors, but prints nothing for a signal. migration->counts is accurate even after a failure. */
 enum ctl_exit migrate_run(struct migration *migration);
 
-/* The source or target calls this when its operation ends. The walk continues the task later, not within this call. */
+/* The source or target calls this when the task's operation ends. The task is only queued here; the walk runs its next
+ * step afterwards. */
 void migrate_done(struct migrate_task *task, enum err err);
 
 /* True after a failure or a signal: no new work starts. */
@@ -229,13 +231,14 @@ struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ct
 /* ---- migrate_follow.c ---- */
 
 /* Runs migrate_run and raises the ensemble's zxid above the source's zxid. If `follows` is set, keeps copying new
- * changes until the last client has disconnected from the source or a signal arrives. Meanwhile other clients may write
- * to the target. Such a write is overwritten only if the same node also changes at the source. */
+ * changes. This ends when the last client has disconnected from the source, or when a signal arrives. Meanwhile other
+ * clients are allowed to write to the target. Such a write is overwritten only if the same node also changes at the
+ * source. */
 enum ctl_exit migrate_import(struct migration *migration);
 
 /* Records that a node is gone from the source. Its copy is removed after this import. */
 void migrate_note_gone(struct migration *migration, const char *path, size_t len);
-/* Calls migrate_note_gone for each child that the target's directory has and the source's lacks. */
+/* Calls migrate_note_gone for each child that exists at the target but not at the source. */
 void migrate_find_gone(const struct migrate_task *task);
 
 /* ---- the sides. A function that returns NULL has reported the error on stderr. ---- */
@@ -255,7 +258,8 @@ struct migrate_side *migrate_files_new(struct migration *migration, const char *
 /* Starts a snapshot in a new directory FOLDER/version-2. Writes nothing if migration->dry is set. */
 struct migrate_side *migrate_snapshot_new(struct migration *migration, const char *folder);
 
-/* The ensemble as source or target. It uses ctl->client. The caller copies this struct, whose `free` is NULL. */
+/* The ensemble as source or target. It uses ctl->client. The caller makes a copy of this struct. The `free` callback is
+ * NULL. */
 extern const struct migrate_side migrate_ensemble;
 
 /* ---- migrate_summary.c ---- */
@@ -269,7 +273,7 @@ void migrate_no_memory(struct migration *migration);
 /* Prints progress on stderr, at most once a second. */
 void migrate_progress(struct migration *migration);
 void migrate_note_loss(struct migration *migration, enum migrate_loss kind, const char *path);
-/* Records, for the summary, each property of a copied node that the target could not keep exactly. */
+/* Notes each property of a copied node that the target could not store exactly. The summary lists these losses. */
 void migrate_note_losses(struct migration *migration, const char *path,
                          const struct migrate_node *node);
 void migrate_lost_done(struct migration *migration);

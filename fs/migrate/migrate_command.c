@@ -15,8 +15,8 @@
 #define OPTION_LOGS   3
 #define OPTION_FOLLOW 4
 
-/* How long the source may be unreachable with --follow. This is long enough for a server with a large tree to
- * restart. */
+/* With --follow, the import tolerates an unreachable source for this long. A server with a large tree can restart in
+ * that time. */
 #define UNREACHABLE_MS 600000u
 
 static bool take_zxid(struct migration *migration)
@@ -36,9 +36,9 @@ static bool take_zxid(struct migration *migration)
     return false;
 }
 
-/* Parses the location in ZooKeeper into migration->place, and the path in the ensemble into `path`. The location in
- * ZooKeeper has the form zk://HOST:PORT/PATH. With --files it is just a path, which defaults to the path in the
- * ensemble. */
+/* Parses `there` into migration->place, and `here` into `path`. `here` is the path in the ensemble. `there` is the
+ * location in ZooKeeper, in the form zk://HOST:PORT/PATH. With --files, `there` is just a path and defaults to
+ * `here`. */
 static enum ctl_exit take_places(struct migration *migration, const char *there, const char *here,
                                  struct buffer *path)
 {
@@ -79,14 +79,14 @@ static bool open_sides(struct migration *migration, struct migrate_side **out_zo
     const char *folder = ctl->value[OPTION_FILES];
 
     if (migration->imports && folder != NULL) {
-        /* Load the files before connecting. The loop does not run during the load, so with large files the connection
-         * would miss its heartbeats and time out. */
+        /* Load the files before connecting. The event loop does not run while the files are loaded. With large files,
+         * an open connection would therefore miss its heartbeats and time out. */
         *out_zookeeper = migrate_files_new(migration, folder, ctl->value[OPTION_LOGS]);
         if (*out_zookeeper == NULL) {
             return false;
         }
     }
-    /* Send one request now to test the connection, because ctl_end explains for each server why it does not answer. */
+    /* Test the connection now with one request. If the request fails, ctl_end prints the reason for each server. */
     if (!ctl_connect(ctl, /* session */ migration->imports && !migration->dry) ||
         ctl_end(ctl, NULL, ctl_ask(ctl, REQUEST_STATUS(), NULL)) != CTL_OK) {
         return false;
@@ -100,8 +100,8 @@ static bool open_sides(struct migration *migration, struct migrate_side **out_zo
     return *out_zookeeper != NULL;
 }
 
-/* Runs an import or export. `there` is the location in ZooKeeper, and `here` is the path in the ensemble. If one of
- * them is NULL, it defaults to the path of the other. */
+/* Runs an import or export. `there` is the location in ZooKeeper, and `here` is the path in the ensemble. If only one
+ * of the two is given, the same path is used on both sides. */
 static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const char *here)
 {
     struct migration migration = {

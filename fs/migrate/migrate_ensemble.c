@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The ensemble as source or target of an import or export, over the native protocol. ACLs do not
- * restrict a trusted connection (root on a replica's Unix socket). Such a connection may also set
- * fields that ZooKeeper clients cannot set.
+ * The ensemble as source or target of an import or export, over the native protocol. ACLs do not restrict a trusted
+ * connection (root on a replica's Unix socket). Such a connection is also allowed to set fields that ZooKeeper clients
+ * cannot set.
  */
 #include <string.h>
 #include <sys/param.h>
@@ -91,9 +91,8 @@ static void on_looked(void *arg, enum err err, const Wire__Answer *answer)
 
 /* ---- OP_READ ---- */
 
-/* Stores the node's ACL. If the node has no ACL, so that its mode decides what ZooKeeper clients may do, the stored ACL
- * stays empty. The root is an exception: it gets the open ACL, because ZooKeeper clients may access it whatever its
- * mode. */
+/* Stores the node's ACL. A node without an ACL is protected by its mode, and the stored ACL then stays empty. The root
+ * is an exception and gets the open ACL, because the root's mode does not restrict ZooKeeper clients. */
 static void on_acl(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct migrate_task *task = arg;
@@ -120,7 +119,8 @@ static void ask_data(struct migrate_task *task)
         on_data);
 }
 
-/* Long data takes several answers. The read restarts if the node is written meanwhile. */
+/* Receives the node's data. Long data arrives in several answers. The read restarts if the node is written
+ * meanwhile. */
 static void on_data(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct migrate_task *task = arg;
@@ -151,8 +151,9 @@ static void on_data(void *arg, enum err err, const Wire__Answer *answer)
 
 /* ---- changes ---- */
 
-/* Ends the operation. This also handles the answer to dropping the stage after a failed write. In that case the
- * operation must still fail, with the write's error, which was saved in task->err. */
+/* Ends the operation with the replica's result. After a failed write, this callback also gets the answer to the request
+ * that drops the stage. The operation must then fail with the write's error, which on_written has saved in
+ * task->err. */
 static void on_changed(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct migrate_task *task = arg;

@@ -227,8 +227,8 @@ static enum err make(struct files *files, const char *path, const struct migrate
     if (err != ERR_OK || is_root) {
         return err;
     }
-    /* Refuse an invalid name. A ZooKeeper server would load it but alter the bytes that are not valid text, so two
-     * names could collide. */
+    /* Refuse an invalid name. A ZooKeeper server would load such a name, but would alter the bytes that are not valid
+     * text. Two different names could then become equal. */
     return tree_zookeeper_name_is_valid((const uint8_t *)name, strlen(name))
                ? write_node(files, path, node)
                : ERR_INVALID;
@@ -255,7 +255,7 @@ static bool save(struct migrate_side *side)
     if (files->writer == NULL) {
         return true;
     }
-    /* Get a new zxid, because clients may have seen higher zxids during the export. */
+    /* Get a new zxid, because clients might have seen higher zxids during the export. */
     enum err err = next_zxid(files->migration->ctl, &zxid);
     if (err == ERR_OK) {
         err = files_write_end(files->writer, zxid, &error);

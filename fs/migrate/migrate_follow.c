@@ -3,8 +3,8 @@
  * Runs an import and raises the ensemble's zxid. With --follow, repeats both until the source has no clients left.
  *
  * Each import copies the changes since the previous one. It also records the paths that have disappeared from the
- * source, and their copies are removed before the next import, children first. However, if another client has created
- * a node below such a copy, that node and its ancestors are kept.
+ * source. The copies of these paths are removed before the next import, children first. However, a client might have
+ * created a node below such a copy. That node and its ancestors are kept.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -62,9 +62,8 @@ void migrate_find_gone(const struct migrate_task *task)
     free(at_source.slots);
 }
 
-/* Removes the node at `path` from the target, together with those descendants that the import has copied. `source` is
- * the same node's path at the source. The function extends both buffers as it descends, but leaves them as it found
- * them. */
+/* Removes the node at `path` from the target. Also removes the descendants that the import has copied. `source` is the
+ * same node's path at the source. The function modifies both buffers, but restores them before it returns. */
 static enum err remove_copied(struct migration *migration, struct buffer *path,
                               struct buffer *source, unsigned depth)
 {
@@ -92,8 +91,8 @@ static enum err remove_copied(struct migration *migration, struct buffer *path,
     if (err == ERR_OK || err == ERR_NOT_DIR) {
         err = ctl_ask(migration->ctl, REQUEST_REMOVE(AT_PATH(path->data, path->len)), NULL);
         migration->counts.removed += err == ERR_OK ? 1 : 0;
-        /* Remove the path from the set of copied nodes. If a client recreates the node at the target, a later import
-         * must not remove it. */
+        /* Remove the path from the set of copied nodes. A client might recreate the node at the target, and future
+         * imports must not remove that new node. */
         migrate_seen_drop(&migration->seen,
                           migrate_hash_path((const char *)source->data, source->len));
     }
@@ -158,9 +157,10 @@ static enum err ask_servers(struct migration *migration)
     return err;
 }
 
-/* Counts the source's clients, without the `own` connections that this import has opened. A result of 0 ends --follow,
- * so the function returns 1 whenever it cannot be sure. That is the case if the source does not answer. It is also the
- * case for one session timeout after a server has started or stopped, because clients may still be reconnecting. */
+/* Counts the source's clients. The `own` connections of this import are not counted. A result of 0 ends --follow, so
+ * the function returns 1 whenever the count is uncertain. The count is uncertain if the source does not answer. It is
+ * also uncertain for one session timeout after a server has started or stopped, because clients might still be
+ * reconnecting. */
 static uint64_t count_clients(struct migration *migration, uint64_t own)
 {
     struct migrate_place *place = &migration->place;
@@ -186,8 +186,8 @@ static uint64_t count_clients(struct migration *migration, uint64_t own)
 
 /* ---- imports ---- */
 
-/* Raises the ensemble's zxid above the source's zxid. Otherwise the source's clients could not move to the ensemble,
- * because a replica, like a ZooKeeper server, refuses a client that has seen a higher zxid than its own. */
+/* Raises the ensemble's zxid above the source's zxid, so that the source's clients can move to the ensemble. A replica
+ * refuses a client that has seen a zxid above the replica's own. ZooKeeper servers do the same. */
 static void raise_zxid(struct migration *migration)
 {
     enum err err = migration->has_zxid ? ERR_OK : ask_servers(migration);
@@ -213,7 +213,7 @@ static enum ctl_exit import_once(struct migration *migration)
     raise_zxid(migration);
     enum ctl_exit code = migration->failed ? CTL_FAILED : migrate_run(migration);
     if (code == CTL_OK && !migration->has_zxid) {
-        /* Raise the zxid again, because the source's zxid may have grown during the copy. */
+        /* Raise the zxid again, because the source's zxid might have grown during the copy. */
         raise_zxid(migration);
     }
     return migration->failed ? CTL_FAILED : code;
@@ -228,17 +228,18 @@ enum ctl_exit migrate_import(struct migration *migration)
     if (!migration->follows) {
         return import_once(migration);
     }
-    /* The last import starts after the last client has disconnected from the source, so it copies all writes. `own` is
-     * the number of our own connections to the source: 0 before the first import, 1 afterwards. */
+    /* The last import starts after the last client has disconnected from the source. So that import copies all writes.
+     * `own` is the number of our own connections to the source: 0 before the first import, 1 afterwards. */
     for (uint64_t own = 0; !migrate_is_stopped(migration) && clients > 0; own = 1) {
         if (own > 0) {
             wait_a_little(migration->ctl);
         }
         uint64_t changes = counts->nodes + counts->changed + counts->removed;
         clients = count_clients(migration, own);
-        /* Do not set the quota limits while the source has clients, because later imports may need to exceed them. */
+        /* Do not set the quota limits while the source has clients. The next imports might need to exceed the
+         * limits. */
         migration->without_limits = clients > 0;
-        /* Reset the list of what could not be copied, because each import builds it again. */
+        /* Clear the list of nodes that could not be copied. Each import rebuilds this list. */
         migrate_lost_done(migration);
         code = import_once(migration);
         remove_gone(migration);

@@ -180,7 +180,7 @@ enum err migrate_place_ask(struct migrate_place *place, uint32_t timeout_ms)
             place->zxid = MAX(place->zxid, zxid);
             err = ERR_OK;
         } else if (is_there && err != ERR_OK) {
-            err = ERR_UNSUPPORTED; /* A server that forbids srvr answers without a zxid. */
+            err = ERR_UNSUPPORTED; /* A server that forbids the "srvr" command sends no zxid. */
         }
     }
     place->was_asked = true;

@@ -17,8 +17,8 @@ struct migrate_place {
     /* for each server, 1 + its packet counter at the last query; 0 if it did not answer */
     uint64_t received[MIGRATE_HOSTS_MAX];
     bool was_asked; /* the servers have been queried before */
-    /* restarted_ms is when a server was last seen to appear, disappear or restart, or 0 if that never happened.
-     * reported_ms is set to restarted_ms once the user has been told, so that each restart is reported once. */
+    /* restarted_ms is the last time at which a server appeared, disappeared or restarted, or 0 if that never happened.
+     * After the user has been notified, reported_ms is set to restarted_ms. So each restart is reported only once. */
     uint64_t restarted_ms;
     uint64_t reported_ms;
 };

@@ -90,8 +90,8 @@ uint64_t migrate_hash_node(const char *path, const struct migrate_node *node)
     return hash_of(path, strlen(path), XXH3_64bits(state, sizeof state));
 }
 
-/* Returns a hash that changes whenever the set of children does. A new child increases `creates`, and a removed child
- * shortens `names`. */
+/* Returns a hash that changes whenever the set of children changes. Adding a child increases `creates`. Removing a
+ * child shortens `names`. */
 uint64_t migrate_hash_names(const char *path, const struct migrate_node *node)
 {
     const uint64_t state[] = {2, node->creates, node->names.len};

@@ -23,8 +23,8 @@ struct migrate_seen {
 bool migrate_seen_add(struct migrate_seen *seen, uint64_t hash);
 bool migrate_seen_has(const struct migrate_seen *seen, uint64_t hash);
 void migrate_seen_drop(struct migrate_seen *seen, uint64_t hash);
-/* The three hashes of a node. The first covers only its path. The second also changes with its data or ACL, and the
- * third with its list of children. */
+/* The three hashes of a node. migrate_hash_path covers only the path. migrate_hash_node also changes with the data or
+ * the ACL. migrate_hash_names changes with the list of children. */
 uint64_t migrate_hash_path(const char *path, size_t len);
 uint64_t migrate_hash_node(const char *path, const struct migrate_node *node);
 uint64_t migrate_hash_names(const char *path, const struct migrate_node *node);

@@ -70,8 +70,8 @@ static const char *advice(const struct migration *migration)
 void migrate_fail(struct migration *migration, const char *path, const char *side, enum err err,
                   const char *hint)
 {
-    /* The usual text for ERR_TIMEOUT says that the outcome is unknown. That would be wrong for a dry run, which changes
-     * nothing. */
+    /* The usual text for ERR_TIMEOUT says that the outcome is unknown. That text would be wrong here, because a dry run
+     * changes nothing. */
     const char *text = migration->dry && err == ERR_TIMEOUT ? "no answer in time" : err_text(err);
 
     if (migration->failed) {
@@ -122,8 +122,8 @@ void migrate_note_losses(struct migration *migration, const char *path,
     };
     struct acl_line line;
 
-    /* Warn of ACL identities that quorumd recognizes only with extra configuration, or not at all. Clients with such an
-     * identity would get NoAuth without any explanation. */
+    /* Warn about ACL identities that quorumd does not support, or supports only with extra configuration. Clients with
+     * such an identity would get NoAuth without any explanation. */
     for (size_t at = 0;
          migration->imports && acl_next(node->acl.data, node->acl.len, &at, &line);) {
         applies[LOST_LOGINS] |= acl_is_scheme(&line, "sasl") || acl_is_scheme(&line, "x509");

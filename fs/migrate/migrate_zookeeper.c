@@ -2,12 +2,13 @@
  *
  * A running ZooKeeper as source or target, through its C library.
  *
- * The library has two threads and calls back from one of them. A callback copies the answer to the
- * operation's output and queues the request in `answered` for the loop. All other state is used only by the loop.
+ * The library has two threads, and one of them runs our callbacks. A callback copies the answer to the operation's
+ * output and appends the request to the queue `answered`. The event loop reads that queue. Only the event loop uses the
+ * remaining state.
  *
  * Invariants:
- *   1. A request is in the list `sent` from when it is handed to the library until the loop has taken its answer.
- *      Otherwise it is in the list `lost`, where it waits to be sent.
+ *   1. A request enters the list `sent` when the library gets it, and stays there until the loop has taken the answer.
+ *      All other requests wait in the list `lost` to be sent.
  *   2. An operation ends when its last request has ended.
  */
 #include <pthread.h>
@@ -46,7 +47,7 @@ struct request {
 
 STAILQ_HEAD(requests, request);
 
-/* A transaction that creates and deletes the same child many times, in order to raise the parent's sequence number.
+/* A transaction that creates and deletes the same child many times. Each create raises the parent's sequence number.
  * ZooKeeper has no other way to raise that number. */
 struct raise_ops {
     char path[PATH_BYTES_MAX + sizeof COUNTER_NAME];
@@ -148,8 +149,8 @@ static void on_auth(int rc, const void *data)
 static void take_stat(const struct Stat *stat, struct migrate_node *out)
 {
     out->data_bytes = (uint64_t)stat->dataLength;
-    /* ZooKeeper reports cversion = 2 * creates - numChildren, so solve that for `creates`. cversion can be negative,
-     * because a server's built-in nodes count as children although they were never created. */
+    /* ZooKeeper reports cversion = 2 * creates - numChildren. Solve this equation for `creates`. cversion can be
+     * negative, because a server's built-in nodes count as children but were never created. */
     out->creates = ((uint32_t)stat->cversion + (uint32_t)stat->numChildren) / 2;
     out->ephemeral = stat->ephemeralOwner != 0;
     out->stamp = migrate_stamp(stat->version, stat->aversion, stat->ctime, stat->mtime);
@@ -186,7 +187,8 @@ static void on_data(int rc, const char *value, int len, const struct Stat *stat,
     answered(request, rc);
 }
 
-/* True if ZooKeeper has masked the password hash with an x, as it does for clients that may not set the ACL. */
+/* True if ZooKeeper has replaced the password hash with an x. ZooKeeper does so for clients that are not allowed to set
+ * the ACL. */
 static bool is_masked(const struct acl_line *line)
 {
     return acl_is_scheme(line, "digest") && line->id_len >= 2 &&
@@ -250,8 +252,8 @@ static enum err acl_vector(const struct buffer *list, struct ACL_vector *out)
     while (acl_next(list->data, list->len, &at, &line)) {
         count++;
     }
-    /* list->len bytes are enough for the strings. Each encoded ACL line contains 7 bytes of numbers, which leaves room
-     * for the NULs of its two strings. */
+    /* list->len bytes are enough for the strings. Each encoded ACL line has two strings and 7 bytes of numbers. The
+     * numbers are not copied, which leaves room for the two NULs. */
     out->data = calloc(1, count * sizeof *out->data + list->len + 1);
     if (out->data == NULL) {
         return ERR_MEMORY;
@@ -427,7 +429,7 @@ static void on_deadline(uv_timer_t *timer)
     end_lost(side, ERR_CLOSED);
 }
 
-/* Starts the timer that limits how long ZooKeeper may be unreachable, unless it is already running. */
+/* Starts the timer that limits the wait for an unreachable ZooKeeper. Does nothing if the timer is already running. */
 static void start_deadline(struct side *side)
 {
     if (!uv_is_active((uv_handle_t *)&side->timer)) {
@@ -460,8 +462,9 @@ static bool parse_auth(const char *auth, char scheme[SCHEME_BYTES], const char *
     return true;
 }
 
-/* Passes the credentials to ZooKeeper's client library, which sends them to each server itself. The library accepts
- * credentials only while it is connected or connecting. Returns false if some are not accepted yet. */
+/* Passes the credentials to ZooKeeper's client library. The library then sends them to each server. It accepts
+ * credentials only while it is connected or connecting. Returns false if the library has not accepted all credentials
+ * yet. */
 static bool send_auths(struct side *side)
 {
     char scheme[SCHEME_BYTES];
@@ -576,7 +579,7 @@ static void start(struct migrate_task *task)
                        task->path[1] != '\0' ? task->path : "");
         request->left = task->node.creates - task->there.creates;
     } else if (task->op == OP_LOOK && task->dir == NULL) {
-        /* Sync first: this server may lag, and later reads must see all writes acknowledged so far. */
+        /* Sync first, because this server might lag. The following reads must see all acknowledged writes. */
         (void)zoo_async(side->handle, task->path, on_synced, NULL);
     }
     send_request(request);
@@ -590,8 +593,8 @@ uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node)
     return strlen(path) + node->data.len + 2 * node->acl.len + PACKET_OVERHEAD_BYTES;
 }
 
-/* True if the request that creates the node is within ZooKeeper's packet limit. ZooKeeper closes the connection when it
- * gets a larger packet. */
+/* True if the create request for this node fits ZooKeeper's packet limit. A larger packet makes ZooKeeper close the
+ * connection. */
 static bool fits(const char *path, const struct migrate_node *node)
 {
     return migrate_packet_bytes(path, node) <= ZK_PACKET_BYTES_MAX;

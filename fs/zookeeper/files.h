@@ -11,14 +11,14 @@
 
 #include "fs/zookeeper/image.h"
 
-/* Loads the newest complete snapshot and replays the log after it. The ZooKeeper server may be running. `folder` is
- * the dataDir, its subdirectory version-2, or a single snapshot. `log_folder` holds the log, and defaults to `folder`
- * if NULL. The caller must call image_done on `out`, even after an error.
+/* Loads the newest complete snapshot and replays the log after it. The ZooKeeper server need not be stopped. `folder`
+ * is the dataDir, its subdirectory version-2, or a single snapshot. `log_folder` holds the log, and defaults to
+ * `folder` if NULL. The caller must call image_done on `out`, even after an error.
  *
- * Fails with ERR_NO_NODE if there is no snapshot or transactions are missing, with ERR_MALFORMED if a file is damaged,
- * or with a disk error, and explains these errors in `message`. May also fail with ERR_MEMORY or ERR_NAME_TOO_LONG. On
- * success, `message` gets a warning if no log follows the snapshot (as in most backups) or if the last log of an epoch
- * is incomplete. */
+ * Fails with ERR_NO_NODE if there is no snapshot or if transactions are missing. Fails with ERR_MALFORMED if a file is
+ * damaged. `message` explains these errors, and also disk errors. Other possible errors are ERR_MEMORY and
+ * ERR_NAME_TOO_LONG. On success, `message` gets a warning in two cases: no log follows the snapshot (as in most
+ * backups), or the last log of an epoch is incomplete. */
 enum err files_read(const char *folder, const char *log_folder, struct image *out,
                     struct buffer *message);
 
@@ -57,7 +57,7 @@ enum err files_unpack(const char *path, struct scratch *scratch, struct jute_byt
 /* ---- records that snapshots and logs share (snapshot.c) ---- */
 
 #define FILES_VERSION  2
-#define FILES_OPEN_ACL (-1) /* the number of the open ACL, which is not in a snapshot's table */
+#define FILES_OPEN_ACL (-1) /* number of the open ACL; a snapshot's table omits that ACL */
 
 /* Reads a FileHeader: four letters for the file type, a version and an unused number. True if type and version
  * match. */

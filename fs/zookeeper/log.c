@@ -3,8 +3,8 @@
  * Replays a ZooKeeper transaction log (FileTxnLog). The file has a header, then for each transaction its Adler-32, its
  * bytes and a 'B'. Trailing zeros are preallocated space.
  *
- * ZooKeeper takes a snapshot while transactions continue, so the snapshot may already contain some that the log
- * repeats. Applying a transaction twice must therefore be harmless (DataTree.processTxn).
+ * ZooKeeper keeps applying transactions while it takes a snapshot. So a transaction might be both in the snapshot and
+ * in the log that follows. Applying a transaction twice must therefore be harmless (DataTree.processTxn).
  */
 #include <string.h>
 

@@ -35,7 +35,7 @@ static int compare(const void *a, const void *b)
     return first->zxid < second->zxid ? -1 : first->zxid > second->zxid;
 }
 
-/* Parses a name KIND.ZXID, which may have the suffix of a compressed file. */
+/* Parses a file name of the form KIND.ZXID. The suffix of a compressed file is allowed. */
 static bool take_name(const char *name, const char *kind, struct found *out)
 {
     size_t len = strlen(kind);
@@ -80,7 +80,7 @@ static enum err list_files(const char *folder, const char *kind, struct list *ou
 
 /* ---- the snapshot ---- */
 
-/* Reads a snapshot file of any name. After an error the image is empty and `message` has a message. */
+/* Reads a snapshot, whatever its file name is. After an error the image is empty, and `message` explains the error. */
 static enum err read_snapshot(const char *path, struct image *out, struct buffer *message)
 {
     struct jute_bytes bytes = {0};
@@ -98,8 +98,8 @@ static enum err read_snapshot(const char *path, struct image *out, struct buffer
     return err;
 }
 
-/* Reads the newest snapshot that is complete, and stores its path in `path`. A newer snapshot may be incomplete because
- * the server crashed while writing it. */
+/* Reads the newest complete snapshot, and stores its path in `path`. The very newest snapshot is incomplete if the
+ * server crashed while writing it. */
 static enum err read_newest(const char *folder, struct image *out, char path[FILE_PATH_BYTES],
                             struct buffer *message)
 {
@@ -129,9 +129,9 @@ static bool is_later_epoch(uint64_t zxid, uint64_t than)
     return zxid >> EPOCH_SHIFT > than >> EPOCH_SHIFT;
 }
 
-/* Refuses a log if transactions are missing between the image and the log, because replaying the log would produce a
- * tree that never existed. A log's name holds the zxid of its first transaction. Within each epoch, transactions are
- * numbered from 1. */
+/* Refuses a log if transactions are missing between the image and the log. Replaying such a log would produce a tree
+ * that never existed. The file name of a log contains the zxid of its first transaction. Within each epoch,
+ * transactions are numbered from 1. */
 static enum err refuse_gap(const char *folder, const struct found *log, const struct image *image,
                            struct buffer *message)
 {
@@ -149,9 +149,9 @@ static enum err refuse_gap(const char *folder, const struct found *log, const st
     return ERR_NO_NODE;
 }
 
-/* Warns if `log` starts a new epoch and the log before it ended in an incomplete entry. The earlier log may have been
- * truncated, but a crash leaves such an entry too. The zxids cannot tell these cases apart, because they do not show
- * where an epoch ended. So this is only a warning. */
+/* Warns if `log` starts a new epoch and the previous log ends in an incomplete entry. The previous log might have been
+ * truncated, but a crash leaves such an entry too. Zxids do not show where an epoch ended, so they cannot distinguish
+ * the two cases. That is why this is only a warning. */
 static void warn_if_truncated(const char *folder, const struct found *log,
                               const struct image *image, struct buffer *message)
 {
@@ -247,8 +247,8 @@ enum err files_read(const char *folder, const char *log_folder, struct image *ou
     }
     uint64_t zxid = out->zxid;
     err = read_logs(logs, out, message);
-    /* Warn if no log follows the snapshot, unless the snapshot is from the very start of an epoch. New servers and
-     * write.c create such snapshots, and they are complete without a log. */
+    /* Warn if no log follows the snapshot. A snapshot from the very start of an epoch is an exception, because it is
+     * complete without a log. New servers and write.c create such snapshots. */
     if (err == ERR_OK && (uint32_t)zxid != 0 && out->logged_zxid < zxid) {
         buffer_clear(message);
         (void)buffer_printf(message,

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The scratch area, an arena for data that may not fit in memory. It is backed by an unlinked file in $TMPDIR (default:
- * /var/tmp), which the kernel caches as far as memory allows. It is not thread-safe. A zeroed struct is an empty arena.
+ * The scratch area, an arena for data that might not fit in memory. The arena is backed by an unlinked file in $TMPDIR
+ * (default: /var/tmp). The kernel caches that file as far as memory allows. The arena is not thread-safe. A zeroed
+ * struct is an empty arena.
  */
 #pragma once
 
@@ -32,12 +33,12 @@ enum err scratch_copy(struct scratch *scratch, const void *bytes, size_t len, vo
 /* Frees the last `len` bytes, a multiple of 16. */
 void scratch_return(struct scratch *scratch, size_t len);
 
-/* Call this for each item that is accessed. From time to time it measures the resident memory, and releases the pages
- * if they exceed SCRATCH_RESIDENT_BYTES_MAX. Pointers stay valid, because released pages are read from the file
- * again. */
+/* Call this for each item that is accessed. Some calls measure the resident memory. If it exceeds
+ * SCRATCH_RESIDENT_BYTES_MAX, the pages are released. Pointers stay valid, because the kernel reloads released pages
+ * from the file. */
 void scratch_use(struct scratch *scratch);
 
-/* Returns the number of file-backed bytes that this process has resident, or 0 if that is unknown. */
+/* Returns the size of this process's resident file-backed memory in bytes, or 0 if the size is unknown. */
 size_t scratch_resident_bytes(const struct scratch *scratch);
 
 void scratch_done(struct scratch *scratch);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Parses a ZooKeeper snapshot (FileSnap, DataTree.serialize): a header, the sessions, a table of
- * numbered ACLs, the nodes in any order with parents first, the path "/" as end marker, and an
- * Adler-32 of all this. Data that newer versions append is ignored.
+ * Parses a ZooKeeper snapshot (FileSnap, DataTree.serialize): a header, the sessions, a table of numbered ACLs, the
+ * nodes in any order with parents first, the path "/" as end marker, and an Adler-32 of all this. Newer versions append
+ * more data, which is ignored.
  */
 #include <string.h>
 
@@ -134,7 +134,8 @@ static enum err take_node(struct jute_in *in, struct acl_table *acls, const stru
         .owner = jute_long(in),
         .pzxid = jute_long(in),
     };
-    /* The root's ACL number may be one that ZooKeeper never assigns. Treat such a number as the open ACL. */
+    /* The root might have an ACL number that ZooKeeper never assigns (0 or less). Treat such a number as the open
+     * ACL. */
     struct numbered_acl wanted = {.number = number > 0 ? number : FILES_OPEN_ACL};
     const struct numbered_acl *acl = RB_FIND(acl_table, acls, &wanted);
     struct image_node *node = NULL;

@@ -252,7 +252,8 @@ enum err files_write_begin(const char *folder, struct files_writer **out, struct
     writer->out = (struct jute_out){.buffer = &writer->record};
     (void)mkdir(folder, 0700);
     if (mkdir(writer->version, 0700) != 0) {
-        /* An existing folder is refused, because ZooKeeper would apply any old log in it on top of the new tree. */
+        /* Refuse an existing folder. The folder might contain an old log, and ZooKeeper would apply that log to the new
+         * tree. */
         err = errno == EEXIST ? ERR_NOT_EMPTY : err_from_errno(errno);
         (void)buffer_printf(error, "%s: %s", writer->version,
                             errno == EEXIST ? "the folder already exists; export into a new folder"
