@@ -21,26 +21,29 @@ struct kv {
     bool (*get)(void *context, const void *key, size_t key_len, struct buffer *out);
     /* Like `get`, but reads the state that would survive a crash now. */
     bool (*get_durable)(void *context, const void *key, size_t key_len, struct buffer *out);
-    /* Points to a flag that is true if a recent read needed a "cold" row, one that was only on disk. While the flag is
-     * false, there is no need to call is_cached(). NULL if rows are never cold. */
+    /* Points to a flag that is true if a recent read needed a "cold" row. A row is cold if it is only on disk. While
+     * the flag is false, there is no need to call is_cached(). NULL if rows are never cold. */
     const bool *has_cold_rows;
-    /* True if `get` needs no disk access for this key. If prefix_len is not 0, tests the start of a `scan` instead.
-     * When it returns false, the store starts fetching the rows, and wakes the event loop once it has them. */
+    /* True if `get` needs no disk access for this key. If prefix_len is not 0, tests the start of a `scan` instead. If
+     * the result is false, the store starts fetching the rows. The store wakes the event loop when the rows are in
+     * memory. */
     bool (*is_cached)(void *context, const void *key, size_t key_len, size_t prefix_len);
     void (*put)(void *context, const void *key, size_t key_len, const void *value,
                 size_t value_len);
     void (*remove)(void *context, const void *key, size_t key_len);
-    /* Writes all rows of `rows` to the kv, removes the keys that have a tombstone there, and leaves `rows` empty. */
+    /* Moves all rows from `rows` into the kv, which leaves `rows` empty. A tombstone in `rows` removes its key from the
+     * kv. */
     void (*take)(void *context, struct omap *rows);
-    /* Calls each() in key order for entries with a key >= from that begin with the first
-     * prefix_len bytes of `from`, until it returns false. The pointers are valid during the call;
+    /* Calls each() for the rows in key order, starting at the key `from`. Only keys that begin with the first
+     * prefix_len bytes of `from` are visited. Stops when each() returns false. The pointers are valid during the call.
      * each() must not write to the store. */
     void (*scan)(void *context, const void *from, size_t from_len, size_t prefix_len,
                  bool (*each)(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                               size_t value_len),
                  void *arg);
-    /* Like `scan`, but stops at the key `last`, which has the same length as `from`. Use it if many tombstones may
-     * follow the range, because `scan` would have to skip them. NULL if the store has no tombstones. */
+    /* Like `scan`, but stops at the key `last`, which has the same length as `from`. Use this function if many
+     * tombstones might follow the range, because `scan` would have to skip them. NULL if the store has no
+     * tombstones. */
     void (*scan_to)(void *context, const void *from, const void *last, size_t len,
                     bool (*each)(void *arg, const uint8_t *key, size_t key_len,
                                  const uint8_t *value, size_t value_len),

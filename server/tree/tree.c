@@ -11,8 +11,8 @@
 
 #define ROOT_MODE 0755u
 
-/* The state row is a format byte and these fields. Data folders of older releases may hold format 1, which ends before
- * feature_level, or format 2, which ends before owned_count. */
+/* The state row holds a format byte and these fields. Older releases wrote shorter rows. Format 1 ends before
+ * feature_level, and format 2 ends before owned_count. */
 #define STATE_FORMAT    3u
 #define STATE_ROW_BYTES 77u
 
@@ -49,7 +49,8 @@ static void state_check(const struct buffer *row)
     CHECK_OP(row->len, ==, state_row_bytes[row->data[0]]);
 }
 
-/* Reads the state row. An empty kv gets the root and a state row, which are the same on every replica. */
+/* Reads the state row. If the kv is empty, writes the root and a state row. These initial rows are the same on every
+ * replica. */
 static void state_load(struct tree *tree)
 {
     const struct buffer *row = row_read(tree, STATE_KEY);
@@ -241,7 +242,7 @@ enum err tree_lookup_moved(struct tree *tree, const struct tree_address *at,
     return err;
 }
 
-/* Finds a node whose content may be read. */
+/* Finds a node and checks that the caller may read its content. */
 static enum err find_readable(struct tree *tree, const struct tree_address *at,
                               const struct tree_identity *who, struct place *place)
 {

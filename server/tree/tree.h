@@ -46,19 +46,19 @@ struct tree_removal_hook {
     bool (*take)(void *context, const struct node_attr *attr, const uint8_t *small_data);
 };
 void tree_set_removal_hook(struct tree *tree, const struct tree_removal_hook *removal_hook);
-/* Appends data[offset, offset + len) of a removed node whose data stayed in the kv. The whole range must exist. May
- * fail with ERR_MEMORY. */
+/* Appends data[offset, offset + len) of a removed node to *out. The removal hook must have kept the data in the kv, and
+ * the whole range must exist. Can fail with ERR_MEMORY. */
 enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint64_t offset,
                            size_t len, struct buffer *out);
-/* Drops a removed node's data; call between entries. Does nothing if none was kept or the removal was rolled back. */
+/* Drops a removed node's data, if the hook kept it and no rollback restored the node. Call between log entries. */
 void tree_removed_drop(struct tree *tree, uint64_t ino);
 void tree_free(struct tree *tree);
 
 /* Applies one committed entry: writes rows, applied index, term and digest to the kv, and the outcome to *out. A
  * malformed or refused command sets out->err and changes only the applied index and the saved answer. The session is
  * checked first (SESSION_EXPIRED), then the epoch (SESSION_MOVED), then whether the answer is already saved. Returns
- * false if the entry needs more than one turn. Readers then see no change yet, and the caller must apply the same entry
- * again, before any other, until the function returns true. */
+ * false if the entry needs more than one turn. Readers then see no change yet. The caller must repeat the call with the
+ * same entry until it returns true, and must not apply any other entry in between. */
 bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_result *out);
 
 /* True while an entry that needs more than one turn is in progress. */
@@ -79,9 +79,9 @@ bool tree_command_is_known(const uint8_t *bytes, size_t len, uint32_t level);
 
 /* True if commands with this operation belong to a session. */
 bool tree_op_has_session(const Wire__Op *op);
-/* True if the operation, or one of its parts, may make the tree use more space. */
+/* True if the operation, or one of its parts, might increase the size of the tree. */
 bool tree_op_grows(const Wire__Op *op);
-/* True if the operation or one of its parts gives a node a name for which is_meant() returns true. */
+/* Calls is_meant() for each name that the operation or its parts create. True if any call returns true. */
 bool tree_op_makes_name(const Wire__Op *op, bool (*is_meant)(const Wire__Address *name));
 
 /* The applied index that the kv would hold after a crash now. */
@@ -106,13 +106,13 @@ struct tree_address {
     uint64_t zxid; /* if not 0, resolve the path as of this entry (tree_history.h) */
 };
 
-/* The caller's identity. A caller is `trusted`, a ZooKeeper client (tree_acl.h), or a user subject to mode bits. */
+/* The caller's identity. A caller is `trusted`, or is a ZooKeeper client (tree_acl.h), or must obey the mode bits. */
 struct tree_identity {
     bool trusted;
     /* the ids of a ZooKeeper client, as an ACL; empty for other clients */
     const uint8_t *zookeeper;
     size_t zookeeper_len;
-    bool free_of_modes; /* a ZooKeeper client that only ACLs restrict, never modes */
+    bool free_of_modes; /* this ZooKeeper client is restricted only by ACLs, never by modes */
     /* The connection's client key, or 0. Operations are checked against it; reads must call tree_scope_check. */
     uint64_t key;
     const uint8_t *writer; /* name to record as the writer of data; operations only */
@@ -130,8 +130,8 @@ enum err tree_lookup(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct node_attr *out,
                      struct node_attr *parent_attr);
 
-/* Like tree_lookup, for a path. Sets *out_moved to the zxid of the newest rename or link that gave the node or one of
- * its ancestors its current name, or to 0 if there was none. */
+/* Like tree_lookup, for a path. Also finds the newest rename or link that gave a component of the path its current
+ * name. Sets *out_moved to the zxid of that operation, or to 0 if there was none. */
 enum err tree_lookup_moved(struct tree *tree, const struct tree_address *at,
                            const struct tree_identity *who, struct node_attr *out,
                            uint64_t *out_moved);
@@ -142,8 +142,8 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
                    struct node_attr *out_attr, struct buffer *out);
 
 /* Calls each() for the extended attributes, ascending by name. The pointers given to each() are valid during the call.
- * Replaces *out_holder with the holder, which names the process that created the node. Fails like tree_read, except
- * that a caller without read permission still gets the POSIX ACLs of a node that has an access ACL. */
+ * Replaces *out_holder with the name of the process that created the node. Fails like tree_read, with one exception. If
+ * the node has an access ACL, even a caller without read permission gets the node's POSIX ACLs. */
 typedef void tree_xattr_fn(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
                            size_t value_len);
 enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
@@ -155,15 +155,14 @@ enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
 enum err tree_writer(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct buffer *out, int64_t *out_time_ns);
 
-/* Calls each() for the nodes that a session owns, in ino order, until it returns false. Starts after `ino`, or at the
- * beginning if that is 0. Returns true if it reached the end. */
+/* Calls each() for the nodes that a session owns, in ino order, until each() returns false. Starts after `ino`, or at
+ * the first node if `ino` is 0. Returns true if the scan reached the end. */
 bool tree_ephemerals(struct tree *tree, uint64_t session, uint64_t ino,
                      bool (*each)(void *arg, uint64_t ino), void *arg);
 
-/* Calls each() for the children with a cookie above `cookie`, ascending, until it returns false. Sets *out_end after
- * the last child. A cookie is a 63-bit hash of the name, >= 16, and stable while the name exists. `same` is true if a
- * child has the same cookie as the previous one. each() must then accept the child, because the next page starts above
- * that cookie and would miss it. */
+/* Calls each() for the children above `cookie`, ascending, until each() returns false. Sets *out_end after the last
+ * child. A cookie is a 63-bit hash of the name, >= 16, and stable while the name exists. `same` is true if the previous
+ * child had the same cookie. each() must then accept the child, because the next page would skip that cookie. */
 typedef bool tree_child_fn(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie,
                            bool same, const struct node_attr *attr);
 enum err tree_children(struct tree *tree, const struct tree_address *at,
@@ -176,8 +175,8 @@ typedef bool tree_child_name_fn(void *arg, struct node_name name, uint64_t cooki
 bool tree_child_names(struct tree *tree, uint64_t dir, uint64_t cookie, tree_child_name_fn *each,
                       void *arg);
 
-/* Writes the short form of a name longer than NAME_BYTES_OLD, and returns its length. All clients except ZooKeeper's
- * may use the short form to address the node. */
+/* Writes the short form of a name longer than NAME_BYTES_OLD, and returns the short form's length. Clients can address
+ * the node by the short form, except for ZooKeeper clients. */
 size_t tree_short_name(struct node_name name, char out[static SHORT_NAME_BYTES_MAX + 1]);
 /* The maximum name length at the current feature level. */
 size_t tree_name_bytes_max(const struct tree *tree);
@@ -186,8 +185,8 @@ struct tree_moment tree_now(const struct tree *tree);
 /* True if the node already had its name at the moment `then`. Pass the node's node_attr.moved. */
 bool tree_was_named(const struct tree_moment *then, uint64_t ino, uint64_t moved);
 
-/* Calls each() for the names that a hard-linked file has at the start of the call. `moved` is the zxid of the entry
- * that gave the file this name, or 0 if the file was created with it. */
+/* Calls each() for every name of a hard-linked file, as of the start of the call. `moved` is the zxid of the log entry
+ * that gave the file this name, or 0 for the file's original name. */
 typedef void tree_name_fn(void *arg, uint64_t parent, struct node_name name, uint64_t moved);
 void tree_names(struct tree *tree, uint64_t ino, tree_name_fn *each, void *arg);
 
@@ -285,8 +284,8 @@ uint64_t tree_session_ephemerals(struct tree *tree, uint64_t session);
 /* The number of locks that the session holds or waits for. */
 uint64_t tree_session_locks(struct tree *tree, uint64_t session);
 
-/* Finds a closed session that had too many nodes or locks to remove in one entry. Returns false if there is none. Each
- * further SessionCloseOp with the session's epoch removes another batch. */
+/* Finds a session that is closed but still has nodes or locks, because one log entry could not remove them all. Returns
+ * false if there is none. Each further SessionCloseOp with the session's epoch removes another batch. */
 bool tree_session_ending(struct tree *tree, struct tree_session *out);
 
 /* Returns false if there is no such session. */

@@ -22,8 +22,8 @@
 struct absent_dir {
     uint64_t ino;
     uint64_t known;
-    /* Grows with each miss, up to MISSES_BUSY. A miss in another directory that maps to the same slot decrements it. At
-     * 0, that directory takes over the slot. */
+    /* Counts this directory's misses, up to MISSES_BUSY. If a different directory maps to the same slot, each of its
+     * misses decrements the count. Once the count is 0, that directory takes over the slot. */
     uint32_t misses;
 };
 
@@ -126,14 +126,14 @@ void absent_missed(struct tree *tree, const struct row_key *key)
     } else if (dir->misses < MISSES_BUSY) {
         dir->misses++;
     } else if (absent->names >= NAMES_MAX) {
-        /* The filter is full. Clear it and pause loading, so that the cost of refilling it is spread over many
+        /* The filter is full. Clear the filter and pause loading. The pause spreads the cost of a refill over many
          * misses. */
         memset(absent, 0, sizeof(*absent));
         absent->pause = NAMES_MAX;
     } else if (get_be64(key->bytes + 9) >= dir->known && tree->draft == NULL &&
                tree->multi == NULL) {
-        /* Never load names during a transaction. The scan would not see the names that the transaction has removed, so
-         * the filter would lack them if a rollback brought them back. */
+        /* Never load names during a transaction. The scan would miss the names that the transaction has removed. After
+         * a rollback, those names would exist but would not be in the filter. */
         load_names(tree, dir);
     }
 }

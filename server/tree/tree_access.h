@@ -26,11 +26,11 @@ enum access {
 
 bool access_in_group(const struct tree_identity *who, uint32_t gid);
 bool access_is_owner(const struct node_attr *attr, const struct tree_identity *who);
-/* Checks that a ZooKeeper client has any of `perms` (enum acl_perm), or that another client has all of `wanted` (enum
- * access). Fails with ERR_ACCESS if not. */
+/* Checks permissions on a node. A ZooKeeper client needs any of `perms` (enum acl_perm). Every other client needs all
+ * of `wanted` (enum access). Fails with ERR_ACCESS otherwise. */
 enum err access_check_node(struct tree *tree, const struct node_attr *attr,
                            const struct tree_identity *who, unsigned wanted, uint32_t perms);
-/* Checks search permission on a node. Fails with ERR_ACCESS if it is missing. */
+/* Checks search permission on a node. Fails with ERR_ACCESS if the caller lacks that permission. */
 enum err access_check_search(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who);
 /* Checks `wanted` (enum access) against the mode and the POSIX ACL only. Trusted identities and ZooKeeper clients
@@ -47,19 +47,20 @@ enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tr
 
 /* ---- tree_acl.c ---- */
 
-/* True if tree_guard_opens would return true for this node, for every ZooKeeper client and at every feature level. */
+/* True if this node never blocks access to its descendants. tree_guard_opens then returns true for every ZooKeeper
+ * client and at every feature level. */
 bool acl_opens_to_all(const struct node_attr *attr);
 /* Checks that a ZooKeeper client may access the descendants of this node. Fails with ERR_ACCESS if not. */
 enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
                           const struct tree_identity *who);
-/* Checks that a ZooKeeper client with DELETE permission on `parent` may remove this node. Fails with ERR_ACCESS if
- * not. */
+/* Checks that a ZooKeeper client may remove this node. The client must already have DELETE permission on `parent`.
+ * Fails with ERR_ACCESS if the node is protected nevertheless. */
 enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
                            const struct node_attr *node, const struct tree_identity *who);
 /* Saves a copy of the ACL of a node that is being removed, and records the copy's position in `change`. */
 void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_change *change);
-/* Sets the node's ZooKeeper ACL, or removes it if `list` is empty. If the node is not native, also sets or clears the
- * read bits for group and others in its mode, to match the ACL. Call node_store next. */
+/* Sets the node's ZooKeeper ACL, or removes the ACL if `list` is empty. If the node is not native, its mode follows the
+ * ACL: the read bits for group and others are set or cleared. Call node_store next. */
 void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len);
 
 /* ---- tree_xattr.c ---- */
@@ -75,8 +76,8 @@ void xattrs_each(struct tree *tree, const struct node_attr *attr, enum xattr_vie
 /* Replaces *out with the value of an extended attribute. Returns false if the attribute does not exist. */
 bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name,
                struct buffer *out);
-/* Drops the attribute security.capability, because the node's content or owner has changed. The caller must call
- * node_store after this function, and likewise after xattr_give_acl. */
+/* Drops the attribute security.capability. Call this when the node's content or owner has changed. The caller must call
+ * node_store after this function and after xattr_give_acl. */
 void xattr_drop_capability(struct tree *tree, struct node_attr *attr);
 /* Sets the POSIX ACL of a new node without changing its mode. The ACL must be valid. */
 void xattr_give_acl(struct tree *tree, struct node_attr *attr, const uint8_t *acl, size_t len);
@@ -93,17 +94,17 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
 
 /* ---- tree_inherit.c ---- */
 
-/* Call when `successor` replaces the file `old`, which may already be removed. If `old` belonged to a ZooKeeper
- * application, `successor` inherits its ACL, `native` flag and kind. `acl` is the ACL of `old`, or empty. The caller
- * must call node_store. */
+/* Call when `successor` replaces the file `old`. It does not matter whether `old` is already removed. If `old` belonged
+ * to a ZooKeeper application, `successor` inherits its ACL, `native` flag and kind. `acl` is the ACL of `old`, or
+ * empty. The caller must call node_store. */
 void inherit_from(const struct apply *apply, struct node_attr *successor,
                   const struct node_attr *old, const uint8_t *acl, size_t len);
-/* Call when `successor` takes a free name. Acts like inherit_from if a file of a ZooKeeper application was recently
- * renamed away from that name. */
+/* Call when `successor` takes a free name. A file of a ZooKeeper application might have had that name until a recent
+ * rename. If so, `successor` inherits from that file as in inherit_from. */
 void inherit_at_name(const struct apply *apply, struct node_attr *successor, uint64_t parent,
                      struct node_name name);
 /* Records that a rename moves the node away from this name. */
 void inherit_note_vacated(const struct apply *apply, const struct node_attr *attr,
                           struct node_name name);
-/* Forgets the name that a node has vacated, for example because the node is being removed. */
+/* Forgets the name that a node had before its last rename. Call this when the node is removed, for example. */
 void inherit_forget_vacated(struct tree *tree, const struct node_attr *attr);

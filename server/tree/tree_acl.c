@@ -2,9 +2,9 @@
  *
  * ZooKeeper ACLs of nodes, and the access of ZooKeeper clients to nodes without one. The rules are in tree_acl.h.
  *
- * ZooKeeper ACLs do not apply to users of mounts; only modes do. So for a node that a ZooKeeper client created, the
- * mode follows the ACL: others may read only while the ACL lets everybody read. Otherwise a private node would be open
- * to all users of mounts.
+ * ZooKeeper ACLs do not apply to users of mounts; only modes do. So if a ZooKeeper client created the node, the mode
+ * follows the ACL. The mode lets others read only while the ACL lets everybody read. Otherwise a private node would be
+ * open to all users of mounts.
  *
  * Invariant: a node has an 'A' row exactly while has_acl is set. An open ACL, which allows everything to everybody, is
  * stored only for a native node (see acl_store).
@@ -78,7 +78,7 @@ static bool others_may_search(const struct node_attr *attr)
 
 /* Maps the mode bits for "others" to ACL permissions. Creating and deleting need both write and search permission.
  * Writing a directory's data needs both too, because the data is treated like a file inside the directory. In a sticky
- * directory only owners may delete (unlink(2)), so a ZooKeeper client, which has no uid, never may. */
+ * directory, only owners may delete (unlink(2)). A ZooKeeper client has no uid, so it cannot delete there. */
 static uint32_t perms_of_mode(const struct node_attr *attr)
 {
     bool writes = (attr->mode & ACCESS_WRITE) != 0;
@@ -93,8 +93,8 @@ static uint32_t perms_of_mode(const struct node_attr *attr)
     return perms;
 }
 
-/* Like perms_of_mode, but the root grants more than its mode says, so that ZooKeeper clients can manage their own nodes
- * in it. This includes DELETE, so acl_check_removal separately protects the native nodes in the root. */
+/* Like perms_of_mode, but the root grants extra permissions, so that ZooKeeper clients can manage their own nodes
+ * there. The extra permissions include DELETE, so acl_check_removal must protect the native nodes in the root. */
 static uint32_t perms_of_node(const struct tree *tree, const struct node_attr *attr)
 {
     uint32_t more = ACL_CREATE | ACL_DELETE | ACL_WRITE;
@@ -243,8 +243,8 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
     if (!attr->native && !anyone_may_read(list, len)) {
         attr->mode &= ~MODE_OTHERS_READ;
     } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
-        /* The ZooKeeper ACL lets everybody read, so the mode allows it too. The mode of a node with a POSIX ACL is left
-         * alone, because changing it would also loosen that ACL, which a user of a mount has set. */
+        /* The ZooKeeper ACL lets everybody read, so the mode allows reading too. A node with a POSIX ACL keeps its
+         * mode. A user of a mount has set that ACL, and changing the mode would loosen it. */
         attr->mode |= MODE_OTHERS_READ;
     }
 }

@@ -3,11 +3,11 @@
  * Access rules for ZooKeeper clients. Include it through tree.h.
  *
  *   1. If a node has an ACL, only the ACL decides.
- *   2. A node without an ACL that a mount or quorumctl created grants the permissions of "others" in its mode.
- *   3. A node without an ACL that a ZooKeeper client or an import created grants everything.
- *   4. A directory that a mount or quorumctl created also guards everything below it. To pass it, a client needs any
- *      permission in the directory's ACL or, if there is no ACL, search permission for "others". Other nodes never
- *      guard their descendants, and the root does not guard the nodes that ZooKeeper clients created.
+ *   2. If a mount or quorumctl created the node and there is no ACL, the mode bits for "others" apply.
+ *   3. If a ZooKeeper client or an import created the node and there is no ACL, everything is allowed.
+ *   4. If a mount or quorumctl created a directory, the directory also guards its descendants. To reach them, a client
+ *      needs any permission in the directory's ACL. If there is no ACL, "others" must have search permission. Other
+ *      nodes never guard their descendants, and the root does not guard the nodes that ZooKeeper clients created.
  *   5. If the root has no ACL, clients may always set its data and ACL, create nodes in it, and remove the nodes of
  *      ZooKeeper clients from it.
  *   6. An ACL that a ZooKeeper client set on the root applies in addition to the mode: it never grants more than rules
@@ -49,5 +49,5 @@ bool tree_guard_grants(const struct tree *tree, const struct tree_guard *guard,
 bool tree_guard_opens(const struct tree *tree, const struct tree_guard *guard,
                       const struct tree_identity *who);
 
-/* True if the last read or entry was refused by a node's mode rather than by an ACL. Sets *out_ino to that node. */
+/* True if a node's mode, not an ACL, refused the last read or command. Sets *out_ino to the ino of that node. */
 bool tree_refused_by_mode(const struct tree *tree, uint64_t *out_ino);

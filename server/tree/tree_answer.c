@@ -3,12 +3,12 @@
  * Exactly-once commands: each session keeps its answers in a ring of SESSION_WINDOW rows. Also cancels commands.
  *
  * Invariants:
- *   1. Each slot of the ring holds the answer with the highest sequence number that was applied or canceled in that
- *      slot. So a repeated command finds either its own answer or a newer one, and in both cases it is not applied
- *      again. This holds even if the client has more than SESSION_WINDOW commands outstanding.
+ *   1. Many sequence numbers share one slot of the ring. The slot holds the answer for the highest number that was
+ *      applied or canceled. So a repeated command finds either its own answer or a newer answer. In both cases the
+ *      command is not applied again. This holds even if the client has more than SESSION_WINDOW commands outstanding.
  *   2. An in-order (ZooKeeper) session has only one slot, because a ZooKeeper client never asks for an answer again.
- *      Either it got the answer when the command was first applied, or it has lost its connection. The slot serves only
- *      to suppress duplicates and to refuse commands that arrive out of order.
+ *      The client either received the original answer or has lost its connection. The slot serves only to suppress
+ *      duplicates and to refuse commands that arrive out of order.
  *   3. A saved answer records what the command did, not the state of the node. A replay reads the node's current
  *      attributes, and checks whether a lock request still waits.
  */
@@ -176,13 +176,13 @@ void tree_answers_drop(struct tree *tree, uint64_t session)
     row_remove_prefix(tree, key_of(ANSWER_ROW, session));
 }
 
-/* Loads the node by the name that it got in the log entry `zxid`, or by any other name if that one is gone. */
+/* Loads the node under the name that the log entry `zxid` gave it. If that name is gone, uses any remaining name. */
 static bool load_now(struct tree *tree, uint64_t ino, uint64_t zxid, struct node *out)
 {
     return link_load_made(tree, ino, zxid, out) || node_load(tree, ino, out);
 }
 
-/* Fills in the results of the parts, with the current attributes of their nodes. */
+/* Fills in the results of a transaction's parts. Each result gets the current attributes of its node. */
 static void fill_in_parts(struct apply *apply, const struct saved_answer *saved)
 {
     struct place *at = &apply->tree->scratch.at;
@@ -202,7 +202,7 @@ static void fill_in_parts(struct apply *apply, const struct saved_answer *saved)
     apply->out->parts = saved->parts;
 }
 
-/* Fills in the result of a replayed command or a cancel, with the current state of its node. */
+/* Fills in the result of a replayed command or a cancel. The result describes the node's current state. */
 static void fill_in(struct apply *apply, const struct saved_answer *saved)
 {
     struct tree_result *out = apply->out;
@@ -242,8 +242,8 @@ void tree_answer_replay(struct apply *apply, const struct saved_answer *saved)
     fill_in(apply, saved);
 }
 
-/* True if undoing the create or link of log entry `zxid` could destroy the work of other clients. That is the case if
- * the node has children. It is also the case if this is the node's only name and its data is not from that entry. */
+/* True if other clients could lose work when the create or link in log entry `zxid` is undone. That is the case if the
+ * node has children. It is also the case if the node has only one name and another log entry wrote its data. */
 static bool is_in_use(const struct tree *tree, const struct node_attr *attr, uint64_t zxid)
 {
     bool is_as_made = attr->czxid == zxid && attr->mzxid == zxid;
@@ -291,8 +291,7 @@ enum err tree_answer_cancel(struct apply *apply, const void *message)
         fill_in(apply, &saved);
         return saved.err;
     }
-    /* Save ERR_CANCELED as the answer of the canceled command, so that the command is not applied if it arrives
-     * later. */
+    /* Save ERR_CANCELED as the answer of the canceled command. If the command arrives later, it is then not applied. */
     saved =
         (struct saved_answer){.sequence = op->sequence, .err = ERR_CANCELED, .zxid = apply->zxid};
     tree_answer_save(apply->tree, apply->session, &saved);

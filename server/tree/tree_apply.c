@@ -15,8 +15,9 @@
 #include "common/plant.h"
 #include "server/tree/tree_operation.h"
 
-/* True if all numbers, lengths and addresses in the command are within bounds, so that the operations can rely on them.
- * A malformed command is refused rather than CHECKed, because a bad log entry must not keep a replica from starting. */
+/* True if all numbers, lengths and addresses in the command are within bounds. The operations rely on these bounds. A
+ * malformed command is refused instead of failing a CHECK, because a bad log entry must not keep a replica from
+ * starting. */
 static bool command_is_valid(const Wire__Command *command, uint32_t level)
 {
     if (command->op == NULL || !operation_is_valid(message_of_op(command->op)) ||
@@ -27,7 +28,7 @@ static bool command_is_valid(const Wire__Command *command, uint32_t level)
     if (!tree_op_has_session(command->op)) {
         return command->session == 0 && command->sequence == 0;
     }
-    /* The identity is required. If it were missing, it would read as uid 0, which is root. */
+    /* The identity is required, because a missing identity would be treated as uid 0 (root). */
     return command->sequence != 0 && command->identity != NULL &&
            command->identity->n_groups <= GROUPS_MAX &&
            command->identity->writer.len <= WRITER_BYTES_MAX &&
@@ -36,8 +37,8 @@ static bool command_is_valid(const Wire__Command *command, uint32_t level)
 }
 
 /* Unpacks a command and runs all checks that need only the feature level. Fails with ERR_MALFORMED if the command is
- * invalid. Even then *out is set, unless the bytes could not be unpacked or contain a field that the level does not
- * define. In those cases *out is NULL. Release *out with wire_free. */
+ * invalid. *out is normally set even then. *out is NULL if the bytes cannot be unpacked, or if the feature level does
+ * not define one of the fields. Release *out with wire_free. */
 static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t feature_level,
                                Wire__Command **out)
 {
@@ -52,8 +53,8 @@ static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t featur
     if (err != ERR_OK) {
         return err;
     }
-    /* Refuse a command with fields that this feature level does not define, exactly as an older replica would. Such a
-     * replica cannot unpack the command and never sees its session, so we do not return the command in *out either. */
+    /* Refuse a command with fields that this feature level does not define, exactly as an older replica would. An older
+     * replica cannot unpack the command and never sees its session. To match that, leave *out NULL. */
     if (!tree_command_is_known(bytes, len, feature_level)) {
         wire_free(message);
         return ERR_MALFORMED;
@@ -185,8 +186,8 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
     }
 }
 
-/* The state that every log entry changes. If an entry needs another turn, these values are set back, so that readers do
- * not see the entry as applied yet. */
+/* The state that every log entry changes. If an entry needs another turn, the old values are restored. Readers then do
+ * not see the entry as applied. */
 struct applied_state {
     uint64_t index;
     uint64_t term;
@@ -211,8 +212,8 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
     tree->term = entry->term;
-    /* Below FEATURE_GUARDS, the tree's time never goes back. From that level on it may, because a leader sets the time
-     * back only to correct a wrong clock. */
+    /* Below FEATURE_GUARDS, the tree's time never goes back. At that level and above, the tree follows a leader that
+     * sets the time back. A leader does so only to correct a wrong clock. */
     if (entry->time_ns > tree->time_ns || tree->feature_level >= FEATURE_GUARDS) {
         tree->time_ns = entry->time_ns;
     }

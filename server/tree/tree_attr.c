@@ -4,8 +4,8 @@
  * are those of chmod(2), chown(2) and utimensat(2).
  *
  * The stamp operation gives an imported node the versions and times that it had elsewhere. This is needed because
- * applications remember the versions of ZooKeeper nodes and refuse to continue if they differ. For a node from a
- * snapshot, the stamp restores everything except data, extended attributes and ACL.
+ * applications remember the versions of ZooKeeper nodes and refuse to continue if a version has changed. For a node
+ * from a snapshot, the stamp restores everything except data, extended attributes and ACL.
  */
 #include "server/tree/tree_operation.h"
 
@@ -23,7 +23,7 @@ enum err attr_commit(struct apply *apply, struct node *node)
     return result_set_node(apply, &node->attr);
 }
 
-/* True if the operation sets more than times. */
+/* True if the operation sets the mode, owner, group or lifetime. */
 static bool sets_rights(const Wire__SetattrOp *op)
 {
     return op->set_mode || op->set_uid || op->set_gid || op->set_lifetime;
@@ -157,7 +157,7 @@ static enum err raise_creates(struct apply *apply, struct node *node, uint64_t c
     return attr_commit(apply, node);
 }
 
-/* True if the operation changes nothing besides either the ACL or creates_min. */
+/* True if the operation changes only the ACL or only creates_min. */
 static bool is_alone(const Wire__SetattrOp *op)
 {
     return !sets_rights(op) && !op->set_atime && !op->set_mtime && !op->of_data &&
@@ -180,10 +180,10 @@ bool setattr_is_valid(const void *message)
            (!op->set_mode || (op->mode & ~MODE_MASK) == 0) && !(op->of_data && sets_rights(op));
 }
 
-/* Removes from `op` a change of mode, owner or group if another client has set that value since this client read it.
- * op->yields holds the values that this client read. Also removes a change to the value that the node already has,
- * because even that has an effect: a chown to the same owner would clear a set-user-ID bit that another client has
- * set. */
+/* Cancels some changes of mode, owner and group in `op`. op->yields holds the values that the sender last read. A
+ * change is canceled if another client has set the value since then. A change is also canceled if the node already has
+ * the requested value. Even such a change has an effect: a chown to the same owner would clear a set-user-ID bit that
+ * another client has set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
     const Wire__Rights *known = op->yields;
@@ -266,8 +266,7 @@ bool stamp_is_valid(const void *message)
            op->writer.len <= WRITER_BYTES_MAX;
 }
 
-/* Restores the remaining attributes of a node, once its import is otherwise complete. The node's kind does not
- * change. */
+/* Restores the remaining attributes of a node as the last step of its import. The node's kind does not change. */
 static void restore_all(struct node *node, const Wire__StampOp *op)
 {
     struct node_attr *attr = &node->attr;

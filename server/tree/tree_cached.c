@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests whether a node can be read without waiting for the disk, so that a read can be postponed until its rows are in
- * memory.
+ * Tests whether a node can be read without waiting for the disk. If not, the caller can postpone the read until the
+ * rows are in memory.
  *
  * The test walks to the node one row at a time, because each row is needed to build the key of the next. Each step
- * leaves the node that it reached in tree->scratch.walker, with ino NONE if the node does not exist.
+ * loads its node into tree->scratch.walker. If the node does not exist, the walker's ino is NONE.
  */
 #include "server/tree/tree_cached.h"
 
@@ -89,7 +89,7 @@ static bool ino_is_cached(struct tree *tree, const struct tree_address *at)
                               : step_to(tree, at->ino));
 }
 
-/* Checks every row, without stopping early, so that all missing rows are fetched together. */
+/* True if all extra rows are cached. A missing row does not end the check, so all missing rows are fetched together. */
 static bool extra_rows_are_cached(struct tree *tree, const struct node_attr *attr,
                                   const struct tree_extra_rows *rest)
 {

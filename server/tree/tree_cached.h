@@ -18,7 +18,7 @@ struct tree_extra_rows {
     uint64_t cookie; /* the page starts after this cookie */
 };
 
-/* True if the rows for a read are in memory. Otherwise starts fetching them; call again when the store wakes the event
- * loop. Missing nodes and invalid addresses count as cached. */
+/* True if all rows that a read needs are in memory. Otherwise starts fetching the missing rows. Call the function again
+ * when the store wakes the event loop. Missing nodes and invalid addresses count as cached. */
 bool tree_is_cached(struct tree *tree, const struct tree_address *at,
                     const struct tree_extra_rows *rest);

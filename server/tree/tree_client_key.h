@@ -2,9 +2,9 @@
  *
  * The keys that identify clients on other hosts, and the scope of each key. Include it through tree.h.
  *
- * A key is not a node of the tree. It may be bound to a directory; then it cannot read, change or lock anything outside
- * that directory, by any name. The path is resolved on every use, so the key applies to whichever directory has that
- * path at the time.
+ * A key is not a node of the tree. A key can be bound to a directory. A client with such a key cannot read, change or
+ * lock anything outside that directory, by any name. The key stores the directory's path, which is resolved on every
+ * use. So the key applies to whichever directory currently has that path.
  */
 #pragma once
 
@@ -40,8 +40,9 @@ void tree_client_keys(struct tree *tree, uint64_t after,
                       bool (*each)(void *arg, const struct tree_client_key *key), void *arg);
 
 /* Checks that the key may read the node at this address. Key 0 means no key and always passes. Fails with
- * ERR_KEY_REMOVED if the key is gone, ERR_ACCESS if the path is outside the key's directory, and ERR_STALE if the ino
- * is outside it or does not exist. The error does not reveal whether an outside node exists. */
+ * ERR_KEY_REMOVED if the key is gone. Fails with ERR_ACCESS for a path outside the key's directory. Fails with
+ * ERR_STALE for an ino that is outside the directory or does not exist. So the error does not reveal whether an outside
+ * node exists. */
 enum err tree_scope_check(struct tree *tree, uint64_t key, const struct tree_address *at);
 /* Like tree_scope_check, for all address fields of a message. */
 enum err tree_scope_check_all(struct tree *tree, uint64_t key, const ProtobufCMessage *message);
@@ -50,8 +51,8 @@ bool tree_scope_has(struct tree *tree, uint64_t key, uint64_t ino);
 /* True if `ino` is the key's directory. A client with the key must not see its ancestors. */
 bool tree_scope_is_top(struct tree *tree, uint64_t key, uint64_t ino);
 
-/* Adapts the path of a change for a client with this key, which must not learn of anything outside the key's directory.
- * A path at or below that directory is left unchanged. The path of one of its ancestors is replaced with the
- * directory's own path, which is valid until the next log entry or the next call with another key. Returns false for
- * any other path, because such a change does not concern the client. */
+/* Adapts the path of a change for a client with this key. The client must not learn of anything outside the key's
+ * directory. A path at or below that directory is left unchanged. If the path names an ancestor of the directory, *path
+ * is set to the directory's own path. That string is valid until the next log entry or the next call with a different
+ * key. Returns false for any other path, because such a change does not concern the client. */
 bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_t *len);

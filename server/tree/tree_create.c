@@ -66,7 +66,8 @@ static enum err check_create(const struct apply *apply, const Wire__CreateOp *op
     return device && !apply->who.trusted ? ERR_PERM : ERR_OK;
 }
 
-/* Only administrators may create a staging directory, because nodes moved out of it may have any owner. */
+/* Only administrators may create a staging directory, because the nodes built there can have any owner and can then be
+ * moved out. */
 static enum err check_staging(const struct apply *apply, const Wire__CreateOp *op, uint64_t session)
 {
     if (session != 0) {
@@ -97,9 +98,9 @@ static enum err check_session(const struct apply *apply, const Wire__CreateOp *o
     return ephemeral_check_room(apply->tree, session);
 }
 
-/* Sets the session of a new node in `dir`, and the lifetime of its future children, which it inherits from `dir`. A
- * staging directory does not inherit that lifetime, so that the nodes built in it get only the lifetimes that are
- * explicitly set on them. */
+/* Sets the session of a new node in `dir`. Also copies `lifetime` from `dir`; that field applies to the node's future
+ * children. A staging directory does not inherit `lifetime`, so the nodes built there get only explicitly set
+ * lifetimes. */
 static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
                          const struct node_attr *dir, struct node_attr *attr)
 {
@@ -111,8 +112,8 @@ static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
     }
 }
 
-/* True if the new node counts as native (see node_attr.native). An import creates PLAIN nodes that must not be native.
- * We recognise an import by the ACL, which it always supplies. */
+/* True if the new node counts as native (see node_attr.native). The PLAIN nodes of an import must not be native. An
+ * import always supplies an ACL, so the ACL identifies these nodes. */
 static bool is_native(const struct apply *apply, const Wire__CreateOp *op)
 {
     return op->kind != WIRE__KIND__KIND_PLAIN ||
@@ -225,7 +226,7 @@ static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct 
 }
 
 /* True if the node's session has ended, but the node is not removed yet (tree_session.c removes nodes in batches). A
- * create may replace such a node, because a client that reconnects with a new session often creates it again at
+ * create is allowed to replace such a node. The reason is that a client with a new session often recreates its nodes at
  * once. */
 static bool is_left_over(struct tree *tree, const struct node_attr *attr)
 {
@@ -284,8 +285,8 @@ bool create_is_valid(const void *message)
            (op->stage == 0 || (op->data.len == 0 && has_plain_data(op))) && content_is_valid(op);
 }
 
-/* Removes the node at tree->scratch.at, which is left over from an ended session, so that the create can use its name.
- * A failed create must change nothing, so the create's own checks run before the removal. */
+/* Removes the node at tree->scratch.at to free its name for the create. The node is left over from an ended session.
+ * The create's own checks run before the removal, because a failed create must change nothing. */
 static enum err remove_left_over(struct apply *apply, const Wire__CreateOp *op,
                                  struct node_name *whole, int64_t bytes)
 {
@@ -320,8 +321,8 @@ enum err tree_create(struct apply *apply, const void *message)
     }
     const struct stage stage = plan.stage;
     err = find_free(apply, op, at, &name);
-    /* Replace a node that is left over from an ended session, unless the new data comes from a stage or an O_TMPFILE
-     * file. Writing such data may take several turns, and the tree must not change before the last turn. */
+    /* Replace a node that is left over from an ended session. Do not do so if the new data comes from a stage or an
+     * O_TMPFILE file. Writing such data can take several turns, and the tree must not change before the last turn. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
         is_left_over(tree, &at->node->attr)) {
         err = remove_left_over(apply, op, &name, (int64_t)plan.bytes);

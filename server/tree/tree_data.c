@@ -5,11 +5,11 @@
  *
  * Data longer than DATA_INLINE_BYTES_MAX is stored in chunks of DATA_CHUNK_BYTES; the last may be shorter.
  *
- * Clients may still read the data of a removed node; the removal hook (tree.h) decides whether it is kept for them.
- * Copying large data at removal would stall the event loop, so its rows stay in place until tree_removed_drop is
- * called. The hooks of different replicas decide differently, so these rows are no longer part of the replicated state,
- * and the digest treats them as removed with their node. They cannot affect a later log entry, because inos are never
- * reused.
+ * Clients might still be reading a node when it is removed. The removal hook (tree.h) decides whether to keep the
+ * node's data. Copying large data would stall the event loop, so the data rows stay in place until tree_removed_drop is
+ * called. Each replica's hook decides independently, so these rows are no longer part of the replicated state. The
+ * digest treats them as removed together with the node. The rows cannot affect a later log entry, because inos are
+ * never reused.
  *
  * Invariants:
  *   1. The row of chunk 0 is always complete, for compatibility with the format that had only this chunk.
@@ -52,8 +52,8 @@ static const uint8_t *chunk_load(struct tree *tree, const struct node *node, uin
         return node_inline_data(node);
     }
     (void)past_row_get(tree, &node->attr, key_of_chunk_at(node, at), &tree->scratch.large);
-    /* An append does not save the old version of a chunk in the history. So a chunk that is read for a past state may
-     * include bytes that were appended later. Cut them off. */
+    /* An append does not save the old version of a chunk in the history. So the chunk of a past state might include
+     * bytes that were appended later. Cut these bytes off. */
     if (node->attr.past_zxid != 0) {
         tree->scratch.large.len = MIN(tree->scratch.large.len, whole);
     }
@@ -119,8 +119,8 @@ enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, 
 
 /* ---- removed nodes ---- */
 
-/* Calls drop() for each chunk from number `first` on, in data that is `bytes` long. Returns the total number of chunks
- * of that data. */
+/* Calls drop() for chunk number `first` and all following chunks. `bytes` is the length of the data. Returns the total
+ * number of chunks in that data. */
 static size_t drop_chunks(struct tree *tree, uint64_t ino, uint32_t first, uint64_t bytes,
                           void (*drop)(struct tree *tree, struct row_key key))
 {
@@ -252,8 +252,9 @@ static bool must_change(const struct data_patch *patch, uint64_t at)
     uint64_t old_bytes = patch->node->attr.data_bytes;
 
     if (at == 0) {
-        /* Always rewrite data that fits into one chunk, even if it is unchanged, because older releases do so. Every
-         * write changes the digest, so skipping one would give this replica a different digest from theirs. */
+        /* Always rewrite data that fits into one chunk, even if the data is unchanged. Older releases do the same, and
+         * every write changes the digest. If this replica skipped the write, its digest would differ from that of older
+         * replicas. */
         return patch->bytes <= DATA_CHUNK_BYTES || patch->kept < DATA_CHUNK_BYTES;
     }
     /* A chunk that contains the truncation point must be rewritten. Otherwise its truncated bytes would reappear when

@@ -9,9 +9,9 @@
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
 
-/* How far a directory's mtime can normally be ahead of the time of the current log entry. If a new leader's clock is
- * slow, entry times stand still for up to a second (TIME_BACK_NS), but each change must still advance the mtime. An
- * mtime that is further ahead was set explicitly or comes from a wrong clock. */
+/* A directory's mtime can normally be this far ahead of the current log entry's time. If a new leader's clock is slow,
+ * the time in log entries stands still for up to a second (TIME_BACK_NS). Each change must still advance the mtime
+ * during that second. An mtime that is further ahead was set explicitly or comes from a wrong clock. */
 #define DIR_AHEAD_NS INT64_C(2000000000)
 
 void dir_time_moves(const struct apply *apply, struct node_attr *attr)
@@ -120,9 +120,9 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino)
     if (!place_load(tree, ino, at)) {
         return;
     }
-    /* Collect the subtree breadth-first and remove it in reverse order, so that children are removed before their
-     * parents. Skip the scan for nodes without children: closing a session removes thousands of such nodes, and the
-     * empty scans would take most of the time. */
+    /* Collect the subtree breadth-first and remove the nodes in reverse order, so that children are removed first. Do
+     * not scan a node that has no children. Closing a session removes thousands of such nodes, and the empty scans
+     * would take most of the time. */
     const struct child top = {.ino = ino, .has_children = at->node->attr.children != 0};
     uint64_t names = at->node->attr.links;
     buffer_clear(list);
@@ -141,7 +141,7 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino)
     }
 }
 
-/* Checks the node's version, that the node is empty, and that its type suits the removal (unlink or rmdir). */
+/* Checks three conditions: the version matches, the node is empty, and its type suits the removal (unlink or rmdir). */
 static enum err check_remove(const Wire__RemoveOp *op, const struct node_attr *attr)
 {
     bool is_dir = node_shows_as_dir(attr);
@@ -159,8 +159,8 @@ static enum err check_remove(const Wire__RemoveOp *op, const struct node_attr *a
     return attr->children != 0 || (is_rmdir && attr->data_bytes != 0) ? ERR_NOT_EMPTY : ERR_OK;
 }
 
-/* Finds the node to remove and its parent, for a ZooKeeper client. The parent's ACL is checked even if the node is
- * missing. */
+/* Finds the node that a ZooKeeper client wants to remove, and loads its parent. The parent's ACL is checked even if the
+ * node is missing. */
 static enum err find_removed_by_acl(const struct apply *apply, const Wire__RemoveOp *op,
                                     struct place *at)
 {
@@ -179,7 +179,7 @@ static enum err find_removed_by_acl(const struct apply *apply, const Wire__Remov
     return err == ERR_ACCESS ? err : ERR_NO_NODE;
 }
 
-/* Finds the node to remove and its parent, and checks permissions, for a mount or quorumctl. */
+/* Finds the node that a mount or quorumctl wants to remove. Also loads its parent and checks permissions. */
 static enum err find_removed(const struct apply *apply, const Wire__RemoveOp *op, struct place *at)
 {
     enum err err = place_find_wire(apply, op->at, at);

@@ -104,7 +104,7 @@ enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
     uint64_t session = owning_session(node);
     struct tree_session found;
     /* The ephemeral nodes of a ZooKeeper session cannot have hard links. When such a session closes, each log entry
-     * removes a fixed number of its nodes, and that bounds the work only if each node has one name. */
+     * removes a fixed number of nodes. This limits the work only if each node has one name. */
     bool is_in_order = session != 0 && tree_session_get(tree, session, &found) && found.in_order;
 
     if (ephemeral_session(tree, to) != 0 && to->owner != 0 && to->kind != NODE_DIR) {
@@ -187,8 +187,8 @@ static bool gather_unowned(void *arg, const struct row *row)
     return true;
 }
 
-/* Sets `within` to the session in the descendants of a directory, and adds them to the session's count. Skips nodes
- * that have an owner, and their subtrees. */
+/* Sets attr.within to `session` for each descendant of a directory, and adds the descendants to the session's count. A
+ * node that has an owner is skipped together with its subtree. */
 static void count_below(struct tree *tree, uint64_t ino, uint64_t session)
 {
     struct buffer *inos = &tree->scratch.list;

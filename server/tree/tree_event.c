@@ -10,8 +10,8 @@
 #define obstack_chunk_free  free
 
 #define CHANGES_MIN 16u
-/* The capacity of the change list that stays allocated between entries. It is large enough for an ordinary transaction.
- * Otherwise each transaction would allocate a new list, and the page faults would cost more than applying it. */
+/* The change list keeps this capacity between log entries, which is enough for an ordinary transaction. Otherwise each
+ * transaction would allocate a new list, and the page faults would cost more than the transaction itself. */
 #define CHANGES_KEPT MULTI_PARTS_MAX
 
 void tree_event_reserve(struct tree *tree, size_t count)
@@ -32,7 +32,7 @@ void tree_event_clear(struct tree *tree)
     }
     tree->output.names_start = obstack_alloc(&tree->output.names, 0);
     tree->output.change_count = 0;
-    /* Free the array if a very large entry, such as the close of a large session, has grown it. */
+    /* Free the array if one log entry has made it very large. Closing a large session can do that. */
     if (tree->output.change_capacity > CHANGES_KEPT) {
         free(tree->output.changes);
         tree->output.changes = NULL;
@@ -104,7 +104,7 @@ void tree_event_amend(struct tree *tree, const struct node *node, const struct n
     size_t at = tree->output.change_count;
     struct tree_change *change = NULL;
 
-    /* The node's change need not be the last one, because an update of quota counts may follow it. */
+    /* The node's change is not always the last in the list, because an update of quota counts can follow it. */
     do {
         CHECK(at > 0);
         change = &tree->output.changes[--at];

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Drops the oldest entries of a history when they are too old or the history is too large. A log entry that makes a
- * history too large drops one batch at once. All other batches are dropped by ExpireOps, which the leader proposes.
+ * Drops the oldest entries of a history when they are too old or the history is too large. If a log entry makes a
+ * history too large, one batch is dropped immediately. All other batches are dropped by ExpireOps, which the leader
+ * proposes.
  *
  * Time is measured by the age of the ensemble (tree_reap.c), so that a wrong clock drops nothing. But ordinary log
  * entries do not carry the age. So from time to time an ExpireOp writes a "tick", a row that pairs the current age with
@@ -19,7 +20,8 @@
 #define BATCH_ROWS  512u /* approximate number of rows that one log entry removes */
 #define BATCH_PARTS 128u /* maximum number of journal rows in one batch */
 #define BATCH_BYTES (256u * KIB)
-/* A history that exceeds its size limit is shrunk to 1/64 below the limit, so that it is not full again at once. */
+/* When a history exceeds its size limit, it is shrunk to 63/64 of the limit. Otherwise it would be full again at
+ * once. */
 #define SLACK_DIVISOR 64u
 
 /* ---- the journal ---- */
@@ -137,7 +139,7 @@ static bool needs_tick(const struct history *history, uint64_t age_ms)
            age_ms >= history->tick_ms + history->state.keep_ms / TICKS;
 }
 
-/* Removes the ticks that are old enough, and marks the entries up to each such tick as expired. */
+/* Removes the ticks that are old enough. The journal entries up to a removed tick are marked as expired. */
 static void expire_ticks(struct tree *tree, struct history *history, uint64_t age_ms)
 {
     for (size_t count = 0; count < TICKS && history->oldest_tick_ms != NO_TICK; count++) {

@@ -9,9 +9,9 @@
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_operation.h"
 
-/* Computes the lengths in the plan. Fails with ERR_FILE_TOO_BIG if the file would exceed the size limit. If the file
- * already exceeds the limit, because it was written through a replica with a higher one, it may keep its length but not
- * grow. */
+/* Computes the lengths in the plan. Fails with ERR_FILE_TOO_BIG if the file would exceed the size limit. A file can
+ * already exceed the limit if it was written through a replica with a higher limit. Such a file is allowed to keep its
+ * length but must not grow. */
 static enum err measure(struct write_plan *plan, uint64_t old_bytes)
 {
     const Wire__WriteOp *op = plan->op;
@@ -85,8 +85,8 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     attr->rights_set = 0;
     reapable_renew(apply->tree, attr);
     xattr_drop_capability(apply->tree, attr);
-    /* As in Linux's setattr_should_drop_sgid(), a write by a user outside the file's group clears set-group-ID. Below
-     * FEATURE_FILES, it does so only if the group has execute permission. */
+    /* As in Linux's setattr_should_drop_sgid(), set-group-ID is cleared if the writer is not in the file's group. Below
+     * FEATURE_FILES, the bit is cleared only if the group has execute permission. */
     bool always_clears = apply->tree->feature_level >= FEATURE_FILES;
     if ((op->kill_suid_sgid || !apply->who.trusted) && attr->kind != NODE_DIR) {
         attr->mode &= ~MODE_SETUID;
@@ -108,8 +108,8 @@ static void do_patch(struct apply *apply, struct node *node, const struct write_
     int64_t growth = (int64_t)plan->bytes - (int64_t)attr->data_bytes;
     bool was_dir = node_shows_as_dir(attr);
 
-    /* Mounts show a directory's data as a file inside the directory. That file appears or disappears when the data
-     * becomes non-empty or empty, so the directory's mtime must advance. */
+    /* Mounts show a directory's data as a file inside the directory. That file exists only while the data is not empty.
+     * So advance the directory's mtime when the file appears or disappears. */
     if (apply->tree->feature_level >= FEATURE_ZOOKEEPER && node_may_have_children(attr) &&
         (attr->data_bytes == 0) != (plan->bytes == 0)) {
         dir_time_moves(apply, attr);
@@ -138,7 +138,7 @@ void tree_file_replace(struct apply *apply, struct node *node, const struct buff
     do_patch(apply, node, &(struct write_plan){.op = &op, .bytes = bytes->len});
 }
 
-/* True unless the write sets the data to null and also supplies data. */
+/* False if the write sets the data to null and also supplies data. */
 static bool null_is_valid(const Wire__WriteOp *op)
 {
     return !op->null_data || (op->truncate && op->truncate_bytes == 0 && op->n_ranges == 0 &&
@@ -154,9 +154,9 @@ bool write_is_valid(const void *message)
            (op->stage == 0) == (op->stage_parts == 0) && op->bytes_max <= FILE_BYTES_LIMIT;
 }
 
-/* True if the file's owner is writing through a mount (only writes from mounts have keeps_face set). Such a write is
- * allowed whatever the current mode is, because the kernel checked the mode at open. This matters because many programs
- * create a file with a read-only mode and then write to it. */
+/* True if the file's owner is writing through a mount. Only mounts set keeps_face. Such a write is allowed regardless
+ * of the current mode, because the kernel checked the mode at open. Many programs create a file with a read-only mode
+ * and then write to it. */
 static bool is_opened_by_owner(const struct apply *apply, const Wire__WriteOp *op,
                                const struct node_attr *attr)
 {

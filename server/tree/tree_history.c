@@ -143,8 +143,8 @@ bool history_has_setting(struct tree *tree, uint64_t ino)
     return history != NULL && !history->is_removed;
 }
 
-/* This function may be called in the middle of any row write, while the caller still needs tree->scratch.value. So it
- * does not use node_parent, which overwrites that buffer. */
+/* Any row write can call this function while the writer still needs tree->scratch.value. So this function avoids
+ * node_parent, which overwrites that buffer. */
 struct history *history_of_dir(struct tree *tree, uint64_t dir)
 {
     struct buffer *row = &tree->histories.row;
@@ -196,8 +196,8 @@ enum err history_find(struct tree *tree, const struct tree_address *at,
     while (err == ERR_OK && place->has_node) {
         size_t len = (size_t)(name.bytes - at->path) + name.len;
         if (history_has_setting(tree, place->node->attr.ino)) {
-            /* This directory has its own setting now. But if the enclosing history had a node at this path at the
-             * requested zxid, the caller means that earlier node, so the enclosing history applies. */
+            /* This directory has its own setting now. But as of the requested zxid, the enclosing history might have
+             * had a node at this path. If so, the caller means that earlier node, and the enclosing history applies. */
             if (*out != NULL && past_has_path(tree, *out, at, *out_dir_len, len)) {
                 break;
             }
@@ -209,8 +209,8 @@ enum err history_find(struct tree *tree, const struct tree_address *at,
         }
         err = place_step(tree, who, place, name);
     }
-    /* Once a history is found, ignore any error from the rest of the path. The walk used the current tree, but the
-     * caller resolves the path and checks permissions as of the requested zxid. */
+    /* Once a history is found, ignore any error from the rest of the path. Such an error concerns the current tree. The
+     * caller resolves the path again as of the requested zxid, and checks permissions then. */
     if (*out != NULL && (*out)->state.is_on) {
         return ERR_OK;
     }
@@ -271,11 +271,11 @@ static bool visit_node(void *arg, const struct node_attr *attr)
     return true;
 }
 
-/* Separates a subtree from `outer`, the history that has applied to it so far, which may be NULL. From now on `outer`
- * saves no old rows of the subtree, so it can no longer show the subtree's nodes in any earlier state. Hiding the top
- * directory is not enough, because a node that has changed may have been moved in from elsewhere in `outer` and could
- * still be found there. So each such node is hidden too. Fails with ERR_LIMIT if the subtree is too large, and with
- * ERR_CROSS_HISTORY if a file also has a name outside it. */
+/* Separates a subtree from `outer`, the history that has covered the subtree so far. `outer` can be NULL. From now on
+ * `outer` saves no old rows of the subtree, so past states of `outer` must not show these nodes. Hiding the top
+ * directory is not enough. A node might have been moved in from elsewhere in `outer`, and past states would still show
+ * it at the old path. So every node that changed after since_zxid is hidden too. Fails with ERR_LIMIT if the subtree is
+ * too large. Fails with ERR_CROSS_HISTORY if a file also has a name outside the subtree. */
 static enum err separate_subtree(struct tree *tree, uint64_t dir, const struct history *outer)
 {
     struct walk walk = {.tree = tree,

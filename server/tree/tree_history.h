@@ -24,8 +24,8 @@ bool tree_has_histories(const struct tree *tree);
 /* Gets the first history whose directory has an ino of at least `ino`. Returns false if there is none. */
 bool tree_history_next(const struct tree *tree, uint64_t ino, struct tree_history *out);
 
-/* Finds the nearest directory with a history setting at or above an absolute path, which need not exist. The first
- * *out_dir_len bytes of the path name that directory; for the root that is 0 bytes. Fails with ERR_ACCESS,
+/* Finds the nearest directory with a history setting, searching upward from an absolute path. The path need not exist.
+ * Sets *out_dir_len to the length of the directory's path, which is 0 for the root. Fails with ERR_ACCESS,
  * ERR_BAD_NAME, ERR_NAME_TOO_LONG or ERR_NO_HISTORY. After ERR_NO_HISTORY, out->ino is the directory that excludes the
  * path, or UINT64_MAX. */
 enum err tree_history_find(struct tree *tree, struct node_name path,
@@ -38,7 +38,7 @@ enum err tree_history_zxid_at(struct tree *tree, const struct tree_history *hist
                               int64_t time_ns, uint64_t *out);
 
 /* Lists a directory as it was in the past. To get `dir`, call tree_children with a cookie of UINT64_MAX. One call
- * examines a limited number of names and advances *cookie past them. It may list nothing, if none of these names
+ * examines a limited number of names and advances *cookie past them. A call lists nothing if none of these names
  * existed at that time. Returns true at the end. */
 bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t *cookie,
                         tree_child_fn *each, void *arg);
@@ -63,27 +63,27 @@ struct tree_logged {
     bool rights;
 };
 
-/* A position in a history, which is read from the newest entry to the oldest. The next change to read is number `skip`,
- * counted from 0, of the entry `zxid`. */
+/* A read position in a history. A history is read from the newest log entry to the oldest. `zxid` is the entry to read
+ * next, and `skip` is the number of its changes that were already read. */
 struct tree_log_cursor {
     uint64_t zxid;
     uint32_t skip;
 };
 
-/* Calls each() for the changes at and below a relative path, and for the renames of directories above that path. Starts
- * at the cursor and advances it. Stops when each() returns false, or when the work limit of one turn is reached.
- * Returns true at the end of the history. The change is valid during the call, and each() may read the tree.
+/* Calls each() for the changes at and below a relative path. Renames of the path's ancestors are included. Starts at
+ * the cursor and advances it. Stops when each() returns false, or when the work limit of one turn is reached. Returns
+ * true at the end of the history. The change is valid during the call, and each() is allowed to read the tree.
  * Permissions are not checked. */
 typedef bool tree_logged_fn(void *arg, const struct tree_logged *change);
 bool tree_history_log(struct tree *tree, const struct tree_history *history, struct node_name path,
                       struct tree_log_cursor *cursor, tree_logged_fn *each, void *arg);
 
-/* Returns the zxid of the newest change that tree_history_log lists for this path. If there is none, returns the zxid
- * at which the history started. For a path with more levels than the journal indexes, the search may reach its work
- * limit first. It then returns the zxid at which it stopped, which is only an upper bound. */
+/* Returns the zxid of the newest change that tree_history_log lists for this path. If there is no such change, returns
+ * the zxid at which the history started. If the path is too deep for the journal's index, the search might stop at its
+ * work limit. The result is then the last zxid searched, which is only an upper bound. */
 uint64_t tree_history_newest(struct tree *tree, const struct tree_history *history,
                              struct node_name path);
 
-/* Finds a history that needs an ExpireOp at this age of the ensemble. The leader calls this. The search begins at `ino`
- * and wraps around. Returns false if there is none. */
+/* Finds a history that needs an ExpireOp when the ensemble's age is `age_ms`. Returns false if there is none. The
+ * search begins at `ino` and wraps around. The leader calls this function. */
 bool tree_history_due(struct tree *tree, uint64_t ino, uint64_t age_ms, uint64_t *out_ino);

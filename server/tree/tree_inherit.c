@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lets a file inherit the properties of the ZooKeeper application's node that it replaces. Editors and copying programs
- * replace a file with another (sed -i, rsync), or rename it to a backup and create a new one under its name (vim,
+ * Preserves the properties of a ZooKeeper application's node when a program replaces the node. Some programs rename a
+ * new file over the old file (sed -i, rsync). Others rename the old file to a backup and then create a new file (vim,
  * sed -i.bak). The application should see its own node with new data. So the new file, the successor, inherits the old
  * file's ACL, `native` flag and kind.
  *
  * Invariants:
- *   1. A renamed file has at most one 'B' row under its ino, which holds the name that the file had before its last
+ *   1. A renamed file has at most one 'B' row under its ino. That row holds the file's name from before the last
  *      rename. A second 'B' row, under that name, points back to the file, unless another file has vacated the same
  *      name since.
- *   2. tree->has_vacated is set if any 'B' row may exist. While it is false, no such row is looked up.
+ *   2. tree->has_vacated is set if any 'B' row might exist. While the flag is false, no such row is looked up.
  */
 #include "server/tree/tree_internal.h"
 
-/* For this long after a file is renamed away, a new file with its old name inherits from it. An editor creates the new
- * file at once, and an administrator soon after. A file created later is unrelated. */
+/* After a file is renamed, a new file at the old name inherits its properties within this time. An editor creates the
+ * new file at once, and an administrator does so soon afterwards. A file created later is unrelated. */
 #define INHERIT_NS (INT64_C(600) * 1000000000)
 
 /* ---- inheriting ---- */
@@ -46,7 +46,7 @@ void inherit_from(const struct apply *apply, struct node_attr *successor,
     }
     successor->native = old->native;
     if (old->kind == NODE_PLAIN && successor->kind == NODE_FILE && !node_is_linked(successor)) {
-        successor->kind = NODE_PLAIN; /* the application may want to create children under it */
+        successor->kind = NODE_PLAIN; /* the application might create children later */
         successor->face = FACE_AS_FILE;
     }
     /* Give the successor a higher version than the old file, so that a conditional write with the old version fails. */
@@ -54,9 +54,8 @@ void inherit_from(const struct apply *apply, struct node_attr *successor,
         successor->version = old->version + 1;
     }
     acl_store(apply->tree, successor, acl, len);
-    /* acl_store may have changed the mode, so restore the successor's own mode. But if the ACL does not let everybody
-     * read, the new file must not be more readable than the old one: group and others keep read permission only if they
-     * had it on the old file. */
+    /* acl_store might have changed the mode, so restore the successor's own mode. There is one exception if the ACL
+     * does not let everybody read. Group and others then keep read permission only if they could read the old file. */
     successor->mode = mode & (successor->mode | old->mode | ~MODE_OTHERS_READ);
 }
 

@@ -2,8 +2,8 @@
  *
  * State and functions private to server/tree. This header also includes the headers that all its files need.
  *
- * A function that returns an error has written nothing. Running out of memory would make this replica diverge from the
- * others, so it ends the process (CHECK).
+ * A function that returns an error has written nothing. If memory runs out, a CHECK ends the process, because this
+ * replica would otherwise diverge from the other replicas.
  */
 #pragma once
 
@@ -21,22 +21,24 @@
 #include "server/tree/tree_place.h"
 #include "server/tree/tree_zk_quota.h"
 
-/* ZooKeeper clients see the zxid of each log entry from index `from` on as that index plus `added`. */
+/* Maps log indexes to the zxids that ZooKeeper clients see. If an index is at least `from`, its zxid is the index plus
+ * `added`. */
 struct zxid_base {
     uint64_t from;
     uint64_t added;
 };
 
-/* Caches the key at which scans of one node's locks start, so that they need not skip tombstones. None of these locks
- * has a row that sorts before `from` (tree_lock_row.c). */
+/* Caches the start position for scanning one lock set, so that a scan need not skip tombstones. No row of the set sorts
+ * before `from` (tree_lock_row.c). */
 struct lock_front {
     struct row_key from;
     size_t prefix_len; /* length of the set's key prefix, or 0 if nothing is cached */
 };
 
-/* The progress of removing an ending session's nodes. Those with an ino less than `ino` are already removed. */
+/* Records how far the nodes of an ending session have been removed. All its nodes with an ino less than `ino` are
+ * gone. */
 struct ending_cursor {
-    uint64_t session; /* 0 if nothing is known */
+    uint64_t session; /* 0 if the cursor is not set */
     uint64_t ino;
 };
 
@@ -58,12 +60,12 @@ struct tree {
     uint64_t ending_session;          /* one of the sessions that are ending, or 0 */
     struct ending_cursor ending_cursor;
     uint32_t feature_level;
-    bool has_vacated;            /* true if any 'B' rows may exist (tree_inherit.c) */
+    bool has_vacated;            /* false only if no 'B' row exists (tree_inherit.c) */
     uint64_t quotas[QUOTAS_MAX]; /* inos of the directories with a quota, ascending */
     size_t quota_count;
     struct histories histories;
     struct tree_zk_quota zk_quota;
-    struct lock_front locks_held; /* where scans of the most recently used lock set start */
+    struct lock_front locks_held; /* start position for scanning the lock set that was used last */
     struct lock_front locks_waiting;
     struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* copy of the 'M' 'z' row, ascending */
     size_t zxid_base_count;
@@ -114,7 +116,8 @@ struct tree_change *tree_event_add(struct apply *apply, enum change_kind kind,
 /* Appends a change of data or attributes for each name of the node. */
 void tree_event_add_each(struct apply *apply, enum change_kind kind, const struct node *node,
                          bool truncated);
-/* Updates the newest change of the node with the current attributes of the node and its parent. */
+/* Finds the node's newest change in tree->output.changes. Copies the current attributes of `node` and `parent` into
+ * that change. */
 void tree_event_amend(struct tree *tree, const struct node *node, const struct node *parent);
 /* Makes a node the result of the command, and returns ERR_OK. */
 enum err result_set_node(const struct apply *apply, const struct node_attr *attr);
@@ -143,7 +146,7 @@ enum dir_step {
     DIR_REMOVED,
     DIR_REPLACED
 };
-/* Advances the directory's mtime, because make(1) and the kernel's readdir cache detect changes by it. From
+/* Advances the directory's mtime, because make(1) and the kernel's readdir cache use the mtime to detect changes. From
  * FEATURE_GUARDS on, an mtime that is far in the future is set back to the current time instead. */
 void dir_time_moves(const struct apply *apply, struct node_attr *attr);
 /* Updates a directory's attributes after a name was added, removed, or given to another node. */
@@ -162,24 +165,26 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino);
 
 /* ---- tree_ephemeral.c ---- */
 
-/* If `dir` is an ephemeral directory or lies in one, returns the session whose end would remove a new node in `dir`.
- * Returns 0 for any other directory, and for a staging directory. */
+/* Returns the session whose end would remove a new node in `dir`. Returns 0 unless `dir` is an ephemeral directory or
+ * lies inside one. Also returns 0 for a staging directory. */
 uint64_t ephemeral_session(const struct tree *tree, const struct node_attr *dir);
 /* Checks that the session may have one more ephemeral node, and fails with ERR_EPHEMERALS_FULL if not. Session 0 always
  * passes. A ZooKeeper session has no limit, because its nodes have no children and can be removed one by one. */
 enum err ephemeral_check_room(struct tree *tree, uint64_t session);
-/* Updates rows and counts when a node with `owner` or `within` is created or removed. */
+/* Call these functions when a node with `owner` or `within` is created or removed. They update the session's rows and
+ * the counts of ephemeral nodes. */
 void ephemeral_added(struct tree *tree, const struct node_attr *attr);
 void ephemeral_removed(struct tree *tree, const struct node_attr *attr);
-/* Checks that a node may move into the directory `to`. Fails with ERR_CROSS_EPHEMERAL if the move would change the
- * session that the node or a descendant ends with. Such a change is allowed only for a node that has no owner, no
- * children and only one name. May also fail with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */
+/* Checks that a node may move into the directory `to`. A move can change which session's end removes the node or its
+ * descendants. Such a move fails with ERR_CROSS_EPHEMERAL, unless the node has no owner, no children and only one name.
+ * Can also fail with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */
 enum err ephemeral_check_move(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
-/* Updates node->attr.within and the counts for a move into `to`. Call node_store next. */
+/* Call when the node moves into the directory `to`. Updates node->attr.within and the counts of ephemeral nodes. Call
+ * node_store next. */
 void ephemeral_moved(struct tree *tree, struct node *node, const struct node_attr *to);
-/* Checks that a node may get another name in the directory `to`. Fails with ERR_CROSS_EPHEMERAL unless a new node in
- * `to` would have the same lifetime. May also fail with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */
+/* Checks that a node may get another name in the directory `to`. Fails with ERR_CROSS_EPHEMERAL if the node's lifetime
+ * differs from that of new nodes in `to`. Can also fail with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */
 enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
 /* Updates the session's count of ephemeral nodes. `more` is 1 if the node gains a name, and -1 if it loses one of
@@ -187,8 +192,8 @@ enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
 void ephemeral_count_name(struct tree *tree, const struct node_attr *attr, int more);
 /* Removes a node and its subtree. Fails with ERR_NO_NODE unless the node exists and the command's session owns it. */
 enum err ephemeral_remove(struct apply *apply, uint64_t ino);
-/* On the upgrade to FEATURE_ZOOKEEPER, counts the existing ephemeral nodes, and sets `within` in the contents of
- * ephemeral directories. */
+/* Call on the upgrade to FEATURE_ZOOKEEPER. Counts the existing ephemeral nodes. Also sets attr.within for the nodes
+ * inside ephemeral directories. */
 void ephemerals_count(struct tree *tree);
 
 /* ---- tree_quota.c ---- */
@@ -198,11 +203,11 @@ void quotas_load(struct tree *tree);
 enum err quota_check(struct tree *tree, uint64_t ino, int64_t nodes, int64_t bytes);
 /* Adds this usage, which may be negative, to all quotas at or above the directory `dir`. */
 void quota_charge(struct tree *tree, uint64_t dir, int64_t nodes, int64_t bytes);
-/* Charges the growth of a node's data by `bytes`. */
+/* Charges `bytes` to the quotas when the node's data grows by that amount. */
 void quota_charge_data(struct tree *tree, const struct node_attr *attr, int64_t bytes);
 /* Counts the subtree of a node. out->nodes excludes the node itself, but out->bytes includes its data. A hard-linked
- * file counts once per name. If `linked` is not NULL, the file's ino is appended to it for each name. Fails with
- * ERR_LIMIT if there are too many nodes to count in one log entry. */
+ * file counts once per name. If `linked` is not NULL, such a file's ino is appended to `linked` once per name. Fails
+ * with ERR_LIMIT if there are too many nodes to count in one log entry. */
 enum err quota_count_below(struct tree *tree, const struct node_attr *attr, struct tree_quota *out,
                            struct buffer *linked);
 /* Removes a directory's quota, if it has one. */
@@ -215,7 +220,7 @@ enum err quota_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir)
 
 /* Raises the recorded age of the ensemble to at least `age_ms`, and returns the recorded age. */
 uint64_t age_raise(struct tree *tree, uint64_t age_ms);
-/* True if the recorded age of the ensemble lags so far behind `age_ms` that a log entry should update it. */
+/* True if a log entry should update the recorded age of the ensemble, because that age lags far behind `age_ms`. */
 bool age_is_due(struct tree *tree, uint64_t age_ms);
 /* Registers or unregisters a container or a node with a time to live. Ignores other nodes. */
 void reapable_added(struct tree *tree, const struct node_attr *attr);
@@ -231,10 +236,11 @@ bool file_may_be_written(const struct node *node);
 void tree_file_replace(struct apply *apply, struct node *node, const struct buffer *bytes);
 /* Sets the ctime and the azxid of a node to those of the current entry. Call this when its attributes change. */
 void attr_touch(const struct apply *apply, struct node_attr *attr);
-/* Stores a node with changed attributes and a new azxid, reports the change and sets the result. Returns ERR_OK. */
+/* Call after changing a node's attributes. Advances azxid, stores the node, reports the change and sets the command's
+ * result. Returns ERR_OK. */
 enum err attr_commit(struct apply *apply, struct node *node);
 /* Call when the node's mode, owner, group or ACL is set. Increments aversion. If the node is a file that was never
- * written, also adds `rights`, a sum of RIGHTS_SET_* bits, to attr->rights_set. */
+ * written, also adds `rights` to attr->rights_set. `rights` is a sum of RIGHTS_SET_* bits. */
 void attr_note_rights(const struct tree *tree, struct node_attr *attr, unsigned rights);
 
 /* ---- tree_multi.c ---- */
@@ -252,7 +258,7 @@ struct tree_part *tree_parts_reserve(struct tree *tree, size_t count);
 
 /* Counts the ZooKeeper sessions and finds a session that is ending. */
 void sessions_load(struct tree *tree);
-/* Removes the contents of a staging directory, but stops once the current log entry has made `changes_max` changes.
- * Returns true if the directory is now empty, or if the node is not a staging directory. */
+/* Removes the contents of a staging directory. Stops when the current log entry has made `changes_max` changes. Returns
+ * true if the directory is now empty, or if the node is not a staging directory. */
 bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max);
 void tree_state_store(struct tree *tree);

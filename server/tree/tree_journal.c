@@ -14,8 +14,8 @@
 
 #define JOURNAL_FORMAT 1u
 #define PART_RECORDS   64u
-/* Only this many levels of a path are indexed. For a deeper path, a reader looks up that prefix and filters the
- * changes. */
+/* The index covers only the first INDEX_DEPTH levels of a path. For a deeper path, a reader looks up that prefix and
+ * filters the changes. */
 #define INDEX_DEPTH  16u
 #define TURN_ENTRIES 256u /* entries that one call of tree_history_log examines */
 
@@ -26,7 +26,8 @@ enum part_offset {
     PART_WRITER = 18,
 };
 
-/* Offsets in a 'c' record. The kind of change, the kind of node and the flags are followed by record_fields. */
+/* Offsets in a 'c' record. The record starts with the change kind, the node kind and the flags. record_fields
+ * follow. */
 enum record_offset {
     RECORD_KIND = 1,
     RECORD_NODE_KIND = 2,
@@ -98,7 +99,7 @@ static bool is_at_or_below(struct node_name path, struct node_name top)
     return path_is_within(path.bytes, path.len, top.bytes, top.len);
 }
 
-/* The path of a name relative to the directory `top`, in the memory for this entry's results. */
+/* Builds the path of `name` in `dir`, relative to the directory `top`. The path is valid until the next log entry. */
 static struct node_name path_below(struct tree *tree, uint64_t top, uint64_t dir,
                                    struct node_name name)
 {
@@ -135,8 +136,8 @@ void journal_note(struct tree *tree, struct tree_change *change)
     }
 }
 
-/* Handles the rename of a node that has no history. If the rename replaces or exchanges a node that does have a
- * history, the rename is logged in that history. */
+/* Handles the rename of a node that has no history. The replaced or exchanged node might have a history. If so, the
+ * rename is logged there. */
 static void note_displaced(struct tree *tree, struct tree_change *change)
 {
     const struct history *history = past_history_of(tree, &change->replaced_attr);
@@ -151,8 +152,8 @@ static void note_displaced(struct tree *tree, struct tree_change *change)
 void journal_note_target(struct tree *tree, struct tree_change *change)
 {
     if (!change->is_logged && change->attr.within == 0) {
-        /* The change was not logged at its source if that was an ephemeral directory. The node is persistent now, so
-         * try again. */
+        /* A rename out of an ephemeral directory has not been logged yet. The node is persistent now, so call
+         * journal_note again. */
         journal_note(tree, change);
     }
     if (!change->is_logged && (change->replaced || change->exchanged)) {
@@ -403,8 +404,8 @@ static bool take_newer(void *arg, const struct row *row)
     return false;
 }
 
-/* Finds the newest log entry at or before `zxid` under one key of the index, and raises *newest to its zxid. The index
- * sorts newest first, so the scan can stop at since_zxid, where the expired entries begin. */
+/* Searches the index for the newest log entry of this kind and path, up to `zxid`. Raises *newest to the zxid found.
+ * The index sorts newest first, so the scan can stop at since_zxid. Older entries have expired. */
 static void index_seek(struct tree *tree, const struct tree_history *history, enum index_kind kind,
                        struct node_name path, uint64_t zxid, uint64_t *newest)
 {
@@ -416,7 +417,7 @@ static void index_seek(struct tree *tree, const struct tree_history *history, en
     }
 }
 
-/* Returns the newest indexed entry for this path that is not after `zxid`. If there is none, the result is at most
+/* Returns the newest zxid that the index lists for this path, up to `zxid`. If there is none, the result is at most
  * since_zxid. */
 static uint64_t index_find(struct tree *tree, const struct tree_history *history,
                            struct node_name path, uint64_t zxid)
@@ -450,7 +451,8 @@ struct reader {
 /* Passes the changes of the entry at the cursor to each(). Returns false if each() stopped the scan. */
 static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log_cursor *cursor)
 {
-    /* Changes come before keys, so change number n is in row n / PART_RECORDS of the entry. */
+    /* In the journal, changes come before keys. So change number n of a log entry is in the entry's row n /
+     * PART_RECORDS. */
     for (uint32_t number = cursor->skip / PART_RECORDS;; number++) {
         struct row_key key = journal_key(reader->dir, cursor->zxid, number);
         uint32_t position = number * PART_RECORDS;

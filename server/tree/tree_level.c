@@ -3,9 +3,10 @@
  * Feature levels (docs/consensus.md, "Feature levels"): finds the level that a packed command needs, and raises the
  * level of the tree.
  *
- * The check reads the packed bytes, because an unpacked command does not show which fields were present. That matters
- * if a new field is encoded with its default value. An older replica would refuse the command because of the unknown
- * field. A newer replica would take the field for absent and apply the command, so their trees would diverge.
+ * The check reads the packed bytes, because an unpacked command does not show which fields were present. This matters
+ * if a command encodes a new field with the field's default value. An older replica would refuse the command because of
+ * the unknown field. A newer replica would treat the field as absent and apply the command. The two trees would then
+ * diverge.
  *
  * A packed message is a sequence of fields, each a tag (varint of `field << 3 | wire type`) and a value.
  */
@@ -18,12 +19,12 @@ enum wire_type {
     TYPE_32_BITS = 5,
 };
 
-/* Fields that were added later to an operation or to the messages around it. */
+/* A field that is newer than its message. The message is an operation or a related message such as Command. */
 struct later_field {
     const ProtobufCMessageDescriptor *message;
     uint32_t level;
     uint32_t field; /* the level applies to this field number and all higher ones */
-    uint64_t value; /* if not 0, the level applies only to values of `field` from this one up */
+    uint64_t value; /* if not 0, the level applies only if the field holds at least this value */
 };
 
 static const struct later_field later_fields[] = {

@@ -92,7 +92,7 @@ static bool gather_first(void *arg, const struct row *row)
     return !gather_name(arg, row);
 }
 
-/* Returns the first name of a hard-linked file among the directories with an ino of at least `parent`. */
+/* Returns the first name of a hard-linked file. Directories whose ino is less than `parent` are skipped. */
 static struct link_name first_name(struct tree *tree, uint64_t ino, uint64_t parent)
 {
     buffer_clear(&tree->links.names);
@@ -145,7 +145,7 @@ void tree_names(struct tree *tree, uint64_t ino, tree_name_fn *each, void *arg)
         return;
     }
     size_t count = link_names(tree, &node);
-    /* Detach the buffers from the tree, because each() may call functions that overwrite tree->links. */
+    /* Detach the buffers from the tree, because each() might call functions that overwrite tree->links. */
     struct buffer names = tree->links.names;
     struct buffer bytes = tree->links.bytes;
 
@@ -179,11 +179,11 @@ bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node 
         return false;
     }
     if (!node_is_linked(&out->attr)) {
-        /* Below FEATURE_LINKS, a renamed file is still treated as having the name that it was created with. */
+        /* Below FEATURE_LINKS, a file's name counts as its original name even after a rename. */
         bool is_first = tree->feature_level < FEATURE_LINKS || out->attr.moved == 0;
         return (out->attr.czxid == zxid && is_first) || out->attr.moved == zxid;
     }
-    /* The name that a file was created with has `moved` 0. */
+    /* For the original name of a file, `moved` is 0. */
     uint64_t moved = out->attr.czxid == zxid ? 0 : zxid;
     size_t count = link_names(tree, out);
     for (size_t i = 0; i < count && out->attr.moved != moved; i++) {
@@ -247,9 +247,9 @@ bool link_is_valid(const void *message)
     return address_is_valid(op->at) && address_is_valid(op->to);
 }
 
-/* True if the user may create a hard link to the file. As with Linux's fs.protected_hardlinks, a user other than the
- * owner needs read and write permission, and the file must be a regular one that does not run set-user-ID or
- * set-group-ID. */
+/* True if the user may create a hard link to the file. The rules are those of Linux's fs.protected_hardlinks. A user
+ * other than the owner needs read and write permission. Such a user can only link a regular file that does not run
+ * set-user-ID or set-group-ID. */
 static bool may_be_linked_by(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who)
 {
@@ -263,7 +263,7 @@ static bool may_be_linked_by(struct tree *tree, const struct node_attr *attr,
             access_check(tree, attr, who, ACCESS_READ | ACCESS_WRITE) == ERR_OK);
 }
 
-/* Checks that the node at `from` may get the name `to`, whose directory exists. */
+/* Checks that the node at `from` may get the name `to`. The parent directory of `to` must exist. */
 static enum err check(struct apply *apply, const struct place *from, const struct place *to)
 {
     const struct node_attr *attr = &from->node->attr;
@@ -295,13 +295,13 @@ static enum err check(struct apply *apply, const struct place *from, const struc
     return err != ERR_OK ? err : zk_quota_check(apply, &usage);
 }
 
-/* Turns a PLAIN node into a FILE before it is linked. Otherwise it could get children and become a directory with two
- * parents. `native` is unchanged, so ZooKeeper clients keep their access. */
+/* Turns a PLAIN node into a FILE before the node gets a hard link. A PLAIN node could get children and would then be a
+ * directory with two parents. `native` is unchanged, so ZooKeeper clients keep their access. */
 static void become_file(struct tree *tree, struct node_attr *attr)
 {
     if (attr->kind == NODE_PLAIN) {
-        /* The path cache may hold this node as a directory. Clear the cache now, because it is not cleared when a FILE
-         * is removed later. */
+        /* The path cache might hold this node as a directory. Clear the cache now, because removing a FILE does not
+         * clear it. */
         path_cache_clear(tree);
         attr->kind = NODE_FILE;
         attr->face = FACE_BY_CONTENT;

@@ -14,7 +14,7 @@ struct apply;
 struct link_row {
     enum node_kind kind;
     uint64_t ino;
-    /* The zxid of the entry that gave the file this name, or 0 if the file was created with it. */
+    /* The zxid of the log entry that gave the file this name. 0 if this is the file's original name. */
     uint64_t moved;
 };
 
@@ -46,10 +46,10 @@ size_t link_names(struct tree *tree, const struct node *node);
 const struct link_name *link_name_at(const struct tree *tree, size_t i);
 /* Loads a node by a name that it has in the directory `parent`. Returns false if there is no such node. */
 bool link_load_in(struct tree *tree, uint64_t ino, uint64_t parent, struct node *out);
-/* Loads a node by the name that it got in the entry `zxid`. Returns false if that name is gone or can no longer be
- * identified. In that case *out may hold the node under another name. */
+/* Loads the node `ino` under the name that the log entry `zxid` gave it. Returns false if that name is gone or can no
+ * longer be identified. *out might then hold the node under a different name. */
 bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node *out);
 /* Removes the name by which the node was loaded. If that was the last name, also removes the node. Afterwards
- * attr.links is the number of remaining names. The other attributes are up to date; a removed node keeps its last
- * ones. */
+ * attr.links is the number of remaining names. The other attributes are up to date. For a removed node, they show its
+ * final state. */
 void link_drop(struct apply *apply, struct node *node);

@@ -2,9 +2,9 @@
  *
  * Ensemble-wide locks: flock, byte ranges and semaphores.
  *
- * The queue is fair: a request waits for all earlier requests that conflict with it. However, an owner that already
- * holds a lock on the node, in the same lock space, skips the queue. Otherwise it could end up waiting behind a request
- * that in turn waits for the owner's lock, which would be a deadlock.
+ * The queue is fair: a request waits for all earlier requests that conflict with it. However, an owner skips the queue
+ * if it already holds a lock on the same node and in the same lock space. Otherwise the owner could wait behind a
+ * request that needs the owner's lock. That would be a deadlock.
  *
  * Invariants:
  *   1. Overlapping held locks of different owners are all read locks. The exception is a semaphore (LOCK_SLOTS), where
@@ -83,7 +83,7 @@ static bool find_conflict(void *arg, const struct tree_lock *lock)
         }
         search->tolerated--;
     }
-    /* If one held flock is shared, all are. So a shared request conflicts with none of them, and the search can
+    /* If one held flock is shared, all held flocks are shared. A shared request then has no conflict, so the search can
      * stop. */
     return !search->is_flock || lock->type == LOCK_WRITE || search->wanted->type == LOCK_WRITE;
 }
@@ -280,7 +280,7 @@ enum err tree_lock(struct apply *apply, const void *message)
 
 /* ---- undo ---- */
 
-/* A lock_fn that stops at the lock whose `asked` equals that of *arg, and copies the lock to *arg. */
+/* A lock_fn that searches for the lock with the same `asked` field as *arg. Copies that lock to *arg and stops. */
 static bool match_requested(void *arg, const struct tree_lock *lock)
 {
     struct tree_lock *found = arg;
@@ -357,8 +357,9 @@ bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only)
     for (size_t i = 0; i < count; i++) {
         lock_remove(tree, found[i].set, found[i].state, &found[i].lock);
     }
-    /* Sort by node, so that each node's queue is examined only once, even if several owners of the session had locks on
-     * it. Below FEATURE_ZOOKEEPER the list is not sorted, so a queue may be examined several times. */
+    /* Several owners in the session might have had locks on the same node. Sort by node, so that each node's queue is
+     * examined only once. Below FEATURE_ZOOKEEPER the list is not sorted, so a queue might be examined several
+     * times. */
     if (count > 1 && tree->feature_level >= FEATURE_ZOOKEEPER) {
         qsort(found, count, sizeof(*found), compare_sets);
     }
@@ -411,9 +412,9 @@ uint64_t tree_lock_fence(struct tree *tree, uint64_t ino)
     return newest;
 }
 
-/* A fence is the zxid at which a lock was requested or granted, and a session's id is the zxid at which the session was
- * opened. So a fence below the session's id belongs to a lock of an earlier session. Comparing the fence with the
- * lock's own zxid would not work, because that zxid changes whenever the lock is modified. */
+/* A fence is the zxid at which a lock was requested or granted. A session's id is the zxid at which the session was
+ * opened. So a fence below the session's id belongs to a lock of an earlier session. The fence cannot be compared with
+ * the lock's own zxid, because that zxid changes whenever the lock is modified. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence)
 {
     for (enum lock_space space = LOCK_FLOCK; space <= LOCK_SLOTS; space++) {

@@ -41,10 +41,11 @@ bool lock_each_of_holder(struct tree *tree, struct lock_set set, uint64_t sessio
                          void *arg);
 /* Visits all held locks and waiting requests of a session, on all nodes. */
 void lock_each_of_session(struct tree *tree, uint64_t session, indexed_lock_fn *each, void *arg);
-/* Visits the byte-range requests that one owner has waiting, on all nodes. */
+/* Visits the waiting byte-range requests of one owner, on all nodes. */
 void lock_each_range_wait(struct tree *tree, const struct tree_lock *owner, indexed_lock_fn *each,
                           void *arg);
-/* A lock_fn that stops at the first lock. Passing it to a visiting function tests whether there are no locks. */
+/* A lock_fn that stops at the first lock. With this callback, lock_each and its variants return true only if there are
+ * no locks. */
 bool lock_stop(void *arg, const struct tree_lock *lock);
 /* True if the lock owner is waiting for a byte-range lock on any node. */
 bool lock_owner_waits_for_range(struct tree *tree, const struct tree_lock *owner);
@@ -85,11 +86,11 @@ size_t lock_list_count(const struct buffer *list);
 const struct tree_lock *lock_list_at(const struct buffer *list, size_t i);
 /* Orders two struct tree_lock by session and owner, for qsort and bsearch. */
 int lock_compare_owners(const void *a, const void *b);
-/* Appends the first `max` locks of the set that are in this state to `list`. */
+/* Appends locks from `set` to `list`. Only locks in this state are appended, and at most the first `max`. */
 void lock_list_read(struct tree *tree, struct lock_set set, enum lock_state state, size_t max,
                     struct buffer *list);
 
-/* Sets the owner's lock on the range in `wanted` to wanted.type. LOCK_NONE unlocks the range. */
+/* Sets the type of the owner's lock to wanted.type for the range in `wanted`. LOCK_NONE unlocks the range. */
 void lock_place(struct tree *tree, struct lock_set set, struct tree_lock wanted);
 
 /* ---- tree_lock_spans.c ---- */
@@ -123,14 +124,13 @@ bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_
 
 /* ---- for the rest of the tree ---- */
 
-/* True if a write with this fence (the zxid of a lock) may proceed. For that, the session must still hold a lock on the
- * node, and must have been opened before the log entry `fence`. */
+/* True if a write with this fence may proceed. A fence is the zxid of a lock. The session must still hold a lock on the
+ * node, and the session must be older than the fence. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence);
-/* Undoes the lock request that the command's session made in log entry `zxid`, whether it still waits or was granted.
- * Returns false if the lock is gone or has changed since, or if the owner already held part of the range before the
- * request. */
+/* Undoes the lock request that the command's session made in log entry `zxid`. This works for waiting and for granted
+ * requests. Returns false if the lock is gone or has changed since. Also returns false if the owner already held part
+ * of the range before the request. */
 bool tree_lock_undo(struct apply *apply, uint64_t ino, enum lock_space space, uint64_t zxid);
-/* Removes the waiting requests of an ending session and, unless `waits_only` is set, its held locks. Then grants the
- * requests that are no longer blocked. Returns true if the session still has locks, which a later log entry must
- * remove. */
+/* Removes the waiting requests of an ending session. Also removes its held locks unless `waits_only` is set. Then
+ * grants the requests that are no longer blocked. Returns true if locks remain for a later log entry to remove. */
 bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only);

@@ -2,17 +2,16 @@
  *
  * Deadlock detection for byte-range locks.
  *
- * The search goes from the wanted range to the owners that block it, then to the ranges that they wait for, and so on.
- * The locks of each node are read once. Each blocking lock is visited only once, because a second visit would only find
- * the same owner again. So thousands of locks cost little more than reading them.
+ * The search first finds the owners that block the wanted range. It then repeats this step for each range that those
+ * owners wait for. The locks of each node are read once. Each blocking lock is visited only once, because a second
+ * visit would only find the same owner again. So thousands of locks cost little more than reading them.
  */
 #include "server/tree/tree_lock.h"
 
 #define OWNERS_MAX   1024u /* after examining this many owners, assume that there is no deadlock */
 #define OWNERS_SLOTS 4096u /* size of the hash table; a power of two */
 
-/* The locks of one node. The search removes a lock from the spans when it visits the lock, so that it never finds the
- * same lock twice. */
+/* The locks of one node. The search removes each visited lock from the spans, so that no lock is found twice. */
 struct node_locks {
     struct node_locks *next;
     struct lock_set set;
@@ -107,7 +106,7 @@ static const struct tree_lock *find(const struct buffer *list, const struct tree
     return count == 0 ? NULL : bsearch(wanted, list->data, count, sizeof(*wanted), compare);
 }
 
-/* Notes the owners that block a waiting or new range request. */
+/* Records the lock owners that block `wanted`, which is a new or waiting request for a byte range. */
 static void follow_wait(struct deadlock *deadlock, struct node_locks *node,
                         const struct tree_lock *wanted)
 {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Grants waiting lock requests after a lock may have become free.
+ * Grants the lock requests that are waiting. This runs whenever a lock might have become free.
  *
- * Requests are granted in arrival order, but a grant may also unblock an earlier request that was skipped. All grants
- * happen in one log entry, which blocks the event loop of every replica, so they must be fast. The held locks and the
- * queue are therefore read once for many grants, not once per grant. Since a lock usually passes to just one waiter,
- * only the head of the queue is read at first. More is read if all those requests have been handled.
+ * Requests are granted in arrival order, but a grant can also unblock an earlier request that was skipped. All grants
+ * happen in one log entry, which blocks the event loop of every replica. So granting must be fast. The held locks and
+ * the queue are therefore read once for many grants, not once per grant. Since a lock usually passes to just one
+ * waiter, only the head of the queue is read at first. More is read if all those requests have been handled.
  */
 #include "server/tree/tree_lock.h"
 
@@ -58,8 +58,8 @@ static bool is_blocked(const struct holders *holders, struct lock_set set, bool 
     return others > 0 && (holders->type == LOCK_WRITE || wanted->type == LOCK_WRITE);
 }
 
-/* Grants up to `max` waiting requests in queue order. Stops at the first blocked request, because it blocks all later
- * ones. Returns true if more requests may be grantable. */
+/* Grants up to `max` waiting requests in queue order. Stops at the first blocked request, which also blocks the rest of
+ * the queue. Returns true if more requests might be grantable. */
 static bool grant_in_order(struct apply *apply, struct lock_set set, size_t max,
                            struct buffer *waits)
 {
@@ -93,7 +93,7 @@ struct owner {
     bool is_blocked; /* an earlier request of this owner is blocked */
 };
 
-/* The owners of the locks of a list. */
+/* The distinct owners that occur in a list of locks. */
 struct owners {
     struct owner *owners;
     uint32_t *of; /* maps an index in the list to an index in `owners` */
@@ -141,8 +141,8 @@ static bool visit_own_lock(void *arg, const struct tree_lock *held)
     return held->type != LOCK_WRITE || !lock_overlaps(held, arg);
 }
 
-/* True if granting `wanted` may unblock an earlier request. That happens if the grant downgrades a write lock, so that
- * readers can proceed. It also happens if the owner gets its first lock, because its waiting requests may then skip the
+/* True if granting `wanted` might unblock an earlier request. There are two cases. If the grant downgrades a write
+ * lock, readers can proceed. If the owner gets its first lock, the owner's waiting requests are allowed to skip the
  * queue. */
 static bool unblocks_others(struct tree *tree, struct lock_set set, struct tree_lock wanted,
                             const struct owner *owner)
@@ -153,8 +153,8 @@ static bool unblocks_others(struct tree *tree, struct lock_set set, struct tree_
     return downgrades || (!owner->holds && owner->is_blocked);
 }
 
-/* True if no request can be granted, because one owner has a write lock on the whole file and has no waiting request
- * itself. */
+/* True if one owner has a write lock on the whole file and has no waiting request itself. No request can be granted
+ * then. */
 static bool is_taken_whole(struct tree *tree, const struct buffer *held)
 {
     const struct tree_lock *only = lock_list_count(held) == 1 ? lock_list_at(held, 0) : NULL;
@@ -164,14 +164,14 @@ static bool is_taken_whole(struct tree *tree, const struct buffer *held)
 }
 
 /* Grants the waiting requests in `locks` that are not blocked. The list starts with `held_count` held locks, followed
- * by the waiting requests in arrival order. Returns true if the caller must start over, because a skipped request may
+ * by the waiting requests in arrival order. Returns true if the caller must start over, because a skipped request might
  * now be grantable. */
 static bool grant_of_list(struct apply *apply, struct lock_set set, const struct buffer *locks,
                           size_t held_count)
 {
     struct owners owners;
     struct lock_spans held;
-    struct lock_spans before; /* blocked requests, which block later ones */
+    struct lock_spans before; /* blocked requests; each also blocks requests behind it */
     bool is_again = false;
 
     owners_init(&owners, locks);
@@ -203,7 +203,7 @@ static bool grant_of_list(struct apply *apply, struct lock_set set, const struct
     return is_again;
 }
 
-/* Like grant_in_order, but a blocked request does not block all later ones. */
+/* Like grant_in_order, but continues after a blocked request, because other byte ranges might be free. */
 static bool grant_ranges(struct apply *apply, struct lock_set set, size_t max, struct buffer *locks)
 {
     if (lock_each(apply->tree, set, LOCK_WAITS, lock_stop, NULL)) {

@@ -15,8 +15,8 @@
 #define LOCK_FORMAT_SINCE 3u /* from FEATURE_CLIENTS on */
 #define LOCK_ROW_BYTES    62u
 
-/* A lock's row holds a format byte and these fields. LOCK_FORMAT_BASE ends before `asked`, and LOCK_FORMAT_ASKED before
- * `since_ns`. */
+/* A lock's row holds a format byte and these fields. LOCK_FORMAT_BASE ends before `asked`. LOCK_FORMAT_ASKED ends
+ * before `since_ns`. */
 static const struct row_field lock_fields[] = {
     ROW_FIELD(tree_lock, type, 1),     ROW_FIELD(tree_lock, session, 8),
     ROW_FIELD(tree_lock, owner, 8),    ROW_FIELD(tree_lock, start, 8),
@@ -99,8 +99,8 @@ static struct row_key key_of_index(struct lock_set set, enum lock_state state,
 /* ---- the first row of a set ---- */
 
 /* A lock_front remembers the first live row of a lock set, so that scans can start there. Each handover of a lock
- * leaves a tombstone in the store. Without the lock_front, every scan would have to skip all those tombstones, which
- * remain for some time even after a flush. */
+ * leaves a tombstone in the store, and tombstones remain for some time even after a flush. Without the lock_front,
+ * every scan would have to skip them all. */
 
 static struct lock_front *front_of(struct tree *tree, enum lock_state state)
 {
@@ -144,8 +144,8 @@ bool lock_each(struct tree *tree, struct lock_set set, enum lock_state state, lo
         *front = (struct lock_front){.from = prefix, .prefix_len = prefix.len};
     }
     bool is_at_end = row_scan(tree, front->from, prefix.len, visit_lock, &visit);
-    /* If visit.front is still set, the scan found no row. The set is then empty, so later scans can start at its end
-     * until a row is stored. */
+    /* If visit.front is still set, the scan found no row, so the lock set is empty. Future scans can start at the end
+     * of the set's key range until a row is stored. */
     if (visit.front != NULL) {
         front->from = key_of_set(set, state, &(uint64_t){UINT64_MAX}, 1);
     }

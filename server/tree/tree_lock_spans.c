@@ -3,9 +3,9 @@
  * An interval tree that finds conflicts among thousands of locks.
  *
  * The locks are the leaves of a binary tree, sorted by start. Each tree node stores the highest end and the lowest zxid
- * of the locks in its subtree. So a search can skip a subtree if all its locks end before the wanted range, or if all
- * have a higher zxid than the caller asks for. A second tree holds only the write locks, because a read request
- * conflicts only with those.
+ * of the locks in its subtree. So a search can skip a subtree if all its locks end before the wanted range. A subtree
+ * is also skipped if all its zxids are too high for the search. A second tree holds only the write locks, because a
+ * read request conflicts only with those.
  *
  * Invariant: the children of node i are 2i and 2i + 1, and the leaves start at index `leaves`. The leaf of a lock that
  * is not in the tree has NO_ZXID.

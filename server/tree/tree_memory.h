@@ -11,8 +11,8 @@
 #include "server/tree/tree_node.h"
 #include "server/tree/tree_place.h"
 
-/* Working memory that all files share. A function may use a field only until it calls another function that uses the
- * same field. */
+/* Working memory that all source files in server/tree share. A function call can overwrite any field that the called
+ * function uses. The caller must not rely on that field afterwards. */
 struct tree_scratch {
     uint8_t key[PAST_KEY_BYTES_MAX]; /* a full key, including its name */
     struct buffer value;             /* value of a small row that was just read */

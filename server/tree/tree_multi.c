@@ -7,15 +7,15 @@
  */
 #include "server/tree/tree_operation.h"
 
-/* The maximum number of changes in one entry. A part reports at most three changes, unless it changes a hard-linked
- * file, which causes one change per name. */
+/* The maximum number of changes in one log entry. A part of a transaction normally reports at most three changes. A
+ * part that changes a hard-linked file reports one change per name. */
 static size_t changes_max(const struct tree *tree)
 {
     return tree->feature_level >= FEATURE_POSIX ? 2u * MULTI_PARTS_LIMIT : 4u * MULTI_PARTS_MAX;
 }
 
-/* One turn applies TURN_PARTS parts, about 10 ms of work. Writing PART_BYTES of data, or unpacking UNPACKED_PARTS
- * parts, costs as much as one part. */
+/* One turn applies TURN_PARTS parts, which is about 10 ms of work. Writing PART_BYTES of data counts as one part. So
+ * does unpacking UNPACKED_PARTS parts. */
 #define TURN_PARTS     500u
 #define PART_BYTES     (4u * KIB)
 #define UNPACKED_PARTS 10u
@@ -42,7 +42,8 @@ static struct counters counters_of(const struct tree *tree)
     };
 }
 
-/* Sets the counters and drops the caches, after a draft was attached, detached or discarded. */
+/* Restores the tree's counters and invalidates its caches. Call this after a draft was attached, detached or
+ * discarded. */
 static void counters_restore(struct tree *tree, const struct counters *counters)
 {
     tree->digest = counters->digest;
@@ -54,7 +55,8 @@ static void counters_restore(struct tree *tree, const struct counters *counters)
     tree->locks_held = (struct lock_front){.prefix_len = 0};
     tree->locks_waiting = (struct lock_front){.prefix_len = 0};
     if (tree->quota_count != counters->quota_count) {
-        /* The count differs only if a part removed a directory with a quota, because parts never add a quota. */
+        /* The parts of a transaction never add a quota. So the count differs only if a part removed a directory that
+         * had a quota. */
         quotas_load(tree);
     }
 }
@@ -99,7 +101,7 @@ struct progress {
 
 /* A transaction that waits for its next turn. Its changes are reported when it ends. */
 struct multi {
-    struct counters counters; /* the counters with the parts tried so far applied */
+    struct counters counters; /* the counters after the parts tried so far */
     struct omap *draft;       /* owned */
     struct progress progress;
 };

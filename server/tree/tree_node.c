@@ -70,7 +70,7 @@ enum row_offset {
 
 /* A mode has 12 bits. The other bits of ROW_MODE are flags. */
 enum mode_more {
-    /* set for a PLAIN node that is native, and for a node of any other kind that is not native */
+    /* For a PLAIN node, this bit means "native". For all other kinds, it means "not native". */
     MORE_ORIGIN = 0x8000,
     MORE_FACE = 0x6000,    /* mask of the bits that hold an enum node_face */
     MORE_STAGING = 0x2000, /* node_attr.staging, for a DIR only */
@@ -122,8 +122,8 @@ static size_t extra_bytes(uint8_t flags)
     return 1 + numbers * sizeof(uint64_t);
 }
 
-/* Returns the value of `moved` to store in the node's row. That is 0 for a hard-linked file, which stores `moved` in
- * the row of each name. */
+/* Returns the value to store as `moved` in the node's row. Returns 0 for a hard-linked file, because each of its names
+ * stores `moved` in a separate row. */
 static uint64_t moved_of(const struct node_attr *attr)
 {
     return node_is_linked(attr) ? 0 : attr->moved;
@@ -362,7 +362,7 @@ uint64_t path_row_decode(const struct buffer *row, struct node_name *out_name)
     return get_be64(row->data);
 }
 
-/* Finds the first name of a node other than the root. Returns false if there is no such node. */
+/* Finds the first name of the node `ino`, which must not be the root. Returns false if there is no such node. */
 static bool find_name(struct tree *tree, uint64_t ino, struct link_name *out)
 {
     const struct buffer *row = row_read(tree, key_of(PATH_ROW, ino));
@@ -479,8 +479,8 @@ static struct row_key key_of_node(const struct node *node)
                                        : key_of_child(node->attr.parent, node->name);
 }
 
-/* In ROW_FORMAT_WRITER, the mtime also serves as the time of the last write. So if the mtime is about to change, this
- * function first saves the old value, which is still in the row, in a field of its own. */
+/* In ROW_FORMAT_WRITER, the row's mtime also serves as the time of the last write. If the mtime is about to change,
+ * this function first copies the old mtime into a separate field. */
 static void keep_time_of_writer(const struct node_attr *attr, struct buffer *row)
 {
     int64_t time_ns = (int64_t)get_be64(row->data + ROW_MTIME);

@@ -17,7 +17,7 @@ struct node {
     struct buffer row;
 };
 
-/* The facts about a child that every 'N' row provides, even the row of a hard link. */
+/* The fields that every 'N' row provides for a child, even if the row is only a hard link. */
 struct child {
     uint64_t ino;
     uint64_t parent;
@@ -93,7 +93,7 @@ enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, 
                    struct buffer *out);
 /* Removes the data rows of a node that is being removed. */
 void data_remove(struct tree *tree, const struct node *node);
-/* Drops the data of removed nodes that was still kept when the previous process exited. */
+/* Drops the leftover data of removed nodes. The previous process was still keeping this data when it exited. */
 void removed_drop_all(struct tree *tree);
 /* Drops the data that a history kept for a removed node. Returns the number of data rows. */
 size_t removed_release(struct tree *tree, uint64_t ino);
@@ -126,8 +126,8 @@ struct data_patch {
  * or the new length. Bytes that are neither preserved nor written become zeros. */
 void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *node, uint64_t kept,
                       uint64_t bytes);
-/* If the node has a history, copies the chunks that the patch cuts off into that history. Call this before the first
- * window. Returns false if it stopped early because patch->touched reached touched_max. */
+/* If the patch truncates a node that has a history, copies the truncated chunks into the history. Call this before the
+ * first window. Returns false if copying stopped early because patch->touched reached touched_max. */
 bool data_patch_save(struct data_patch *patch, size_t touched_max);
 /* Stores the current window and moves to the next. Returns false at the end: attr.data_bytes is then the new length,
  * and the caller must call node_store. */

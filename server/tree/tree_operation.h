@@ -15,8 +15,8 @@
 
 /* `message` always has the type that the operation's row in the table names. */
 typedef bool operation_check(const void *message);
-/* Applies an operation and fills in apply->out. If it returns an error, it has changed nothing, apart from the
- * exceptions listed at the top of tree_apply.c. */
+/* Applies an operation and fills in apply->out. A failed operation changes nothing. The top of tree_apply.c lists the
+ * exceptions. */
 typedef enum err operation_apply(struct apply *apply, const void *message);
 
 enum operation_session {
@@ -39,12 +39,12 @@ enum operation_scope {
 struct operation {
     const char *name; /* field name in Op and Part of wire.proto */
     const ProtobufCMessageDescriptor *message;
-    uint32_t level; /* feature level that added the operation; tree_level.c lists later fields */
+    uint32_t level; /* feature level that added the operation; see tree_level.c for newer fields */
     enum operation_session session;
     enum operation_scope scope;
     operation_check *is_valid; /* runs the checks that do not need the tree; may be NULL */
     operation_apply *apply;
-    operation_check *grows; /* true if it may use more space; NULL if it never does */
+    operation_check *grows; /* true if the operation might use more space; NULL means never */
     /* returns the name that the operation creates, or NULL */
     const Wire__Address *(*new_name)(const void *message);
 };
@@ -73,8 +73,8 @@ operation_apply tree_create, tree_remove, tree_file_write, tree_stage, tree_attr
 
 /* ---- tree_subtree.c ---- */
 
-/* Applies a recursive RemoveOp and sets apply->note. After an error nothing was removed, and out->name is the path of
- * the refused node relative to `at`. */
+/* Applies a recursive RemoveOp and sets apply->note. On error, nothing was removed, and out->name identifies the node
+ * that could not be removed. That path is relative to `at`. */
 enum err subtree_remove(struct apply *apply, const Wire__Address *at);
 
 /* Fills in the result from a note that subtree_remove wrote. The result points into the note. */
@@ -125,7 +125,8 @@ struct saved_answer {
     bool removed;
     uint8_t lock_space; /* set for a lock request that was granted or queued; else 0 */
     size_t part_count;  /* parts of a transaction; else 0 */
-    /* tree_answer_find fills in err, ino and created of each part. The memory comes from tree_parts_reserve. */
+    /* The results of a transaction's parts. tree_answer_find sets the fields `err`, `ino` and `created` of each. The
+     * memory comes from tree_parts_reserve. */
     struct tree_part *parts;
     /* The result of a recursive removal. After tree_answer_find it is valid until the next entry. */
     struct node_name note;
@@ -142,6 +143,6 @@ enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t
 void tree_answer_restart(struct tree *tree, uint64_t session);
 void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_answer *saved);
 void tree_answers_drop(struct tree *tree, uint64_t session);
-/* Fills in the result from a saved answer, with the node's current attributes. */
+/* Fills in the result from a saved answer. The result gets the node's current attributes. */
 void tree_answer_replay(struct apply *apply, const struct saved_answer *saved);
 operation_apply tree_answer_cancel;

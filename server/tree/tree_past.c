@@ -1,26 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Saves the old values of the rows that a log entry overwrites in a directory with a history, and uses them to read
- * nodes as they were in the past.
+ * Saves and reads old versions of rows. Before a log entry overwrites a row that a history covers, the old value is
+ * saved. The saved values let clients read nodes as they were in the past.
  *
- * An old version is kept as an 'H' row, under the zxid of the entry that overwrote it. So the value of a row as of some
- * zxid is its first 'H' row with a higher zxid. If there is none, the row has not changed since, and its current value
+ * An old version is kept as an 'H' row, under the zxid of the entry that overwrote it. To read a row as of zxid Z, find
+ * its first 'H' row with a zxid above Z. If there is none, the row has not changed since Z, and its current value
  * applies. An empty 'H' row means that the row did not exist. 'P' rows are not kept, because nodes of the past are
  * found by path, never by ino.
  *
  * Invariants:
  *   1. A log entry saves the old value of a row at most once, before it first writes the row.
- *   2. Old versions of the history's own directory are kept under an 'F' key (by ino), not by name, because its name
- *      belongs to its parent, which is outside the history.
- *   3. A past state never shows a node whose rows may have been overwritten without being kept. These are ephemeral
- *      nodes, directories with their own history setting, and nodes that past_hide has marked with an 'H' 'P' row.
+ *   2. Old versions of the history's own directory are kept under an 'F' key (by ino), not by name. The name belongs to
+ *      the parent directory, which is outside the history.
+ *   3. A past state hides every node whose old rows might not have been saved. These are ephemeral nodes, directories
+ *      with their own history setting, and nodes that past_hide has marked with an 'H' 'P' row.
  */
 #include "common/path.h"
 #include "common/plant.h"
 #include "server/tree/tree_internal.h"
 
 #define ZXID_BYTES 8u
-#define PAGE_NAMES 192u /* names that one page of a listing examines; each costs up to four seeks */
+/* Maximum number of names to examine for one page of a listing. Each name costs up to four seeks. */
+#define PAGE_NAMES 192u
 
 /* ---- keys ---- */
 
@@ -39,9 +40,9 @@ static void key_add(struct past_key *key, const uint8_t *bytes, size_t len)
     key->len += len;
 }
 
-/* Builds an 'H' key: 'H', the row's key, and the zxid. All versions of one row sort next to each other, even if the
- * row's name is a prefix of another name. That is because the first byte of a zxid is zero, which sorts before every
- * byte that a name can contain. */
+/* Builds an 'H' key from 'H', the row's key, and the zxid. All versions of one row are adjacent in the kv, even if the
+ * row's name is a prefix of another name. The reason is that the first byte of a zxid is zero, and a name contains no
+ * zero byte. */
 static struct row_key key_of_version(struct past_key *out, struct row_key row, uint64_t zxid)
 {
     uint8_t number[ZXID_BYTES] = {0};
@@ -116,8 +117,9 @@ struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
 }
 
 /* True if a directory's row changes only because an ephemeral child was added or removed. The history skips such
- * changes, because otherwise ephemeral lock nodes would fill it. The test for "ephemeral" is that histories.added is
- * still NULL: for a persistent child, the current log entry would already have saved the child's row. */
+ * changes, because ephemeral lock nodes would otherwise fill the history. The child is known to be ephemeral if
+ * histories.added is still NULL. For a persistent child, the current log entry would already have added the child's row
+ * there. */
 static bool is_about_ephemeral_child(const struct tree *tree, const struct node_attr *attr,
                                      struct row_key key, const struct buffer *old_row)
 {
@@ -198,8 +200,8 @@ static bool take_version(void *arg, const struct row *row)
     return false;
 }
 
-/* Replaces *out with the row as of `zxid`. Returns false and leaves *out unchanged if no later entry has saved an old
- * version of the row. */
+/* Replaces *out with the row as of `zxid`. If no log entry after `zxid` has saved an old version of the row, returns
+ * false and leaves *out unchanged. */
 static bool version_get(struct tree *tree, struct row_key key, uint64_t zxid, struct buffer *out)
 {
     struct past_key bytes;
@@ -286,7 +288,8 @@ bool past_has_path(struct tree *tree, const struct history *history, const struc
 
 /* ---- listing a directory ---- */
 
-/* A position in the names of a directory, either among its current rows or among the old versions in its 'H' rows. */
+/* A position in the sorted names of a directory. A cursor reads either the current rows or the old versions ('H'
+ * rows). */
 struct cursor {
     size_t head_len; /* number of key bytes that precede the cookie */
     size_t tail_len; /* number of key bytes that follow the name */

@@ -2,8 +2,8 @@
  *
  * The functions that implement the histories of directories. Private to server/tree.
  *
- * When a log entry overwrites a row of a node below a directory with a history, the row's old value is saved
- * (tree_past.c). The entry's changes and the keys of these saved rows are recorded in the history's journal
+ * A history covers the nodes below its directory. When a log entry overwrites a row of such a node, the row's old value
+ * is saved (tree_past.c). The entry's changes and the keys of these saved rows are recorded in the history's journal
  * (tree_journal.c). When the oldest entries of the journal expire, their saved rows are removed with them
  * (tree_expire.c). tree_history.c holds the settings.
  */
@@ -27,15 +27,15 @@ struct history {
     uint64_t tick_zxid;      /* the entry of the newest tick (tree_expire.c) */
     uint64_t tick_ms;        /* ensemble age at the newest tick */
     uint64_t oldest_tick_ms; /* ensemble age at the oldest tick, or NO_TICK */
-    /* 1 if the history has ended and its host reports are still to be removed */
+    /* 1 if the history has ended but the reports of hosts have not been removed yet */
     uint64_t drops_reports;
 };
 
 struct histories {
     size_t count;
     size_t on_count;
-    /* The rows that the current entry has added to histories, or NULL. Maps be64(directory) plus the row's key to
-     * be64(size in bytes). */
+    /* The rows that the current log entry has added to histories, or NULL. A map key is be64(directory) followed by the
+     * row's key. A map value is be64(size in bytes). */
     struct omap *added;
     struct buffer row; /* scratch space, valid only within one function */
     /* ascending by ino; never changed inside a transaction */
@@ -64,7 +64,8 @@ enum err history_check_removal(struct tree *tree, uint64_t ino);
 enum err history_find(struct tree *tree, const struct tree_address *at,
                       const struct tree_identity *who, struct place *place, struct history **out,
                       size_t *out_dir_len);
-/* Ends an entry: writes its journals, and removes the settings of the directories that it has removed. */
+/* Completes a log entry. Writes its changes to the journals, and removes the history settings of removed
+ * directories. */
 void histories_end_entry(const struct apply *apply);
 
 /* ---- tree_past.c ---- */
@@ -76,13 +77,13 @@ struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
 void past_keep(struct tree *tree, const struct node_attr *attr, struct row_key key);
 /* Calls past_keep and removes the row. */
 void past_remove(struct tree *tree, const struct node_attr *attr, struct row_key key);
-/* Transfers the data chunks of a node that is being removed to its history. Returns false if the node has no history or
- * no chunks. */
+/* Call when a node is being removed. Transfers the node's data chunks to its history. Returns false if the node has no
+ * history or no chunks. */
 bool past_keep_data(struct tree *tree, const struct node_attr *attr);
 /* Hides a node in all earlier states of a history. Call this when the history stops saving the node's old rows. */
 void past_hide(struct tree *tree, const struct history *history, uint64_t ino);
-/* Writes a row that is dropped when the current entry expires from the history. Does nothing if the entry has already
- * written the row. */
+/* Adds a row to the history. The row is dropped when the current log entry expires. Does nothing if that entry has
+ * already added the row. */
 void past_add(struct tree *tree, const struct history *history, struct row_key key,
               const void *value, size_t len);
 /* Clears histories.added. Call this at the end of an entry and after a rollback. */
@@ -90,12 +91,12 @@ void past_forget_added(struct tree *tree);
 /* Like row_get, for a row of this node. If the node was read from the past, gets the row as of attr->past_zxid. */
 bool past_row_get(struct tree *tree, const struct node_attr *attr, struct row_key key,
                   struct buffer *out);
-/* Finds the history that covers an address, and loads its directory as of the address's zxid. Sets *out_dir_len and
- * fails like tree_history_find. May also fail with ERR_HISTORY_EXPIRED or ERR_HISTORY_FUTURE. */
+/* Finds the history that covers an address. Loads the history's directory as of at->zxid. Sets *out_dir_len as
+ * tree_history_find does. Fails with the errors of that function, ERR_HISTORY_EXPIRED or ERR_HISTORY_FUTURE. */
 enum err past_enter(struct tree *tree, const struct tree_address *at,
                     const struct tree_identity *who, struct place *place, size_t *out_dir_len);
-/* True if the history had a node, as of at->zxid, at the path that consists of the first `len` bytes of at->path. The
- * first dir_len bytes of that path name the history's directory. */
+/* True if a node existed at a prefix of at->path, as of at->zxid. The prefix is `len` bytes long. Its first dir_len
+ * bytes name the history's directory. */
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,
                    size_t dir_len, size_t len);
 /* Like node_load_child, for a directory of the past. */
@@ -104,9 +105,9 @@ bool past_load_child(struct tree *tree, const struct node_attr *dir, struct node
 
 /* ---- tree_journal.c ---- */
 
-/* Records the history and the path in a change. Call this while the node's directory still exists. */
+/* Sets change->history and change->path. Call this while the node's directory still exists. */
 void journal_note(struct tree *tree, struct tree_change *change);
-/* Records the target path in the change of a rename. Call this after the node has moved. */
+/* Sets change->to_path for a rename. Call this after the node has moved. */
 void journal_note_target(struct tree *tree, struct tree_change *change);
 /* Writes the changes and the added rows of the current entry to the journal of a history. */
 void journal_write(const struct apply *apply, struct history *history);
@@ -126,8 +127,8 @@ struct row_key journal_key(uint64_t dir, uint64_t zxid, uint32_t number);
 struct journal_part journal_part_of(const uint8_t *key, const uint8_t *value, size_t value_len);
 /* Builds the start of a 'J' key: the history's directory, the kind of row, and the first number. */
 struct row_key key_of_journal(uint64_t dir, uint8_t kind, uint64_t number);
-/* Reads the next key record from part->records. Such a record names a row that expires with the entry. Returns false if
- * there are no more. */
+/* Reads the next key record from part->records. Returns false if there are no more. A key record names a row that is
+ * removed when the journal entry expires. */
 bool journal_next_key(struct journal_part *part, struct row_key *out);
 
 /* ---- tree_expire.c ---- */

@@ -2,9 +2,9 @@
  *
  * Applies the patch of a write, over several turns if needed: writing 60 MiB takes a third of a second.
  *
- * In each turn, the log entry is applied again from its beginning. It repeats its checks, and the patch then continues
- * where it stopped and does a limited amount of work. Finished rows go into a draft, so readers still see the tree as
- * it was before the entry. The last turn commits the draft to the kv.
+ * In each turn, the log entry is applied again from its beginning. The checks are repeated. The patch then resumes and
+ * does a limited amount of work. Finished rows go into a draft, so readers still see the tree as it was before the
+ * entry. The last turn commits the draft to the kv.
  *
  * Invariants:
  *   1. No other entry is applied while a patch waits, so every turn sees the same tree.
@@ -39,7 +39,8 @@ static void copy(struct data_patch *data, const struct node *from)
     }
 }
 
-/* Writes the data window by window, applying all sources to each. Returns false if this turn's budget is used up. */
+/* Writes the new data one window at a time, combining all sources of the write. Returns false if this turn's budget is
+ * used up. */
 static bool write_windows(struct data_patch *data, const struct stage_part *parts,
                           const struct write_plan *plan, size_t touched_max)
 {
@@ -65,7 +66,7 @@ static bool write_windows(struct data_patch *data, const struct stage_part *part
     return true;
 }
 
-/* Starts a patch of several turns. */
+/* Starts a patch that will take several turns of the event loop. */
 static struct patch *patch_new(struct tree *tree, struct node *node, const struct write_plan *plan)
 {
     struct patch *patch = malloc(sizeof(*patch));

@@ -9,7 +9,7 @@
 
 struct apply;
 
-/* A staged write. It is complete if `highest` is part_count - 1, because then no part number is missing. */
+/* A staged write. The stage is complete if `highest` equals part_count - 1, because then no part number is missing. */
 struct stage {
     uint64_t session;
     uint64_t id;
@@ -20,8 +20,8 @@ struct stage {
     uint64_t append_bytes;
 };
 
-/* Finds the stage that an operation names. Id 0 means no stage and gives a zeroed *out. Fails with ERR_STAGE_LOST
- * unless the stage has exactly the parts 0 to part_count - 1. */
+/* Finds the stage that an operation refers to. If `id` is 0, the operation has no stage and *out is zeroed. Fails with
+ * ERR_STAGE_LOST unless the stage has exactly the parts 0 to part_count - 1. */
 enum err stage_find(const struct apply *apply, uint64_t id, uint32_t part_count, struct stage *out);
 /* The ranges of file offsets that one part of a stage writes. */
 struct stage_part {
@@ -30,9 +30,9 @@ struct stage_part {
     uint64_t append_at;
     uint64_t append_to;
 };
-/* Reads the parts of a stage, starting at number `known`, and records in `parts` which file offsets each one writes.
- * Stops after reading about `bytes` bytes. append_at is the file offset at which part 0 appends. Returns the number of
- * elements of `parts` that are now filled in. */
+/* Reads the parts of a stage, starting at part number `known`. Records the file offsets of each part in `parts`. Stops
+ * after reading about `bytes` bytes. append_at is the file offset for the appended data of part 0. Returns how many
+ * elements of `parts` are now filled in. */
 uint32_t stage_scan(struct tree *tree, const struct stage *stage, struct stage_part *parts,
                     uint32_t known, uint64_t append_at, size_t bytes);
 /* Writes the staged bytes that fall into the patch's window. `parts` must be complete. */
@@ -60,8 +60,8 @@ struct write_plan {
 enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t old_bytes,
                          struct write_plan *out);
 /* Writes the node's new data, including the staged parts. The caller must then call node_store and stage_drop. Returns
- * false if the work needs another turn: nothing is visible yet, and the same entry must be applied again from its
- * beginning. */
+ * false if the work needs another turn. In that case nothing is visible yet, and the caller must apply the same log
+ * entry again. */
 bool patch_do(struct tree *tree, struct node *node, const struct write_plan *plan);
 /* Discards the write that is in progress. */
 void patch_drop(struct tree *tree);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rollout operation, which sets and removes pins. A pin changes no node and hides nothing from readers. It works
- * because each host asks up to which zxid it may load changes, and obeys the answer.
+ * The rollout operation, which sets and removes pins. A pin changes no node and hides nothing from readers. Pins work
+ * because hosts cooperate: each host asks for the newest zxid that it is allowed to load, and obeys the answer.
  *
  * Invariants:
  *   1. The tree has at most PINS_MAX pins, so a reader can load them all.
@@ -85,7 +85,7 @@ static struct row_key key_of_pin(const struct watched_path *at)
     return key;
 }
 
-/* Copies a row. pins_load sets the pointers to the names later, because the buffer may still move. */
+/* Copies a row. The buffer might still move, so pins_load sets the name pointers later. */
 static bool gather(void *arg, const struct row *row)
 {
     struct pins *pins = arg;
@@ -163,7 +163,8 @@ bool rollout_grows(const void *message)
     return op->only.len != 0;
 }
 
-/* True if one more pin fits. The limit per history keeps the users of one directory from taking all pins. */
+/* True if there is room for one more pin. There is also a limit per history, so that one directory cannot use up all
+ * pins. */
 static bool has_room(struct tree *tree, uint64_t dir)
 {
     struct pins pins = {.count = 0};

@@ -9,8 +9,8 @@
 #include "server/tree/tree_history.h"
 #include "server/tree/tree_internal.h"
 
-/* The path that a report or pin refers to. It is relative to the history's directory, so it follows renames of that
- * directory. */
+/* The path that a report or pin refers to. The path is relative to the history's directory, so it stays valid when that
+ * directory is renamed. */
 struct watched_path {
     uint64_t dir;          /* the directory with the history */
     struct node_name path; /* relative: empty, or with a slash before each name */
@@ -18,7 +18,7 @@ struct watched_path {
 
 struct pin {
     struct watched_path at;
-    uint64_t zxid; /* hosts not matching `only` stay at this zxid */
+    uint64_t zxid; /* newest zxid that a host outside `only` may load */
     int64_t time_ns;
     uint64_t key;          /* key of the client that set `only` */
     struct node_name only; /* patterns of the host names that may load new changes */
@@ -53,8 +53,8 @@ enum err watched_path_find(const struct apply *apply, const Wire__Address *at, e
 
 #define REPORT_BATCH_MAX 128u
 
-/* The last ReportOp of a host. The first four fields together are the report's name. They include the key and the user,
- * so a client cannot replace a report that was sent with another key or by another user. */
+/* The last ReportOp of a host. The first four fields together form the report's name. The name includes the key and the
+ * uid, so a client can only replace reports that have its own key and uid. */
 struct report {
     struct watched_path at;
     struct node_name host;
@@ -77,9 +77,10 @@ struct report_batch {
     struct buffer rows; /* holds the names that the reports point to */
 };
 
-/* Replaces the batch with the first count_max reports of sessions above `after`. */
+/* Loads up to count_max reports into *out, replacing its content. Starts with the first session id above `after`. */
 void reports_load(struct tree *tree, uint64_t after, size_t count_max, struct report_batch *out);
-/* Replaces the batch with the stored report whose name equals that of `name`. Empties the batch if there is none. */
+/* Looks up the stored report that has the same name as the report `name`. Afterwards *out holds only that report, or is
+ * empty if there is none. */
 void reports_find(struct tree *tree, const struct report *name, struct report_batch *out);
 /* True if the report's session has ended. */
 bool report_is_away(struct tree *tree, const struct report *report);

@@ -16,14 +16,14 @@ struct place {
     bool has_parent; /* *parent is loaded; always false for the root */
     bool has_node;
     uint64_t moved;        /* after a lookup by path, the highest attr.moved along the path */
-    bool is_short;         /* found by its short name, which may later refer to another node */
+    bool is_short;         /* found by its short name, which is not a stable identifier */
     bool hides_native;     /* the root hides native nodes from this ZooKeeper client */
     struct node_name name; /* points into name_bytes */
     uint8_t name_bytes[NAME_BYTES_MAX];
     struct node slots[2];
 };
 
-/* What the path cache knows about the ancestors of its directory. */
+/* Cached facts about the ancestors of path_cache's directory. */
 struct path_above {
     uint64_t moved; /* the highest attr.moved along the path */
     bool is_open;   /* every ZooKeeper client may traverse all the ancestors */
@@ -36,10 +36,10 @@ struct path_cache {
     struct path_above above;
 };
 
-/* Invalidates the path cache, because a node's path may have changed or vanished. */
+/* Invalidates the path cache. Call this when a node's path might have changed or vanished. */
 void path_cache_clear(struct tree *tree);
-/* Call whenever a node is stored. If the node's permissions may block a ZooKeeper client, this clears
- * path_above.is_open, because the node could be an ancestor of the cached directory. */
+/* Call whenever a node is stored. Clears path_above.is_open if the node's permissions might block a ZooKeeper client.
+ * The reason is that the node could be an ancestor of the cached directory. */
 void path_cache_note_stored(struct tree *tree, const struct node_attr *attr);
 
 void place_init(struct place *place);
@@ -59,7 +59,7 @@ enum err place_find(struct tree *tree, const struct tree_address *at,
 enum err place_find_wire(const struct apply *apply, const Wire__Address *at, struct place *out);
 /* Loads the parent of the node, unless it is loaded or the node is the root. */
 void place_load_parent(struct tree *tree, struct place *place);
-/* Descends from the current node to the child with this name, which may be missing. */
+/* Descends from the current node to the child with this name. The child need not exist. */
 enum err place_step(struct tree *tree, const struct tree_identity *who, struct place *place,
                     struct node_name name);
 /* Splits an address into a directory and a last name, and loads the directory into out->node. The name is not validated

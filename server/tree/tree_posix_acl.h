@@ -20,11 +20,11 @@ bool posix_acl_is_valid(const uint8_t *acl, size_t len);
 /* Returns the permission bits (0777) of a valid ACL. Sets *out_more if the mode bits alone cannot express the ACL. */
 uint32_t posix_acl_mode(const uint8_t *acl, size_t len, bool *out_more);
 
-/* Updates a stored ACL from the node's current mode. If `read_searches` is set, read permission implies search
- * permission, as mounts show it for directories that ZooKeeper clients created. */
+/* Updates a stored ACL to match the node's current mode. If `read_searches` is set, read permission implies search
+ * permission. Mounts apply this rule to directories that ZooKeeper clients created. */
 void posix_acl_show(uint8_t *acl, size_t len, uint32_t mode, bool read_searches);
 
-/* True if the ACL grants `wanted` (a sum of enum access) to a user other than the owner. The ACL must have been updated
- * by posix_acl_show. If the mask is empty, the entries that it limits grant nothing. */
+/* True if the ACL grants `wanted` (a sum of enum access) to the user `who`. That user must not be the file's owner.
+ * Call posix_acl_show on the ACL first. If the mask is empty, the masked ACL entries grant nothing. */
 bool posix_acl_grants(const uint8_t *acl, size_t len, uint32_t gid, const struct tree_identity *who,
                       unsigned wanted);

@@ -249,7 +249,7 @@ static enum err count_once(struct tree *tree, const struct buffer *linked, struc
     return ERR_OK;
 }
 
-/* Counts the subtree of a directory that gets a new quota, and adds the directory to tree->quotas. */
+/* Call when a directory gets its first quota. Counts the directory's subtree and adds the directory to tree->quotas. */
 static enum err add_quota(struct tree *tree, const struct node_attr *attr, struct tree_quota *quota)
 {
     struct buffer linked = {0};

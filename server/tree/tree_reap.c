@@ -5,8 +5,8 @@
  *
  * A time to live is measured against the age of the ensemble rather than the date, because a wrong clock or touch(1)
  * can set a date to anything. The leader takes the age from its monotonic clock and puts it into each ReapOp. Other
- * commands do not carry the age. So a write cannot record the node's "start", the age at which its time to live begins.
- * Instead the write clears the start, and the next ReapOp sets a new one. A node may therefore expire late, but never
+ * commands do not carry the age. A node's "start" is the age at which its time to live begins. A write does not know
+ * the age, so it clears the start, and the next ReapOp sets a new start. A node can therefore expire late, but never
  * early.
  *
  * Invariants:
@@ -18,8 +18,8 @@
 #include "server/tree/tree_operation.h"
 
 #define NS_PER_MS 1000000
-/* The ensemble's age is written to the log at least this often while any node depends on it. If all replicas restart,
- * the time since the last such entry is lost. */
+/* The maximum interval between two log entries that record the ensemble's age. It applies while any node depends on the
+ * age. If all replicas restart, the time since the last such entry is lost. */
 #define AGE_RECORD_MS 600000u
 
 static bool is_reapable(const struct node_attr *attr)

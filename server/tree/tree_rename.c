@@ -53,7 +53,7 @@ static enum err check_access(const struct apply *apply, const struct place *from
 static enum err check_replace(const struct node_attr *node, const struct node_attr *old)
 {
     if (!node_shows_as_dir(old)) {
-        /* Even a node that appears as a file may have children: a StampOp can make a PLAIN node look that way. */
+        /* A StampOp can make a PLAIN node appear as a file even though the node has children. */
         enum err err = old->children != 0 ? ERR_NOT_EMPTY : ERR_OK;
         return node_shows_as_dir(node) ? ERR_NOT_DIR : err;
     }
@@ -63,8 +63,8 @@ static enum err check_replace(const struct node_attr *node, const struct node_at
     return old->children != 0 || old->data_bytes != 0 ? ERR_NOT_EMPTY : ERR_OK;
 }
 
-/* Resolves source and target, each with its parent. If they have the same parent, both places share one struct node for
- * it. If each had its own copy, storing the second copy would undo the changes made to the first. */
+/* Resolves source and target, and loads their parents. If the parent is the same, both places share one struct node.
+ * With two copies of the parent, storing the second copy would undo the changes in the first. */
 static enum err find_both(struct apply *apply, const Wire__RenameOp *op)
 {
     struct tree *tree = apply->tree;
@@ -131,8 +131,8 @@ static bool ends_with_session(struct tree *tree, const struct node_attr *dir)
     return dir->staging;
 }
 
-/* Fails with ERR_HAS_HISTORY if `node` or a descendant has its own history and `to` is a directory that is removed when
- * a session ends, because the history would be lost with it. */
+/* Prevents the loss of a history at the end of a session. This matters only if the contents of `to` end with a session.
+ * In that case, fails with ERR_HAS_HISTORY if `node` or a descendant has its own history. */
 static enum err check_histories(struct tree *tree, const struct node *node, const struct node *to)
 {
     struct tree_history history;
@@ -210,8 +210,8 @@ static void put_at(const struct apply *apply, struct node *node, const struct no
     node_store_path(apply->tree, node);
 }
 
-/* Moves a node to the target name, replacing any node that is there. `change` tells where the replaced node's ACL was
- * saved. */
+/* Moves a node to the target name and replaces any node that has this name. change->acl_at locates the saved ACL of the
+ * replaced node. */
 static void move(struct apply *apply, struct place *from, struct place *to,
                  const struct tree_change *change)
 {

@@ -11,8 +11,8 @@
  *      points to it.
  *   2. The row 'Y' 's' counts the reports. No report is ever refused for lack of room, yet the count stays below
  *      REPORTS_KEPT_MAX + SESSIONS_MAX. At most SESSIONS_MAX reports have a live session. While there are more than
- *      REPORTS_KEPT_MAX reports, the cursor removes each report of an ended session that it visits, and it visits
- *      reports twice as fast as they are added.
+ *      REPORTS_KEPT_MAX reports, the cursor removes every visited report whose session has ended. The cursor visits two
+ *      reports for each report that is added.
  */
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_pin.h"
@@ -115,7 +115,7 @@ static void report_remove(struct tree *tree, const struct report *report, struct
 
 /* ---- batches ---- */
 
-/* Copies a row. batch_finish sets the pointers to the names later, because the buffer may still move. */
+/* Copies a row. The buffer might still move, so batch_finish sets the name pointers later. */
 static void batch_add(struct report_batch *batch, uint64_t session, const uint8_t *row, size_t len)
 {
     CHECK(batch->count < REPORT_BATCH_MAX && len > REPORT_NAMES);
@@ -269,7 +269,8 @@ bool report_is_valid(const void *message)
            op->output.len <= REPORT_OUTPUT_BYTES_MAX;
 }
 
-/* Maps the report's name to its session. First removes any earlier report with that name or from that session. */
+/* Maps the report's name to its session. First removes any earlier report that has the same name or the same
+ * session. */
 static void assign_name(struct tree *tree, const struct report *report, struct sweep *sweep,
                         struct report_batch *batch)
 {
@@ -311,7 +312,8 @@ enum err tree_report(struct apply *apply, const void *message)
     if (err != ERR_OK) {
         return err;
     }
-    /* Refuse a future zxid. Otherwise the host would later seem to run changes that it has never seen. */
+    /* Refuse a zxid that lies in the future. Otherwise the host would later appear to have loaded changes that it never
+     * saw. */
     if (op->zxid >= apply->zxid || op->running_zxid >= apply->zxid) {
         return ERR_HISTORY_FUTURE;
     }

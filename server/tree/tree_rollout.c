@@ -14,11 +14,11 @@
 #define obstack_chunk_alloc malloc
 #define obstack_chunk_free  free
 
-/* The maximum cost of one page. Examining a report or a node costs 1, which takes one or two microseconds. */
+/* The maximum cost of one page. Examining a report or a node costs 1 unit. A unit is one or two microseconds. */
 #define PAGE_WORK_MAX   1500u
 #define WORK_GROUP      8u  /* cost of finding the absolute path of a group */
 #define WORK_NEWEST     24u /* cost of checking access to a path and finding its newest change */
-#define WORK_BYTES      64u /* copying or matching this many bytes costs 1 */
+#define WORK_BYTES      64u /* bytes that can be copied or matched for a cost of 1 */
 #define GROUPS_PAGE_MAX (PINS_MAX + PAGE_WORK_MAX / WORK_GROUP + 1)
 
 enum output_access {
@@ -137,8 +137,8 @@ static bool walk_child(void *arg, const uint8_t *name, size_t name_len, uint64_t
     return walk->is_readable || same;
 }
 
-/* True if the reader may read all nodes below `path`, which itself must be readable. Returns false if there are too
- * many nodes to check. */
+/* True if the reader may read all nodes below `path`. The caller must have checked that `path` itself is readable.
+ * Returns false if there are too many nodes to check. */
 static bool may_read_all(struct page *page, struct node_name path)
 {
     struct tree_address at = {.path = path.bytes, .path_len = path.len};
@@ -180,8 +180,8 @@ static bool shows_output(struct page *page, struct group *group, const struct re
 
 /* ---- groups ---- */
 
-/* Finds the history of a path. Returns false if that is no longer the history of the directory `dir`. That happens, for
- * example, when a directory between `dir` and the path gets its own history setting. */
+/* Finds the history of a path. Returns false if the path no longer belongs to the history of the directory `dir`. That
+ * happens, for example, when a directory between `dir` and the path gets its own history setting. */
 static bool find_history(struct tree *tree, struct node_name path, uint64_t dir,
                          struct tree_history *out)
 {
@@ -190,8 +190,9 @@ static bool find_history(struct tree *tree, struct node_name path, uint64_t dir,
     return tree_history_find(tree, path, &trusted, out, &dir_len) == ERR_OK && out->ino == dir;
 }
 
-/* Finds the pins that apply to the group's path. A pin applies to the paths below it in the same history. It also
- * applies to all paths above it, because a host that reloads such a path would also load the pinned change. */
+/* Finds the pins that apply to the group's path. A pin applies to the paths below the pinned path in the same history.
+ * A pin also applies to all ancestors of the pinned path, because reloading an ancestor would load the pinned change
+ * too. */
 static void find_pins(struct page *page, struct group *group)
 {
     for (size_t i = 0; i < page->pins.count; i++) {
@@ -273,8 +274,7 @@ static struct group *group_of(struct page *page, const struct watched_path *at)
 
 /* ---- hosts ---- */
 
-/* Returns the zxid up to which the pins let this host load changes of the group's path, or 0 if no pin restricts the
- * host. */
+/* Returns the newest zxid that this host may load for the group's path. Returns 0 if no pin restricts the host. */
 static uint64_t allowed_zxid(struct page *page, const struct group *group, struct node_name host)
 {
     char name[HOST_NAME_BYTES_MAX + 1];
@@ -300,8 +300,8 @@ static Wire__HostState state_of(struct page *page, const struct group *group,
         return WIRE__HOST_STATE__HOST_AWAY;
     }
     uint64_t allowed = allowed_zxid(page, group, report->host);
-    /* The host is pinned if the path has a change that the host may not load. If the pin is older than the history's
-     * oldest state, such a change may already have expired from the history, so assume that there is one. */
+    /* The host is pinned if a pin forbids it to load some change of the path. If the pin is older than the history's
+     * oldest state, that change might already have expired. In that case, assume that the host is pinned. */
     if (allowed != 0 && (allowed < group->rollout.zxid || allowed < group->since_zxid)) {
         return WIRE__HOST_STATE__HOST_PINNED;
     }
@@ -368,7 +368,8 @@ static void count_report(struct page *page, const struct report *report)
 
 /* ---- pages ---- */
 
-/* True if the requested path has a history, or if the reader may read a directory below it that has one. */
+/* True if the requested path has a history. Also true if a directory below the path has a history and the reader may
+ * read that directory. */
 static bool has_history(struct page *page)
 {
     struct tree_history history;
@@ -415,7 +416,7 @@ static enum err read_hosts(struct page *page)
     return ERR_OK;
 }
 
-/* Answers a host that asks up to which zxid it may load changes. */
+/* Tells a host the newest zxid that it may load. */
 static enum err read_host(struct page *page)
 {
     const struct tree_identity *who = &page->reader->who;

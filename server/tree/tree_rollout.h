@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the state of rollouts: for each path that hosts watch, which of those hosts have loaded its newest change. The
+ * Reads the state of rollouts. For each watched path, the result shows which hosts have loaded the newest change. The
  * result is read in pages, and a page takes a few milliseconds at most.
  *
  * A reader sees only the paths that it may read. A report's output is restricted further, because the output of a
- * failed check may quote any file below the path. So the reader sees the output only if it may read all these files, or
- * if the report was sent with the reader's own key and uid.
+ * failed check can quote any file below the path. To see the output, the reader needs read permission on all these
+ * files. The exception is a report that was sent with the reader's own key and uid.
  */
 #pragma once
 
@@ -13,10 +13,11 @@
 
 struct tree_rollout_reader {
     struct tree_identity who; /* includes the reader's key */
-    /* The reader's key is bound to a directory, so host names and output sent with other keys are hidden. */
+    /* True if the reader's key is bound to a directory. Such a reader sees no host name or output in reports that were
+     * sent with a different key. */
     bool is_bound;
-    /* If set, also count the hosts of paths that the reader may not read. Such rollouts are returned with an empty path
-     * and no reports. */
+    /* If set, the hosts of a path are counted even if the reader lacks read permission on the path. Such a rollout is
+     * returned with an empty path and no reports. */
     bool counts_all;
 };
 

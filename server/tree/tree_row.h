@@ -147,9 +147,9 @@ uint64_t row_second(const struct row *row);
 
 /* ---- values ---- */
 
-/* Describes one member of a struct in a row. A member of 1, 4 or 8 bytes is stored as a big-endian number of `bytes`
- * bytes, at most its own size. A larger member is an array and is copied. A list of fields gives their order in the
- * row, and ends with {0}. */
+/* Describes how one member of a struct is stored in a row. A member of 1, 4 or 8 bytes is stored as a big-endian
+ * number. `bytes` is the stored width and must not exceed the member's size. A larger member is an array and is copied.
+ * A list of fields gives their order in the row, and ends with {0}. */
 struct row_field {
     size_t offset;
     size_t size;
@@ -163,8 +163,8 @@ struct row_field {
 
 /* Writes the fields of the struct `from`, and returns the position after them. */
 uint8_t *fields_encode(const struct row_field *fields, const void *from, uint8_t *to);
-/* Reads fields into the struct `out` until all are read or `len` bytes are used up, because an older format of a row
- * may lack the last fields. */
+/* Reads fields into the struct `out`. Stops early after `len` bytes, because a row in an older format can lack the last
+ * fields. */
 void fields_decode(const struct row_field *fields, const uint8_t *from, size_t len, void *out);
 
 /* The next two functions append to a buffer. Like all code that applies entries, they end the process if memory runs
@@ -184,13 +184,14 @@ bool row_get_numbered(struct tree *tree, struct row_key key, uint64_t *out_numbe
                       struct buffer *out);
 /* True if the row can be read without waiting for the disk. For prefix_len, see is_cached in kv.h. */
 bool row_is_cached(struct tree *tree, struct row_key key, size_t prefix_len);
-/* Calls each() in key order, starting at `from`, for the rows that share its first prefix_len bytes, until each()
- * returns false. Returns true if it reached the end. each() must not write rows. If `from` has a name, each() must not
- * read rows either, because the scan keeps its key in tree->scratch.key, which a read may overwrite. */
+/* Calls each() for the rows in key order, starting at `from`. Only keys that begin with the first prefix_len bytes of
+ * `from` are visited. Stops when each() returns false. Returns true if the scan reached the end. each() must not write
+ * rows. If `from` has a name, each() must not read rows either. The scan then keeps its key in tree->scratch.key, and a
+ * read can overwrite that buffer. */
 typedef bool row_fn(void *arg, const struct row *row);
 bool row_scan(struct tree *tree, struct row_key from, size_t prefix_len, row_fn *each, void *arg);
-/* Like row_scan, but the caller needs no row after the key `last`, so the scan may stop there (see kv.scan_to). `from`
- * and `last` must have the same length and no name. */
+/* Like row_scan, but the scan is allowed to stop after the key `last` (see kv.scan_to). The keys `from` and `last` must
+ * be equally long and must not contain a name. */
 void row_scan_to(struct tree *tree, struct row_key from, struct row_key last, size_t prefix_len,
                  row_fn *each, void *arg);
 /* Scans the 'N' rows of a directory, from this cookie on. */

@@ -5,8 +5,8 @@
  * The check covers the addresses in a message. The table of operations says how each operation uses them. Address
  * fields are found by their protobuf type, so none can be forgotten.
  *
- * Invariant: tree->scope, which caches the directory of the most recently used key, is never stale. It is cleared for
- * each log entry, and within an entry a command cannot move the directory of its own key.
+ * Invariant: tree->scope, which caches the directory of the most recently used key, is never stale. The cache is
+ * cleared for each log entry. Within an entry, a command cannot move the directory of its own key.
  */
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
@@ -187,8 +187,8 @@ bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_
 
 /* ---- operations ---- */
 
-/* True if the operation releases the session's own lock or node. That is allowed even outside the key's directory,
- * because the client could achieve the same by ending the session. */
+/* True if the operation releases the session's own lock or node. A release is allowed even outside the key's directory,
+ * because ending the session would have the same effect. */
 static bool is_release(const ProtobufCMessage *message)
 {
     if (message->descriptor == &wire__lock_op__descriptor) {
@@ -199,7 +199,7 @@ static bool is_release(const ProtobufCMessage *message)
            ((const Wire__RemoveOp *)(const void *)message)->owned;
 }
 
-/* True for a recursive removal. Unlike a plain removal, it may address the key's own directory, so that a client can
+/* True for a recursive removal. A recursive removal is allowed to address the key's own directory, so that a client can
  * empty that directory. This is safe because tree_subtree.c never removes the key's directory itself. */
 static bool is_recursive(const ProtobufCMessage *message)
 {

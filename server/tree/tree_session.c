@@ -250,8 +250,8 @@ enum err tree_session_attach(struct apply *apply, const void *message)
         return ERR_KEY_REMOVED;
     }
     if (memcmp(session.nonce, op->nonce.data, NONCE_BYTES) == 0) {
-        /* The same nonce means that this attach is a retry. Keep the epoch, because a new one would lock out the client
-         * that sent the attach. */
+        /* The same nonce means that this attach is a retry. Keep the epoch, because a new epoch would lock out the
+         * sender. */
         apply->out->replayed = true;
     } else {
         session.info.epoch++;
@@ -275,8 +275,8 @@ enum err tree_session_attach(struct apply *apply, const void *message)
     return ERR_OK;
 }
 
-/* Removes as many of the session's nodes as fit into this entry. Returns true if more remain. The next entry resumes
- * where this one ended, so that it need not skip ever more tombstones. */
+/* Removes one batch of the session's nodes. Returns true if more nodes remain. The next log entry resumes at
+ * tree->ending_cursor, which avoids scanning the growing number of tombstones. */
 static bool drop_ephemerals(struct apply *apply, const struct session_row *session)
 {
     struct tree *tree = apply->tree;
@@ -296,7 +296,7 @@ static bool drop_ephemerals(struct apply *apply, const struct session_row *sessi
      * each node. */
     while (i < bytes && !(in_batches && tree->output.change_count >= batch) &&
            staging_drop(apply, get_be64(inos.data + i), batch)) {
-        /* The node may already have been removed with an ancestor. */
+        /* The node might already have been removed with an ancestor. */
         tree_dir_drop_all(apply, get_be64(inos.data + i));
         first = get_be64(inos.data + i) + 1;
         i += 8;
@@ -322,8 +322,9 @@ enum err tree_session_close(struct apply *apply, const void *message)
         return ERR_SESSION_MOVED;
     }
     bool is_more = drop_ephemerals(apply, &session);
-    /* If some of the session's nodes remain for a later log entry, keep its held locks until then, so that the next
-     * lock holder cannot see those nodes. Its waiting requests are dropped now in any case. */
+    /* If this log entry could not remove all of the session's nodes, the session keeps its held locks for now.
+     * Otherwise the next lock holder could see the remaining nodes. The session's waiting requests are always dropped
+     * now. */
     bool keeps_locks = is_more && tree->feature_level >= FEATURE_PARTS;
     if (session.is_ending) {
         is_more = tree_locks_drop(apply, op->session, keeps_locks) || is_more;

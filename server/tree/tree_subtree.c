@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Removes a subtree depth-first, one batch of nodes per log entry. This is used for a recursive RemoveOp, which the
- * client repeats until the subtree is gone, and for the staging directory of a session that has ended.
+ * Removes a subtree depth-first, one batch of nodes per log entry. There are two uses. A client repeats a recursive
+ * RemoveOp until the subtree is gone. The staging directory of an ended session is also removed in batches.
  *
  * For a RemoveOp, the caller needs the same permissions as for listing each directory and removing each node by itself.
  *
@@ -13,16 +13,17 @@
  *     else:                   the path of the refused node, relative to the top.
  *
  * Invariants:
- *   1. A batch that has removed a node succeeds, even if it then stops at a node that it may not remove. The next batch
- *      reaches that node again and returns the error.
+ *   1. A batch that has removed a node succeeds, even if it then stops at a node that the caller is not allowed to
+ *      remove. The next batch reaches that node again and returns the error.
  *   2. The cursor never causes a node to be missed: if a scan finds nothing after the cursor, it starts again at the
  *      first child.
  */
 #include "server/tree/tree_operation.h"
 
-#define COUNT_BYTES     8u
-#define CURSOR_BYTES    16u /* size of one directory's ino and cookie in the cursor */
-#define LEVELS_PER_WORK 8u  /* levels of depth that add 1 to the cost of removing a node */
+#define COUNT_BYTES  8u
+#define CURSOR_BYTES 16u /* size of one directory's ino and cookie in the cursor */
+/* Removing a node costs 1 extra unit of work for every LEVELS_PER_WORK levels of depth. */
+#define LEVELS_PER_WORK 8u
 
 /* A directory that is being emptied. */
 struct level {
@@ -136,7 +137,8 @@ static bool gather(void *arg, const struct row *row)
     return --scan->left > 0 && !child.has_children;
 }
 
-/* Collects a batch of children of the deepest directory, at least one. The directory has `count` children. */
+/* Collects the next batch of children from the deepest directory, which has `count` children. The batch is never
+ * empty. */
 static void scan_children(struct removal *removal, uint64_t count)
 {
     const struct level *level = deepest(removal);
@@ -227,7 +229,8 @@ static enum err remove_children(struct removal *removal, uint64_t count)
     return err;
 }
 
-/* Removes descendants of the top directory until that is empty, the batch is full, or a removal is refused. */
+/* Removes descendants of the top directory. Stops when the directory is empty, the batch is full, or a removal is
+ * refused. */
 static enum err empty_top(struct removal *removal)
 {
     enum err err = ERR_OK;
@@ -280,8 +283,8 @@ enum err subtree_remove(struct apply *apply, const Wire__Address *at)
     struct tree_address top = address_from_wire(at);
 
     if (apply->who.zookeeper_len != 0) {
-        /* This file checks no ZooKeeper ACLs, so refuse ZooKeeper clients. Their protocol has no recursive delete
-         * anyway. */
+        /* Refuse ZooKeeper clients, because tree_subtree.c does not check ZooKeeper ACLs. ZooKeeper's protocol has no
+         * recursive delete anyway. */
         return ERR_UNSUPPORTED;
     }
     cursor_load(&removal);
@@ -299,11 +302,11 @@ enum err subtree_remove(struct apply *apply, const Wire__Address *at)
 
 /* ---- staging directories ---- */
 
-/* A session builds a subtree in a staging directory and then moves it out, so that the subtree appears at once. The
- * session owns the directory, but the nodes in it are not marked as the session's. Moving them out therefore changes
- * none of them, and works for a subtree of any size. If the session ends while nodes are still inside, they are removed
- * together with the directory. There may be a million of them, so each log entry removes only one batch. The choice of
- * a batch depends only on the stored rows, so all replicas remove the same nodes. */
+/* A session builds a subtree in a staging directory and then moves the subtree out, so that all its nodes appear at
+ * once. The session owns the directory, but the nodes inside are not marked as ephemeral. So the move changes none of
+ * these nodes and works for a subtree of any size. If the session ends first, the nodes are removed together with the
+ * directory. There can be a million nodes, so each log entry removes only one batch. The choice of a batch depends only
+ * on the stored rows, so all replicas remove the same nodes. */
 
 /* A node to remove after its children. */
 struct stacked {
@@ -324,9 +327,9 @@ static bool push_child(void *arg, const struct row *row)
     return --pushing->left > 0;
 }
 
-/* Pushes up to count_max children of a directory onto the stack. The scan starts where the previous batch began, as
- * recorded in the DROPPED_KEY row, so that it need not skip ever more tombstones. Newer children may sort before that
- * position, so a scan that finds nothing is repeated from the first child. */
+/* Pushes up to count_max children of a directory onto the stack. The DROPPED_KEY row records where the previous batch
+ * began. The scan starts there to avoid the growing number of tombstones. Newer children can sort before that position.
+ * So if the scan finds nothing, it is repeated from the first child. */
 static void push_children(struct tree *tree, uint64_t dir, size_t count_max)
 {
     struct buffer *list = &tree->scratch.list;
@@ -359,7 +362,7 @@ bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max)
     const struct stacked top = {.child = {.ino = ino, .has_children = node->attr.children != 0}};
     buffer_clear(list);
     append(list, &top, sizeof(top));
-    /* Depth-first, with the list as a stack: the children of the top node are pushed after it. */
+    /* Walk depth-first and use `list` as the stack. A node stays on the stack while its children are removed. */
     while (tree->output.change_count < changes_max) {
         struct stacked *next = (struct stacked *)(void *)(list->data + list->len) - 1;
         struct child child = next->child;

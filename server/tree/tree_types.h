@@ -76,7 +76,8 @@ struct node_attr {
     uint64_t owner;
     uint64_t within; /* session that owns an ephemeral ancestor; 0 if none or if `owner` is set */
     enum node_lifetime lifetime;
-    bool staging; /* a directory in which a session builds a subtree to move out (tree_subtree.c) */
+    /* True for a directory in which a session builds a subtree before moving it into place (tree_subtree.c). */
+    bool staging;
     bool container;
     uint64_t ttl_ms; /* at most one of owner, container and ttl_ms is set */
     bool has_xattrs;
@@ -91,7 +92,7 @@ struct node_attr {
     bool native;
     enum node_face face;
     bool unfinished; /* the creator is about to write the first content */
-    /* RIGHTS_SET_* bits: which of mode, owner and group were set before the file was first written */
+    /* RIGHTS_SET_* bits. They record whether mode, owner and group were set before the file's first write. */
     uint8_t rights_set;
 };
 
@@ -124,7 +125,8 @@ struct tree_change {
     uint64_t parent;
     struct node_name name;
     uint64_t ino;
-    /* The node after the change, or its last state if it was removed. `links` is not 0 if other names remain. */
+    /* The node after the change, or its last state if it was removed. After a removal, attr.links counts the remaining
+     * names. */
     struct node_attr attr;
     struct node_attr parent_attr; /* the parent after the change */
     uint64_t moved;               /* node_attr.moved before the change */
@@ -139,7 +141,7 @@ struct tree_change {
     bool only_xattr;    /* ATTR: an extended attribute other than an ACL was set */
     bool closed;        /* ATTR: a program opened the file for writing and wrote nothing */
     bool truncated;     /* DATA: the file was truncated before the write */
-    /* An exchanged node as it is after the change, or a replaced node as it was before. */
+    /* After an exchange, the new state of the second node. After a replacement, the last state of the replaced node. */
     struct node_attr replaced_attr;
     size_t acl_at;  /* offset in tree_result.acls of the removed or replaced node's ACL */
     size_t acl_len; /* length of that ACL, or 0 if there was none */
@@ -193,7 +195,7 @@ struct tree_result {
     uint64_t epoch;
     uint64_t sequence;
     bool replayed; /* the command had been applied before: this is its saved answer */
-    uint64_t zxid; /* the entry that applied the command, or first applied it if replayed */
+    uint64_t zxid; /* log entry that applied the command; a replay keeps the original zxid */
     bool has_attr;
     bool has_parent_attr;
     bool has_to_parent_attr;
@@ -205,8 +207,9 @@ struct tree_result {
     struct node_attr to_parent_attr;
     struct node_attr replaced_attr;
     struct node_name name; /* create: the name, with its sequence number */
-    bool created;          /* the command only created `ino`, or a new name for it */
-    bool removed;          /* the command removed the node `ino` */
+    /* the command created `ino` or a new name for it, and did nothing else */
+    bool created;
+    bool removed; /* the command removed the node `ino` */
     /* The number of nodes that a recursive removal removed. If the removal failed, `name` holds the path of the node
      * that could not be removed. */
     uint64_t removed_nodes;
@@ -218,7 +221,7 @@ struct tree_result {
     bool session_open;   /* the command was an open or attach, even if refused */
     bool session_opened; /* the command opened a new session */
     bool session_attached;
-    /* `session` has ended; some of its nodes and locks may still await removal (tree_session_ending) */
+    /* `session` has ended; some of its nodes and locks might still await removal (tree_session_ending) */
     bool session_closed;
     bool session_close;            /* the command was a close, even if refused */
     uint64_t key;                  /* open, attach: the session's client key, or 0 */
@@ -229,7 +232,8 @@ struct tree_result {
     const struct tree_change *changes; /* in order; valid until the next tree_apply */
     const uint8_t *acls;               /* ACLs of removed nodes; valid until the next tree_apply */
     struct tree_quota_excess over;     /* the last ZooKeeper quota limit that the entry exceeded */
-    /* True if the lock request waits in the queue (for a replayed command, if it still waits). `zxid` is its ticket. */
+    /* True if the lock request is waiting in the queue. For a replayed command, true if the request is still waiting.
+     * `zxid` is the request's ticket. */
     bool queued;
     struct node_name pin_path; /* the path whose pin a rollout has changed, or empty */
     size_t expired_rows;       /* number of rows that histories dropped, as a measure of work */

@@ -361,8 +361,8 @@ static int compare_given(const void *a, const void *b)
     return order != 0 ? order : (one->number > other->number) - (one->number < other->number);
 }
 
-/* Builds the row of all given attributes in tree->scratch.data and returns their number. If a name is repeated, its
- * last value is used. */
+/* Encodes all given attributes as one row in tree->scratch.data. Returns the number of attributes in the row. If a name
+ * is repeated, its last value is used. */
 static size_t merge_given(struct tree *tree, Wire__XattrOp *const *ops, size_t count)
 {
     struct given *given = calloc(count, sizeof(*given));
@@ -391,8 +391,8 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
         replace(tree, &node->attr, merge_given(tree, ops, count));
         return;
     }
-    /* Below FEATURE_LARGE, write the row once per attribute, as older replicas do. Every write changes the digest, so a
-     * single write would give this replica a different digest from theirs. */
+    /* Below FEATURE_LARGE, write the row once per attribute, as older replicas do. Every write changes the digest. With
+     * a single write, this replica's digest would differ from that of older replicas. */
     for (size_t i = 0; i < count; i++) {
         const struct xattr new = xattr_of(ops[i]);
         replace(tree, &node->attr, merge(tree, &node->attr, &new, /* remove */ false).count);

@@ -93,8 +93,8 @@ static bool pop(struct tree *tree, struct node_name *out)
     return true;
 }
 
-/* Pushes the names on the path from the node `ino` up to, but excluding, `top`. Returns false if the node is not below
- * `top`. */
+/* Walks up from the node `ino` to `top` and pushes each name. The name of `top` is not pushed. Returns false if the
+ * node is not below `top`. */
 static bool push_path(struct tree *tree, uint64_t ino, uint64_t top)
 {
     for (uint64_t steps = 0; ino != top; steps++) {
@@ -124,7 +124,7 @@ static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, boo
 
     *out_is_whole = false;
     if (at == 0 || name.len == 0) {
-        return 0; /* no quotas, or no name: the root or an unused step */
+        return 0; /* an empty name means the root or an unused step */
     }
     buffer_clear(&tree->zk_quota_memory.names);
     push(tree, name);
@@ -292,8 +292,8 @@ static void add_step(struct tree *tree, const struct zk_quota_step *step)
     }
 }
 
-/* Totals the effect of a change on each quota. Points *out at one charge per affected quota and returns their number.
- * The charges are valid until the next call. */
+/* Totals the effect of a change on each quota. Sets *out to an array with one charge per affected quota, and returns
+ * the array's length. The array is valid until the next call. */
 static size_t sum_up(struct tree *tree, const struct zk_quota_change *change,
                      const struct charge **out)
 {

@@ -14,7 +14,7 @@ struct tree_zk_quota {
     bool is_known;      /* the fields below are up to date */
     uint64_t zookeeper; /* inos of /zookeeper and /zookeeper/quota, or 0 if missing */
     uint64_t quota;
-    uint64_t root; /* equals `quota` if there may be quotas, else 0 */
+    uint64_t root; /* equals `quota` if any quota might exist, else 0 */
 };
 
 struct apply;
@@ -24,8 +24,8 @@ struct apply;
 /* Call when a name in the directory `dir` was added, removed or given to another node. */
 void zk_quota_names_changed(struct tree *tree, uint64_t dir);
 
-/* Sets *out_is if a new node `name` in `dir` would be a zookeeper_stats node. If so, also writes its counts into
- * `text`. Fails with ERR_LIMIT if there are more than QUOTA_COUNT_MAX nodes to count. */
+/* Sets *out_is to true if creating `name` in `dir` would create a zookeeper_stats node. If so, also writes that node's
+ * counts into `text`. Fails with ERR_LIMIT if there are more than QUOTA_COUNT_MAX nodes to count. */
 enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name name, char *text,
                             bool *out_is);
 
@@ -37,7 +37,8 @@ struct zk_quota_step {
     int64_t bytes;
 };
 
-/* A change in quota usage, either at up to two paths or in the data of one node. Unused members are zero. */
+/* A change in quota usage. Either `at` and `to` describe up to two paths, or `written` describes the data of one node.
+ * Unused members are zero. */
 struct zk_quota_change {
     struct zk_quota_step at;
     struct zk_quota_step to;    /* the target of a rename */
@@ -53,7 +54,7 @@ enum err zk_quota_check(struct apply *apply, const struct zk_quota_change *chang
 /* Updates the counts for a change, after its rows were stored. */
 void zk_quota_charge(struct apply *apply, const struct zk_quota_change *change);
 
-/* Checks that a node may move to `to_name` in `to_dir`. Fails with ERR_CROSS_QUOTA if the node has children and the
- * move could put any of them under another quota, because one entry cannot recount a subtree. */
+/* Checks that a node may move to `to_name` in `to_dir`. Fails with ERR_CROSS_QUOTA if the move could put a descendant
+ * of the node under a different quota. The reason is that one log entry cannot recount a whole subtree. */
 enum err zk_quota_check_move(struct tree *tree, const struct node *node, uint64_t to_dir,
                              struct node_name to_name);

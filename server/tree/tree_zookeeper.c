@@ -6,9 +6,9 @@
  * and a mount may remove it. If the node exists, its data is the text of the list.
  *
  * A ZooKeeper server refuses a client that has seen a larger zxid than the server's own. That is likely for a client
- * that moves over from another ensemble. So before an import, the zxids that we show to ZooKeeper clients jump above
- * those of that ensemble. Only new log entries get the higher zxids; older entries keep theirs. Zxids therefore still
- * ascend, and clients can compare them across the jump, even if they stay connected.
+ * that moves over from another ensemble. So before an import, we raise the zxids that ZooKeeper clients see. The new
+ * zxids exceed those of the old ensemble. Only new log entries get the higher zxids; older entries keep theirs. Zxids
+ * therefore still ascend, and clients can compare them across the jump, even if they stay connected.
  *
  * Invariant: each jump is an element of tree->zxid_bases, and both `from` and `added` ascend in that array.
  */

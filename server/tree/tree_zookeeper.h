@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The parts of the tree that only ZooKeeper clients see, except ACLs: their zxids, names and sessions, and the member
- * list. Include it through tree.h.
+ * The parts of the tree that only ZooKeeper clients see: zxids, names, sessions and the member list. ACLs are in
+ * tree_acl.h. Include it through tree.h.
  */
 #pragma once
 
