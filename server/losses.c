@@ -5,9 +5,9 @@
  * If log entries were lost, the replica votes only for candidates that have those entries. If the term and the vote
  * were lost, it does not start.
  *
- * Neither rule applies to a replica that is the only voter. It continues without the lost entries, and its lost vote
- * does not matter because it has always voted for itself. But if the lost entries may include a membership change, the
- * replica cannot know that it is the only voter, so both rules apply.
+ * Neither rule applies to a replica that is the only voter. Such a replica continues without the lost entries. A lost
+ * vote does not matter, because the only voter always votes for itself. But sometimes the lost entries might include a
+ * membership change. The replica then cannot know that it is the only voter, so both rules apply.
  */
 #include <inttypes.h>
 
@@ -15,8 +15,8 @@
 #include "server/ensemble/members.h"
 #include "server/replica_internal.h"
 
-/* True if the log still ends before the last entry that was lost. This can be false despite a loss, because a snapshot
- * may have replaced the lost entries since the log was opened. */
+/* True if the log is still too short, that is, if it ends before the last lost entry. The result can be false despite a
+ * loss. A snapshot might have replaced the lost entries after the log was opened. */
 static bool lacks_entries(const struct log_state *state)
 {
     return state->last_term != state->lost_term ? state->last_term < state->lost_term
@@ -68,8 +68,8 @@ bool losses_end_older_copy(const struct replica *replica, const struct replica_h
     struct raft_status status;
 
     replica_raft_status(replica, &status);
-    /* If this replica really were the only voter, no membership change could have been committed without it. So a peer
-     * with a newer member list proves that our log is an old copy. */
+    /* A membership change cannot be committed without the only voter. Our log says that we are the only voter. So if a
+     * peer has a newer member list, our log must be an old copy. */
     if (replica->raft == NULL || status.lacks_entries ||
         hello->members_index <= status.members_index ||
         !newest_members_is_only_voter(members_now(replica), &replica->identity)) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Notifies clients of an applied entry. First its changes are recorded (recent_changes.h) and sent to all watchers.
- * Then the answer is sent to the requesting client. Sending the notifications may take several turns, because a
- * transaction may have 65,536 changes, and a change may have 50,000 watchers.
+ * Then the answer is sent to the requesting client. Sending the notifications can take several turns. A transaction can
+ * have 65,536 changes, and a change can have 50,000 watchers.
  *
  * Invariant: until all notifications are sent, client requests wait (replica_is_notifying) and no other code reads
  * the tree for a client. So no client sees the effect of an entry before its notification.
@@ -17,7 +17,7 @@
 #include "server/zk/zk.h"
 
 #define TURN_CHANGES 5000u /* changes per turn: about 5 ms */
-#define WATCHERS     8u    /* sending this many watch events costs as much as one change */
+#define WATCHERS     8u    /* this many watch events cost as much work as one change */
 
 /* Records a directory's number of children in the list of the largest directories. */
 static void note_directory(struct stats *stats, uint64_t ino, uint64_t children)
@@ -57,7 +57,7 @@ static void notify_change(struct replica *replica, const struct notifier *notifi
 {
     const struct tree_result *result = &notifier->result;
 
-    /* If only the flag `unfinished` has changed, notify native clients alone, because only mounts use that flag. */
+    /* Only mounts use the flag `unfinished`. So if nothing else has changed, notify only the native clients. */
     if (result->changes[at].only_finished) {
         native_event(replica, &result->changes[at], notifier->maker);
         return;
@@ -91,8 +91,8 @@ size_t notify_continue(struct replica *replica)
         return work;
     }
     notify_end(replica, notifier->index);
-    /* Lock grants are sent after the changes, so that the new holder of a dead session's lock already knows that the
-     * session's nodes are gone. */
+    /* Send the lock grants after the changes. When a client gets the lock of a dead session, the client then already
+     * knows that the session's nodes are gone. */
     native_grants(replica, result);
     leases_follow(replica, result);
     commands_applied(replica, result);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The turn of a replica. It passes events of the environment to the consensus core, the core's effects to the log and
- * the network, and committed entries to the tree. Then each module has its turn. The modules communicate through this
- * file.
+ * The turn of a replica. A turn passes the environment's events to the consensus core. It passes the core's effects to
+ * the log and the network, and applies committed entries to the tree. Then each module has its turn. The modules
+ * communicate through this file.
  *
  * Invariants:
  *   1. Entries are applied in order, each once: applied_index + 1 is always the next.
@@ -38,7 +38,8 @@
 #include "server/replica_internal.h"
 #include "server/zk/zk.h"
 
-/* Limit on the entries plus changes applied per turn. A single large entry may exceed it. */
+/* Work budget of one turn. Each applied log entry and each of its changes costs one unit. A single large entry is
+ * allowed to exceed the budget. */
 #define TURN_WORK_MAX  1000u
 #define WORK_BYTES     (4u * KIB) /* entry bytes per unit of work */
 #define TURN_STEPS_MAX 64u        /* limit on the rounds of Raft effects in one turn */
@@ -102,7 +103,8 @@ static void spend(struct replica *replica, size_t work)
     *left -= work < *left ? work : *left;
 }
 
-/* Sends notifications of the newest entry. If some remain, no more entries are applied in this turn. */
+/* Sends notifications of the newest log entry. If some notifications remain unsent, this turn applies no more
+ * entries. */
 static void continue_notifying(struct replica *replica)
 {
     spend(replica, notify_continue(replica));
@@ -154,7 +156,8 @@ static bool may_apply(const struct replica *replica, uint64_t last)
            !zk_blocks_apply(replica->zk);
 }
 
-/* Reads entries that the core no longer has in memory from the log, and applies them. Returns their number. */
+/* Applies log entries that the core no longer has in memory. Reads these entries from the log on disk. Returns the
+ * number of entries. */
 static size_t apply_from_log(struct replica *replica, uint64_t last)
 {
     struct raft_entry *entries[LOG_READ_COUNT];
@@ -379,7 +382,8 @@ void replica_follow_role(struct replica *replica)
     replica->leader_ready = ready;
 }
 
-/* Starts serving clients once the replica has applied everything up to a commit index that the leader has confirmed. */
+/* Starts to serve clients when this replica has caught up. To catch up, the replica gets a confirmed commit index from
+ * the leader and applies all entries up to that index. */
 static void follow_serving(struct replica *replica)
 {
     if (replica->serving || members_has_left(replica)) {
@@ -399,8 +403,8 @@ static void follow_serving(struct replica *replica)
     }
 }
 
-/* Besides setting the time, this detects that the process was stalled. It then tells Raft and postpones the session
- * deadlines, so that the stall neither starts an election nor expires sessions. */
+/* Sets the time, and detects a stall of this process. After a stall, this function tells Raft and postpones the session
+ * deadlines. So the stall neither starts an election nor expires sessions. */
 void replica_time(struct replica *replica, uint64_t now_ms)
 {
     uint64_t late = now_ms > replica->loop->deadline_ms ? now_ms - replica->loop->deadline_ms : 0;
@@ -439,8 +443,8 @@ void replica_follow_members(struct replica *replica)
     }
 }
 
-/* Notifies clients that there is no leader, if that notice is due. Returns the time at which the notice will be due, or
- * UINT64_MAX if none is pending. */
+/* Notifies clients that there is no leader, if that notice is due. Returns the due time of a notice that is still
+ * pending, or UINT64_MAX if there is none. */
 static uint64_t announce_leaderless(struct replica *replica)
 {
     struct replica_loop *loop = replica->loop;

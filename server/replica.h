@@ -22,10 +22,10 @@ struct replica *replica_new(const struct replica_options *options, const struct 
                             const struct kv *kv, uint64_t now_ms);
 void replica_free(struct replica *replica);
 
-/* Starts consensus. Requires identity.formed, and at least entry 1 in the log. `state` describes the log after log_open
- * (and the append of entry 1). Fails with ERR_CORRUPT if the log and the tree do not match, for example because of a
- * gap between them, or if the replica has lost its vote (losses.c). Fails with ERR_UNSUPPORTED if the tree has a
- * feature level that this program does not support. */
+/* Starts consensus. identity.formed must be true, and the log must hold at least entry 1. `state` describes the log
+ * after log_open (and after the append of entry 1). Fails with ERR_CORRUPT if the log does not match the tree, for
+ * example because of a gap. Also fails with ERR_CORRUPT if the replica has lost its vote (losses.c). Fails with
+ * ERR_UNSUPPORTED if this program does not support the tree's feature level. */
 enum err replica_start(struct replica *replica, const struct log_state *state, uint64_t now_ms);
 
 /* Sets the replica's monotonic time to `now_ms`. Call it before reporting events, because the event functions use this
@@ -46,10 +46,10 @@ uint64_t replica_applied(const struct replica *replica, uint64_t *out_term);
 /* Fills in this replica's hello. */
 void replica_own_hello(const struct replica *replica, struct replica_hello *out);
 
-/* Handles the hello of a peer that has proved that it has the key. Fails with ERR_STRANGER if the peer is refused, and
- * the caller must then close the connection. A peer is refused if it belongs to another ensemble, or if another running
- * replica has its id. A peer that is not in our member list is refused too, unless its own list is newer than ours.
- * *out_why gets the reason and advice for the operator. `out_why` may be NULL. */
+/* Handles a peer's hello. The peer has already proved that it has the key. Fails with ERR_STRANGER if the peer is
+ * refused, and the caller must then close the connection. A peer is refused if it belongs to another ensemble, or if a
+ * running replica already has the same id. A peer outside our member list is refused too, unless the peer's list is
+ * newer than ours. If `out_why` is not NULL, *out_why gets the reason and advice for the operator. */
 enum err replica_peer_hello(struct replica *replica, const struct replica_hello *hello,
                             const char **out_why);
 
@@ -79,12 +79,12 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
  * Returns the deadline for the next call (monotonic ms). */
 uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns);
 
-/* True while the notifications of an entry are being sent over several turns. No client request may be passed to the
- * replica during that time. */
+/* True while the notifications of a log entry are being sent, which can take several turns. During that time, the
+ * caller must not pass client requests to the replica. */
 bool replica_is_notifying(const struct replica *replica);
 
-/* True once this replica serves clients. It starts to serve when it has applied everything up to a commit index that
- * the current leader has confirmed (docs/consensus.md, "Reads"). */
+/* True once this replica serves clients. Before serving, the replica gets a confirmed commit index from the current
+ * leader and applies all entries up to that index (docs/consensus.md, "Reads"). */
 bool replica_is_serving(const struct replica *replica);
 
 /* Hands leadership over if this is the leader (before a planned stop). */

@@ -22,12 +22,13 @@ struct notifier {
 
 /* The state that only the files in this folder use. */
 struct replica_loop {
-    uint64_t deadline_ms;      /* returned by the last turn */
-    int64_t clock_ns;          /* the wall clock of this machine */
-    uint64_t apply_index;      /* the index to apply up to, as soon as the store has room */
-    size_t work_left;          /* work that this turn may still do (TURN_WORK_MAX) */
-    uint64_t log_bytes;        /* total size of all entries applied so far */
-    uint64_t serving_asked_ms; /* when the read index was requested; 0: not yet */
+    uint64_t deadline_ms; /* returned by the last turn */
+    int64_t clock_ns;     /* the wall clock of this machine */
+    uint64_t apply_index; /* the index to apply up to, as soon as the store has room */
+    size_t work_left;     /* remaining work budget of this turn (TURN_WORK_MAX) */
+    uint64_t log_bytes;   /* total size of all entries applied so far */
+    /* when the read index was requested, or 0 if it was not requested yet */
+    uint64_t serving_asked_ms;
     /* serving starts once this index is applied; UINT64_MAX if unknown */
     uint64_t serving_index;
     bool has_left; /* this replica was removed and has closed its clients */
@@ -47,15 +48,15 @@ void replica_follow_members(struct replica *replica);
 
 /* ---- losses.c ---- */
 
-/* Decides and logs what this replica may do if its log has lost entries or its vote. Sets start->lost_index and
- * start->lost_term. Fails with ERR_CORRUPT if the replica must not start. */
+/* Handles a log that has lost entries or the vote. Decides how this replica can continue, and logs the decision. Sets
+ * start->lost_index and start->lost_term. Fails with ERR_CORRUPT if the replica must not start. */
 enum err losses_check(const struct replica *replica, const struct log_state *state,
                       const struct newest_members *newest, struct raft_start *start);
-/* Logs that the leader has found this replica to lack entries that it had acknowledged. */
+/* Logs a finding of the leader: this replica lacks log entries that it acknowledged earlier. */
 void losses_log_reported(const struct replica *replica, const struct raft_effects *effects);
-/* Detects that this replica was started from an old copy of its data folder: it believes that it is the only voter, but
- * a peer of the same ensemble has a newer member list. The replica may then have written entries that no other replica
- * has, so this function stops it permanently and returns true. */
+/* Detects that this replica was started from an old copy of its data folder. In that case the replica considers itself
+ * the only voter, but a peer of the same ensemble has a newer member list. The replica might have written entries that
+ * no other replica has. So this function stops the replica permanently and returns true. */
 bool losses_end_older_copy(const struct replica *replica, const struct replica_hello *hello);
 
 /* ---- notify.c ---- */
@@ -63,7 +64,7 @@ bool losses_end_older_copy(const struct replica *replica, const struct replica_h
 /* Call after the tree has applied a command. No further entry is applied until all notifications are sent
  * (replica_is_notifying). */
 void notify_begin(struct replica *replica, uint64_t index, const struct tree_result *result);
-/* Marks an entry as applied, once no notifications remain. */
+/* Marks a log entry as applied. Call it after all notifications of the entry are sent. */
 void notify_end(struct replica *replica, uint64_t index);
 /* Sends as many notifications as one turn allows. Returns the work done, counted in changes. */
 size_t notify_continue(struct replica *replica);

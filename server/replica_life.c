@@ -118,14 +118,14 @@ void replica_free(struct replica *replica)
 
 /* ---- start ---- */
 
-/* Adds a session that is found in the tree at startup to the session table. */
+/* Called at startup for each session in the tree. Adds the session to the session table. */
 static bool session_found(void *arg, const struct tree_session *session)
 {
     return leases_take_session(arg, session) == ERR_OK;
 }
 
-/* True if the log matches the tree: it begins at applied + 1 or earlier, ends at applied or later, and has the applied
- * term at the applied index. */
+/* True if the log matches the tree. The log must begin no later than applied_index + 1, and must end no earlier than
+ * applied_index. The log entry at applied_index must have the term that the tree has recorded. */
 static bool log_fits_tree(struct replica *replica, const struct log_state *state)
 {
     uint64_t applied = replica->applied_index;

@@ -71,9 +71,9 @@ static enum err refuse(struct peer *peer, uint64_t id, const char *why, const ch
     return ERR_STRANGER;
 }
 
-/* True if another incarnation with the same id is still connected. A new incarnation may replace a member that has lost
- * its data, but not one that is still running. Two replicas can run with one id if, for example, a configuration file
- * was copied. */
+/* True if a different incarnation with the same id is still connected. A new incarnation is allowed to replace a member
+ * that has lost its data. It must not replace a member that is still running. Two replicas can run with one id if, for
+ * example, a configuration file was copied. */
 static bool is_id_in_use(const struct replica *replica, const struct peer *peer,
                          const struct replica_hello *hello)
 {
@@ -138,7 +138,7 @@ void replica_peer_connected(struct replica *replica, uint64_t id)
         /* Report the old connection as closed, so that the core resends the messages that were sent on it. */
         replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = id});
     } else if (id == replica->leader) {
-        proposals_offer_again(replica); /* Messages on the old connection may be lost. */
+        proposals_offer_again(replica); /* Messages on the old connection might have been lost. */
     } else {
         replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CONNECTED, .peer = id});
     }
@@ -150,8 +150,8 @@ void replica_peer_closed(struct replica *replica, uint64_t id)
     struct peer *peer = peers_find(replica->peers, id);
 
     if (peer != NULL) {
-        /* Forget the peer's version. The peer may come back with an older release that does not report its version, and
-         * we would then keep showing the newer one. */
+        /* Forget the peer's version. The peer might come back with an older release, which reports no version. We would
+         * then keep showing the outdated version. */
         peer->version[0] = '\0';
     }
     replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = id});
@@ -186,8 +186,8 @@ enum err replica_peer_raft(struct replica *replica, const struct raft_message *m
     }
     reports_heard(replica, peer);
     if (replica->raft == NULL || (is_counted(message->type) && !members_is_member(replica, peer))) {
-        /* Drop the message, because this replica has not joined an ensemble yet or the peer's new incarnation is not a
-         * member yet. The sender's Raft core will resend it. */
+        /* Drop the message. Either this replica has not joined an ensemble yet, or the peer's new incarnation is not a
+         * member yet. The sender's Raft core will resend the message. */
         return ERR_OK;
     }
     peer->empty = false;

@@ -93,14 +93,14 @@ struct replica_env {
      * recover by resending. */
     void (*peer_send_raft)(void *context, const struct raft_message *message);
     void (*peer_send)(void *context, uint64_t replica, const Wire__PeerMessage *message);
-    /* Sends the messages queued for other replicas now instead of at the end of the turn. This callback is NULL if the
+    /* Sends the queued messages to the peers now, without waiting for the end of the turn. This callback is NULL if the
      * environment does not queue messages. */
     void (*peer_flush)(void *context);
     bool (*peer_is_connected)(void *context, uint64_t replica);
-    /* Returns the reason why the connection to the replica is down, as plain text (text_plain). Returns "" if the
-     * connection is up or the reason is unknown. The text is valid until the next event. This callback may be NULL. */
+    /* Returns plain text (text_plain) that explains why the connection to the replica is down. Returns "" if the
+     * connection is up or the reason is unknown. The text is valid until the next event. This callback can be NULL. */
     const char *(*peer_trouble)(void *context, uint64_t replica);
-    /* True if fewer than FORWARD_UNSENT_BYTES_MAX bytes to the replica are unsent. */
+    /* True if the send queue for this peer holds fewer than FORWARD_UNSENT_BYTES_MAX bytes. */
     bool (*peer_has_room)(void *context, uint64_t replica);
     /* Packs a message at once and sends it to a client. If the send queue exceeds SEND_QUEUE_BYTES_MAX, the environment
      * closes the connection and calls client_closed in a later turn. */
@@ -108,8 +108,8 @@ struct replica_env {
     /* Like client_send, for a ZooKeeper client: sends the bytes unchanged. */
     void (*client_send_bytes)(void *context, struct client_conn *conn, const void *bytes,
                               size_t len);
-    /* True if the client's send queue is short. If `for_large` is set, the unsent large answers of all clients must
-     * also be within their limit. */
+    /* True if the client's send queue is short. If `for_large` is set, a second limit applies too. That limit is on the
+     * total size of the large answers that are queued for all clients. */
     bool (*client_has_room)(void *context, struct client_conn *conn, bool for_large);
     /* Closes the connection after sending the queued data. `reason` goes into the log line. */
     void (*client_close)(void *context, struct client_conn *conn, const char *reason);
@@ -128,10 +128,11 @@ struct replica_env {
     bool (*store_is_full)(void *context);
     void (*store_poll)(void *context, uint64_t now_ms, uint64_t log_bytes);
     void (*disk_space)(void *context, uint64_t *out_total, uint64_t *out_free);
-    /* Called when the ensemble has formed. The environment must durably append log entry 1 (term 1, type MEMBERS,
-     * identity->founders, founded_ns), then make `identity` durable, then call replica_start in a later turn. */
+    /* Called when the ensemble has formed. The environment must take three steps in order. First it durably appends log
+     * entry 1 (term 1, type MEMBERS, identity->founders, founded_ns). Then it makes `identity` durable. Finally, in a
+     * later turn, it calls replica_start. */
     void (*formed)(void *context, const struct replica_identity *identity);
-    /* Sets the replicas to dial. The list may include this replica. */
+    /* Sets the replicas to dial. The list can include this replica. */
     void (*members)(void *context, const struct raft_members *members);
     /* Starts sending a snapshot to the peer. The environment calls replica_snapshot_ended when the transfer is over.
      * Does nothing while a snapshot is already being sent to that peer. */
@@ -151,8 +152,8 @@ struct replica_env {
     enum err (*login_step)(void *context, struct login **login, const void *token, size_t len,
                            struct login_answer *out);
     void (*login_free)(void *context, struct login *login);
-    /* Durably marks the tree as unusable for all later starts, because it differs from the majority's at entry
-     * `index`. A call of `fail` follows. */
+    /* Called when the tree differs from the majority's tree at log entry `index`. Durably marks the tree as unusable
+     * for all later starts. A call of `fail` follows. */
     void (*diverged)(void *context, uint64_t index);
     /* Reports a fatal error: logs a line and exits with status 1. */
     void (*fail)(void *context, enum err err, const char *what);
@@ -170,15 +171,15 @@ struct zk_options {
     char super_digest[ZK_SUPER_DIGEST_BYTES_MAX + 1]; /* user:BASE64 of the superuser; "": none */
     /* A superuser authenticated by SASL or a certificate: SCHEME:NAME. */
     char super_user[ZK_SUPER_DIGEST_BYTES_MAX + 1];
-    /* allows clients with write access to /zookeeper/config to change the members */
+    /* If true, a client can change the members if it has write access to /zookeeper/config. */
     bool reconfig_enabled;
-    /* The ACL, as text, that ZooKeeper clients see on nodes created by native clients. If empty, such nodes are open to
-     * all. */
+    /* The default ACL, as text. ZooKeeper clients see this ACL on the nodes that native clients create. If the text is
+     * empty, such nodes are open to all. */
     char default_acl[ZK_DEFAULT_ACL_BYTES_MAX + 1];
     bool has_certificates; /* clients can authenticate with a certificate */
     /* If false, the quotas below /zookeeper/quota only count usage, and neither warn nor refuse. */
     bool enforce_quota;
-    /* clients that request read-only mode may read while there is no leader */
+    /* If true, a client that requests read-only mode is allowed to read while there is no leader. */
     bool read_only;
 };
 
@@ -191,7 +192,7 @@ struct replica_options {
     uint32_t election_max_ms;
     uint64_t log_keep_bytes; /* how much log is retained for members that fall behind */
     uint32_t feature_level;  /* the highest level that this replica advertises */
-    /* The largest file that this replica's clients may write. 0 means FILE_BYTES_MAX. */
+    /* Maximum size of a file that a client of this replica writes. 0 means FILE_BYTES_MAX. */
     uint64_t file_bytes_max;
     /* interval between the leader's searches for expired nodes; 0 disables them */
     uint32_t reap_ms;
@@ -206,15 +207,16 @@ struct replica_options {
 
 /* The remote side of a client connection, as the environment sees it. */
 struct client_origin {
-    bool trusted; /* unix socket and uid 0 or the uid of this daemon */
+    bool trusted; /* the client uses the unix socket, and has uid 0 or this daemon's uid */
     uint32_t uid; /* SO_PEERCRED; 65534 over TCP without a certificate */
     uint32_t gid;
     uint64_t key; /* id of the client's key; 0: none */
     /* the key confines the client to a directory (tree_client_key.h) */
     bool is_bound;
-    bool read_only;              /* the key is read-only */
-    bool no_root;                /* the client may not act as root */
-    bool admin;                  /* may manage members, keys, sessions and zxids */
+    bool read_only; /* the key is read-only */
+    bool no_root;   /* the client is not allowed to act as root */
+    /* the client is allowed to manage members, keys, sessions and zxids */
+    bool admin;
     char address[128];           /* for log and status */
     char subject[SUBJECT_BYTES]; /* subject of the client's certificate; "": none */
 };

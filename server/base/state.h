@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state shared by all modules of a replica. replica.c changes it and calls the modules in order. The modules read
- * it and keep their private state in structs of their own. Loop thread only.
+ * The state shared by all modules of a replica. replica.c changes this state and calls the modules in order. The
+ * modules read this state, and keep their private state in separate structs. Loop thread only.
  */
 #pragma once
 
@@ -15,12 +15,12 @@
 
 /* server/ensemble/member_changes.c */
 struct member_changes {
-    uint64_t due_ms; /* when to check next whether a membership change is due */
+    uint64_t due_ms; /* time of the next check for a necessary membership change */
 };
 
 /* server/ensemble/members.c */
 struct members {
-    uint64_t index;     /* the members entry that the peers were built from */
+    uint64_t index;     /* index of the log entry whose member list produced the current peers */
     bool peers_changed; /* the peers have changed since the last call of env.members */
     bool has_left;
 };
@@ -33,7 +33,7 @@ struct reaper {
     uint64_t due_ms;        /* time of the next part of a search */
     uint64_t after;         /* the search continues after this ino */
     uint64_t age_ms;        /* the ensemble's age as last read from the tree */
-    uint64_t age_seen_ms;   /* when age_ms was first read with this value, or 0 */
+    uint64_t age_seen_ms;   /* when this replica first saw the current value of age_ms, or 0 */
 };
 
 /* server/ensemble/reconfig.c */
@@ -121,16 +121,16 @@ struct replica {
 uint64_t replica_clock_us(const struct replica *replica);
 /* True if the connection to the replica `id` is up. */
 bool replica_is_connected(const struct replica *replica, uint64_t id);
-/* Call the first function when a client's read arrives. Pass its result to the second when the read is answered. `kind`
- * is the read's field number in Request. Only some reads are timed, because getting the time is slow compared with
- * answering a read. */
+/* Call replica_read_begins when a client's read arrives. Pass the result to replica_read_ends when the read is
+ * answered. `kind` is the read's field number in Request. Only some reads are timed, because getting the time is slow
+ * compared with answering a read. */
 uint64_t replica_read_begins(struct replica *replica);
 void replica_read_ends(struct replica *replica, unsigned kind, uint64_t begin_us);
 
 /* ---- access to the consensus core ---- */
 
-/* If the clock has gone back by less than this, a new entry gets the time of the previous entry, so that times do not
- * decrease. After a larger step back, the entry gets the clock's time (raft_event.time_back_ns). */
+/* Limit for hiding a backward step of the clock. After a smaller step, a new log entry gets the time of the previous
+ * entry, so times do not decrease. After a larger step, the entry gets the clock's time (raft_event.time_back_ns). */
 #define TIME_BACK_NS INT64_C(1000000000)
 
 /* The purpose of a read index request, stored in the top byte of its context. */
@@ -139,14 +139,14 @@ enum read_purpose {
     READ_FOR_CLIENT = 2,  /* a SyncRead; the rest of the context is the number of the wait */
     READ_FOR_TOUCH = 3,   /* the rest of the context is the number of the touch round */
 };
-/* A read index is requested again after this time, because the request or its answer may be lost. */
+/* Delay before a read index is requested again. The request or its answer can get lost. */
 #define READ_AGAIN_MS      500u
 #define READ_PURPOSE_SHIFT 56u
 
 /* Passes one event to the Raft core, with the time of this turn. If the core runs out of memory, the process exits. */
 enum err replica_step(const struct replica *replica, struct raft_event *event);
-/* Like replica_step, for an event that the core cannot refuse or whose refusal needs no reaction. Does nothing before
- * replica_start. */
+/* Like replica_step, but ignores the result. Use it if the core cannot refuse the event, or if a refusal needs no
+ * reaction. Does nothing before replica_start. */
 void replica_signal(const struct replica *replica, struct raft_event event);
 /* Asks the core for a read index. */
 enum err replica_ask_read_index(const struct replica *replica, enum read_purpose purpose,
@@ -155,10 +155,10 @@ enum err replica_ask_read_index(const struct replica *replica, enum read_purpose
 enum err replica_pack(const Wire__Command *command, struct raft_entry **out);
 /* Appends a packed command to the log if this is the leader. */
 enum err replica_propose(const struct replica *replica, const void *bytes, size_t len);
-/* Like replica_propose, for an entry made by replica_pack. The same entry may be proposed many times. The first append
- * uses the entry itself, and later appends use a copy. */
+/* Like replica_propose, for a log entry made by replica_pack. The same entry can be proposed many times. The first
+ * append uses the entry itself, and later appends use a copy. */
 enum err replica_propose_entry(const struct replica *replica, struct raft_entry *entry);
-/* Like replica_propose, for an operation of the ensemble itself, which has no session. */
+/* Like replica_propose, for an operation that the ensemble itself issues. Such an operation has no session. */
 enum err replica_propose_op(const struct replica *replica, Wire__Op *op);
 /* Gets the status of the core. Before replica_start, reports a follower with an empty log. */
 void replica_raft_status(const struct replica *replica, struct raft_status *out);

@@ -36,7 +36,7 @@ struct stats_large {
 
 struct stats {
     struct histogram sync; /* write and fdatasync of each log group */
-    /* on a leader, the time from an append until a majority has saved it */
+    /* on a leader: the time from appending a log entry until a majority has saved the entry */
     struct histogram commit;
     struct histogram apply; /* applying each group of committed entries */
     /* latency of our clients' changes, indexed by field number in Op */

@@ -19,9 +19,9 @@
 
 struct tree_result;
 
-/* The callbacks of a protocol. No callback may free the client. */
+/* The callbacks of a protocol. A callback must not free the client. */
 struct client_protocol {
-    /* If true, reading from a client pauses until its session is open. */
+    /* If true, the replica stops reading from a client until the client's session is open. */
     bool needs_session;
     /* Called when a request to open or attach to a session was applied or refused. After a refusal, client->session is
      * 0. */
@@ -32,8 +32,8 @@ struct client_protocol {
      * events. */
     void (*applied)(struct replica *replica, struct client *client, uint64_t call,
                     const struct tree_result *result, bool tell_me);
-    /* Called when the leader has confirmed that the client was alive at the ping with this number. The callback is NULL
-     * if the protocol does not number its pings. */
+    /* Called when the leader has confirmed the ping with the number `ping`. The confirmation says that the client was
+     * alive at that ping. The callback is NULL if the protocol does not number its pings. */
     void (*confirmed)(struct replica *replica, struct client *client, uint64_t ping);
     /* Called when the membership change that the client requested has begun (ERR_OK) or was refused. */
     void (*members_answered)(struct replica *replica, struct client *client, uint64_t call,
@@ -95,8 +95,8 @@ void clients_free(struct replica *replica);
  * there is no such key. */
 bool client_origin_of_key(struct replica *replica, const char *name, struct client_origin *out);
 
-/* Gets the secret that a client must know to authenticate with the key `name`. Returns the key's id, or 0 if there is
- * no such key. */
+/* Looks up the key `name` and copies its secret, which clients use to authenticate. Returns the key's id, or 0 if there
+ * is no such key. */
 uint64_t client_secret_of_key(struct replica *replica, const char *name,
                               uint8_t secret[KEY_SECRET_BYTES]);
 
@@ -105,20 +105,21 @@ struct client *client_opened(struct replica *replica, struct client_conn *conn,
                              const struct client_origin *origin);
 /* The connection has closed, for any reason. Frees `client`. */
 void client_closed(struct replica *replica, struct client *client);
-/* True if this client, or all writing clients together, have too much work pending. Also true while the client's
- * session is being opened, if its protocol has needs_session. The caller must then stop reading from the client until
- * replica_env.client_resume is called. */
+/* True if the caller must stop reading from this client until replica_env.client_resume is called. That is the case if
+ * this client has too much work pending, or if all writing clients together have too much. If the protocol sets
+ * needs_session, it is also the case while the client's session is being opened. */
 bool client_is_full(struct replica *replica, struct client *client);
 
 /* ---- for the protocols ---- */
 
 /* Counts one more pending item of `bytes` bytes for `client`. */
 void client_add_pending(struct client *client, size_t bytes);
-/* Undoes client_add_pending. `client` may be NULL if it has disconnected. */
+/* Undoes client_add_pending. `client` can be NULL if the client has disconnected. */
 void client_remove_pending(struct replica *replica, struct client *client, size_t bytes);
 /* Marks the client's session as alive. Any message from the client is a sign of life. */
 void client_touch(struct replica *replica, struct client *client);
-/* Sends the bytes to a ZooKeeper client at once. Handlers reply through zk_client.c instead. */
+/* Sends the bytes to a ZooKeeper client at once. Request handlers do not call this function; they reply through
+ * zk_client.c. */
 void client_send_bytes(struct replica *replica, struct client *client, const void *bytes,
                        size_t len);
 /* Sends the queued replies, then closes the connection. */
@@ -126,6 +127,6 @@ void client_end(struct replica *replica, struct client *client, const char *reas
 void clients_end(struct replica *replica, const char *reason);
 /* Call after a key was removed. Calls client_end for all clients that authenticated with the key. */
 void clients_end_key(struct replica *replica, uint64_t key);
-/* Call in each turn. Resumes reading from the clients that a global limit has paused, once the pending work of all
- * clients is below half of each limit. */
+/* Call in each turn. A global limit can pause the reading from clients. This function resumes the reading once the
+ * total pending work is below half of each limit. */
 void clients_resume(struct replica *replica);

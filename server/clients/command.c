@@ -46,8 +46,8 @@ uint64_t command_file_bytes_max(const struct replica *replica)
 {
     uint64_t bytes = replica->options.file_bytes_max;
     uint64_t packet_bytes = replica->options.zookeeper.packet_bytes_max;
-    /* Raise the limit to the configured ZooKeeper packet size, because mounts must be able to write the nodes that
-     * ZooKeeper clients created. */
+    /* Raise the limit to the configured ZooKeeper packet size. A mount must be able to write any node that a ZooKeeper
+     * client created. */
     bytes = packet_bytes > bytes ? packet_bytes : bytes;
     bool is_more = bytes > FILE_BYTES_MAX && tree_feature_level(replica->tree) >= FEATURE_FILES;
     return is_more ? bytes : FILE_BYTES_MAX;
@@ -99,8 +99,8 @@ static uint64_t bytes_of_write(struct replica *replica, const Wire__WriteOp *op)
     return bytes < touched ? bytes : touched;
 }
 
-/* True if a transaction would need too much memory. Its size in the request does not show this: 4,096 small patches can
- * rewrite 4 GiB. The check is needed only below FEATURE_POSIX, because from that level on the tree itself limits
+/* True if a transaction would need too much memory. The size of the request is no guide, since 4,096 small patches can
+ * rewrite 4 GiB. The check is needed only below FEATURE_POSIX. From that level on, the tree itself limits
  * transactions. */
 static bool is_too_large_for_memory(struct replica *replica, const Wire__Op *op)
 {
@@ -123,9 +123,9 @@ enum err command_check_op(struct replica *replica, const Wire__Op *op)
     if (tree_op_makes_name(op, is_reserved)) {
         return ERR_BAD_NAME;
     }
-    /* Staged data is sent in advance of the write that uses it. Below FEATURE_LARGE only large files need it, so refuse
-     * it if large files are not configured. From that level on, transactions need it too. It is then accepted here, and
-     * the tree checks the size of the final write. */
+    /* A client stages data ahead of the write that uses the data. Below FEATURE_LARGE, only large files need staging.
+     * So refuse staging if large files are not configured. From FEATURE_LARGE on, transactions need staging too.
+     * Staging is then accepted here, and the tree checks the size of the final write. */
     if (level >= FEATURE_FILES && level < FEATURE_LARGE && op->body_case == WIRE__OP__BODY_STAGE &&
         !op->stage->drop && command_file_bytes_max(replica) <= FILE_BYTES_MAX) {
         return ERR_FILE_TOO_BIG;
@@ -146,8 +146,8 @@ static enum err add(struct replica *replica, const struct proposal *proposal)
     if (!tree_command_is_known(entry->data, entry->len, tree_feature_level(replica->tree))) {
         return ERR_UNSUPPORTED;
     }
-    /* A reconnected client may resend a command while its old connection is still open. The new proposal then replaces
-     * the first one, which must no longer count against the old connection. */
+    /* A reconnected client can resend a command while its old connection is still open. The new proposal then replaces
+     * the first proposal. The first proposal must no longer count against the old connection. */
     const struct proposal *first = proposals_find(replica->proposals, &proposal->key);
     struct client *first_client = first != NULL ? first->client : NULL;
     size_t first_bytes = first != NULL ? first->entry->len : 0;
@@ -227,7 +227,7 @@ enum err session_begin(struct replica *replica, struct client *client,
                                   .program = wire_text(client->name.program));
 
     if (tree_feature_level(replica->tree) < FEATURE_CLIENTS) {
-        name = NULL; /* Some replicas may not understand client names. */
+        name = NULL; /* Some replicas might not understand client names. */
     }
     if (nonce.len == 0) {
         replica->env.random(replica->env.context, random_nonce, sizeof random_nonce);
@@ -337,8 +337,9 @@ static void session_opened(struct replica *replica, struct client *client,
         client->session = result->session;
         client->epoch = result->epoch;
         client->sequence = 0;
-        /* Disconnect the session's previous client. An attach normally starts a new epoch, which has disconnected that
-         * client already. But a resent open or attach keeps the epoch, so the client may still be here. */
+        /* Disconnect the session's previous client. An attach normally starts a new epoch, and that step has already
+         * disconnected the client. But a resent open or attach keeps the epoch, so the client might still be
+         * connected. */
         if (session->client != NULL && session->client != client) {
             session->client->session = 0;
             client_end(replica, session->client, "session attached again");
@@ -363,13 +364,14 @@ static void complete(struct replica *replica, const struct proposal_key *key,
     uint64_t call = proposal->call;
     bool tell_me = proposal->tell_me;
     size_t bytes = proposal->entry->len;
-    /* Ignore the result if it belongs to another epoch. It is then the result of an older command, which only happens
-     * to have the same sequence number as this proposal. */
+    /* Ignore a result from a different epoch. Such a result belongs to an older command that happens to have the same
+     * sequence number as this proposal. */
     if (key->kind == PROPOSAL_COMMAND && client->epoch != result->epoch) {
         return;
     }
     if (result->err == ERR_OUT_OF_ORDER) {
-        return; /* An earlier command is missing. This proposal will be offered again after it. */
+        /* An earlier command is missing. This proposal will be offered again after that command. */
+        return;
     }
     record_latency(replica, proposal, result);
     proposals_remove(replica->proposals, proposal);
@@ -384,8 +386,8 @@ static void complete(struct replica *replica, const struct proposal_key *key,
     client_remove_pending(replica, client, bytes);
 }
 
-/* A session with many nodes or locks is closed over several log entries. True if more such entries must follow this
- * one. A client that waits for the close is answered only after the last. */
+/* True if this log entry is part of a session's close and more parts must follow. A session with many nodes or locks is
+ * closed over several log entries. The waiting client is answered only after the last part. */
 static bool is_partial_close(struct replica *replica, const struct tree_result *result)
 {
     struct tree_session ending;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks, numbers and packs the commands of clients for the log, and returns each outcome to the client's protocol.
- * The first command of a client opens a session or attaches to an existing one. Event loop thread only.
+ * Prepares the commands of clients for the log. Each command is checked, numbered and packed. Its outcome is returned
+ * to the client's protocol. The first command of a client opens a session or attaches to an existing one. Event loop
+ * thread only.
  */
 #pragma once
 
@@ -30,8 +31,8 @@ uint32_t session_clamp(uint32_t wanted_ms, const struct session_limits *limits);
 struct session_request {
     uint64_t session;             /* 0: open a new session */
     ProtobufCBinaryData password; /* the existing session's password; PASSWORD_BYTES */
-    /* NONCE_BYTES that identify this request if the client repeats it on another connection. Empty if the client never
-     * repeats it. */
+    /* An id (NONCE_BYTES long) for this request. The id lets the replica recognize a repeat of the request on a new
+     * connection. Empty if the client never repeats the request. */
     ProtobufCBinaryData nonce;
     /* The timeout, already clamped. If 0, an existing session keeps its timeout. */
     uint32_t timeout_ms;
@@ -58,7 +59,7 @@ struct change {
     uint32_t program_uid;
 };
 
-/* Returns the maximum size of the data that a client may write to a node. */
+/* Returns the maximum size of a node's data in a write from a client. */
 uint64_t command_file_bytes_max(const struct replica *replica);
 /* Checks the names and size of the operation, and the free disk space. Fails with ERR_BAD_NAME, ERR_FILE_TOO_BIG,
  * ERR_LIMIT or ERR_DISK_LOW. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Session leases. Each replica sends the leader a "touch": the sessions that it has heard from. The leader confirms
- * the touch, and closes the sessions that no replica has heard from (docs/consensus.md, "Leases").
+ * Session leases. Each replica sends the leader a "touch", which lists the sessions that were active on that replica.
+ * The leader confirms the touch, and closes the sessions that are silent on all replicas (docs/consensus.md, "Leases").
  */
 #include "server/clients/leases.h"
 
@@ -16,15 +16,15 @@
 
 #define TOUCH_MS  100u /* interval at which active sessions are reported to the leader */
 #define EXPIRE_MS 100u /* interval between deadline checks */
-/* A large session is closed in several steps. A step is proposed again after this time, because a change of leader may
- * have lost it. */
+/* A large session is closed in several steps. A change of leader can lose a step, so a step is proposed again after
+ * this time. */
 #define ENDING_AGAIN_MS    1000u
 #define ENDING_PAUSE_MS    5u /* pause between the parts of a close, to let other commands in */
 #define TOUCH_SESSIONS_MAX 8192u
 #define TOUCH_ROUNDS_MAX   256u
 
-/* A touch that the leader has received. A touch is one replica's list of active sessions. The leader confirms it after
- * a majority has confirmed that it is still the leader. */
+/* A touch that the leader has received. A touch is one replica's list of active sessions. Before the leader confirms
+ * the touch, a majority must acknowledge the leader again. */
 struct touch_round {
     uint64_t replica; /* the sender; 0: free */
     uint64_t batch;
@@ -59,10 +59,9 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
 
 /* ---- touches ---- */
 
-/* A confirmation promises that the session lives for another full timeout. So the leader must not confirm a session
- * whose close may already be in the log. The leader can recognize every such session. Closes that earlier leaders
- * proposed are applied before leader_ready is set. And when this leader expires a session, it marks the session
- * (close_asked_ms). */
+/* A confirmation promises that the session lives for another full timeout. So the leader must not confirm a session if
+ * a close of that session might already be in the log. The leader can recognize every such session. A close from an
+ * earlier leader is applied before leader_ready is set. A close from this leader is marked in close_asked_ms. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch)
 {
     if (!replica->leader_ready) {
@@ -154,8 +153,8 @@ static enum err propose_close(struct replica *replica, uint64_t session, uint64_
     return replica_propose_op(replica, WIRE_OP(SESSION_CLOSE, .session_close = close));
 }
 
-/* Proposes to close the session. Runs on the leader. The proposal has no effect if the session's epoch changes before
- * it is applied. */
+/* Proposes to close the session. Runs on the leader. The close has no effect if the session's epoch changes before the
+ * close is applied. */
 static bool expire(void *arg, struct session *session)
 {
     struct replica *replica = arg;
@@ -177,8 +176,8 @@ static void expire_sessions(struct replica *replica)
     sessions_expired(replica->sessions, replica->now_ms, expire, replica);
 }
 
-/* A session with too many nodes or locks for one entry is closed in parts. Proposes the next part, shortly after the
- * previous one. */
+/* Proposes the next part of a session's close, shortly after the previous part. A session is closed in parts if its
+ * nodes or locks are too many for one log entry. */
 static void continue_closing(struct replica *replica)
 {
     struct tree_session ending;

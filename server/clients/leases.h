@@ -12,10 +12,11 @@ struct leases *leases_new(void); /* Returns NULL if out of memory. */
 void leases_free(struct leases *leases);
 
 /* Handles a touch on the leader. A touch lists the sessions that were active on the replica `from`. This function
- * extends their deadlines and starts a quorum round, in which a majority confirms that this replica is still the
- * leader. */
+ * extends the deadlines of these sessions and starts a quorum round. In that round, a majority confirms that this
+ * replica is still the leader. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch);
-/* Handles the end of the quorum round `number`. On success, confirms the round's touch to its sender. */
+/* Handles the end of the quorum round `number`. Each round belongs to one touch. If the round succeeded, the sender of
+ * that touch gets a confirmation. */
 void leases_confirmed(struct replica *replica, uint64_t number, enum err err);
 /* Handles the leader's confirmation of this replica's sessions, and notifies their clients. */
 void leases_take_touched(struct replica *replica, const Wire__Touched *touched);

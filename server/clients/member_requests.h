@@ -6,7 +6,7 @@
 
 #include "server/base/state.h"
 
-/* Sends `change` or `reconfig` to the leader on behalf of a client. Exactly one of the two must not be NULL.
+/* Sends `change` or `reconfig` to the leader on behalf of a client. Set one of the two, and pass NULL for the other.
  * client_protocol.members_answered reports the outcome, possibly before this call returns. Fails with ERR_NO_LEADER or
  * ERR_LIMIT, and then sends nothing. */
 enum err member_requests_begin(struct replica *replica, struct client *client, uint64_t call,

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Holds the commands of this replica's clients until they are applied, and offers them to the leader, local or
- * remote. On the leader, accepts the commands that other replicas forward.
+ * Holds the commands of this replica's clients until they are applied, and offers them to the leader. The leader can be
+ * this replica or a peer. On the leader, accepts the commands that other replicas forward.
  *
- * A session relies on the order of its commands, so a leader that refuses one must refuse all later ones until they are
- * offered again. The leader must therefore tell a repeated offer from an old one that is still in flight. For that
- * purpose each offer carries a "round" number besides its own number. The sender begins a new round whenever an offer
- * may have been lost or refused.
+ * A session relies on the order of its commands. So after refusing one command, the leader must refuse all later
+ * commands until they are offered again. The leader must therefore distinguish a repeated offer from an old offer that
+ * is still in flight. For that purpose each offer carries a "round" number besides its own number. The sender begins a
+ * new round whenever an offer might have been lost or refused.
  *
  * Invariants:
  *   1. The hash table keeps the order of admission (uthash iterates in order of insertion).
@@ -35,7 +35,7 @@ struct proposals {
     uint64_t scanned_ms; /* time of the last scan for overdue proposals */
     uint64_t last_offer;
     uint64_t round; /* number of the current round of offers; differs after each restart */
-    /* No offers are made before this time, because the leader had no room. */
+    /* Offers are paused until this time. A pause begins when the leader has no room. */
     uint64_t paused_until_ms;
     bool any_new; /* proposals were added since the last turn */
 };
@@ -108,8 +108,8 @@ enum err proposals_add(struct proposals *proposals, const struct proposal *propo
 
     if (row != NULL) {
         release(proposals, row);
-        /* The new proposal has not been offered, but it takes over a row that may be anywhere in the table. So the next
-         * turn must scan the table from the start. */
+        /* The new proposal has not been offered yet. It reuses an existing row, which can be anywhere in the table. So
+         * the next turn must scan the table from the start. */
         proposals->unsent_from = proposals->all;
     } else if ((row = row_new(proposals, &proposal->key)) == NULL) {
         return ERR_MEMORY;
@@ -184,9 +184,10 @@ bool proposals_any_new(const struct proposals *proposals)
 
 /* ---- on the leader ---- */
 
-/* Once a command is refused, all later commands of the same round are refused too, so that none overtakes it. For
- * example, if a lock request overtook the preceding unlock, the unlock would release the new lock. For a ZooKeeper
- * client the tree enforces the order, but a command that came too early would be retried only after OFFER_AGAIN_MS. */
+/* A command must not overtake a refused command. So after one refusal, the leader refuses the rest of the round too.
+ * For example, if a lock request overtook the preceding unlock, the unlock would release the new lock. For a ZooKeeper
+ * client, the tree enforces the order anyway. But a command that reaches the tree too early is retried only after
+ * OFFER_AGAIN_MS. */
 enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
                                 const Wire__Forward *forward)
 {
@@ -202,7 +203,7 @@ enum err proposals_take_forward(const struct replica *replica, struct peer *peer
             peer->refused_first = forward->first + i;
         }
     }
-    /* Repeat the refusal for each message, because an earlier refusal may have been lost. */
+    /* Repeat the refusal for each message, because an earlier refusal might have been lost. */
     if (is_refused && forward->round != 0) {
         Wire__ForwardRefused *refused =
             WIRE(ForwardRefused, forward_refused, .round = peer->refused_round,
@@ -215,7 +216,7 @@ enum err proposals_take_forward(const struct replica *replica, struct peer *peer
 
 /* ---- to the leader ---- */
 
-/* Begins a new round, which repeats the offers from number `first` on. */
+/* Begins a new round of offers. The round repeats offer number `first` and all later offers. */
 static void begin_round(const struct replica *replica, uint64_t first, uint64_t due_ms)
 {
     proposals_unsend(replica->proposals, first);

@@ -53,8 +53,9 @@ struct proposals *proposals_new(uint64_t seed);
 /* Call after all clients are dropped. */
 void proposals_free(struct proposals *proposals);
 
-/* Copies `proposal` into the table and takes a reference to its entry. If the client has resent a command, the copy
- * replaces the proposal with the same key and keeps its position. Fails with ERR_MEMORY, and then changes nothing. */
+/* Copies `proposal` into the table and takes a reference to its log entry. If the client has resent a command, the
+ * table already has a proposal with the same key. The copy then replaces that proposal at the same position. Fails with
+ * ERR_MEMORY, and then changes nothing. */
 enum err proposals_add(struct proposals *proposals, const struct proposal *proposal);
 /* Returns NULL if no proposal has this key. */
 struct proposal *proposals_find(struct proposals *proposals, const struct proposal_key *key);
@@ -65,12 +66,12 @@ void proposals_remove(struct proposals *proposals, struct proposal *proposal);
 /* Removes all proposals of a disconnected client. Calls no callback. */
 void proposals_drop_client(struct proposals *proposals, struct client *client);
 
-/* Marks each proposal whose latest offer has the number `offer` or higher as not offered. These proposals are then
- * offered again, in order. */
+/* Marks proposals as not offered, so that they are offered again in order. This affects each proposal whose latest
+ * offer number is `offer` or higher. */
 void proposals_unsend(struct proposals *proposals, uint64_t offer);
 
-/* Calls each() for the proposals that were not offered in the last `again_ms`, in order of arrival. Stops when each()
- * returns false. The proposals that each() accepts are marked as offered at `now_ms`. */
+/* Calls each() for every proposal that was not offered in the last `again_ms`. The calls are in order of arrival, and
+ * stop when each() returns false. If each() returns true, the proposal is marked as offered at `now_ms`. */
 void proposals_offer(struct proposals *proposals, uint64_t now_ms, uint64_t again_ms,
                      bool (*each)(void *arg, const struct proposal *proposal), void *arg);
 
@@ -81,16 +82,17 @@ bool proposals_any_new(const struct proposals *proposals);
 
 /* ---- between follower and leader ---- */
 
-/* Offers all proposals again, because earlier offers to a leader may be lost. */
+/* Offers all proposals again, because earlier offers to a leader might have been lost. */
 void proposals_offer_again(const struct replica *replica);
 /* Offers the pending proposals to the leader. Returns the time at which the next call is due, or UINT64_MAX if there is
  * no deadline. */
 uint64_t proposals_turn(struct replica *replica);
-/* Handles the leader's refusal of one offer and all later ones. */
+/* Handles a refusal from the leader. The refusal covers one offer and all offers after that one. */
 void proposals_take_refusal(const struct replica *replica, uint64_t from,
                             const Wire__ForwardRefused *refused);
 
-/* Proposes the commands that a follower has forwarded. After one command is refused, all later commands are refused
- * too, including those in flight, until the follower offers the refused command again. Fails with ERR_MALFORMED. */
+/* Proposes the commands that a follower has forwarded. If one command is refused, all later commands are refused too,
+ * including the commands in flight. The refusals end when the follower offers the first refused command again. Fails
+ * with ERR_MALFORMED. */
 enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
                                 const Wire__Forward *forward);

@@ -169,8 +169,8 @@ void recent_changes_free(struct recent_changes *recent)
 
 /* ---- paths ---- */
 
-/* The changes of one log entry. They are needed together, because building the path of one change may require a
- * directory that a later change has removed. */
+/* All changes of one log entry. Building the path of one change can require the other changes, because a later change
+ * might have removed a directory on that path. */
 struct entry {
     struct recent_changes *recent;
     struct tree *tree;
@@ -226,8 +226,8 @@ static const struct tree_change *removal_of(const struct entry *entry, size_t fr
     return NULL;
 }
 
-/* Looks up the path of an uncached directory in the tree. Directories that this log entry has removed are no longer in
- * the tree, so their names are taken from the entry's changes. */
+/* Looks up a directory's path in the tree, after a miss in the path cache. The current log entry might have removed
+ * directories on that path. The tree no longer has their names, so the names are taken from the entry's changes. */
 static enum err path_from_tree(const struct entry *entry, size_t from, uint64_t ino,
                                struct buffer *out)
 {
@@ -249,7 +249,7 @@ static enum err path_from_tree(const struct entry *entry, size_t from, uint64_t 
         }
     }
     if (err == ERR_OK && at == ROOT_INO) {
-        /* Drop the root's "/", because the next component is appended with its own. */
+        /* Drop the root's "/", because the next component is appended with a leading slash. */
         buffer_clear(out);
     }
     if (err == ERR_OK && below.len > 0) {
@@ -359,8 +359,8 @@ static enum err add_one(const struct entry *entry, size_t number)
         memcpy(record->bytes + path->len, to_path->data, to_path->len);
     }
     put(recent, record);
-    /* Cache the path of a new directory. Files are likely to be created in it next, and a path lookup would visit every
-     * ancestor. */
+    /* Cache the path of a new directory. The next changes will probably create files in this directory, and a path
+     * lookup would visit every ancestor. */
     if (change->kind == CHANGE_CREATED && change->attr.kind == NODE_DIR && !truncated) {
         cache_put(recent, change->ino, path);
     }

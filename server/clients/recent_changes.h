@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The most recent changes that this replica has applied, with their paths, in memory. Change streams (feed.h) read
- * from it. It is bounded by count and bytes, drops the oldest records first, and is empty after a restart. Event
- * loop thread only.
+ * An in-memory list of the changes that this replica has applied most recently, with their paths. The streams of feed.h
+ * read from this list. The list is limited in count and bytes, and drops the oldest records first. It is empty after a
+ * restart. Event loop thread only.
  *
  * The records of an entry have the same order and numbers on all replicas.
  */
@@ -14,7 +14,8 @@
 
 #include "server/tree/tree.h"
 
-/* A position between two changes: after all entries up to `zxid` and the first `skip` changes of the next entry. */
+/* A position between two changes. All log entries up to `zxid` come before the position. So do the first `skip` changes
+ * of the next entry. */
 struct change_position {
     uint64_t zxid;
     uint32_t skip;
@@ -48,11 +49,11 @@ void recent_changes_free(struct recent_changes *recent);
 void recent_changes_add(struct recent_changes *recent, struct tree *tree,
                         const struct tree_change *changes, size_t count, size_t at);
 
-/* Adds the record of an entry that has set or removed the pin of a path. */
+/* Adds a record for a log entry that has pinned or unpinned `path`. */
 void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct node_name path);
 
-/* Returns the record of the change that was just added. Returns NULL if the list is empty, because memory ran out while
- * the changes of that log entry were added. */
+/* Returns the record of the change that was just added. Returns NULL if the list is empty. That happens if memory ran
+ * out while the current log entry was being recorded. */
 const struct change_record *recent_changes_newest(const struct recent_changes *recent);
 
 /* The position at which the list begins. Earlier changes are unknown. */
@@ -61,8 +62,9 @@ struct change_position recent_changes_begin(const struct recent_changes *recent)
 /* True if a comes before b. */
 bool change_position_is_before(const struct change_position *a, const struct change_position *b);
 
-/* Returns the index of the first record after `position`, which must not be before recent_changes_begin.
- * recent_changes_at takes such an index and returns NULL after the last record. */
+/* recent_changes_seek returns the index of the first record after `position`. `position` must not be before
+ * recent_changes_begin. recent_changes_at returns the record with such an index, or NULL if the index is past the last
+ * record. */
 uint64_t recent_changes_seek(const struct recent_changes *recent,
                              const struct change_position *position);
 const struct change_record *recent_changes_at(const struct recent_changes *recent, uint64_t at);

@@ -154,8 +154,9 @@ size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
         session = session->hh.next;
     }
     CHECK_OP(count, ==, wanted);
-    /* The next batch continues at this session. If every batch started at the head of the table, busy sessions there
-     * could fill each batch, and the sessions near the end would never be reported and would expire. */
+    /* The next batch continues at this session. A batch must not always start at the head of the table, because the
+     * busy sessions there could fill every batch. The sessions near the end would then never be reported, and would
+     * expire. */
     sessions->next = session;
     *batch = (struct batch){.number = number, .count = count, .touched = touched};
     *out_batch = number;

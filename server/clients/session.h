@@ -38,8 +38,8 @@ struct tree;
 struct sessions *sessions_new(void); /* Returns NULL if out of memory. */
 void sessions_free(struct sessions *sessions);
 
-/* Adds or updates a session that was opened, attached to, or found in the tree at startup. Its deadline becomes
- * `timeout_ms` after `now_ms`. Fails with ERR_MEMORY. */
+/* Adds or updates a session. Call it after an open or an attach, and at startup for each session in the tree. The
+ * session's deadline becomes `now_ms` + `timeout_ms`. Fails with ERR_MEMORY. */
 enum err sessions_set(struct sessions *sessions, uint64_t id, uint64_t epoch, uint32_t timeout_ms,
                       uint64_t now_ms);
 
@@ -51,9 +51,9 @@ size_t sessions_count(const struct sessions *sessions);
 /* Records that the session's client is active. */
 void session_touch(struct sessions *sessions, struct session *session);
 
-/* Makes a new batch of the sessions touched since the last call. Copies up to `max` ids, sets *out_batch to the batch
- * number, and returns the number of ids, which may be 0. The batch, with the current ping number of each session, is
- * remembered until it is confirmed or 64 newer batches exist. */
+/* Makes a new batch from the sessions that were touched since the last call. Copies up to `max` session ids to `ids`,
+ * and sets *out_batch to the batch number. Returns the number of ids, which can be 0. The batch records the current
+ * ping number of each session. The batch is kept until it is confirmed, or until 64 newer batches exist. */
 size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
                            uint64_t *out_batch);
 
@@ -63,9 +63,9 @@ struct session_ids {
     size_t count;
 };
 
-/* Call when the leader has confirmed its leadership after receiving batch `number`. Calls each() with the confirmed
- * ping number for every session of the batch. Skips the sessions in `except`, and sessions that have been detached or
- * reattached since the batch was sent. */
+/* Call when the leader has confirmed batch `number`. The leader does so after it has received the batch and verified
+ * its own leadership. Calls each() for every session of the batch, and passes the confirmed ping number. Skips the
+ * sessions in `except`. Also skips a session that was detached or reattached after the batch was sent. */
 void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct session_ids except,
                             void (*each)(void *arg, struct session *session, uint64_t ping),
                             void *arg);
@@ -84,7 +84,7 @@ void sessions_extend_all(struct sessions *sessions, uint64_t now_ms);
 /* Postpones all deadlines by `gap_ms`, the time for which this process was stalled. Runs on the leader. */
 void sessions_shift(struct sessions *sessions, uint64_t gap_ms);
 
-/* Calls each() for the expired sessions whose close was not proposed in the last second. If each() returns true, the
- * session's close is recorded as proposed. Runs on the leader. */
+/* Calls each() for every expired session. Skips a session if its close was proposed within the last second. If each()
+ * returns true, the session's close is recorded as proposed. Runs on the leader. */
 void sessions_expired(struct sessions *sessions, uint64_t now_ms,
                       bool (*each)(void *arg, struct session *session), void *arg);

@@ -123,8 +123,8 @@ void wait_drop(struct replica *replica, struct wait *wait)
     }
 }
 
-/* Completes a wait whose entry is applied. If an obstacle (wait.h) delays the reply, queues the wait until the obstacle
- * is gone and returns false. */
+/* Completes a wait after the awaited log entry was applied. An obstacle (wait.h) can delay the reply. In that case this
+ * function returns false, and the wait stays queued until the obstacle is gone. */
 static bool end(struct replica *replica, struct wait *wait)
 {
     struct client *client = wait->client;
@@ -164,7 +164,8 @@ size_t waits_count(const struct replica *replica)
     return replica->waits->count;
 }
 
-/* Requests a read index if waits have arrived since the last request, or if its answer is overdue. */
+/* Requests a read index if new waits have arrived since the last request. Also repeats the last request if its answer
+ * is overdue. */
 static void ask(struct replica *replica)
 {
     struct waits *waits = replica->waits;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lets a client wait until this replica has applied a given entry, or everything that the ensemble had committed at
- * the time of the request. Event loop thread only.
+ * Lets a client wait until this replica has applied a given log entry. A client can also wait for all entries that the
+ * ensemble had committed at the time of the request. Event loop thread only.
  */
 #pragma once
 
@@ -55,11 +55,11 @@ struct waits;
 struct waits *waits_new(void);        /* Returns NULL if out of memory. */
 void waits_free(struct waits *waits); /* accepts NULL; all clients must be closed */
 
-/* Calls over() once the entry `zxid` has been applied, but never from within this call. Until then, the wait counts as
- * pending work of the client. */
+/* Calls over() once the log entry `zxid` has been applied. over() is never called before wait_for_zxid returns. While
+ * the wait is queued, it counts as pending work of the client. */
 void wait_for_zxid(struct replica *replica, struct client *client, uint64_t zxid,
                    struct wait *wait);
-/* Like wait_for_zxid, but waits for all entries that are committed now on any replica. */
+/* Like wait_for_zxid, but waits for every entry that any replica has committed by now. */
 void wait_for_ensemble(struct replica *replica, struct client *client, struct wait *wait);
 /* Cancels the wait because its client has disconnected. Does nothing if it is not waiting. */
 void wait_drop(struct replica *replica, struct wait *wait);
@@ -68,7 +68,7 @@ void wait_drop(struct replica *replica, struct wait *wait);
 void waits_confirmed(struct replica *replica, uint64_t number, uint64_t index, enum err err);
 /* The number of pending wait_for_ensemble calls. */
 size_t waits_count(const struct replica *replica);
-/* Call in each round of a turn's steps. Completes the waits whose entry is applied. */
+/* Call in each iteration of the loop in run_steps. Completes each wait whose log entry is applied. */
 void waits_turn(struct replica *replica);
 /* Call once per turn. Retries the waits that had an obstacle. */
 void waits_recheck(struct replica *replica);

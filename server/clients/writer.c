@@ -29,16 +29,16 @@ static bool changes_node(const Wire__Op *op)
            body == WIRE__OP__BODY_STAMP;
 }
 
-/* True if the tree will store who made this operation. That is the case if the operation writes a node's data, or if it
- * is any other change that a history may record. */
+/* True if the tree will store the author of this operation. The tree does so for every write of a node's data. It also
+ * does so for any other change that a history might record. */
 static bool is_writer_stored(const struct tree *tree, const Wire__Op *op)
 {
     return tree_feature_level(tree) >= FEATURE_WRITERS &&
            (changes_data(op) || (tree_has_histories(tree) && changes_node(op)));
 }
 
-/* Appends `word`, and replaces characters that could end the line or move a terminal's cursor with '?'. In a host name,
- * spaces are replaced too, because a space ends the host field. */
+/* Appends `word`. A character is replaced with '?' if it could end the line or move a terminal's cursor. In a host
+ * name, spaces are replaced too, because a space ends the host field. */
 static size_t add_word(char *text, size_t len, const void *word, size_t word_len,
                        char first_allowed)
 {
@@ -65,8 +65,8 @@ static size_t add_number(char *text, size_t len, uint32_t number)
     return len + count;
 }
 
-/* Appends the writer's uid, or '-' for a ZooKeeper client. The uid that a client claims for the requesting program is
- * used only if the client may act for all users. */
+/* Appends the writer's uid, or '-' for a ZooKeeper client. A client can claim a uid for the requesting program. That
+ * claim is used only if the client is allowed to act for all users. */
 static size_t add_user(const struct client *client, const struct change *change, char *text,
                        size_t len)
 {
@@ -117,7 +117,8 @@ size_t writer_mark(uint64_t key, char *text, size_t len)
 ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *stored)
 {
     static const char hidden[] = "- - -";
-    /* The first zero byte separates the text from the key id. The text contains no zero bytes, but the key id may. */
+    /* The first zero byte separates the text from the key id. The text contains no zero bytes, but the key id might
+     * contain some. */
     const uint8_t *mark = stored->len == 0 ? NULL : memchr(stored->data, '\0', stored->len);
     size_t len = mark == NULL ? stored->len : (size_t)(mark - stored->data);
     bool has_key = mark != NULL && stored->len == len + KEY_MARK_BYTES;

@@ -3,8 +3,8 @@
  * The writer of a node's data, as user.znode.writer shows it: `host user program`. The text is stored with the data,
  * so all replicas report the same, even after the writer has disconnected.
  *
- * A client whose key is bound to a directory may only see clients that have the same key. To make that check possible,
- * the stored text of a writer that had a key ends with a zero byte and the id of that key. The same applies to
+ * A client whose key is bound to a directory sees only clients that have the same key. That check needs the writer's
+ * key. So if the writer had a key, the stored text ends with a zero byte and the key's id. The same applies to
  * user.znode.holder.
  */
 #pragma once
@@ -14,8 +14,8 @@
 #include "server/clients/client.h"
 #include "server/clients/command.h"
 
-/* Builds in `text` the description of the client that makes this change. The result is empty if the tree would not
- * store it. Names supplied by clients are sanitized to one line of text. */
+/* Describes the client that makes this change, and writes the description to `text`. The result is empty if the tree
+ * would not store the description. Names from clients are sanitized, so the description is one line of text. */
 ProtobufCBinaryData writer_of(const struct replica *replica, const struct client *client,
                               const struct change *change, char text[static WRITER_BYTES_MAX]);
 
@@ -25,6 +25,6 @@ ProtobufCBinaryData writer_of(const struct replica *replica, const struct client
  * text must have room for KEY_MARK_BYTES more bytes. */
 size_t writer_mark(uint64_t key, char *text, size_t len);
 
-/* Returns the stored text without its key id, or "- - -" if `asker` may not see this writer. The result points into
- * `stored` or to a constant. */
+/* Returns the stored text without its key id. Returns "- - -" if this writer is hidden from `asker`. The result points
+ * into `stored` or to a constant. */
 ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *stored);

@@ -25,7 +25,7 @@ static int64_t distance(int64_t a, int64_t b)
     return difference;
 }
 
-/* If the table is full, a new replica replaces the replica that has been silent longest. */
+/* If the table is full, a new report overwrites the oldest report. */
 void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, uint64_t now_ms)
 {
     struct clock_report *report = &time->report[0];
@@ -46,7 +46,7 @@ void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, 
     report->heard_ms = now_ms;
 }
 
-/* True if this clock belongs to a voter that reported it recently. */
+/* True if `report` is a recent clock reading from a voter. */
 static bool is_live_voter(const struct clock_report *report, const struct raft_members *members,
                           uint64_t now_ms)
 {
@@ -55,7 +55,7 @@ static bool is_live_voter(const struct clock_report *report, const struct raft_m
     return member != NULL && member->voter && now_ms - report->heard_ms <= HEARD_MS;
 }
 
-/* True if a majority of the voters is within tolerance_ns of this offset. */
+/* True if a majority of the voters have a clock offset within tolerance_ns of `offset_ns`. */
 static bool has_majority(const struct agreed_time *time, const struct raft_members *members,
                          uint64_t now_ms, int64_t offset_ns, int64_t tolerance_ns)
 {
@@ -139,9 +139,8 @@ int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *mem
 {
     const struct clock_report *report = agreed(time, members, self, now_ms);
 
-    /* A reading of another replica's clock varies with the network delay. So once the time is known, adopt such a
-     * reading only if it differs from the agreed time by more than TIME_BACK_NS. Otherwise the agreed time would
-     * jitter. */
+    /* A reading of a peer's clock varies with the network delay. Adopting every such reading would make the agreed time
+     * jitter. So once the time is known, adopt a peer's reading only if the difference exceeds TIME_BACK_NS. */
     if (report != NULL && (report->id == self || !time->is_known ||
                            distance(report->offset_ns, time->offset_ns) > TIME_BACK_NS)) {
         time->offset_ns = report->offset_ns;

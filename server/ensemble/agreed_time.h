@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Computes the wall-clock time for log entries. This time follows the clocks of a majority of the voters, so a single
- * wrong clock cannot affect file times, even if it is the leader's clock. Replicas send their clock readings with every
- * Raft message and in their reports.
+ * Computes the wall-clock time for log entries. This time follows the clocks of a majority of the voters. So a single
+ * wrong clock cannot affect file times, even if the leader has that clock. Replicas send their clock readings with
+ * every Raft message and in their reports.
  */
 #pragma once
 
@@ -31,13 +31,14 @@ struct agreed_time {
     bool has_no_majority; /* no majority of the clocks agrees, and this has been logged */
 };
 
-/* Records that the clock of a replica, which may be this one, shows `clock_ns` at monotonic time `now_ms`. */
+/* Records a clock reading. The clock of replica `id` shows `clock_ns` at the monotonic time `now_ms`. `id` can be this
+ * replica. */
 void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, uint64_t now_ms);
 
-/* Returns the agreed time. This is the local clock if it is close to the clocks of a majority of the voters. Otherwise
- * it is another clock that has such a majority. Without a majority, the last agreed time is advanced by the monotonic
- * clock. If no majority has agreed since the start, the result is the earliest clock that is not behind `last_ns`, the
- * time of the last entry. A leader logs which clocks are wrong. */
+/* Returns the agreed time. The first choice is the local clock, if a majority of the voters have clocks close to it.
+ * The second choice is any peer's clock with such a majority. If no clock has a majority, the last agreed time is
+ * advanced by the monotonic clock. If there has been no agreed time since the start, the result is the earliest clock
+ * that is not behind `last_ns`. `last_ns` is the time of the last log entry. A leader logs which clocks are wrong. */
 int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *members, uint64_t self,
                         uint64_t now_ms, int64_t last_ns, bool leads);
 

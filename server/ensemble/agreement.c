@@ -3,9 +3,9 @@
  * Checks that the same entries produced the same state on all replicas, and finds the formats that all of them
  * support (docs/consensus.md, "Digests" and "Feature levels").
  *
- * Digests. Each replica notes the digest of its tree at every DIGEST_EVERY-th entry and sends it to all others. If
- * a majority of the voters has the same digest at an index and this replica has another one, this replica has
- * diverged: it stops, and its data folder is never served again. Digests are sent on a timer and not in Raft messages,
+ * Digests. Each replica notes the digest of its tree at every DIGEST_EVERY-th entry and sends it to all others. A
+ * replica has diverged if its digest at an index differs from the digest of a majority of the voters. A diverged
+ * replica stops, and its data folder is never served again. Digests are sent on a timer and not in Raft messages,
  * because consensus does not depend on them.
  *
  * Each write derives the new digest from the previous one, so a difference stays visible at every later index. The
@@ -13,8 +13,8 @@
  * it and writes a wrong result.
  *
  * Levels. Each replica announces its highest level in its hello. When all members have announced a level above the
- * tree's, the leader proposes a log entry that raises the tree's level. A replica stops if the tree's level exceeds its
- * own, because it could not interpret the following entries.
+ * tree's, the leader proposes a log entry that raises the tree's level. A replica stops if the tree's level exceeds the
+ * replica's highest level. Such a replica could not interpret the following entries.
  */
 #include "server/ensemble/agreement.h"
 
@@ -77,8 +77,8 @@ static void compare_digest(const struct replica *replica, struct peer *peer, uin
         replica->env.fail(replica->env.context, ERR_CORRUPT, "state differs from the majority's");
         return;
     }
-    /* Log each alarm only once, but allow a more severe one to follow. The first alarm may be raised before all voters
-     * have sent their digests. */
+    /* Log each alarm only once, but allow a more severe alarm to follow. The first alarm can be raised before all
+     * voters have sent their digests. */
     enum peer_alarm alarm =
         supporters(replica, index, own->digest) >= majority ? PEER_DIVERGED : PEER_DIFFERS;
     if (peer->alarm >= alarm) {
@@ -116,13 +116,13 @@ void agreement_applied(const struct replica *replica)
 void agreement_met(const struct replica *replica, struct peer *peer,
                    const struct replica_hello *hello)
 {
-    /* Digests of an earlier incarnation say nothing about this one. */
+    /* Forget the peer's digests if they came from an earlier incarnation of the peer. */
     if (peer->incarnation != hello->incarnation) {
         memset(peer->digests, 0, sizeof peer->digests);
         peer->alarm = PEER_AGREES;
     }
     peer->feature_level = hello->feature_level;
-    /* With this peer's level, the levels of all members may now be known. */
+    /* This peer might be the last member whose level was unknown. */
     agreement_check(replica);
 }
 
@@ -146,7 +146,7 @@ enum err agreement_take_digests(const struct replica *replica, struct peer *from
         }
         *note_at(from->digests, digests->index[i]) =
             (struct digest_note){.index = digests->index[i], .digest = digests->digest[i]};
-        /* With this digest there may be a majority where there was none before. */
+        /* This digest might complete a majority. */
         compare_with_peers(replica, digests->index[i]);
     }
     return ERR_OK;

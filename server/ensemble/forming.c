@@ -2,8 +2,8 @@
  *
  * Founds an ensemble, and lets an empty replica join one (docs/consensus.md, "Forming an ensemble").
  *
- * Invariant: an ensemble is founded only by the configured replica with the lowest id, and only while every configured
- * replica has said that its folder is empty.
+ * Invariant: only the configured replica with the lowest id founds an ensemble. It does so only while every configured
+ * replica reports an empty data folder.
  */
 #include "server/ensemble/forming.h"
 

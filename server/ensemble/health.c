@@ -50,8 +50,8 @@ static const char *trouble_of(const struct replica *replica, uint64_t id)
     return env->peer_trouble != NULL ? env->peer_trouble(env->context, id) : "";
 }
 
-/* Reports a member as unreachable if this replica or the leader cannot reach it. One broken connection is enough,
- * because the member might then be unable to help form a majority if another member fails. */
+/* Reports a member as unreachable if either this replica or the leader cannot reach it. One broken connection is
+ * already a risk. After one more failure, that connection might be needed to form a majority. */
 static void check_connection(const struct replica *replica, const struct peer *peer,
                              const struct progress *progress, struct health_member *out)
 {
@@ -290,8 +290,8 @@ static size_t say_voters(const struct health *health, const bool is_named[MEMBER
     return count;
 }
 
-/* Explains why no leader is elected. For example, a voter whose disk has lost log entries may block the election,
- * because it votes only for a candidate that has those entries. */
+/* Explains why no leader is elected. For example, a voter whose disk has lost log entries can block the election. Such
+ * a voter votes only for a candidate that has those entries. */
 static void say_election(const struct replica *replica, struct health *health)
 {
     char *text = health->refusal;

@@ -34,8 +34,8 @@ struct health_member {
     bool is_self;
     bool has[HEALTH_RISKS];
     int64_t unreachable_since_s; /* Unix time; 0 if the member is reachable */
-    /* NULL if the member reports neither its version nor its disk space, because it is unreachable or runs an older
-     * release. */
+    /* NULL if the member has reported neither its version nor its disk space. Such a member is unreachable or runs an
+     * older release. */
     const char *version;
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
@@ -57,7 +57,8 @@ struct health {
     char summary[HEALTH_SUMMARY_BYTES]; /* "at risk: member 1 is unreachable since ..." */
     /* why this replica refuses changes; empty if it accepts them */
     char refusal[HEALTH_TEXT_BYTES];
-    int spare_voters; /* how many more voters may fail; negative if there is no majority */
+    /* number of further voter failures that are tolerated; negative if there is no majority */
+    int spare_voters;
     size_t member_count;
     struct health_member member[MEMBERS_MAX];
     size_t reason_count;

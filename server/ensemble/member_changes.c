@@ -8,8 +8,8 @@
  * membership change, made by whichever replica is the leader at that time.
  *
  * A voter that comes back with a wiped data folder has a new incarnation. It is demoted to a learner, and then takes
- * the same steps. The demotion happens only if the old incarnation is silent. If it still answers, no data was lost,
- * and an operator has merely given the same id to two processes.
+ * the same steps. The demotion happens only if the old incarnation is silent. If the old incarnation still answers, no
+ * data was lost. An operator has merely given the same id to two processes.
  *
  * Invariant: a new id must be higher than all earlier ones, so no id is used twice.
  */
@@ -27,8 +27,9 @@
 #include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
 
-#define CHECK_MS   100u  /* interval of the leader's check for a due change */
-#define CAUGHT_UP  1000u /* a learner may become a voter if it lacks at most this many entries */
+#define CHECK_MS 100u /* how often the leader checks whether a membership change is due */
+/* a learner can become a voter if it lacks at most this many log entries */
+#define CAUGHT_UP  1000u
 #define HOST_BYTES 256u
 
 /* ---- requested changes ---- */
@@ -83,7 +84,7 @@ static enum err add(struct raft_members *members, uint64_t id, const ProtobufCBi
     if (err == ERR_INVALID) {
         return err;
     }
-    /* Succeed if the member has been added already, because the request may be a retry after a lost answer. */
+    /* Succeed if the member has been added already. The request might be a retry after a lost answer. */
     if (known != NULL && (known->voter || known->joining) &&
         strcasecmp(known->address, member.address) == 0) {
         return ERR_OK;
@@ -145,8 +146,8 @@ static enum err edit(const Wire__MembersChange *wanted, struct raft_members *mem
     return ERR_OK;
 }
 
-/* True if replica `id`, once leader, would immediately hand over leadership again. That happens if its disk is nearly
- * full and another voter's disk is not. */
+/* True if replica `id` would give up leadership again right after taking over. That happens if its disk is nearly full
+ * while some other voter has space. */
 static bool would_hand_over_again(const struct replica *replica, uint64_t id)
 {
     return upkeep_is_low(replica, id) &&
@@ -154,7 +155,7 @@ static bool would_hand_over_again(const struct replica *replica, uint64_t id)
             handover_successor(replica, members_now(replica), /* has_space */ true) != 0);
 }
 
-/* Starts a leadership transfer. Refuses one that cannot succeed, because it would only delay writes. */
+/* Starts a leadership transfer. Refuses a transfer that cannot succeed, because the attempt would only delay writes. */
 static enum err transfer(const struct replica *replica, uint64_t id)
 {
     const struct raft_members *members = members_now(replica);
@@ -239,7 +240,8 @@ static enum err execute_parts(const struct replica *replica, Wire__MembersChange
 {
     enum err err = try_parts(replica, parts, count);
 
-    /* Do not log requests that are refused as too early. Clients repeat them, which would flood the log. */
+    /* Do not log a request that was refused because it came too early. Clients repeat such requests, and the messages
+     * would flood the log. */
     for (size_t i = 0; i < count && err != ERR_MEMBERS_BUSY && err != ERR_NO_QUORUM; i++) {
         log_info("replica", "members_change", "action=%d id=%" PRIu64 " address=\"%.*s\" err=%s",
                  (int)parts[i]->action, parts[i]->id, (int)parts[i]->address.len,
@@ -296,8 +298,8 @@ static bool step(const struct replica *replica, const struct raft_status *status
 {
     const struct peer *peer = peers_find(replica->peers, member->id);
     const struct raft_peer_status *known = status_of(status, member->id);
-    /* True if the member has come back with another data folder. That folder need not be empty, because an earlier
-     * leader may have begun to fill it and then failed before its membership change was committed. */
+    /* True if the member has come back with a different data folder. That folder is not necessarily empty. An earlier
+     * leader might have begun to fill the folder, and then failed before committing the membership change. */
     bool is_other = peer != NULL && peer->known && peer->incarnation != member->incarnation &&
                     replica_is_connected(replica, member->id);
 

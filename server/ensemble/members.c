@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides which replicas may connect to this replica and which replicas it dials. Also detects that this replica was
+ * Decides which replicas are allowed to connect, and which replicas to dial. Also detects that this replica was
  * removed (docs/consensus.md, "Members"). Membership changes are made in member_changes.c.
  *
  * Invariants:
  *   1. A vote or an acknowledgement reaches the Raft core only if it comes from the incarnation in the member list.
- *      Requests from a leader or candidate are not filtered in this way, because our member list may be outdated, and
- *      we would never catch up if we refused them.
- *   2. A removed replica keeps voting, and leads if it must, until it knows that its removal is committed, because the
- *      others may need its vote for that commit. After the commit they stop sending it Raft messages, so it usually
- *      learns of the commit from a hello.
+ *      Requests from a leader or candidate are not filtered in this way. Our member list might be outdated, and we
+ *      would never catch up without these requests.
+ *   2. A removed replica keeps voting, and leads if necessary, because the commit of the removal might need its vote.
+ *      The replica stops when it knows that the removal is committed. After that commit, the members send it no more
+ *      Raft messages. So the replica usually learns of the commit from a hello.
  */
 #include "server/ensemble/members.h"
 

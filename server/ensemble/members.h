@@ -7,7 +7,7 @@
 
 #include "server/base/state.h"
 
-/* The digest of a tree after an entry; index 0: none. */
+/* The digest of a tree after the log entry `index`. An index of 0 marks an unused note. */
 struct digest_note {
     uint64_t index;
     uint64_t digest;
@@ -22,9 +22,9 @@ enum peer_alarm {
     PEER_DIVERGED, /* the peer's digest differs from ours, and ours has a majority */
 };
 
-/* An index that a follower's log, or the commit index, should reach soon. The leader notes its own last log index as
- * the goal, and counts the report rounds until the goal is reached. Too many rounds show that the follower or the
- * commit index is falling behind. */
+/* A log index that should be reached soon, either by a follower's log or by the commit index. The leader notes its own
+ * last log index as the goal. It then counts the report rounds until the goal is reached. A high count shows that the
+ * follower or the commit index is falling behind. */
 struct goal {
     uint64_t index;
     uint64_t rounds; /* report rounds that have passed without reaching it */
@@ -48,11 +48,13 @@ struct peer {
     /* forming.c */
     uint64_t form_again_ms; /* if `empty`: when to send the next Form */
     /* upkeep.c */
-    uint64_t low_space_ms; /* when it last reported a low disk; 0: not low */
-    bool refuses_growth;   /* the peer is the leader and refuses writes that need space */
+    /* when the peer last reported low disk space, or 0 if space is not low */
+    uint64_t low_space_ms;
+    bool refuses_growth; /* the peer is the leader and refuses writes that need space */
     /* reports.c */
-    uint64_t heard_ms; /* time of its last sign of life, or when it became a peer */
-    /* The peer's release. If it is empty, the peer has not reported it, and the two disk sizes are unknown too. */
+    /* time of the peer's last sign of life; initially the time when the peer was added */
+    uint64_t heard_ms;
+    /* The peer's release, or "" if the peer has not reported it. In that case the two disk sizes are unknown too. */
     char version[VERSION_BYTES];
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
@@ -62,8 +64,9 @@ struct peer {
     enum peer_alarm alarm;
     struct digest_note digests[DIGEST_NOTES];
     /* proposal.c */
-    /* The last refusal of this peer's forwarded commands: the round of offers (0: none), and the first offer that was
-     * refused. The peer must resend its commands from that offer on. */
+    /* The most recent refusal of commands that this peer forwarded. refused_round is the round of offers, or 0 if
+     * nothing was refused. refused_first is the first refused offer. The peer must resend its commands from that offer
+     * on. */
     uint64_t refused_round;
     uint64_t refused_first;
 };
@@ -88,14 +91,14 @@ bool members_is_member(const struct replica *replica, const struct peer *peer);
 /* True if this replica was permanently removed from the ensemble and no longer serves. */
 bool members_has_left(const struct replica *replica);
 
-/* Adds a peer as a "guest". A guest is a replica that is not in our member list but has a newer list. We dial it so
- * that we can answer it, until we have the newer list too. Returns NULL if the replica does not qualify or there is no
- * room. */
+/* Adds a peer as a "guest". A guest is a replica that is missing from our member list, but whose own list is newer. We
+ * dial the guest in order to answer its messages. That ends when we have the newer list too. Returns NULL if the
+ * replica does not qualify or there is no room. */
 struct peer *members_invite(struct replica *replica, const struct replica_hello *hello);
 /* Checks whether a peer's hello shows that this replica was removed. */
 void members_take_hello(struct replica *replica, const struct replica_hello *hello);
 
-/* Rebuilds the peers from the members of entry `index`, and tells the environment which replicas to dial. */
+/* Rebuilds the peers from the member list in log entry `index`. Then tells the environment which replicas to dial. */
 void members_follow(struct replica *replica, uint64_t index);
 /* Reacts to membership changes in the Raft core, and detects the removal of this replica. */
 void members_turn(struct replica *replica);

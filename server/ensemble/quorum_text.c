@@ -80,7 +80,7 @@ static bool next_piece(struct pieces *pieces, char *out, size_t out_bytes, bool 
     return true;
 }
 
-/* Copies the leading host:port to `out` unchanged; the host may be in brackets. Returns the rest of the text, or
+/* Copies the leading host:port to `out` unchanged. The host can be in brackets. Returns the rest of the text, or
  * NULL. */
 static const char *take_address(const char *text, char *out)
 {

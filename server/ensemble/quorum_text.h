@@ -38,9 +38,9 @@ const struct quorum_server *quorum_servers_find(const struct quorum_servers *ser
 /* Appends the line for one server. Fails with ERR_MEMORY or ERR_TOO_BIG. */
 enum err quorum_text_put(struct buffer *out, const struct quorum_server *server);
 
-/* Parses lines that end with a newline or a comma, and skips a line `version=...`. Fails with ERR_INVALID and a
- * sentence in `error` if a line is malformed, if an id, address or port is invalid, if an id or address occurs twice,
- * or if there are more than MEMBERS_MAX servers. May also fail with ERR_MEMORY. */
+/* Parses a list of servers. Each line ends with a newline or a comma. A line `version=...` is skipped. Fails with
+ * ERR_INVALID for a malformed line, an invalid id, address or port, a duplicate id or address, or more than MEMBERS_MAX
+ * servers. `error` then gets one sentence. Can also fail with ERR_MEMORY. */
 enum err quorum_text_read(const uint8_t *text, size_t len, struct quorum_servers *out,
                           struct buffer *error);
 

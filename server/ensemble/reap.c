@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The leader searches for empty containers and for nodes whose time to live has ended, and proposes their removal. The
- * tree checks each node again when it applies the operation. The leader also proposes to drop the expired changes from
- * histories.
+ * tree checks each node again before removing it. The leader also proposes to drop the expired changes from histories.
  */
 #include "server/ensemble/reap.h"
 
@@ -25,8 +24,8 @@ static void note(void *arg, uint64_t ino)
     found->inos[found->count++] = ino;
 }
 
-/* Returns the age of the ensemble, that is, how long it has had a leader (tree_age_ms). The tree updates its value only
- * occasionally, so this adds the time that has passed since this replica first read that value. */
+/* Returns the age of the ensemble, which is the total time that it has had a leader (tree_age_ms). The tree updates the
+ * stored age only occasionally. So this function adds the time since this replica first saw the stored value. */
 static uint64_t age_now(struct replica *replica)
 {
     struct reaper *reaper = &replica->reaper;
@@ -44,8 +43,8 @@ static int64_t date_now(const struct replica *replica)
     return replica->time_ns > applied_ns ? replica->time_ns : applied_ns;
 }
 
-/* Proposes one ExpireOp at a time. The next one is proposed after EXPIRE_MS, or as soon as the tree's age shows that
- * the previous one was applied. */
+/* Proposes one ExpireOp at a time. The next ExpireOp follows after EXPIRE_MS. It follows sooner if the tree's age shows
+ * that the previous ExpireOp was applied. */
 static void expire_histories(struct replica *replica)
 {
     struct reaper *reaper = &replica->reaper;
@@ -65,8 +64,8 @@ static void expire_histories(struct replica *replica)
         !tree_history_due(replica->tree, reaper->expire_ino, expire.age_ms, &expire.ino)) {
         return;
     }
-    /* The proposed age must differ from the tree's, because the leader waits for the tree's age to change as the sign
-     * that the operation was applied. */
+    /* The proposed age must differ from the tree's age. The leader watches the tree's age, and a change shows that the
+     * operation was applied. */
     expire.age_ms += expire.age_ms == reaper->age_ms ? 1 : 0;
     if (replica_propose_op(replica, WIRE_OP(EXPIRE, .expire = &expire)) == ERR_OK) {
         reaper->expire_ino = expire.ino + 1;

@@ -27,15 +27,16 @@ static enum err read_published(const struct replica *replica, struct buffer *tex
     }
     buffer_done(&error);
     if (err == ERR_INVALID) {
-        /* Treat a text that we cannot parse as empty. It comes from another program, and the leader will replace it. */
+        /* If the text cannot be parsed, treat it as empty. Such a text was written by a different program, and the
+         * leader will replace it. */
         out_servers->count = 0;
         err = ERR_OK;
     }
     return err;
 }
 
-/* Returns the client address that a member has announced. If this replica has had no hello from the member, returns the
- * address published in the tree. */
+/* Returns a member's address for clients, as announced in the member's hello. If this replica has received no such
+ * hello, returns the address that is published in the tree. */
 static const char *clients_of(const struct replica *replica, const struct raft_member *member,
                               const struct quorum_servers *published)
 {
@@ -60,8 +61,8 @@ static bool is_loopback(const char *clients)
            parse_is_loopback(host);
 }
 
-/* Removes the loopback addresses, because a remote client would look for those replicas on its own host. They are kept
- * if there are no other addresses. */
+/* Removes the loopback addresses, because a remote client would look for those replicas on its own host. If all
+ * addresses are loopback addresses, nothing is removed. */
 static void forget_loopback(struct quorum_servers *servers)
 {
     bool has_other = false;

@@ -2,8 +2,8 @@
  *
  * Publishes the members of the ensemble to ZooKeeper clients as text in /zookeeper/config.
  *
- * The members are stored in Raft configuration entries, but applying such an entry cannot update the text. Only
- * commands can change the tree, and the text also needs the client addresses, which each replica announces separately.
+ * The members are stored in Raft configuration entries. Applying such an entry cannot update the text, for two reasons.
+ * Only commands can change the tree. And the text needs the client addresses, which each replica announces separately.
  *
  * So the leader regularly compares the expected text (quorum_text.h) with the text in the tree, and proposes a ConfigOp
  * if they differ. This covers every kind of membership change, even one that was made by a previous leader. An ensemble

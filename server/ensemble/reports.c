@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends and receives the status reports that replicas exchange. Older releases read only the two disk space flags of a
- * report, and send a report only when their disk is nearly full.
+ * Sends and receives the status reports that replicas exchange. An older release reads only the two flags about disk
+ * space. It sends a report only when its disk is nearly full.
  *
  * Invariant: the leader measures a follower's lag by counting its own report rounds, not by the clock. Otherwise a
  * leader that was paused would report its followers as late.
@@ -16,7 +16,7 @@
 #include "server/ensemble/upkeep.h"
 
 #define ROUND_MS 1000u
-/* A peer that is expected to send messages is unreachable if it is silent for this long. */
+/* A peer counts as unreachable after this much silence, provided that the peer is expected to send messages. */
 #define SILENT_MS   3000u
 #define LATE_ROUNDS 5u /* a member is late if it lacks an entry for this many rounds */
 
@@ -67,8 +67,9 @@ static void take_round(const struct replica *replica)
     }
 }
 
-/* Prevents a connected peer from being reported as unreachable when it has no reason to send anything. That applies
- * between followers of older releases, and to all replicas before the ensemble has formed. */
+/* Some connected peers have no reason to send anything, and must not be reported as unreachable. This function resets
+ * their silence. Followers of older releases send nothing to other followers. And all replicas are silent before the
+ * ensemble has formed. */
 static void reset_silence(const struct replica *replica, struct peer *peer)
 {
     bool should_send = peer->version[0] != '\0' || peer->id == replica->leader ||

@@ -26,8 +26,8 @@ struct progress {
 struct reports {
     uint64_t round_due_ms;
     bool is_due;
-    uint64_t term;      /* the term to which the goals and the leader's report below belong */
-    struct goal commit; /* on the leader, the index that the commit index should reach */
+    uint64_t term;      /* the goals and the leader's report below are valid for this term */
+    struct goal commit; /* on the leader: the goal for the commit index */
     /* On a follower: the leader's last report. */
     bool commits_hang;
     size_t progress_count;
@@ -38,8 +38,8 @@ struct reports {
 void reports_turn(const struct replica *replica, int64_t clock_ns);
 /* Makes the next turn send a report. */
 void reports_send_soon(const struct replica *replica);
-/* Records a sign of life from the peer. The sign is ignored while this replica cannot send to the peer, so that a
- * connection that works in only one direction counts as broken. */
+/* Records a sign of life from the peer. The sign is ignored while this replica cannot send to the peer. So a connection
+ * counts as broken if it works in only one direction. */
 void reports_heard(const struct replica *replica, struct peer *peer);
 /* Handles a peer's report. Fails with ERR_MALFORMED if the report lists too many members. */
 enum err reports_take(const struct replica *replica, struct peer *from, const Wire__Report *report);
@@ -49,5 +49,5 @@ struct absence reports_absence(const struct replica *replica, const struct peer 
 /* Returns the leader's view of a member. Only `id` is set if there is no leader, or if the leader runs an older release
  * that sends no reports. */
 struct progress reports_progress(const struct replica *replica, uint64_t id);
-/* True if an entry has been in the leader's log for some seconds without being saved by a majority. */
+/* True if the leader's log holds an entry that is some seconds old and that no majority has saved yet. */
 bool reports_commits_hang(const struct replica *replica);

@@ -2,8 +2,8 @@
  *
  * Compacts the log, and reacts to a full or slow disk (docs/consensus.md, "Disk space").
  *
- * Invariant: compaction removes only entries whose results the store has made durable, because the later entries must
- * be applied again after a crash.
+ * Invariant: compaction removes a log entry only after the store has made the entry's results durable. All other
+ * entries must be applied again after a crash.
  */
 #include "server/ensemble/upkeep.h"
 
@@ -18,7 +18,7 @@
 /* A leader hands over leadership if a sync takes longer than this. */
 #define SLOW_SYNC_MS  500u
 #define SLOW_AGAIN_MS 10000u /* minimum interval between such handovers */
-/* Clients are disconnected if a full disk prevents applying entries for this long. */
+/* If a full disk blocks committed entries for this long, the clients are disconnected. */
 #define STUCK_MS 2000u
 /* How long a peer's report about its disk space stays valid. */
 #define SPACE_REPORT_VALID_MS 5000u
@@ -33,8 +33,8 @@ static void compact(struct replica *replica)
     uint64_t durable =
         PLANT(COMPACT_UNFLUSHED, replica->applied_index, tree_durable_index(replica->tree));
 
-    /* Do not compact past applied_index either. The tree can be one entry ahead of it, because an entry counts as
-     * applied only when all its notifications are sent (server/notify.c). */
+    /* Do not compact past applied_index either. The tree can be one entry ahead of applied_index. An entry counts as
+     * applied only after all its notifications are sent (server/notify.c). */
     durable = durable < replica->applied_index ? durable : replica->applied_index;
     replica->env.log_compact(replica->env.context, index <= durable ? index : durable + 1);
 }
@@ -63,8 +63,8 @@ bool upkeep_refuses_growth(const struct replica *replica)
     return leader != NULL && leader->refuses_growth && upkeep_is_low(replica, leader->id);
 }
 
-/* A leader whose disk is nearly full hands over leadership. If no voter can take over, it refuses writes that grow the
- * tree. */
+/* If the leader's disk is nearly full, the leader hands over leadership. If no voter can take over, the leader refuses
+ * every write that would grow the tree. */
 static void react_to_low_disk(struct replica *replica)
 {
     struct upkeep *upkeep = &replica->upkeep;
@@ -86,8 +86,8 @@ static void react_to_low_disk(struct replica *replica)
     }
 }
 
-/* True if a full disk has prevented committed entries from being applied for STUCK_MS. Clients that stayed on this
- * replica would wait forever. */
+/* True if committed entries have been waiting for STUCK_MS because the disk is full. The clients of this replica would
+ * wait forever unless they move. */
 static bool is_stuck(struct replica *replica)
 {
     struct upkeep *upkeep = &replica->upkeep;

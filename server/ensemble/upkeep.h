@@ -11,17 +11,17 @@
 void upkeep_log_saved(struct replica *replica, const struct log_saved *saved);
 /* True if the disk of replica `id` is nearly full. For a peer, only a recent report is considered. */
 bool upkeep_is_low(const struct replica *replica, uint64_t id);
-/* True if writes that grow the tree are currently refused. That happens when the leader's disk is nearly full and no
- * replica with free space can take over. */
+/* True if the leader currently refuses every write that would grow the tree. That happens when the leader's disk is
+ * nearly full and no replica with free space can take over. */
 bool upkeep_refuses_growth(const struct replica *replica);
-/* Compacts the log when that is due. Returns true if the disk is full and committed entries have waited so long that
- * clients must move to another replica. */
+/* Compacts the log when a compaction is due. Returns true if clients must move to another replica. That is the case if
+ * a full disk has blocked committed entries for too long. */
 bool upkeep_turn(struct replica *replica);
 
 /* ---- handing leadership over ---- */
 
-/* Returns the active voter of `members` that has the longest log, or 0 if there is none. If `has_space` is true, voters
- * whose disk is nearly full are skipped. */
+/* Chooses among the active voters in `members`. Returns the voter with the longest log, or 0 if there is none. If
+ * `has_space` is true, skips each voter whose disk is nearly full. */
 uint64_t handover_successor(const struct replica *replica, const struct raft_members *members,
                             bool has_space);
 /* Returns a successor that has disk space if there is one, or else any successor. Returns 0 if there is no

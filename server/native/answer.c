@@ -28,8 +28,8 @@ Wire__Attr *attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
     out->ctime_ns = attr->ctime_ns;
     out->birth_ns = attr->birth_ns;
     out->czxid = attr->czxid;
-    /* Mounts validate cached data by mzxid. The data of a quota counter (a zookeeper_stats node) changes without a new
-     * mzxid, so its azxid is sent in that field instead. */
+    /* Mounts use mzxid to validate cached data. But the data of a quota counter (a zookeeper_stats node) changes
+     * without a new mzxid. So for a quota counter, the mzxid field carries the azxid. */
     out->mzxid = attr->counts ? attr->azxid : attr->mzxid;
     out->pzxid = attr->pzxid;
     out->azxid = attr->azxid;
@@ -140,8 +140,9 @@ void answer_write(struct replica *replica, struct client *client, uint64_t call,
         .removed_nodes = result->removed_nodes, .removed_ino = result->removed ? result->ino : 0);
     Wire__Attr attrs[4];
 
-    /* A client that asked for the events of its own write (tell_me) does not cache the answer, so it gets no promises.
-     * A transaction is the exception, because the client may have to watch the nodes that the transaction created. */
+    /* A client with tell_me has asked for the events of its own write. Such a client does not cache the answer, so it
+     * gets no promises. A transaction is the exception, because the client might have to watch the newly created
+     * nodes. */
     answer->grant = tell_me && result->part_count == 0 ? 0 : answer_grants(client);
     if (result->has_attr) {
         answer->attr = answer_node(replica, client, answer, &result->attr, &attrs[0]);
@@ -163,7 +164,7 @@ void answer_write(struct replica *replica, struct client *client, uint64_t call,
 
     struct parts *parts = parts_to_wire(result);
     if (parts == NULL) {
-        /* The command is applied; the client resends it on a new connection to get the answer. */
+        /* The command is already applied. The client will reconnect and resend the command to get the answer. */
         client_end(replica, client, "out of memory");
         return;
     }

@@ -24,8 +24,9 @@ struct complete_change {
     };
 };
 
-/* Fills in the fields of a write. There are two exceptions for a write in a transaction (`is_part`). It never gets
- * keeps_face, because no kernel has checked the node's type for it. And below FEATURE_POSIX it gets no bytes_max. */
+/* Fills in the fields of a write. A write inside a transaction (`is_part`) differs in two ways. First, keeps_face is
+ * never set, because no kernel has checked the node's type for such a write. Second, bytes_max is not set below
+ * FEATURE_POSIX. */
 static Wire__WriteOp complete_write(const struct op_context *context, const Wire__WriteOp *asked,
                                     bool is_part)
 {
@@ -40,20 +41,20 @@ static Wire__WriteOp complete_write(const struct op_context *context, const Wire
     return write;
 }
 
-/* Appends the client's key id to the text that describes a lock's holder. An id that the client has appended itself is
- * cut off, because the id determines who may see the text. */
+/* Appends the client's key id to the description of a lock's holder. The key id determines who is allowed to see the
+ * description. So if the client has appended an id itself, that id is cut off. */
 static ProtobufCBinaryData complete_holder(const struct op_context *context,
                                            const ProtobufCBinaryData *asked,
                                            char text[static HOLDER_BYTES_MAX])
 {
     if (asked->len > HOLDER_BYTES_MAX || asked->len == 0) {
-        /* An empty text needs no key id, and the tree will refuse one that is too long. */
+        /* An empty text needs no key id. A text that is too long will be refused by the tree. */
         return *asked;
     }
     size_t len = strnlen((const char *)asked->data, asked->len);
     if (context->is_admin && len < asked->len && context->level >= FEATURE_WRITERS) {
-        /* The text already ends with a key id. An admin may supply one, so that quorumctl restore can keep the original
-         * id. */
+        /* The text already ends with a key id. An admin is allowed to supply the id, so that quorumctl restore can keep
+         * the original id. */
         return *asked;
     }
     if (context->key == 0 || context->level < FEATURE_WRITERS) {
@@ -78,7 +79,7 @@ static void complete_create(const struct op_context *context, bool is_part,
         create->content = &change->content;
     }
     if (context->level < FEATURE_POSIX) {
-        create->null_data = false; /* Other replicas may not understand these fields yet. */
+        create->null_data = false; /* Some replicas might not understand these fields yet. */
         create->umasked = 0;
     }
 }

@@ -11,17 +11,17 @@
 
 struct op_context {
     uint32_t level; /* feature level of the ensemble (common/version.h) */
-    /* The default ACL that ZooKeeper clients see on new nodes. May be empty. */
+    /* The default ACL that ZooKeeper clients see on new nodes. Can be empty. */
     const struct buffer *acl;
     uint64_t file_bytes_max;
     uint64_t fence; /* Request.fence: the zxid of the lock under which the client writes */
     uint64_t key;   /* id of the client's key; 0: none */
-    bool is_admin;  /* the client may specify which key created a restored node */
-    /* A write must not change whether a node is shown as a file or a directory, because the client's kernel cannot
-     * change the type of an open node. */
+    bool is_admin;  /* the client is allowed to set the creator's key id of a restored node */
+    /* If true, a write must not turn a file into a directory or a directory into a file, as the client sees them. The
+     * client's kernel cannot change the type of an open node. */
     bool keeps_face;
-    /* The client is an older mount. A node that it shows as a file may have become a directory, so its request to
-     * remove a file must be allowed to remove any kind of node. */
+    /* The client is an older mount. Such a mount can still show a node as a file after the node has become a directory.
+     * So a request to remove a file must be allowed to remove any kind of node. */
     bool is_old;
 };
 

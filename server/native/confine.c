@@ -3,10 +3,10 @@
  * The output filter for clients whose key is bound to a directory (server/tree/tree_client_key.h).
  *
  * "Inside" and "outside" refer to that directory. Requests for nodes outside are refused earlier (read.c,
- * server/tree/tree_scope.c). But an event or an answer can still mention a node outside, such as a node that has moved
- * out, the directory's own parent, or an ancestor with a quota. This module hides those nodes. A node that leaves the
- * directory appears removed, and one that enters appears created. A promise on a node outside is revoked at the node's
- * next change.
+ * server/tree/tree_scope.c). But an event or an answer can still mention an outside node. Examples are a node that has
+ * moved out, the directory's own parent, and an ancestor with a quota. This module hides those nodes. A move out of the
+ * directory is reported as a removal, and a move into it as a creation. A promise on an outside node is revoked at the
+ * node's next change.
  */
 #include "server/base/state.h"
 #include "server/native/native.h"
@@ -21,8 +21,8 @@ static bool is_inside(struct replica *replica, const struct client *client, uint
     return tree_scope_has(replica->tree, client->origin.key, ino);
 }
 
-/* Copies the attributes to `room`, in the form that the client may see. Returns NULL if the client may not see the
- * node. */
+/* Copies the attributes to `room`, and filters them for this client. Returns NULL if the node is hidden from the
+ * client. */
 static Wire__Attr *visible_attr(struct replica *replica, const struct client *client,
                                 const Wire__Attr *attr, Wire__Attr *room)
 {
@@ -39,8 +39,8 @@ static Wire__Attr *visible_attr(struct replica *replica, const struct client *cl
 
 /* ---- answers ---- */
 
-/* Like visible_attr, but for an answer. If the node is hidden, also drops the promise that the answer has granted on
- * it. */
+/* Like visible_attr, but for an answer. The answer has already granted a promise on the node. That promise is dropped
+ * if the node is hidden. */
 static Wire__Attr *answer_attr(struct replica *replica, const struct client *client,
                                const Wire__Attr *attr, Wire__Attr *room)
 {
@@ -53,8 +53,8 @@ static Wire__Attr *answer_attr(struct replica *replica, const struct client *cli
     return own;
 }
 
-/* Rewrites a quota that is set on an ancestor of the client's directory. The client is told how much is left, because
- * the quota limits it too. It is not told how much others use. */
+/* Rewrites a quota that is set on an ancestor of the client's directory. That quota limits the client too, so the
+ * client is told how much is left. The usage of other clients stays hidden. */
 static void hide_quota(struct replica *replica, const struct client *client, Wire__Quota *quota)
 {
     if (is_inside(replica, client, quota->ino)) {
@@ -91,7 +91,7 @@ static void hide_counts(Wire__Status *status)
     status->promises = 0;
 }
 
-/* Clears answer->name if it is a path outside the client's directory, which can happen for a file with hard links. A
+/* Clears answer->name if it is a path outside the client's directory. A file with hard links can have such a path. A
  * name without a leading slash is not a path, and is kept. */
 static void hide_path(struct replica *replica, const struct client *client, Wire__Answer *answer)
 {
@@ -104,8 +104,8 @@ static void hide_path(struct replica *replica, const struct client *client, Wire
     }
 }
 
-/* Sends the answer without the parts that the client may not see. The lists that `whole` points to are modified in
- * place, since the caller no longer needs them. */
+/* Sends the answer without the parts that are hidden from the client. `whole` points to lists that the caller no longer
+ * needs, so these lists are modified in place. */
 static void send_answer(struct replica *replica, struct client *client, const Wire__Answer *whole)
 {
     Wire__Answer answer = *whole;
@@ -114,8 +114,8 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
     Wire__Attr to_parent_attr;
     Wire__Attr replaced_attr;
 
-    /* A node from a history was looked up by a path inside the client's directory, so the client may see it even if it
-     * has since moved outside. */
+    /* A node from a history is always visible, even if the node has moved outside by now. The client looked the node up
+     * by a path inside its own directory. */
     answer.attr = whole->past ? whole->attr : answer_attr(replica, client, whole->attr, &attr);
     answer.parent_attr = answer_attr(replica, client, whole->parent_attr, &parent_attr);
     answer.to_parent_attr = answer_attr(replica, client, whole->to_parent_attr, &to_parent_attr);
@@ -124,8 +124,8 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
         answer.name = wire_bytes(NULL, 0);
     }
     if (answer.attr == NULL || answer.attr->parent == ROOT_INO) {
-        /* Hide the name if the node or its parent is outside the client's directory, because the client may not see the
-         * names in outside directories. */
+        /* Hide the name if the node or its parent is outside the client's directory. The client must not see the names
+         * in outside directories. */
         answer.whole_name = wire_bytes(NULL, 0);
     }
     hide_path(replica, client, &answer);
@@ -214,8 +214,8 @@ static void send_moved(struct replica *replica, struct client *client, Wire__Eve
     }
 }
 
-/* Reports a rename of which only one name is inside the client's directory. The client gets a removal event for the
- * node that had this name, if any, and a creation event for the node that has it now, if any. */
+/* Reports a rename that has only one of its two names inside the client's directory. If a node had that name before the
+ * rename, the client gets a removal event. If a node has that name now, the client gets a creation event. */
 static void send_half_rename(struct replica *replica, struct client *client,
                              const Wire__Event *event, bool is_from_inside)
 {
@@ -237,8 +237,8 @@ static void send_half_rename(struct replica *replica, struct client *client,
     }
 }
 
-/* True if the client may see the names in this directory. If `may_be_gone` is set, a removed directory is accepted too,
- * because it was inside the client's scope when the client looked it up. */
+/* True if the client is allowed to see the names in this directory. If `may_be_gone` is set, a removed directory is
+ * accepted too. The client could look that directory up only while it was inside the client's scope. */
 static bool is_dir_inside(struct replica *replica, const struct client *client, uint64_t dir,
                           bool may_be_gone)
 {
@@ -265,8 +265,8 @@ static void send_linked(struct replica *replica, struct client *client, uint64_t
 }
 
 /* True if the name in the event is inside the client's directory. A file with several hard links gets one event per
- * link, and some of these links may be outside. So for such a file, this checks the directory that holds the link. For
- * any other node, it checks the node itself. (Attr.links is 0 unless there are several links.) */
+ * link, and some of these links might be outside. So for such a file, the function checks the link's parent directory.
+ * Otherwise it checks the node itself. (Attr.links is 0 unless there are several links.) */
 static bool is_name_inside(struct replica *replica, const struct client *client,
                            const Wire__Event *event)
 {
@@ -300,8 +300,8 @@ static void send_change(struct replica *replica, struct client *client, const Wi
         send_linked(replica, client, event->zxid, event->left_attr);
         revoke_if_outside(replica, client, event->zxid, event->left_attr->ino);
     }
-    /* Revoke the promises on those of the event's nodes that are now outside. Skip a node that the rename has replaced
-     * inside the client's directory, because the client has already been told that it is gone. */
+    /* Revoke the promise on each node of the event that is now outside. The exception is a node that was inside the
+     * client's directory and was replaced by the rename. The client has already been told that this node is gone. */
     bool is_replaced_inside = is_to_inside && !event->exchanged;
     const uint64_t inos[] = {event->ino, event->parent, event->to_parent,
                              is_replaced_inside ? ROOT_INO : event->replaced_ino};

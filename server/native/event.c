@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends each change of the tree as an event to the clients that hold a cache promise on the changed node or its
- * directory (docs/consensus.md, "Promises"). The events of an entry are sent before its answer. This file also handles
- * clients that release promises, or reclaim them after moving to another replica. Promises are granted in answer.c.
+ * Sends an event for each change of the tree. A client gets the event if it holds a cache promise on the changed node
+ * or its directory (docs/consensus.md, "Promises"). The events of an entry are sent before its answer. This file also
+ * handles clients that release promises, or reclaim them after moving to another replica. Promises are granted in
+ * answer.c.
  */
 #include "common/plant.h"
 #include "server/base/state.h"
@@ -72,7 +73,7 @@ uint64_t native_maker(struct replica *replica, const struct tree_result *result)
     struct proposal_key key = {
         .kind = PROPOSAL_COMMAND, .a = result->session, .b = result->sequence};
     const struct proposal *proposal = proposals_find(replica->proposals, &key);
-    /* The session needs the events like any other if its kernel did not make the changes. That is the case if the
+    /* If the session's own kernel did not make the changes, the session needs the events too. That is the case if the
      * changes come from closing the session, or if the client asked for the events (tell_me). */
     bool wants_events = result->session_closed || (proposal != NULL && proposal->tell_me);
 
@@ -94,8 +95,8 @@ void native_grants(struct replica *replica, const struct tree_result *result)
         const struct tree_grant *granted = &result->grants[i];
         const struct session *session = sessions_find(replica->sessions, granted->session);
         if (session == NULL || session->client == NULL) {
-            /* The client is not connected to this replica. Either its own replica notifies it, or it asks for the
-             * lock's state when it reconnects. */
+            /* The client is not connected to this replica. If it is connected elsewhere, that replica sends the
+             * notification. Otherwise the client asks for the lock's state after reconnecting. */
             continue;
         }
         native_send_event(replica, session->client,
@@ -122,8 +123,8 @@ struct naming {
     const struct node_attr *attr;
 };
 
-/* Sends an event for one hard link of a file. The client knows the file by one name, but its programs may watch the
- * directories that hold the other links. */
+/* Sends an event for one hard link of a file. The client knows the file by one name only. But programs on the client's
+ * host might watch the directories of the other links. */
 static void add_event_at_name(void *arg, uint64_t parent, struct node_name name, uint64_t moved)
 {
     const struct naming *naming = arg;
@@ -143,7 +144,7 @@ static void add_event_at_name(void *arg, uint64_t parent, struct node_name name,
     native_send_event(naming->replica, naming->client, event);
 }
 
-/* Sends the current state of one node of a Reclaim, if it differs from what the client knows. */
+/* Handles one node of a Reclaim. Sends the node's current state if the client's copy is outdated. */
 static void resync(struct replica *replica, struct client *client, const Wire__Reclaim__One *known)
 {
     struct tree_address at = {.ino = known->ino};

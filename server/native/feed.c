@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The change streams that clients watch. This file handles Watch, WatchMore and Unwatch, and sends WatchChanges.
+ * Streams of changes for clients. This file handles Watch, WatchMore and Unwatch, and sends WatchChanges.
  *
  * A stream is only a position in the list of recent changes (recent_changes.h), so a slow reader costs no memory. If
  * that list drops changes that a reader has not seen, the reader is notified of a gap.
  *
- * Hosts use streams with Watch.rollouts to reload their services. Each message on such a stream makes the host send
- * reads and a report, and thousands of hosts doing so at once would make all other clients wait. So these streams are
- * "paced": they share a rate limit.
+ * Hosts use streams with Watch.rollouts to reload their services. After each message on such a stream, the host sends
+ * read requests and a report. If thousands of hosts did that at once, all other clients would have to wait. So these
+ * streams are "paced": they share a rate limit.
  *
  * Invariants:
  *   1. All changes that match a stream and come before its position (feed->at) have been reported, either as changes or
@@ -29,7 +29,7 @@
 #define CHANGE_OVERHEAD 48u    /* approximate size of a Change without its paths */
 #define PROGRESS_MS     1000u  /* minimum interval between progress-only messages */
 #define TURN_WORK_MAX   50000u /* work budget per turn; scanning one record costs 1 */
-#define WORK_BYTES      64u    /* sending this many bytes costs 1 */
+#define WORK_BYTES      64u    /* one unit of work is charged per this many bytes sent */
 #define WORK_RIGHTS     32u    /* cost of a permission check */
 
 /* The rate limit of paced streams, in credits. Sending a message costs MESSAGE_CREDIT, and visiting a stream that has
@@ -37,7 +37,8 @@
 #define MESSAGE_CREDIT 64u
 #define CREDIT_PER_MS  48u /* 750 messages a second */
 #define CREDIT_MAX     (32u * MESSAGE_CREDIT)
-/* Progress messages get rarer with more paced streams: each stream adds this many ms to PROGRESS_MS. */
+/* Each paced stream adds this many ms to PROGRESS_MS. So progress messages become rarer as the number of paced streams
+ * grows. */
 #define PROGRESS_MS_PER_PACED 10u
 
 struct feed {
@@ -53,8 +54,7 @@ struct feed {
     uint64_t sent_zxid;
     uint64_t sent_ms;
     size_t path_len;
-    /* The watched path. The root is stored as "", so that every path below the watched path consists of `path`, a slash
-     * and more names. */
+    /* The watched path. The root is stored as "". So every descendant's path begins with `path` and a slash. */
     uint8_t path[];
 };
 
@@ -63,7 +63,7 @@ struct feeds {
     size_t count;
     struct feed_list paced; /* like `list`, for the paced streams */
     size_t paced_count;
-    size_t paced_left;   /* paced streams that may have something to send */
+    size_t paced_left;   /* number of paced streams that might have something to send */
     uint64_t paced_zxid; /* the applied index when paced_left was last reset */
     uint64_t paced_ms;   /* when paced_left was last reset */
     uint64_t credit;
@@ -190,7 +190,7 @@ void feeds_more(const struct client *client, uint64_t watch)
 {
     struct feed *feed = find(client, watch);
 
-    if (feed != NULL) { /* The stream may have ended meanwhile. */
+    if (feed != NULL) { /* The stream might have ended meanwhile. */
         feed->wanted = true;
         if (feed->rollouts) {
             feed->feeds->paced_left = feed->feeds->paced_count;
@@ -244,7 +244,8 @@ static bool matches(const struct feed *feed, const struct change_record *record)
             moves_watched(feed, to_path, record->to_path_len));
 }
 
-/* True if the client may list the directory now, and therefore may see its names. */
+/* True if the client currently has permission to list the directory. Only then is the client allowed to see the names
+ * in that directory. */
 static bool may_list(struct replica *replica, const struct client *client, uint64_t ino)
 {
     struct tree_address at = {.ino = ino};
@@ -257,8 +258,8 @@ static bool may_list(struct replica *replica, const struct client *client, uint6
                          &attr, &end) == ERR_OK;
 }
 
-/* True if the client may see `path`, whose parent is the directory `dir`. May modify *path: if its key is bound to /a/b
- * and the change concerns the ancestor /a, *path is set to /a/b. */
+/* True if the client is allowed to see `path`. `dir` is the parent directory of `path`. Can modify *path. For example,
+ * suppose that the client's key is bound to /a/b. A change of the ancestor /a then gets the path /a/b. */
 static bool may_see(struct replica *replica, const struct client *client, uint64_t dir,
                     ProtobufCBinaryData *path)
 {
@@ -294,8 +295,8 @@ static void batch_add(struct feeds *feeds, const struct change_record *record)
     feeds->bytes += CHANGE_OVERHEAD + record->path_len + record->to_path_len;
 }
 
-/* Like batch_add, but leaves out the names that the client may not see. If the client may see only one name of a
- * rename, it is sent a removal or a creation. */
+/* Like batch_add, but leaves out the names that are hidden from the client. A rename with one hidden name is sent as a
+ * removal or a creation. */
 static void batch_add_seen(struct replica *replica, const struct feed *feed,
                            const struct change_record *record)
 {
@@ -326,8 +327,8 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     feeds->change_count -= is_match ? 0 : 1;
 }
 
-/* Adds a record about a pin, if the stream is for rollouts and the pinned path is at, above or below the stream's path.
- * The stream's own path is sent instead of the pinned path, which the client may not be allowed to see. */
+/* Adds a record about a pin to a stream for rollouts. The pinned path must be the stream's path, an ancestor or a
+ * descendant. The message carries the stream's own path, because the pinned path might be hidden from the client. */
 static void batch_add_pin(struct feeds *feeds, const struct feed *feed,
                           const struct change_record *record)
 {
@@ -368,7 +369,7 @@ static void gather(struct replica *replica, struct feed *feed)
     if (record != NULL) {
         reached = (struct change_position){.zxid = record->zxid - 1, .skip = record->number - 1};
     }
-    /* Never move the stream backwards. It may be ahead of `reached` if the client asked to start at a future
+    /* Never move the stream backwards. The stream is ahead of `reached` if the client asked to start at a future
      * position. */
     if (change_position_is_before(&feed->at, &reached)) {
         feed->at = reached;
@@ -432,7 +433,7 @@ static void paced_turn(struct replica *replica)
     while (feeds->paced_left > 0 && feeds->credit >= MESSAGE_CREDIT && feeds->work > 0) {
         feeds->credit -=
             feed_turn(replica, rotate(&feeds->paced), progress_ms) ? MESSAGE_CREDIT : 1;
-        /* If the work budget ran out, this stream may have more to send, so all streams are visited again. */
+        /* If the work budget ran out, this stream might have more to send. In that case, visit all streams again. */
         feeds->paced_left = feeds->work > 0 ? feeds->paced_left - 1 : feeds->paced_count;
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The change streams ("feeds") that clients watch, each at its own pace.
+ * Streams of changes ("feeds") for clients. Each client reads its streams at its own pace.
  */
 #pragma once
 
@@ -24,6 +24,6 @@ void feeds_unwatch(struct replica *replica, struct client *client, uint64_t watc
 void feeds_client_closed(struct replica *replica, struct client *client);
 /* Sends pending changes. Returns true if work remains for the next turn. */
 bool feeds_turn(struct replica *replica);
-/* Returns the time at which the rate limit allows the waiting streams to continue, or UINT64_MAX if no stream is
+/* Returns the time when the streams that wait for the rate limit can continue. Returns UINT64_MAX if no stream is
  * waiting. */
 uint64_t feeds_deadline_ms(const struct replica *replica);

@@ -18,9 +18,11 @@
 #include "server/native/feed.h"
 
 #define PROTOCOL_VERSION 1u
-/* The clients' ping interval is chosen so that the replica gets at most this many pings per ms in total. */
+/* Limit on the pings per ms from all clients together. The replica chooses the clients' ping interval to meet this
+ * limit. */
 #define PINGS_IN_MS 2u
-/* A client is told about this many times per session timeout that its pings are confirmed. */
+/* A confirmed ping is reported to the client at once if the last report is older than the session timeout divided by
+ * this number. */
 #define CONFIRMED_PARTS 4u
 
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message)
@@ -122,8 +124,8 @@ static void send_pong(struct replica *replica, struct client *client)
     native_send(replica, client, WIRE_TO_CLIENT(PONG, .pong = pong));
 }
 
-/* Records that the leader has confirmed a ping, which extends the client's lease. The client normally learns of this
- * from the Pong to its next ping. But if it has had no confirmation for a while, it gets a Pong at once, so that its
+/* Records that the leader has confirmed a ping. The confirmation extends the client's lease. Normally the Pong to the
+ * client's next ping reports the confirmation. But if the last such report is old, a Pong is sent at once, so that the
  * lease does not run out. */
 static void ping_confirmed(struct replica *replica, struct client *client, uint64_t ping)
 {
@@ -164,9 +166,9 @@ static void send_opened(struct replica *replica, struct client *client, enum err
         opened.password = wire_bytes(result->password, PASSWORD_BYTES);
         opened.epoch = result->epoch;
         opened.timeout_ms = result->timeout_ms;
-        /* Send the newest applied entry, not the entry that opened the session. The client uses this zxid and mark to
-         * detect a later restore from an older copy, which works only if that copy lacks the entry. If the request was
-         * resent after a restart, the opening entry may be old enough to be in the copy. */
+        /* Send the newest applied log entry, not the entry that opened the session. The client uses this zxid and mark
+         * to detect a later restore from an older copy. The detection works only if that copy lacks the entry. If the
+         * request was resent after a restart, the opening entry might be old enough to be in the copy. */
         opened.zxid = replica->applied_index;
         opened.mark = restored_mark(replica);
         opened.restored = restored;
@@ -216,9 +218,9 @@ static void opened(struct replica *replica, struct client *client, const struct 
     }
     send_opened(replica, client, result->err, result, restored);
     if (restored && result->session_attached && client->session != 0) {
-        /* The ensemble was restored from a copy that contains this session, but with older sequence numbers than the
-         * client has. So the session is unusable and must be closed. An error can be ignored, because the session then
-         * expires. */
+        /* The ensemble was restored from a copy that contains this session. The session's sequence numbers in that copy
+         * are older than the client's. So the session is unusable and must be closed. If the close fails, the session
+         * simply expires. */
         (void)command_close(replica, client, /* call */ 0);
     }
 }

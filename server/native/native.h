@@ -2,8 +2,8 @@
  *
  * Declarations shared by the files that implement the native protocol of mounts and quorumctl (common/wire.proto).
  * native.c dispatches each message. It passes requests to request.c and messages about change streams to feed.c.
- * answer.c and the handlers of read.h build the answers. event.c notifies a client of the changes that other clients
- * make. Event loop thread only.
+ * answer.c and the handlers of read.h build the answers. event.c notifies each client of the changes made by other
+ * clients. Event loop thread only.
  */
 #pragma once
 
@@ -15,15 +15,15 @@ struct tree_change;
 
 struct native_client {
     bool hello_waits;   /* the ClientHello is waiting until this replica starts to serve */
-    bool is_leaderless; /* the client was last told that there is no leader */
+    bool is_leaderless; /* the last message about the leader told the client that there is none */
     bool promises;      /* the client caches answers, so it is sent events */
     bool knows_faces;   /* false for an older mount, which derives a node's type from its content */
     size_t name_bytes_max;   /* longer names are sent shortened (short_names.c) */
     uint64_t confirmed_ping; /* the newest ping that the leader has confirmed */
     uint64_t reported_ping;  /* the newest confirmed ping reported to the client */
     uint64_t reported_ms;    /* when reported_ping was reported */
-    uint64_t marked_zxid;    /* the newest entry the client knows (restored.c); 0: none */
-    uint64_t mark;           /* the mark of that entry */
+    uint64_t marked_zxid;    /* newest log entry that the client has seen (restored.c), or 0 */
+    uint64_t mark;           /* the mark of log entry marked_zxid */
     struct watcher watcher;  /* the client's promises */
     size_t feed_count;
     LIST_HEAD(, feed) feeds;
@@ -49,15 +49,16 @@ enum err native_message(struct replica *replica, struct client *client,
 /* Sends a message through the output filters: confined_send if the client's key is bound, then short_names_send. */
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message);
 void native_send_event(struct replica *replica, struct client *client, Wire__Event *event);
-/* Filters a message for a client whose key is bound to a directory, and sends whatever the client may see. */
+/* Filters a message for a client whose key is bound to a directory. Sends only the parts that the client is allowed to
+ * see. */
 void confined_send(struct replica *replica, struct client *client, const Wire__ToClient *message);
 /* Sends a message with all overlong names shortened. Modifies the names in the message's lists in place. */
 void short_names_send(struct replica *replica, struct client *client,
                       const Wire__ToClient *message);
 /* Call when this replica starts to serve. Welcomes the clients that were waiting. */
 void native_serving(struct replica *replica);
-/* Call when a leader is found or lost. Notifies all clients that have not yet been told of the new state, so that they
- * need not poll during an election. */
+/* Call when a leader is found or lost. Reports the new state to each client that does not know it yet. So clients need
+ * not poll during an election. */
 void native_leader_changed(struct replica *replica);
 
 /* ---- request.c ---- */
@@ -65,8 +66,8 @@ void native_leader_changed(struct replica *replica);
 /* Answers a request, at once or later. Fails with ERR_MALFORMED if the request is invalid, and then sends no answer. */
 enum err native_request(struct replica *replica, struct client *client,
                         const Wire__ToReplica *message);
-/* Returns the identity to use for a request. Only a trusted connection may act for another user, and some keys may not
- * act as root. */
+/* Returns the identity to use for a request. Only a trusted connection is allowed to act for another user. Some keys
+ * are not allowed to act as root. */
 Wire__Identity request_identity(const struct client *client, const Wire__Identity *claimed);
 void native_waits_drop(struct replica *replica, struct native_client *native);
 
@@ -87,7 +88,7 @@ void answer_error(struct replica *replica, struct client *client, uint64_t call,
 /* Starts granting promises for one answer. Returns the grant number that they share, or 0 if this client gets no
  * promises. */
 uint64_t answer_grants(struct client *client);
-/* Grants a promise on `ino` under the number of the answer being built. */
+/* Grants a promise on `ino`. The promise gets the grant number of the current answer. */
 void answer_grant(struct replica *replica, struct client *client, uint64_t ino);
 
 /* ---- status.c ---- */
@@ -98,30 +99,30 @@ void status_members_answer(struct replica *replica, struct client *client, uint6
 
 /* ---- event.c ---- */
 
-/* Returns the session whose own kernel made the changes of this log entry (the "maker"), or 0 if there is none. The
- * maker is sent no events for these changes, because it learns of them from the answer to its request. */
+/* Returns the "maker" of this log entry, or 0 if there is none. The maker is the session whose own kernel made the
+ * entry's changes. The maker gets no events for these changes, because the answer to its request reports them. */
 uint64_t native_maker(struct replica *replica, const struct tree_result *result);
 /* Sends the change to all clients that hold a promise on the changed node or its directory, except the session
  * `maker`. */
 void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker);
-/* Notifies the waiting clients to which the entry has granted a lock. */
+/* Notifies each waiting client that has obtained a lock through this log entry. */
 void native_grants(struct replica *replica, const struct tree_result *result);
 /* Removes the promises on nodes that the client has dropped from its cache. Promises that were granted again in the
  * meantime are kept. */
 void promises_forget(struct replica *replica, struct client *client, const Wire__Forget *forget);
-/* Renews the promises on the nodes that a reconnected client has cached, and sends the state of the nodes that have
- * changed. Fails with ERR_MALFORMED. */
+/* Handles a client that has reconnected. Renews the promises on its cached nodes, and sends the state of each cached
+ * node that has changed. Fails with ERR_MALFORMED. */
 enum err promises_reclaim(struct replica *replica, struct client *client,
                           const Wire__Reclaim *reclaim);
 
 /* ---- restored.c ---- */
 
-/* Returns the mark (see restored.c) of the newest applied entry. Returns 0 if the tree has already applied the next
- * entry but its events are not all sent yet. Clients ignore a mark of 0. */
+/* Returns the mark (see restored.c) of the newest applied log entry. Returns 0 while the tree is one entry ahead, that
+ * is, while the events of the next entry are still being sent. Clients ignore a mark of 0. */
 uint64_t restored_mark(const struct replica *replica);
 
-/* Detects a restore from an older copy. Returns true if this replica has no log entry `zxid` with the mark that the
- * client remembers. Call it just after applying a command of this client. Unless there was a restore, every entry that
- * the client saw earlier then precedes that command in our log. If the log has been compacted past `zxid`, the mark
- * cannot be checked and the result is false. */
+/* Detects a restore from an older copy. Returns true if our log lacks the entry `zxid`, or if that entry has a
+ * different mark than the client remembers. Call this function just after applying a command of this client. At that
+ * point our log must contain every entry that the client saw earlier, unless there was a restore. If compaction has
+ * removed the entry `zxid`, the mark cannot be checked and the result is false. */
 bool restored_lacks(const struct replica *replica, uint64_t zxid, uint64_t mark);

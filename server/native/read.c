@@ -84,8 +84,8 @@ static bool has_promise(const struct read *read, uint64_t ino)
     return watch_has(read->replica->watches, &native_of(read->client)->watcher, ino);
 }
 
-/* Reads a removed node from replica->removed_nodes. An untrusted client needs both a promise on the node and read
- * permission. */
+/* Reads a removed node from replica->removed_nodes. An untrusted client needs read permission, and must also hold a
+ * promise on the node. */
 static enum err read_removed(const struct read *read, struct node_attr *out_attr,
                              struct buffer *out)
 {
@@ -112,8 +112,8 @@ static enum err read_data(struct read *read)
     struct node_attr attr;
     struct buffer data = {0};
 
-    /* Skip the permission check if the file's owner reads through a mount. The mount's kernel checked the mode at the
-     * open, and a later chmod must not affect the open file. */
+    /* Skip the permission check if the file's owner reads through a mount. The mount's kernel checked the mode in
+     * open(2), and a later chmod must not affect the open file. */
     bool is_opened =
         !read->who.trusted && native_of(read->client)->promises && read->at.path_len == 0;
     if (is_opened && tree_lookup(read->tree, &read->at, &read->who, &attr, NULL) == ERR_OK) {
@@ -200,8 +200,8 @@ static enum err check_nodes(const struct read *read)
                                 (const void *)read->request->lookup);
 }
 
-/* Like check_nodes, but lets a client that holds a promise on a removed node continue to read it. check_nodes would
- * refuse, because a removed node is in no directory. */
+/* Like check_nodes, but also accepts a removed node if the client holds a promise on that node. check_nodes would
+ * refuse the read, because a removed node is in no directory. */
 static enum err check_data(const struct read *read)
 {
     enum err err = check_nodes(read);
@@ -212,14 +212,15 @@ static enum err check_data(const struct read *read)
     return is_known ? ERR_OK : err;
 }
 
-/* Like check_nodes, but refuses a request for a past state. Such a request could reveal a node that has since moved to
- * a directory that the client cannot access. */
+/* Like check_nodes, but refuses a request for a past state. A node might have moved out of the client's reach since
+ * that state, and the request would reveal the node. */
 static enum err check_present(const struct read *read)
 {
     return read->at.zxid != 0 ? ERR_INVALID : check_nodes(read);
 }
 
-/* Like check_nodes, but a session may query its own locks even if the node has left its key's scope. */
+/* Like check_nodes, but always lets a session query its own locks. That holds even if the node has left the scope of
+ * the client's key. */
 static enum err check_lock(const struct read *read)
 {
     const struct tree_address at = {.ino = read->request->lock->ino};
@@ -247,7 +248,8 @@ static enum err check_admin(const struct read *read)
 
 /* ---- dispatch ---- */
 
-/* This table has one row for each kind of request other than an operation. confine.c filters the answers. */
+/* This table has one row for each kind of request, except for operations (changes of the tree). confine.c filters the
+ * answers. */
 static const struct read_kind {
     enum err (*handle)(struct read *read);
     enum err (*check)(const struct read *read); /* runs before the handler */

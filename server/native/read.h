@@ -7,7 +7,8 @@
 #include "server/base/state.h"
 #include "server/native/native.h"
 
-/* The state of a read while it is being answered. A read is any request other than an operation. */
+/* The state of a read while it is being answered. Every request counts as a read, except an operation (a change of the
+ * tree). */
 struct read {
     struct replica *replica;
     struct tree *tree;
@@ -15,14 +16,14 @@ struct read {
     const Wire__Request *request;
     struct tree_address at; /* the node that the request names, if any */
     struct tree_identity who;
-    /* The caller has already set `call` and `zxid`. For a kind of read that grants promises, it has also set `grant`
-     * and `past`. */
+    /* The caller has already set `call` and `zxid`. If this kind of read grants promises, the caller has also set
+     * `grant` and `past`. */
     Wire__Answer answer;
     Wire__Attr attr;   /* storage that answer.attr points to */
     Wire__Quota quota; /* storage that answer.quota points to */
 };
 
-/* Executes a read of the tree at its present state and sends the Answer, with promises. */
+/* Executes a read against the current state of the tree. Sends the Answer, which can grant promises. */
 void answer_read(struct replica *replica, struct client *client, const Wire__Request *request);
 /* True if the read would not block on the disk (tree_cached.h). */
 bool answer_is_cached(struct replica *replica, const Wire__Request *request);
@@ -36,8 +37,8 @@ void read_set_quota(struct read *read, uint64_t ino);
 /* Sends the answer with `outcome` in its field `err`. Returns ERR_OK, for the handler to return. */
 enum err read_send(struct read *read, enum err outcome);
 
-/* The read handlers. A handler returns ERR_OK if it has sent the answer or the answer will follow later. If it returns
- * an error, answer_read sends an answer that contains only that error. */
+/* The read handlers. ERR_OK means that the handler has sent the answer, or that the answer will follow later. If a
+ * handler returns an error, answer_read sends an answer that contains only that error. */
 
 /* read_lists.c */
 enum err read_xattrs(struct read *read);

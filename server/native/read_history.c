@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Answers requests that read a directory's history. They ask for its setting, its state at a given time, or its log.
+ * Answers requests that read a directory's history. A request asks for the history's setting, the state at a given
+ * time, or the list of changes.
  */
 #include <obstack.h>
 #include <stdlib.h>
@@ -78,7 +79,7 @@ struct page {
     const struct read *read;
     struct found found;
     size_t count_max;
-    size_t examined; /* changes examined, including those that the client may not see */
+    size_t examined; /* number of changes examined, including changes hidden from the client */
     size_t bytes;
     struct obstack memory; /* holds the changes and their texts */
     size_t count;
@@ -118,8 +119,9 @@ static bool could_list(struct page *page, ProtobufCBinaryData path, uint64_t zxi
                          /* past the last child */ UINT64_MAX, NULL, NULL, &attr, &end) == ERR_OK;
 }
 
-/* True if the client was allowed to list the parent directory of `path` before or after the change. May modify *path:
- * if the client's key is bound to /a/b and the change concerns the ancestor /a, *path is set to /a/b. */
+/* True if the client had permission to list the parent directory of `path`, either before or after the change. Can
+ * modify *path. For example, suppose that the client's key is bound to /a/b. A change of the ancestor /a then gets the
+ * path /a/b. */
 static bool may_see(struct page *page, ProtobufCBinaryData *path, uint64_t zxid)
 {
     const uint8_t *bytes = path->data;
@@ -136,8 +138,8 @@ static bool may_see(struct page *page, ProtobufCBinaryData *path, uint64_t zxid)
     return true;
 }
 
-/* Hides the paths that the client may not see. A rename with one hidden path becomes a removal or a creation. Returns
- * false if all paths are hidden. */
+/* Hides the paths that the client is not allowed to see. A rename with one hidden path becomes a removal or a creation.
+ * Returns false if all paths are hidden. */
 static bool filter(struct page *page, Wire__LoggedChange *change)
 {
     bool is_rename = change->kind == WIRE__EVENT_KIND__EVENT_RENAMED;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads that return lists: the extended attributes of a node, a page of a directory, the keys of clients, the locks of
- * a node, and the slow changes.
+ * Handles the read requests that return a list. These lists are the extended attributes of a node, a page of a
+ * directory, the keys of clients, the locks of a node, and the slow changes.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -13,8 +13,8 @@
 #define CHILDREN_BYTES_DEFAULT (64u * KIB)
 #define ENTRY_OVERHEAD         160u /* approximate size of an Entry without its name */
 
-/* A list being collected. The buffer `bytes` is reallocated as it grows, so the rows get their pointers into it only at
- * the end. */
+/* A list under construction. The buffer `bytes` is reallocated as it grows. So the pointers from the rows into `bytes`
+ * are set only at the end. */
 struct list {
     struct buffer rows;
     struct buffer bytes; /* the names and values of all rows, concatenated */
@@ -75,8 +75,8 @@ enum err read_xattrs(struct read *read)
     struct node_attr attr;
     bool is_of_mode = false;
 
-    /* The answer includes the ACL as ZooKeeper clients see it. That depends on whether file modes restrict those
-     * clients, so read with their setting. */
+    /* The answer includes the ACL that ZooKeeper clients see. That ACL depends on whether file modes restrict ZooKeeper
+     * clients. So use their setting of free_of_modes for this read. */
     read->who.free_of_modes = read->replica->is_free_of_modes;
     enum err err = tree_xattrs(read->tree, &read->at, &read->who, xattr_add, &list, &attr, &holder);
     err = err == ERR_OK ? list.err : err;
@@ -88,8 +88,8 @@ enum err read_xattrs(struct read *read)
                            : tree_path(read->tree, attr.ino, &path);
     }
     if (err == ERR_OK) {
-        /* Ignore an error here. tree_writer fails for a user who may not read the node, but the kernel still needs the
-         * POSIX ACLs in this answer. */
+        /* Ignore an error here. tree_writer fails if the user lacks read permission on the node. But the kernel still
+         * needs the POSIX ACLs in this answer. */
         if (tree_writer(read->tree, &read->at, &read->who, &writer, &answer->written_ns) ==
             ERR_OK) {
             answer->writer = writer_shown(read->client, &writer);
@@ -278,7 +278,7 @@ static bool lock_add(void *arg, enum lock_space space, bool waits, const struct 
     return page->count < LOCKS_PAGE_MAX;
 }
 
-/* Adds the names of the clients, which the tree's lock listing lacks. A client whose key is bound to a directory sees
+/* Adds the clients' names, because the tree lists locks without names. A client whose key is bound to a directory sees
  * only clients with the same key. */
 static void name_clients(const struct read *read, struct lock_page *page)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of removed nodes that clients may still read.
+ * The table of removed nodes that clients can still read.
  *
  * Invariant: the list is in order of arrival, which is also the order of the deadlines.
  */
@@ -59,8 +59,8 @@ static bool take(void *context, const struct node_attr *attr, const uint8_t *sma
     size_t len = small_data != NULL ? (size_t)attr->data_bytes : 0;
     struct removed_node *entry = entry_find(removed, attr->ino);
     if (entry != NULL) {
-        /* The node is already in the table if an earlier transaction removed it and then failed. Discard that outdated
-         * copy. */
+        /* The node can be in the table already. That happens if an earlier transaction removed the node and then
+         * failed. Discard that outdated copy. */
         entry_free(removed, entry);
     }
     if (!watch_is_promised(removed->watches, attr->ino)) {
@@ -125,8 +125,8 @@ void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms)
 {
     removed->now_ms = now_ms;
     if (tree_waits(removed->tree)) {
-        /* Drop nothing while a log entry is half applied. The nodes that this entry removes are already in our table,
-         * but they still exist in the tree, so the tree could not free their data yet. */
+        /* Drop nothing while a log entry is half applied. The nodes that this log entry removes are already in our
+         * table, but they still exist in the tree. So the tree cannot free their data yet. */
         return;
     }
     for (unsigned i = 0; i < DROPPED_MAX && removed->entries != NULL; i++) {

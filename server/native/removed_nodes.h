@@ -15,8 +15,8 @@
 
 struct removed_nodes;
 
-/* Creates the table and registers it with the tree, so that it receives removed nodes on which clients hold promises.
- * Both arguments must outlive the result. Returns NULL if out of memory. */
+/* Creates the table and registers it with the tree. The tree then hands over each removed node, and the table keeps the
+ * node if a client holds a promise on it. Both arguments must outlive the result. Returns NULL if out of memory. */
 struct removed_nodes *removed_nodes_new(struct tree *tree, const struct watches *watches);
 void removed_nodes_free(struct removed_nodes *removed);
 

@@ -12,8 +12,8 @@
 
 /* ---- reads that wait ---- */
 
-/* A read waits this long for other threads to fetch its rows from disk. After that, the event loop reads the rows
- * itself. */
+/* Maximum time that a read waits while worker threads fetch its rows from disk. After that time, the event loop reads
+ * the rows itself. */
 #define COLD_WAIT_MS_MAX 10000u
 
 struct native_wait {
@@ -21,7 +21,8 @@ struct native_wait {
     LIST_ENTRY(native_wait) link;
     Wire__ToReplica *message; /* owned */
     uint64_t begin_us;        /* result of replica_read_begins */
-    /* After this time the read stops waiting for prefetched rows, and reads from disk. 0 if not set yet. */
+    /* Deadline for fetching the rows in the background, or 0 if not set yet. After the deadline, the event loop reads
+     * the rows from disk itself. */
     uint64_t fetch_deadline_ms;
 };
 
@@ -37,8 +38,8 @@ static enum wait_obstacle find_obstacle(struct replica *replica, struct client *
 {
     const struct replica_env *env = &replica->env;
     struct native_wait *wait = (struct native_wait *)over;
-    /* Many waits may end at once, and their answers could overfill the send queue. So hold this answer back until the
-     * client has read the earlier ones. */
+    /* Many waits can end at once, and their answers could overfill the send queue. So delay this answer until the
+     * client has read the earlier answers. */
     if (!env->client_has_room(env->context, client->conn, /* for_large */ false)) {
         return WAIT_NO_ROOM;
     }
@@ -113,8 +114,8 @@ static const struct buffer *default_acl(const struct replica *replica)
     return has_one ? &replica->default_acl : &none;
 }
 
-/* Maps root's uid and gid to nobody. This is used for a host that may not act as root, so that file modes apply to all
- * its users. */
+/* Maps root's uid and gid to nobody. This is used for a host that is not allowed to act as root. File modes then apply
+ * to all users of that host. */
 static Wire__Identity without_root(const Wire__Identity *claimed)
 {
     Wire__Identity identity = *WIRE(Identity, identity, .uid = UID_NOBODY, .gid = UID_NOBODY);

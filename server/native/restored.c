@@ -2,8 +2,8 @@
  *
  * Detects that the ensemble was restored from an older copy while clients kept running. Such clients have seen entries
  * that the ensemble no longer has. Indexes and terms cannot reveal this, because both are reused after a restore. The
- * time of an entry does differ, however. So a client remembers the "mark" of the newest entry that it has seen, which
- * is a hash of the entry's index, term and time. The replica compares this mark with its own log.
+ * time of an entry does differ, however. So a client remembers the "mark" of the newest entry that it has seen. The
+ * mark is a hash of the entry's index, term and time. The replica compares this mark with its own log.
  */
 #include <xxhash.h>
 

@@ -204,8 +204,7 @@ static void fill_in(struct replica *replica, Wire__Session *row, const struct cl
         row->is_here = true;
         row->address = wire_text(client->origin.address);
         row->reads = client->reads;
-        /* Prefer the name from the connection, because the tree has no name for a session that was opened under an
-         * older release. */
+        /* Prefer the name from the connection. The tree has no name for a session that an older release opened. */
         name = &client->name;
     }
     row->host = wire_text(name->host);
@@ -231,10 +230,10 @@ enum err read_sessions(struct read *read)
     return err;
 }
 
-/* Closes a session at once, without waiting for its lease to end. Its client normally notices this, because it loses
- * its connection. But an unreachable client believes that it holds its locks until the lease ends, while other clients
- * may already have taken them. Programs can tell the old lock holder from the new one by the fence, which is the zxid
- * of the lock. */
+/* Closes a session at once, without waiting for its lease to end. The session's client normally notices the close,
+ * because the connection ends. But an unreachable client relies on its locks until the lease ends. Meanwhile other
+ * clients might take these locks. Programs can use the fence to distinguish the old lock holder from the new holder.
+ * The fence is the zxid of the lock. */
 enum err admin_kill_session(struct read *read)
 {
     const struct session *session =

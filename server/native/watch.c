@@ -17,8 +17,8 @@
 #include "common/plant.h"
 #include "common/table.h"
 
-/* The promises on one node. They form a search tree ordered by watcher, because thousands of mounts may cache the same
- * node. */
+/* The promises on one node, in a search tree that is ordered by watcher. A tree is used because thousands of mounts can
+ * cache the same node. */
 RB_HEAD(promise_tree, promise);
 
 struct watched {

@@ -2,8 +2,8 @@
  *
  * The table of cache promises (callbacks). A promise records that a connection has cached a node, and must therefore be
  * sent every change of that node. A promise on a directory covers its names, including names that do not exist. A
- * client gives up a promise with a Forget message. Grants are numbered, so that a Forget cannot cancel a promise that
- * was granted again while the Forget was in flight (docs/consensus.md, "Promises"). Event loop thread only.
+ * client gives up a promise with a Forget message. A promise can be granted again while a Forget is in flight. Grants
+ * are numbered, so that the Forget cannot cancel the new grant (docs/consensus.md, "Promises"). Event loop thread only.
  */
 #pragma once
 
@@ -30,9 +30,9 @@ struct watches *watches_new(void); /* Returns NULL if out of memory. */
 void watches_free(struct watches *watches);
 
 /* Grants `watcher` a promise on `ino` with the grant number `grant`. Grant numbers must not decrease. If the watcher
- * already has PROMISES_PER_SESSION_MAX promises, its oldest promise is dropped, *out_revoked is set to that node, and
- * the caller must notify the client. Otherwise *out_revoked is UINT64_MAX. Fails with ERR_MEMORY, and then grants
- * nothing. */
+ * already has PROMISES_PER_SESSION_MAX promises, its oldest promise is dropped. *out_revoked is then the node of the
+ * dropped promise, and the caller must notify the client. Otherwise *out_revoked is UINT64_MAX. Fails with ERR_MEMORY,
+ * and then grants nothing. */
 enum err watch_grant(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant,
                      uint64_t *out_revoked);
 
@@ -46,8 +46,8 @@ bool watch_has(const struct watches *watches, const struct watcher *watcher, uin
 /* Drops all promises of a watcher. */
 void watch_drop(struct watches *watches, struct watcher *watcher);
 
-/* Calls each() once for every watcher with a promise on any of the `count` nodes. each() may drop promises of that
- * watcher. */
+/* Calls each() once for every watcher that has a promise on any of the `count` nodes. each() is allowed to drop
+ * promises of that watcher. */
 void watch_each(struct watches *watches, const uint64_t *inos, size_t count,
                 void (*each)(void *arg, struct watcher *watcher), void *arg);
 

@@ -29,7 +29,7 @@
 #include "server/zk/zk.h"
 
 #define SILENT_MS  10000u /* a connection that has sent nothing is closed after this */
-#define END_MS     2000u  /* how long a closing connection may take to send its output */
+#define END_MS     2000u  /* time limit for a closing connection to send its output */
 #define STALLED_MS 30000u /* a client that reads nothing for this long is closed */
 #define LEFT_MS    10000u /* time allowed to close the session of a disconnected client */
 /* limit on the bytes read from a client that is refused as unencrypted */
@@ -48,7 +48,7 @@ enum protocol {
 struct client_conn {
     LIST_ENTRY(client_conn) link;
     TAILQ_ENTRY(client_conn) in_silent;
-    bool is_refused; /* unencrypted and from another host, which the configuration forbids */
+    bool is_refused; /* the client is remote and unencrypted, and the configuration forbids that */
     bool is_silent;  /* in conns->silent: no complete message received yet */
     struct client_conns *conns;
     struct stream *stream;
@@ -62,7 +62,8 @@ struct client_conn {
     bool has_left;      /* the client has disconnected, and its session is being closed */
     uint32_t too_large; /* length of a packet refused as too large; 0: none */
     uint64_t limit_ms;  /* deadline for closing the connection; 0: none */
-    uint64_t moved_ms;  /* when output last progressed or was empty; 0: not known yet */
+    /* when the send queue last made progress or was empty, or 0 if not known yet */
+    uint64_t moved_ms;
 };
 
 struct client_conns {
@@ -178,7 +179,7 @@ static void on_closed(void *arg)
 
 /* ---- messages ---- */
 
-/* Cuts the first or next piece of a packet that is too large to pass on whole. */
+/* Cuts the next piece from a packet that is too large to be passed on whole. Also handles the first piece. */
 static enum frame_state cut_large(struct client_conn *conn, const uint8_t *bytes, size_t len,
                                   struct frame *out)
 {
@@ -306,7 +307,7 @@ static void on_frame(void *arg, const struct frame *frame)
         refuse(conn, err_text(err));
     } else if (conn->protocol == PROTOCOL_WORD || client_is_full(replica, conn->client)) {
         /* Stop reading after a four-letter word, so that an EOF does not close the connection. Many tools close their
-         * side at once, and the reply may take several turns. */
+         * side at once, but the reply can take several turns. */
         stream_pause(conn->stream);
     }
 }
@@ -432,8 +433,9 @@ static bool take_subject(struct client_conn *conn)
     return err == ERR_OK;
 }
 
-/* Called when both sides have proved that they have a key, or the client has presented a certificate. The rights of a
- * key replace the credentials that the kernel reported. A certificate only adds its subject to them. */
+/* Called when both sides have proved that they have a key, or when the client has presented a certificate. The rights
+ * of a key replace the credentials that the kernel reported. A certificate keeps those credentials and only adds its
+ * subject. */
 static void on_secured(void *arg, const char *key_name)
 {
     struct client_conn *conn = arg;
@@ -495,7 +497,7 @@ void client_conns_accept(void *arg, int fd)
 
 /* ---- the set of connections ---- */
 
-/* The connection limit that leaves the replica enough descriptors for its own use. */
+/* Returns the maximum number of connections. This limit leaves enough descriptors for the replica's own use. */
 static size_t find_count_max(void)
 {
     struct rlimit files = {0};
@@ -536,7 +538,8 @@ void client_conns_sweep(struct client_conns *conns, uint64_t now_ms)
             conn->moved_ms = now_ms;
         }
         if (is_slow && conn->client != NULL) {
-            /* Keep the session alive. The client is still reading earlier replies, which delay its pings. */
+            /* Keep the session alive. The client is still reading earlier replies, and this backlog delays its
+             * pings. */
             client_touch(conns->replica, conn->client);
         }
         if ((conn->limit_ms == 0 || now_ms < conn->limit_ms) &&

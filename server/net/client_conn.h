@@ -21,7 +21,7 @@ struct client_conns *client_conns_new(struct stream_hub *hub, struct replica *re
                                       bool plain_everywhere,
                                       const struct tls_certificates *certificates);
 
-/* Starts to close all connections. `conns` may be freed once client_conns_count is 0. */
+/* Starts to close all connections. `conns` can be freed once client_conns_count returns 0. */
 void client_conns_close(struct client_conns *conns);
 size_t client_conns_count(const struct client_conns *conns);
 void client_conns_free(struct client_conns *conns);
@@ -37,8 +37,8 @@ void client_conns_sweep(struct client_conns *conns, uint64_t now_ms);
 
 void client_conn_send(struct client_conn *conn, const Wire__ToClient *message);
 void client_conn_send_bytes(struct client_conn *conn, const void *bytes, size_t len);
-/* True if the connection's send queue is short. With `for_large`, the unsent large replies of all connections must
- * also be within their limit. */
+/* True if the connection's send queue is short. With `for_large`, a second limit applies too. That limit is on the
+ * total size of the large replies that are queued on all connections. */
 bool client_conn_has_room(const struct client_conn *conn, bool for_large);
 void client_conn_end(struct client_conn *conn, const char *reason);
 void client_conn_resume(struct client_conn *conn);

@@ -13,7 +13,7 @@
 #include "common/wire.h"
 
 #define PEER_VERSION 1u /* the lowest supported version */
-/* the version with TLS after the key proofs, and with one proof per key */
+/* This version adds TLS after the key proofs, and sends one proof per key. */
 #define PEER_VERSION_TLS 2u
 #define NONCE_BYTES      32u
 #define PROOF_BYTES      32u
@@ -78,9 +78,9 @@ static enum err prove(const struct handshake *handshake, const struct handshake_
     return err;
 }
 
-/* Appends a frame with one proof for each of our keys, the newest first. The exception is a peer of an older release,
- * recognized by its lack of encryption. Such a peer accepts only one proof and has only the older key, so it gets the
- * proof for that key alone. */
+/* Appends a frame with one proof for each of our keys, the newest first. The exception is a peer that does not encrypt,
+ * because that peer runs an older release. Such a peer accepts only one proof and has only the older key. So it gets
+ * only the proof for the older key. */
 static enum err append_proofs(const struct handshake *handshake, const struct handshake_self *self,
                               struct buffer *out)
 {
@@ -138,8 +138,8 @@ static enum err take_hello(struct handshake *handshake, const struct handshake_s
     return err == ERR_OK ? append_proofs(handshake, self, out) : err;
 }
 
-/* Chooses the key. Among the keys that both sides have, it is the one that is newest for the dialer. Both sides search
- * in the dialer's order, so they choose the same key. */
+/* Chooses a key that both sides have. If there are several, chooses the dialer's newest. Both sides search in the
+ * dialer's order, so they choose the same key. */
 static enum err take_proofs(struct handshake *handshake, const struct handshake_self *self,
                             const Wire__PeerProof *proof)
 {

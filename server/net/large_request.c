@@ -19,11 +19,11 @@
 #define PART_HEADER     9u
 #define IDS             8u /* bytes of xid and type, with which each packet begins */
 #define TYPE_AT         4u
-/* Data shorter than this stays in its transaction's packet, because writing it separately would cost more. */
+/* Data shorter than this stays in the packet of its transaction. A separate write would cost more. */
 #define CUT_BYTES_MIN (64u * KIB)
 
-/* Returns the field description for a request type that may carry long data, or may appear in a multi beside such a
- * type. Returns NULL for other types. */
+/* Returns the field description for a request type. A type has a description if it can carry long data, or if it can
+ * appear in a multi beside such a type. Returns NULL for all other types. */
 static const char *fields_of(uint32_t type)
 {
     static const char *const fields[] = {
@@ -97,7 +97,8 @@ static enum frame_state wait_for(const struct cutting *cutting, size_t len)
     return cutting->len - request->seen < len ? FRAME_PARTIAL : FRAME_WHOLE;
 }
 
-/* Copies `len` bytes to request->rest. If they would not fit, fails at once without waiting for them to arrive. */
+/* Copies `len` bytes to request->rest. If there is no room for the bytes, fails at once, even if they have not arrived
+ * yet. */
 static enum frame_state copy(const struct cutting *cutting, size_t len)
 {
     struct large_request *request = cutting->request;

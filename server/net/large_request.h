@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Splits a ZooKeeper request that does not fit in one log entry: a create, a set or a transaction with long data. The
- * data is passed on in pieces as it arrives, so that a long request needs neither much memory nor a long turn of the
- * event loop. The request's other fields (the "rest") follow in a packet that refers to the pieces.
+ * Splits a ZooKeeper request that does not fit in one log entry. Such a request is a create, a setData or a multi
+ * (transaction) with long data. The data is passed on in pieces as it arrives, so that a long request needs neither
+ * much memory nor a long turn of the event loop. The request's other fields (the "rest") follow in a packet that refers
+ * to the pieces.
  *
- * In a long transaction, even the rest may be too large. It is then split into several packets, each with a whole
+ * In a long transaction, even the rest can be too large. It is then split into several packets, each with a whole
  * number of the transaction's operations ("parts"). All packets but the last have ZK_CONTINUES in their type.
  *
  * This module does no I/O.
@@ -35,7 +36,7 @@ struct large_request {
     /* the last frame was a piece of long data, not a packet built from `rest` */
     bool is_piece;
     uint32_t data;    /* counts this connection's long data fields; identifies the current one */
-    uint32_t pieces;  /* pieces of that field passed on so far */
+    uint32_t pieces;  /* number of the current long data field, counted per connection */
     size_t data_left; /* bytes of that field still to pass on */
 };
 
@@ -45,8 +46,9 @@ bool large_request_is_next(const uint8_t *bytes);
 /* True if the packet is a transaction long enough to be split into packets. */
 bool large_request_is_long(const uint8_t *bytes);
 
-/* Starts a request. If `is_in_packets` is true, the rest of a transaction may be split into several packets. The caller
- * then passes all its bytes, from the first, to large_request_cut until request->left is 0. */
+/* Starts a request. If `is_in_packets` is true, the "rest" of a transaction can be split into several packets. After
+ * this call, the caller passes the request to large_request_cut until request->left is 0. The caller begins at the
+ * request's first byte. */
 void large_request_begin(struct large_request *request, const uint8_t *bytes, bool is_in_packets);
 
 /* Returns the next frame in *out. It is either a piece of long data (ZK_PIECE_BYTES long, except for the last piece) or

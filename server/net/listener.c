@@ -22,8 +22,8 @@
 #include "common/disk.h"
 #include "common/logging.h"
 
-/* This is Linux's default maximum (somaxconn). A long queue is needed because, when a replica dies, all its mounts
- * connect to the other replicas at once. */
+/* This is Linux's default maximum (somaxconn). When a replica dies, all its mounts connect to the surviving replicas at
+ * once. So the queue must be long. */
 #define BACKLOG              4096
 #define WHAT_BYTES           300u /* buffer size for an address in an error message */
 #define PAUSE_MS             100u
@@ -222,8 +222,8 @@ enum err listener_open_tcp(uv_loop_t *loop, const char *host, uint16_t port, str
 
 /* ---- unix ---- */
 
-/* Probes an existing socket file. Returns 0 if no process listens on it, so that it may be replaced. Otherwise returns
- * an errno value. */
+/* Probes an existing socket file. Returns 0 if no process listens on the socket, so the file can be replaced. Otherwise
+ * returns an errno value. */
 static int is_taken(const struct sockaddr_un *address, long *out_pid)
 {
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -244,7 +244,7 @@ static int is_taken(const struct sockaddr_un *address, long *out_pid)
     return disk_close(fd, result);
 }
 
-/* Returns 0 if a socket may be created at the path, or else an errno value. */
+/* Returns 0 if the path is available for a new socket, or else an errno value. */
 static int check_path(const struct sockaddr_un *address, long *out_pid)
 {
     struct stat attr = {0};
@@ -292,8 +292,8 @@ static int bind_unix(const struct sockaddr_un *address)
     return fd;
 }
 
-/* Returns 0 if a file could be created in the folder of `path`, or else an errno value. The folder may be missing if
- * its parent exists. */
+/* Returns 0 if a file could be created in the folder of `path`, or else an errno value. If that folder is missing, its
+ * parent is checked instead. */
 static int try_folder_of(const char *path)
 {
     char folder[sizeof(((struct sockaddr_un *)0)->sun_path)];

@@ -63,8 +63,8 @@ struct dialed {
     bool is_up;             /* the handshake is done: messages can be sent */
     uint64_t next_ms;
     uint64_t pause_ms;
-    bool is_refused;   /* the peer refused us, and we logged it; cleared when it dials us */
-    size_t attempt;    /* attempt counter; selects one of the host name's addresses */
+    bool is_refused;   /* the peer refused us, and we logged that; cleared when the peer dials us */
+    size_t attempt;    /* counts the attempts, and selects which address of the host to try */
     char trouble[160]; /* why the last attempt failed */
 };
 
@@ -89,8 +89,8 @@ static struct dialed *find_dialed(struct peer_conns *conns, uint64_t id)
     return NULL;
 }
 
-/* Returns the log level for connection events. If the peer has refused us, that is the debug level, because we keep
- * redialing the peer and would flood the log. */
+/* Returns the log level for connection events. The level is debug if the peer has refused us. We keep redialing such a
+ * peer, and the messages would flood the log. */
 static enum log_level level_of(const struct dialed *dialed)
 {
     return dialed->is_refused ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO;
@@ -109,9 +109,9 @@ static void send_frame(struct stream *stream, const Wire__PeerMessage *message, 
 
 /* ---- closing ---- */
 
-/* Records why a dial failed. If the recorded reason is PEER_HAS_OTHER_KEY, a close during the handshake does not
- * replace it, because the close has the same cause: a peer that detects the wrong key first may close the connection
- * before it sends its own proof. */
+/* Records why a dial failed. One reason is not overwritten by a close during the handshake: PEER_HAS_OTHER_KEY. Such a
+ * close has the same cause. The peer can detect the wrong key first, and then closes the connection without sending its
+ * own proof. */
 static void note_trouble(const struct peer_conn *conn, const char *reason)
 {
     struct dialed *dialed = conn->dialed;
@@ -133,7 +133,8 @@ static void dial_later(struct dialed *dialed)
                            : DIAL_MS_MAX;
 }
 
-/* Closes the connection, and notifies the replica if it knew the peer. */
+/* Closes the connection. The close of a bulk connection is reported through bulk_events. A dialed connection is
+ * redialed later. The close of an accepted connection is reported to the replica if the peer's id is known. */
 static void give_up(struct peer_conn *conn)
 {
     uint64_t id = conn->id;
@@ -216,13 +217,14 @@ static void on_connected(void *arg)
     struct peer_conn *conn = arg;
     const unsigned int silent_ms = PEER_SILENT_MS;
 
-    /* Without this timeout, a connection broken by a network partition would be redialed only after minutes. */
+    /* A network partition breaks a connection silently. Without this timeout, the peer would be redialed only after
+     * minutes. */
     (void)setsockopt(stream_fd(conn->stream), IPPROTO_TCP, TCP_USER_TIMEOUT, &silent_ms,
                      sizeof(silent_ms));
     send_hello(conn);
 }
 
-/* A new connection from a peer replaces its older one, which may have died silently. */
+/* Closes the older connection from the same peer. That connection might have died silently. */
 static void replace_older(struct peer_conn *conn)
 {
     struct peer_conn *older = NULL;
@@ -237,8 +239,8 @@ static void replace_older(struct peer_conn *conn)
     }
 }
 
-/* Refuses a peer. If the peer dialed us, it is sent the reason for its own log. Nothing is logged here, because
- * replica_peer_hello has already done so. */
+/* Refuses a peer. If the peer dialed us, we send the reason, so that the peer can log it. Nothing is logged here,
+ * because replica_peer_hello has already logged the refusal. */
 static void refuse_peer(struct peer_conn *conn, const char *why)
 {
     Wire__PeerRefused *refused = WIRE(PeerRefused, peer_refused, .reason = wire_text(why));
@@ -296,7 +298,7 @@ static void authenticated(struct peer_conn *conn)
     replica_peer_connected(conns->replica, conn->id);
 }
 
-/* Provides the only TLS key that the peer may use now. */
+/* Provides the TLS key of this connection. The peer is not allowed to use any other key. */
 static bool find_tls_key(void *arg, const char *name, struct tls_psk *out)
 {
     struct peer_conn *conn = arg;
@@ -305,8 +307,8 @@ static bool find_tls_key(void *arg, const char *name, struct tls_psk *out)
            handshake_tls_key(&conn->handshake, conn->conns->self, out) == ERR_OK;
 }
 
-/* Starts TLS after both sides have proved that they have the key. Old releases without TLS are accepted until all
- * members are upgraded. */
+/* Starts TLS. Both sides have already proved that they have the key. A peer of an old release has no TLS, and is
+ * accepted until all members are upgraded. */
 static void proved(struct peer_conn *conn)
 {
     struct tls_psk key;
@@ -317,7 +319,7 @@ static void proved(struct peer_conn *conn)
         } else if (is_dialer(conn)) {
             refuse(conn, NOT_ENCRYPTED);
         } else {
-            /* Keep the connection open until the handshake deadline. The peer believes that it is connected, and would
+            /* Keep the connection open until the handshake deadline. The peer considers itself connected, and would
              * redial at once after a close. */
             conn->is_plain = true;
             stream_pause(conn->stream);
@@ -376,7 +378,8 @@ static enum err take_raft(struct peer_conn *conn, const Wire__Raft *raft, const 
     return err;
 }
 
-/* Handles a message on a bulk connection: a chunk if we dialed, else a request for one. */
+/* Handles a message on a bulk connection. If we dialed the connection, the message is a chunk. Otherwise it is a
+ * request for a chunk. */
 static enum err take_bulk(struct peer_conn *conn, const Wire__PeerMessage *message,
                           const struct frame *frame)
 {
@@ -411,7 +414,7 @@ static enum err take_message(struct peer_conn *conn, const Wire__PeerMessage *me
     return replica_peer_message(conn->conns->replica, conn->id, message);
 }
 
-/* Handles a refusal, the only message that a peer sends on a connection that we dialed. */
+/* Handles a refusal from the peer. On a connection that we dialed, the peer sends no other message. */
 static enum err take_refusal(struct peer_conn *conn, const Wire__PeerMessage *message)
 {
     if (message->body_case != WIRE__PEER_MESSAGE__BODY_REFUSED) {
@@ -504,7 +507,7 @@ size_t peer_conns_unsent_bytes(struct peer_conns *conns, uint64_t replica)
 
 /* ---- opening ---- */
 
-/* Rejects large frames before the peer has proved the key, so that a stranger cannot use up memory. */
+/* Rejects large frames until the peer has proved that it has the key. So a stranger cannot use up memory. */
 static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, struct frame *out)
 {
     const struct peer_conn *conn = arg;
@@ -531,7 +534,8 @@ static void enter(struct peer_conns *conns, struct peer_conn *conn)
     conns->count++;
 }
 
-/* Keeps only the newest STRANGERS_MAX accepted connections that have not proved the key. */
+/* Limits the accepted connections whose peer has not proved the key yet. Only the newest STRANGERS_MAX of them stay
+ * open. */
 static void drop_strangers(struct peer_conns *conns)
 {
     struct peer_conn *conn = NULL;
@@ -674,7 +678,7 @@ struct peer_conns *peer_conns_new(struct stream_hub *hub, struct replica *replic
     return conns;
 }
 
-/* Stops dialing a peer. Its slot is free at once, because no connection points to it afterwards. */
+/* Stops dialing a peer. The peer's slot can be reused at once, because no connection points to the slot afterwards. */
 static void drop_dialed(struct peer_conns *conns, struct dialed *dialed)
 {
     struct peer_conn *conn = NULL;
@@ -711,8 +715,8 @@ static void keep_dialed(struct peer_conns *conns, const struct raft_member *memb
     uint16_t port = 0;
 
     if (parse_address(member->address, 0, host, sizeof(host), &port) != ERR_OK) {
-        /* This should not happen. Addresses are validated on input, and the only member that may have no address is
-         * this replica, which is never dialed. */
+        /* This should not happen. Addresses are validated on input. Only this replica itself can lack an address, and
+         * it is never dialed. */
         return;
     }
     if (dialed != NULL && (dialed->port != port || strcmp(dialed->host, host) != 0)) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The connections between replicas. Each replica dials every other one and only sends on that connection; it only
- * receives on the connections that others dialed. A connection whose data goes unacknowledged is closed after
- * PEER_SILENT_MS. Event loop thread only.
+ * The connections between replicas. Each replica dials every peer. A replica sends on the connections that it has
+ * dialed, and receives on the connections that it has accepted. A connection is closed if sent data stays
+ * unacknowledged for PEER_SILENT_MS. Event loop thread only.
  */
 #pragma once
 
@@ -19,7 +19,7 @@
 struct peer_conns;
 struct peer_conn;
 
-/* Callbacks for snapshot transfer; none may be NULL. Messages are valid during the call. Chunks use a separate
+/* Callbacks for snapshot transfer. All of them must be set. Messages are valid during the call. Chunks use a separate
  * "bulk" connection, so that they never delay votes and heartbeats. */
 struct bulk_events {
     void *arg;
@@ -41,10 +41,10 @@ struct peer_conns *peer_conns_new(struct stream_hub *hub, struct replica *replic
                                   const struct handshake_self *self,
                                   const struct bulk_events *bulk);
 
-/* From now on, dials exactly the other replicas in `members`. */
+/* Sets the replicas to dial. These are all replicas in `members` except this one. */
 void peer_conns_set_members(struct peer_conns *conns, const struct raft_members *members);
 
-/* Starts to close all connections. `conns` may be freed once peer_conns_count is 0. */
+/* Starts to close all connections. `conns` can be freed once peer_conns_count returns 0. */
 void peer_conns_close(struct peer_conns *conns);
 size_t peer_conns_count(const struct peer_conns *conns);
 void peer_conns_free(struct peer_conns *conns);

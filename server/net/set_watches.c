@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Splits a long SetWatches into short ones as its bytes arrive. The replica may send the events of one part before
- * it gets the next, as it does for separate requests.
+ * Splits a long SetWatches request into short requests ("parts") while its bytes arrive. The replica treats the parts
+ * like separate requests, so it can send the events of one part before the next part arrives.
  *
  *     be32 length | xid, type, zxid | lists: three, or five in a SetWatches2
  *     a list: be32 count | paths, each as be32 length and bytes

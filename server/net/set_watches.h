@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Splits the SetWatches request with which a reconnecting ZooKeeper client restores its watches. The C client puts all
- * its watches into one packet of unlimited length. This module forwards the request in packets of bounded length while
- * it arrives, so that a long request needs neither much memory nor a long turn of the event loop. Pure.
+ * Splits long SetWatches requests. A ZooKeeper client sends such a request to restore its watches after reconnecting.
+ * The C client puts all its watches into one packet of unlimited length. This module forwards the request in packets of
+ * bounded length while the bytes arrive. So a long request needs neither much memory nor a long turn of the event loop.
+ * Pure.
  */
 #pragma once
 
@@ -31,8 +32,9 @@ struct set_watches {
 #define SET_WATCHES_HEAD_BYTES 20u
 bool set_watches_is_next(const uint8_t *bytes);
 
-/* set_watches_begin cuts the first part; set_watches_cut cuts the next while request->left is not 0. Each part is a
- * SetWatches, with ZK_CONTINUES in the type of all but the last. *out is valid until the next call. */
+/* set_watches_begin cuts the first part. Then call set_watches_cut for each further part, until request->left is 0.
+ * Each part is a SetWatches. Every part except the last has ZK_CONTINUES in its type. *out is valid until the next
+ * call. */
 enum frame_state set_watches_begin(struct set_watches *request, const uint8_t *bytes, size_t len,
                                    struct frame *out);
 enum frame_state set_watches_cut(struct set_watches *request, const uint8_t *bytes, size_t len,

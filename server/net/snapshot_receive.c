@@ -122,9 +122,9 @@ static void on_removed(uv_work_t *work, int status)
     reset(receiver);
 }
 
-/* Removes the received files on the thread pool, because that is slow. Also removes incoming.complete, which a failed
- * sync may have left behind. Otherwise a later start would install the snapshot, although the log may by then lack the
- * entries that follow it. */
+/* Removes the received files. That is slow, so it runs on the thread pool. Also removes incoming.complete, which a
+ * failed sync might have left behind. Otherwise a later start would install the snapshot. By then the log might lack
+ * the entries that follow the snapshot. */
 static void discard(struct snapshot_receiver *receiver)
 {
     close_conn(receiver);
@@ -357,7 +357,7 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
 enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t from,
                                  const Wire__SnapshotOffer *offer, uint64_t applied)
 {
-    /* Switch to another sender if the current sender is unreachable, because it may have died. */
+    /* Switch to the new sender if the current sender is unreachable. The current sender might have died. */
     bool is_other = receiver->from != from && !receiver->is_open;
     bool is_newer = receiver->from == 0 || is_other || offer->index > receiver->snapshot.index;
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fetches the tree as files into DATA/incoming, from a replica (the "sender") that has offered them. After a lost
- * connection the transfer resumes; an offer with a higher index restarts it. When all files are synced, the daemon
- * restarts the replica, which installs them (server/store/snapshot.h).
+ * Fetches a snapshot of the tree after another replica (the "sender") has offered it. The files go to DATA/incoming.
+ * After a lost connection, the transfer resumes. An offer with a higher index restarts the transfer. When all files are
+ * synced, the daemon restarts the replica. The replica then installs the files (server/store/snapshot.h).
  *
  * Event loop thread only; files are written on libuv's pool.
  */
@@ -24,8 +24,8 @@ struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_con
                                                 void *arg);
 
 /* Handles a snapshot offer. `applied` is this replica's applied index. If the snapshot is not newer than `applied`,
- * nothing is fetched, and the sender is told that this replica has the content already. Fails with ERR_MALFORMED if the
- * offer has file names or counts that are impossible for a checkpoint. */
+ * nothing is fetched. The sender is then told that this replica already has the content. Fails with ERR_MALFORMED if
+ * the offer has file names or counts that are impossible for a checkpoint. */
 enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t from,
                                  const Wire__SnapshotOffer *offer, uint64_t applied);
 
@@ -33,9 +33,9 @@ enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t fr
  * leader's log. */
 void snapshot_receiver_turn(struct snapshot_receiver *receiver, uint64_t applied, uint64_t now_ms);
 
-/* Returns the index of the last entry in the snapshot that is being fetched or is ready to install, or UINT64_MAX if
- * there is no such snapshot. Later entries must stay in the log, because this replica may have acknowledged them and
- * needs them after installing the snapshot. */
+/* Returns the last log index that the incoming snapshot covers. That snapshot is being fetched or is ready to install.
+ * Returns UINT64_MAX if there is no such snapshot. The log must keep the entries after this index. This replica might
+ * have acknowledged these entries, and needs them after installing the snapshot. */
 uint64_t snapshot_receiver_index(const struct snapshot_receiver *receiver);
 
 /* ---- struct bulk_events ---- */
@@ -46,7 +46,8 @@ enum err snapshot_receiver_chunk(struct snapshot_receiver *receiver, struct peer
                                  size_t len);
 void snapshot_receiver_closed(struct snapshot_receiver *receiver, struct peer_conn *conn);
 
-/* Starts the shutdown; no more callbacks follow. The receiver may be freed once snapshot_receiver_is_idle. */
+/* Starts the shutdown. No more callbacks follow. The receiver can be freed once snapshot_receiver_is_idle returns
+ * true. */
 void snapshot_receiver_stop(struct snapshot_receiver *receiver);
 bool snapshot_receiver_is_idle(const struct snapshot_receiver *receiver);
 void snapshot_receiver_free(struct snapshot_receiver *receiver);

@@ -26,8 +26,7 @@
 #include "server/store/snapshot.h"
 
 #define RECEIVER_SILENT_MS 30000u /* timeout for a receiver that does not read */
-/* Delay before an offer is repeated. Offers are repeated because one may be lost, or arrive when the receiver is not
- * ready. */
+/* Delay before an offer is repeated. An offer can get lost, or can arrive before the receiver is ready. */
 #define OFFER_AGAIN_MS 500u
 #define PATH_BYTES     700u
 #define READS_MAX      4u /* queued reads per connection */
@@ -53,7 +52,7 @@ struct reader {
     uv_timer_t timer;
     uv_file fd;
     uint32_t fd_file; /* index of the open file; UINT32_MAX: none */
-    uint64_t due_ms;  /* earliest time at which the next chunk may be sent */
+    uint64_t due_ms;  /* earliest time for sending the next chunk */
     uint8_t *bytes;   /* buffer of SNAPSHOT_CHUNK_BYTES */
 };
 
@@ -168,8 +167,8 @@ static void checkpoint_failed(struct snapshot_sender *sender, enum err err)
             end_receiver(sender, &sender->receiver[i], 0);
         }
     }
-    /* end_receiver drops the snapshot together with the last receiver. If there were no receivers, that has not
-     * happened, so drop it here. */
+    /* end_receiver drops the snapshot together with the last receiver. If there were no receivers, the snapshot still
+     * exists. */
     drop_snapshot(sender);
 }
 
@@ -399,8 +398,8 @@ static void serve(struct reader *reader)
         fail(reader, ERR_NO_NODE); /* the checkpoint has been removed meanwhile */
         return;
     }
-    /* Read only up to the size stated in the offer, because the receiver checks the byte count. The file may be longer,
-     * since the checkpoint may hold a hard link to a table file that a compaction is still writing. */
+    /* Read only up to the size in the offer, because the receiver checks the byte count. The file itself can be longer.
+     * The checkpoint can hold a hard link to a table file while a compaction is still writing that file. */
     uint64_t bytes = snapshot->files[wanted->file].bytes;
     uint64_t left = wanted->offset < bytes ? bytes - wanted->offset : 0;
     uv_buf_t room =
@@ -474,10 +473,10 @@ void snapshot_sender_closed(struct snapshot_sender *sender, struct peer_conn *co
     struct reader *reader = find_reader(sender, conn);
     struct receiver *receiver = reader != NULL ? find_receiver(sender, reader->replica) : NULL;
 
-    /* If there is no snapshot, the receiver is waiting for a checkpoint and the closed connection belonged to an older
-     * snapshot. In that case there is no offer to repeat. */
+    /* Repeat the offer only if there is a snapshot. Otherwise the closed connection belonged to an older snapshot, and
+     * the receiver is waiting for a new checkpoint. */
     if (receiver != NULL && sender->snapshot.id != 0) {
-        /* Repeat the offer, because the receiver may have restarted and lost it. */
+        /* Repeat the offer, because the receiver might have restarted and lost it. */
         receiver->reads = false;
         receiver->offered_ms = clock_monotonic_ms();
     }

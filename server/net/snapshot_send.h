@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends the tree as files to replicas ("receivers") whose next entries are no longer in the log. Makes a checkpoint,
- * offers it, and answers their reads at a limited rate. One checkpoint at a time serves any number of receivers. Event
- * loop thread only; files are read on libuv's pool.
+ * Sends a snapshot of the tree to other replicas ("receivers"). A replica needs a snapshot if its next entries are no
+ * longer in our log. The sender makes a checkpoint, offers it, and answers the receivers' read requests at a limited
+ * rate. Only one checkpoint exists at a time, and it serves any number of receivers. Event loop thread only; files are
+ * read on libuv's pool.
  */
 #pragma once
 
@@ -23,7 +24,7 @@ struct snapshot_sender_env {
      * calls snapshot_sender_checkpointed when it is done. */
     enum err (*checkpoint)(void *context, const char *folder, uint64_t *out_index,
                            uint64_t *out_term);
-    /* Keeps the entries above `index` in the log. An index of UINT64_MAX allows them to be compacted again. */
+    /* Pins the log entries above `index`, so that compaction keeps them. An index of UINT64_MAX removes the pin. */
     void (*pin)(void *context, uint64_t index);
     /* Called when a receiver has installed the snapshot at `index`. `index` is 0 if the receiver has given up. */
     void (*ended)(void *context, uint64_t replica, uint64_t index);
@@ -36,7 +37,7 @@ struct snapshot_sender *snapshot_sender_new(uv_loop_t *loop, struct peer_conns *
                                             const char *data, uint64_t bytes_per_s,
                                             const struct snapshot_sender_env *env);
 
-/* Starts to send a snapshot to the replica. No effect if it is already being served. */
+/* Starts to send a snapshot to the replica. Does nothing if a transfer to that replica is already in progress. */
 void snapshot_sender_wanted(struct snapshot_sender *sender, uint64_t replica);
 
 /* Reports the outcome of the requested checkpoint. */
@@ -54,7 +55,7 @@ enum err snapshot_sender_end(struct snapshot_sender *sender, uint64_t from,
                              const Wire__SnapshotEnd *end);
 void snapshot_sender_closed(struct snapshot_sender *sender, struct peer_conn *conn);
 
-/* Starts the shutdown; no more callbacks follow. The sender may be freed once snapshot_sender_is_idle. */
+/* Starts the shutdown. No more callbacks follow. The sender can be freed once snapshot_sender_is_idle returns true. */
 void snapshot_sender_stop(struct snapshot_sender *sender);
 bool snapshot_sender_is_idle(const struct snapshot_sender *sender);
 void snapshot_sender_free(struct snapshot_sender *sender);
