@@ -29,8 +29,8 @@ enum acl_perm {
     ACL_ALL = 31,
 };
 
-/* The mode of nodes that ZooKeeper clients create. This mode does not restrict ZooKeeper clients; only the node's ACL
- * does. A mount that shows such a node as a directory adds the search (x) bits. */
+/* The mode of nodes that ZooKeeper clients create. This mode does not restrict ZooKeeper clients. Only the node's ACL
+ * restricts them. If a mount shows such a node as a directory, the mount adds the search (x) bits. */
 #define PLAIN_MODE 0644u
 
 /* One line of an ACL. The pointers refer to the encoded list or to the caller's memory. */
@@ -62,15 +62,17 @@ bool acl_is_scheme(const struct acl_line *line, const char *scheme);
 /* True if the line's id is world:anyone. */
 bool acl_is_anyone(const struct acl_line *line);
 
-/* True if a client may put this line into an ACL. The allowed lines are world:anyone, digest:USER:HASH, ip:ADDRESS,
- * ip:ADDRESS/BITS, sasl:USER, and x509 with the name in a certificate. */
+/* True if a client is allowed to put this line into an ACL. The allowed lines are world:anyone, digest:USER:HASH,
+ * ip:ADDRESS, ip:ADDRESS/BITS, sasl:USER and x509:NAME. NAME is the name in a certificate. */
 bool acl_is_allowed(const struct acl_line *line);
 
-/* True if the address in the id of `client` lies in the network of `line`. Both have the scheme ip. */
+/* True if the client's address is in the network of `line`. Both arguments have the scheme ip, and the id of `client`
+ * is the address. */
 bool acl_is_in_network(const struct acl_line *client, const struct acl_line *line);
 
-/* Parses the text of an ACL into *out, replacing its content. Fails with ERR_ACL_INVALID unless there are 1 to
- * ACL_LINES_MAX lines, all of them allowed, of at most ACL_BYTES_MAX in total. Can also fail with ERR_MEMORY. */
+/* Parses the text of an ACL, and replaces the content of *out with the result. The ACL must have 1 to ACL_LINES_MAX
+ * lines, and at most ACL_BYTES_MAX bytes. Every line must pass acl_is_allowed. Otherwise fails with ERR_ACL_INVALID.
+ * Can also fail with ERR_MEMORY. */
 enum err acl_parse(const char *text, size_t len, struct buffer *out);
 
 /* Appends the text form of a list. An empty list prints as acl_open. Can fail with ERR_MEMORY. */

@@ -65,7 +65,7 @@ void buffer_clear(struct buffer *buffer)
 enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len)
 {
     if (len == 0) {
-        return ERR_OK; /* `bytes` may be NULL then, which memcpy must not see */
+        return ERR_OK; /* `bytes` can be NULL here, and memcpy does not allow NULL */
     }
     if (!has_room(buffer, len)) {
         return ERR_TOO_BIG;

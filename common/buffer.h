@@ -19,7 +19,7 @@ struct buffer {
     size_t max;
 };
 
-/* Frees the bytes; the struct is empty again and keeps its maximum. */
+/* Frees the bytes. The buffer is then empty and keeps its maximum size. */
 void buffer_done(struct buffer *buffer);
 
 /* Keeps the memory, drops the content. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * CHECK asserts conditions that only a bug of ours can break. It is active in release builds too. Never use CHECK on
- * external input: reject bad input with an error.
+ * CHECK asserts a condition that is always true unless quorumfs has a bug. It is active in release builds too. Never
+ * use CHECK on external input. Reject bad input with an error instead.
  */
 #pragma once
 
@@ -17,7 +17,7 @@ _Noreturn void check_failed(const char *file, int line, const char *what, int64_
         }                                                       \
     } while (0)
 
-/* Compares two integers and shows both when it fails. */
+/* Compares two integers. If the check fails, prints both values. */
 #define CHECK_OP(a, op, b)                                                                   \
     do {                                                                                     \
         if (!((a)op(b))) {                                                                   \

@@ -11,13 +11,13 @@
 uint64_t clock_monotonic_ms(void);
 uint64_t clock_monotonic_ns(void);
 
-/* Returns CLOCK_BOOTTIME in milliseconds. The client's lease uses this clock, because it must also advance while the
- * host is suspended. */
+/* Returns CLOCK_BOOTTIME in milliseconds. This clock advances even while the host is suspended. The client's lease
+ * depends on that. */
 uint64_t clock_boottime_ms(void);
 
 /* CLOCK_REALTIME in nanoseconds: time stamps of files. */
 int64_t clock_realtime_ns(void);
 
-/* Converts a date to nanoseconds since 1970. A date that does not fit (before 1677 or from 2262 on) becomes the
- * nearest whole second that does. */
+/* Converts a date to nanoseconds since 1970. Dates before 1677 or from 2262 on do not fit. They are clamped to the
+ * nearest whole second in range. */
 int64_t clock_date_ns(const struct timespec *date);

@@ -101,16 +101,16 @@ enum err {
 #undef ERR_ENUM
 };
 
-/* The errno for `err`, 0 for ERR_OK, EIO for a number that is not in the table. */
+/* Returns the errno for `err`. Returns 0 for ERR_OK, and EIO for a number that is not in the table. */
 int err_errno(enum err err);
 
-/* Return the short name ("NO_NODE") and the message text of an error, as static strings. An unknown number yields
- * "UNKNOWN". */
+/* err_name returns the short name of an error, such as "NO_NODE". err_text returns the message text. Both return static
+ * strings. An unknown number yields "UNKNOWN". */
 const char *err_name(enum err err);
 const char *err_text(enum err err);
 
 /* The error for a number from the wire; ERR_INTERNAL if it is not in the table. */
 enum err err_from_number(int number);
 
-/* The error that fits an errno of a system call (ENOSPC, ENOMEM, ...); ERR_IO otherwise. */
+/* Converts the errno of a system call, such as ENOSPC or ENOMEM. Returns ERR_IO if no other error fits. */
 enum err err_from_errno(int errno_value);

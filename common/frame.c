@@ -40,7 +40,7 @@ static bool lengths_are_allowed(size_t message_len, size_t raw_len)
            raw_len <= body_bytes_max - message_len;
 }
 
-/* Covers the header up to the checksum, and the body. */
+/* Computes the checksum over the body and the header. The checksum field itself is excluded. */
 static uint64_t checksum(const uint8_t *frame, size_t body_len)
 {
     XXH3_state_t state;

@@ -41,10 +41,10 @@ enum frame_state {
 /* Parses a frame at the start of `bytes`. Reports a wrong magic or length as soon as those bytes have arrived. */
 enum frame_state frame_parse(const uint8_t *bytes, size_t len, struct frame *out);
 
-/* Begins a frame at the end of `out`: reserves the header and returns its offset in *out_start.
- * The caller appends the message, then (maybe) raw bytes, and calls frame_end. */
+/* Begins a frame at the end of `out`. Reserves space for the header, and stores the header's offset in *out_start. The
+ * caller appends the message and any raw bytes, and then calls frame_end. */
 enum err frame_begin(struct buffer *out, size_t *out_start);
 
-/* Fills in the header of the frame that begins at `start`. Its last raw_len bytes are the raw bytes. If the frame
- * exceeds the limits, cuts the buffer back to `start` and fails with ERR_TOO_BIG. */
+/* Fills in the header of the frame that begins at `start`. The last raw_len bytes of the frame are its raw bytes. If
+ * the frame exceeds the limits, truncates the buffer at `start` and fails with ERR_TOO_BIG. */
 enum err frame_end(struct buffer *out, size_t start, size_t raw_len);

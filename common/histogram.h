@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A histogram of durations. The counts only grow, so the difference of two copies describes the time between them.
- * Not thread safe.
+ * A histogram of durations. The counts only grow, so the difference of two copies describes the period between the
+ * copies. Not thread safe.
  */
 #pragma once
 

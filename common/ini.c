@@ -189,8 +189,8 @@ void ini_done(struct ini *text)
 
 /* ---- lines ---- */
 
-/* Returns the length of the blank at `at`, or 0. No-break spaces and byte order marks, which pasted text may contain,
- * count as blanks too. */
+/* Returns the length of the blank at `at`, or 0. No-break spaces and byte order marks count as blanks too, because
+ * pasted text can contain them. */
 static size_t blank_at(const char *at)
 {
     static const char *const blanks[] = {" ", "\t", "\v", "\f", "\xC2\xA0", "\xEF\xBB\xBF"};
@@ -228,7 +228,7 @@ static char *trim(char *text)
     return begin;
 }
 
-/* Cuts the text at the first of `signs` that follows a blank. */
+/* Truncates the text at a comment. A comment starts with a character from `signs` that follows a blank. */
 static void cut_comment(char *text, const char *signs)
 {
     for (char *at = text; *at != '\0';) {
@@ -240,7 +240,7 @@ static void cut_comment(char *text, const char *signs)
     }
 }
 
-/* Removes the quotes around a value. Only a comment may follow them. */
+/* Removes the quotes around a value. Only a comment is allowed after the closing quote. */
 static char *unquote(char *value, struct buffer *error)
 {
     char *end = strchr(value + 1, value[0]);

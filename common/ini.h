@@ -24,8 +24,8 @@ struct ini_line {
     char *section; /* NULL if the line holds a key and a value */
     char *key;
     char *value;
-    /* The value as parsed by older releases, which supported neither quotes nor a trailing # comment. It is cut to 511
-     * bytes. */
+    /* The value as older releases parsed it, cut to 511 bytes. Those releases supported neither quotes nor a trailing #
+     * comment. */
     const char *literal;
 };
 
@@ -34,8 +34,8 @@ struct ini_line {
  * ini_done in any case. */
 enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buffer *error);
 
-/* Reads the next line that is not blank or a comment; its strings are valid until the next call. False at the end,
- * or for a malformed line, with the reason in `error`. */
+/* Reads the next line, skipping blank lines and comments. The strings in *out are valid until the next call. Returns
+ * false at the end of the file. Also returns false for a malformed line, and then writes the reason to `error`. */
 bool ini_next(struct ini *text, struct ini_line *out, struct buffer *error);
 
 void ini_done(struct ini *text);

@@ -38,8 +38,8 @@ bool jute_bool(struct jute_in *in);
 int32_t jute_int(struct jute_in *in);
 int64_t jute_long(struct jute_in *in);
 struct jute_bytes jute_bytes(struct jute_in *in);
-/* Reads the element count of a vector; a null vector has 0. `least` (> 0) is the minimum size of an element in bytes.
- * If that many elements cannot fit into the packet, sets `bad`. So the size of the packet bounds any loop over the
+/* Reads the element count of a vector. A null vector has the count 0. `least` (> 0) is the minimum size of an element
+ * in bytes. Sets `bad` if the packet is too short for that many elements. So the packet size limits any loop over the
  * elements. */
 size_t jute_count(struct jute_in *in, size_t least);
 

@@ -64,10 +64,10 @@ static const char *take_line(struct key *key, const struct ini_line *line)
     return "unknown setting: a key file has only 'name' and 'secret'";
 }
 
-/* Returns a description of the file's fault, or NULL. text->line is the faulty line, or 0. */
+/* Returns a description of the error in the file, or NULL. Sets text->line to the faulty line, or to 0. */
 static const char *take_lines(struct ini *text, struct key *key)
 {
-    struct buffer syntax_error = {0}; /* never reported: the text may show the secret */
+    struct buffer syntax_error = {0}; /* never reported: it might quote the secret */
     struct ini_line line;
     const char *fault = NULL;
 

@@ -17,8 +17,8 @@
 #include "common/limits.h"
 
 /* Reads a key file. Refuses a file that group or others can access. `name` receives a C string. On failure, returns
- * ERR_CONFIG and leaves `name` and `secret` unchanged. `error` then gets a sentence that begins with the file name and
- * the faulty line, if any. That sentence never shows the secret. */
+ * ERR_CONFIG, leaves `name` and `secret` unchanged, and writes a sentence to `error`. The sentence begins with the file
+ * name and the faulty line, if any. It never shows the secret. */
 enum err key_file_read(const char *path, char name[KEY_NAME_BYTES_MAX + 1],
                        uint8_t secret[KEY_SECRET_BYTES], struct buffer *error);
 

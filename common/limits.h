@@ -11,31 +11,31 @@
 /* Tree. */
 #define PATH_BYTES_MAX 4096u                 /* PATH_MAX of Linux */
 #define NAME_BYTES_MAX (PATH_BYTES_MAX - 1u) /* a name that fills a path */
-/* Name length for older mounts, and for ensembles below FEATURE_POSIX. */
+/* Maximum name length for older mounts, and for ensembles below FEATURE_POSIX. */
 #define NAME_BYTES_OLD 255u
-/* NAME_MAX of Linux, a length that every mount can show */
+/* NAME_MAX of Linux. Every mount can show a name of this length. */
 #define SHORT_NAME_BYTES_MAX 255u
 /* Longest name that a mount shows. This is FUSE_NAME_MAX of Linux 5.15. */
 #define NAME_BYTES_SHOWN     1024u
 #define XATTR_NAME_BYTES_MAX 255u /* XATTR_NAME_MAX of Linux */
-/* File data that fits into one log entry. This is also the minimum of the setting file_bytes_max. */
+/* Maximum size of the file data in one log entry. This is also the minimum of the setting file_bytes_max. */
 #define FILE_BYTES_MAX (1u * MIB)
-/* Data of one node. This is also the default of the setting file_bytes_max. */
+/* Maximum size of one node's data. This is also the default of the setting file_bytes_max. */
 #define FILE_BYTES_LIMIT (64u * MIB)
 #define DATA_CHUNK_BYTES (1u * MIB)   /* large data is stored in rows of this size */
 #define STAGE_PARTS_MAX  1024u        /* parts of one staged write */
 #define STAGED_BYTES_MAX (128u * MIB) /* all staged writes of a session */
-/* Each staged part counts this many extra bytes toward STAGED_BYTES_MAX, so that tiny parts cannot create an unlimited
- * number of rows. */
+/* Each staged part counts as this many extra bytes toward STAGED_BYTES_MAX. Otherwise tiny parts could create an
+ * unlimited number of rows. */
 #define STAGE_PART_BYTES 1024u
 #define FILE_NAMES_MAX   1000u       /* hard links of a file; a change is reported for each */
 #define XATTRS_BYTES_MAX (64u * KIB) /* names and values of the stored attributes of a node */
 /* Size of one POSIX ACL. This is as much as Linux reads at once. */
 #define POSIX_ACL_BYTES_MAX   4096u
 #define DATA_INLINE_BYTES_MAX 1024u /* data up to this size is stored in the node's row */
-/* length of a node's holder (user.znode.holder) in its row */
+/* Maximum length of the holder (user.znode.holder) that is stored in a node's row. */
 #define HOLDER_BYTES_MAX 255u
-/* length of the last writer's identity in a node's row */
+/* Maximum length of the last writer's identity. The identity is stored in the node's row. */
 #define WRITER_BYTES_MAX 160u
 #define ACL_BYTES_MAX    (16u * KIB) /* a node's ACL, or a ZooKeeper client's ids */
 #define ACL_LINES_MAX    256u        /* lines that a client may set at once */
@@ -44,42 +44,44 @@
 #define MULTI_PARTS_MAX  4096u       /* changes in one transaction */
 /* Changes in one transaction of a ZooKeeper client. No request of ZK_PACKET_BYTES_MAX can hold more. */
 #define MULTI_PARTS_LIMIT 65536u
-/* Bytes of the rows that one transaction writes. They are all held in memory. */
+/* Maximum size of the rows that one transaction writes. All these rows are held in memory. */
 #define MULTI_BYTES_MAX (256u * MIB)
 #define TTL_MS_MAX      0xffffffffffull /* 40 bits as in ZooKeeper, about 34 years */
 /* Highest zxid that can be imported. The upper half of the positive range is left for later zxids. */
 #define ZXID_ABOVE_MAX 0x3fffffffffffffffull
-/* The most ZxidOps that may shift the zxids that ZooKeeper clients see. */
-#define ZXID_BASES_MAX          256u
-#define QUOTAS_MAX              1024u   /* directories with a quota; all in memory */
-#define QUOTA_COUNT_MAX         100000u /* most nodes in a subtree when its quota is set */
-#define HISTORIES_MAX           1024u   /* directories with a history setting; all kept in memory */
+/* Maximum number of ZxidOps that take effect. Each one raises the zxids that ZooKeeper clients see. */
+#define ZXID_BASES_MAX 256u
+#define QUOTAS_MAX     1024u /* directories with a quota; all in memory */
+/* a quota can be set only on a subtree with at most this many nodes */
+#define QUOTA_COUNT_MAX         100000u
+#define HISTORIES_MAX           1024u /* directories with a history setting; all kept in memory */
 #define HISTORY_KEEP_MS_DEFAULT (30ull * 24 * 3600 * 1000)
 /* 100 years, so that sums of ages cannot overflow. */
 #define HISTORY_KEEP_MS_MAX     (36500ull * 24 * 3600 * 1000)
 #define HISTORY_BYTES_DEFAULT   (1024ull * MIB)
 #define LOG_PAGE_MAX            256u /* changes in the answer to a LogRead */
 #define REPORT_OUTPUT_BYTES_MAX 400u /* output of a failed reload in a host's report */
-/* Nodes that one recursive RemoveOp removes. That takes about 10 ms. */
+/* One recursive RemoveOp removes at most this many nodes. That takes about 10 ms. */
 #define REMOVE_NODES_MAX  250u
 #define SUBTREE_NODES_MAX 1000000u /* nodes that quorumctl compares or copies in memory */
 #define LOG_CHANGES_MAX   1000000u /* changes that quorumctl log holds in memory */
 #define REAP_MAX          1000u    /* nodes named in one ReapOp */
 
 /* Rollouts. */
-/* Nodes that `quorumctl watch -r --exec` copies for one reload. */
+/* Maximum number of nodes that `quorumctl watch -r --exec` copies for one reload. */
 #define RELOAD_NODES_MAX 10000u
 #define RELOAD_BYTES_MAX (256ull * MIB) /* data of these nodes */
-/* path of a report or pin, relative to the directory with the history */
+/* Maximum length of the path in a report or pin. The path is relative to the directory that has the history. */
 #define WATCHED_PATH_BYTES_MAX 1024u
-/* Above this number of reports, those of hosts without a session are removed early. */
-#define REPORTS_KEPT_MAX     SESSIONS_MAX
-#define PINS_MAX             128u /* pins in the tree; each reload on a host reads them all */
+/* Above this number of reports, a report is removed early if its host has no session. */
+#define REPORTS_KEPT_MAX SESSIONS_MAX
+/* maximum number of pins in the tree; a host reads all pins for each reload */
+#define PINS_MAX             128u
 #define PINS_PER_HISTORY_MAX 32u
-/* Length of a pin's host patterns. They are matched against every host that a rollout counts. */
+/* Maximum length of the host patterns in a pin. A rollout matches the patterns against every host that it counts. */
 #define PIN_PATTERNS_BYTES_MAX 1024u
-/* The output of a failed reload is shown only to a user who may read the whole subtree. If the subtree has more nodes
- * than this, the check gives up and the output is hidden. */
+/* A user sees the output of a failed reload only with read permission on the whole subtree. The permission check visits
+ * at most this many nodes. For a larger subtree, the output is hidden. */
 #define OUTPUT_NODES_MAX 1000u
 
 /* Log entries and messages. */
@@ -89,7 +91,8 @@
 #define READDIR_BYTES_MAX   (256u * KIB) /* one page of a directory listing */
 
 /* Sessions and connections. */
-/* Answers that are stored per session: enough for all writes in flight and a cancel request for each. */
+/* Number of answers that are stored per session. This covers all writes in flight, plus one cancel request per
+ * write. */
 #define SESSION_WINDOW       512u
 #define WRITES_IN_FLIGHT_MAX 256u   /* unanswered writes of one session */
 #define SESSIONS_MAX         65536u /* sessions of an ensemble */
@@ -97,12 +100,13 @@
 #define CONNECTIONS_MAX      32768u /* client connections of a replica: half the sessions */
 #define FILES_RESERVED       512u   /* descriptors reserved for store, log and replicas */
 #define REQUESTS_WAITING_MAX 4096u  /* waiting requests of one connection */
-/* The replica stops reading from a connection whose pending writes reach this size. */
+/* If the pending writes of a connection reach this size, the replica stops reading from that connection. */
 #define WRITES_WAITING_BYTES_MAX (16u * MIB)
 #define PROPOSALS_MAX            65536u /* writes that are pending in one replica */
-/* Total size of the waiting writes. Above it, the replica stops reading from connections that send writes. */
+/* Limit for the total size of the waiting writes. Above this size, the replica stops reading from any connection that
+ * sends writes. */
 #define PROPOSALS_BYTES_MAX (96u * MIB)
-/* unsent bytes to the leader; above this, no more commands are forwarded */
+/* If this many bytes to the leader are still unsent, a follower stops forwarding commands. */
 #define FORWARD_UNSENT_BYTES_MAX (4u * MIB)
 /* Unsent bytes of one connection. Above this, the connection is closed. */
 #define SEND_QUEUE_BYTES_MAX (16u * MIB)
@@ -111,16 +115,16 @@
 /* Cache promises of one session. At the limit, the oldest promise is revoked. */
 #define PROMISES_PER_SESSION_MAX 1000000u
 #define ZK_PACKET_BYTES_MAX      0xfffffu /* one request: ZooKeeper's jute.maxbuffer */
-/* When the queued requests of all ZooKeeper clients reach this size, the replica stops reading from clients that have
- * requests queued. */
+/* Limit for the queued requests of all ZooKeeper clients together. At this size, the replica stops reading from every
+ * client that has a queued request. */
 #define ZK_WAITING_BYTES_MAX   (64u * MIB)
-#define ZK_LISTING_PAGE        2000u /* names that one listing reads per turn of the event loop */
+#define ZK_LISTING_PAGE        2000u /* names read per turn of the event loop, in one listing */
 #define ZK_DIR_CACHE_NAMES_MIN 100u  /* smallest directory whose names are cached */
 /* Memory for all cached listings. A directory that does not fit is read twice for each listing: once to count its
  * names, and once to send them. */
 #define ZK_DIR_CACHE_BYTES_MAX (96u * MIB)
 #define ZK_DIR_CACHE_IDLE_MS   600000u /* cache lifetime after the last listing */
-#define ZK_DIR_CACHE_PAGE      8000u   /* names read per turn for all cached listings */
+#define ZK_DIR_CACHE_PAGE      8000u   /* names loaded into the cache per turn */
 /* Size of one answer to a multi-read. It holds the largest file and 16 MiB more. */
 #define ZK_MULTI_READ_BYTES_MAX (FILE_BYTES_LIMIT + 16u * MIB)
 /* Memory for the watches of one connection. It is enough for 400,000 watches on paths of 64 bytes. */
@@ -139,14 +143,15 @@
 #define SESSIONS_PAGE_MAX         1000u  /* sessions in one answer */
 #define LOCKS_PAGE_MAX            1000u  /* locks of a node in an answer */
 #define LOCKS_PER_SESSION_MAX     65536u /* locks held and waited for */
-/* The most ephemeral nodes that a session may create, including their children. ZooKeeper sessions have no such limit.
- * Below FEATURE_PARTS, one log entry removes up to this many nodes when a session ends. */
+/* Maximum number of ephemeral nodes per session, including the children of these nodes. ZooKeeper sessions have no such
+ * limit. Below FEATURE_PARTS, one log entry removes up to this many nodes when a session ends. */
 #define EPHEMERALS_PER_SESSION_MAX 10000u
-/* Nodes of an ending session that one entry removes. That takes about 10 ms. */
+/* When a session ends, one log entry removes at most this many of its nodes. That takes about 10 ms. */
 #define ENDING_NODES_MAX 250u
-/* Below FEATURE_PARTS, a ZooKeeper session with more than 10,000 nodes is ended in batches of this many nodes. */
+/* Batch size for removing the nodes of a ZooKeeper session that ends. It applies only below FEATURE_PARTS, and only to
+ * sessions with more than 10,000 nodes. */
 #define ENDING_NODES_OLD           1000u
-#define ENDING_LOCKS_MAX           1000u /* locks of an ended session released per entry */
+#define ENDING_LOCKS_MAX           1000u /* locks released per log entry when a session ends */
 #define SESSION_TIMEOUT_MS_MIN     1000u
 #define SESSION_TIMEOUT_MS_MAX     600000u
 #define SESSION_TIMEOUT_MS_DEFAULT 10000u
@@ -161,8 +166,8 @@
 #define KEYS_MAX            65536u /* keys of hosts; as many as sessions */
 #define KEYS_PAGE_MAX       256u   /* keys in one answer */
 
-/* Host names that one event loop resolves at once, each in a thread. This is twice the number of servers that a client
- * can be given. */
+/* Maximum number of host names that one event loop resolves at once. Each lookup has its own thread. The limit is twice
+ * the maximum length of a client's server list. */
 #define LOOKUPS_MAX 64u
 
 /* Consensus. */
@@ -174,7 +179,7 @@
 #define APPEND_ENTRIES_MAX    1024u      /* number of entries in one append message */
 #define INFLIGHT_MESSAGES_MAX 64u        /* unanswered append messages per peer */
 #define INFLIGHT_BYTES_MAX    (8u * MIB) /* bytes of these messages */
-/* a leader's uncommitted entries; above this, proposals wait */
+/* Maximum size of a leader's uncommitted entries. Above this size, new proposals must wait. */
 #define UNCOMMITTED_BYTES_MAX (16u * MIB)
 #define RAFT_TAIL_BYTES_MAX   (32u * MIB) /* entries that the core keeps in memory */
 /* Bytes of entries that stay in memory even after they are applied and replicated. */
@@ -194,7 +199,7 @@
 #define SNAPSHOT_CHUNK_BYTES (1u * MIB)   /* data in one SnapshotChunk */
 #define SNAPSHOT_FILES_MAX   100000u      /* files in one snapshot */
 #define ROWS_FETCHED_MAX     64u          /* rows prefetched at once for the event loop */
-/* The store is flushed after this many bytes of log. This bounds the replay time at startup. */
+/* The store is flushed each time the log has grown by this many bytes. This limits the replay time at startup. */
 #define STORE_FLUSH_LOG_BYTES (16u * MIB)
 
 /* The recent changes that a replica keeps for clients (server/clients/recent_changes.h). */
@@ -203,13 +208,14 @@
 #define WATCHES_PER_CONNECTION_MAX 64u
 #define WATCH_BYTES_MAX            (64u * KIB) /* changes in one message, roughly */
 
-/* Removed nodes that a replica keeps for mounts whose programs still use them (server/native/removed_nodes.h). */
+/* A replica keeps removed nodes for a while, because programs on a mount might still use them
+ * (server/native/removed_nodes.h). These are the limits. */
 #define REMOVED_NODES_BYTES_MAX (64u * MIB)
 #define REMOVED_NODES_KEEP_MS   60000u
 
 /* Mount. */
 #define NAMES_KNOWN_MAX 100000u /* cached name lookups (fs/mount/nodes/names.h) */
-/* nodes cached for the view of the past, about 50,000 */
+/* Memory for the cached nodes in the view of the past. It holds about 50,000 nodes. */
 #define VIEW_NODES_BYTES_MAX (16u * MIB)
-/* Cached contents of closed files, unless the mount option cache= allows more. */
+/* Maximum size of the cached contents of closed files. The mount option cache= can allow more. */
 #define CONTENT_CACHE_BYTES_MAX (64u * MIB)

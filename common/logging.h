@@ -20,8 +20,8 @@ enum log_level {
 /* Sets the least important level that is still written. The initial level is info. */
 void logging_set_level(enum log_level level);
 
-/* `at` is the module and `event` is one word. `format` gives `key=value` pairs, or is "" for none. The caller puts
- * values with blanks in double quotes. */
+/* `at` is the module and `event` is one word. `format` produces `key=value` pairs, or is "" for none. If a value
+ * contains blanks, the caller must put it in double quotes. */
 void logging_write(enum log_level level, const char *at, const char *event, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 

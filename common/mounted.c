@@ -27,7 +27,8 @@ static void unescape(char *text)
     *to = '\0';
 }
 
-/* Parses ID PARENT MAJOR:MINOR ROOT PATH OPTIONS [...] - TYPE SOURCE OPTIONS. False for any other line. */
+/* Parses a line of the form ID PARENT MAJOR:MINOR ROOT PATH OPTIONS [...] - TYPE SOURCE OPTIONS. Returns false for any
+ * other line. */
 static bool parse(struct mounted *out)
 {
     char *rest = out->line;
@@ -65,7 +66,7 @@ bool mounted_find(const char *path, struct mounted *out)
         return false;
     }
     while (getline(&next.line, &size, file) > 0) {
-        /* Of two mounts on the same path, the later one hides the earlier. */
+        /* If two mounts have the same path, the later mount hides the earlier one. */
         if (parse(&next) && path_is_within(path, strlen(path), next.path, strlen(next.path)) &&
             (out->line == NULL || strlen(next.path) >= strlen(out->path))) {
             mounted_done(out);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Looks up mounts in /proc/self/mountinfo. It touches no mounted file, because a file system whose servers are gone
- * would hang.
+ * Looks up mounts in /proc/self/mountinfo. This module never accesses a mounted file. Such an access would hang if
+ * the servers of the file system are gone.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ struct mounted {
     char *line;     /* owned */
 };
 
-/* Finds the mount that holds this absolute path, which must contain no symbolic links and no "..". Returns false if the
+/* Finds the mount that holds `path`. The path must be absolute, without symbolic links or "..". Returns false if the
  * mount cannot be determined. Call mounted_done on *out in any case. */
 bool mounted_find(const char *path, struct mounted *out);
 void mounted_done(struct mounted *mounted);

@@ -4,8 +4,8 @@
  * keeps its whole store in one.
  *
  * Small entries are allocated from chunks, which are freed only with the map. So the space of a small entry is not
- * reused after the entry was removed or reallocated. That is acceptable for the overlay, because its maps are
- * short-lived: the event loop fills one after another, and the store thread frees them.
+ * reused after the entry was removed or reallocated. That is acceptable, because the maps of the overlay are
+ * short-lived. The event loop fills one map after another, and the store thread frees the old maps.
  *
  * Invariants:
  *   1. An entry's links, key and room for the value are one allocation.
@@ -26,7 +26,7 @@
 #define CHUNK_BYTES_MAX (64u * 1024u)
 #define SMALL_BYTES_MAX 2048u /* a larger entry gets an allocation of its own */
 
-/* A value buffer above this size is reallocated when the value shrinks below a quarter of the buffer. */
+/* If a value shrinks below a quarter of its buffer, the buffer is reallocated. Buffers up to this size are exempt. */
 #define ROOM_KEPT_BYTES 4096u
 
 struct node {
@@ -63,8 +63,8 @@ static inline int compare_nodes(const struct node *a, const struct node *b)
     return compare_to_node(a->entry.key, a->entry.key_len, b);
 }
 
-/* RB_GENERATE_STATIC is avoided because it needs the macro __unused, which other libraries define differently from
- * libbsd. */
+/* RB_GENERATE_STATIC is avoided because it needs the macro __unused. libbsd and other libraries define that macro in
+ * conflicting ways. */
 RB_GENERATE_INTERNAL(node_tree, node, links, compare_nodes, __attribute__((unused)) static)
 
 static size_t node_bytes(const struct node *node)
@@ -137,7 +137,7 @@ static void node_free(struct omap *map, struct node *node)
     }
 }
 
-/* Stores the value in the node's own buffer. `value` may point into the node's old value. */
+/* Stores the value in the node's own buffer. `value` is allowed to point into the node's old value. */
 static void node_set_value(struct node *node, const void *value, size_t value_len)
 {
     CHECK(value_len <= node->room);
@@ -149,7 +149,7 @@ static void node_set_value(struct node *node, const void *value, size_t value_le
     }
 }
 
-/* Puts `node` in the place of `old`, which has the same key and is freed. */
+/* Replaces `old` with `node`, and frees `old`. Both nodes have the same key. */
 static void replace_node(struct omap *map, struct node *old, struct node *node)
 {
     struct node *parent = RB_PARENT(old, links);
@@ -302,7 +302,7 @@ static void remove_node(struct omap *map, struct node *node)
     map->count--;
 }
 
-/* Moves the chunks of `from` into the map's list, after the chunk that the map is filling. */
+/* Moves the chunks of `from` into the map's list. They are inserted after the chunk that is being filled. */
 static void take_chunks(struct omap *map, struct omap *from)
 {
     struct chunk **place = map->chunks != NULL ? &map->chunks->next : &map->chunks;
@@ -320,8 +320,8 @@ static void take_chunks(struct omap *map, struct omap *from)
     from->bytes = 0;
 }
 
-/* Moves the entries of `from` into `map`. If both have the same key, the entry of `from` replaces the other only if
- * is_newer is set. */
+/* Moves the entries of `from` into `map`. If both maps have the same key, is_newer decides. If it is true, the entry
+ * from `from` replaces the entry in `map`. */
 static void move_all(struct omap *map, struct omap *from, bool is_newer)
 {
     struct node *node = NULL;

@@ -16,14 +16,14 @@
 
 struct omap;
 
-/* One entry; valid until it is overwritten, removed or the map is freed. */
+/* One entry of the map. It stays valid until it is overwritten or removed, or until the map is freed. */
 struct omap_entry {
     const uint8_t *key;
     size_t key_len;
     const uint8_t *value; /* NULL if `deleted` is set */
     size_t value_len;
-    bool
-        deleted; /* a tombstone: marks the key as deleted for a caller that merges the map with older data */
+    /* True for a tombstone. A caller that merges the map with older data treats the key as deleted. */
+    bool deleted;
 };
 
 /* Reads eight bytes of a key as a number that sorts like the bytes. */
@@ -35,8 +35,9 @@ static inline uint64_t omap_word(const uint8_t *bytes)
     return be64toh(word);
 }
 
-/* Compares two keys in the order of the map, for callers that merge it with other data. The result is like that of
- * memcmp. Compares 8 bytes at a time, which is faster than calling memcmp because most keys differ early. */
+/* Compares two keys in the map's order, and returns a result like memcmp. Callers use this to merge the map with other
+ * data. The function compares 8 bytes at a time. That is faster than a call of memcmp, because most keys differ
+ * early. */
 static inline int omap_compare(const void *a, size_t a_len, const void *b, size_t b_len)
 {
     const uint8_t *left = a;
@@ -65,8 +66,8 @@ void omap_free(struct omap *map);
 enum err omap_put(struct omap *map, const void *key, size_t key_len, const void *value,
                   size_t value_len);
 
-/* Moves all entries of `from` into the map, tombstones too; they replace entries with the same keys. Nothing is
- * copied, and nothing can fail. */
+/* Moves all entries of `from` into the map, including tombstones. A moved entry replaces an existing entry with the
+ * same key. Nothing is copied, and nothing can fail. */
 void omap_take(struct omap *map, struct omap *from);
 
 /* Removes an entry without leaving a tombstone. A missing entry is ignored. */
@@ -75,7 +76,7 @@ void omap_remove(struct omap *map, const void *key, size_t key_len);
 /* The entry of this key, or NULL. */
 const struct omap_entry *omap_get(const struct omap *map, const void *key, size_t key_len);
 
-/* The first entry with a key >= key (key_len 0: the very first), or NULL. */
+/* Returns the first entry whose key is at least `key`, or NULL. If key_len is 0, returns the first entry of the map. */
 const struct omap_entry *omap_seek(const struct omap *map, const void *key, size_t key_len);
 
 /* The entry after `entry`, or NULL. */
@@ -83,5 +84,5 @@ const struct omap_entry *omap_next(const struct omap *map, const struct omap_ent
 
 size_t omap_count(const struct omap *map);
 
-/* The memory that the entries take, for limits. */
+/* Returns the memory size of the entries. Callers use it to enforce limits. */
 size_t omap_bytes(const struct omap *map);

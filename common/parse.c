@@ -16,7 +16,8 @@
 
 static const char unix_prefix[] = "unix:";
 
-/* Parses digits of a base up to 10. ERR_INVALID for any other text, and for a number outside [min, max]. */
+/* Parses a number in `base`, which is at most 10. Fails with ERR_INVALID for any other text, and for a number outside
+ * [min, max]. */
 static enum err parse_digits(const char *text, size_t len, unsigned base, uint64_t min,
                              uint64_t max, uint64_t *out)
 {
@@ -82,8 +83,8 @@ static bool is_alphanumeric(char c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
 }
 
-/* True if the text looks like a host name or IPv4 address or, with `v6`, an IPv6 address (maybe with a zone). The
- * resolver decides whether the host exists. */
+/* True if the text looks like a host name or an IPv4 address. With `v6`, the text must look like an IPv6 address with
+ * an optional zone. The resolver decides whether the host exists. */
 static bool host_is_plausible(const char *host, size_t len, bool v6)
 {
     const char *others = v6 ? ":.%_-" : ".-_";

@@ -19,13 +19,14 @@ enum err parse_bytes(const char *text, uint64_t min, uint64_t max, uint64_t *out
 /* Parses an octal mode such as 0755 or 755. */
 enum err parse_mode(const char *text, uint32_t *out);
 
-/* Parses "host:port", "[v6]:port", "host" (with default_port) or "unix:/path" (the host is the path, and the port is
- * 0). Stores a C string in `host`, a buffer of host_bytes bytes. Fails with ERR_INVALID for any other text. */
+/* Parses "host:port", "[v6]:port", "host" or "unix:/path". A missing port means default_port. For "unix:/path", the
+ * host is the path and the port is 0. Stores the host as a C string in `host`, which has room for host_bytes bytes.
+ * Fails with ERR_INVALID for any other text. */
 enum err parse_address(const char *text, uint16_t default_port, char *host, size_t host_bytes,
                        uint16_t *out_port);
 
-/* True if a host returned by parse_address is a loopback address. A host name that merely begins with "127" is not,
- * because it may resolve to any host. */
+/* True if `host` is a loopback address. `host` comes from parse_address. A host name that merely begins with "127" does
+ * not count, because such a name can resolve to any address. */
 bool parse_is_loopback(const char *host);
 
 /* True if this is a valid key name: 1 to KEY_NAME_BYTES_MAX ASCII letters, digits and .-_@ */
@@ -39,5 +40,6 @@ struct source {
     const char *subtree; /* runs to the end of the source; NULL: none */
 };
 
-/* Splits a mount source into its parts. SUBTREE begins with a slash, and may follow a HOST:PORT without a comma. */
+/* Splits a mount source into its parts. SUBTREE begins with a slash. After HOST:PORT, the comma before SUBTREE is
+ * optional. */
 void parse_source(const char *source, struct source *out);

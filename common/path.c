@@ -49,7 +49,8 @@ enum err path_check(const char *path, size_t len, size_t name_max)
     if (len == 1) {
         return ERR_OK;
     }
-    /* `begin` may reach `len`: a trailing slash is followed by an empty name, which is refused. */
+    /* The loop also runs for begin == len. So a trailing slash yields an empty name, and path_name_check refuses that
+     * name. */
     while (begin <= len) {
         size_t end = name_end(path, len, begin);
         enum err err = path_name_check((const uint8_t *)path + begin, end - begin, name_max);

@@ -59,7 +59,7 @@ enum plant {
     PLANT_COUNT,
 };
 
-/* PLANT(NAME, buggy, right): an expression that is `right` unless that bug is planted. */
+/* PLANT(NAME, buggy, right) evaluates to `buggy` if the bug NAME is planted, and otherwise to `right`. */
 #ifdef QUORUMFS_PLANTS
 extern enum plant planted; /* tests/sim/sim_teeth.c */
 #define PLANT(name, buggy, right) (planted == PLANT_##name ? (buggy) : (right))

@@ -10,8 +10,8 @@
 #include "common/err.h"
 #include "common/histogram.h"
 
-/* Appends the HELP and TYPE lines of a metric. `type` is gauge, counter or histogram. All functions here may return
- * ERR_MEMORY. */
+/* Appends the HELP and TYPE lines of a metric. `type` is gauge, counter or histogram. All functions in this file can
+ * fail with ERR_MEMORY. */
 enum err prometheus_head(struct buffer *out, const char *name, const char *type, const char *help);
 /* `labels` is empty, or NAME="VALUE",... */
 enum err prometheus_value(struct buffer *out, const char *name, const char *labels, uint64_t value);

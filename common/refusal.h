@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Logs refused connections with a rate limit, because refused clients often retry at once and for days. Each reason is
- * logged once per host in ten minutes. At most 64 lines are logged in that time, because an untrusted peer controls the
- * text of some reasons and could otherwise flood the log by varying it. `left_out=` counts the suppressed lines. Call
- * from the loop thread only.
+ * logged once per host in ten minutes. At most 64 lines are logged in that time. This cap is needed because an
+ * untrusted peer can vary the text of some reasons, and could otherwise flood the log. `left_out=` counts the
+ * suppressed lines. Call from the loop thread only.
  */
 #pragma once
 

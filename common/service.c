@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Inspects the files of the systemd unit. It does not query systemd, which may not be running.
+ * Inspects the files of the systemd unit. It does not query systemd, which might not be running.
  */
 #include "common/service.h"
 

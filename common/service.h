@@ -12,5 +12,5 @@
 
 /* Returns the service's own user, or NULL if no package has set one up. Valid until the next getpwnam. */
 const struct passwd *service_user(void);
-/* True if the unit is installed, and the administrator has neither replaced nor extended it. */
+/* True if the systemd unit is installed, and the administrator has neither replaced nor extended it. */
 bool service_is_as_shipped(void);

@@ -11,16 +11,17 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-/* Appends the bytes, and escapes invalid UTF-8, control characters and backslashes as \xNN. `blanks_too` also escapes
- * blanks, so that the text is one word. Can fail with ERR_MEMORY. */
+/* Appends the bytes to `out`. Escapes invalid UTF-8, control characters and backslashes as \xNN. If `blanks_too` is
+ * set, blanks are escaped too, so that the text is one word. Can fail with ERR_MEMORY. */
 enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too);
 
-/* Appends the text, decoding the escapes \xNN, \n and \\. Any other escape fails with ERR_INVALID, after the text
- * before it has been appended. Can also fail with ERR_MEMORY or ERR_TOO_BIG. */
+/* Appends the text to `out`, and decodes the escapes \xNN, \n and \\. Fails with ERR_INVALID at any other escape. The
+ * preceding text has then been appended already. Can also fail with ERR_MEMORY or ERR_TOO_BIG. */
 enum err text_unescape(struct buffer *out, const char *text, size_t len);
 
-/* Copies as many bytes as fit into `out`, a string buffer of out_bytes. Replaces quotation marks, backslashes and all
- * bytes that are not printable ASCII with question marks. The result is safe in a log line or a metric label. */
+/* Copies as many bytes as fit into `out`, a string buffer of out_bytes bytes. Writes a question mark instead of a
+ * quotation mark, a backslash or a byte that is not printable ASCII. The result is safe in a log line or a metric
+ * label. */
 void text_plain(char *out, size_t out_bytes, const void *bytes, size_t len);
 
 struct short_text {

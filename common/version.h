@@ -6,7 +6,7 @@
 
 #define QUORUMFS_RELEASE "0.1.0"
 
-/* The release. Programs built in a git clone append time and commit: 0.1.0+20261223.094912.f6e418b0. */
+/* The release number. A build in a git clone appends the time and the commit: 0.1.0+20261223.094912.f6e418b0. */
 extern const char version_text[];
 
 /* A feature level says which commands, row formats and digest are in use (docs/consensus.md, "Feature levels"). The
@@ -15,7 +15,8 @@ extern const char version_text[];
 #define FEATURE_BASE      1u /* an empty tree */
 #define FEATURE_FILES     3u /* stored attributes, large files, transactions, locks */
 #define FEATURE_ZOOKEEPER 4u /* lifetimes, quotas, semaphores, ZooKeeper's clients */
-/* File modes apply to ZooKeeper clients; agreed times; writes guarded by their lock. */
+/* This level applies file modes to ZooKeeper clients. It also adds agreed times, and writes that are guarded by a
+ * lock. */
 #define FEATURE_GUARDS  5u
 #define FEATURE_KEYS    6u /* keys of hosts without a replica */
 #define FEATURE_STAMPS  6u /* versions and times of imported nodes */
@@ -25,9 +26,10 @@ extern const char version_text[];
 #define FEATURE_WRITERS 8u /* last writer of a file, directory restore from snapshots */
 #define FEATURE_LARGE   8u /* transactions larger than an entry, many attributes at once */
 #define FEATURE_CLIENTS 8u /* names of clients, times of locks */
-/* A new file's deferred mode and owner do not overwrite newer values. */
+/* A mount defers setting the mode and owner of a new file. From this level on, the deferred values do not overwrite
+ * newer values. */
 #define FEATURE_RIGHTS  9u
-#define FEATURE_CANCELS 10u /* canceling a create keeps what other clients have written */
+#define FEATURE_CANCELS 10u /* a canceled create keeps the node if a client has changed it */
 /* A file that replaces a ZooKeeper node inherits the ACL and the kind of that node. */
 #define FEATURE_INHERIT   11u
 #define FEATURE_ROOT_ACL  11u /* ZooKeeper clients may set the ACL of the root */

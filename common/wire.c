@@ -22,9 +22,9 @@
 
 #define ALIGNMENT 16u
 
-/* An unpacked message may take ARENA_BYTES_MIN plus ARENA_BYTES_PER_BYTE for each packed byte. A message that needs
- * more is treated as hostile. The factor is large because an element of 6 bytes unpacks to a struct of 48 bytes, a
- * pointer and some bookkeeping. */
+/* An unpacked message is allowed to use ARENA_BYTES_MIN, plus ARENA_BYTES_PER_BYTE for each packed byte. A message that
+ * needs more is treated as hostile. The factor is large because small elements grow a lot: 6 packed bytes can become a
+ * struct of 48 bytes, a pointer and some bookkeeping. */
 #define ARENA_BYTES_MIN      ((size_t)256 * KIB)
 #define ARENA_BYTES_PER_BYTE 32u
 
@@ -35,7 +35,7 @@ struct chunk {
     _Alignas(ALIGNMENT) uint8_t bytes[];
 };
 
-/* Stored at the start of its own first chunk. */
+/* This struct is stored at the start of the arena's first chunk. */
 struct arena {
     struct chunk *newest;
     size_t bytes; /* total size of all chunks */
@@ -79,7 +79,7 @@ static void arena_free(struct arena *arena)
     }
 }
 
-/* Adds a chunk with room for `len` bytes. Each new chunk doubles the size of the arena, so few are needed. */
+/* Adds a chunk with room for `len` bytes. Each new chunk doubles the size of the arena, so few chunks are needed. */
 static struct chunk *arena_grow(struct arena *arena, size_t len)
 {
     size_t room = len > arena->bytes ? len : arena->bytes;
@@ -152,7 +152,7 @@ static bool enums_are_known(const ProtobufCFieldDescriptor *field, const uint8_t
     return true;
 }
 
-/* Returns the number of the field that is set in the oneof to which `field` belongs, or 0 if none is set. */
+/* `field` belongs to a oneof. Returns the number of the field that is set in this oneof, or 0 if no field is set. */
 static uint32_t oneof_case(const ProtobufCFieldDescriptor *field, const uint8_t *base)
 {
     return *(const uint32_t *)(const void *)(base + field->quantifier_offset);
@@ -216,7 +216,8 @@ static bool message_is_valid(const ProtobufCMessage *message, bool strict)
 #define LENGTH_BYTES 4u
 #define NUMBER_BYTES 9u
 
-/* Reads a varint. False if it is cut off or longer than bytes_max, which is at most NUMBER_BYTES. */
+/* Reads a varint. Returns false if the varint is incomplete or longer than bytes_max. bytes_max must not exceed
+ * NUMBER_BYTES. */
 static bool read_number(const uint8_t **at, const uint8_t *end, unsigned bytes_max, uint64_t *out)
 {
     uint64_t number = 0;
@@ -335,10 +336,10 @@ static bool oneofs_are_set(const ProtobufCMessageDescriptor *type, const uint8_t
     return true;
 }
 
-/* The fast path of unpacking. It handles only a message whose fields are in ascending order, occur once each and are
- * not of a repeated type. Most log entries are like that, and the general parser of protobuf-c takes several times as
- * long for them. The result is valid, and equals that of protobuf-c. Returns NULL for any other message, including a
- * malformed one; the caller then falls back to protobuf-c. */
+/* The fast path of unpacking. It requires that the fields of the message are in ascending order, occur once each and
+ * have no repeated type. Most log entries meet these conditions, and protobuf-c takes several times as long to parse
+ * them. The result is valid, and equals the result of protobuf-c. Returns NULL for any other message, including a
+ * malformed one. The caller then falls back to protobuf-c. */
 static ProtobufCMessage *read_fast(const ProtobufCMessageDescriptor *type, struct arena *arena,
                                    const uint8_t *at, const uint8_t *end)
 {

@@ -26,8 +26,8 @@
 enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
                      ProtobufCMessage **out);
 
-/* Like wire_unpack, but fails with ERR_MALFORMED on an unknown field at any depth. This is meant for log entries, which
- * all replicas must apply identically. */
+/* Like wire_unpack, but fails with ERR_MALFORMED on an unknown field at any depth. Use this for log entries, because
+ * all replicas must apply a log entry identically. */
 enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
                             size_t len, ProtobufCMessage **out);
 

@@ -13,8 +13,8 @@
 /* Returns "none" for an unknown kind. */
 const char *word_of_kind(Wire__Kind kind);
 
-/* Returns "persistent", "session", "fd", "process", "parent" or "group". Returns "session" for an unknown number,
- * because every lifetime except "persistent" ends with the session at the latest. */
+/* Returns "persistent", "session", "fd", "process", "parent" or "group". Returns "session" for an unknown number. That
+ * is the best guess, because no lifetime except "persistent" outlasts the session. */
 const char *word_of_lifetime(Wire__Lifetime lifetime);
 
 /* Fails with ERR_INVALID if the word is unknown, and then leaves *out unchanged. */

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Resolves host names. getaddrinfo cannot be canceled, and can take much longer than an attempt to connect. libuv's
- * thread pool is not used, because it runs only two such calls at once, so two slow names would block all others.
+ * thread pool is not used, because it runs only two such calls at once. Two slow names would block all other lookups.
  *
  * Invariants:
  *   1. Each lookup has its own thread, so a slow name delays no other name.
  *   2. At most one lookup runs for each host and port. Later connection attempts wait for the same answer.
  *   3. Addresses that arrive between two attempts are kept for the next attempt. After the addresses have been used,
  *      the name is resolved again.
- *   4. The loop thread frees a lookup that has ended. A lookup that is abandoned while it runs is freed by its own
- *      thread.
+ *   4. The loop thread frees a lookup that has ended. If a running lookup is abandoned, the lookup's own thread frees
+ *      it.
  */
 #include "net/lookup.h"
 
@@ -101,7 +101,8 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* Starts the thread with all signals blocked, so that it receives none that the program is waiting for. */
+/* Starts the lookup thread with all signals blocked. The thread then cannot receive a signal that the program waits
+ * for. */
 static bool start_thread(struct lookup *lookup)
 {
     pthread_t thread;
@@ -139,7 +140,8 @@ static struct lookup *lookup_new(const char *host, uint16_t port)
     return lookup;
 }
 
-/* True if a new attempt cannot use the lookup: it has failed, or its answer is used or too old. */
+/* True if a new connection attempt cannot use the lookup. That is the case if the lookup has failed, or if its answer
+ * was already used or is too old. */
 static bool is_stale(struct lookup *lookup)
 {
     (void)pthread_mutex_lock(&lookup->mutex);

@@ -25,7 +25,7 @@ struct lookup_waiter {
 int lookup_join(struct lookup_list *lookups, const char *host, uint16_t port,
                 struct lookup_waiter *waiter);
 
-/* Call after `answered` was signaled. Returns 0 or an error of libuv. The addresses are valid until
+/* Call after `answered` was signaled. Returns 0 or a libuv error. The addresses stay valid until the call of
  * lookup_leave. */
 int lookup_take(struct lookup_waiter *waiter, const struct addrinfo **out_addresses);
 

@@ -114,7 +114,8 @@ static bool may_deliver(const struct stream *stream)
            !stream->is_backlogged;
 }
 
-/* True if the socket may be read. A handshake continues even while no frame may be delivered. */
+/* True if the stream is allowed to read from its socket. A handshake continues even while the delivery of frames is
+ * stopped. */
 static bool may_read(const struct stream *stream)
 {
     return may_deliver(stream) ||
@@ -271,7 +272,7 @@ static void take_encrypted(struct stream *stream, const uint8_t *bytes, size_t l
     }
 }
 
-/* Switches to TLS. Any bytes in `in` arrived after the last unencrypted frame, so they are already TLS data. */
+/* Switches to TLS. The bytes in stream->in arrived after the last unencrypted frame, so they are already TLS data. */
 static void switch_to_tls(struct stream *stream)
 {
     struct buffer rest = stream->in;
@@ -314,8 +315,8 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
     uint8_t *room = stream->hub->read_bytes;
 
     (void)suggested;
-    /* Skip the read if the stream must wait for a later turn. Nothing is lost, because the kernel then reports the
-     * waiting sockets again, oldest first. */
+    /* Skip the read if the stream must wait for a later turn. No input is lost. The kernel reports the waiting sockets
+     * again, oldest first. */
     stream->is_read_skipped = has_to_wait(stream);
     if (stream->is_read_skipped) {
         *buf = uv_buf_init(NULL, 0);
@@ -462,7 +463,7 @@ void stream_hub_resume(struct stream_hub *hub)
         stream->is_resumed = false;
         take_own(stream);
         after_delivery(stream);
-        /* Restart from the head, because a callback may have removed any other stream from the list. */
+        /* Restart from the head of the list, because a callback might have removed any other stream. */
         stream = TAILQ_FIRST(&hub->resumed);
     }
 }

@@ -58,21 +58,22 @@ struct stream_events {
     /* If set, the stream's work is never postponed to a later turn of the event loop. Links between replicas need this,
      * because a replica treats silence as a failure. */
     bool is_urgent;
-    /* Set if this side sends requests and receives answers. Incoming frames are then delivered even while much output
-     * is unsent, and SEND_QUEUE_BYTES_MAX does not apply. The owner of the stream must limit the output itself. */
+    /* Set if this side sends requests and receives answers. The stream then delivers incoming frames even if much
+     * output is unsent. SEND_QUEUE_BYTES_MAX does not apply, so the stream's owner must limit the output. */
     bool is_asking;
     /* Looks for a frame at the start of the bytes. If NULL, frame_parse is used. */
     enum frame_state (*cut)(void *arg, const uint8_t *bytes, size_t len, struct frame *out);
     /* Called only after stream_dial. The connection is open and, if a key is used, the peer has proved that it knows
      * the key. */
     void (*connected)(void *arg);
-    /* TLS is established, after stream_offer_tls or stream_begin_tls. Both sides have proved that they know the key
-     * `key_name`. If the name is empty, the other side has shown a certificate instead (stream_subject). */
+    /* Called when TLS is established after stream_offer_tls or stream_begin_tls. Both sides have proved that they know
+     * the key `key_name`. If the name is empty, the peer has presented a certificate instead (stream_subject). */
     void (*secured)(void *arg, const char *key_name);
     /* A whole frame, valid during the call. */
     void (*frame)(void *arg, const struct frame *frame);
-    /* The stream has failed; `reason` is a sentence, valid during the call. Called at most once and never after
-     * stream_close; only `closed` follows. The owner must call stream_close, now or later. */
+    /* Reports that the stream has failed. `reason` is a sentence and is valid only during the call. This callback runs
+     * at most once, and never after stream_close. Only `closed` follows. The owner must call stream_close, now or
+     * later. */
     void (*broken)(void *arg, enum stream_break what, const char *reason);
     /* The stream is closed and freed. This is always the last event. */
     void (*closed)(void *arg);
@@ -82,7 +83,7 @@ struct stream_events {
 enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop);
 void stream_hub_done(struct stream_hub *hub);
 
-/* Delivers frames that waited because their stream was paused or the last turn ran out of time. */
+/* Delivers the postponed frames. A frame is postponed if its stream is paused or a turn runs out of time. */
 void stream_hub_resume(struct stream_hub *hub);
 
 /* Writes the output queued since the last call. Returns true if the event loop must run again without waiting. */
@@ -101,7 +102,7 @@ struct stream_target {
     const struct tls_psk *key; /* NULL: not encrypted */
 };
 
-/* Starts connecting to the target, which is copied with all that it points to. Returns NULL if there is no memory.
+/* Starts connecting to the target. Copies `to` and everything that `to` points to. Returns NULL if there is no memory.
  * Every other failure is reported later through the `broken` callback. */
 struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *to,
                            const struct stream_events *events, void *arg);
@@ -112,9 +113,9 @@ struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *t
  * stream. */
 void stream_offer_tls(struct stream *stream, const struct tls_server *server);
 
-/* Switches the connection to TLS, after the output queued so far and after the current input frame. The client side
- * passes a `key`, which is copied. The server side passes a `server`, which must outlive the stream. Later output is
- * held back until the handshake is done. */
+/* Switches the connection to TLS. The output that is already queued stays unencrypted, and so does the current input
+ * frame. The client side passes a `key`, which is copied. The server side passes a `server`, which must outlive the
+ * stream. Further output is held back until the handshake is done. */
 void stream_begin_tls(struct stream *stream, const struct tls_psk *key,
                       const struct tls_server *server);
 
@@ -123,18 +124,18 @@ enum err stream_subject(const struct stream *stream, struct buffer *out);
 
 /* ---- sending ---- */
 
-/* Returns the buffer to pack frames into; call stream_send_end afterwards. Returns NULL if the stream is ended, broken
- * or full, and the caller must then drop the message. */
+/* Returns the buffer for outgoing frames. Pack the frames into it, then call stream_send_end. Returns NULL if the
+ * stream is ended, broken or full. The caller must then drop the message. */
 struct buffer *stream_send_begin(struct stream *stream);
-/* `err` is the result of packing. On an error the stream breaks at its next flush. */
+/* `err` is the result of packing the frames. If it is an error, the next flush fails the stream. */
 void stream_send_end(struct stream *stream, enum err err);
 
 /* Writes as much queued output as the kernel accepts now. Invokes no callback; the next stream_hub_flush writes the
  * rest and reports errors. */
 void stream_send_now(struct stream *stream);
 
-/* Declares that `bytes` of the queued output are one oversized answer. Call after stream_send_end. Until the stream is
- * no longer backlogged, these bytes count in hub->large_bytes instead of against SEND_QUEUE_BYTES_MAX. */
+/* Declares that an oversized answer takes up `bytes` of the queued output. Call after stream_send_end. While the stream
+ * is backlogged, these bytes count toward hub->large_bytes and not toward SEND_QUEUE_BYTES_MAX. */
 void stream_send_large(struct stream *stream, size_t bytes);
 
 /* Bytes queued but not yet taken by the kernel. */
@@ -142,15 +143,15 @@ size_t stream_unsent_bytes(const struct stream *stream);
 /* True if so much output is unsent that no frames are delivered. */
 bool stream_is_backlogged(const struct stream *stream);
 /* True if the kernel has accepted output since the last call, or if no output is pending. Sets *out_is_slow if the
- * kernel has accepted output but the stream is still backlogged. */
+ * stream is still backlogged although the kernel has accepted output. */
 bool stream_moves(struct stream *stream, bool *out_is_slow);
 
-/* Delivers no frame after the current one. stream_resume restarts delivery in the next turn. */
+/* stream_pause stops the delivery after the current frame. stream_resume restarts the delivery in the next turn. */
 void stream_pause(struct stream *stream);
 void stream_resume(struct stream *stream);
 
-/* Stops delivering frames, and closes once all output is written. There is no timeout, so the owner must call
- * stream_close if the peer does not read. */
+/* Stops delivering frames, and closes the stream once all output is written. There is no timeout. If the peer does not
+ * read, the owner must call stream_close. */
 void stream_end(struct stream *stream);
 
 /* Closes now. A second call has no effect. */

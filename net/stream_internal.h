@@ -87,7 +87,7 @@ void stream_schedule_input(struct stream *stream);
 /* Marks the stream as broken and tells the owner why. Only the event `closed` follows. */
 void stream_fail(struct stream *stream, enum stream_break what, const char *reason);
 
-/* Starts reading if the stream is connected and may deliver frames. */
+/* Starts reading if the stream is connected and is allowed to deliver frames. */
 void stream_start_reading(struct stream *stream);
 
 /* Frees the stream and calls `closed`, but only if its socket and `resolve.answered` are both closed. */
@@ -99,7 +99,7 @@ bool stream_is_time_over(const struct stream *stream);
 
 /* ---- stream_open.c ---- */
 
-/* Stops waiting for the addresses of the host. No effect if the stream does not wait. */
+/* Stops waiting for the host name lookup. Does nothing if the stream is not waiting. */
 void stream_stop_resolving(struct stream *stream);
 
 /* ---- stream_write.c ---- */

@@ -229,7 +229,7 @@ struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *t
     stream->attempt = to->attempt;
     if (is_unix) {
         stream->connect.data = stream;
-        /* Errors come through the callback. */
+        /* libuv reports any error to on_connect. */
         uv_pipe_connect(&stream->connect, &stream->uv.pipe, to->host, on_connect);
         return stream;
     }
@@ -274,8 +274,8 @@ void stream_address(const struct stream *stream, char *to, size_t to_bytes)
         return;
     }
     if (address.ss_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr)) {
-        /* An IPv4 client has connected to an IPv6 socket. Print its plain IPv4 address, because ACLs and limits are
-         * matched against that. */
+        /* An IPv4 client has connected to an IPv6 socket. Print the plain IPv4 address, because ACLs and limits use
+         * that form. */
         (void)inet_ntop(AF_INET, &v6->sin6_addr.s6_addr[12], host, sizeof(host));
         (void)snprintf(to, to_bytes, "%s:%u", host, (unsigned)ntohs(v6->sin6_port));
     } else if (address.ss_family == AF_INET && uv_ip4_name(v4, host, sizeof(host)) == 0) {

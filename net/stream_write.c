@@ -55,8 +55,8 @@ bool stream_is_backlogged(const struct stream *stream)
 
 bool stream_moves(struct stream *stream, bool *out_is_slow)
 {
-    /* Measure progress by the total number of bytes that the kernel has accepted. The amount of unsent output is no
-     * measure, because it stays constant if a client sends a new request for each answer that it reads. */
+    /* Measure progress by the total number of bytes that the kernel has accepted. The amount of unsent output cannot
+     * show progress. That amount stays constant if a client sends a new request after each answer. */
     uint64_t taken = stream->handed_bytes - uv_stream_get_write_queue_size(&stream->uv.stream);
     bool has_taken = taken != stream->seen_bytes;
 
@@ -85,7 +85,7 @@ static bool encrypt_next(struct stream *stream)
         return false;
     }
     stream->out_encrypted += count;
-    /* Compact the buffer only when more than half of it has been encrypted, to limit copying. */
+    /* Compact the buffer only after more than half of it has been encrypted. This limits copying. */
     if (stream->out_encrypted > out->len / 2) {
         buffer_consume(out, stream->out_encrypted);
         stream->out_encrypted = 0;
@@ -94,9 +94,9 @@ static bool encrypt_next(struct stream *stream)
     return true;
 }
 
-/* True if each answer needs its own TLS record. This applies to peers with a certificate, because they may use
- * ZooKeeper's C client. That client polls the socket instead of asking OpenSSL, so it would miss a second answer in the
- * same record. */
+/* True if each answer needs its own TLS record. A peer with a certificate needs this, because it might use ZooKeeper's
+ * C client. That client polls the socket instead of asking OpenSSL. So it would miss a second answer in the same
+ * record. */
 static bool needs_own_records(const struct stream *stream)
 {
     return stream->is_secured && tls_key_name(stream->tls)[0] == '\0';
@@ -112,7 +112,7 @@ void stream_send_end(struct stream *stream, enum err err)
     stream_schedule_flush(stream);
 }
 
-/* The buffer with the bytes that are to be written next. Sets no_memory if they cannot be encrypted. */
+/* Returns the buffer to write next. Sets no_memory if the output cannot be encrypted. */
 static struct buffer *find_next(struct stream *stream)
 {
     if (stream->tls == NULL) {
@@ -160,7 +160,7 @@ static void on_written(uv_write_t *request, int status)
     }
 }
 
-/* Hands the bytes that the kernel did not take to a write request. Swaps buffers to avoid a large copy. */
+/* Starts a write request for the bytes that the kernel has not accepted yet. Swaps buffers to avoid a large copy. */
 static void write_rest(struct stream *stream, struct buffer *bytes, size_t written)
 {
     struct buffer empty = stream->writing;

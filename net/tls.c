@@ -105,7 +105,7 @@ static int on_use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **out_
 static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESSION **out)
 {
     struct tls *tls = SSL_get_app_data(ssl);
-    /* Let `find` write to a separate struct, because its input is the name in tls->psk. */
+    /* Let `find` write to a separate struct. It cannot write to tls->psk, because it reads the name from there. */
     struct tls_psk found = {.name = ""};
 
     *out = NULL;
@@ -290,8 +290,8 @@ static void explain(struct tls *tls)
     int code = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
     const char *text = ERR_reason_error_string(error);
 
-    /* Detect a bad certificate by the error code. `verified` cannot be used for that, because it also differs from
-     * X509_V_OK on every connection with a pre-shared key. */
+    /* Use the error code to detect a bad certificate. `verified` is not suitable: it differs from X509_V_OK on every
+     * connection with a pre-shared key too. */
     if (tls->server != NULL && code == SSL_R_CERTIFICATE_VERIFY_FAILED) {
         (void)snprintf(tls->reason, sizeof(tls->reason), "its certificate: %s",
                        X509_verify_cert_error_string(verified));

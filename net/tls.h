@@ -33,18 +33,19 @@ struct tls_server {
     /* Looks up a key by its name, which is untrusted input. If the key exists, copies it to *out and returns true. */
     bool (*find)(void *arg, const char *name, struct tls_psk *out);
     void *arg;
-    /* Without certificates (NULL), only keys are accepted. The certificates must outlive the connections. */
+    /* If this is NULL, the server accepts only keys. The certificates must outlive the connections. */
     const struct tls_certificates *certificates;
 };
 
 struct tls_certificates;
 
-/* Reads three PEM files: the server's certificate (followed by its intermediates), its key, and the certificates of the
- * authorities whose clients are accepted. An authority need not be a root. Fails with ERR_CONFIG, and then `error` gets
- * a sentence that names the file. A key that needs a pass phrase is refused in the same way. */
+/* Reads three PEM files. `certificate` holds the server's certificate, followed by its intermediates. `key` holds the
+ * private key. `authorities` holds the trusted issuers of client certificates; an issuer need not be a root. On
+ * failure, returns ERR_CONFIG and writes a sentence with the file name to `error`. A key that needs a pass phrase is
+ * such a failure. */
 enum err tls_certificates_read(const char *certificate, const char *key, const char *authorities,
                                struct tls_certificates **out, struct buffer *error);
-/* Replaces the content of `certificates` with that of `from`, and frees `from`. Only new connections are affected. */
+/* Moves the content of `from` into `certificates`, and frees `from`. Only new connections use the new certificates. */
 void tls_certificates_replace(struct tls_certificates *certificates, struct tls_certificates *from);
 void tls_certificates_free(struct tls_certificates *certificates); /* accepts NULL */
 
@@ -60,8 +61,8 @@ enum tls_state {
 
 struct tls;
 
-/* tls_new_client creates the client side of a connection and copies the key. tls_new_server creates the server side;
- * `server` must outlive it. Both return NULL if there is no memory. */
+/* tls_new_client creates the client side of a connection and copies the key. tls_new_server creates the server side.
+ * `server` must outlive the connection. Both functions return NULL if there is no memory. */
 struct tls *tls_new_client(const struct tls_psk *psk);
 struct tls *tls_new_server(const struct tls_server *server);
 void tls_free(struct tls *tls); /* accepts NULL */

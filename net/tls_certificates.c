@@ -46,8 +46,8 @@ static enum err read_key(SSL_CTX *context, const char *key, struct buffer *error
     bool is_encrypted = false;
 
     SSL_CTX_set_default_passwd_cb_userdata(context, &is_encrypted);
-    /* SSL_CTX_use_PrivateKey_file accepts a key whose algorithm differs from the certificate's, so check the key
-     * separately. */
+    /* Check the key separately. SSL_CTX_use_PrivateKey_file accepts a key even if the certificate uses a different
+     * algorithm. */
     bool is_read = SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) == 1 &&
                    SSL_CTX_check_private_key(context) == 1;
     SSL_CTX_set_default_passwd_cb_userdata(context, NULL);

@@ -6,8 +6,8 @@
  *   1. term only grows; vote changes from 0 to one id within a term, never back.
  *   2. While the {term, vote} record is not durable, outgoing messages wait in `deferred` (docs/consensus.md,
  *      "Terms and votes"). Only one record is saved at a time, so RAFT_EV_TERM_SAVED is never ambiguous.
- *   3. Effects stay pending until raft_effects_done. An event may be processed between raft_effects and
- *      raft_effects_done only if it cannot truncate the log. Its effects belong to the next turn.
+ *   3. Effects stay pending until raft_effects_done. Between raft_effects and raft_effects_done, an event is allowed
+ *      only if it cannot truncate the log. The effects of such an event belong to the next turn.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -36,8 +36,8 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_start 
     raft->term = start->term;
     raft->vote = start->vote;
     if (start->last_term > start->term) {
-        /* The log has an entry of a newer term than the {term, vote} record, because the process stopped after the
-         * entry was durable but before the record was. Continue in the entry's term. */
+        /* The last log entry has a newer term than the {term, vote} record. The process must have stopped after saving
+         * the entry and before saving the record. Continue in the entry's term. */
         raft->term = start->last_term;
         raft->vote = 0;
     }
@@ -48,8 +48,8 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_start 
     raft->members_before_index = start->members_before_index;
     raft_progress_update(raft);
     raft_election_reset(raft);
-    /* Start the request numbers at a random value, so that they differ from those before a restart. The shift leaves
-     * room to count upward. */
+    /* Start the request numbers at a random value, so that a restarted replica does not reuse its old numbers. The
+     * shift leaves room to count upward. */
     raft->reads.request = raft_random(raft) >> 1;
     if (raft->self_voter && !raft->is_joint && raft_members_voters(&raft->members) == 1) {
         raft->election_deadline_ms = raft->now_ms; /* the only voter need not wait */
@@ -85,7 +85,8 @@ bool raft_leader_is_ready(const struct raft *raft)
 
 /* ---- messages ---- */
 
-/* True if the entries of a message or fetch are valid: consecutive after `index`, with terms ascending from `term`. */
+/* True if the entries of a message or a fetch are valid. The indexes must be consecutive, starting after `index`. The
+ * terms must ascend from `term`. */
 static bool entries_are_in_sequence(struct raft_entry *const *entries, size_t count, uint64_t index,
                                     uint64_t term)
 {
@@ -114,8 +115,8 @@ static bool is_from_leader(enum raft_message_type type)
            type == RAFT_MSG_READ_INDEX_ANSWER;
 }
 
-/* True for a vote or pre-vote request. A leader must not take such a request as a sign that a follower is alive: the
- * sender follows no leader, and may even be a non-member that uses a member's id. */
+/* True for a vote or pre-vote request. Such a request does not prove to a leader that a follower is alive. The sender
+ * follows no leader, and might even be a non-member that uses a member's id. */
 static bool asks_for_votes(enum raft_message_type type)
 {
     return type == RAFT_MSG_PREVOTE || type == RAFT_MSG_VOTE;
@@ -139,13 +140,13 @@ static bool message_is_valid(const struct raft *raft, const struct raft_message 
            (count == 0 || message->entries[count - 1]->term <= message->term);
 }
 
-/* Handles a message of a newer term. False if the message is to be ignored. */
+/* Handles a message from a newer term. Returns false if the caller must ignore the message. */
 static bool enter_newer_term(struct raft *raft, const struct raft_message *message)
 {
     enum raft_message_type type = message->type;
 
-    /* Stay in our term for a pre-vote or a granted pre-vote, because the term in these messages is only proposed and
-     * has not begun. */
+    /* Do not change our term for a pre-vote request or a granted pre-vote. These messages carry a proposed term that
+     * has not begun yet. */
     if (type == RAFT_MSG_PREVOTE || (type == RAFT_MSG_PREVOTE_ANSWER && !message->reject)) {
         return true;
     }
@@ -226,7 +227,7 @@ static enum err step_message(struct raft *raft, const struct raft_message *messa
         answer_older_term(raft, message);
         return ERR_OK;
     }
-    /* A term has one leader; a second one would be a broken replica. */
+    /* A term has only one leader. A second replica that acts as leader must be faulty. */
     if (is_from_leader(message->type) &&
         (raft->role == RAFT_LEADER || (raft->leader != 0 && raft->leader != message->from))) {
         return ERR_MALFORMED;
@@ -302,10 +303,12 @@ static void step_peer_closed(struct raft *raft, uint64_t id)
     }
     if (raft->role == RAFT_LEADER && peer != NULL) {
         raft_progress_probe(raft, peer); /* messages in flight are lost */
-        /* Forget the peer's acknowledgements, because it may restart with an older copy of its disk. It must
-         * acknowledge an entry again before we count it toward a majority or tell it that the entry is committed. */
+        /* Forget the peer's acknowledgements, because the peer might restart with an older copy of its disk. The peer
+         * must acknowledge each entry again. Until then, its copy does not count toward a majority, and it is not told
+         * that the entry is committed. */
         peer->match = PLANT(MATCH_KEPT, peer->match, 0);
-        /* Send a heartbeat soon. It tells the peer which entry it had stored, so the peer can detect a loss. */
+        /* Send a heartbeat soon. The heartbeat names the last entry that the peer had stored, so the peer can detect a
+         * loss. */
         raft->heartbeat_wanted = raft->heartbeat_wanted || peer->stored_index > 0;
     }
     raft_election_on_peer_closed(raft, id);

@@ -35,8 +35,8 @@ enum raft_entry_type {
     RAFT_ENTRY_MEMBERS = 3, /* struct raft_members, encoded */
 };
 
-/* A log entry, with a reference count that only the loop changes. Its bytes never change, so the log thread may read
- * them while the loop holds a reference. */
+/* A log entry. Only the loop thread changes the reference count. The bytes never change, so the log thread can read
+ * them while the loop thread holds a reference. */
 struct raft_entry {
     uint64_t index;
     uint64_t term;
@@ -59,8 +59,8 @@ struct raft_member {
     uint64_t id;          /* starts at 1; never reused for another replica */
     uint64_t incarnation; /* random id of the data folder; may be 0 (unknown) for a learner */
     bool voter;           /* false for a learner and for a leaving member */
-    bool was_voter;       /* in a joint configuration: is a voter in the old one */
-    bool leaving;         /* in a joint configuration: is not in the new one */
+    bool was_voter;       /* was a voter before the current joint configuration */
+    bool leaving;         /* is removed when the current joint configuration ends */
     bool joining; /* a learner to promote once it has caught up; the core only stores this flag */
     char address[ADDRESS_BYTES_MAX + 1];
 };
@@ -159,8 +159,8 @@ struct raft_event {
     struct raft_entry **entries;
     size_t entry_count;
     const struct raft_members *members;
-    /* If a new entry's time is earlier than the previous entry's, it is raised to that time, to hide clock skew. It is
-     * not raised if it is earlier by time_back_ns or more. If this field is 0, the time is always raised. */
+    /* To hide clock skew, the core raises a new entry's time to at least the previous entry's time. The exception is a
+     * step back of time_back_ns or more. If this field is 0, there is no exception. */
     int64_t time_back_ns;
     uint64_t peer;
     uint64_t index;
@@ -200,7 +200,7 @@ struct raft_effects {
     uint64_t apply_index; /* min(commit index, own durable index): apply up to here */
     size_t read_count;
     const struct raft_read *reads;
-    /* Peers that need compacted entries. Send each a snapshot, then report RAFT_EV_SNAPSHOT_ENDED. */
+    /* These peers need compacted entries. Send a snapshot to each peer, then report RAFT_EV_SNAPSHOT_ENDED. */
     size_t snapshot_count;
     const uint64_t *snapshots;
     bool role_changed;    /* role, leader or term changed since the last effects */
@@ -228,7 +228,7 @@ struct raft_start {
     uint64_t last_term;
     uint64_t applied_index;
     int64_t last_time_ns; /* time of the last entry */
-    uint64_t lost_index;  /* if entries were lost, the last that was once durable; else 0 */
+    uint64_t lost_index;  /* the last entry that the disk has lost, or 0 if none */
     uint64_t lost_term;
     struct raft_members members; /* from the newest RAFT_ENTRY_MEMBERS entry in log or store */
     uint64_t members_index;      /* index of that entry */
@@ -240,8 +240,8 @@ struct raft_start {
 
 struct raft;
 
-/* Creates a core, or returns NULL if there is no memory. A replica that is not a voter never campaigns. A replica that
- * has installed a snapshot must create a new core that starts after the snapshot, with the same {term, vote}. */
+/* Creates a core, or returns NULL if there is no memory. Only a voter campaigns. After installing a snapshot, a replica
+ * must create a new core. That core starts after the snapshot and keeps the same {term, vote}. */
 struct raft *raft_new(const struct raft_config *config, const struct raft_start *start);
 void raft_free(struct raft *raft);
 
@@ -258,13 +258,13 @@ void raft_free(struct raft *raft);
 enum err raft_step(struct raft *raft, const struct raft_event *event);
 
 /* Returns the effects of the events since the last raft_effects_done. The result is valid until the next raft_step or
- * raft_effects_done. Repeated calls are allowed. Between raft_effects and raft_effects_done, raft_step may be called
- * only with RAFT_EV_READ, PROPOSE and APPLIED. The next raft_effects returns the effects of these events. */
+ * raft_effects_done. Repeated calls are allowed. Between raft_effects and raft_effects_done, raft_step accepts
+ * only RAFT_EV_READ, PROPOSE and APPLIED. The next raft_effects returns the effects of these events. */
 const struct raft_effects *raft_effects(struct raft *raft);
 void raft_effects_done(struct raft *raft);
 
-/* Returns the entry, without taking a reference, or NULL if it is not in memory and must be read from the log. Memory
- * holds all unapplied entries that arrived since the start, as far as they fit into RAFT_TAIL_BYTES_MAX. */
+/* Returns the entry without taking a reference. Returns NULL if the entry must be read from disk. Memory holds all
+ * unapplied entries that arrived since the start, up to RAFT_TAIL_BYTES_MAX. */
 struct raft_entry *raft_entry_at(const struct raft *raft, uint64_t index);
 
 struct raft_peer_status {

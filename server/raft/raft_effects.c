@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The output side of the core: collects messages, fetches and reads while events are stepped, and builds the
- * effects of a turn. Appends, heartbeats, acknowledgements and saves are computed here, once for all events of the
- * turn.
+ * The output side of the core. While raft_step runs, this file collects messages, fetch requests and read results.
+ * It then builds the effects of the turn. Appends, heartbeats, acknowledgements and saves are computed here, once for
+ * all events of the turn.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -80,7 +80,7 @@ void raft_send_entry(struct raft *raft, struct raft_entry *entry)
 void raft_send(struct raft *raft, struct raft_message message)
 {
     if (raft->no_memory) {
-        return; /* drop the message, because its entries may be missing */
+        return; /* drop the message, because its entries might be missing */
     }
     CHECK(message.to != 0 && message.to != raft->config.id);
     message.from = raft->config.id;
@@ -155,7 +155,8 @@ static void effects_save(struct raft *raft)
     }
 }
 
-/* Points each message at its entries. The pool may have moved since the message was queued. */
+/* Sets the `entries` pointer of each message. This is done late, because the pool might move after a message is
+ * queued. */
 static void link_entries(struct raft_outbox *out)
 {
     size_t at = 0;
@@ -179,7 +180,7 @@ static uint64_t next_deadline(const struct raft *raft)
     return raft_may_campaign(raft) ? MIN(deadline_ms, raft->election_deadline_ms) : deadline_ms;
 }
 
-/* The last entry that is applied and, on a leader, stored by every peer. */
+/* Returns the last applied entry. On a leader, the result is also limited to the entries that every peer has stored. */
 static uint64_t done_index(const struct raft *raft)
 {
     uint64_t index = raft->log.applied_index;
@@ -266,8 +267,7 @@ void raft_effects_done(struct raft *raft)
     drop_first(raft->fetches, &raft->fetch_count, effects->fetch_count, sizeof(*raft->fetches));
     drop_first(raft->done_reads, &raft->done_read_count, effects->read_count,
                sizeof(*raft->done_reads));
-    /* Clear all snapshot requests. None can be newer than the last raft_effects, because only that function adds
-     * them. */
+    /* Clear all snapshot requests. Only raft_effects adds such requests, so the caller has seen them all. */
     raft->snapshot_count = 0;
     raft->known = raft->reported.view;
 }

@@ -19,11 +19,11 @@
  *   4. Candidates and voters compare only the durable ends of their logs. A replica with entries that are not
  *      durable does not campaign.
  *   5. A candidate's own vote counts only once it is durable, like any other vote.
- *   6. Learners answer vote requests too: one may already be a voter and not know it, and its vote may be needed.
- *      The candidate decides which votes count.
+ *   6. Learners answer vote requests too: a learner might already be a voter without knowing it.
+ *      Its vote might then be needed. The candidate decides which votes count.
  *   7. A replica whose disk has lost entries votes as if it still had them, and does not campaign.
- *   8. A demoted voter may still campaign until it knows that the demoting entry is committed. Otherwise nobody could
- *      win if only demoted voters had that entry (dissertation 4.2.2). Its own vote does not count.
+ *   8. A demoted voter is allowed to campaign until it knows that the demotion is committed. Its own vote does not
+ *      count. Without this rule, nobody could win if only demoted voters had that entry (dissertation 4.2.2).
  *
  * Rule 2 does not apply after the leader's connection broke, so that a killed leader is replaced at once. Nor does it
  * apply to the votes of a leadership transfer.
@@ -61,8 +61,8 @@ void raft_election_reset(struct raft *raft)
     raft->election_deadline_ms = raft->now_ms + raft->timeout_ms;
 }
 
-/* Schedules the next election attempt when it is known that there is no leader. The delay is short, but random to avoid
- * split votes. */
+/* Schedules the next election attempt. Call this if the term is known to have no leader. The delay is short. It is also
+ * random, to avoid split votes. */
 static void retry_soon(struct raft *raft)
 {
     uint32_t shift = raft->attempts > 0 ? raft->attempts - 1 : 0;
@@ -184,7 +184,7 @@ static uint64_t granted_by(const struct raft_progress *peer)
     return peer->vote == RAFT_VOTE_GRANTED ? 1 : 0;
 }
 
-/* Returns 1 if this voter has granted its vote or may still grant it. A disconnected voter will not answer. */
+/* Returns 1 if this voter has granted its vote or might still grant it. A disconnected voter will not answer. */
 static uint64_t may_grant(const struct raft_progress *peer)
 {
     return granted_by(peer) == 1 || (peer->vote == RAFT_VOTE_NONE && !peer->closed) ? 1 : 0;
@@ -211,7 +211,7 @@ static void advance_if_won(struct raft *raft)
     }
 }
 
-/* Ends the campaign as soon as a majority is impossible, so that a split vote costs little time. */
+/* Ends the campaign as soon as this replica can no longer win a majority. A split vote then costs little time. */
 static void give_up_if_lost(struct raft *raft)
 {
     bool voted = raft->role == RAFT_CANDIDATE;
@@ -286,9 +286,9 @@ void raft_election_on_peer_closed(struct raft *raft, uint64_t id)
     give_up_if_lost(raft);
 }
 
-/* Called when a peer has connected. If there is no leader, starts a pre-vote at once, because the peer may have
- * restarted with an older copy of its disk. The pre-vote names the last entry that the peer had stored, so the peer
- * learns of a loss before it can start an election itself. */
+/* Call when a peer has connected. If there is no leader, starts a pre-vote at once. The reason is that the peer might
+ * have restarted with an older copy of its disk. The pre-vote names the last entry that the peer had stored. So the
+ * peer learns of a loss before it can start an election. */
 void raft_election_on_peer_connected(struct raft *raft, uint64_t id)
 {
     const struct raft_progress *peer = raft_progress_find(raft, id);
@@ -309,9 +309,9 @@ static bool is_up_to_date(const struct raft *raft, const struct raft_message *me
     return message->log_term != term ? message->log_term > term : message->log_index >= index;
 }
 
-/* Called when we grant a pre-vote, to let that replica campaign first. Otherwise two pre-candidates could both win the
- * pre-vote and then split the vote. If we are a pre-candidate too, we become a follower again, unless our logs are
- * equal and we have the higher id. As a follower, we postpone our own campaign a little. */
+/* Call when we grant a pre-vote. Lets the requester campaign first. Otherwise two pre-candidates could both win the
+ * pre-vote and then split the vote. If we are a pre-candidate too, we become a follower again. The exception is that
+ * both logs are equal and our id is higher. As a follower, we postpone our own campaign a little. */
 static void yield_to(struct raft *raft, const struct raft_message *message)
 {
     uint64_t deadline_ms = raft->now_ms + YIELD_MS + random_between(raft, 0, FAILOVER_MS);

@@ -5,9 +5,9 @@
  *
  * Invariants of a follower:
  *   1. Entries up to the commit index are never removed.
- *   2. An entry is removed only if its term is known to differ from the leader's entry. Removing an equal entry, even
- *      to write it again, is unsafe because the leader may already count it as durable here. If the term is unknown
- *      because the entry was written before this process started, it is first read from disk (raft_log_scanned).
+ *   2. An entry is removed only if its term is known to differ from the leader's entry. An equal entry must
+ *      never be removed, not even to be rewritten. The leader might already count it as durable here. The term of an
+ *      entry from before this process started might be unknown. That term is first read from disk (raft_log_scanned).
  *   3. A follower acknowledges only entries that are both durable and verified. An entry is verified once a message
  *      from this term's leader has shown that it matches that leader's log. A message of an older leader is not enough.
  */
@@ -30,12 +30,12 @@ static void commit_to(struct raft *raft, uint64_t index)
 }
 
 /* Advances the commit index on a follower without waiting for the leader to announce it. This is possible if this
- * follower and the leader form a majority, because an entry that both have on disk is then committed. As on a leader,
- * the entry must be of the current term (dissertation 3.6.2).
+ * follower and the leader form a majority. An entry is then committed once both replicas have it on disk. As on a
+ * leader, the entry must be of the current term (dissertation 3.6.2).
  *
- * The majority is computed from our configuration, although the leader may already have a newer one. That is safe,
- * because the newer configuration follows these entries in the leader's log. So every replica that uses it has these
- * entries too. */
+ * The majority is computed from our configuration, although the leader might already have a newer one. That is safe,
+ * because the newer configuration follows these entries in the leader's log. So every replica with the newer
+ * configuration has these entries too. */
 void raft_follower_commit(struct raft *raft)
 {
     const struct raft_log *log = &raft->log;
@@ -70,8 +70,8 @@ static enum fit entry_fits(const struct raft *raft, uint64_t index, uint64_t ter
     return FIT_UNKNOWN;
 }
 
-/* True if the message contains the oldest entry whose term we know, with that same term. By Raft's log matching
- * property, all earlier entries then match too, even those with unknown terms. */
+/* True if the message contains the oldest entry whose term we know, and the two terms are equal. By Raft's log matching
+ * property, all earlier entries then match too. That includes the entries whose terms we do not know. */
 static bool first_known_fits(const struct raft *raft, const struct raft_message *message)
 {
     const struct raft_run *run = &raft->log.runs[0];
@@ -115,8 +115,8 @@ static enum fit message_fits(const struct raft *raft, const struct raft_message 
     return FIT_YES;
 }
 
-/* Rejects an append. The answer carries a hint: the last index at which our log may match the leader's. The hint is
- * never below the commit index, because committed entries always match. */
+/* Rejects an append. The answer carries a hint: the last index at which our log might match the leader's log. The hint
+ * is never below the commit index, because committed entries always match. */
 static void reject(struct raft *raft, const struct raft_message *message)
 {
     const struct raft_log *log = &raft->log;
@@ -140,8 +140,8 @@ static void reject(struct raft *raft, const struct raft_message *message)
                     });
 }
 
-/* Starts reading from disk the terms of the entries that were written before this process started. They are needed to
- * check an append message. That message is dropped for now, and the leader will send it again. */
+/* Starts a scan of the log on disk. The scan finds the terms of the entries from before this process started. We need
+ * those terms to check an append message. That message is dropped for now, and the leader will send it again. */
 static void scan_start(struct raft *raft)
 {
     struct raft_log *log = &raft->log;
@@ -208,17 +208,17 @@ enum err raft_on_append(struct raft *raft, const struct raft_message *message)
         return ERR_OK;
     }
     if (count < message->entry_count && message->log_index + count < raft->verified) {
-        return ERR_MALFORMED; /* a leader never contradicts what it sent in this term */
+        return ERR_MALFORMED; /* in one term, a leader never contradicts its earlier messages */
     }
     take_entries(raft, message, count);
     if (raft->no_memory) {
         return ERR_MEMORY;
     }
     commit_to(raft, MIN(message->commit, end));
-    /* Our log now matches the leader's up to the end of the message. It also matches up to our commit index, because
-     * every leader has all committed entries. */
+    /* Our log now matches the leader's log up to the end of the message. The logs also match up to our commit index,
+     * because every leader has all committed entries. */
     raft->verified = MAX(raft->verified, MAX(end, raft->log.commit_index));
-    raft_follower_commit(raft); /* more of our durable entries may now be verified */
+    raft_follower_commit(raft); /* more of our durable entries might now be verified */
     if (end <= raft->log.durable_index) {
         raft->ack_wanted = true; /* acknowledge now, because no save will follow */
     }

@@ -12,7 +12,7 @@
 #include "common/check.h"
 #include "server/raft/raft_state.h"
 
-/* The memory that an entry takes, for limits. */
+/* Returns the memory size of an entry. Callers use it to enforce limits. */
 static inline size_t raft_entry_bytes(const struct raft_entry *entry)
 {
     return sizeof(*entry) + entry->len;
@@ -33,8 +33,8 @@ void raft_outbox_add(struct raft *raft, struct raft_outbox *outbox,
 /* Drops all messages. */
 void raft_outbox_clear(struct raft_outbox *outbox);
 void raft_outbox_done(struct raft_outbox *outbox);
-/* Queues a message and sets `from`, and `term` if that is 0. Its entries are the last entry_count entries added by
- * raft_send_entry. The message is held back while the {term, vote} record is not durable. */
+/* Queues a message. Sets message.from, and also message.term if the term is 0. The message carries the last entry_count
+ * entries that raft_send_entry has added. The message is not sent until the {term, vote} record is durable. */
 void raft_send(struct raft *raft, struct raft_message message);
 void raft_send_entry(struct raft *raft, struct raft_entry *entry);
 /* Tells the caller of the core that a peer needs a snapshot. */
@@ -53,26 +53,25 @@ bool raft_log_term(const struct raft_log *log, uint64_t index, uint64_t *out_ter
 enum err raft_log_append(struct raft_log *log, struct raft_entry *entry);
 /* Removes all entries >= index; `term_before` is the term of index - 1. */
 void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_before);
-/* The number of entries from save_next on that can be submitted now. */
+/* Returns how many entries can be submitted now, starting at save_next. */
 size_t raft_log_save_count(const struct raft_log *log);
 void raft_log_submitted(struct raft_log *log, size_t count);
 /* Records a completed save. True if durable_index moved. */
 bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term);
-/* True if the disk has lost entries and the durable log has not caught up with them yet. */
+/* True if the disk has lost entries, and the durable log is still behind the last lost entry. */
 bool raft_log_has_loss(const struct raft_log *log);
-/* Records that the local disk once had this entry, as a peer reports. Returns true if this reveals a loss that was not
- * known yet. */
+/* Handles a peer's report that our disk once had this entry. Returns true if the report reveals a new loss. */
 bool raft_log_note_stored(struct raft_log *log, uint64_t index, uint64_t term);
-/* Drops the oldest entries from memory, but only those that are durable and committed. An entry up to `done_index` is
- * dropped if memory holds more than RAFT_TAIL_BYTES_MIN. A later entry may still be needed, so it is dropped only if
- * memory holds more than RAFT_TAIL_BYTES_MAX. */
+/* Drops the oldest entries from memory. Only durable and committed entries are dropped. The entries up to `done_index`
+ * are dropped while memory holds more than RAFT_TAIL_BYTES_MIN. The entries after `done_index` might still be needed.
+ * They are dropped only while memory holds more than RAFT_TAIL_BYTES_MAX. */
 void raft_log_trim(struct raft_log *log, uint64_t done_index);
 /* Searches backward from *index for the newest entry whose term is at most `term`. Stores its index in *index and its
  * term in *out_term. If the search reaches an entry whose term is unknown, it stops there and sets *out_term to 0. */
 void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *index,
                         uint64_t *out_term);
-/* True if these entries, which were fetched from disk, match the known terms of the log. They may not, because the log
- * may have changed during the fetch. */
+/* True if these fetched entries match the known terms of the log. A mismatch is possible, because the log might have
+ * changed while the entries were read from disk. */
 bool raft_log_fits(const struct raft_log *log, uint64_t term_before,
                    struct raft_entry *const *entries, size_t count);
 /* Records the terms of entries that were read from the local disk. Returns true if the scan must continue at
@@ -82,10 +81,11 @@ bool raft_log_scanned(struct raft_log *log, uint64_t term_before, struct raft_en
 
 /* ---- raft_members.c ---- */
 
-/* Returns the highest value that a majority of the `count` values reaches, or 0 if there are none. Sorts the array. */
+/* Returns the highest value that a majority of the `count` values reaches. Returns 0 if `count` is 0. Sorts the
+ * array. */
 uint64_t raft_quorum(uint64_t *values, size_t count);
-/* True if `wanted` is a valid target: it is not joint and has at least one voter, every voter has a known
- * incarnation, and no current or future voter changes its incarnation. */
+/* True if `wanted` is a valid target. It must not be joint, and must have at least one voter. Every voter must have a
+ * known incarnation. The incarnation of a current or future voter must not change. */
 bool raft_members_can_follow(const struct raft_members *now, const struct raft_members *wanted);
 /* Computes the next configuration on the way from `now` to `wanted`. If the voters stay the same and no member leaves,
  * the result is `wanted` itself. Otherwise it is a joint configuration. */
@@ -118,13 +118,13 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
 
 /* ---- raft_loss.c ---- */
 
-/* Records that the peer has durably stored the entry `index` of the current leader's log. `term` is the entry's term as
- * the peer reported it, or 0. It is needed because our own log may not know the term of an entry that was written
- * before this process started. */
+/* Records that the peer has durably stored the entry `index` of the current leader's log. The caller passes the entry's
+ * `term` from the peer's report, or 0. Our own log cannot always supply this term, because the entry might be older
+ * than this process. */
 void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
                     uint64_t term);
-/* Call when a term begins. Lowers each peer's `stored_index` to the commit index. The new leader may make a peer drop
- * uncommitted entries, and that must not be mistaken for a loss. */
+/* Call when a term begins. Lowers each peer's `stored_index` to the commit index. The new leader is allowed to truncate
+ * a peer's uncommitted entries. Such a truncation must not be mistaken for a loss. */
 void raft_loss_enter_term(struct raft *raft);
 /* Checks whether the message names entries that the local disk has lost. Ignores messages of an older term. */
 void raft_loss_on_message(struct raft *raft, const struct raft_message *message);
@@ -176,7 +176,7 @@ void raft_follower_flush(struct raft *raft);
 
 /* Call after an append: a new configuration takes effect at once. */
 void raft_members_appended(struct raft *raft, const struct raft_entry *entry);
-/* Call after the entries from `index` on were removed. */
+/* Call after a truncation has removed all log entries >= index. */
 void raft_members_truncated(struct raft *raft, uint64_t index);
 enum err raft_change(struct raft *raft, const struct raft_members *wanted);
 bool raft_change_is_ready(const struct raft *raft);

@@ -8,9 +8,9 @@
  *     |on disk, term unknown |term known   |in memory .............................. |
  *                                          |durable       |submitted    |not yet     |
  *
- * The report of a finished save names only the index and term of its last entry. But an entry may be saved, truncated
- * and saved again with the same index and term, and the report of the first save could then be mistaken for that of the
- * second. To prevent this, a truncation is submitted only when no save is in flight (invariant 4 of struct raft_log).
+ * The report of a finished save names only the index and term of its last entry. But an entry can be saved, truncated
+ * and saved again with the same index and term. The first report could then be mistaken for the second. To prevent
+ * this, a truncation is submitted only when no save is in flight (invariant 4 of struct raft_log).
  */
 #include "server/raft/raft_internal.h"
 
@@ -197,8 +197,8 @@ void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_befor
     }
     if (index < log->save_next) {
         log->save_next = index;
-        /* If a truncation is already pending, this one replaces it. That is safe, because this one starts at a lower
-         * index and so removes all the entries that the pending one would have removed. */
+        /* The new truncation replaces any pending truncation. That is safe, because the new truncation starts at a
+         * lower index. So it removes at least the same entries. */
         log->truncate = true;
         log->truncate_index = index;
     }
@@ -238,7 +238,8 @@ bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term)
         log->in_flight = false;
     }
     if (replaced) {
-        /* Some of the saved entries were truncated meanwhile. Only those before the truncation count as durable. */
+        /* Some of the saved entries were truncated meanwhile. Only the entries before the truncation point count as
+         * durable. */
         index = log->truncate_index - 1;
     }
     if (index <= log->durable_index) {
@@ -249,7 +250,7 @@ bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term)
     return true;
 }
 
-/* Compares log ends in the same way as an election. */
+/* True if a log with the given end is behind (index, term). Elections use the same comparison. */
 static bool is_behind(uint64_t end_index, uint64_t end_term, uint64_t index, uint64_t term)
 {
     return end_term != term ? end_term < term : end_index < index;

@@ -6,10 +6,9 @@
  *
  * Invariants:
  *   1. A peer's `stored_index` names an entry that is committed or is in the log of this term's leader. No leader of
- *      this or an earlier term can make the peer drop such an entry. So if the peer lacks it, its disk has lost it.
- *   2. A replica that learns of a loss enters the term of the replica that told it. This is needed because it may have
- *      lost its latest term along with the entries. If it stayed in an older term, it could form a majority with a
- *      deposed leader.
+ *      this or an earlier term can make the peer drop such an entry. So a missing entry means that the disk lost it.
+ *   2. When a message reveals a loss, the receiver enters the sender's term. The receiver might have lost its latest
+ *      term along with the entries. In an older term, it could form a majority with a deposed leader.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -43,8 +42,8 @@ void raft_loss_on_message(struct raft *raft, const struct raft_message *message)
     bool is_prevote = message->type == RAFT_MSG_PREVOTE;
     uint64_t term = is_prevote ? message->term - 1 : message->term; /* the sender's current term */
 
-    /* Ignore the hint unless this incarnation is a member. If the data folder was wiped, the hint refers to entries
-     * that an earlier incarnation acknowledged, so lacking them is no loss. */
+    /* Ignore the hint unless this incarnation is a member. After the data folder was wiped, the hint describes what an
+     * earlier incarnation acknowledged. This incarnation never had those entries, so it has lost nothing. */
     if ((!is_prevote && message->type != RAFT_MSG_HEARTBEAT) || !raft->self_is_member ||
         term < raft->term || message->hint_term > term ||
         !raft_log_note_stored(&raft->log, message->hint_index, message->hint_term)) {

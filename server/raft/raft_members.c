@@ -167,8 +167,8 @@ static bool needs_joint(const struct raft_members *now, const struct raft_member
             return true;
         }
     }
-    /* All current members keep their status. So the voters change only if a new member is a voter, which shows in their
-     * number. */
+    /* All current members keep their status. So the set of voters changes only if a new voter joins. The number of
+     * voters then differs. */
     return raft_members_voters(wanted) != raft_members_voters(now);
 }
 

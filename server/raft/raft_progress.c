@@ -8,8 +8,8 @@
  *      | +------ snapshot installed, failed or not needed --+   v
  *      +------------ needs compacted entries -------------> SNAPSHOT
  *
- * In PROBE, `match` is only a lower bound. The leader sends one append (probe_sent), and no other until the peer has
- * answered that append or a heartbeat.
+ * In PROBE, `match` is only a lower bound. The leader sends one append (probe_sent), and then waits until the peer
+ * has answered that append or a heartbeat.
  * In REPLICATE, `match` is exact as of the last answer. The leader sends appends without waiting for answers, up to
  * INFLIGHT_MESSAGES_MAX and INFLIGHT_BYTES_MAX.
  * In SNAPSHOT, the leader sends only heartbeats.
@@ -59,7 +59,7 @@ void raft_progress_update(struct raft *raft)
             .heard_ms = raft->now_ms,
             .resend_ms = raft->config.election_max_ms,
         };
-        /* Acknowledgements and votes of another incarnation do not carry over. */
+        /* Keep a peer's acknowledgements and votes only if its incarnation is unchanged. */
         for (size_t j = 0; j < old_count; j++) {
             if (old[j].id == member->id && old[j].incarnation == member->incarnation) {
                 *peer = old[j];
@@ -81,7 +81,7 @@ bool raft_may_campaign(const struct raft *raft)
     const struct raft_member *before = NULL;
 
     if (PLANT(LOSS_CAMPAIGNS, false, raft_log_has_loss(&raft->log))) {
-        return false; /* do not lead without entries that others may rely on */
+        return false; /* other replicas might rely on the lost entries, so do not lead */
     }
     if (raft->members_index > raft->log.commit_index && raft->members_before.count > 0) {
         before = raft_members_find(&raft->members_before, raft->config.id);
@@ -132,7 +132,8 @@ void raft_progress_probe(struct raft *raft, struct raft_progress *peer)
     if (peer->state == RAFT_REPLICATE) {
         peer->next = peer->match + 1;
     } else if (peer->state == RAFT_SNAPSHOT) {
-        /* The peer may have a snapshot by now, perhaps from another leader: probe again for the end of its log. */
+        /* Probe again for the end of the peer's log. The peer might have a snapshot by now, perhaps from a different
+         * leader. */
         peer->next = raft->log.last_index + 1;
     }
     peer->state = RAFT_PROBE;
@@ -187,9 +188,9 @@ void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t 
 
 void raft_progress_replicate(struct raft *raft, struct raft_progress *peer)
 {
-    /* Count the entries of the probe as in flight, so that they are not sent twice. This requires that the peer's log
-     * matches up to the entry before them. If the probe was in fact lost, the peer rejects the next append and the
-     * leader probes again. */
+    /* Count the entries of the probe as in flight, so that they are not sent twice. This is correct only if the peer's
+     * log matches up to the start of the probe. If the probe was in fact lost, the peer rejects the next append. The
+     * leader then probes again. */
     bool taken = peer->probe_sent && peer->match + 1 >= peer->next && peer->probe_end > peer->match;
 
     CHECK_OP(peer->state, ==, RAFT_PROBE);

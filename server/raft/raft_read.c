@@ -4,19 +4,19 @@
  *
  * The leader assigns a read index and a heartbeat round to each waiting read. The read completes on two conditions:
  *   - The leader must have committed the read index. This index is normally the commit index. It is higher if a
- *     follower may have committed entries before the leader did (raft_follow.c).
+ *     follower might have committed entries before the leader did (raft_follow.c).
  *   - A majority must have answered the round or a later one. This proves that no newer leader had committed anything
  *     when the read arrived. Round numbers only grow, so a late answer cannot confirm a newer read (etcd-io/raft #397).
- * A new leader assigns read indexes only after its no-op is committed. Until then, its commit index may lack writes
+ * A new leader assigns read indexes only after its no-op is committed. Until then, its commit index might lack writes
  * that an earlier leader has already answered.
  *
  * A follower sends one numbered request to the leader for all its waiting reads. The answer completes the reads of that
- * request and of all earlier ones. The numbers start at a random value, so that the answer to a request from before a
- * restart does no harm: if its number is too low, it completes no read, and if it is too high, it is ignored.
+ * request and of all earlier ones. The numbers start at a random value. So an answer from before a restart does no
+ * harm. An answer with too low a number completes no read, and an answer with too high a number is ignored.
  *
  * A follower's request also serves as a heartbeat answer: it proves that the follower was still in the leader's term
  * after its reads arrived. So if these two replicas form a majority, as in an ensemble of three, the leader can answer
- * without a round of heartbeats. The proof covers only the reads of that request, because other reads may have arrived
+ * without a round of heartbeats. The proof covers only the reads of that request, because other reads can arrive
  * after the request was sent.
  *
  * Invariant: the first `asked` reads have a round, in ascending order; the others have none.
@@ -28,7 +28,8 @@
 
 #define CAPACITY_MIN      64u
 #define RESEND_HEARTBEATS 2u /* heartbeats until an unanswered request is resent */
-#define TIMEOUT_ELECTIONS 5u /* longest wait of a read if there is a leader, in election timeouts */
+/* How long a read waits at most while a leader exists, counted in election timeouts. */
+#define TIMEOUT_ELECTIONS 5u
 
 static struct raft_waiting_read *read_at(const struct raft_reads *reads, size_t i)
 {
@@ -77,7 +78,7 @@ enum err raft_reads_add(struct raft *raft, uint64_t context, uint64_t from)
     return ERR_OK;
 }
 
-/* Ends a read of this replica. */
+/* Completes a read that this replica itself requested. */
 static void finish(struct raft *raft, uint64_t context, uint64_t index, enum err err)
 {
     struct raft_read *done = raft_grow(raft, raft->done_reads, &raft->done_read_capacity,
@@ -104,8 +105,8 @@ static struct raft_waiting_read pop(struct raft_reads *reads)
     return read;
 }
 
-/* Returns the highest index that any replica may have committed. A follower may commit every entry that this leader has
- * announced as durable. */
+/* Returns the highest index that any replica might have committed. A follower is allowed to commit every entry that
+ * this leader has announced as durable. */
 static uint64_t committed_anywhere(const struct raft *raft)
 {
     uint64_t announced = PLANT(READ_BEHIND_FOLLOWER, 0, raft->durable_announced);
@@ -170,8 +171,8 @@ void raft_on_read_index_answer(struct raft *raft, const struct raft_message *mes
 {
     struct raft_reads *reads = &raft->reads;
 
-    /* Ignore an answer whose request number is higher than any we have sent. Such an answer belongs to a request from
-     * before our restart, so its read index may be too old. */
+    /* Ignore an answer if we have not sent its request number yet. Such an answer belongs to a request from before our
+     * restart. Its read index might be too old. */
     if (raft->role != RAFT_FOLLOWER || raft->leader != message->from ||
         message->context > reads->request) {
         return;
@@ -181,7 +182,7 @@ void raft_on_read_index_answer(struct raft *raft, const struct raft_message *mes
     }
 }
 
-/* Fails the oldest read. A follower's read is just dropped: the follower has its own timeout. */
+/* Fails the oldest read. If a follower requested the read, just drops it, because the follower has its own timeout. */
 static void give_up(struct raft *raft)
 {
     struct raft_waiting_read read = pop(&raft->reads);
@@ -198,8 +199,8 @@ void raft_reads_fail(struct raft *raft)
     }
 }
 
-/* Returns the deadline of the oldest read. While there is no leader, a shorter timeout applies. This cannot cut short a
- * read that arrived under a leader, because all such reads failed when the leader was lost. */
+/* Returns the deadline of the oldest read. While there is no leader, a shorter timeout applies. That timeout affects
+ * only reads that arrived without a leader. All earlier reads failed when the leader was lost. */
 static uint64_t timeout_at(const struct raft *raft)
 {
     uint64_t elections = raft->leader == 0 ? 1 : TIMEOUT_ELECTIONS;

@@ -55,9 +55,9 @@ void raft_leader_append(struct raft *raft, uint8_t type, const void *data, size_
     }
     /* The core has no clock, so the new entry gets the time of the previous entry. */
     entry->time_ns = raft->log.last_time_ns;
-    /* Add a random amount to the time of a no-op, so that it differs from any entry that a restore has discarded. After
-     * a restore, a new entry may get the same index and term as a discarded one. Without the random amount it might get
-     * the same time too, and clients could not tell the two apart (server/native/restored.c). */
+    /* Add a random amount to the time of a no-op. After a restore, a new entry might get the same index and term as an
+     * entry that the restore discarded. The random amount gives the two entries different times, so that clients can
+     * distinguish them (server/native/restored.c). */
     if (type == RAFT_ENTRY_NOOP) {
         entry->time_ns += 1 + (int64_t)(raft_random(raft) % NOOP_NS_MAX);
     }
@@ -161,7 +161,7 @@ bool raft_is_majority_with(const struct raft *raft, struct raft_progress *peer)
     return is_majority;
 }
 
-/* Sends a heartbeat. With `round` 0 it asks for no answer. */
+/* Sends a heartbeat. If `round` is 0, the peer need not answer. */
 static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64_t round)
 {
     bool may_lack = PLANT(LOSS_NOT_TOLD, false, peer->stored_index > peer->match);
@@ -171,10 +171,10 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
         peer->durable_sent = raft->log.durable_index;
         raft->durable_announced = raft->log.durable_index;
     } else {
-        /* This replica and the peer are not a majority, so announce as durable only entries that are committed. The
-         * peer may still have an older configuration in which the two are a majority. If we announced more, it would
-         * commit those entries by itself, and our reads would not wait for them. We announce an index at all because
-         * the peer uses it to detect a later loss on our disk (raft_loss.c). */
+        /* This replica and the peer are not a majority. So announce an entry as durable only if it is committed. The
+         * peer might still use an older configuration in which the two replicas are a majority. It would then commit
+         * all announced entries by itself, and our reads would not wait for those entries. The announcement cannot be
+         * omitted, because the peer needs it to detect a later loss on our disk (raft_loss.c). */
         peer->durable_sent = MIN(raft->log.durable_index, raft->log.commit_index);
     }
     raft_send(raft, (struct raft_message){
@@ -201,7 +201,7 @@ static void broadcast_heartbeat(struct raft *raft)
     confirm_round(raft); /* a sole voter confirms at once */
 }
 
-/* Requests the peer's next entries from disk, or a snapshot if they are compacted. */
+/* Requests the peer's next entries from disk. If those entries are compacted, requests a snapshot instead. */
 static void fetch(struct raft *raft, struct raft_progress *peer)
 {
     if (raft->now_ms < peer->fetch_after_ms) {
@@ -217,7 +217,7 @@ static void fetch(struct raft *raft, struct raft_progress *peer)
     raft_send_fetch(raft, peer->id, peer->next);
 }
 
-/* Sends an append with the `count` entries (`bytes` in total) just added by raft_send_entry. */
+/* Sends an append message with the `count` entries that raft_send_entry has just added. `bytes` is their total size. */
 static void send_append(struct raft *raft, struct raft_progress *peer, uint64_t prev_term,
                         size_t count, size_t bytes)
 {
@@ -264,7 +264,7 @@ static bool send_next(struct raft *raft, struct raft_progress *peer)
     return true;
 }
 
-/* True if a heartbeat would let the peer advance its commit index. */
+/* True if the peer could advance its commit index after one more heartbeat. */
 static bool is_behind(const struct raft *raft, struct raft_progress *peer)
 {
     bool commits = peer->commits && raft_is_majority_with(raft, peer);
@@ -308,8 +308,8 @@ static void transfer_flush(struct raft *raft)
     }
 }
 
-/* A leader that is no longer a voter steps down once the new configuration is committed and announced (dissertation
- * 4.2.2). The most up-to-date voter takes over. */
+/* If the leader is no longer a voter, it steps down (dissertation 4.2.2). It first waits until the new configuration is
+ * committed and announced. The most up-to-date voter takes over. */
 static void leave_if_removed(struct raft *raft)
 {
     const struct raft_progress *best = NULL;
@@ -346,8 +346,8 @@ void raft_leader_flush(struct raft *raft)
 
 /* ---- time ---- */
 
-/* Treats appends as lost if a live peer does not answer them in time. The timeout grows with the bytes in flight,
- * because on a slow link the appends are merely late, and resending them would clog the link. */
+/* Treats appends as lost if a live peer does not answer them in time. The timeout grows with the bytes in flight. On a
+ * slow link the appends are merely late, and resending them would clog the link. */
 static void resend_lost(struct raft *raft, struct raft_progress *peer)
 {
     if (peer->state != RAFT_REPLICATE || peer->inflight_count == 0 ||
@@ -431,7 +431,7 @@ enum err raft_on_append_answer(struct raft *raft, const struct raft_message *mes
         raft_progress_replicate(raft, peer);
     }
     if (moved) {
-        raft_leader_commit(raft); /* must come last: a commit may change members and peers */
+        raft_leader_commit(raft); /* must come last: a commit can change members and peers */
     }
     return ERR_OK;
 }

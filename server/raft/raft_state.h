@@ -14,7 +14,7 @@ struct raft_run {
     uint64_t term;
 };
 
-#define RAFT_RUNS_MAX 1024u /* changes of term that are remembered; the oldest is forgotten */
+#define RAFT_RUNS_MAX 1024u /* number of term changes to remember; the oldest is dropped first */
 
 /* The log as this replica sees it. Invariants:
  *   1. Memory holds exactly the entries from tail_first to last_index. Entry i is ring[i & (ring_capacity - 1)].
@@ -37,7 +37,7 @@ struct raft_log {
     uint64_t lost_index; /* an entry that the disk once had, or 0; see raft_log_has_loss */
     uint64_t lost_term;
     uint64_t save_next;  /* the first entry not yet submitted */
-    uint64_t disk_last;  /* the last entry submitted to the disk and not truncated there since */
+    uint64_t disk_last;  /* the last entry that the disk will have after all submitted saves */
     uint64_t disk_first; /* the first entry that the disk still has */
     bool in_flight;      /* saves up to disk_last are not yet reported */
     bool truncate;       /* the next save begins with a truncation at truncate_index */
@@ -45,8 +45,8 @@ struct raft_log {
     uint64_t truncations; /* number of truncations so far */
     struct raft_run runs[RAFT_RUNS_MAX];
     size_t run_count;
-    bool
-        scanning; /* the terms of entries from before this process started are being read from disk */
+    /* True while a scan reads terms from disk. The scan covers the entries from before this process started. */
+    bool scanning;
     uint64_t scan_next;
     struct raft_run scan[RAFT_RUNS_MAX];
     size_t scan_count;
@@ -77,11 +77,11 @@ struct raft_progress {
     uint64_t id;
     uint64_t incarnation;
     bool voter;
-    bool was_voter; /* in a joint configuration: is a voter in the old one */
+    bool was_voter; /* was a voter before the current joint configuration */
     bool closed;    /* the connection broke, and no message has arrived since */
     enum raft_vote_state vote;
     enum raft_progress_state state;
-    /* The last entry that is durable on the peer and matches our log, as reported on the current connection. */
+    /* The last entry that is durable on the peer and matches our log. Only reports on the current connection count. */
     uint64_t match;
     uint64_t stored_index; /* the last entry that the peer's disk must still have (raft_loss.c) */
     /* The term of the entry stored_index. If that term is unknown, this is the term of an earlier entry. */
@@ -102,8 +102,8 @@ struct raft_progress {
     bool commits;
     uint64_t round_acked;
     uint64_t heard_ms;
-    /* Start of the timeout for resending. It restarts when `match` advances, and when an append is sent while no other
-     * is in flight. */
+    /* Start of the timeout for resending. The timeout restarts when `match` advances. It also restarts when the leader
+     * sends an append and no earlier append is in flight. */
     uint64_t moved_ms;
     uint64_t resend_ms;
     struct raft_inflight inflight[INFLIGHT_MESSAGES_MAX]; /* ring, oldest at inflight_first */
@@ -117,8 +117,8 @@ struct raft_waiting_read {
     uint64_t context;
     uint64_t from; /* the requesting follower, or 0 for a local read */
     uint64_t index;
-    /* The heartbeat round (on a leader) or request number (on a follower) that the read waits for. 0 if none is
-     * assigned yet. */
+    /* On a leader, the read waits for this heartbeat round. On a follower, the read waits for this request number. The
+     * value is 0 until a round or number is assigned. */
     uint64_t round;
     uint64_t arrived_ms;
 };
@@ -133,7 +133,7 @@ struct raft_reads {
     uint64_t resend_ms;
 };
 
-/* Messages to send. `pool` holds a reference to each of their entries, in the order of the messages. */
+/* Messages to send. `pool` holds a reference to each log entry in these messages, in message order. */
 struct raft_outbox {
     struct raft_message *messages;
     size_t count;
@@ -164,8 +164,8 @@ struct raft {
     uint64_t random;
     bool no_memory;
 
-    /* The {term, vote} record in three versions: current, being saved (one at a time) and durable. Messages wait in
-     * `deferred` while the current and the durable version differ. */
+    /* The {term, vote} record exists in three versions: the current one, the one being saved, and the durable one. Only
+     * one save runs at a time. Messages wait in `deferred` until the current version is durable. */
     uint64_t term;
     uint64_t vote;
     bool record_in_flight;
@@ -180,8 +180,8 @@ struct raft {
 
     struct raft_members members;
     uint64_t members_index; /* index of the entry that holds `members` */
-    /* The previous members, which are restored if the entry members_index is truncated. The list may be empty if that
-     * entry is committed, because it can then never be truncated. */
+    /* The previous members. They are restored if the entry members_index is truncated. A committed entry is never
+     * truncated, so the list is allowed to be empty once that entry is committed. */
     struct raft_members members_before;
     uint64_t members_before_index;
     bool is_joint;
@@ -209,8 +209,9 @@ struct raft {
     bool loss_is_unsaved;    /* log.lost_index still has to be saved */
 
     /* Leader. */
-    uint64_t noop_index;        /* the first entry of this term */
-    uint64_t durable_announced; /* the durable index sent to followers, which may commit up to it */
+    uint64_t noop_index; /* the first entry of this term */
+    /* The durable index that was sent to the followers. They are allowed to commit up to this index. */
+    uint64_t durable_announced;
     size_t uncommitted_bytes;
     uint64_t heartbeat_deadline_ms;
     bool heartbeat_wanted;

@@ -2,9 +2,9 @@
  *
  * Types and functions private to server/zk.
  *
- * zk_client.c handles the connection and zk_calls.c orders its requests. zk_write.c (changes), zk_read.c (reads),
- * zk_list.c (reads of several turns) and zk_reconfig.c (membership changes) execute them. A "call" is a request that is
- * not answered yet; a "listing" is any read of several turns.
+ * A "call" is a request that is not answered yet. A "listing" is a read that takes several turns of the event loop.
+ * zk_client.c handles the connection, and zk_calls.c orders the calls. Four files execute the calls: zk_write.c
+ * (changes), zk_read.c (reads), zk_list.c (listings) and zk_reconfig.c (membership changes).
  */
 #pragma once
 
@@ -53,12 +53,12 @@ struct zk_call {
     int32_t xid;
     int32_t type;
     enum zk_call_state state;
-    /* true for a packet of a split request other than the last; it gets no answer (ZK_CONTINUES) */
+    /* True for every packet of a split request except the last (ZK_CONTINUES). Such a packet gets no answer. */
     bool continues;
     /* True for a read that does not hold up later writes. Such a read runs even if the send queue is full. */
     bool is_quick;
     size_t quick_bytes;   /* estimated answer size; 0 unless is_quick */
-    size_t names_bytes;   /* bytes that the call's new names add to a directory listing */
+    size_t names_bytes;   /* growth of a directory listing through this call's new names */
     uint32_t data_from;   /* this call's long data fields are numbered from data_from + 1 */
     uint32_t data_to;     /* number of this call's last long data field */
     size_t pending_bytes; /* size of the body and long data, as given to client_add_pending */
@@ -101,7 +101,7 @@ struct zk_client {
     int64_t connected_ns; /* wall-clock time of connecting */
     /* connection counter of the client's address, or NULL if not counted */
     struct zk_address *address;
-    struct zk_listing *listing; /* the long read that serves the first of `calls`, or NULL */
+    struct zk_listing *listing; /* the long read for the first call in `calls`, or NULL */
     struct zk_reconfig *reconfig;
     bool is_stalled; /* in zk->stalled: waits for send buffer space, the disk or the next turn */
     TAILQ_ENTRY(zk_client) in_stalled;
@@ -138,7 +138,8 @@ struct zk {
     TAILQ_HEAD(, zk_report) reports;   /* least recently served first */
     TAILQ_HEAD(, zk_listing) listings; /* least recently served first */
     struct zk_listing *gathered;       /* the listing whose answer is built in memory, or NULL */
-    size_t sending_bytes;              /* total size of the gathered answers being sent */
+    /* total size of the answers that were built in memory and are being sent */
+    size_t sending_bytes;
     struct zk_dir_cache dir_cache;
     LIST_HEAD(, zk_reconfig) reconfigs;
     struct buffer answer;    /* answer to the current read */
@@ -181,11 +182,11 @@ static inline bool zk_can_send(const struct replica *replica, const struct clien
 
 /* ---- zk_client.c ---- */
 
-/* Both functions begin a packet with its length and ReplyHeader, which ends with `code`. zk_answer_begin writes into
- * zk->out. `zxid` must already be converted by tree_zookeeper_zxid. */
+/* Both functions write the length and the ReplyHeader of a new packet. `code` is the last field of that header.
+ * zk_answer_begin writes into zk->out. `zxid` must already be converted by tree_zookeeper_zxid. */
 struct jute_out zk_header_begin(struct buffer *buffer, int32_t xid, uint64_t zxid, int32_t code);
 struct jute_out zk_answer_begin(struct zk *zk, int32_t xid, uint64_t zxid, int32_t code);
-/* Writes a MultiHeader. One precedes each part of a multi or multiRead answer, and another ends the answer. */
+/* Writes a MultiHeader. In a multi or multiRead answer, a MultiHeader precedes each part and also ends the answer. */
 void zk_put_multi_header(struct jute_out *out, int32_t type, bool is_end, int32_t code);
 /* Writes the result of a failed part in a multi or multiRead answer. */
 void zk_put_multi_error(struct jute_out *out, enum err err);
@@ -195,8 +196,7 @@ void zk_put_raw(struct jute_out *out, const void *bytes, size_t len);
 /* Reads the header of a part from a request. Returns false after the last part, or if the header is malformed. */
 bool zk_take_multi_header(struct jute_in *in, int32_t *out_type);
 #define ZK_HEADER_ZXID_AT 8u
-/* Sends the packet. Closes the connection instead if the packet is too large, or if memory ran out while building
- * it. */
+/* Sends the packet. Closes the connection instead if the packet is too large or `out` ran out of memory. */
 void zk_answer_send(struct replica *replica, struct client *client, struct jute_out *out);
 /* Sends an answer that has only a header. */
 void zk_answer_code(struct replica *replica, struct client *client, int32_t xid, uint64_t zxid,
@@ -206,21 +206,21 @@ uint64_t zk_applied(const struct replica *replica);
 void zk_put_stat(const struct tree *tree, struct jute_out *out, const struct node_attr *attr);
 struct tree_identity zk_identity(const struct zk_client *zk);
 
-/* Sets up `client` as a ZooKeeper client. Fails with ERR_KEY_LIMITED if the client's key is read-only or bound to a
- * directory. May also fail with ERR_MEMORY or ERR_TOO_BIG. */
+/* Sets up `client` as a ZooKeeper client. Fails with ERR_KEY_LIMITED if the client's key is read-only or confined to a
+ * directory. Can also fail with ERR_MEMORY or ERR_TOO_BIG. */
 enum err zk_client_begin(struct replica *replica, struct client *client);
 /* Sends the queued answers and closes the connection. No further call of the client starts. */
 void zk_client_end(struct replica *replica, struct client *client, const char *reason);
 
 /* ---- zk_calls.c ---- */
 
-/* Queues a request to be answered in order, and fills in the rest of `header`. May fail with ERR_MEMORY. */
+/* Queues a request, so that it is answered in order. Fills in the rest of `header`. Can fail with ERR_MEMORY. */
 enum err zk_take_ordered(struct replica *replica, struct client *client, struct zk_call *header,
                          const uint8_t *body, size_t len);
-/* Call once a long read or a reconfig is answered. Removes it from the head of the queue and runs the next calls. */
+/* Call after answering a long read or a reconfig. Removes that call from the queue and runs the next calls. */
 void zk_first_answered(struct replica *replica, struct client *client);
 void zk_calls_drop(struct replica *replica, struct zk_client *zk);
-/* Callback of client_protocol: a command of the client, or the close of its session, was applied. */
+/* Callback of client_protocol. It runs after the tree has applied a client's command or closed the client's session. */
 void zk_applied_call(struct replica *replica, struct client *client, uint64_t number,
                      const struct tree_result *result, bool tell_me);
 /* Call once a turn: runs the queued calls of the clients in zk->stalled. */
@@ -228,17 +228,17 @@ void zk_stalled_turn(struct replica *replica);
 
 /* ---- zk_report.c ---- */
 
-/* Call when a connection closes. Frees the reports that it requested, and makes the other reports skip it. */
+/* Call when a connection closes. Frees this client's reports. The reports for other clients then skip this client. */
 void zk_reports_closed(struct replica *replica, const struct zk_client *zk);
 /* Call once a turn. Returns true if more work is ready. */
 bool zk_reports_turn(struct replica *replica);
 
 /* ---- zk_read.c ---- */
 
-/* True if the answer to this request may be much larger than a client's packet. */
+/* True if the answer to this request might be much larger than a client's packet. */
 bool zk_is_large_read(const struct replica *replica, int32_t type, const uint8_t *body, size_t len);
-/* Estimates the answer size of a read that is queued after the client's calls. Returns SIZE_MAX if the read may take
- * more than a turn. */
+/* Estimates the answer size of a read that would run after the client's queued calls. Returns SIZE_MAX if the read
+ * might take more than one turn. */
 size_t zk_answer_bytes(const struct replica *replica, const struct client *client, int32_t type,
                        const uint8_t *body, size_t len);
 /* Reads the current tree and builds the answer in zk->answer. Returns false, with no effect, if the read takes more
@@ -250,23 +250,23 @@ struct tree_address zk_address_of(const struct jute_bytes *path);
 /* Looks up a node with the client's permissions. Fails with ERR_MALFORMED if the path is null. */
 enum err zk_look_up(struct replica *replica, const struct client *client,
                     const struct jute_bytes *path, struct node_attr *out);
-/* Like zk_look_up, and checks that the client may list the node. */
+/* Like zk_look_up, but also checks that the client has permission to list the node. */
 enum err zk_find_dir(struct replica *replica, const struct client *client,
                      const struct jute_bytes *path, struct node_attr *out);
 /* Checks that the client has one of the permissions on the node. */
 enum err zk_check_acl(struct replica *replica, const struct client *client,
                       const struct node_attr *attr, uint32_t perms);
-/* Writes the data and Stat of a node, if the client may read it. */
+/* Writes the data and Stat of a node, if the client has read permission. */
 enum err zk_put_data(struct replica *replica, struct client *client, const struct jute_bytes *path,
                      struct jute_out *out);
 
 /* ---- zk_list.c ---- */
 
-/* Starts a long read for `call`, the head of the client's queue. Calls zk_first_answered when the read is answered. May
+/* Starts a long read for `call`, which is first in the client's queue. Calls zk_first_answered after the answer. Can
  * fail with ERR_MEMORY. */
 enum err zk_list_begin(struct replica *replica, struct client *client, struct zk_call *call);
 void zk_list_drop(struct zk *zk, struct zk_client *client);
-/* If a paged answer is being sent to the client, queues the packet behind it and returns true. */
+/* If the client is still receiving a paged answer, queues the packet after that answer and returns true. */
 bool zk_list_defer(struct zk_client *client, const struct buffer *packet);
 /* Updates the listings after an entry was applied. */
 void zk_listings_changed(struct replica *replica, const struct tree_result *result);
@@ -275,21 +275,21 @@ bool zk_listings_turn(struct replica *replica);
 
 /* ---- zk_reconfig.c ---- */
 
-/* Checks that ZooKeeper clients may change the membership. Fails with ERR_RECONFIG_DISABLED if the option is off, or
- * with ERR_UNSUPPORTED if the ensemble has never had more than one member. */
+/* Checks that ZooKeeper clients are allowed to change the membership. Fails with ERR_RECONFIG_DISABLED if the option is
+ * off. Fails with ERR_UNSUPPORTED if the ensemble has never had more than one member. */
 enum err zk_reconfig_check(struct replica *replica);
-/* Starts the reconfig in `call`, the head of the client's queue. Calls zk_first_answered when the reconfig is answered.
- * May fail with ERR_MEMORY. */
+/* Starts the reconfig request `call`, which is first in the client's queue. Calls zk_first_answered after the answer.
+ * Can fail with ERR_MEMORY. */
 enum err zk_reconfig_begin(struct replica *replica, struct client *client, struct zk_call *call);
 void zk_reconfig_drop(struct zk_client *client);
 /* Callback of client_protocol: the leader has started or refused the change. */
 void zk_reconfig_answered(struct replica *replica, struct client *client, uint64_t call,
                           enum err err);
-/* Call once a turn. */
+/* Advances each running reconfig. Call once a turn. */
 void zk_reconfigs_turn(struct replica *replica);
 
 /* ---- zk_log.c ---- */
-/* On the leader, logs that an entry exceeded a quota. The tree has already enforced hard limits. */
+/* On the leader, logs that a command exceeded a quota. The tree has already enforced the hard limits. */
 void zk_log_quota_excess(struct replica *replica, const struct tree_result *result);
-/* Logs the refusal of the current request if a file mode caused it. The client itself only sees NoAuth. */
+/* If a file mode caused the refusal of the current request, logs that fact. The client itself only sees NoAuth. */
 void zk_log_refusal(struct replica *replica, const struct client *client);
