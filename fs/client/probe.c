@@ -36,8 +36,8 @@ void probe_learn_servers(struct client *client)
     bool is_local = strncmp(client_server(client)->address, "unix:", 5) == 0;
     enum err err = ERR_OK;
 
-    /* A mount on the local Unix socket does not look for other replicas unless it has a key. Without a key, a replica
-     * can identify a client only through a Unix socket. So the other replicas would not trust this mount. */
+    /* A mount on the local Unix socket looks for other replicas only if it has a key. The other replicas would not
+     * trust a mount without a key, because such a client can be identified only through a Unix socket. */
     if (client->options.promises && uv_now(client->loop) >= client->learn_ms &&
         (!is_local || client->options.key != NULL)) {
         client->learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;

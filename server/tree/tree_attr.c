@@ -180,10 +180,9 @@ bool setattr_is_valid(const void *message)
            (!op->set_mode || (op->mode & ~MODE_MASK) == 0) && !(op->of_data && sets_rights(op));
 }
 
-/* Cancels some changes of mode, owner and group in `op`. op->yields holds the values that the sender last read. A
- * change is canceled if another client has set the value since then. A change is also canceled if the node already has
- * the requested value. Even such a change has an effect: a chown to the same owner would clear a set-user-ID bit that
- * another client has set. */
+/* Drops a change of mode, owner or group from `op` if another client has set that value since the sender read it.
+ * op->yields holds the values that the sender read. Also drops a change to the value that the node already has.
+ * Applying it could do harm: a chown to the same owner would clear a set-user-ID bit that another client has set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
     const Wire__Rights *known = op->yields;

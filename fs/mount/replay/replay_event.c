@@ -173,9 +173,8 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
 void replay_published(struct mount *mount, struct inode *file)
 {
     replay_on_other_kinodes(mount, file, REPLAY_WRITE, file->written_nodeid);
-    /* The name might now resolve to a reader's kinode instead of the writer's. In that case the write is also replayed
-     * by name. This is needed because a directory watch with IN_EXCL_UNLINK gets no events from a kinode that has no
-     * name. */
+    /* If the file's name now resolves to a reader's kinode, the writer's kinode has no name. A directory watch with
+     * IN_EXCL_UNLINK gets no events from such a kinode. So replay the write by name as well. */
     if (has_other_kinodes(mount->replay, file, file->written_nodeid) && file->writer_is_unnamed &&
         file->name != NULL && !file->gone && !inode_is_data(file, FACE_FILE)) {
         const struct replay_subject subject =
