@@ -215,7 +215,7 @@ enum err as_service_check(const struct config *config, const char *config_path,
         strcmp(real, folder) != 0) {
         return ERR_OK;
     }
-    /* The service resolves relative paths from the root directory. */
+    /* Continue from the root directory, because the service resolves relative paths from there. */
     const char *slash = strrchr(config_path, '/');
     (void)snprintf(path, sizeof path, SERVICE_FOLDER "/%s",
                    slash != NULL ? slash + 1 : config_path);

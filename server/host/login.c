@@ -333,8 +333,8 @@ static bool is_own_realm(const char *text, size_t len)
            memcmp(text + 1, service.realm, realm_len) == 0;
 }
 
-/* Allows a client to act only as its authenticated user. `wanted` is allowed to have a trailing @REALM that `proved`
- * lacks. The Java client appends the realm to `wanted`, but libsasl2 omits the realm from `proved`. */
+/* Allows a client to act only as its authenticated user: `wanted` must equal `proved`. `wanted` may also end in an
+ * extra @REALM, because the Java client appends the realm while libsasl2 omits it from `proved`. */
 /* NOLINTNEXTLINE(readability-function-size): libsasl2 wants these parameters */
 static int on_authorize(sasl_conn_t *sasl, void *context, const char *wanted, unsigned wanted_len,
                         const char *proved, unsigned proved_len, const char *realm,

@@ -114,8 +114,8 @@ static enum err chown_tree(const char *path)
     return ERR_IO;
 }
 
-/* Fails if a replica is running on the folder as a different user. After the chown, that replica would lose access to
- * its files and exit. Root is no exception: a replica from `make install` runs as root without capabilities. */
+/* Fails if a replica is running on the folder as a different user, because after the chown it would lose access to its
+ * files and exit. This applies to root too, because a replica from `make install` runs as root without capabilities. */
 static enum err refuse_running(const struct config *config)
 {
     struct identity_found found;

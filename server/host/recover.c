@@ -329,9 +329,8 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
                        struct buffer *text, struct buffer *error)
 {
     const struct data *data = &survivor->data;
-    /* The only voter still needs recovery if its folder is marked as diverged. The mark then means that the folder is
-     * an old copy. The ensemble has gained members since the copy was made. Recovery separates the replica from that
-     * ensemble. */
+    /* A replica that is the only voter needs no recovery. The exception is a folder that is marked as diverged. Such a
+     * folder is an old copy from an ensemble that has since gained members, so recovery must separate the two. */
     bool is_alone = newest_members_is_alone(&survivor->newest, &data->log_state, &data->identity) &&
                     !data_has(data->folder, "diverged");
 

@@ -108,7 +108,7 @@ void log_close(struct log *log);
 enum err log_save_term(struct log *log, uint64_t term, uint64_t vote);
 
 /* Durably records that the log has lost the entry with this index and term. Call when another replica reports the loss.
- * log_open then sets state->lost_index to `index`, until the log has caught up again. */
+ * Each later log_open reports `index` in state->lost_index, until the log has regained the lost entries. */
 enum err log_save_end(struct log *log, uint64_t index, uint64_t term);
 
 /* Syncs the file `end` if it has unsynced changes. */

@@ -13,7 +13,7 @@
 #include "common/check.h"
 #include "server/log/log_internal.h"
 
-/* Turns ERR_NO_SPACE into ERR_IO: once a change has begun, it can no longer be retried from the start. */
+/* Turns ERR_NO_SPACE into ERR_IO, so that the caller does not retry. A half-done change is not safe to repeat. */
 static enum err without_retry(enum err err)
 {
     return err == ERR_NO_SPACE ? ERR_IO : err;

@@ -154,8 +154,8 @@ enum err log_file_reserve(struct log_file *file, uint64_t len)
             return ERR_OK;
         }
     } while (is_interrupted(&interrupts));
-    /* Treat EINTR like EOPNOTSUPP: the file then grows with each write. Some file systems restart fallocate after each
-     * signal, so with frequent signals the call might never finish. */
+    /* If the call is still interrupted after all retries, do without preallocation, as for EOPNOTSUPP. Some file
+     * systems start fallocate anew after each signal, so with frequent signals it might never finish. */
     if (errno != EOPNOTSUPP && errno != EINTR) {
         err = failed(file->disk, "fallocate", file->name.text, 0, errno);
     }
@@ -209,7 +209,7 @@ enum err log_disk_unlink(struct log_disk *disk, const char *name)
 
 enum err log_disk_list(struct log_disk *disk, void (*each)(void *arg, const char *name), void *arg)
 {
-    /* A retry after EINTR cannot list a name twice. Only the opening of the folder can be interrupted. */
+    /* Retrying after EINTR is safe. Only the opening of the folder can be interrupted, so no name is listed twice. */
     long result = TEMP_FAILURE_RETRY(disk->io->list(disk->io->context, disk->folder, each, arg));
 
     return result == 0 ? ERR_OK : failed(disk, "readdir", ".", 0, errno);

@@ -89,9 +89,9 @@ enum err log_end_compare(struct log *log, struct log_state *state)
     if (is_ahead(log)) {
         state->lost_index = log->end.index;
         state->lost_term = log->end.term;
-        /* If members_index lies beyond the log, a lost entry might have changed the members. That test is not enough:
-         * lost entries of a newer term can have indexes below the log's last index. The second test covers this case,
-         * because write_end caps members_index at the recorded end. */
+        /* A lost entry might have changed the members in two cases. First, members_index is beyond the log's last
+         * index. Second, members_index equals the recorded end, at which write_end caps it. The second test is needed
+         * because lost entries of a newer term can have indexes below the log's last index. */
         state->members_are_lost =
             log->members_index > log->last.index || log->members_index == log->end.index;
     } else if (is_older(&log->end, &log->last)) {
@@ -113,8 +113,8 @@ enum err log_end_note(struct log *log)
 
 enum err log_end_cut(struct log *log, const struct log_position *before)
 {
-    /* Write the record even if it seems up to date. An earlier failed sync might have left the record only in the page
-     * cache. */
+    /* Write the record, unless it is ahead of the log. Rewrite even a record that seems up to date, because a failed
+     * sync might have left it only in the page cache. */
     enum err err = PLANT(END_NOT_CUT, true, is_ahead(log)) ? ERR_OK : write_end(log, before);
 
     if (err != ERR_OK) {

@@ -129,8 +129,8 @@ bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t 
 /* A mark in the sparse index of a segment. There is one mark per about 64 KiB of file, and one after each truncation.
  *
  * To find an entry, take the last mark whose index is not above the entry's, and scan the groups from that mark's
- * offset. The scan cannot find a truncated entry with the same index. Each truncation adds a mark, and that mark's
- * offset is past all the removed entries. */
+ * offset. Truncated entries stay in the file, but the scan never returns one, because the mark of a truncation points
+ * past all the entries that the truncation removed. */
 struct log_mark {
     uint64_t index;
     uint64_t offset;

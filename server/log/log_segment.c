@@ -140,7 +140,7 @@ static enum err group_begin(struct buffer *out, const struct log_group *group, u
         return ERR_MEMORY;
     }
     out->len = group->bytes;
-    /* Zero the checksum for now, because log_trailer_put reads this sector before the real checksum is set. */
+    /* Zero the checksum field, because log_trailer_put reads it before the real checksum is set. */
     put_be64(bytes, 0);
     put_be32(bytes + 8, GROUP_MAGIC);
     put_be32(bytes + 12, group->kind);

@@ -20,6 +20,6 @@ struct fetch *fetch_new(const struct database *database, void (*wake)(void *arg)
 void fetch_free(struct fetch *fetch);
 
 /* Requests a row that is not in memory. If prefix_len is not 0, requests a page of rows instead (database_read_page).
- * Returns true if the row has been fetched or cannot be fetched. The caller should then read the row, even if the read
- * blocks. Returns false if the caller should ask again after `wake`. */
+ * Returns false if the caller should ask again after `wake`. Returns true if the caller should read the row now: either
+ * it is in memory, or no thread can fetch it and the read has to block. */
 bool fetch_row(struct fetch *fetch, const void *key, size_t key_len, size_t prefix_len);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A cache of recently read rows. A lookup in RocksDB takes ten times as long, and longer in a large
- * tree. The cache grows on demand up to a limit; then new rows evict old ones. Only the loop uses it.
+ * A cache of recently read rows. A lookup in RocksDB takes ten times as long as a lookup here, or more in a large tree.
+ * The cache grows on demand up to a limit; then new rows evict old ones. Only the loop uses it.
  *
  * Invariant: a cached row can be out of date only while the overlay has a newer version. So readers must search the
  * overlay first. Before a row leaves the overlay, its cached copy must be updated or dropped.

@@ -47,7 +47,7 @@ void snapshot_done(struct snapshot *snapshot)
 
 bool snapshot_name_is_good(const char *name, size_t len)
 {
-    /* Reuse the check for key names, which allows the same characters plus '@'. */
+    /* Key names allow the same characters, and also '@'. So reuse their check and exclude '@'. */
     return len < SNAPSHOT_NAME_BYTES && parse_is_key_name(name, len) && name[0] != '.' &&
            memchr(name, '@', len) == NULL;
 }

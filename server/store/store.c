@@ -431,8 +431,8 @@ uint64_t store_deadline_ms(const struct store *store)
     if (!store->has_log_bytes) {
         return UINT64_MAX; /* no deadline yet: polling begins only when consensus starts */
     }
-    /* The deadline depends on the age of the oldest row. If store_poll has seen no row yet, all rows are newer than the
-     * last poll. In that case use the time of the last poll. */
+    /* The deadline is counted from the poll that first saw rows. If no poll has seen any yet, count from the last poll,
+     * because all rows are newer than that. */
     return (store->has_since ? store->since_ms : store->now_ms) + OVERLAY_FREEZE_MS;
 }
 

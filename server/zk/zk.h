@@ -77,9 +77,9 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
 /* Answers a four-letter word, which a client sends instead of packets, and closes the connection. Fails with
  * ERR_MALFORMED if the word is unknown, or with ERR_MEMORY. */
 enum err zk_word(struct replica *replica, struct client *client, const uint8_t name[static 4]);
-/* Appends the answer to a four-letter word, even if the configuration does not allow the word. Reports are left out,
- * because they can take several turns. So for `stat`, only the heading is appended. Fails with ERR_NO_NODE if the word
- * is unknown or if its whole answer is a report. */
+/* Appends the answer to a four-letter word, even if the configuration does not allow the word. Omits the "report" (the
+ * lines per connection, session or watch), because it can take several turns. So `stat` yields only its heading. Fails
+ * with ERR_NO_NODE if the word is unknown or if its whole answer is a report. */
 enum err zk_word_text(struct replica *replica, const char *name, struct buffer *out);
 /* The maximum packet size: ZooKeeper's jute.maxbuffer. */
 uint32_t zk_packet_bytes_max(const struct replica *replica);

@@ -247,9 +247,9 @@ static void answer_sync(struct replica *replica, struct client *client, const st
     zk_answer_send(replica, client, &out);
 }
 
-/* Refuses a change in a read-only session. Such a session exists only while there is no leader. A closeSession
- * succeeds, but only closes the connection. If the ensemble knows the session, the session expires later. Returns false
- * if the call is not a change. */
+/* Refuses a change or a sync in a read-only session, which exists only while there is no leader. Returns false for
+ * other calls. The exception is closeSession: it succeeds, but only closes the connection. If the ensemble knows the
+ * session, the session expires later. */
 static bool refuse_change(struct replica *replica, struct client *client,
                           const struct zk_call *call)
 {
@@ -322,9 +322,9 @@ static enum err propose(struct replica *replica, struct client *client, struct z
     return err;
 }
 
-/* True if the call must still hold up the writes behind it. A read might be a barrier only because earlier reads had
- * used up QUICK_BYTES_MAX. So the read is classified again once the client's send queue has room. The first call in the
- * queue cannot become quick. A quick read is triggered by the preceding command, and the first call has none. */
+/* True if the call must still hold up the writes behind it. A waiting read is classified again once the send queue has
+ * room, because it might be a barrier only since earlier reads had used up QUICK_BYTES_MAX. The first call in the queue
+ * is not classified again, because a quick read needs a preceding command to trigger it. */
 static bool remains_barrier(struct replica *replica, struct client *client, struct zk_call *call)
 {
     struct zk_client *zk = zk_of(client);
@@ -438,8 +438,8 @@ static void synced(struct replica *replica, struct client *client, struct wait *
     run_calls(replica, client);
 }
 
-/* Accepts one packet of a split transaction. The packet is not the last, so it gets no answer. A call is therefore
- * needed only if the packet is deferred. */
+/* Accepts one packet of a split transaction, other than the last. Such a packet gets no answer, so it is queued as a
+ * call only if it must be deferred. */
 static enum err take_parts(struct replica *replica, struct client *client, struct zk_call *header,
                            const uint8_t *body, size_t len)
 {
@@ -463,8 +463,9 @@ static enum err take_write(struct replica *replica, struct client *client, struc
 
     zk->written_bytes =
         TAILQ_EMPTY(&zk->calls) || bytes > zk->written_bytes ? bytes : zk->written_bytes;
-    /* The long data of a deferred write stays staged in the tree. The staging area (STAGED_BYTES_MAX) holds little more
-     * than one request of the maximum size. So count that data as pending, in order to throttle the client. */
+    /* Count the long data of a deferred write as pending, in order to throttle the client. This is needed because the
+     * data stays in the tree's staging area, which holds little more than one request of the maximum size
+     * (STAGED_BYTES_MAX). */
     header->pending_bytes = is_deferred ? zk->pieces.bytes : 0;
     zk_pieces_assign(zk, header);
     header->state = is_deferred ? CALL_DEFERRED : CALL_PROPOSED;

@@ -334,8 +334,7 @@ static enum err take_request(struct replica *replica, struct client *client, con
     }
     if (!zk_of(client)->is_read_only &&
         (client->phase != CLIENT_ATTACHED || client->session == 0)) {
-        /* A request is an error if the session has not been opened yet. It is ignored if the connection is already
-         * closing. */
+        /* Ignore the request if the connection is already closing. Fail if the session has not been opened yet. */
         return client->phase == CLIENT_ATTACHED ? ERR_OK : ERR_MALFORMED;
     }
     if (zk_category_of(header.type) != ZK_IS_UNKNOWN) {

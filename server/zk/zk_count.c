@@ -114,8 +114,8 @@ enum err zk_address_take(struct zk *zk, struct client *client)
     if (colon == NULL || max == 0) {
         return ERR_OK;
     }
-    /* Include the id of the client's key. Several hosts can share one address, and hosts with different keys are then
-     * counted separately. */
+    /* Count connections per pair of client key and address, because several hosts with different keys can share one
+     * address. */
     size_t len = (size_t)snprintf(text, sizeof text, "%" PRIu64 " %.*s", client->origin.key,
                                   (int)(colon - from), from);
     HASH_FIND(hh, zk->addresses, text, len, address);

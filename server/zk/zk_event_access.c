@@ -19,10 +19,9 @@ static bool removes(const struct tree_change *change, uint64_t ino)
            (change->replaced && change->replaced_attr.ino == ino);
 }
 
-/* Returns the change that removed a node, or NULL. One log entry can remove thousands of directories, deepest first. So
- * the wanted change is usually just after the previous hit. The change of an ancestor is usually near the end of the
- * list. The search therefore runs in two directions at once: forwards from the previous hit, and backwards from the
- * end. */
+/* Returns the change that removed a node, or NULL. Searches forwards from the previous hit and, at the same time,
+ * backwards from the end. The reason is that one log entry can remove thousands of directories, deepest first. So the
+ * wanted change usually follows the previous hit or, for an ancestor, is near the end. */
 static const struct tree_change *find_removal(const struct zk_event_node *subject, uint64_t ino)
 {
     const struct tree_change *changes = subject->result->changes;
@@ -77,15 +76,16 @@ static bool may_see(const struct zk_event_node *subject, const struct tree_ident
 
     is_allowed = is_allowed && tree_guard_grants(subject->tree, &guard, who, ACL_READ);
     while (is_allowed && ino != ROOT_INO) {
-        /* When the walk reaches `top`, continue with `dir`, the parent of `top` at the time of the event. Do this only
-         * once. The same transaction might have moved `dir` below `top` afterwards, and the walk would then loop
-         * forever. */
+        /* Go up to the parent. For `top`, go to `dir` instead, which was its parent at the time of the event. Use `dir`
+         * only once: the same transaction might later have moved `dir` below `top`, and the walk would then never
+         * end. */
         bool is_top = ino == subject->top && !is_placed;
         is_placed = is_placed || is_top;
         ino = is_top ? subject->dir : node.attr.parent;
         is_allowed = load(subject, ino, &node);
         guard = guard_of(&node);
-        /* The root never blocks access to nodes that ZooKeeper clients created. */
+        /* The client needs permission to enter each ancestor. The root is exempt if ZooKeeper clients created all nodes
+         * on the path. */
         is_allowed = is_allowed && (tree_guard_opens(subject->tree, &guard, who) ||
                                     (ino == ROOT_INO && !is_native));
         is_native = is_native || node.attr.native;

@@ -146,7 +146,7 @@ static enum err put_data_part(struct replica *replica, struct zk_listing *listin
         listing->left = 0;
     }
     if (is_by_pages && listing->call == NULL) {
-        /* zk_gather_at_once cannot read in pages, so the read must become a listing. */
+        /* Return unfinished, because zk_gather_at_once cannot read in pages. The read then becomes a listing. */
         return ERR_OK;
     }
     if (listing->attempts == 0) {

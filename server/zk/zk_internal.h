@@ -58,7 +58,7 @@ struct zk_call {
     /* True for a read that does not hold up later writes. Such a read runs even if the send queue is full. */
     bool is_quick;
     size_t quick_bytes;   /* estimated answer size; 0 unless is_quick */
-    size_t names_bytes;   /* growth of a directory listing through this call's new names */
+    size_t names_bytes;   /* bytes that the names created by this call add to a listing */
     uint32_t data_from;   /* this call's long data fields are numbered from data_from + 1 */
     uint32_t data_to;     /* number of this call's last long data field */
     size_t pending_bytes; /* size of the body and long data, as given to client_add_pending */

@@ -95,8 +95,8 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
     enum err err = ERR_OK;
 
     if (!listing->counts) {
-        /* Ask the cache to load a directory only on the first attempt. If the cache has dropped the directory since
-         * then, the directory was too large or memory ran out. In that case, count the names in the tree. */
+        /* Ask the cache to load the directory, but only on the first attempt. If the cache has no entry for it, count
+         * the names in the tree. The cache drops an entry if the directory is too large or memory runs out. */
         cached = zk_dir_cache_find(replica, dir, /* may_begin */ listing->awaited != dir->ino);
         listing->counts = cached == NULL;
         listing->awaited = dir->ino;

@@ -285,8 +285,8 @@ static enum err add_watch(struct reading *reading)
 }
 
 /* Converts a Watcher.WatcherType to watch bits, or returns 0 for an unknown type. `current` holds the client's current
- * watches. Clients before 3.9 have no types for persistent watches. So the types Children and Data have two meanings.
- * They select the one-shot watch if the client has such a watch. Otherwise they select the persistent watches. */
+ * watches. The types Children and Data select the one-shot watch. If the client has no such watch, they select the
+ * persistent watches instead, because clients before 3.9 have no types for those. */
 static unsigned bits_of_type(int32_t type, unsigned current)
 {
     static const unsigned persistent = WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT;
@@ -339,8 +339,8 @@ enum watch_list {
     LISTS,
 };
 
-/* Returns the event that a watch has missed since the client's `zxid`, or 0 if there is none. A rename might have moved
- * a node to the path since then. That counts as a change of both data and children. */
+/* Returns the event that a watch has missed since the client's `zxid`, or 0 if there is none. If a rename has moved a
+ * node to the path since then, both its data and its children count as changed. */
 static enum zk_event missed(const struct reading *reading, const struct jute_bytes *path,
                             enum watch_list list, uint64_t zxid)
 {

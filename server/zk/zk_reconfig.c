@@ -194,8 +194,8 @@ static void plan_server(struct plan *plan, const struct quorum_server *known,
     if (known == NULL) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_ADD, wanted);
     }
-    /* If the request asks for an observer, demote the server even if it is still a learner. Otherwise the ensemble
-     * would promote the learner after its catch-up. */
+    /* If the request asks for an observer, demote the server. Do so even if the server is only a learner, because the
+     * ensemble would otherwise promote it once it has caught up. */
     if (!wanted->voter) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE, wanted);
     } else if (known != NULL && !known->voter) {

@@ -134,8 +134,8 @@ static bool step_watches(struct zk_report *report)
     bool is_by_path = report->kind == REPORT_WCHP;
     struct zk_watched watch;
 
-    /* A new cursor iterates over all paths. That suits wchp. wchc lists the watches by client, so wchc skips this step
-     * until zk_cursor_move below has selected a client. */
+    /* Write the cursor's next watch. wchc lists the watches by client, so it skips this step until zk_cursor_move below
+     * has selected a client. Until then the cursor iterates over all paths, which is the order of wchp. */
     if ((is_by_path || report->cursor.path == NULL) && zk_cursor_next(&report->cursor, &watch)) {
         put_watch(report, &watch);
         return true;

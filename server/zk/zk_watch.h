@@ -81,9 +81,9 @@ struct zk_watches {
  * ERR_MEMORY. */
 enum err zk_watch_add(struct replica *replica, struct client *client, const struct jute_bytes *path,
                       unsigned bits);
-/* Like zk_watch_add, but restores a watch after the client has reconnected. The watch might have been set at a
- * different replica. Such a watch must not be lost, so the total limit for all clients is doubled. The limit per client
- * stays the same. */
+/* Like zk_watch_add, but restores a watch after the client has reconnected, perhaps from a different replica. The limit
+ * for all clients together is doubled here, because an existing watch must not be lost. The limit per client stays the
+ * same. */
 enum err zk_watch_restore(struct replica *replica, struct client *client,
                           const struct jute_bytes *path, unsigned bits);
 /* Clears `bits` in the client's watch on the path `name`. `bits` can be 0. Returns the previous bits of the watch. */

@@ -172,7 +172,7 @@ static enum err take_create(struct jute_in *in, int32_t type, const struct zk_cl
     }
     enum err err = check_mode(mode, ttl_ms);
     if (part->is_in_multi && !is_with_ttl && err != ERR_OK) {
-        /* Unless an earlier part fails first, this error makes the whole multi fail as malformed. */
+        /* Fail the whole multi as malformed, unless an earlier part fails first. */
         err = ERR_MALFORMED;
     } else if (type == ZK_CREATE_TTL && !is_ttl(mode)) {
         err = ERR_INVALID; /* ZooKeeper itself accepts this and then crashes. */

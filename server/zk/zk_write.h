@@ -27,7 +27,7 @@ struct zk_pieces {
     uint32_t arrived;  /* number of the newest long data field */
     uint32_t assigned; /* number of the newest field assigned to a request */
     size_t bytes;      /* size of the fields not yet assigned to a request */
-    /* listing bytes needed for the names that the arriving transaction creates */
+    /* bytes that the names created by the arriving transaction add to a listing */
     size_t names_bytes;
     struct zk_parts parts;
     /* Byte N is 1 if part N of the arriving transaction is answered with a Stat. Trailing zeros are not stored. */
