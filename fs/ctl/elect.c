@@ -77,8 +77,8 @@ static enum ctl_exit show(struct ctl *ctl, const struct buffer *path)
         data.len--;
     }
     if (ctl->json && (err == ERR_OK || err == ERR_NO_NODE)) {
-        /* The first field sets "leader" to null, and the second overwrites it if there is a leader. If the leader's
-         * data is not UTF-8, the second field is named "leader_hex" instead, so "leader" stays null. */
+        /* The output must always have the key "leader", so set it to null first. A leader's data normally overwrites
+         * the null. Data that is not UTF-8 is added as "leader_hex" instead. */
         ctl_json_print(
             OBJECT(FIELD("leader", json_null()), FIELD_IF(err == ERR_OK, "leader", data)));
     } else if (err == ERR_OK) {

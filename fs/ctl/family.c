@@ -16,8 +16,9 @@
 #include "common/parse.h"
 #include "fs/ctl/ctl.h"
 
-/* Sends a signal to every child of the main thread. No other thread forks or adopts orphans. Signal 0 only counts the
- * children. Returns the number of children, or -1 if the kernel lacks CONFIG_PROC_CHILDREN. */
+/* Sends a signal to every child of this process. Signal 0 only counts the children. Returns their number, or -1 if the
+ * kernel lacks CONFIG_PROC_CHILDREN. Listing the main thread's children is enough, because no other thread forks or
+ * adopts orphans. */
 static int signal_children(int number)
 {
     char path[64];

@@ -17,9 +17,9 @@
 
 /* ---- renamed directories ---- */
 
-/* True if the rename has put new content at its target path. This applies to an exchange, and to the last step of a
- * restore from a snapshot. The journal does not follow such a rename. The user wants the earlier history of the target
- * path, not the history of the replacement. */
+/* True if the rename is an exchange or the last step of a restore from a snapshot. Both put new content at the target
+ * path. The journal does not follow such a rename, because the user wants the history of the path, not that of the new
+ * content. */
 static bool is_new_content(const Wire__LoggedChange *rename)
 {
     static const char staging[] = "/.quorumctl-restore-";

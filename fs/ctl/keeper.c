@@ -28,9 +28,9 @@ static void kill_all(struct keeper *keeper)
     family_kill(&keeper->family);
 }
 
-/* True if the launcher runs as a job of a shell, so that the shell can continue a stopped launcher. We assume that no
- * such shell exists if the launcher shares its process group with the leader of the terminal session. The kernel
- * ignores ^Z for that group. */
+/* True if the launcher runs as a job of a shell, so that the shell can continue a stopped launcher. We assume this
+ * unless the launcher is in the process group of the terminal's session leader. That group is not a job: the kernel
+ * even ignores ^Z for it. */
 static bool is_job(const struct launcher *launcher)
 {
     return getsid(launcher->pid) != launcher->group;

@@ -37,9 +37,9 @@ struct joining {
     enum err err;
 };
 
-/* True if it is safe to merge this writer's changes into one line, as the steps of saving one file. Changes by
- * quorumctl are not merged, because each run is a separate action. A writer that is hidden from the user appears as "-
- * - -". Such changes are not merged either, because they might come from different writers. */
+/* True if it is safe to merge this writer's changes into one line, as the steps of saving one file. There are two
+ * exceptions. Each run of quorumctl is a separate action. Writers that are hidden from the user all look alike, so they
+ * cannot be told apart. */
 static bool may_merge(ProtobufCBinaryData writer)
 {
     static const char hidden[] = "- - -";
@@ -243,8 +243,8 @@ static void take_change(struct joining *joining)
 
 /* ---- the result ---- */
 
-/* True if this line's temporary file was only a step in saving another file. Such a line need not be printed. The
- * evidence is a nearby line of the same action whose kind is not LOG_LINE_TEMPORARY. */
+/* True if this line's temporary file was only a step in saving another file. We assume so if a nearby line belongs to
+ * the same action and is not itself a LOG_LINE_TEMPORARY. */
 static bool is_part_of_save(const struct joining *joining, size_t index)
 {
     const struct log_line *line = &joining->lines[index];

@@ -80,8 +80,8 @@ bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock)
     return keeper->losses == lock->losses && keeper_has_lease(keeper);
 }
 
-/* Waits for a valid lease, which proves that we hold the lock. Leaving the queue is no proof, because a request also
- * leaves the queue when its session ends. */
+/* Waits for a valid lease, which proves that we hold the lock. It is not enough that our request has left the queue,
+ * because that also happens when the session ends. */
 static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock)
 {
     while (!queue_holds(keeper, lock)) {

@@ -403,8 +403,8 @@ static enum round run_round(struct rounds *rounds, struct state *state)
     watching->pending = watching->pending && watching->changed_zxid > zxid;
     err = add_copy(rounds, state);
     enum round round = err == ERR_OK ? take_state(rounds, state) : fail(rounds, err);
-    /* Do not report a refusal after a signal. The signal might have killed the command, although the change was good. A
-     * refusal would then make `rollout wait --undo` revert that change. */
+    /* Do not report a refusal after a signal, because the signal might have caused the command to fail. Such a report
+     * would make `rollout wait --undo` revert a good change. */
     if (round != ROUND_FAILED && !(watching->ctl->interrupted && rounds->report.refused)) {
         report_send(rounds, zxid);
     }
@@ -413,9 +413,9 @@ static enum round run_round(struct rounds *rounds, struct state *state)
 
 /* ---- between rounds ---- */
 
-/* True if we must poll the ensemble. In two cases the ensemble can start to expect a report although our watch delivers
- * no change. First, somebody might enable a history on a path that has none. Second, a node below a directory's
- * children might change, which a watch without -r does not see. */
+/* True if we must poll to learn whether the ensemble expects a report. Normally the watch tells us, but it misses two
+ * events: somebody enables a history on the path, or a node changes deeper in the directory than a watch without -r can
+ * see. */
 static bool needs_polls(const struct rounds *rounds)
 {
     return rounds->report.zxid != 0 &&
@@ -521,9 +521,9 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
 {
     struct watching *watching = rounds->watching;
     const struct reload_options *options = rounds->options;
-    /* True if the next round waits for the random delay of --splay. The initial round does not wait, because a starting
-     * host needs its configuration at once. (--once has no initial round; its first round follows a change.) A retry
-     * does not wait either, because the failed round has already waited. */
+    /* True if the next round waits for the random delay of --splay. Normally a round that follows a change waits,
+     * including the first round of --once. The round at startup does not wait, because the host needs its configuration
+     * at once. A retry does not wait, because the failed round has already waited. */
     bool splays = watching->once;
 
     for (;;) {

@@ -21,8 +21,8 @@
 #include "fs/ctl/subtree.h"
 
 #define COPY_TRIES 3u
-/* The value of QUORUMFS_DIR if the directory could not be copied. With an empty value, "$QUORUMFS_DIR/" would expand to
- * the host's root directory. */
+/* The value of QUORUMFS_DIR if the directory could not be copied. An empty value would be dangerous, because
+ * "$QUORUMFS_DIR/" would expand to the host's root directory. */
 #define NO_COPY "/dev/null/no-copy"
 
 /* ---- hashes ---- */
@@ -153,7 +153,8 @@ enum err state_copy(struct ctl *ctl, struct state *state, bool is_past)
     }
     enum err err = is_past ? copy_once(ctl, state, state->zxid) : ERR_BAD_VERSION;
     if (err == ERR_NO_NODE) {
-        /* The history does not record ephemeral directories, so copy the current state. */
+        /* The history lacks the directory, because ephemeral directories are not recorded. Copy the current state
+         * instead. */
         err = copy_once(ctl, state, 0);
     }
     for (unsigned i = 0; err == ERR_BAD_VERSION && !is_past && i < COPY_TRIES; i++) {

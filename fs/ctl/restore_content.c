@@ -2,9 +2,10 @@
  *
  * Plans the operations (parts) that create one node and restore its content. See restore_plan.h.
  *
- * The order is data, owner, attributes, mode. This order matters for two reasons. A write or a chown clears set-user-ID
- * and file capabilities. Setting an ACL changes the mode. Times are not restored, so that make and rsync notice the
- * change.
+ * The order is data, owner, attributes, mode. Data and owner come first, because a write or a chown clears set-user-ID
+ * and file capabilities. The mode comes last, because setting an ACL changes the mode.
+ *
+ * Times are not restored, so that make and rsync notice the change.
  */
 #include <string.h>
 #include <sys/stat.h>

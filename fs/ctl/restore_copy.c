@@ -278,9 +278,9 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
 
 /* ---- nodes ---- */
 
-/* Sets work->acl to the ZooKeeper ACL for the copy of a node. A node without an ACL is protected by its mode. work->acl
- * then stays empty, so that the mode protects the copy too. Any existing ACL is sent, even the open ACL. Otherwise the
- * replica would apply its default ACL. */
+/* Sets work->acl to the node's ZooKeeper ACL. Even the open ACL is copied, because the replica would otherwise apply
+ * its default ACL. If the node has no ACL, work->acl stays empty. The copy is then protected by its mode, like the
+ * original. */
 static enum err read_acl(struct work *work, const struct tree_address *from)
 {
     struct node_attr attr;
@@ -408,8 +408,8 @@ struct page {
     enum err err;
 };
 
-/* Adds a child to the page. Children with the same cookie must stay on one page. The next page starts after that
- * cookie, so it would skip the remaining ones. */
+/* Adds a child to the page. Returns false if the page is full. Even a full page accepts a child with the `same` cookie
+ * as the previous child, because the next page starts after that cookie and would miss the child. */
 static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
                        const struct node_attr *attr)
 {

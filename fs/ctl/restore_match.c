@@ -126,8 +126,8 @@ static bool is_substitute(const struct matching *matching, size_t index)
         return false;
     }
     const struct subtree_node *today = &matching->today->nodes[namesake];
-    /* Suppose that the user owned the past file, but somebody else owns the current file of that name. Only root could
-     * change the owner back. Any other user must create a new file. */
+    /* Do not reuse a file that belongs to somebody else now if the past file belonged to the user. The user could not
+     * change the owner back. This rule does not apply to root. */
     bool is_foreign = !user->is_root && !subtree_is_dir(past) && past->attr.uid == user->uid &&
                       today->attr.uid != user->uid;
     bool is_needed_elsewhere = index != 0 && may_have_children(today) &&

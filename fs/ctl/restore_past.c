@@ -66,7 +66,7 @@ static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool
  * `past` and `today` have the same root. */
 static enum err mark_unseen(const struct subtree *past, struct subtree *today)
 {
-    /* the inode numbers of the past nodes that might be directories today */
+    /* the inode numbers of the past nodes whose kind allows children */
     struct omap *seen = omap_new();
     enum err err = seen != NULL ? ERR_OK : ERR_MEMORY;
 

@@ -193,8 +193,8 @@ static void remove_unneeded(struct plan *plan)
 }
 
 /* Handles a current node that the restore does not reuse, and describes the outcome for the user. Normally the node has
- * been removed. But a directory stays if it contains unrecorded nodes. Such a directory gets its mode back, in case
- * plan_permit has changed the mode. If a past node needs the directory's name, the plan fails with ERR_NOT_EMPTY. */
+ * been removed. A directory stays if it contains unrecorded nodes, and any mode change by plan_permit is then undone.
+ * The plan fails with ERR_NOT_EMPTY if a past node needs the name of a directory that stays. */
 static void finish_unneeded(struct plan *plan, size_t index)
 {
     const struct plan_node *node = &plan->nodes[index];
@@ -237,9 +237,9 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
                   .no_replace = true));
 }
 
-/* The node `past` needs its name in the directory `parent`. Returns the node that occupies this name, or SUBTREE_NONE.
- * The plan gives the name to no other past node, so only the node that had the name before the restore can occupy it.
- * That node is returned unless the plan has already moved or removed it. */
+/* Returns the node that occupies the name of the node `past` in the directory `parent`, or SUBTREE_NONE. We check only
+ * the node that had this name before the restore, because the plan moves no other node to the name. That node is no
+ * longer the occupant if the plan has moved or removed it. */
 static size_t find_occupant(struct plan *plan, size_t past, size_t parent)
 {
     const struct subtree_node *wanted = &plan->past->nodes[past];

@@ -157,9 +157,9 @@ static bool make_key(struct setup *setup)
     return setup_write_key(setup);
 }
 
-/* Reads the key file that an earlier run has written. The file must be a single line that ends with a newline, because
- * setup_write_key writes that form on the other hosts. Every byte of the file is part of the key. Any other form would
- * therefore give the hosts different keys. */
+/* Reads the key file that an earlier run has written. The file must be a single line that ends with a newline, which is
+ * the form that setup_write_key writes on the other hosts. The files must be identical on all hosts, because every byte
+ * is part of the key. */
 static bool read_key(struct setup *setup)
 {
     FILE *file = fopen(KEY_FILE, "re");

@@ -19,8 +19,8 @@
 
 #define COPY_BYTES (256u * KIB)
 #define LINE_BYTES 256u
-/* Maximum number of attempts while another client is saving. There is one ctl_pause between attempts. If that client
- * was killed, the replica abandons the client's save before the last attempt. */
+/* Maximum number of retries while another client is saving, with one ctl_pause before each. This is long enough for the
+ * replica to abandon the save of a client that was killed. */
 #define BUSY_TRIES 30u
 
 static enum ctl_exit complain(const char *what, const char *path, const char *why)

@@ -31,7 +31,7 @@
 #define SYSTEM_NAME "zookeeper" /* every ensemble has its own node with this name in its root */
 #define SYSTEM_PATH "/" SYSTEM_NAME
 #define QUOTA_PATH  SYSTEM_PATH "/quota"
-/* node with a quota's usage; each ensemble maintains its own */
+/* name of the node that holds a quota's usage; each ensemble counts its own usage */
 #define USAGE_NAME  "/zookeeper_stats"
 #define LIMITS_NAME "/zookeeper_limits"
 
@@ -254,8 +254,8 @@ static void refuse(struct migrate_task *task, enum err err)
     task_end(task);
 }
 
-/* If OP_RAISE has failed, future sequential nodes might get names that were used before. The summary warns about this
- * risk. */
+/* Handles the result of OP_RAISE. A failure is only a warning in the summary: future sequential nodes might get names
+ * that were used before. */
 static void after_raise(struct migrate_task *task)
 {
     if (task->err != ERR_OK) {
@@ -564,8 +564,8 @@ static void after_look(struct migrate_task *task)
         migrate_note_gone(migration, task->path, task->from.len);
         task_end(task);
     } else if (migrate_seen_has(&migration->seen, migrate_hash_node(task->path, &task->node))) {
-        /* The source node has not changed since it was copied. A second copy would overwrite what clients have written
-         * to the target since then. */
+        /* Do not copy the node again, because it has not changed at the source. A second copy would overwrite what
+         * clients have written to the target meanwhile. */
         if (migrate_seen_has(&migration->seen, migrate_hash_names(task->path, &task->node))) {
             skip_node(task);
         } else {

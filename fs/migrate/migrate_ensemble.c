@@ -91,8 +91,8 @@ static void on_looked(void *arg, enum err err, const Wire__Answer *answer)
 
 /* ---- OP_READ ---- */
 
-/* Stores the node's ACL. A node without an ACL is protected by its mode, and the stored ACL then stays empty. The root
- * is an exception and gets the open ACL, because the root's mode does not restrict ZooKeeper clients. */
+/* Stores the node's ACL. If the node is protected only by its mode, the stored ACL stays empty. For the root, the open
+ * ACL is stored in that case, because the root's mode does not restrict ZooKeeper clients. */
 static void on_acl(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct migrate_task *task = arg;
@@ -151,9 +151,8 @@ static void on_data(void *arg, enum err err, const Wire__Answer *answer)
 
 /* ---- changes ---- */
 
-/* Ends the operation with the replica's result. After a failed write, this callback also gets the answer to the request
- * that drops the stage. The operation must then fail with the write's error, which on_written has saved in
- * task->err. */
+/* Ends the operation with the replica's result. on_written also uses this callback when it drops the stage after a
+ * failed write. If the drop succeeds, the operation fails with the write's error, which is saved in task->err. */
 static void on_changed(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct migrate_task *task = arg;

@@ -67,8 +67,8 @@ enum err image_make(struct image *image, const char *path, size_t len, struct im
 
 /* Makes the node an ephemeral of `session`. Call at most once for a node. */
 void image_own(struct image *image, struct image_node *node, int64_t session);
-/* Removes the session's ephemeral nodes. An ephemeral node that has children is kept; ZooKeeper never creates such a
- * node. */
+/* Removes the session's ephemeral nodes. An ephemeral node with children is kept, but valid ZooKeeper files contain no
+ * such node. */
 void image_end_session(struct image *image, int64_t session);
 
 /* Removes the node and its subtree. */

@@ -149,9 +149,9 @@ static enum err refuse_gap(const char *folder, const struct found *log, const st
     return ERR_NO_NODE;
 }
 
-/* Warns if `log` starts a new epoch and the previous log ends in an incomplete entry. The previous log might have been
- * truncated, but a crash leaves such an entry too. Zxids do not show where an epoch ended, so they cannot distinguish
- * the two cases. That is why this is only a warning. */
+/* Warns if `log` starts a new epoch and the previous log ends in an incomplete entry. Transactions might then be
+ * missing. This is not an error, because a crash leaves such an entry too. We cannot tell a truncated log from a crash,
+ * because zxids do not show where an epoch ended. */
 static void warn_if_truncated(const char *folder, const struct found *log,
                               const struct image *image, struct buffer *message)
 {
