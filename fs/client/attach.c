@@ -66,8 +66,8 @@ static uint64_t scaled_ms(const struct client *client, uint64_t ms)
     return MAX(loaded_ms, ms << MIN(client->failures, DOUBLINGS_MAX));
 }
 
-/* Returns the time limit for a pong. The limit grows when the replica is slow. If the client moved instead, it would
- * only slow down the next replica too. */
+/* Returns the time limit for a pong. The limit grows when the replica is slow, because switching to another replica
+ * would only move the load there. */
 static uint64_t pong_limit_ms(const struct client *client)
 {
     uint64_t limit_ms = scaled_ms(client, client->timers.pong_limit_ms);
@@ -416,8 +416,8 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     if (client->phase != PHASE_OPENING) {
         attach_leave(client, "unexpected answer to a session request", LEAVE_FOR_NEXT);
     } else if (err == ERR_SESSION_EXPIRED || err == ERR_BAD_PASSWORD) {
-        /* ERR_BAD_PASSWORD also means that our session has expired. The client always sends the correct password for
-         * its session. So the session id must now belong to a different client. */
+        /* ERR_BAD_PASSWORD also means that our session has expired. Our password is always correct, so this error shows
+         * that a different client now has our session id. */
         attach_expired(client);
     } else if (err == ERR_NO_LEADER) {
         phase_set(client, PHASE_WELCOMED);

@@ -196,9 +196,9 @@ static bool may_send(const struct client *client, bool write)
     if (write) {
         return client->phase == PHASE_OPENED && client->leader != 0 && call_window_is_open(client);
     }
-    /* Reads wait until the session is attached. Only then does the replica promise to report changes of the nodes that
-     * were read. Without a leader the attach might never finish. In that case reads are sent anyway and get no
-     * promise. */
+    /* Reads wait until the session is attached, because only then does the replica promise to report changes of the
+     * nodes that were read. If no leader is known, reads are sent at once and get no promise, because the attach might
+     * never finish. */
     return !client->options.session || client->phase == PHASE_OPENED || client->leader == 0;
 }
 
@@ -306,8 +306,8 @@ void calls_resend(struct client *client)
             giveup_write(client, call, ERR_OLD_REPLICAS);
         }
     }
-    /* Mark the waiting cancel requests as sent before resending anything. The loop below then skips the canceled
-     * writes. So a canceled write is never applied if the ensemble has not received it yet. */
+    /* Mark the waiting cancel requests as sent first, so that the loop below does not resend the canceled writes. If
+     * such a write has not reached the ensemble yet, it is then never applied. */
     while (client->waiting_writes != NULL && client->waiting_writes->target != NULL &&
            call_window_is_open(client) && call_number(client, client->waiting_writes) == ERR_OK) {
     }
@@ -352,8 +352,8 @@ struct call *call_new(struct client *client, bool write, const struct call_optio
     return call;
 }
 
-/* Checks whether client_call can accept the request. Returns ERR_OK, or the reason for the refusal. If the replica is
- * older, this function might convert the request. */
+/* Returns ERR_OK if client_call can accept the request, or else the reason for the refusal. Also converts the request
+ * to the replica's feature level. */
 static enum err call_admit(const struct client *client, Wire__Request *request)
 {
     if (client->closing) {

@@ -30,8 +30,8 @@ struct call;
 
 enum client_state {
     CLIENT_CONNECTING, /* no replica is connected; the client tries the servers in turn */
-    /* A replica is connected. If the client uses a session, the session is attached too. The exception is a replica
-     * that knows no leader. */
+    /* A replica is connected, and the session (if the client uses one) is attached. While the replica knows no leader,
+     * the session might still be detached. */
     CLIENT_READY,
     /* The session has expired. The client opens a new one and then reports CLIENT_READY with the new id. */
     CLIENT_LOST,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A link is one connection of a client to one replica. The link sends the hello as soon as it is connected. The link
- * passes incoming messages and failures to attach.c. Only the link client->probe passes them to probe.c. These calls
- * come from the event loop, never from within a function of this header.
+ * A link is one connection of a client to one replica. The link sends the hello as soon as it is connected. The main
+ * link passes incoming messages and failures to attach.c. The probe link (client->probe) passes them to probe.c. Both
+ * do so from the event loop, never from within a function of this header.
  */
 #pragma once
 

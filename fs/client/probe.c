@@ -36,8 +36,8 @@ void probe_learn_servers(struct client *client)
     bool is_local = strncmp(client_server(client)->address, "unix:", 5) == 0;
     enum err err = ERR_OK;
 
-    /* A mount on the local Unix socket looks for other replicas only if it has a key. The other replicas would not
-     * trust a mount without a key, because such a client can be identified only through a Unix socket. */
+    /* A mount on the local Unix socket asks for other replicas only if it has a key. A mount without a key can be
+     * identified only through a Unix socket, so the other replicas would not trust it. */
     if (client->options.promises && uv_now(client->loop) >= client->learn_ms &&
         (!is_local || client->options.key != NULL)) {
         client->learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;

@@ -186,8 +186,8 @@ static void move(struct client_watch *watch, const Wire__WatchChanges *message)
         watch->zxid = message->zxid;
         watch->skip = 0;
     } else {
-        /* The message did not move the position. So the position might still be the owner's since_zxid, which the
-         * ensemble might not have reached. Do not raise zxid_seen to that value. */
+        /* The position has not moved, so do not raise zxid_seen. The position might still be the owner's since_zxid,
+         * which can be ahead of the ensemble's log. */
         return;
     }
     watch->has_position = true;

@@ -158,8 +158,8 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
         }
         (void)inode_take(mount, event->attr, 0, false /* make */);
     } else {
-        /* The node no longer exists. An azxid of 0 means that the ensemble was restored (changes_restored). In that
-         * case the restore might have lost the node, and a new node might get the same ino. */
+        /* The node no longer exists. If the ensemble was restored, a new node might get the same ino, so the open files
+         * must not be used. changes_restored marks a restore by setting azxid to 0. */
         if (inode->attr.azxid == 0) {
             kill_handles(inode);
         }
@@ -179,7 +179,7 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
         replay_resync(mount, inode, &old);
     }
     if (old.links > 1 && inode->name != NULL) {
-        /* The mount records one name for each file. That hard link might have been removed. */
+        /* Forget the file's recorded name, because the missed changes might have removed that hard link. */
         inode_lose_name(inode, inode->attr.parent, inode->name, strlen(inode->name));
     }
     inode_unref(mount, inode);
@@ -303,8 +303,8 @@ void changes_attached(struct mount *mount)
                 (struct client_promise){.ino = inode->ino, .zxid = inode->attr.azxid};
         }
     }
-    /* Without a leader the session is not attached, so the reclaim fails with ERR_CLOSED. The mount then keeps serving
-     * from its caches, which might be stale. The reclaim is repeated once the session is attached. */
+    /* Reclaim the promises. If no leader is known, the reclaim fails with ERR_CLOSED, because the session is not
+     * attached. The mount then serves from possibly stale caches, and repeats the reclaim after the attach. */
     enum err err = client_reclaim(mount->client, promises, count, on_reclaimed, mount);
     mount->reclaiming = err == ERR_OK;
     if (!mount->reclaiming) {

@@ -166,8 +166,8 @@ static void on_reload_tick(uv_timer_t *timer)
     }
 }
 
-/* Schedules a restart. The holder process might just have been killed, and the delay gives this process time to notice
- * that. */
+/* Schedules a restart after a short delay. If the holder process has just been killed, the delay lets this process
+ * notice the loss before it exits. */
 static void reload(struct life *life)
 {
     if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
@@ -194,10 +194,9 @@ static void on_root_seen(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* Runs periodically if the key is confined to a directory. The key names that directory by path, so the key follows the
- * path to whichever directory is there now. If the mount's root might be gone, this function looks up the mounted path.
- * If a different directory is there, the mount restarts. The next process then uses the new root and updates the
- * kernel's cached names. */
+/* Restarts the mount if a different directory has replaced its root. The next process then uses the new root and
+ * updates the kernel's cached names. Runs periodically if the host's key is confined to a directory, because such a key
+ * grants access to a path, whichever directory is there. The path is looked up only if the root might be gone. */
 static void look_for_root(uv_timer_t *timer)
 {
     struct life *life = timer->data;
@@ -351,7 +350,8 @@ static void apply_key_limits(struct life *life)
     options->read_only = options->read_only || status.read_only;
     life->mount.names_callers = status.no_root;
     if (strcmp(options->subtree, "/") == 0 && strcmp(status.root, "/") != 0) {
-        /* Ignore an error here. The mount would then look up "/", and the replica would refuse that lookup. */
+        /* An error can be ignored here. The mount then looks up "/", and the start fails because the replica refuses
+         * that lookup. */
         (void)mount_options_enter(options, status.root);
     }
 }

@@ -33,8 +33,8 @@ void caller_unref(struct caller *caller);
      : (mount)->names_callers ? WIRE(Identity, identity, .uid = (attr)->uid, .gid = (attr)->gid) \
                               : NULL)
 
-/* True if the caller is root and the user `nobody` lacks the requested access. Replicas treat root as `nobody`, but the
- * kernel grants root any access. Some accesses do not reach a replica in time to be refused. Without this check, root
- * could read cached data or change data that other users are writing. */
+/* True if the caller is root and the user `nobody` lacks the requested access. Replicas treat root as `nobody`. The
+ * mount must apply that rule too, because the kernel grants root any access, and some accesses reach a replica late or
+ * never. Otherwise root could read cached data or change data that other users are writing. */
 bool caller_is_squashed_root(const struct caller *caller, const Wire__Attr *attr, bool reads,
                              bool writes);

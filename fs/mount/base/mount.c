@@ -53,8 +53,8 @@ void mount_note_outage(struct mount *mount, enum err err)
         mount->no_leader = true;
         mount->no_replica = err == ERR_TIMEOUT;
     } else {
-        /* Each function below clears its outage flag if the outage is over. In the next outage, requests then wait
-         * again before they fail. */
+        /* These two calls clear the outage flags if the outage is over. Otherwise requests would fail at once in the
+         * next outage, instead of waiting first. */
         (void)mount_is_without_leader(mount);
         (void)mount_is_without_replica(mount);
     }

@@ -45,10 +45,10 @@ struct mount {
     /* Tables and lists. Each belongs to the source file with the same name. */
     struct inode *inodes;          /* by ino */
     struct handle *handles;        /* all open files */
-    struct condition *conditions;  /* the newest first */
-    struct watched *watched;       /* processes, by pid */
+    struct condition *conditions;  /* set by user.znode.if-version; the newest first */
+    struct watched *watched;       /* processes watched for their exit, by pid */
     struct stream *streams;        /* the open `.quorumfs/events` files */
-    struct renumbered *renumbered; /* temporary nodeids of files that now have a name (kinode.c) */
+    struct renumbered *renumbered; /* maps temporary nodeids to inos (kinode.c) */
     struct retry *retries;         /* threads whose system call the kernel will retry once */
     struct listing *listings;      /* pages of directories that are being listed */
 
@@ -66,7 +66,7 @@ struct mount {
     struct timer *prefetch_timer;
 
     /* removed.c */
-    struct removed *removed; /* removed files whose data might have to be copied */
+    struct removed *removed; /* removed files that programs might still use */
     struct timer *removed_timer;
 
     /* changes.c */

@@ -20,7 +20,8 @@
 
 #define NS_PER_S 1000000000u
 
-/* A job is abandoned when this many checks in a row find its thread asleep. */
+/* The worker thread is checked every CHECK_NS. Its job is abandoned if ASLEEP_CHECKS_MAX checks in a row find the
+ * thread asleep. */
 #define CHECK_NS          2000000u
 #define ASLEEP_CHECKS_MAX 5u
 

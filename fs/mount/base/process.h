@@ -46,10 +46,10 @@ enum process_relative {
     PROCESS_LEADER, /* the leader of the process group */
 };
 
-/* Starts watching a relative of the process that contains thread `tid`. If the relative has exited, the process itself
- * is watched. (A parent has exited if init or a subreaper has adopted the process.) The result has tgid 0 if the
- * process is hidden in /proc or has exited. The tgid is also 0 if the thread, the relative or /proc is in a different
- * pid namespace. The result has pidfd -1 if no file descriptor is available. */
+/* Starts watching the selected relative of the process that contains thread `tid`. If that relative has exited, watches
+ * the process itself instead. A parent counts as exited if init or a subreaper has adopted the process. The result has
+ * tgid 0 if the process has exited or is hidden in /proc, or if the thread, the relative or /proc is in a different pid
+ * namespace. The result has pidfd -1 if no file descriptor is available. */
 struct process process_open_relative(pid_t tid, enum process_relative relative);
 
 /* True if the blocked thread `tid` is exiting. An exiting thread closes all files of its process. */

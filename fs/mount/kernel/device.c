@@ -321,9 +321,9 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 /* ---- open, close ---- */
 
-/* Builds the arguments for libfuse. If replay is enabled, the kernel must let the replay workers write. In that case
- * `ro` is not passed, and the mount process itself refuses changes (ops_may_change). Flags that match libfuse's
- * defaults are omitted, because libfuse 3.15 and later refuse `atime`. */
+/* Builds the arguments for libfuse. A read-only mount gets `ro` only if replay is disabled, because the replay workers
+ * must be able to write. With replay, the mount process itself refuses changes (ops_may_change). Flags that match
+ * libfuse's defaults are omitted, because libfuse 3.15 and later refuse `atime`. */
 static enum err make_arguments(const struct mount *mount, struct fuse_args *args)
 {
     const struct mount_options *options = mount->options;

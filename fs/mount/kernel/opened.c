@@ -155,7 +155,7 @@ static void lock_taken(struct opened *opened, const struct request *request)
         }
     }
     struct held_lock *held = malloc(sizeof *held);
-    if (held != NULL) { /* Without memory, the file counts as locked until it is closed. */
+    if (held != NULL) { /* If malloc fails, the file counts as locked until it is closed. */
         *held = (struct held_lock){.file = request->locks, .owner = request->lock_owner};
         DL_PREPEND(opened->held_locks, held);
     }

@@ -299,8 +299,8 @@ static void policy_answered(struct task *task, enum err err, const Wire__Answer 
         (void)task_take_answer(ctl->mount, answer, false /* make */);
         err = answer->attr != NULL ? take_policy(ctl, answer->attr->lifetime) : ERR_MALFORMED;
     } else if (err == ERR_NO_NODE) {
-        /* A missing directory is not an error here. An earlier line might create the directory, and the new node then
-         * shares the directory's lifetime. Otherwise the transaction will fail at this `create` line. */
+        /* A missing directory is not an error yet, because an earlier line might create it. The new node then shares
+         * that directory's lifetime. If no line creates the directory, the transaction fails at this line. */
         err = ERR_OK;
     } else if (err == ERR_TIMEOUT) {
         /* No change has been sent yet, so report a refusal. ERR_TIMEOUT would claim that the outcome is unknown. */
@@ -397,7 +397,7 @@ static enum err take_commit(struct ctl *ctl)
 /* Only root and the user who mounted the filesystem may change the read-only mode. */
 static enum err set_read_only(struct ctl *ctl, bool read_only)
 {
-    static struct mount_options changed; /* A process has one mount. */
+    static struct mount_options changed; /* Static, because a process has only one mount. */
     uid_t uid = fuse_req_ctx(ctl->task->req)->uid;
     if (uid != 0 && uid != geteuid()) {
         return ERR_PERM;

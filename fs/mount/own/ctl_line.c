@@ -118,8 +118,8 @@ static enum err take_path(struct word word, struct buffer *out)
                                                 : text_unescape(out, word.text, word.len);
 }
 
-/* Checks only the directory part of the path. The path of a `create` line is allowed to end in a slash. The sequence
- * number is then the whole name. */
+/* Checks the directory part of a `create` line's path. The last component is not checked. It may even be empty, because
+ * a sequence number can be the whole name. */
 static enum err check_created(const char *path, size_t len, bool sequential)
 {
     const char *slash = memrchr(path, '/', len);
@@ -213,8 +213,8 @@ static enum err place(struct buffer *path, bool is_created, const char *root, si
         return ERR_NAME_TOO_LONG;
     }
     enum err err = buffer_append(&placed, root, root_len);
-    /* `path` is relative to the mount's root. If it is just "/", the result is `root` without a trailing slash. For
-     * `create` the slash is kept, because the new node goes inside `root`. */
+    /* Append `path` to `root`. If `path` is just "/", append it only for `create`, which puts the new node inside
+     * `root`. */
     if (err == ERR_OK && (path->len > 1 || is_created)) {
         err = buffer_append(&placed, path->data, path->len);
     }

@@ -33,7 +33,7 @@ struct stream {
     uint64_t since;
     bool is_started; /* the stream's starting point is fixed */
     bool asks;       /* the request for the root's path is in flight */
-    /* The file was closed during that request. The stream is freed when the answer arrives. */
+    /* The file was closed while `asks` was set. The stream is freed when the answer arrives. */
     bool closed;
     struct buffer text;
     size_t at; /* bytes of text already read */
@@ -157,8 +157,8 @@ static bool take_change(struct stream *stream, const Wire__Change *change)
             stream->err = follow_root(stream, change);
             return false;
         }
-        /* Skip this rename. Its destination is the path that the stream already watches. So the rename happened before
-         * the stream determined the root's path. */
+        /* Skip a rename whose destination is the watched path. That rename happened before the stream looked up the
+         * root's path, so the path is already correct. */
         return true;
     }
     stream->err = watch_text_change(change, (const char *)stream->root.data, &stream->text);

@@ -11,8 +11,8 @@
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/tasks/task.h"
 
-/* Returns false if a replica has confirmed that the quota has room for `length`. Otherwise returns true. If the result
- * is still true after quota_ask, the quota is full. */
+/* True if the quota might lack room for a file of `length` bytes. The caller then calls quota_ask and tests again. A
+ * second true result means that the quota is full. */
 bool quota_may_be_full(struct mount *mount, const struct inode *inode, uint64_t length);
 
 /* Asks a replica how much room the quota leaves for task->inode to grow. The event loop calls `known` afterwards. If no

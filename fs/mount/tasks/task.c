@@ -17,13 +17,13 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/device.h"
 
-/* A request that is interrupted by a signal still gets this much time to finish. The request gets more time if a leader
- * will soon complete it. Even signals such as SIGCHLD and SIGURG cause an INTERRUPT, and many programs do not expect
- * EINTR from mkdir or open. */
+/* A request that is interrupted by a signal gets this much time to finish, or longer if an answer is expected
+ * (defers_signal). The reason is that even SIGCHLD and SIGURG cause an INTERRUPT, and many programs do not expect EINTR
+ * from mkdir or open. */
 #define INTERRUPT_GRACE_MS 100u
 
-/* A task could wait forever for the publish of a different program. So such a task times out after `timeo` plus this
- * slack. The slack exceeds the time that the client needs to cancel a write. */
+/* task_limit_wait ends a wait, such as one for another program's publish, after `timeo` plus this slack. The slack
+ * exceeds the time that the client needs to cancel a write. */
 #define DEADLINE_SLACK_MS 2500u
 
 #define PAUSE_MS 1u
@@ -213,8 +213,8 @@ void task_lose_dead(struct mount *mount)
 
 /* ---- the order of answers ---- */
 
-/* Checks again whether the open file is dead. If the mount process was stalled, it might handle the replica's answer
- * first and notice the expired lease only afterwards. */
+/* Sends the task's reply, or EIO if its open file is dead. This second check is needed because a stalled mount process
+ * might handle the replica's answer before it notices that the lease has expired. */
 static void reply_unless_dead(struct task *task)
 {
     if (is_dead(task)) {

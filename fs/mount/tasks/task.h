@@ -73,7 +73,7 @@ struct task {
         /* Returns the time of the latest progress of the work that the task awaits. */
         uint64_t (*progress_ms)(const struct task *task);
     } hooks;
-    bool has_lock; /* A lock was granted, so the caller must not read stale data after the reply. */
+    bool has_lock; /* a lock was granted, so a stuck invalidation must fail the task */
 };
 
 /* mount->tasks. */

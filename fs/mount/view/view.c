@@ -243,8 +243,9 @@ static void read_answered(struct task *task, enum err err, const Wire__Answer *a
     }
 }
 
-/* The kernel treats a short reply as the end of the file, so the reply must be complete. One call to the replica is
- * enough for that. The kernel requests at most max_write bytes, and max_write bytes fit into one answer. */
+/* Reads with a single call to the replica. The reply must be complete, because the kernel treats a short reply as the
+ * end of the file. One call is enough, because the kernel requests at most max_write bytes, which fit into one
+ * answer. */
 static void view_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
                       struct fuse_file_info *fi)
 {

@@ -161,8 +161,8 @@ static void look_up_moment(struct view_task *view, const Wire__History *history)
               moment_answered);
 }
 
-/* True if the moment is so recent that the replica might still lack some earlier changes. Older moments can be read
- * without a leader. */
+/* True if the moment is so recent that the replica might still lack changes from before it. Such a moment needs a read
+ * barrier, and therefore a leader. */
 static bool is_recent(const struct view_task *view)
 {
     return view->time_ns != 0 ? view->time_ns > clock_realtime_ns() - RECENT_NS

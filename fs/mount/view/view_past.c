@@ -15,7 +15,8 @@
 /* The approximate size of a directory entry in the replica's answer, divided by its size in a READDIR reply. */
 #define PAGE_FACTOR 4u
 
-/* Sets view->path to the path of a child. DATA_NAME has the path of its directory. */
+/* Sets view->path to the path of a child. For DATA_NAME, the file that shows a directory's data, the result is the path
+ * of the directory itself. */
 static enum err set_child_path(struct view_task *view, const char *name)
 {
     const char *dir = view->node->path;
@@ -61,8 +62,8 @@ static void data_answered(struct task *task, enum err err, const Wire__Answer *a
     }
 }
 
-/* True if the replica searched the directory whose permissions the kernel checked. After a rename the replica might
- * search a different directory, because the path can then lead into a different history. */
+/* True if the replica searched the same directory for which the kernel checked permissions. The two can differ after a
+ * rename, because the path can then lead into a different history. */
 static bool is_of_directory(const struct view_task *view, const Wire__Answer *answer)
 {
     const Wire__Attr *dir = answer->parent_attr;

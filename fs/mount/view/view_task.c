@@ -91,7 +91,7 @@ bool view_fill_entry(struct view_task *view, const struct view_key *key, const c
     if (node == NULL) {
         return false;
     }
-    /* Stored attributes belong to a directory, not to the file that shows its data. */
+    /* DATA_NAME, the file that shows a directory's data, does not share the directory's extended attributes. */
     node->has_xattrs = attr != NULL && attr->has_xattrs && strcmp(name, DATA_NAME) != 0;
     *out = (struct fuse_entry_param){.ino = node->nodeid,
                                      .generation = view_node_generation(mount),

@@ -25,8 +25,8 @@ struct view_task {
     size_t reply_len;
     bool is_full; /* an entry did not fit into `reply` */
 
-    /* The following fields belong to view_moments.c. Only `path` has a second user: view_past.c stores the path of a
-     * child there. DIR is the directory whose past is shown (view.h). */
+    /* The following fields belong to view_moments.c. DIR is the directory whose past is shown (view.h). view_past.c
+     * also uses `path`, for the path of a child. */
     uint64_t dir;        /* ino of DIR */
     struct buffer path;  /* current path of DIR, with a NUL */
     uint64_t zxid;       /* the moment's zxid */
