@@ -17,11 +17,13 @@
 #include "fs/mount/base/process.h"
 
 #define CONDITIONS_MAX 4096u
-#define LINEAGE_MAX    4u  /* processes recorded: setfattr, two sudo processes and the shell */
-#define ANCESTORS_MAX  32u /* ancestors of a writer that are checked */
+/* Number of processes recorded per condition: the process that sets it and the nearest ancestors. Four is enough for
+ * setfattr(1), two sudo processes and the shell. */
+#define LINEAGE_MAX   4u
+#define ANCESTORS_MAX 32u /* ancestors of a writer that are checked */
 
-/* A condition can be consumed by a thread that did not set it. The condition then stays valid for this time, but only
- * for the thread that set it. */
+/* After another thread has consumed a condition, the condition still applies for this long to the thread that set
+ * it. */
 #define CONSUMED_MS 10000u
 
 struct process_id {

@@ -35,7 +35,8 @@ struct handle {
     uint64_t opened_mzxid; /* the file's mzxid at the open */
     /* True if this open created the file and readers on other hosts may be waiting for its content (unfinished.h). */
     bool owes_finish;
-    /* True if watchers on other hosts might be waiting for the CLOSE_WRITE of this handle. Compare owes_finish. */
+    /* True if this open created the file, and its close must still be reported to other hosts. Their watchers might be
+     * waiting for CLOSE_WRITE (unfinished.c). */
     bool owes_close;
     /* The file's name might have changed before the open. So the first lock request must check the name (lock.c). */
     bool names_unchecked;
@@ -69,8 +70,8 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
 void handle_close(struct mount *mount, struct handle *handle);
 void handle_close_all(struct mount *mount);
 
-/* True if the kinode will probably be unused soon. This is assumed if the kinode has readers or writers, and all of
- * them opened the file a moment ago. The result is false if thread `tid` is one of them. */
+/* True if the kinode will probably be unused soon, because all its readers and writers opened the file only a moment
+ * ago. False if it has no readers or writers, or if thread `tid` is one of them. */
 bool handle_users_may_leave(const struct mount *mount, const struct inode *inode,
                             const struct kinode *kinode, pid_t tid);
 
@@ -95,8 +96,8 @@ bool handle_executes(int flags);
 /* Records a write by thread `tid`. `tid` is 0 if the thread is unknown. */
 void handle_note_write(struct handle *handle, pid_t tid);
 
-/* Records the writeback of a mapped page. Marks all O_RDWR handles as written, because the writer is unknown. The
- * kernel can send the page through any handle that has a mapping. */
+/* Records the writeback of a mapped page. Marks all O_RDWR handles as written, because the kernel does not say which
+ * handle's mapping has changed the page. */
 void handle_note_page(struct inode *inode);
 
 /* The facts about one FLUSH of one open file. */
@@ -130,9 +131,10 @@ bool publish_at_flush(const struct flush_facts *facts);
  * open, this function marks it as gone. Programs can keep using the open file. */
 void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len);
 
-/* True if the handle's changes should be dropped instead of published. That is the case if a signal is killing thread
- * `tid`, and the thread is closing the last copy of the descriptor. The rule applies only if the file was truncated but
- * not written, or if the changes are conditional on a version. */
+/* True if the handle's changes should be dropped instead of published. All of these conditions must hold:
+ * - The handle has only truncated the file, or its changes are conditional on a version.
+ * - A signal is killing thread `tid`.
+ * - The thread is closing the last copy of the descriptor. */
 bool handle_is_abandoned(const struct mount *mount, const struct handle *handle, pid_t tid);
 
 /* True if changes made through the handle wait to be published. */

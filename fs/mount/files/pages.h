@@ -2,8 +2,8 @@
  *
  * Keeps a copy of the pages of one file as they were sent to the kernel. This module does no I/O.
  *
- * A writeback publishes only the bytes that differ from the copy. Other hosts might have changed the rest of the page
- * in the meantime.
+ * When the kernel writes a page back, only the bytes that differ from the copy are published. Publishing the whole page
+ * could undo changes that other hosts have made to the rest of it.
  *
  * A zeroed struct pages is empty. Not thread safe.
  */

@@ -290,14 +290,14 @@ static void leave_queue(struct publish *publish)
 }
 
 /* Sends the queued patches in the order in which they were started. The order matters, because an unlock might wait
- * only for the last patch. The unlock then relies on the earlier patches being sent first. */
+ * only for the last patch and assume that the earlier patches were sent before it. */
 static void send_queued(struct mount *mount)
 {
     struct publishes *publishes = mount->publishes;
     while (publishes->queued != NULL) {
         struct publish *publish = publishes->queued;
-        /* Count at most 2 * FILE_BYTES_MAX. A larger patch is sent in parts, and only a few parts are in flight at
-         * once. */
+        /* Count a patch as at most 2 * FILE_BYTES_MAX bytes, because a larger patch is sent in parts and only a few
+         * parts are in flight at once. */
         uint64_t bytes = MIN(patch_bytes(&publish->sent.patch), 2 * FILE_BYTES_MAX);
         if (publishes->sent_bytes > 0 && publishes->sent_bytes + bytes > SENT_BYTES_MAX) {
             return;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tracks the missing range of a patch as writes are refused or accepted.
+ * Remembers the byte range of a file that the mount has refused to write, until the program writes that range again or
+ * truncates it away.
  */
 #include "fs/mount/files/refused.h"
 

@@ -146,8 +146,8 @@ static bool has_pending_content(const struct publish *publish)
            publish->pending.refused.err == ERR_OK;
 }
 
-/* True if setting `rights` revokes no permission from any user. Changing the group moves users between the "group" and
- * "other" classes, so it is allowed only if neither class had any permissions. */
+/* True if setting `rights` revokes no permission from any user. A change of the group passes only if the current mode
+ * grants nothing to "group" and "other", because the change moves users between these two classes. */
 static bool removes_no_permission(const struct rights *rights, const Wire__Attr *attr)
 {
     bool is_private = (attr->mode & (S_IRWXG | S_IRWXO)) == 0;
@@ -158,8 +158,7 @@ static bool removes_no_permission(const struct rights *rights, const Wire__Attr 
            (rights->gid == attr->gid || is_private);
 }
 
-/* True if the replica accepts changes from this mount without a permission check. The replica may refuse a change from
- * an untrusted client. */
+/* True if the replica accepts changes from this mount without a permission check. */
 static bool is_trusted(const struct mount *mount)
 {
     return mount_status(mount).trusted && !mount->names_callers;

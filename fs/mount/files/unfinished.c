@@ -11,8 +11,8 @@
 #define FINISH_MS 1000u
 #define TICK_MS   100u
 
-/* After this time the host that created the file is assumed to be dead or disconnected. The value allows for clock
- * skew. */
+/* Readers stop waiting for an unfinished file this long after its creation, because the host that created it is then
+ * assumed to be dead or disconnected. The value allows for clock skew. */
 #define ABANDONED_NS INT64_C(10000000000)
 
 /* Readers wait this long after a new file is written. Programs create related files in quick succession, such as a

@@ -44,9 +44,9 @@ enum err unnamed_set_xattr(const struct inode *inode, const char *name, const vo
 /* Returns the operation that creates the node, without its data. Returns NULL unless the file is being given a name.
  * The result is valid until the answer arrives. */
 const Wire__CreateOp *unnamed_create(const struct unnamed *unnamed);
-/* Turns the unnamed file into the node that was created. After a reconnect, a lookup of the new name might be answered
- * before the creation. The mount then already has a second inode for the node. In that case this function fails with
- * ERR_TIMEOUT, and the file stays unnamed. */
+/* Turns the unnamed file into the node that was created. Fails with ERR_TIMEOUT if the mount already has another inode
+ * for that node, and the file then stays unnamed. This can happen after a reconnect, if a lookup of the new name is
+ * answered before the creation. */
 enum err unnamed_created(struct publish *publish, const Wire__Answer *answer);
 /* Call when the creation failed. The sent changes become pending again. */
 void unnamed_refused(struct publish *publish);

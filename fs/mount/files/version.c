@@ -203,8 +203,8 @@ static bool extends_version(const struct mount *mount, const struct kinode *kino
            (newest->len >= content->len && memcmp(newest->data, content->data, content->len) == 0);
 }
 
-/* Makes `newest` the kinode's version and takes over the reference to it. If `is_other` is set, the new content need
- * not begin with the old version. */
+/* Makes `newest` the kinode's version and takes over the reference to it. `is_other` is true if `newest` may be a
+ * different content, and false if it is known to begin with the old version. */
 static void take_newest(struct mount *mount, struct inode *inode, struct kinode *kinode,
                         struct content *newest, bool is_other)
 {

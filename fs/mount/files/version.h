@@ -16,11 +16,13 @@
 
 /* Registers a new open file with its kinode. Fails with ERR_MEMORY.
  *
- * If a writer has the kinode open, a reader keeps no version and sees every change. Otherwise the reader shares the
- * kinode's version. If the kinode has no version yet, this function creates one, so the committed content must be
- * loaded. A new version normally holds the file as it is now. But a writer might be replacing the content. The version
- * then holds the previous content if the writer has so far only emptied the file, or started after the open began.
- * `began_ns` is the time at which the open began (CLOCK_MONOTONIC). */
+ * A reader normally shares the kinode's version. But if a writer has the kinode open, the reader keeps no version and
+ * sees every change.
+ *
+ * If the kinode has no version yet, this function creates one, so the committed content must be loaded. The new version
+ * normally holds the file as it is now. It holds the previous content if a writer is replacing the content, and either
+ * has only emptied the file so far or started after `began_ns`. That is the time at which the open began
+ * (CLOCK_MONOTONIC). */
 enum err version_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
                       uint64_t began_ns);
 /* Like version_open, for an open file inherited from the previous mount process. The version has no content until

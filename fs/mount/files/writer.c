@@ -14,9 +14,8 @@
 static enum err fail_conditional(struct handle *handle)
 {
     if (handle != NULL) {
-        /* If other writers have pending changes too, this handle's part cannot be taken out of the shared patch. In
-         * that case, only mark the handle as having no changes. A truncation by this handle is then published with the
-         * other writers' changes. */
+        /* If other writers have pending changes too, only mark this handle as having no changes. Its changes cannot be
+         * taken out of the shared patch, so its truncation is still published with the other writers' changes. */
         bool has_other_writers = publish_has_other_writers(handle->inode, handle);
         handle->lost = ERR_BAD_VERSION;
         handle->is_conditional = false;

@@ -47,8 +47,8 @@ struct lease {
     int fd;         /* timerfd; fires at the end of the lease, or at once */
     uv_poll_t poll; /* polls `fd` */
     bool watched;   /* the timer is set for the end of the lease */
-    /* True if the timer is set to fire at once, because a handle has just become dead. The timer's callback then fails
-     * the tasks of that handle. */
+    /* True if the timer is set to fire at once. This is done when a handle has just become dead, so that the timer's
+     * callback fails the handle's tasks. */
     bool fires_at_once;
     uint64_t lost_sessions;
     uint64_t lost_locks; /* number of open files whose locks were lost */

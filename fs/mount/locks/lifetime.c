@@ -160,8 +160,8 @@ void lifetime_forget(struct mount *mount, struct inode *inode)
     lifetime_drop(mount, inode->owned);
 }
 
-/* The mount might have handled this removal already, which is harmless. For a node with a promise, the replica sends
- * the removal event before it answers the operation. */
+/* It is harmless if the mount has already handled this removal. That happens if the replica has promised to report
+ * changes of the node, because it then sends the removal event before it answers the operation. */
 void lifetime_removed(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = ino != 0 ? inode_find(mount, ino) : NULL;

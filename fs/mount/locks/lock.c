@@ -137,9 +137,9 @@ void lock_session_lost(struct mount *mount)
     }
 }
 
-/* Replies to a lock request that was granted. A queued request counts as granted once the replica reports it as "not
- * queued". But a replica reports the same after the session has ended. So the grant is trusted only while the lease of
- * the requesting session is valid. */
+/* Replies to a lock request that was granted. The grant is trusted only while the lease of the requesting session is
+ * valid. The reason is that a replica reports a waiting request as "not queued" in two cases: after the grant, and
+ * after the end of the session. */
 static void reply_granted(struct task *task)
 {
     const struct lock_task *lock = (void *)task;

@@ -143,9 +143,9 @@ void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, 
     }
 }
 
-/* The exit of a watched process is detected by its pidfd. Any other process counts as exited if its pid no longer
- * exists. The pid test is skipped for locks taken through the requester's own handle. Such a lock might belong to the
- * open file rather than to the process, and a child can still be using that open file. */
+/* A process counts as exited if its pidfd says so, or if its pid no longer exists. The pid is not tested for a lock
+ * taken through the requester's own handle. The reason is that such a lock might belong to the open file rather than to
+ * the process, and a child can still be using that open file. */
 void owner_end_gone(const struct handle *requester, uint64_t owner)
 {
     const struct handle *handle = NULL;

@@ -33,9 +33,9 @@ void owner_guard_pages(const struct inode *inode);
  * file. */
 void owner_guard_path(struct inode *inode, pid_t tid);
 
-/* Call when the owner releases some of its locks on the inode. Removes the fence from the unpublished changes. The
- * owner's next writes get no fence either, until the owner acquires a new lock. With the fence of a released lock, the
- * ensemble would refuse these changes. */
+/* Call when the owner releases some of its locks on the inode. Removes the fence from the unpublished changes, because
+ * the ensemble would refuse a change with the fence of a released lock. The owner's next writes get no fence either,
+ * until the owner acquires a new lock. */
 void owner_forget_fence(const struct mount *mount, struct inode *inode, Wire__LockSpace space,
                         uint64_t owner);
 

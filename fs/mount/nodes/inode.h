@@ -35,11 +35,13 @@ struct inode {
     uint64_t written_nodeid; /* the kernel inode last opened for writing or truncated */
     /* True if a writer has a kinode open, but the file's name now resolves to a different kinode. */
     bool writer_is_unnamed;
-    uint32_t refs;        /* held by handles, tasks, publishes and fetches */
-    bool promised;        /* the replica has promised to report changes of this node */
-    bool gone;            /* removed from the tree */
-    bool awaits_copy;     /* removed.c: the file is in mount->removed */
-    bool pages;           /* a kernel inode that keeps no version may have cached pages */
+    uint32_t refs;    /* held by handles, tasks, publishes and fetches */
+    bool promised;    /* the replica has promised to report changes of this node */
+    bool gone;        /* removed from the tree */
+    bool awaits_copy; /* removed.c: the file is in mount->removed */
+    /* True if the kernel may have cached pages of the file. Pages of a version that readers keep (kinode.h) do not
+     * count, because a change of the file leaves those pages valid. */
+    bool pages;
     bool has_range_locks; /* lock.c: programs of this host have requested range locks */
     /* Loop time at which another host last removed a name of the node, or 0 (moved.c). */
     uint64_t moved_ms;

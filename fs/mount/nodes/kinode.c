@@ -338,8 +338,8 @@ void kinodes_outdate(struct mount *mount, struct inode *inode)
 
 void kinodes_note_write(struct mount *mount, struct inode *inode)
 {
-    /* Invalidate the attributes. The exception is a file that has a single kinode without a version. The write went
-     * through that kinode, so the kernel already knows of the write. The pages need no invalidation, because the kernel
+    /* Invalidate the cached attributes of each kinode. Skip this if the file has only one kinode and that kinode keeps
+     * no version, because the kernel has then seen the write itself. The pages need no invalidation, because the kernel
      * drops them when it sees the new mtime. */
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
         bool is_updated_by_reply =

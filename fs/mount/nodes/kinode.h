@@ -54,7 +54,8 @@ struct version {
     uint64_t bytes;
     int64_t mtime_ns;
     int64_t ctime_ns;
-    pid_t reader_tid; /* The last reading thread that was checked and is not an NFS server. */
+    /* The last thread that was found not to be an NFS server. Its next request skips that check (ops_read.c). */
+    pid_t reader_tid;
 };
 
 struct kinode {

@@ -72,6 +72,5 @@ void listing_outdated(struct inode *inode);
 bool listing_ended(struct inode *inode);
 
 /* True if a name changed during a recent listing of this directory. The mount then sends directory entries without
- * attributes. The attributes could be stale by the time the reading thread runs, but the kernel would cache them as
- * fresh. */
+ * attributes. Otherwise the kernel could cache attributes that have become stale before the reading thread runs. */
 bool listing_is_changing(const struct inode *inode);

@@ -5,13 +5,13 @@
  */
 #include "fs/mount/nodes/moved.h"
 
-/* An assumed upper bound, even on a busy machine. Within this time, the kernel resolves a path and learns of a changed
- * name. */
+/* A move counts as recent for this long. Even on a busy machine, the kernel is assumed to resolve a path and to learn
+ * of a changed name within this time. */
 #define LATELY_MS 1000u
 
-/* The event of a rename is assumed to arrive within this time. Suppose that the event arrives more than this time after
- * an open. The rename must then have happened after the open. Such a rename is harmless, because a lock on the file
- * still excludes programs that open the file by its new name. */
+/* The event of a rename is assumed to arrive within this time. So if the event arrives more than this time after an
+ * open, the rename happened after that open. Such a rename is harmless, because a lock on the file still excludes
+ * programs that open the file by its new name. */
 #define EVENT_DELAY_MS 10000u
 
 void moved_note(const struct mount *mount, struct inode *inode)

@@ -14,7 +14,8 @@
 #include "common/check.h"
 #include "common/limits.h"
 
-/* A placeholder for the ino of a name that has changed. Used in a directory whose other names are all known. */
+/* Stands for the ino of a name that has changed and must be looked up again. It is needed in a directory with
+ * has_all_names, where removing the name from the cache would mean that the name does not exist. */
 #define CHANGED (NAMES_NO_NODE - 1)
 
 struct name_key {
@@ -107,9 +108,9 @@ bool names_find(const struct mount *mount, const struct inode *dir, const void *
     return is_known;
 }
 
-/* In a directory with has_all_names, a name that is missing from the cache counts as nonexistent. So a cached name is
- * marked as CHANGED instead of being removed. If the name is not cached, has_all_names is cleared. For a change on this
- * host the name is normally cached, because the kernel looks up a name before changing it. */
+/* Normally the name is removed from the cache. In a directory with has_all_names, that would mean that the name does
+ * not exist, so the name is marked as CHANGED instead. If there is no cached name to mark, has_all_names is cleared.
+ * This is rare for a change on this host, because the kernel looks up a name before changing it. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);

@@ -3,8 +3,9 @@
  * Tracks the directories of the tree that are layers of an overlay filesystem.
  *
  * An overlay never drops the names that it has looked up. It returns ESTALE forever if such a name becomes invalid or
- * resolves to another kernel inode. Epochs invalidate all names at once (order.h), so a mount that contains a layer
- * stops using epochs. Also, each file below a layer has only one kernel inode.
+ * resolves to another kernel inode. The mount avoids this in two ways:
+ * - Once it contains a layer, it no longer invalidates all names at once (an "epoch", order.h).
+ * - Each file below a layer has only one kernel inode.
  */
 #pragma once
 

@@ -48,8 +48,11 @@ static void copied(struct fetch_waiter *waiter, enum err err)
     } /* Otherwise no replica was reachable: retry at the next tick. */
 }
 
-/* True if nothing is left to copy, for one of four reasons. The kernel has forgotten the file. Or the mount already has
- * the data. Or the file has unpublished changes. Or the replica no longer keeps the data. */
+/* True if the file's data no longer needs to be copied, or cannot be copied. There are four cases:
+ * - The kernel has forgotten the file.
+ * - The mount already has the data.
+ * - The file has unpublished changes.
+ * - The replica no longer keeps the data. */
 static bool is_finished(const struct removed *removed, uint64_t now_ms)
 {
     const struct inode *inode = removed->inode;

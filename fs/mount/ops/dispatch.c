@@ -32,8 +32,8 @@
 static void on_init(void *userdata, struct fuse_conn_info *conn)
 {
     const struct mount *mount = userdata;
-    /* FUSE_CAP_POSIX_ACL makes the kernel always check modes. With show_mode, a mount option replaces the real modes,
-     * and the replacements must not be checked. So the flag stays off in that case. */
+    /* Do not request FUSE_CAP_POSIX_ACL if show_mode is set. That flag makes the kernel always check modes. With
+     * show_mode the kernel sees a mode from the mount options instead of the real one, and must not check it. */
     const bool has_acls = mount->options->default_permissions && !mount->options->show_mode;
     const unsigned wanted =
         FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_CACHE_SYMLINKS |

@@ -62,8 +62,8 @@ static void getattr_reply(struct task *task)
     task_end(task);
 }
 
-/* The attributes in a SETATTR reply must not be cached. The kernel stores the attributes only when the caller next
- * runs. An invalidation that arrives in the meantime does not prevent this. */
+/* Replies to SETATTR with attributes that the kernel must not cache. Cached attributes could be stale, because the
+ * kernel stores them only when the caller next runs, even if an invalidation has arrived in the meantime. */
 static void setattr_reply(struct task *task)
 {
     reply(task->req, task->inode, ((struct attr_task *)(void *)task)->nodeid,
@@ -329,9 +329,9 @@ static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Sends the SETATTR. This runs only after the publish in flight has ended. A large publish is sent in parts, so the
- * SETATTR could otherwise overtake it. The publish would then overwrite the new times. A failure of that publish is
- * reported to the writer, not here. */
+/* Sends the SETATTR, once the publish in flight has ended. The wait is needed because the SETATTR could overtake a
+ * large publish that is sent in parts. That publish would then overwrite the new times. `published` is ignored, because
+ * a failed publish is reported to the writer. */
 static void setattr_call(struct task *task, enum err published)
 {
     struct attr_task *set = (void *)task;
@@ -460,7 +460,8 @@ static void setattr_begin(struct task *task)
     } else if (sets(set, OWNER_AND_MODE | TIMES) || kills) {
         task->publish.ignores_error = true;
         if (mount_is_without_leader(mount)) {
-            setattr_call(task, ERR_OK); /* Without a leader, the call fails at once. */
+            /* Do not wait for the publish, because without a leader the call fails at once. */
+            setattr_call(task, ERR_OK);
         } else {
             task_await_publish(task, setattr_call);
         }

@@ -71,8 +71,8 @@ void ops_reply_found(struct task *task)
     pid_t tid = ops_tid(task);
     bool is_for_program = inode != NULL && !replay_is_worker(mount, tid);
     bool is_known_dir = is_for_program && inode->nlookup[FACE_DIR] > 0;
-    /* If the directory's move is still to be replayed, treat the directory as known to the kernel. The worker will
-     * create a dentry for the directory's old name, possibly before the kernel has processed this reply. */
+    /* Treat a directory as known to the kernel if its move is still to be replayed. The reason is that the replay
+     * worker will create a dentry for the old name, possibly before the kernel has processed this reply. */
     bool will_move = is_for_program && replay_will_move(mount, inode);
     bool is_moved = (is_known_dir || will_move) && may_be_elsewhere(mount, inode);
     bool may_be_retry = retry_is_possible(mount, tid);
@@ -84,9 +84,10 @@ void ops_reply_found(struct task *task)
             set_pause(mount, 0);
         }
     }
-    /* Pause the workers if this directory has just moved. Also pause them if this lookup may be part of a second try,
-     * because the moved directory may come later in the path. But do not pause for an older move that is still waiting
-     * for its replay. A program that polls the moved directory would keep the workers paused forever. */
+    /* Pause the workers if this directory has just moved. Also pause them if this lookup may be part of the kernel's
+     * second try, because the moved directory may come later in the path. But do not pause for an older move that is
+     * still waiting for its replay. Otherwise a program that polls the moved directory would keep the workers paused
+     * forever. */
     bool needs_pause = is_moved || (may_be_retry && is_known_dir && !will_move);
     if (needs_pause && ops_pause_for_retry(task, named->parent) && named->pauses++ < PAUSES_MAX) {
         task_pause(task, ops_reply_found);

@@ -123,8 +123,8 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
         }
         notify_other_kinodes(mount, inode_find(mount, ino), REPLAY_UNLINK);
     }
-    /* These calls find the node by its cached name. That is the replaced node, because the renamed node still has its
-     * old name in the cache. */
+    /* These calls find the replaced node by the target name. They cannot find the renamed node by mistake, because the
+     * cache still has that node under its old name. */
     handle_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
     lifetime_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
 }
@@ -311,8 +311,8 @@ static void linked(struct task *task, enum err err, const Wire__Answer *answer)
 static void link_call(struct task *task, enum err err)
 {
     const struct named_task *named = (void *)task;
-    /* An O_TMPFILE file gets its first name by a publish instead of a LinkOp. If `err` is the failure of an earlier
-     * link, the file is still unnamed, and this link can go ahead. */
+    /* An O_TMPFILE file gets its first name by a publish instead of a LinkOp. `err` is ignored for such a file, because
+     * it only means that an earlier link has failed and left the file unnamed. */
     if (unnamed_is(task->inode) && mapped_write_back_of(task->mount, task->inode)) {
         task_reply(task, link_unnamed);
     } else if (unnamed_is(task->inode)) {

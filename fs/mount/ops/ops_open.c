@@ -187,8 +187,8 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
     if (open->attempt <= ATTEMPT_UNKNOWN && retry_ask(task, purpose)) {
         return true;
     }
-    /* On a retry, the lookup chose this kinode while its version was current. That happened during this open(2), so the
-     * version is new enough for a reader. */
+    /* A reader can use this kinode if the open has been retried with a new lookup. That lookup chose the kinode while
+     * its version was current, so the version is no older than this open(2). */
     bool is_new_enough =
         purpose == FOR_READING && open->attempt == ATTEMPT_LOOKED_UP && kinode->writers == 0;
     if (is_new_enough) {
@@ -263,10 +263,9 @@ static bool must_wait(const struct open_task *open)
            may_wait(open);
 }
 
-/* True if the open should be retried. That is the case if the file or an ancestor has just moved, because the path
- * might now resolve to a different file. The exception is a reader below a directory that is moved often
- * (is_path_doubtful). That reader's retry could collide with the next move and fail with ESTALE. So its open is retried
- * only if the file itself has moved. */
+/* True if the open should be retried because the file or an ancestor has just moved. The path might now resolve to a
+ * different file. If an ancestor is moved often (is_path_doubtful), only a move of the file itself counts. The reason
+ * is that a retry could collide with the ancestor's next move and fail with ESTALE. */
 static bool has_lost_path(const struct open_task *open)
 {
     const struct task *task = &open->task;

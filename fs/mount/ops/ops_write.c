@@ -62,8 +62,8 @@ static void write_published(struct task *task, enum err err)
     }
 }
 
-/* Makes the kernel drop its cached pages of the file if this write bypasses the page cache. Linux 6.6 and later drop
- * them without being asked. Returns false if there are no pages to drop. */
+/* Makes the kernel drop its cached pages of the file if this write bypasses the page cache. Does nothing on Linux 6.6
+ * and later, which drop the pages themselves. Returns true if there is an invalidation to wait for. */
 static bool forget_pages(struct mount *mount, const struct fuse_file_info *fi)
 {
     return !mount->direct_maps && task_handle(fi)->direct && !fi->writepage &&

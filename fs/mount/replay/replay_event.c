@@ -95,9 +95,8 @@ void replay_queue_removal(struct replay *replay, const struct replay_subject *su
     replay_queue_one(replay, subject->face == FACE_DIR ? REPLAY_RMDIR : REPLAY_UNLINK, subject);
 }
 
-/* Merges a change into a queued operation of the same kind on the same node. Returns true if it was merged. The two
- * changes might have used names in different directories. In that case they are merged only if one of the directories
- * cannot have watchers. */
+/* Merges a change into a queued operation of the same kind on the same node. Returns true if it was merged. Changes
+ * made through names in two different directories are not merged if both directories may have watchers. */
 static bool merge(struct replay *replay, enum replay_kind kind,
                   const struct replay_subject *subject)
 {
@@ -139,8 +138,8 @@ static bool waits_for_kinode(const struct replay *replay, enum replay_kind kind,
     return op != NULL;
 }
 
-/* True if replay is running and the file has a kinode other than `nodeid`. The kinode `nodeid` itself may be freed
- * already, because the kernel forgets a removed file at once. */
+/* True if replay is running and the file has a kinode other than `nodeid`. The file need not have the kinode `nodeid`
+ * any more, because the kernel forgets a removed file at once. */
 static bool has_other_kinodes(const struct replay *replay, const struct inode *file,
                               uint64_t nodeid)
 {
@@ -308,8 +307,8 @@ static void replay_attr(struct replay *replay, const Wire__Event *event, struct 
 }
 
 /* Returns the node that a rename has replaced or exchanged, and takes a reference to it. Returns NULL if there is no
- * such node. Also returns NULL for a replaced node if the kernel does not reference the target directory. replay_other
- * handles that case. */
+ * such node. A replaced node is returned only if the kernel references the target directory. Otherwise replay_other
+ * handles the node. */
 static struct inode *other_of(struct mount *mount, const Wire__Event *event)
 {
     bool is_known = replay_is_referenced_dir(mount, event->to_parent);
@@ -374,9 +373,9 @@ static void replay_renamed(struct replay *replay, const Wire__Event *event, stru
     }
 }
 
-/* Handles the node that previously had the target name of a rename. This is needed only if the kernel does not
- * reference the target directory. The node itself might still have a watcher. For a replaced node, the removal is
- * replayed. For an exchanged node, the move is replayed here if the mount does not know the second node. */
+/* Handles the node that had the target name before a rename, because that node might have a watcher of its own. Does
+ * nothing if the kernel references the target directory. If the node was replaced, its removal is replayed. If it was
+ * exchanged, its move is replayed, unless the mount also knows the event's own node (`is_node_known`). */
 static void replay_other(struct replay *replay, const Wire__Event *event, bool is_node_known)
 {
     struct mount *mount = replay->mount;

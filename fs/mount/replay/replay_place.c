@@ -110,8 +110,8 @@ static void set_place(struct replay *replay, const struct replay_name *name, uin
         set_path(replay, name->parent, by_node, out->path, sizeof out->path);
         return;
     }
-    /* Nobody watches the directory, but the node itself may be watched. So the worker uses a name among the mount's own
-     * files. */
+    /* Nobody watches the directory, but the node itself may be watched. So the worker reaches the node through a name
+     * in OWN_NAME. */
     out->nodeid = OWN_NODEID;
     memcpy(out->path, OWN_NAME, sizeof OWN_NAME);
     if (nodeid != 0) {

@@ -186,8 +186,8 @@ static void replay_difference(struct replay *replay, struct inode *node, const W
         replay_queue_change(replay, REPLAY_ATTR, subject);
     }
     if (old->parent != node->attr.parent && old->links <= 1 && node->attr.links <= 1) {
-        /* The move is replayed when the listing of the new parent finds the node. That parent is listed only if the
-         * kernel references it. */
+        /* The node has moved, so remember its old parent. The move is replayed later, when the node is found in the
+         * listing of its new parent. The new parent is listed only if the kernel references it. */
         node->moved_from = old->parent;
     }
     if (replay_is_referenced_dir(replay->mount, node->ino) && old->pzxid != node->attr.pzxid) {

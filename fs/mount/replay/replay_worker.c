@@ -370,8 +370,8 @@ void replay_greeted(const struct mount *mount, const char *name, pid_t pid)
     }
 }
 
-/* True if the caller of a request (`pid`) is `process`. A caller is always alive. So if `process` has exited, the
- * caller merely reuses the same pid. `pid` is 0 for a caller in another namespace. */
+/* True if the request from `pid` comes from `process`. If `process` has exited, the result is false, because the caller
+ * must be a new process with the same pid. `pid` is 0 for a caller in another pid namespace. */
 static bool is_caller(const struct process *process, pid_t pid)
 {
     return pid != 0 && process->tgid == pid && !process_is_gone(process);

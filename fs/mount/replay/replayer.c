@@ -92,8 +92,8 @@ static int close_and_return(int fd, int result)
     return result;
 }
 
-/* Returns `fd` if its file is on this device and has this nodeid. A nodeid of 0 matches any file. Otherwise closes `fd`
- * and returns -1. */
+/* Returns `fd` if its file is on this device and has this nodeid. Otherwise closes `fd` and returns -1. A nodeid of 0
+ * matches any file. */
 static int checked(int fd, dev_t device, uint64_t nodeid)
 {
     struct stat found;
@@ -144,8 +144,8 @@ static int touch(int dir, const struct replay_order *order, bool both)
     return fd < 0 ? -1 : close_and_return(fd, utimensat(fd, "", times, AT_EMPTY_PATH));
 }
 
-/* Raises MODIFY. fallocate(2) is used because the reply to FALLOCATE carries no file size. The kernel would treat a
- * size in a reply as the newest size, but a later event might have changed the size. */
+/* Raises MODIFY. Uses fallocate(2), because the reply to FALLOCATE carries no file size. A size in the reply could be
+ * outdated by a later event, and the kernel would still take it for the newest size. */
 static int modify(int fd)
 {
     return fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1);

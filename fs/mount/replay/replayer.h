@@ -42,7 +42,7 @@ static inline bool replay_makes_node(enum replay_kind kind)
            kind == REPLAY_SYMLINK;
 }
 
-/* True if the worker opens the file for writing. */
+/* True if a worker opens the file for writing in an operation of this kind. */
 static inline bool replay_opens(enum replay_kind kind)
 {
     return kind == REPLAY_WRITE || kind == REPLAY_TOUCH || kind == REPLAY_CLOSE ||
