@@ -3,11 +3,11 @@
  * Handles the loss of acknowledged data from this replica's disk (docs/consensus.md, "Damaged and old disks").
  *
  * If log entries were lost, the replica votes only for candidates that have those entries. If the term and the vote
- * were lost, it does not start.
+ * were lost, the replica does not start.
  *
- * Neither rule applies to a replica that is the only voter. Such a replica continues without the lost entries. A lost
- * vote does not matter, because the only voter always votes for itself. But sometimes the lost entries might include a
- * membership change. The replica then cannot know that it is the only voter, so both rules apply.
+ * Neither rule applies to a replica that is certain to be the only voter. That replica continues without the lost
+ * entries. It does not need its lost vote either, because it always votes for itself. A replica is not certain to be
+ * the only voter if a lost entry might have added voters.
  */
 #include <inttypes.h>
 
@@ -15,8 +15,8 @@
 #include "server/ensemble/members.h"
 #include "server/replica_internal.h"
 
-/* True if the log is still too short, that is, if it ends before the last lost entry. The result can be false despite a
- * loss. A snapshot might have replaced the lost entries after the log was opened. */
+/* True if the log ends before the last lost entry. A loss does not always leave the log that short, because a snapshot
+ * might have replaced the lost entries after the log was opened. */
 static bool lacks_entries(const struct log_state *state)
 {
     return state->last_term != state->lost_term ? state->last_term < state->lost_term

@@ -54,9 +54,10 @@ enum err losses_check(const struct replica *replica, const struct log_state *sta
                       const struct newest_members *newest, struct raft_start *start);
 /* Logs a finding of the leader: this replica lacks log entries that it acknowledged earlier. */
 void losses_log_reported(const struct replica *replica, const struct raft_effects *effects);
-/* Checks whether this replica was started from an old copy of its data folder. The sign is that its own member list
- * makes it the only voter, while a peer of the same ensemble has a newer list. If so, stops the replica permanently and
- * returns true, because it might have written entries that no other replica has. */
+/* Checks whether this replica was started from an old copy of its data folder. The copy is old if our member list makes
+ * us the only voter, but a peer of the same ensemble has a newer list. For an old copy, the function stops the replica
+ * permanently and returns true. The replica must stop because it might have written entries that no other replica
+ * has. */
 bool losses_end_older_copy(const struct replica *replica, const struct replica_hello *hello);
 
 /* ---- notify.c ---- */

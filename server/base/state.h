@@ -129,8 +129,8 @@ void replica_read_ends(struct replica *replica, unsigned kind, uint64_t begin_us
 
 /* ---- access to the consensus core ---- */
 
-/* Limit for hiding a backward step of the clock. After a smaller step, a new log entry gets the time of the previous
- * entry, so times do not decrease. After a larger step, the entry gets the clock's time (raft_event.time_back_ns). */
+/* If the clock steps back by less than this, a new log entry gets the time of the previous entry, so times do not
+ * decrease. If the clock steps back further, the entry gets the clock's time (raft_event.time_back_ns). */
 #define TIME_BACK_NS INT64_C(1000000000)
 
 /* The purpose of a read index request, stored in the top byte of its context. */

@@ -105,9 +105,9 @@ struct client *client_opened(struct replica *replica, struct client_conn *conn,
                              const struct client_origin *origin);
 /* The connection has closed, for any reason. Frees `client`. */
 void client_closed(struct replica *replica, struct client *client);
-/* True if the caller must stop reading from this client until replica_env.client_resume is called. That is the case if
- * this client has too much work pending, or if all writing clients together have too much. If the protocol sets
- * needs_session, it is also the case while the client's session is being opened. */
+/* True if the caller must stop reading from this client until replica_env.client_resume is called. Reading stops for
+ * three reasons. This client has too much work pending. Or it is writing, and all clients together have too much. Or
+ * its session is being opened, and its protocol sets needs_session. */
 bool client_is_full(struct replica *replica, struct client *client);
 
 /* ---- for the protocols ---- */
@@ -118,8 +118,7 @@ void client_add_pending(struct client *client, size_t bytes);
 void client_remove_pending(struct replica *replica, struct client *client, size_t bytes);
 /* Marks the client's session as alive. Any message from the client is a sign of life. */
 void client_touch(struct replica *replica, struct client *client);
-/* Sends the bytes to a ZooKeeper client at once. Request handlers do not call this function; they reply through
- * zk_client.c. */
+/* Sends the bytes to a ZooKeeper client at once. Ordinary replies are sent through zk_client.c instead. */
 void client_send_bytes(struct replica *replica, struct client *client, const void *bytes,
                        size_t len);
 /* Sends the queued replies, then closes the connection. */

@@ -123,9 +123,9 @@ enum err command_check_op(struct replica *replica, const Wire__Op *op)
     if (tree_op_makes_name(op, is_reserved)) {
         return ERR_BAD_NAME;
     }
-    /* A client stages data ahead of the write that uses the data. Below FEATURE_LARGE, only large files need staging.
-     * So refuse staging if large files are not configured. From FEATURE_LARGE on, transactions need staging too.
-     * Staging is then accepted here, and the tree checks the size of the final write. */
+    /* Staging sends data ahead of the write that uses the data. Below FEATURE_LARGE, refuse staging unless large files
+     * are configured, because only large files need it. From FEATURE_LARGE on, transactions need staging too, so it is
+     * accepted here. The tree then checks the size of the final write. */
     if (level >= FEATURE_FILES && level < FEATURE_LARGE && op->body_case == WIRE__OP__BODY_STAGE &&
         !op->stage->drop && command_file_bytes_max(replica) <= FILE_BYTES_MAX) {
         return ERR_FILE_TOO_BIG;
@@ -337,9 +337,9 @@ static void session_opened(struct replica *replica, struct client *client,
         client->session = result->session;
         client->epoch = result->epoch;
         client->sequence = 0;
-        /* Disconnect the session's previous client. An attach normally starts a new epoch, and that step has already
-         * disconnected the client. But a resent open or attach keeps the epoch, so the client might still be
-         * connected. */
+        /* Disconnect the session's previous client if it is still connected. That can happen after a resent open or
+         * attach, which keeps the epoch. A normal attach starts a new epoch, and the change of epoch has already
+         * disconnected the previous client. */
         if (session->client != NULL && session->client != client) {
             session->client->session = 0;
             client_end(replica, session->client, "session attached again");

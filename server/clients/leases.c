@@ -59,9 +59,9 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
 
 /* ---- touches ---- */
 
-/* A confirmation promises that the session lives for another full timeout. So the leader must not confirm a session if
- * a close of that session might already be in the log. The leader can recognize every such session. A close from an
- * earlier leader is applied before leader_ready is set. A close from this leader is marked in close_asked_ms. */
+/* The leader must not confirm a session whose close might already be in the log, because a confirmation promises
+ * another full timeout. Two checks ensure this. leader_ready shows that all closes from earlier leaders have been
+ * applied. close_asked_ms marks the closes that this leader has proposed. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch)
 {
     if (!replica->leader_ready) {
@@ -112,9 +112,9 @@ void leases_confirmed(struct replica *replica, uint64_t number, enum err err)
     if (round->replica == replica->identity.id) {
         leases_take_touched(replica, &touched);
     } else if (touched.n_except == 0 || tree_feature_level(replica->tree) >= FEATURE_ZOOKEEPER) {
-        /* Below FEATURE_ZOOKEEPER, the receiver might ignore `except` and treat those sessions as confirmed. So an
-         * answer with exceptions is not sent at that level. The other sessions of the batch are confirmed with the next
-         * touch instead. */
+        /* Send the confirmation to the peer. A confirmation with an `except` list needs FEATURE_ZOOKEEPER, because an
+         * older peer would ignore the list and treat the listed sessions as confirmed. If nothing is sent, the valid
+         * sessions are confirmed with the next touch. */
         replica->env.peer_send(replica->env.context, round->replica,
                                WIRE_TO_PEER(TOUCHED, .touched = &touched));
     }

@@ -184,10 +184,10 @@ bool proposals_any_new(const struct proposals *proposals)
 
 /* ---- on the leader ---- */
 
-/* A command must not overtake a refused command. So after one refusal, the leader refuses the rest of the round too.
- * For example, if a lock request overtook the preceding unlock, the unlock would release the new lock. For a ZooKeeper
- * client, the tree enforces the order anyway. But a command that reaches the tree too early is retried only after
- * OFFER_AGAIN_MS. */
+/* After refusing one command, the leader refuses the rest of the round too, so that no command overtakes the refused
+ * one. For example, if a lock request overtook the preceding unlock, the unlock would release the new lock. The tree
+ * itself keeps the commands of ZooKeeper clients in order. The refusal still helps these clients, because a command
+ * that the tree rejects as too early is retried only after OFFER_AGAIN_MS. */
 enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
                                 const Wire__Forward *forward)
 {

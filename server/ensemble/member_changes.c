@@ -250,8 +250,8 @@ static enum err execute_parts(const struct replica *replica, Wire__MembersChange
     return err;
 }
 
-/* True if the member with this id was permanently removed. That is the case if the committed member list lacks the id
- * although the id is at most last_id. Ids are never reused. */
+/* True if the member with this id was permanently removed. A removed id is missing from the committed member list, and
+ * is at most last_id (the highest id that any member ever had). Ids are never reused. */
 static bool was_removed(const struct replica *replica, uint64_t id)
 {
     uint64_t index = 0;
@@ -298,8 +298,9 @@ static bool step(const struct replica *replica, const struct raft_status *status
 {
     const struct peer *peer = peers_find(replica->peers, member->id);
     const struct raft_peer_status *known = status_of(status, member->id);
-    /* True if the member has come back with a different data folder. That folder is not necessarily empty. An earlier
-     * leader might have begun to fill the folder, and then failed before committing the membership change. */
+    /* True if the member has come back with a different data folder. This test compares incarnations and does not ask
+     * whether the folder is empty. The reason is that an earlier leader might have begun to fill the folder, and then
+     * failed before committing the membership change. */
     bool is_other = peer != NULL && peer->known && peer->incarnation != member->incarnation &&
                     replica_is_connected(replica, member->id);
 

@@ -157,8 +157,8 @@ static void leave(struct replica *replica, uint64_t index)
     replica->members.peers_changed = true;
 }
 
-/* True if the committed member list in the local log no longer includes this replica. Ids are never reused, so a
- * replica whose id is at most last_id must have been a member before. */
+/* True if this replica was a member, but is missing from the committed member list in the local log. It was a member if
+ * its id is at most last_id, the highest id that any member ever had. */
 static bool is_left_out(const struct replica *replica, const struct raft_status *status)
 {
     const struct raft_members *members = members_now(replica);

@@ -64,8 +64,8 @@ static void expire_histories(struct replica *replica)
         !tree_history_due(replica->tree, reaper->expire_ino, expire.age_ms, &expire.ino)) {
         return;
     }
-    /* The proposed age must differ from the tree's age. The leader watches the tree's age, and a change shows that the
-     * operation was applied. */
+    /* Make the proposed age differ from the tree's age. The leader needs the difference, because a change of the tree's
+     * age tells it that the operation was applied. */
     expire.age_ms += expire.age_ms == reaper->age_ms ? 1 : 0;
     if (replica_propose_op(replica, WIRE_OP(EXPIRE, .expire = &expire)) == ERR_OK) {
         reaper->expire_ino = expire.ino + 1;

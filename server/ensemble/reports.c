@@ -67,9 +67,9 @@ static void take_round(const struct replica *replica)
     }
 }
 
-/* Some connected peers have no reason to send anything, and must not be reported as unreachable. This function resets
- * their silence. Followers of older releases send nothing to other followers. And all replicas are silent before the
- * ensemble has formed. */
+/* Resets the silence timer of a connected peer that is not expected to send anything, so that the peer is not reported
+ * as unreachable. There are two such cases. Followers of older releases send nothing to other followers. And no replica
+ * sends anything before the ensemble has formed. */
 static void reset_silence(const struct replica *replica, struct peer *peer)
 {
     bool should_send = peer->version[0] != '\0' || peer->id == replica->leader ||

@@ -41,8 +41,9 @@ static Wire__WriteOp complete_write(const struct op_context *context, const Wire
     return write;
 }
 
-/* Appends the client's key id to the description of a lock's holder. The key id determines who is allowed to see the
- * description. So if the client has appended an id itself, that id is cut off. */
+/* Appends the client's key id to the description of a lock's holder. A key id that the client has appended itself is
+ * cut off, unless the client is an admin. The reason is that the key id determines who is allowed to see the
+ * description. */
 static ProtobufCBinaryData complete_holder(const struct op_context *context,
                                            const ProtobufCBinaryData *asked,
                                            char text[static HOLDER_BYTES_MAX])

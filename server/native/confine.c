@@ -237,8 +237,8 @@ static void send_half_rename(struct replica *replica, struct client *client,
     }
 }
 
-/* True if the client is allowed to see the names in this directory. If `may_be_gone` is set, a removed directory is
- * accepted too. The client could look that directory up only while it was inside the client's scope. */
+/* True if the client is allowed to see the names in `dir`. If `may_be_gone` is set, a removed directory counts as
+ * inside too. That is safe because the client can only have looked `dir` up while `dir` was inside. */
 static bool is_dir_inside(struct replica *replica, const struct client *client, uint64_t dir,
                           bool may_be_gone)
 {

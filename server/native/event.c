@@ -73,8 +73,8 @@ uint64_t native_maker(struct replica *replica, const struct tree_result *result)
     struct proposal_key key = {
         .kind = PROPOSAL_COMMAND, .a = result->session, .b = result->sequence};
     const struct proposal *proposal = proposals_find(replica->proposals, &key);
-    /* If the session's own kernel did not make the changes, the session needs the events too. That is the case if the
-     * changes come from closing the session, or if the client asked for the events (tell_me). */
+    /* The session normally needs no events, because its own kernel made the changes. It does need them if the changes
+     * come from closing the session, or if the client asked for them (tell_me). */
     bool wants_events = result->session_closed || (proposal != NULL && proposal->tell_me);
 
     return wants_events ? 0 : result->session;

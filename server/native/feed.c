@@ -258,8 +258,8 @@ static bool may_list(struct replica *replica, const struct client *client, uint6
                          &attr, &end) == ERR_OK;
 }
 
-/* True if the client is allowed to see `path`. `dir` is the parent directory of `path`. Can modify *path. For example,
- * suppose that the client's key is bound to /a/b. A change of the ancestor /a then gets the path /a/b. */
+/* True if the client is allowed to see `path`, whose parent directory is `dir`. If the client's key is bound to a
+ * directory below `path`, *path is replaced with the path of that directory. */
 static bool may_see(struct replica *replica, const struct client *client, uint64_t dir,
                     ProtobufCBinaryData *path)
 {
@@ -327,8 +327,9 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     feeds->change_count -= is_match ? 0 : 1;
 }
 
-/* Adds a record about a pin to a stream for rollouts. The pinned path must be the stream's path, an ancestor or a
- * descendant. The message carries the stream's own path, because the pinned path might be hidden from the client. */
+/* Adds a record about a pin to the message. Does nothing unless the stream is for rollouts, and the pinned path is the
+ * stream's path, an ancestor or a descendant. The message carries the stream's own path, because the pinned path might
+ * be hidden from the client. */
 static void batch_add_pin(struct feeds *feeds, const struct feed *feed,
                           const struct change_record *record)
 {

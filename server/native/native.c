@@ -21,8 +21,8 @@
 /* Limit on the pings per ms from all clients together. The replica chooses the clients' ping interval to meet this
  * limit. */
 #define PINGS_IN_MS 2u
-/* A confirmed ping is reported to the client at once if the last report is older than the session timeout divided by
- * this number. */
+/* A confirmed ping is reported to the client at once if the last report is at least (session timeout / CONFIRMED_PARTS)
+ * old. */
 #define CONFIRMED_PARTS 4u
 
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message)
@@ -166,9 +166,9 @@ static void send_opened(struct replica *replica, struct client *client, enum err
         opened.password = wire_bytes(result->password, PASSWORD_BYTES);
         opened.epoch = result->epoch;
         opened.timeout_ms = result->timeout_ms;
-        /* Send the newest applied log entry, not the entry that opened the session. The client uses this zxid and mark
-         * to detect a later restore from an older copy. The detection works only if that copy lacks the entry. If the
-         * request was resent after a restart, the opening entry might be old enough to be in the copy. */
+        /* Send the newest applied log entry, not the entry that opened the session. The client later checks for this
+         * entry to detect a restore from an older copy, so the entry must be newer than the copy. The opening entry
+         * might be too old, because the request might have been resent after a restart. */
         opened.zxid = replica->applied_index;
         opened.mark = restored_mark(replica);
         opened.restored = restored;

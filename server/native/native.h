@@ -117,12 +117,12 @@ enum err promises_reclaim(struct replica *replica, struct client *client,
 
 /* ---- restored.c ---- */
 
-/* Returns the mark (see restored.c) of the newest applied log entry. Returns 0 while the tree is one entry ahead, that
- * is, while the events of the next entry are still being sent. Clients ignore a mark of 0. */
+/* Returns the mark (see restored.c) of the newest applied log entry. Returns 0 while the events of an entry are being
+ * sent, because the tree is then one entry ahead of applied_index. Clients ignore a mark of 0. */
 uint64_t restored_mark(const struct replica *replica);
 
-/* Detects a restore from an older copy. Returns true if our log lacks the entry `zxid`, or if that entry has a
- * different mark than the client remembers. Call this function just after applying a command of this client. At that
- * point our log must contain every entry that the client saw earlier, unless there was a restore. If compaction has
- * removed the entry `zxid`, the mark cannot be checked and the result is false. */
+/* True if the ensemble was restored from an older copy. `zxid` and `mark` identify the newest log entry that a client
+ * has seen. A restore is detected if our log lacks that entry or has a different mark for it. Returns false if
+ * compaction has removed the entry. Call this function just after applying a command of the client, because this
+ * replica has then applied every entry that the client saw earlier. */
 bool restored_lacks(const struct replica *replica, uint64_t zxid, uint64_t mark);

@@ -212,8 +212,8 @@ static enum err check_data(const struct read *read)
     return is_known ? ERR_OK : err;
 }
 
-/* Like check_nodes, but refuses a request for a past state. A node might have moved out of the client's reach since
- * that state, and the request would reveal the node. */
+/* Like check_nodes, but refuses a request for a past state. Such a request could reveal a node that has since moved out
+ * of the client's directory. */
 static enum err check_present(const struct read *read)
 {
     return read->at.zxid != 0 ? ERR_INVALID : check_nodes(read);

@@ -119,9 +119,8 @@ static bool could_list(struct page *page, ProtobufCBinaryData path, uint64_t zxi
                          /* past the last child */ UINT64_MAX, NULL, NULL, &attr, &end) == ERR_OK;
 }
 
-/* True if the client had permission to list the parent directory of `path`, either before or after the change. Can
- * modify *path. For example, suppose that the client's key is bound to /a/b. A change of the ancestor /a then gets the
- * path /a/b. */
+/* True if the client had permission to list the parent directory of `path`, either before or after the change. If the
+ * client's key is bound to a directory below `path`, *path is replaced with the path of that directory. */
 static bool may_see(struct page *page, ProtobufCBinaryData *path, uint64_t zxid)
 {
     const uint8_t *bytes = path->data;

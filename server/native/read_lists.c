@@ -75,8 +75,8 @@ enum err read_xattrs(struct read *read)
     struct node_attr attr;
     bool is_of_mode = false;
 
-    /* The answer includes the ACL that ZooKeeper clients see. That ACL depends on whether file modes restrict ZooKeeper
-     * clients. So use their setting of free_of_modes for this read. */
+    /* Use the ZooKeeper clients' setting of free_of_modes for this read. The reason is that the answer includes the ACL
+     * that ZooKeeper clients see, and that ACL depends on the setting. */
     read->who.free_of_modes = read->replica->is_free_of_modes;
     enum err err = tree_xattrs(read->tree, &read->at, &read->who, xattr_add, &list, &attr, &holder);
     err = err == ERR_OK ? list.err : err;

@@ -133,7 +133,7 @@ void short_names_send(struct replica *replica, struct client *client, const Wire
         SLIST_REMOVE_HEAD(&texts.made, link);
         free(text);
     }
-    if (texts.err != ERR_OK) { /* A name could not be shortened, and was sent too long. */
+    if (texts.err != ERR_OK) { /* Out of memory: a name was sent without being shortened. */
         client_end(replica, client, "out of memory for names");
     }
 }

@@ -78,9 +78,9 @@ static enum err prove(const struct handshake *handshake, const struct handshake_
     return err;
 }
 
-/* Appends a frame with one proof for each of our keys, the newest first. The exception is a peer that does not encrypt,
- * because that peer runs an older release. Such a peer accepts only one proof and has only the older key. So it gets
- * only the proof for the older key. */
+/* Appends a frame with one proof for each of our keys, the newest first. A peer that does not encrypt gets only the
+ * proof for our older key. The reason is that such a peer runs an older release, which accepts only one proof and has
+ * only that key. */
 static enum err append_proofs(const struct handshake *handshake, const struct handshake_self *self,
                               struct buffer *out)
 {

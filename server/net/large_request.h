@@ -35,8 +35,8 @@ struct large_request {
     bool is_rest_sent;  /* the content of `rest` has been passed on */
     /* the last frame was a piece of long data, not a packet built from `rest` */
     bool is_piece;
-    uint32_t data;    /* counts this connection's long data fields; identifies the current one */
-    uint32_t pieces;  /* number of the current long data field, counted per connection */
+    uint32_t data;    /* number of the current long data field, counted per connection */
+    uint32_t pieces;  /* how many pieces of that field have been passed on */
     size_t data_left; /* bytes of that field still to pass on */
 };
 

@@ -109,9 +109,9 @@ static void send_frame(struct stream *stream, const Wire__PeerMessage *message, 
 
 /* ---- closing ---- */
 
-/* Records why a dial failed. One reason is not overwritten by a close during the handshake: PEER_HAS_OTHER_KEY. Such a
- * close has the same cause. The peer can detect the wrong key first, and then closes the connection without sending its
- * own proof. */
+/* Records why a dial failed. If the recorded reason is PEER_HAS_OTHER_KEY, a failure after the peer's hello and before
+ * the end of the handshake does not overwrite it. That failure probably has the same cause, because a peer that detects
+ * the wrong key first closes the connection without sending its proof. */
 static void note_trouble(const struct peer_conn *conn, const char *reason)
 {
     struct dialed *dialed = conn->dialed;
@@ -307,8 +307,8 @@ static bool find_tls_key(void *arg, const char *name, struct tls_psk *out)
            handshake_tls_key(&conn->handshake, conn->conns->self, out) == ERR_OK;
 }
 
-/* Starts TLS. Both sides have already proved that they have the key. A peer of an old release has no TLS, and is
- * accepted until all members are upgraded. */
+/* Starts TLS after both sides have proved that they have the key. A peer of an old release has no TLS. Such a peer is
+ * accepted unencrypted until all members are upgraded. */
 static void proved(struct peer_conn *conn)
 {
     struct tls_psk key;

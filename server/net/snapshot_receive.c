@@ -122,9 +122,9 @@ static void on_removed(uv_work_t *work, int status)
     reset(receiver);
 }
 
-/* Removes the received files. That is slow, so it runs on the thread pool. Also removes incoming.complete, which a
- * failed sync might have left behind. Otherwise a later start would install the snapshot. By then the log might lack
- * the entries that follow the snapshot. */
+/* Removes the received files. The removal runs on the thread pool because it is slow. It includes incoming.complete,
+ * which a failed sync might have left behind. That file would make a later start install the snapshot, even if the log
+ * no longer has the entries that follow the snapshot. */
 static void discard(struct snapshot_receiver *receiver)
 {
     close_conn(receiver);

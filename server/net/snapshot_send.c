@@ -167,8 +167,7 @@ static void checkpoint_failed(struct snapshot_sender *sender, enum err err)
             end_receiver(sender, &sender->receiver[i], 0);
         }
     }
-    /* end_receiver drops the snapshot together with the last receiver. If there were no receivers, the snapshot still
-     * exists. */
+    /* This call is needed if there were no receivers. Otherwise end_receiver has already dropped the snapshot. */
     drop_snapshot(sender);
 }
 
@@ -473,10 +472,9 @@ void snapshot_sender_closed(struct snapshot_sender *sender, struct peer_conn *co
     struct reader *reader = find_reader(sender, conn);
     struct receiver *receiver = reader != NULL ? find_receiver(sender, reader->replica) : NULL;
 
-    /* Repeat the offer only if there is a snapshot. Otherwise the closed connection belonged to an older snapshot, and
-     * the receiver is waiting for a new checkpoint. */
+    /* Repeat the offer, because the receiver might have restarted and lost it. Skip this if there is no snapshot. The
+     * closed connection then belonged to an older snapshot, and the receiver is waiting for a new checkpoint. */
     if (receiver != NULL && sender->snapshot.id != 0) {
-        /* Repeat the offer, because the receiver might have restarted and lost it. */
         receiver->reads = false;
         receiver->offered_ms = clock_monotonic_ms();
     }
