@@ -73,7 +73,7 @@
 #define RELOAD_BYTES_MAX (256ull * MIB) /* data of these nodes */
 /* Maximum length of the path in a report or pin. The path is relative to the directory that has the history. */
 #define WATCHED_PATH_BYTES_MAX 1024u
-/* Above this number of reports, a report is removed early if its host has no session. */
+/* While more reports of hosts (ReportOp) than this are stored, reports of ended sessions are removed early. */
 #define REPORTS_KEPT_MAX SESSIONS_MAX
 /* maximum number of pins in the tree; a host reads all pins for each reload */
 #define PINS_MAX             128u
@@ -144,12 +144,12 @@
 #define LOCKS_PAGE_MAX            1000u  /* locks of a node in an answer */
 #define LOCKS_PER_SESSION_MAX     65536u /* locks held and waited for */
 /* Maximum number of ephemeral nodes per session, including the children of these nodes. ZooKeeper sessions have no such
- * limit. Below FEATURE_PARTS, one log entry removes up to this many nodes when a session ends. */
+ * limit. */
 #define EPHEMERALS_PER_SESSION_MAX 10000u
 /* When a session ends, one log entry removes at most this many of its nodes. That takes about 10 ms. */
 #define ENDING_NODES_MAX 250u
-/* Batch size for removing the nodes of a ZooKeeper session that ends. It applies only below FEATURE_PARTS, and only to
- * sessions with more than 10,000 nodes. */
+/* Replaces ENDING_NODES_MAX at feature levels below FEATURE_PARTS. At those levels, the first log entry removes up to
+ * EPHEMERALS_PER_SESSION_MAX nodes. Only a ZooKeeper session can have more. Each later entry removes this many. */
 #define ENDING_NODES_OLD           1000u
 #define ENDING_LOCKS_MAX           1000u /* locks released per log entry when a session ends */
 #define SESSION_TIMEOUT_MS_MIN     1000u

@@ -320,8 +320,8 @@ static void take_chunks(struct omap *map, struct omap *from)
     from->bytes = 0;
 }
 
-/* Moves the entries of `from` into `map`. If both maps have the same key, is_newer decides. If it is true, the entry
- * from `from` replaces the entry in `map`. */
+/* Moves all entries of one map into another. If both maps have a key, the moved entry is kept if is_newer is true, and
+ * the existing entry is kept otherwise. */
 static void move_all(struct omap *map, struct omap *from, bool is_newer)
 {
     struct node *node = NULL;

@@ -17,8 +17,8 @@ enum err path_name_check(const uint8_t *name, size_t len, size_t name_max);
 /* Checks each name in the path. Fails with ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
 enum err path_check(const char *path, size_t len, size_t name_max);
 
-/* Returns the next name of a validated path, starting at *offset, and advances *offset. The result is 1 if there was a
- * name, and 0 at the end. */
+/* Reads the next name of a validated path into *out_name. Starts at *offset, and advances *offset. Returns 1 if there
+ * was a name, and 0 at the end. */
 int path_next(const char *path, size_t len, size_t *offset, const char **out_name,
               size_t *out_name_len);
 

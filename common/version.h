@@ -15,8 +15,8 @@ extern const char version_text[];
 #define FEATURE_BASE      1u /* an empty tree */
 #define FEATURE_FILES     3u /* stored attributes, large files, transactions, locks */
 #define FEATURE_ZOOKEEPER 4u /* lifetimes, quotas, semaphores, ZooKeeper's clients */
-/* This level applies file modes to ZooKeeper clients. It also adds agreed times, and writes that are guarded by a
- * lock. */
+/* From this level on, file modes also restrict ZooKeeper clients, a write can require a lock, and the tree's time can
+ * go back to correct a wrong clock. */
 #define FEATURE_GUARDS  5u
 #define FEATURE_KEYS    6u /* keys of hosts without a replica */
 #define FEATURE_STAMPS  6u /* versions and times of imported nodes */
@@ -28,8 +28,9 @@ extern const char version_text[];
 #define FEATURE_CLIENTS 8u /* names of clients, times of locks */
 /* A mount defers setting the mode and owner of a new file. From this level on, the deferred values do not overwrite
  * newer values. */
-#define FEATURE_RIGHTS  9u
-#define FEATURE_CANCELS 10u /* a canceled create keeps the node if a client has changed it */
+#define FEATURE_RIGHTS 9u
+/* Canceling a create does not remove the node if its data was written in the meantime. */
+#define FEATURE_CANCELS 10u
 /* A file that replaces a ZooKeeper node inherits the ACL and the kind of that node. */
 #define FEATURE_INHERIT   11u
 #define FEATURE_ROOT_ACL  11u /* ZooKeeper clients may set the ACL of the root */

@@ -143,12 +143,12 @@ enum raft_event_type {
     RAFT_EV_FETCHED,     /* `entries` were fetched for `peer` (none if they are compacted);
                             `log_term` is the term of the entry before the first */
     RAFT_EV_PEER_CLOSED, /* `peer` disconnected; if it is the leader, pre-vote within 30 ms */
-    RAFT_EV_PEER_CONNECTED, /* `peer` reconnected; on a leader, pass PEER_CLOSED instead */
+    RAFT_EV_PEER_CONNECTED, /* `peer` reconnected; a leader must get PEER_CLOSED instead */
     RAFT_EV_TRANSFER,       /* transfer leadership to the voter `peer` */
     RAFT_EV_STALLED,        /* this process was stalled, so restart the timeouts */
     RAFT_EV_CHANGE,         /* begin a change to `members`, which must not be joint */
     RAFT_EV_COMPACTED,      /* the log on disk now begins at `index` */
-    RAFT_EV_SNAPSHOT_ENDED, /* `peer` installed a snapshot at `index`; index 0 means it failed */
+    RAFT_EV_SNAPSHOT_ENDED, /* `peer` installed a snapshot at `index`; index is 0 after a failure */
 };
 
 struct raft_event {
@@ -159,8 +159,8 @@ struct raft_event {
     struct raft_entry **entries;
     size_t entry_count;
     const struct raft_members *members;
-    /* To hide clock skew, the core raises a new entry's time to at least the previous entry's time. The exception is a
-     * step back of time_back_ns or more. If this field is 0, there is no exception. */
+    /* The core hides clock skew: if a new entry's time is before the previous entry's time, the new entry gets the
+     * previous time. Exception: if time_back_ns is not 0, a difference of at least time_back_ns is not hidden. */
     int64_t time_back_ns;
     uint64_t peer;
     uint64_t index;
@@ -240,8 +240,8 @@ struct raft_start {
 
 struct raft;
 
-/* Creates a core, or returns NULL if there is no memory. Only a voter campaigns. After installing a snapshot, a replica
- * must create a new core. That core starts after the snapshot and keeps the same {term, vote}. */
+/* Creates a core, or returns NULL if there is no memory. After installing a snapshot, a replica must create a new core.
+ * That core starts after the snapshot and keeps the same {term, vote}. */
 struct raft *raft_new(const struct raft_config *config, const struct raft_start *start);
 void raft_free(struct raft *raft);
 

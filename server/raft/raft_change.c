@@ -6,8 +6,9 @@
  *       ^                                                       |
  *       +------- joint entry committed: final entry ------------+
  *
- * A change needs no joint entry if no member leaves and the voters stay the same. Once the joint entry is committed,
- * the current leader appends the final entry. So a change completes even if its first leader fails.
+ * A change begins with a joint entry. Once that entry is committed, the current leader appends the final entry. So a
+ * change completes even if its first leader fails. The joint entry is skipped if no member leaves and the voters stay
+ * the same.
  *
  * Invariants (dissertation 4.1, 4.3):
  *   1. A configuration takes effect when its entry is appended, committed or not. Truncating the entry reverts it.

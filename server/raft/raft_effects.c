@@ -180,7 +180,7 @@ static uint64_t next_deadline(const struct raft *raft)
     return raft_may_campaign(raft) ? MIN(deadline_ms, raft->election_deadline_ms) : deadline_ms;
 }
 
-/* Returns the last applied entry. On a leader, the result is also limited to the entries that every peer has stored. */
+/* Returns the index of the last entry that is applied. On a leader, every peer must also have stored that entry. */
 static uint64_t done_index(const struct raft *raft)
 {
     uint64_t index = raft->log.applied_index;

@@ -309,9 +309,10 @@ static bool is_up_to_date(const struct raft *raft, const struct raft_message *me
     return message->log_term != term ? message->log_term > term : message->log_index >= index;
 }
 
-/* Call when we grant a pre-vote. Lets the requester campaign first, so that two pre-candidates do not both win the
- * pre-vote and then split the vote. A follower postpones its own campaign a little. A pre-candidate becomes a follower
- * and does the same, unless both logs are equal and its id is higher than the requester's. */
+/* Call when we grant a pre-vote. Lets the requester campaign first: this replica becomes or stays a follower, and
+ * postpones its own campaign a little. Otherwise two pre-candidates could both win the pre-vote and then split the
+ * vote. One exception breaks ties: a pre-candidate continues if the logs are equal and its id is higher than the
+ * requester's. */
 static void yield_to(struct raft *raft, const struct raft_message *message)
 {
     uint64_t deadline_ms = raft->now_ms + YIELD_MS + random_between(raft, 0, FAILOVER_MS);

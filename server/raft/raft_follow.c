@@ -70,8 +70,8 @@ static enum fit entry_fits(const struct raft *raft, uint64_t index, uint64_t ter
     return FIT_UNKNOWN;
 }
 
-/* True if the message contains the oldest entry whose term we know, and the two terms are equal. By Raft's log matching
- * property, all earlier entries then match too. That includes the entries whose terms we do not know. */
+/* True if the message agrees with our log at runs[0].index, the oldest entry whose term we know. All earlier entries
+ * then agree too, by Raft's log matching property. So their terms need not be read from disk. */
 static bool first_known_fits(const struct raft *raft, const struct raft_message *message)
 {
     const struct raft_run *run = &raft->log.runs[0];

@@ -123,8 +123,8 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
  * than this process. */
 void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
                     uint64_t term);
-/* Call when a term begins. Lowers each peer's `stored_index` to the commit index. The new leader is allowed to truncate
- * a peer's uncommitted entries. Such a truncation must not be mistaken for a loss. */
+/* Call when a term begins. Lowers each peer's `stored_index` to the commit index. The reason is that the new leader may
+ * truncate a peer's uncommitted entries, and that must not be mistaken for a loss. */
 void raft_loss_enter_term(struct raft *raft);
 /* Checks whether the message names entries that the local disk has lost. Ignores messages of an older term. */
 void raft_loss_on_message(struct raft *raft, const struct raft_message *message);

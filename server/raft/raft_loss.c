@@ -7,8 +7,8 @@
  * Invariants:
  *   1. A peer's `stored_index` names an entry that is committed or is in the log of this term's leader. No leader of
  *      this or an earlier term can make the peer drop such an entry. So a missing entry means that the disk lost it.
- *   2. When a message reveals a loss, the receiver enters the sender's term. The receiver might have lost its latest
- *      term along with the entries. In an older term, it could form a majority with a deposed leader.
+ *   2. When a message reveals a loss, the receiver enters the sender's term. The reason is that the disk might have
+ *      lost the latest term too. In an older term, the receiver could form a majority with a deposed leader.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"

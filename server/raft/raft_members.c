@@ -33,7 +33,7 @@ enum err raft_members_encode(const struct raft_members *members, struct buffer *
     uint8_t *at = bytes + HEAD_BYTES;
 
     CHECK(members->count > 0 && members->count <= MEMBERS_MAX);
-    /* The caller maintains last_id. Raise it if the list contains a higher id. */
+    /* Encode last_id, or the highest id in the list if that id is higher. */
     put_be64(bytes + 1, MAX(members->last_id, members->member[members->count - 1].id));
     bytes[HEAD_BYTES - 1] = (uint8_t)members->count;
     for (size_t i = 0; i < members->count; i++) {

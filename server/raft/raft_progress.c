@@ -188,9 +188,8 @@ void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t 
 
 void raft_progress_replicate(struct raft *raft, struct raft_progress *peer)
 {
-    /* Count the entries of the probe as in flight, so that they are not sent twice. This is correct only if the peer's
-     * log matches up to the start of the probe. If the probe was in fact lost, the peer rejects the next append. The
-     * leader then probes again. */
+    /* If the peer's log matches up to the start of the probe, count the probe's entries as in flight. This avoids
+     * sending them twice. A lost probe does no harm: the peer rejects the next append, and the leader probes again. */
     bool taken = peer->probe_sent && peer->match + 1 >= peer->next && peer->probe_end > peer->match;
 
     CHECK_OP(peer->state, ==, RAFT_PROBE);

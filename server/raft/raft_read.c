@@ -199,8 +199,8 @@ void raft_reads_fail(struct raft *raft)
     }
 }
 
-/* Returns the deadline of the oldest read. While there is no leader, a shorter timeout applies. That timeout affects
- * only reads that arrived without a leader. All earlier reads failed when the leader was lost. */
+/* Returns the deadline of the oldest read. The timeout is shorter while there is no leader. Losing the leader shortens
+ * no existing deadline, because all waiting reads fail at that moment. */
 static uint64_t timeout_at(const struct raft *raft)
 {
     uint64_t elections = raft->leader == 0 ? 1 : TIMEOUT_ELECTIONS;

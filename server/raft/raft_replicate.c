@@ -171,10 +171,10 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
         peer->durable_sent = raft->log.durable_index;
         raft->durable_announced = raft->log.durable_index;
     } else {
-        /* This replica and the peer are not a majority. So announce an entry as durable only if it is committed. The
-         * peer might still use an older configuration in which the two replicas are a majority. It would then commit
-         * all announced entries by itself, and our reads would not wait for those entries. The announcement cannot be
-         * omitted, because the peer needs it to detect a later loss on our disk (raft_loss.c). */
+        /* Announce only committed entries as durable. The two replicas are not a majority in our configuration, but
+         * they might be one in the peer's older configuration. The peer would then commit all announced entries by
+         * itself, and our reads would not wait for those entries. Still announce an index, because the peer needs it to
+         * detect a later loss on our disk (raft_loss.c). */
         peer->durable_sent = MIN(raft->log.durable_index, raft->log.commit_index);
     }
     raft_send(raft, (struct raft_message){

@@ -81,7 +81,7 @@ struct raft_progress {
     bool closed;    /* the connection broke, and no message has arrived since */
     enum raft_vote_state vote;
     enum raft_progress_state state;
-    /* The last entry that is durable on the peer and matches our log. Only reports on the current connection count. */
+    /* The last entry that is durable on the peer and matches our log. It is reset to 0 when the connection closes. */
     uint64_t match;
     uint64_t stored_index; /* the last entry that the peer's disk must still have (raft_loss.c) */
     /* The term of the entry stored_index. If that term is unknown, this is the term of an earlier entry. */
