@@ -249,7 +249,7 @@ static enum err find_readable(struct tree *tree, const struct tree_address *at,
     enum err err = place_find(tree, at, who, place);
 
     if (err != ERR_OK || (place->node->attr.kind == NODE_SYMLINK && who->zookeeper_len == 0)) {
-        return err; /* only ZooKeeper clients need read permission on a symlink */
+        return err; /* a symlink needs no read permission, except for ZooKeeper clients */
     }
     return access_check_node(tree, &place->node->attr, who, ACCESS_READ, ACL_READ);
 }

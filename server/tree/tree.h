@@ -142,8 +142,8 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
                    struct node_attr *out_attr, struct buffer *out);
 
 /* Calls each() for the extended attributes, ascending by name. The pointers given to each() are valid during the call.
- * Replaces *out_holder with the name of the process that created the node. Fails like tree_read, with one exception. If
- * the node has an access ACL, even a caller without read permission gets the node's POSIX ACLs. */
+ * Replaces *out_holder with the name of the process that created the node. Fails like tree_read. However, if the node
+ * has an access ACL, a caller without read permission gets only the POSIX ACLs instead of an error. */
 typedef void tree_xattr_fn(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
                            size_t value_len);
 enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
@@ -161,8 +161,8 @@ bool tree_ephemerals(struct tree *tree, uint64_t session, uint64_t ino,
                      bool (*each)(void *arg, uint64_t ino), void *arg);
 
 /* Calls each() for the children above `cookie`, ascending, until each() returns false. Sets *out_end after the last
- * child. A cookie is a 63-bit hash of the name, >= 16, and stable while the name exists. `same` is true if the previous
- * child had the same cookie. each() must then accept the child, because the next page would skip that cookie. */
+ * child. A cookie is a 63-bit hash of the name, >= 16, and stable while the name exists. If a child has the same cookie
+ * as the previous one, `same` is true and each() must accept the child. Otherwise the next page would skip it. */
 typedef bool tree_child_fn(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie,
                            bool same, const struct node_attr *attr);
 enum err tree_children(struct tree *tree, const struct tree_address *at,

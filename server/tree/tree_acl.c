@@ -243,8 +243,8 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
     if (!attr->native && !anyone_may_read(list, len)) {
         attr->mode &= ~MODE_OTHERS_READ;
     } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
-        /* The ZooKeeper ACL lets everybody read, so the mode allows reading too. A node with a POSIX ACL keeps its
-         * mode. A user of a mount has set that ACL, and changing the mode would loosen it. */
+        /* The ZooKeeper ACL lets everybody read, so allow reading in the mode too. A node with a POSIX ACL is left
+         * alone, because changing its mode would loosen the ACL that a user of a mount has set. */
         attr->mode |= MODE_OTHERS_READ;
     }
 }

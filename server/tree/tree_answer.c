@@ -30,7 +30,7 @@ static const struct row_field answer_fields[] = {
     {0},
 };
 
-/* The result of a part is its flags and these fields. */
+/* The stored result of a transaction's part holds a flags byte and these fields. */
 static const struct row_field part_fields[] = {
     ROW_FIELD(tree_part, err, 2), ROW_FIELD(tree_part, ino, 8), {0}};
 
@@ -242,8 +242,8 @@ void tree_answer_replay(struct apply *apply, const struct saved_answer *saved)
     fill_in(apply, saved);
 }
 
-/* True if other clients could lose work when the create or link in log entry `zxid` is undone. That is the case if the
- * node has children. It is also the case if the node has only one name and another log entry wrote its data. */
+/* True if undoing the create or link of log entry `zxid` could destroy the work of other clients. A node is in use if
+ * it has children. A node with only one name is also in use if another log entry created it or wrote its data. */
 static bool is_in_use(const struct tree *tree, const struct node_attr *attr, uint64_t zxid)
 {
     bool is_as_made = attr->czxid == zxid && attr->mzxid == zxid;

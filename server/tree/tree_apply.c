@@ -212,8 +212,8 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
     tree->term = entry->term;
-    /* Below FEATURE_GUARDS, the tree's time never goes back. At that level and above, the tree follows a leader that
-     * sets the time back. A leader does so only to correct a wrong clock. */
+    /* The tree takes its time from the entry, even if the time goes back. A leader sets the time back only to correct a
+     * wrong clock. Below FEATURE_GUARDS, the tree's time never goes back. */
     if (entry->time_ns > tree->time_ns || tree->feature_level >= FEATURE_GUARDS) {
         tree->time_ns = entry->time_ns;
     }

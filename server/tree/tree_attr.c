@@ -181,8 +181,8 @@ bool setattr_is_valid(const void *message)
 }
 
 /* Drops a change of mode, owner or group from `op` if another client has set that value since the sender read it.
- * op->yields holds the values that the sender read. Also drops a change to the value that the node already has.
- * Applying it could do harm: a chown to the same owner would clear a set-user-ID bit that another client has set. */
+ * op->yields holds the values that the sender read. Also drops a change whose new value equals the current one, because
+ * even a chown to the same owner would clear a set-user-ID bit that another client has set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
     const Wire__Rights *known = op->yields;

@@ -98,9 +98,9 @@ static enum err check_session(const struct apply *apply, const Wire__CreateOp *o
     return ephemeral_check_room(apply->tree, session);
 }
 
-/* Sets the session of a new node in `dir`. Also copies `lifetime` from `dir`; that field applies to the node's future
- * children. A staging directory does not inherit `lifetime`, so the nodes built there get only explicitly set
- * lifetimes. */
+/* Sets the session of a new node in `dir`, and the `lifetime` that the node's future children get. `lifetime` is copied
+ * from `dir`, unless the new node is a staging directory. So the nodes that are built in a staging directory inherit no
+ * lifetime from outside it. */
 static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
                          const struct node_attr *dir, struct node_attr *attr)
 {
@@ -112,8 +112,8 @@ static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
     }
 }
 
-/* True if the new node counts as native (see node_attr.native). The PLAIN nodes of an import must not be native. An
- * import always supplies an ACL, so the ACL identifies these nodes. */
+/* True if the new node is native, that is, created by a mount or quorumctl. The PLAIN nodes of an import are not
+ * native. They are recognised by their ACL, because an import always supplies one. */
 static bool is_native(const struct apply *apply, const Wire__CreateOp *op)
 {
     return op->kind != WIRE__KIND__KIND_PLAIN ||
@@ -321,8 +321,9 @@ enum err tree_create(struct apply *apply, const void *message)
     }
     const struct stage stage = plan.stage;
     err = find_free(apply, op, at, &name);
-    /* Replace a node that is left over from an ended session. Do not do so if the new data comes from a stage or an
-     * O_TMPFILE file. Writing such data can take several turns, and the tree must not change before the last turn. */
+    /* Replace a node that is left over from an ended session, unless the new data comes from a stage or an O_TMPFILE
+     * file. The reason for the exception is that writing such data can take several turns, and the tree must not change
+     * before the last turn. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
         is_left_over(tree, &at->node->attr)) {
         err = remove_left_over(apply, op, &name, (int64_t)plan.bytes);

@@ -9,9 +9,10 @@
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
 
-/* A directory's mtime can normally be this far ahead of the current log entry's time. If a new leader's clock is slow,
- * the time in log entries stands still for up to a second (TIME_BACK_NS). Each change must still advance the mtime
- * during that second. An mtime that is further ahead was set explicitly or comes from a wrong clock. */
+/* The limit on how far a directory's mtime is normally ahead of the log entry's time. An mtime that is further ahead
+ * was set explicitly or comes from a wrong clock. A small lead is normal, because each change advances the mtime even
+ * while the time in log entries stands still. That happens for up to a second (TIME_BACK_NS) if a new leader's clock is
+ * slow. */
 #define DIR_AHEAD_NS INT64_C(2000000000)
 
 void dir_time_moves(const struct apply *apply, struct node_attr *attr)

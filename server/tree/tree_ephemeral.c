@@ -103,9 +103,9 @@ enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
 {
     uint64_t session = owning_session(node);
     struct tree_session found;
-    /* The ephemeral nodes of a ZooKeeper session cannot have hard links. When such a session closes, each log entry
-     * removes a fixed number of nodes. With hard links, the work per entry would be unbounded, because every name of a
-     * node must be removed. */
+    /* Refuse a hard link to an ephemeral node of a ZooKeeper session. The reason is that closing such a session removes
+     * a fixed number of nodes per log entry. Every name of a node must be removed, so hard links would make the work
+     * per entry unbounded. */
     bool is_in_order = session != 0 && tree_session_get(tree, session, &found) && found.in_order;
 
     if (ephemeral_session(tree, to) != 0 && to->owner != 0 && to->kind != NODE_DIR) {

@@ -154,9 +154,9 @@ bool write_is_valid(const void *message)
            (op->stage == 0) == (op->stage_parts == 0) && op->bytes_max <= FILE_BYTES_LIMIT;
 }
 
-/* True if the file's owner is writing through a mount. Only mounts set keeps_face. Such a write is allowed regardless
- * of the current mode, because the kernel checked the mode at open. Many programs create a file with a read-only mode
- * and then write to it. */
+/* True if the file's owner is writing through a mount (only mounts set keeps_face). The owner's write is allowed
+ * regardless of the current mode, because the kernel checked the mode at open. This matters because many programs
+ * create a file with a read-only mode and then write to it. */
 static bool is_opened_by_owner(const struct apply *apply, const Wire__WriteOp *op,
                                const struct node_attr *attr)
 {

@@ -143,8 +143,8 @@ bool history_has_setting(struct tree *tree, uint64_t ino)
     return history != NULL && !history->is_removed;
 }
 
-/* Any row write can call this function while the writer still needs tree->scratch.value. So this function avoids
- * node_parent, which overwrites that buffer. */
+/* This function does not use node_parent, which overwrites tree->scratch.value. The reason is that any row write can
+ * call this function, and the writer might still need that buffer. */
 struct history *history_of_dir(struct tree *tree, uint64_t dir)
 {
     struct buffer *row = &tree->histories.row;

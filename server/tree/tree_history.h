@@ -37,9 +37,9 @@ enum err tree_history_find(struct tree *tree, struct node_name path,
 enum err tree_history_zxid_at(struct tree *tree, const struct tree_history *history,
                               int64_t time_ns, uint64_t *out);
 
-/* Lists a directory as it was in the past. To get `dir`, call tree_children with a cookie of UINT64_MAX. One call
- * examines a limited number of names and advances *cookie past them. A call lists nothing if none of these names
- * existed at that time. Returns true at the end. */
+/* Lists a directory as it was in the past. Returns true at the end of the listing. One call examines a limited number
+ * of names and advances *cookie past them. If none of these names existed at that time, the call lists nothing. The
+ * caller gets `dir` from tree_children, by passing a cookie of UINT64_MAX. */
 bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t *cookie,
                         tree_child_fn *each, void *arg);
 

@@ -13,8 +13,8 @@
  */
 #include "server/tree/tree_internal.h"
 
-/* After a file is renamed, a new file at the old name inherits its properties within this time. An editor creates the
- * new file at once, and an administrator does so soon afterwards. A file created later is unrelated. */
+/* A new file inherits from a renamed file only if it takes the old name within this time after the rename. An editor
+ * creates the new file at once, and an administrator does so soon afterwards. A file created later is unrelated. */
 #define INHERIT_NS (INT64_C(600) * 1000000000)
 
 /* ---- inheriting ---- */
@@ -54,8 +54,8 @@ void inherit_from(const struct apply *apply, struct node_attr *successor,
         successor->version = old->version + 1;
     }
     acl_store(apply->tree, successor, acl, len);
-    /* acl_store might have changed the mode, so restore the successor's own mode. There is one exception if the ACL
-     * does not let everybody read. Group and others then keep read permission only if they could read the old file. */
+    /* Restore the successor's own mode, which acl_store might have changed. However, if the ACL does not let everybody
+     * read, group and others get only the read bits that the old file also had. */
     successor->mode = mode & (successor->mode | old->mode | ~MODE_OTHERS_READ);
 }
 

@@ -165,8 +165,8 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino);
 
 /* ---- tree_ephemeral.c ---- */
 
-/* Returns the session whose end would remove a new node in `dir`. Returns 0 unless `dir` is an ephemeral directory or
- * lies inside one. Also returns 0 for a staging directory. */
+/* Returns the session that owns `dir` or an ephemeral ancestor of `dir`. A new node in `dir` ends with that session.
+ * Returns 0 if there is no such session, or if `dir` is a staging directory. */
 uint64_t ephemeral_session(const struct tree *tree, const struct node_attr *dir);
 /* Checks that the session may have one more ephemeral node, and fails with ERR_EPHEMERALS_FULL if not. Session 0 always
  * passes. A ZooKeeper session has no limit, because its nodes have no children and can be removed one by one. */
@@ -175,9 +175,9 @@ enum err ephemeral_check_room(struct tree *tree, uint64_t session);
  * the counts of ephemeral nodes. */
 void ephemeral_added(struct tree *tree, const struct node_attr *attr);
 void ephemeral_removed(struct tree *tree, const struct node_attr *attr);
-/* Checks that a node may move into the directory `to`. A move can change which session's end removes the node or its
- * descendants. Such a move fails with ERR_CROSS_EPHEMERAL, unless the node has no owner, no children and only one name.
- * Can also fail with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */
+/* Checks that a node may move into the directory `to`. Fails with ERR_CROSS_EPHEMERAL if the move would change the
+ * session with which the node ends. That change is allowed only for a node with no owner, no children and one name. Can
+ * also fail with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */
 enum err ephemeral_check_move(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
 /* Call when the node moves into the directory `to`. Updates node->attr.within and the counts of ephemeral nodes. Call

@@ -152,8 +152,8 @@ static void note_displaced(struct tree *tree, struct tree_change *change)
 void journal_note_target(struct tree *tree, struct tree_change *change)
 {
     if (!change->is_logged && change->attr.within == 0) {
-        /* A rename out of an ephemeral directory has not been logged yet. The node is persistent now, so call
-         * journal_note again. */
+        /* If the node has left an ephemeral directory, journal_note skipped the rename. Call it again, because the node
+         * is persistent now. */
         journal_note(tree, change);
     }
     if (!change->is_logged && (change->replaced || change->exchanged)) {
@@ -451,8 +451,8 @@ struct reader {
 /* Passes the changes of the entry at the cursor to each(). Returns false if each() stopped the scan. */
 static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log_cursor *cursor)
 {
-    /* In the journal, changes come before keys. So change number n of a log entry is in the entry's row n /
-     * PART_RECORDS. */
+    /* Skip the rows whose changes were already read. A division finds the next row, because a full row has
+     * PART_RECORDS records and all changes of a log entry come before its keys. */
     for (uint32_t number = cursor->skip / PART_RECORDS;; number++) {
         struct row_key key = journal_key(reader->dir, cursor->zxid, number);
         uint32_t position = number * PART_RECORDS;

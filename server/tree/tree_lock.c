@@ -412,9 +412,9 @@ uint64_t tree_lock_fence(struct tree *tree, uint64_t ino)
     return newest;
 }
 
-/* A fence is the zxid at which a lock was requested or granted. A session's id is the zxid at which the session was
- * opened. So a fence below the session's id belongs to a lock of an earlier session. The fence cannot be compared with
- * the lock's own zxid, because that zxid changes whenever the lock is modified. */
+/* The fence is compared with the session's id, which is the zxid at which the session was opened. A fence is the zxid
+ * at which a lock was requested or granted, so a fence below the id belongs to an earlier session. A comparison with
+ * the lock's own zxid would not work, because that zxid changes whenever the lock is modified. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence)
 {
     for (enum lock_space space = LOCK_FLOCK; space <= LOCK_SLOTS; space++) {

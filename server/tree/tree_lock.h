@@ -125,7 +125,7 @@ bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_
 /* ---- for the rest of the tree ---- */
 
 /* True if a write with this fence may proceed. A fence is the zxid of a lock. The session must still hold a lock on the
- * node, and the session must be older than the fence. */
+ * node, and must have been opened before that zxid. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence);
 /* Undoes the lock request that the command's session made in log entry `zxid`. This works for waiting and for granted
  * requests. Returns false if the lock is gone or has changed since. Also returns false if the owner already held part

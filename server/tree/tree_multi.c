@@ -55,8 +55,8 @@ static void counters_restore(struct tree *tree, const struct counters *counters)
     tree->locks_held = (struct lock_front){.prefix_len = 0};
     tree->locks_waiting = (struct lock_front){.prefix_len = 0};
     if (tree->quota_count != counters->quota_count) {
-        /* The parts of a transaction never add a quota. So the count differs only if a part removed a directory that
-         * had a quota. */
+        /* Reload the list of quotas, because a part has removed a directory that had a quota. Comparing the counts is
+         * enough, because a part never adds a quota. */
         quotas_load(tree);
     }
 }

@@ -135,7 +135,8 @@ static size_t moved_at(uint8_t flags)
     return ROW_EXTRA + ((flags & FLAG_WITHIN) != 0 ? sizeof(uint64_t) : 0);
 }
 
-/* Returns the offset of the writer's name in the row, or the offset at which it would be inserted. */
+/* Returns the offset of the writer's fields (time, length and name) in the row, or the offset at which they would be
+ * inserted. */
 static size_t writer_at(const uint8_t *row)
 {
     return ROW_HOLDER + (has_flags(row) ? extra_bytes(row[ROW_FLAGS]) : 0);

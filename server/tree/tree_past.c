@@ -117,9 +117,8 @@ struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
 }
 
 /* True if a directory's row changes only because an ephemeral child was added or removed. The history skips such
- * changes, because ephemeral lock nodes would otherwise fill the history. The child is known to be ephemeral if
- * histories.added is still NULL. For a persistent child, the current log entry would already have added the child's row
- * there. */
+ * changes, because ephemeral lock nodes would otherwise fill the history. The row of a persistent child would already
+ * be in histories.added. So if that map is still NULL, the child is ephemeral. */
 static bool is_about_ephemeral_child(const struct tree *tree, const struct node_attr *attr,
                                      struct row_key key, const struct buffer *old_row)
 {

@@ -18,8 +18,8 @@
 #include "server/tree/tree_operation.h"
 
 #define NS_PER_MS 1000000
-/* The maximum interval between two log entries that record the ensemble's age. It applies while any node depends on the
- * age. If all replicas restart, the time since the last such entry is lost. */
+/* The maximum interval between two log entries that record the ensemble's age, while any node depends on that age. It
+ * limits the loss when all replicas restart, because the age then continues from the last recorded value. */
 #define AGE_RECORD_MS 600000u
 
 static bool is_reapable(const struct node_attr *attr)

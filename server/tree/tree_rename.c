@@ -53,7 +53,7 @@ static enum err check_access(const struct apply *apply, const struct place *from
 static enum err check_replace(const struct node_attr *node, const struct node_attr *old)
 {
     if (!node_shows_as_dir(old)) {
-        /* A StampOp can make a PLAIN node appear as a file even though the node has children. */
+        /* Check for children too, because a StampOp can make a PLAIN node with children appear as a file. */
         enum err err = old->children != 0 ? ERR_NOT_EMPTY : ERR_OK;
         return node_shows_as_dir(node) ? ERR_NOT_DIR : err;
     }
@@ -131,8 +131,9 @@ static bool ends_with_session(struct tree *tree, const struct node_attr *dir)
     return dir->staging;
 }
 
-/* Prevents the loss of a history at the end of a session. This matters only if the contents of `to` end with a session.
- * In that case, fails with ERR_HAS_HISTORY if `node` or a descendant has its own history. */
+/* Fails with ERR_HAS_HISTORY if the move would put a history into a directory whose contents end with a session. The
+ * history can belong to `node` or to a descendant. Such a move is refused because the history would be lost when the
+ * session ends. */
 static enum err check_histories(struct tree *tree, const struct node *node, const struct node *to)
 {
     struct tree_history history;

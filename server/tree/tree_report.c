@@ -198,8 +198,8 @@ bool report_is_away(struct tree *tree, const struct report *report)
     return !tree_session_get(tree, report->session, &session);
 }
 
-/* True if the report should be removed. That is the case if its history has ended. A report whose session has ended is
- * also removed when it is too old, or when there are too many reports. */
+/* True if the report should be removed. All reports of an ended history are removed. Any other report is removed only
+ * after its session has ended, and only if it is too old or there are too many reports. */
 static bool is_due(struct tree *tree, const struct report *report, const struct sweep *sweep,
                    uint64_t age_ms)
 {

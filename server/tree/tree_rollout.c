@@ -300,8 +300,8 @@ static Wire__HostState state_of(struct page *page, const struct group *group,
         return WIRE__HOST_STATE__HOST_AWAY;
     }
     uint64_t allowed = allowed_zxid(page, group, report->host);
-    /* The host is pinned if a pin forbids it to load some change of the path. If the pin is older than the history's
-     * oldest state, that change might already have expired. In that case, assume that the host is pinned. */
+    /* The host is pinned if a pin forbids it to load some change of the path. The host also counts as pinned if the pin
+     * is older than the history's oldest state, because a forbidden change might already have expired. */
     if (allowed != 0 && (allowed < group->rollout.zxid || allowed < group->since_zxid)) {
         return WIRE__HOST_STATE__HOST_PINNED;
     }

@@ -220,8 +220,8 @@ bool row_is_cached(struct tree *tree, struct row_key key, size_t prefix_len)
 }
 
 /* Adds the size of a long row (above DATA_INLINE_BYTES_MAX) to draft_bytes. If the row overwrites a long value in the
- * draft, subtracts the size of that value. Removed rows are deliberately not subtracted, because draft_bytes must be
- * equal on all replicas. The removal hooks of different replicas can remove different rows. */
+ * draft, subtracts the size of that value. Removed rows are not subtracted, because each replica's removal hook can
+ * remove different rows, and draft_bytes must be equal on all replicas. */
 static void count_draft(struct tree *tree, const struct node_name *row, size_t len)
 {
     const struct omap_entry *old = omap_get(tree->draft, row->bytes, row->len);

@@ -16,7 +16,8 @@
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_operation.h"
 
-/* The format byte says whether a session is in-order and whether it is ending. The layout is the same for all four. */
+/* The format byte says whether a session is in-order and whether it is ending. All four formats have the same
+ * layout. */
 #define SESSION_FORMAT                 1u
 #define SESSION_FORMAT_IN_ORDER        2u /* the session of a ZooKeeper client */
 #define SESSION_FORMAT_IN_ORDER_ENDING 3u
@@ -322,9 +323,8 @@ enum err tree_session_close(struct apply *apply, const void *message)
         return ERR_SESSION_MOVED;
     }
     bool is_more = drop_ephemerals(apply, &session);
-    /* If this log entry could not remove all of the session's nodes, the session keeps its held locks for now.
-     * Otherwise the next lock holder could see the remaining nodes. The session's waiting requests are always dropped
-     * now. */
+    /* Drop the session's waiting requests now, but keep its held locks until all its nodes are removed. If the locks
+     * were released earlier, the next holder could see the remaining nodes. */
     bool keeps_locks = is_more && tree->feature_level >= FEATURE_PARTS;
     if (session.is_ending) {
         is_more = tree_locks_drop(apply, op->session, keeps_locks) || is_more;

@@ -199,7 +199,7 @@ struct tree_result {
     bool has_attr;
     bool has_parent_attr;
     bool has_to_parent_attr;
-    bool has_replaced_attr; /* rename: the node that had the target name still exists */
+    bool has_replaced_attr; /* rename: the target node survives (exchange or hard link) */
     uint64_t ino;           /* the node that was created, changed or removed */
     /* The node after this entry. For a replayed command, the node as it is now, if it still exists. */
     struct node_attr attr;

@@ -113,8 +113,8 @@ static bool push_path(struct tree *tree, uint64_t ino, uint64_t top)
 /* ---- the quota that covers a name ---- */
 
 /* Finds the deepest quota that covers `name` in `dir`. Returns the ino of the quota's directory, or 0 if there is none.
- * Sets *out_is_whole if the whole path also exists below /zookeeper/quota. Only then can there be quotas further
- * down. */
+ * Sets *out_is_whole if /zookeeper/quota/PATH exists, where PATH is the path of `name`. If it does not exist, no
+ * descendant of `name` has a quota. */
 static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, bool *out_is_whole)
 {
     struct node *node = &tree->scratch.walker;
