@@ -85,8 +85,8 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     attr->rights_set = 0;
     reapable_renew(apply->tree, attr);
     xattr_drop_capability(apply->tree, attr);
-    /* As in Linux's setattr_should_drop_sgid(), set-group-ID is cleared if the writer is not in the file's group. Below
-     * FEATURE_FILES, the bit is cleared only if the group has execute permission. */
+    /* A write that clears set-user-ID also clears set-group-ID, as Linux does for a writer outside the file's group.
+     * At feature levels before FEATURE_FILES, set-group-ID is cleared only if the group has execute permission. */
     bool always_clears = apply->tree->feature_level >= FEATURE_FILES;
     if ((op->kill_suid_sgid || !apply->who.trusted) && attr->kind != NODE_DIR) {
         attr->mode &= ~MODE_SETUID;
