@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "common/check.h"
 #include "common/clock.h"
 #include "tests/lib/connect.h"
 #include "tests/lib/load.h"
@@ -73,6 +74,7 @@ int main(int argc, char **argv)
     uint64_t rate = load_number(argv[3], 1, 10000000);
     uint64_t length_ms = load_number(argv[4], 1, 3600) * 1000u;
     (void)snprintf(address, sizeof address, "127.0.0.1:%s", argv[1]);
+    CHECK(count > 0);
     load_raise_file_limit();
     for (size_t i = 0; i < count; i++) {
         sessions[i] = session_open(address);

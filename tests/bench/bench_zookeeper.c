@@ -702,6 +702,7 @@ int main(int argc, char **argv)
 {
     bench.pid = (int)getpid();
     take_options(argc, argv);
+    CHECK(bench.what != NULL);
     load_raise_file_limit();
     open_sessions();
     if (strcmp(bench.what, "idle") == 0) {

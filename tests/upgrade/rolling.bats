@@ -13,7 +13,7 @@ old() { QUORUMFS_BIN=${OLD_BIN:?run by tests/upgrade.sh} "$@"; }
 new() { "$@"; }
 
 level() { ctl "$1" status | awk '/^feature level/ { print $3 }'; }
-is_above() { [ "$(level "$1")" -gt "$2" ]; }
+has_newest_level() { ctl "$1" status | grep -E '^feature level +([0-9]+) .*knows \1\)'; }
 lead() { [ "$(leader)" = "$1" ] || { ctl_any members transfer "$1" && [ "$(leader)" = "$1" ]; }; }
 
 # Appends numbers to a file through the mount until $T/enough exists. $T/counted gets the acknowledged numbers.
@@ -66,7 +66,7 @@ replace()
     [ "$(level 3)" = "$before" ]
     replace 3 new stop
     for i in 1 2 3; do
-        wait_for 20 is_above "$i" "$before"
+        wait_for 20 has_newest_level "$i"
     done
     all_write
     touch "$T/enough"
