@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the newest members in the log and the tree of a replica that is not running yet.
+ * Finds the newest member list in the log and the tree of a replica that is not running yet.
  */
 #include "server/base/newest_members.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the newest members in a data folder before consensus starts.
+ * Finds the newest member list in a data folder before consensus starts.
  */
 #pragma once
 

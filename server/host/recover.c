@@ -329,8 +329,8 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
                        struct buffer *text, struct buffer *error)
 {
     const struct data *data = &survivor->data;
-    /* A replica that is the only voter needs no recovery. The exception is a folder that is marked as diverged. Such a
-     * folder is an old copy from an ensemble that has since gained members, so recovery must separate the two. */
+    /* A replica that is the only voter needs no recovery, unless its folder is marked as diverged. Then the folder is
+     * an old copy, from before the ensemble gained members, and recovery must give it a new ensemble of its own. */
     bool is_alone = newest_members_is_alone(&survivor->newest, &data->log_state, &data->identity) &&
                     !data_has(data->folder, "diverged");
 

@@ -60,8 +60,8 @@ struct log_options {
  * the threshold is a sixteenth of the file system instead. Space stays low until the free space is 25% above the
  * threshold. */
 #define LOG_LOW_SPACE_BYTES ((uint64_t)LOG_SEGMENT_BYTES)
-/* The reserve file is a quarter as large as a segment, but takes at most a sixteenth of the file system. This space
- * lets the log record the removal of nodes and the end of sessions, until old segments can be deleted. */
+/* The reserve file is a quarter of a segment, but at most a sixteenth of the file system. It is deleted when the disk
+ * is full. The freed space holds the entries that remove nodes and end sessions, until old segments can be deleted. */
 #define LOG_RESERVE_PART 4u
 #define LOG_SPACE_PART   16u
 

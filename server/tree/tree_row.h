@@ -66,7 +66,7 @@
 #define JOURNAL_PREFIX_BYTES 10u
 #define NONCE_BYTES          16u
 
-/* The first byte of each key that continues with a number. */
+/* The first byte of a row's key. Lists only the kinds in which a be64 follows that byte. */
 enum row_kind {
     ACL_ROW = 'A',
     VACATED_ROW = 'B',

@@ -37,8 +37,8 @@ struct zk_quota_step {
     int64_t bytes;
 };
 
-/* A change in quota usage. Either `at` and `to` describe up to two paths, or `written` describes the data of one node.
- * Unused members are zero. */
+/* A change in quota usage. Adding or removing a name sets `at`. A rename sets `at` and `to`. A write sets `written` and
+ * `growth`. Unused members are zero. */
 struct zk_quota_change {
     struct zk_quota_step at;
     struct zk_quota_step to;    /* the target of a rename */

@@ -20,6 +20,14 @@ def restart():
         server = int(read(f'/proc/{holder}/task/{holder}/children') or old)
 
 
+def holds_file(pid, path):
+    """True if the process has the path open as descriptor 3."""
+    try:
+        return os.readlink(f'/proc/{pid}/fd/3') == path
+    except FileNotFoundError:
+        return False
+
+
 os.mkdir(f'{A}/d')
 os.chdir(f'{A}/d')
 write('read', 'one two')
@@ -50,6 +58,8 @@ other = os.open(f'{B}/d/tried', O_RDWR)
 fcntl.flock(other, LOCK_EX)
 fails(EAGAIN, fcntl.flock, tried, LOCK_EX | LOCK_NB)
 waiter = subprocess.Popen(['flock', 'tried', 'true'])
+# The restart must find the waiter with the file open, because an `open` in progress can fail with ESTALE.
+wait_until(holds_file, waiter.pid, f'{A}/d/tried')
 removed = os.open('removed', O_RDWR | O_CREAT)
 os.unlink('removed')
 half = os.open('half', O_WRONLY | O_CREAT | O_TRUNC)

@@ -13,9 +13,8 @@
 const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid);
 extern const struct fuse_lowlevel_ops own_files;
 
-/* A nodeid can hold a number besides the file's index. Returns that number, or 0 if there is none. For
- * `events?since=ZXID` the number is ZXID + 1. For `ctl` and for stand-in directories the number only distinguishes
- * inodes. */
+/* The nodeid of an own file says which file it is, and can carry an extra number. Returns that number, or 0 if there is
+ * none. For `events?since=ZXID` it is ZXID + 1. For `ctl` and stand-in directories it only tells inodes apart. */
 uint64_t own_number(fuse_ino_t nodeid);
 
 /* Returns the nodeid of an empty stand-in directory that `number` identifies (replay.h). `number` must not be 0. */
