@@ -57,7 +57,7 @@ struct replay_place {
     char name[NAME_BYTES_SHOWN + 1];
 };
 
-/* What a worker must do, and the attributes of the node that it acts on. */
+/* A job for a worker: the operation to replay, and the attributes of the affected node. */
 struct replay_what {
     enum replay_kind kind;
     uint64_t nodeid;
