@@ -37,4 +37,5 @@ extern const char version_text[];
 #define FEATURE_NEW_FILES 11u /* unfinished files, CreateOp.posix_acl, Rights.none_set */
 #define FEATURE_HISTORY   12u /* histories of directories, reports of hosts */
 #define FEATURE_SUBTREES  12u /* one entry removes many nodes */
-#define FEATURE_LEVEL_MAX FEATURE_HISTORY
+#define FEATURE_REPLACED  13u /* a file records whether its last change replaced its content */
+#define FEATURE_LEVEL_MAX FEATURE_REPLACED

@@ -8,7 +8,7 @@ load ../lib/cluster
 start_one()
 {
     start_ensemble 1
-    wait_for 10 has_level 1 "${1:-12}"
+    wait_for 10 has_level 1 "${1:-13}"
 }
 
 @test "a few entries remove a thousand files, and watches and quotas see each one" {
