@@ -28,12 +28,12 @@ case $(uname -m)/$release in
 x86_64/bookworm) uml=user-mode-linux ;;
 x86_64/*) kernel=/usr/local/lib/quorumfs-tests/linux-6.1 ;;
 esac
-to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellcheck openssl
+to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellcheck pyflakes3 openssl
     faketime curl prometheus e2fsprogs iproute2 nftables procps rsync python3 jq nginx-light
     lockfile-progs procmail openssh-client
     zookeeper python3-kazoo default-jre-headless ecj libcurator-recipes-java libnetty-java
     krb5-kdc krb5-admin-server
-    acl git fio stress-ng sqlite3 vim-tiny emacs-nox zip unzip entr
+    acl git fio stress-ng sqlite3 vim-tiny emacs-nox zip unzip entr python3-lmdb rsyslog busybox logrotate
     samba samba-vfs-modules smbclient nfs-ganesha-vfs libnfs-dev
     $uml kmod lintian rpm rpmlint systemd
     podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml

@@ -12,9 +12,11 @@
 # Files run in parallel. Tests with the tag `timed` depend on timing, so they run after all others, one at a time,
 # as `FILE+timed`.
 #
-# A file that failed runs once more at the end, alone. If it passes then, the next-to-last line says
-# `unstable: NAME...`. That still indicates a bug, in the test or in the product. With SOAK=1, which `make soak` sets,
-# such a file counts as a failure, and tests run in their longer forms.
+# If timed tests fail, they run once more at the end, because a busy machine can make them late. If they pass then, the
+# next-to-last line says `unstable: NAME...`. No other test runs twice: a rare failure may be a rare loss of data.
+#
+# `make soak` sets SOAK=1. An unstable file then counts as a failure, tests run in their longer forms, and timed tests
+# get no allowance for a busy machine (BUSY_MS=0), unless sanitizers or an emulator slow them down.
 #
 # The kind `mount@6.1` runs the mount tests with the tag `kernel` a second time with QUORUMFS_KERNEL=6.1: the mount then
 # uses only the features of that kernel. Older kernels differ in two ways: they cache no names, and they cannot map a
@@ -73,7 +75,10 @@ select_tests()
 {
     source=${1%%[@+]*}
     case $1 in
-    *+timed) tags=timed ;;
+    *+timed)
+        tags=timed
+        [ -z "${SOAK:-}" ] || [ -n "${SLOWNESS:-}" ] || export BUSY_MS=0
+        ;;
     *) tags='!timed' ;;
     esac
     case $1 in
@@ -268,10 +273,11 @@ grep -v '+timed$' "$results/files" | run_files "$jobs"
 grep '+timed$' "$results/files" | run_files 1
 
 unstable=
-for count in "$results"/*.count; do
+for count in "$results"/*+timed.count; do
+    [ -e "$count" ] || continue
     read -r _ failed _ _ file <"$count" || continue
     [ "$failed" -ne 0 ] || continue
-    echo "once more, alone: $file"
+    echo "once more: $file"
     "$0" --file "$results" "$file"
     read -r _ failed _ <"$count"
     [ "$failed" -ne 0 ] || unstable="$unstable ${file#"$BUILD"/}"

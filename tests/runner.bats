@@ -1,43 +1,62 @@
 # shellcheck shell=bash disable=SC2016
 # SPDX-License-Identifier: Apache-2.0
 #
-# tests/run.sh, run on small test files in a folder of its own.
+# tests/run.sh and the lint of tests/tidy.sh, run on small files in a folder of their own.
 
 setup()
 {
     mkdir -p "$BATS_TEST_TMPDIR/tests/mount"
     cd "$BATS_TEST_TMPDIR" || return 1
     cp "$BATS_TEST_DIRNAME"/{run.sh,bats.bash} tests
-    unset ONLY SOAK QUORUMFS_KERNEL
+    unset ONLY SOAK QUORUMFS_KERNEL QUORUMFS_SAN QUORUMFS_EMULATOR SLOWNESS BUSY_MS
     export TEST_JOBS=4
 }
 
 # add_test FILE TAGS COMMANDS: appends a test to tests/mount/FILE.bats.
 add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"tests/mount/$1.bats"; }
 
-add_unstable_test() { add_test "$1" '' "[ -e $1.ran ] || { touch $1.ran; false; }"; }
+# add_unstable_test FILE TAGS: appends a test that fails only at its first run.
+add_unstable_test() { add_test "$1" "$2" "[ -e $1.ran ] || { touch $1.ran; false; }"; }
 
-@test "files that pass only at their second run are named in the last line but one" {
-    add_unstable_test a
-    add_unstable_test b
+@test "a test without the tag timed fails the run, and does not run again" {
+    add_test a '' 'echo ran >>runs; [ "$(wc -l <runs)" -gt 1 ]'
+    add_unstable_test a timed
+    run -1 tests/run.sh mount
+    [ "${lines[-2]}" = "unstable: tests/mount/a.bats+timed" ]
+    [ "${lines[-1]}" = "1 passed, 1 failed" ]
+    [ "$(<runs)" = ran ]
+}
+
+@test "timed tests that pass only at their second run are named in the last line but one" {
+    add_unstable_test a timed
+    add_unstable_test b timed
     add_test c '' true
     run -0 tests/run.sh mount
-    [ "${lines[-2]}" = "unstable: tests/mount/a.bats tests/mount/b.bats" ]
+    [ "${lines[-2]}" = "unstable: tests/mount/a.bats+timed tests/mount/b.bats+timed" ]
     [ "${lines[-1]}" = "3 passed, 0 failed" ]
     run -0 tests/run.sh mount
     [[ $output != *unstable* ]]
 }
 
-@test "a file that passes only at its second run is a failure of make soak" {
-    add_unstable_test a
+@test "a timed test that passes only at its second run is a failure of make soak" {
+    add_unstable_test a timed
     SOAK=1 run -1 tests/run.sh mount
-    [ "${lines[-2]}" = "unstable: tests/mount/a.bats" ]
+    [ "${lines[-2]}" = "unstable: tests/mount/a.bats+timed" ]
     [ "${lines[-1]}" = "1 passed, 1 failed" ]
     SOAK=1 run -0 tests/run.sh mount
 }
 
-@test "a file that fails twice is a failure and is not called unstable" {
-    add_test a '' false
+@test "make soak gives timed tests no allowance for a busy machine, except under sanitizers" {
+    add_test a timed 'echo "timed=${BUSY_MS:-default}" >>busy'
+    add_test a '' 'echo "other=${BUSY_MS:-default}" >>busy'
+    tests/run.sh mount
+    SOAK=1 tests/run.sh mount
+    SOAK=1 QUORUMFS_SAN=address tests/run.sh mount
+    [ "$(xargs <busy)" = "other=default timed=default other=default timed=0 other=default timed=default" ]
+}
+
+@test "a timed test that fails twice is a failure and is not called unstable" {
+    add_test a timed false
     run -1 tests/run.sh mount
     [[ $output != *unstable* ]]
     [ "${lines[-1]}" = "0 passed, 1 failed" ]
@@ -59,4 +78,27 @@ add_unstable_test() { add_test "$1" '' "[ -e $1.ran ] || { touch $1.ran; false; 
     add_test a '' true
     run ! tests/bats.bash tests/mount/a.bats
     [ "$(grep -c '^not ok' <<<"$output")" -eq 2 ]
+}
+
+@test "bats, bash and Python files are linted unless they are listed as old" {
+    mkdir -p .ci packaging/demo tests/lib build
+    rm tests/run.sh tests/bats.bash
+    cp "$BATS_TEST_DIRNAME/tidy.sh" build # outside the folders that it lints
+    touch build/flags tests/unlinted.txt
+    lint() { XDG_CACHE_HOME=$PWD/cache BUILD=build build/tidy.sh scripts; }
+    echo '#!/bin/sh' >packaging/demo/empty.sh
+    chmod +x packaging/demo/empty.sh
+    add_test a '' 'rm $BATS_TEST_TMPDIR/file'
+    printf '%s\n' '# shellcheck shell=bash' 'rm $1' >tests/lib/b.bash
+    echo 'import os' >tests/mount/c.py
+    printf '%s\n' '#!/usr/bin/python3' 'print(unknown)' >packaging/demo/d
+    chmod +x packaging/demo/d
+    run -1 lint
+    [[ $output == *"In tests/mount/a.bats line 3"* && $output == *"In tests/lib/b.bash line 2"* ]]
+    [[ $output == *"tests/mount/c.py:1"*"unused"* && $output == *"packaging/demo/d:2"*"undefined name"* ]]
+    printf '%s\n' tests/mount/a.bats tests/lib/b.bash tests/mount/c.py packaging/demo/d >tests/unlinted.txt
+    run -0 lint
+    rm tests/mount/c.py
+    run -1 lint
+    [[ $output == *"tests/unlinted.txt: tests/mount/c.py does not exist"* ]]
 }

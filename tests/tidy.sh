@@ -299,9 +299,26 @@ scripts()
     } | sort -u
 }
 
+# Copies the paths on standard input, except those in tests/unlinted.txt.
+without_unlinted() { grep -v -x -F -f tests/unlinted.txt; }
+
+# Prints the findings of pyflakes in the Python files.
+lint_python()
+{
+    {
+        find .ci tests packaging -name '*.py'
+        find .ci tests packaging -type f ! -name '*.*' -print0 | xargs -0 -r grep -l '^#!.*python'
+    } | without_unlinted | xargs -r pyflakes3
+}
+
 check_scripts()
 {
-    scripts >"$files"
+    { scripts; find tests packaging -name '*.bats' -o -name '*.bash' | without_unlinted; } >"$files"
+    # A new file could take the name of a removed one, and escape the lint.
+    grep -v '^#' tests/unlinted.txt | while read -r file; do
+        [ -e "$file" ] || echo "tests/unlinted.txt: $file does not exist; remove its line"
+    done
+    lint_python
     # bats ignores the status of a negated command, unless it is the last one of its function.
     # shellcheck disable=SC2016 # the dollars are awk's
     find tests -name '*.bats' -print0 | xargs -0 awk '
@@ -316,7 +333,7 @@ check_scripts()
     without_result tests/lib/*.bash packaging/*/*.*sh -- scripts "$(shellcheck --version)" <"$files" >"$work/new"
     cut -d : -f 2 "$work/new" | xargs -r shellcheck --severity=style --external-sources && remember_results
     while read -r file; do
-        if [ ! -x "$file" ] && head -n 1 "$file" | grep -q '^#!'; then
+        if [[ ! -x $file && $file != *.bats ]] && head -n 1 "$file" | grep -q '^#!'; then
             echo "$file: starts with #! but is not executable"
         fi
     done <"$files"
