@@ -12,6 +12,7 @@
 #include "common/check.h"
 #include "common/frame.h"
 #include "common/version.h"
+#include "common/wire_level.h"
 #include "fs/client/client_internal.h"
 
 /* limit on unfinished calls; further calls fail with ERR_LIMIT */
@@ -111,63 +112,19 @@ void call_wake(struct client *client, uint64_t at_ms)
     client->calls_wake_ms = MIN(client->calls_wake_ms, at_ms);
 }
 
-/* ---- older replicas ----
- * The client must not send an operation with new fields to a replica below feature level 7. Such a replica would
- * forward the fields without knowing them. The resulting log entry could not be read, so the caller would get no answer
- * until that replica is upgraded. Newer replicas need no such care, because they refuse the operation themselves. */
+/* ---- older replicas ---- */
 
-/* True if an operation, or a part of a transaction, uses fields that old replicas do not know. */
-static bool has_new_fields(const ProtobufCMessage *message)
-{
-    if (message->descriptor == &wire__create_op__descriptor) {
-        const Wire__CreateOp *op = (const void *)message;
-        return op->stage != 0 || op->content != NULL || op->n_xattrs != 0;
-    }
-    if (message->descriptor == &wire__write_op__descriptor) {
-        return ((const Wire__WriteOp *)(const void *)message)->from != NULL;
-    }
-    if (message->descriptor == &wire__xattr_op__descriptor) {
-        const Wire__XattrOp *op = (const void *)message;
-        return op->beyond_user || op->kill_sgid;
-    }
-    return message->descriptor == &wire__rename_op__descriptor &&
-           ((const Wire__RenameOp *)(const void *)message)->whiteout;
-}
-
-static enum err downgrade_op(Wire__Op *op)
-{
-    if (op->body_case == WIRE__OP__BODY__NOT_SET) {
-        return ERR_OK;
-    }
-    if (op->body_case == WIRE__OP__BODY_CREATE) {
-        /* An old replica does not know these fields. Dropping them hardly changes the result. */
-        op->create->umasked = 0;
-        op->create->null_data = false;
-    } else if (op->body_case == WIRE__OP__BODY_WRITE) {
-        op->write->null_data = false;
-    }
-    for (size_t i = 0; op->body_case == WIRE__OP__BODY_MULTI && i < op->multi->n_parts; i++) {
-        const Wire__Part *part = op->multi->parts[i];
-        if (part->body_case == WIRE__PART__BODY_LINK || has_new_fields(&part->create->base)) {
-            return ERR_OLD_REPLICAS;
-        }
-    }
-    return has_new_fields(&op->create->base) ? ERR_OLD_REPLICAS : ERR_OK;
-}
-
-/* Converts a request to the feature level of the connected replica. Fails with ERR_OLD_REPLICAS if that is
- * impossible. */
+/* Converts a request to the feature level of the connected replica. Fails with ERR_OLD_REPLICAS if that is impossible.
+ * An older replica would close the connection for an unknown request, ignore an unknown field of a read, or put an
+ * unknown field into a log entry that it cannot read. */
 static enum err downgrade(const struct client *client, Wire__Request *request)
 {
-    bool is_op = request->body_case == WIRE__REQUEST__BODY_OP;
-    bool needs_history = is_op ? request->op->body_case >= WIRE__OP__BODY_HISTORY
-                               : request->body_case >= WIRE__REQUEST__BODY_HISTORY;
+    /* The release of level 4 reports no level, and the next release has level 10. A replica reports a level in between
+     * only if its setting `feature_level` says so. It then still serves the reads of level 10, such as Save. */
+    uint32_t level = client->replica_level == 0 ? FEATURE_ZOOKEEPER
+                                                : MAX(client->replica_level, FEATURE_CANCELS);
 
-    if (client->replica_level < FEATURE_HISTORY && needs_history) {
-        /* Do not send the request, because an old replica would close the connection. */
-        return ERR_OLD_REPLICAS;
-    }
-    return client->replica_level == 0 && is_op ? downgrade_op(request->op) : ERR_OK;
+    return level >= FEATURE_LEVEL_MAX ? ERR_OK : wire_downgrade(&request->base, level);
 }
 
 /* ---- sending ---- */

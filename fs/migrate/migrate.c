@@ -358,11 +358,13 @@ static void count(struct migrate_task *task)
 
 static void after_stamp(struct migrate_task *task)
 {
-    if (task->err != ERR_OK && task->err != ERR_NO_NODE && task->err != ERR_UNSUPPORTED) {
+    bool is_too_new = task->err == ERR_UNSUPPORTED || task->err == ERR_OLD_REPLICAS;
+
+    if (task->err != ERR_OK && task->err != ERR_NO_NODE && !is_too_new) {
         task_fail(task, NULL);
         return;
     }
-    if (task->err == ERR_UNSUPPORTED && task->side->has_stamps) {
+    if (is_too_new && task->side->has_stamps) {
         (void)fprintf(stderr,
                       "quorumctl: %s: versions and times are reset because some replicas run "
                       "an older release\n",

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Feature levels (docs/consensus.md, "Feature levels"): finds the level that a packed command needs, and raises the
- * level of the tree.
+ * level of the tree. The levels themselves are in common/wire_level.c.
  *
  * The check reads the packed bytes, because an unpacked command does not show which fields were present. This matters
  * if a command encodes a new field with the field's default value. An older replica would refuse the command because of
@@ -10,6 +10,7 @@
  *
  * A packed message is a sequence of fields, each a tag (varint of `field << 3 | wire type`) and a value.
  */
+#include "common/wire_level.h"
 #include "server/tree/tree_operation.h"
 
 enum wire_type {
@@ -17,51 +18,6 @@ enum wire_type {
     TYPE_64_BITS = 1,
     TYPE_BYTES = 2,
     TYPE_32_BITS = 5,
-};
-
-/* A field that is newer than its message. The message is an operation or a related message such as Command. */
-struct later_field {
-    const ProtobufCMessageDescriptor *message;
-    uint32_t level;
-    uint32_t field; /* the level applies to this field number and all higher ones */
-    uint64_t value; /* if not 0, the level applies only if the field holds at least this value */
-};
-
-static const struct later_field later_fields[] = {
-    {&wire__command__descriptor, FEATURE_ZOOKEEPER, 7, 0},
-    {&wire__identity__descriptor, FEATURE_ZOOKEEPER, 20, 0},
-    {&wire__identity__descriptor, FEATURE_GUARDS, 21, 0},
-    {&wire__identity__descriptor, FEATURE_KEYS, 22, 0},
-    {&wire__create_op__descriptor, FEATURE_ZOOKEEPER, 11, 0},
-    {&wire__identity__descriptor, FEATURE_WRITERS, 23, 0},
-    {&wire__create_op__descriptor, FEATURE_POSIX, 21, 0},
-    {&wire__create_op__descriptor, FEATURE_WRITERS, 28, 0},
-    {&wire__create_op__descriptor, FEATURE_NEW_FILES, 29, 0},
-    {&wire__write_op__descriptor, FEATURE_FILES, 13, 0},
-    {&wire__write_op__descriptor, FEATURE_GUARDS, 16, 0},
-    {&wire__write_op__descriptor, FEATURE_POSIX, 18, 0},
-    {&wire__setattr_op__descriptor, FEATURE_FILES, 14, 0},
-    {&wire__setattr_op__descriptor, FEATURE_ZOOKEEPER, 15, 0},
-    {&wire__setattr_op__descriptor, FEATURE_RIGHTS, 25, 0},
-    {&wire__setattr_op__descriptor, FEATURE_NEW_FILES, 26, 0},
-    {&wire__rights__descriptor, FEATURE_NEW_FILES, 4, 0},
-    {&wire__xattr_op__descriptor, FEATURE_POSIX, 7, 0},
-    {&wire__remove_op__descriptor, FEATURE_ZOOKEEPER, 5, 0},
-    {&wire__rename_op__descriptor, FEATURE_POSIX, 5, 0},
-    {&wire__part__descriptor, FEATURE_POSIX, 24, 0},
-    {&wire__part__descriptor, FEATURE_WRITERS, 25, 0},
-    {&wire__stamp_op__descriptor, FEATURE_WRITERS, 6, 0},
-    {&wire__multi_op__descriptor, FEATURE_LARGE, 2, 0},
-    {&wire__session_open_op__descriptor, FEATURE_ZOOKEEPER, 20, 0},
-    {&wire__session_open_op__descriptor, FEATURE_KEYS, 21, 0},
-    {&wire__session_attach_op__descriptor, FEATURE_ZOOKEEPER, 20, 0},
-    {&wire__session_attach_op__descriptor, FEATURE_KEYS, 21, 0},
-    {&wire__session_open_op__descriptor, FEATURE_CLIENTS, 22, 0},
-    {&wire__session_attach_op__descriptor, FEATURE_CLIENTS, 22, 0},
-    {&wire__lock_op__descriptor, FEATURE_ZOOKEEPER, 2, WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS},
-    {&wire__reap_op__descriptor, FEATURE_GUARDS, 2, 0},
-    {&wire__address__descriptor, FEATURE_HISTORY, 4, 0},
-    {&wire__remove_op__descriptor, FEATURE_SUBTREES, 6, 0},
 };
 
 /* The unread bytes of a packed message. */
@@ -126,39 +82,24 @@ static bool take_field(struct run *run, struct field *out)
     return skip(run, value);
 }
 
-static bool is_new(const struct later_field *row, const struct field *field)
-{
-    return row->value != 0 ? field->number == row->field && field->value >= row->value
-                           : field->number >= row->field;
-}
-
-static uint32_t level_of_field(const ProtobufCMessageDescriptor *message, const struct field *field)
-{
-    uint32_t level = FEATURE_BASE;
-
-    for (size_t i = 0; i < sizeof(later_fields) / sizeof(later_fields[0]); i++) {
-        if (later_fields[i].message == message && is_new(&later_fields[i], field)) {
-            level = MAX(level, later_fields[i].level);
-        }
-    }
-    return level;
-}
-
 /* Returns the level that a packed message needs. No message type contains itself, so the recursion is bounded. */
 static uint32_t level_of_message(const ProtobufCMessageDescriptor *message, struct run bytes)
 {
-    uint32_t level = operation_level(message);
+    uint32_t level = FEATURE_BASE;
     struct field field;
 
     while (take_field(&bytes, &field)) {
         const ProtobufCFieldDescriptor *known =
             protobuf_c_message_descriptor_get_field(message, field.number);
-        uint32_t needed = level_of_field(message, &field);
-        level = MAX(level, needed);
+        uint32_t of_field = wire_field_level(message, field.number);
+        uint32_t of_value = FEATURE_BASE;
         if (known != NULL && known->type == PROTOBUF_C_TYPE_MESSAGE) {
-            needed = level_of_message(known->descriptor, field.bytes);
-            level = MAX(level, needed);
+            of_value = level_of_message(known->descriptor, field.bytes);
+        } else if (known != NULL && known->type == PROTOBUF_C_TYPE_ENUM) {
+            of_value = wire_enum_level(known->descriptor, (uint32_t)field.value);
         }
+        level = MAX(level, of_field);
+        level = MAX(level, of_value);
     }
     return level;
 }

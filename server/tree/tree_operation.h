@@ -5,7 +5,7 @@
  *
  * To add an operation, add:
  *   1. its message in common/wire.proto, in Op, and also in Part if transactions may contain it;
- *   2. its row in tree_operation.c;
+ *   2. its row in tree_operation.c, and its feature level in common/wire_level.c;
  *   3. its functions in a file of their own, declared below;
  *   4. its test.
  */
@@ -39,7 +39,6 @@ enum operation_scope {
 struct operation {
     const char *name; /* field name in Op and Part of wire.proto */
     const ProtobufCMessageDescriptor *message;
-    uint32_t level; /* feature level that added the operation; see tree_level.c for newer fields */
     enum operation_session session;
     enum operation_scope scope;
     operation_check *is_valid; /* runs the checks that do not need the tree; may be NULL */
@@ -57,8 +56,6 @@ const struct operation *operation_row(const ProtobufCMessage *message);
 enum err operation_do(struct apply *apply, const ProtobufCMessage *message);
 /* True if the message passes the checks that do not need the tree. False for NULL. */
 bool operation_is_valid(const ProtobufCMessage *message);
-/* The feature level of a message type; FEATURE_BASE if the type is not an operation. */
-uint32_t operation_level(const ProtobufCMessageDescriptor *message);
 
 /* True if this feature level defines every field of a packed message (tree_level.c). */
 bool message_is_known(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,

@@ -29,10 +29,11 @@ struct fake_replica {
     struct fake_conn *conn; /* the newest connection; NULL: none */
 
     /* Behaviour, set by the test. */
-    bool mute;       /* answers nothing at all */
-    bool answering;  /* answers requests with OK */
-    bool confirming; /* pongs confirm their ping */
-    bool old;        /* knows neither watches nor feature level 7 */
+    bool mute;              /* answers nothing at all */
+    bool answering;         /* answers requests with OK */
+    bool confirming;        /* pongs confirm their ping */
+    bool old;               /* knows neither watches nor feature level 7 */
+    uint32_t levels_behind; /* unless `old`, it reports FEATURE_LEVEL_MAX minus this */
     uint64_t leader;
     uint8_t ensemble;  /* every byte of the ensemble's id */
     int32_t hello_err; /* if not 0, this error is sent instead of the Welcome */

@@ -2,6 +2,7 @@
  *
  * Tests of the calls of fs/client: sequence numbers, window, resends, deadlines and cancels.
  */
+#include "common/version.h"
 #include "tests/lib/client_bench.h"
 
 static const struct fake_request *last_request(void)
@@ -275,6 +276,21 @@ TEST_F(an_old_replica_gets_no_request_that_it_would_not_understand)
     Wire__Request *create = REQUEST_CREATE(AT_INO(2), .umasked = 022);
     expect_end(bench_request(create, 0), ERR_OK);
     assert_int_equal(create->op->create->umasked, 0);
+}
+
+TEST_F(a_replica_that_reports_a_lower_level_gets_no_newer_field)
+{
+    struct call_options options = {.done = bench_done};
+    enum err err = ERR_OK;
+    first->levels_behind = FEATURE_LEVEL_MAX - FEATURE_ZOOKEEPER;
+    bench_start(1);
+    expect_end(bench_write(0), ERR_OK);
+
+    assert_null(
+        client_call(bench.client, REQUEST_CREATE(AT_INO(2), .unfinished = true), &options, &err));
+    assert_int_equal(err, ERR_OLD_REPLICAS);
+    /* A backup stays possible while the setting `feature_level` holds the level down. */
+    expect_end(bench_request(REQUEST(SAVE, save, WIRE(Save, save, .id = 1)), 0), ERR_OK);
 }
 
 /* Replicas are upgraded one by one, so the next one may be older than the one before. */

@@ -292,7 +292,7 @@ static enum err link_error(enum err err)
     if (err == ERR_STALE) {
         return ERR_NO_NODE;
     }
-    return err == ERR_UNSUPPORTED ? ERR_PERM : err;
+    return err == ERR_UNSUPPORTED || err == ERR_OLD_REPLICAS ? ERR_PERM : err;
 }
 
 static void linked(struct task *task, enum err err, const Wire__Answer *answer)
