@@ -38,4 +38,5 @@ extern const char version_text[];
 #define FEATURE_HISTORY   12u /* histories of directories, reports of hosts */
 #define FEATURE_SUBTREES  12u /* one entry removes many nodes */
 #define FEATURE_REPLACED  13u /* a file records whether its last change replaced its content */
+#define FEATURE_ALONE     13u /* a replica without a leader answers a Reclaim */
 #define FEATURE_LEVEL_MAX FEATURE_REPLACED

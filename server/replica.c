@@ -46,8 +46,10 @@
 /* Delay before clients are told that there is no leader. Most elections end sooner. */
 #define LEADERLESS_MS 100u
 /* A turn that is this much late indicates that the process was stalled. */
-#define STALL_MS        250u
-#define FORMING_MS      500u /* turn interval until the ensemble has formed */
+#define STALL_MS   250u
+#define FORMING_MS 500u /* turn interval until the ensemble has formed */
+/* A replica looks for a leader for this long after its start, before it offers its own state to mounts. */
+#define ALONE_MS        2000u
 #define FETCH_COUNT_MAX APPEND_ENTRIES_MAX
 
 /* ---- events of the environment ---- */
@@ -86,6 +88,11 @@ void replica_snapshot_ended(struct replica *replica, uint64_t id, uint64_t index
 bool replica_is_serving(const struct replica *replica)
 {
     return replica->serving;
+}
+
+bool replica_is_alone_for(const struct replica *replica, uint64_t ms)
+{
+    return !replica->serving && replica->leader == 0 && replica->now_ms - replica->started_ms >= ms;
 }
 
 void replica_transfer_leader(struct replica *replica)
@@ -382,6 +389,25 @@ void replica_follow_role(struct replica *replica)
     replica->leader_ready = ready;
 }
 
+/* Lets mounts read from a replica that finds no leader after its start. The replica first applies the entries that it
+ * knew to be committed when it stopped. */
+static void follow_serving_stale(struct replica *replica)
+{
+    uint64_t index = replica->loop->old_commit_index;
+    bool is_alone = replica_is_alone_for(replica, ALONE_MS) && !members_has_left(replica);
+    bool was_serving_stale = replica->serves_stale;
+
+    if (is_alone && replica->loop->apply_index < index) {
+        replica_signal(replica, (struct raft_event){.type = RAFT_EV_WAS_COMMITTED, .index = index});
+    }
+    replica->serves_stale =
+        is_alone && replica->applied_index >= index && replica->applied_index != 0;
+    if (replica->serves_stale && !was_serving_stale) {
+        log_warn("replica", "serving_stale", "applied=%" PRIu64, replica->applied_index);
+        native_serving(replica);
+    }
+}
+
 /* Starts to serve clients when this replica has caught up. To catch up, the replica gets a confirmed commit index from
  * the leader and applies all entries up to that index. */
 static void follow_serving(struct replica *replica)
@@ -479,6 +505,7 @@ static uint64_t run_steps(struct replica *replica)
         reaper_turn(replica);
         if (!replica_is_notifying(replica)) {
             follow_serving(replica);
+            follow_serving_stale(replica);
             clients_resume(replica);
             waits_turn(replica);
         }

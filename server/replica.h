@@ -87,6 +87,9 @@ bool replica_is_notifying(const struct replica *replica);
  * leader and applies all entries up to that index (docs/consensus.md, "Reads"). */
 bool replica_is_serving(const struct replica *replica);
 
+/* True if this replica is not serving and knows no leader, at least `ms` after its start. */
+bool replica_is_alone_for(const struct replica *replica, uint64_t ms);
+
 /* Hands leadership over if this is the leader (before a planned stop). */
 void replica_transfer_leader(struct replica *replica);
 

@@ -31,7 +31,8 @@ struct replica_loop {
     uint64_t serving_asked_ms;
     /* serving starts once this index is applied; UINT64_MAX if unknown */
     uint64_t serving_index;
-    bool has_left; /* this replica was removed and has closed its clients */
+    uint64_t old_commit_index; /* the commit index that the log had recorded before this start */
+    bool has_left;             /* this replica was removed and has closed its clients */
     /* When to notify clients that there is no leader, or 0 if no such notice is pending. */
     uint64_t leaderless_ms;
     uint64_t sample_index; /* the entry whose commit latency is being measured; 0: none */

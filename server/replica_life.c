@@ -187,6 +187,7 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
     };
     replica->now_ms = now_ms;
     replica->loop->apply_index = replica->applied_index;
+    replica->loop->old_commit_index = state->commit_index;
     tree_sessions(replica->tree, 0, session_found, replica);
     sessions_check_keys(replica->sessions, replica->tree);
     replica->raft = raft_new(&config, &start);

@@ -251,6 +251,20 @@ static void attach_try(struct client *client, uint64_t now_ms)
 
 /* ---- messages from the replica ---- */
 
+/* Without a leader the replica cannot attach a session, but it can still answer reads. So a client that has a session
+ * reports CLIENT_READY, and its writes wait for the attach. A new mount first looks for a leader among all members,
+ * because its programs should start with the current state. */
+static void do_without_leader(struct client *client, uint64_t now_ms)
+{
+    if (client->session == 0) {
+        probe_learn_servers(client);
+    }
+    if (client->session != 0 ||
+        (client->options.promises && now_ms - client->leaderless_ms >= client->timers.alone_ms)) {
+        client_notify_state(client, CLIENT_READY);
+    }
+}
+
 static void set_leader(struct client *client, uint64_t leader)
 {
     uint64_t now_ms = uv_now(client->loop);
@@ -281,10 +295,8 @@ static void set_leader(struct client *client, uint64_t leader)
             client->phase == PHASE_OPENED ? client->timers.probe_after_ms : client->timers.probe_ms;
         client->probe_next_ms = now_ms + scaled_ms(client, wait_ms);
     }
-    /* Without a leader this replica cannot attach the session, but it can still answer reads. So a client that already
-     * has a session reports CLIENT_READY. Writes wait until the session is attached. */
-    if (client->session != 0 && client->phase != PHASE_OPENED && client->state != CLIENT_READY) {
-        client_notify_state(client, CLIENT_READY);
+    if (client->phase != PHASE_OPENED && client->state != CLIENT_READY) {
+        do_without_leader(client, now_ms);
     }
 }
 
@@ -479,10 +491,11 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
         client->failures = 0;
     }
     client->status.replica_zxid = pong->applied_zxid;
-    if (client->phase == PHASE_OPENED) {
+    if (client->phase == PHASE_OPENED || (client->options.promises && client->timeout_ms == 0)) {
         /* Record the replica's mark (the hash of a log entry) only if the session is attached. The attach verifies that
          * the replica's log agrees with what this client has seen. Before the attach, the mark could come from a log
-         * that has diverged. */
+         * that has diverged. A mount that never had a session has no such check yet, and needs the mark of the
+         * state that it reads. */
         note_mark(client, pong->applied_zxid, pong->mark);
     }
     if (pong->file_bytes_max != 0) { /* An older replica does not send it. */

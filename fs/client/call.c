@@ -154,8 +154,7 @@ static bool may_send(const struct client *client, bool write)
         return client->phase == PHASE_OPENED && client->leader != 0 && call_window_is_open(client);
     }
     /* Reads wait until the session is attached, because only then does the replica promise to report changes of the
-     * nodes that were read. If no leader is known, reads are sent at once and get no promise, because the attach might
-     * never finish. */
+     * nodes that were read. If no leader is known, reads are sent at once, because the attach might never finish. */
     return !client->options.session || client->phase == PHASE_OPENED || client->leader == 0;
 }
 
@@ -383,6 +382,7 @@ void calls_answer(struct client *client, Wire__Answer *answer)
     enum err err = err_from_number(answer->err);
 
     client->zxid_seen = MAX(client->zxid_seen, answer->zxid);
+    client->status.replica_zxid = MAX(client->status.replica_zxid, answer->zxid);
     client->status.quotas = answer->quotas;
     client->status.histories = answer->histories;
     if (client->close_call != 0 && answer->call == client->close_call) {
@@ -394,7 +394,9 @@ void calls_answer(struct client *client, Wire__Answer *answer)
         return; /* The call was already given up. */
     }
     if (client->phase != PHASE_OPENED) {
-        answer->grant = 0;
+        /* The replica has promised nothing. But a mount may cache the answer like everything else in an outage, because
+         * it reclaims all cached nodes after the attach. */
+        answer->grant = client->options.promises && !answer->past ? 1 : 0;
     }
     /* Some errors concern the session or the replica rather than this call. After such an error the call is sent
      * again. */

@@ -34,6 +34,7 @@ static const struct client_timers timers_default = {
     .refused_max_ms = 10000,
     .probe_after_ms = 500,
     .probe_ms = 200,
+    .alone_ms = 2000,
     .cancel_ms = 2000,
     .close_ms = 1000,
 };
@@ -271,6 +272,7 @@ void client_status(const struct client *client, struct client_status *out)
     *out = client->status;
     out->state = client->state;
     out->session = client->session;
+    out->is_attached = client->phase == PHASE_OPENED;
     out->epoch = client->epoch;
     out->replica = client->replica;
     out->leader = client->leader;

@@ -31,7 +31,8 @@ struct call;
 enum client_state {
     CLIENT_CONNECTING, /* no replica is connected; the client tries the servers in turn */
     /* A replica is connected, and the session (if the client uses one) is attached. While the replica knows no leader,
-     * the session might still be detached. */
+     * the session might still be detached, and a mount might have no session yet (client_status.is_attached). The
+     * client reports CLIENT_READY again after the attach. */
     CLIENT_READY,
     /* The session has expired. The client opens a new one and then reports CLIENT_READY with the new id. */
     CLIENT_LOST,
@@ -128,7 +129,10 @@ void client_forget(struct client *client, uint64_t ino, uint64_t grant);
  * `done` gets ERR_CLOSED, the connection broke again. The caller must then repeat the reclaim after the next state
  * callback.
  *
- * If client_reclaim returns an error, `done` is never called. The errors are ERR_CLOSED (the session is not attached),
+ * While the session is not attached, the replica only reports the changed nodes. The caller must then reclaim again
+ * after the attach.
+ *
+ * If client_reclaim returns an error, `done` is never called. The errors are ERR_CLOSED (no replica can answer now),
  * ERR_BUSY (a reclaim is running), ERR_INVALID (options.promises is not set) and ERR_MEMORY. */
 struct client_promise {
     uint64_t ino;
@@ -140,6 +144,7 @@ enum err client_reclaim(struct client *client, const struct client_promise *prom
 struct client_status {
     enum client_state state;
     uint64_t session;
+    bool is_attached; /* the session is attached to the connected replica */
     uint64_t epoch;
     uint64_t replica;
     uint64_t leader;       /* 0 if the replica knows no leader */

@@ -36,6 +36,7 @@ struct client_timers {
     uint32_t refused_max_ms;
     uint32_t probe_after_ms; /* time without a leader before other servers are probed */
     uint32_t probe_ms;       /* interval between probes */
+    uint32_t alone_ms;       /* how long a new mount looks for a leader before it does without */
     uint32_t cancel_ms;      /* time to wait for the outcome of a cancel */
     uint32_t close_ms;       /* time to wait for the close of the session */
 };
@@ -192,6 +193,12 @@ struct client {
 static inline struct server *client_server(struct client *client)
 {
     return &client->servers.list[client->server];
+}
+
+/* True if the client has seen changes that its replica had not applied when it last reported. */
+static inline bool client_is_ahead(const struct client *client)
+{
+    return client->zxid_seen > client->status.replica_zxid;
 }
 
 /* ---- client.c ---- */

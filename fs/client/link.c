@@ -27,7 +27,8 @@ static void on_connected(void *arg)
     Wire__ClientHello *hello =
         WIRE(ClientHello, client_hello, .version = PROTOCOL_VERSION,
              .program = wire_text(options->program), .faces = true, .health = true,
-             .host = wire_text(host),
+             .host = wire_text(host), .takes_stale = options->promises,
+             .zxid_seen = link->client->zxid_seen,
              .name_bytes_max = options->promises ? NAME_BYTES_SHOWN : NAME_BYTES_MAX);
     link_send(link, TO_REPLICA(HELLO, hello, hello));
 }

@@ -4,7 +4,7 @@
  *
  * A probe is a second connection, which asks another server whether it knows a leader. The client probes while its own
  * replica knows no leader or does not answer (docs/consensus.md, "Without a leader"). If the other server knows a
- * leader, the client switches to the probe's link. Otherwise the client stays with its replica.
+ * leader or has a newer state, the client switches to the probe's link. Otherwise the client stays with its replica.
  *
  * Invariant: a probe exists only while two conditions hold. First, the client's own link has received the Welcome.
  * Second, the replica on that link knows no leader or is late with its pong.
@@ -66,6 +66,14 @@ void probe_close(struct client *client)
     client->probe_next_ms = uv_now(client->loop) + pause_ms(client);
 }
 
+/* Among replicas without a leader, the one with the newest state is best. A replica that is behind the client would
+ * not even answer its reads. */
+static bool is_better(const struct client *client, const Wire__Welcome *welcome)
+{
+    return welcome->leader != 0 ||
+           (client->leader == 0 && welcome->applied_zxid > client->status.replica_zxid);
+}
+
 void probe_message(struct client *client, const Wire__ToClient *message)
 {
     struct link *probe = client->probe;
@@ -75,7 +83,7 @@ void probe_message(struct client *client, const Wire__ToClient *message)
         return;
     }
     if (message->body_case == WIRE__TO_CLIENT__BODY_WELCOME &&
-        message->welcome->version == PROTOCOL_VERSION && message->welcome->leader != 0 &&
+        message->welcome->version == PROTOCOL_VERSION && is_better(client, message->welcome) &&
         attach_is_ours(client, client->probe_server, message->welcome)) {
         client->probe = NULL;
         attach_adopt(client, probe, client->probe_server, message->welcome);

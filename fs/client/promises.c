@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/version.h"
 #include "fs/client/client_internal.h"
 
 #define FORGETS_MAX 65536u /* limit on unsent Forgets; further ones are dropped */
@@ -56,12 +57,20 @@ static void send_forgets(struct client *client)
 
 /* ---- reclaims ---- */
 
+/* A replica that is behind this client must not get a Reclaim, because it would report newer nodes as removed. */
+static bool may_reclaim(const struct client *client)
+{
+    return client->phase == PHASE_OPENED ||
+           (client->phase >= PHASE_WELCOMED && client->replica_level >= FEATURE_ALONE &&
+            !client_is_ahead(client));
+}
+
 enum err client_reclaim(struct client *client, const struct client_promise *promises, size_t count,
                         void (*done)(void *arg, enum err err), void *arg)
 {
     struct reclaim *reclaim = &client->reclaim;
 
-    if (client->phase != PHASE_OPENED || client->closing) {
+    if (!may_reclaim(client) || client->closing) {
         return ERR_CLOSED;
     }
     if (!client->options.promises) {
@@ -131,9 +140,6 @@ void promises_send(struct client *client)
 {
     struct reclaim *reclaim = &client->reclaim;
 
-    if (client->phase != PHASE_OPENED) {
-        return;
-    }
     if (client->forget_count > 0) {
         send_forgets(client);
     }

@@ -66,6 +66,7 @@ struct life {
     int exit_code;
     uint64_t previous_session; /* session of the previous process if that was killed, else 0 */
     uint64_t restores;         /* number of ensemble restores that the mount has handled */
+    bool is_adopting;          /* adopt_nodes is running */
     uv_timer_t timer;          /* shared by three phases: start, reload and shutdown */
     uint64_t drain_until_ms;
     uv_timer_t root_timer; /* timer for look_for_root */
@@ -288,6 +289,24 @@ static enum err mount_now(struct life *life)
     return err;
 }
 
+/* Renews the promises, the lease and the lock requests, if the session is attached. */
+static void follow_session(struct life *life)
+{
+    struct mount *mount = &life->mount;
+    struct client_status status = mount_status(mount);
+    if (!status.is_attached) {
+        return;
+    }
+    if (status.restores != life->restores) {
+        life->restores = status.restores;
+        mount->feature_level = 0; /* The restored data may have a lower feature level. */
+        changes_restored(mount);
+    }
+    changes_attached(mount);
+    lease_attached(mount);
+    lock_attached(mount);
+}
+
 /* Continues the takeover after the replica has reported the state of the inherited nodes. */
 static void on_adopted(void *arg, enum err err)
 {
@@ -296,6 +315,7 @@ static void on_adopted(void *arg, enum err err)
     if (life->phase != LIFE_ROOT) {
         return;
     }
+    life->is_adopting = false;
     if (err == ERR_OK) {
         err = mount_now(life);
     }
@@ -308,6 +328,8 @@ static void on_adopted(void *arg, enum err err)
             (void)buffer_printf(&life->error, "cannot take over the mount: %s", err_text(err));
         }
         fail_start(life);
+    } else if (mount->events_missing) {
+        follow_session(life); /* The session may have been attached during the takeover. */
     }
 }
 
@@ -320,6 +342,11 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
     }
     if (err == ERR_OK && (answer->attr == NULL || inode_face(answer->attr) != FACE_DIR)) {
         err = ERR_NOT_DIR;
+    }
+    if (err != ERR_OK && !mount_status(mount).is_attached) {
+        /* The replica's state may be out of date, so ask again after the attach. */
+        life->phase = LIFE_CONNECT;
+        return;
     }
     if (err != ERR_OK) {
         (void)buffer_printf(&life->error, "cannot mount '%s' of the tree: %s",
@@ -336,8 +363,8 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
     inode_add_lookup(root, inode_nodeid(mount, root->ino, FACE_DIR));
     ops_refresh_statfs(mount);
     (void)ops_has_level(mount, FEATURE_LEVEL_MAX);
-    bool adopts = holder_device() >= 0;
-    if ((adopts ? adopt_nodes(mount, on_adopted, life) : mount_now(life)) != ERR_OK) {
+    life->is_adopting = holder_device() >= 0;
+    if ((life->is_adopting ? adopt_nodes(mount, on_adopted, life) : mount_now(life)) != ERR_OK) {
         fail_start(life);
     }
 }
@@ -384,16 +411,10 @@ static void on_state(void *arg, enum client_state state)
     struct client_status status = mount_status(mount);
     mount->handover->head->session = status.session;
     if (life->phase == LIFE_CONNECT) {
+        mount->events_missing = !status.is_attached;
         find_root(life);
-    } else if (life->phase < LIFE_CLOSING) {
-        if (status.restores != life->restores) {
-            life->restores = status.restores;
-            mount->feature_level = 0; /* The restored data may have a lower feature level. */
-            changes_restored(mount);
-        }
-        changes_attached(mount);
-        lease_attached(mount);
-        lock_attached(mount);
+    } else if (life->phase < LIFE_CLOSING && !life->is_adopting) {
+        follow_session(life);
     }
 }
 

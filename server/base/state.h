@@ -80,6 +80,8 @@ struct replica {
     uint64_t leader;   /* 0: none is known */
     bool leader_ready; /* this is the leader and has applied the no-op of its term */
     bool serving;
+    /* This replica is not serving yet and finds no leader, but has rebuilt the tree that it had before its start. */
+    bool serves_stale;
     uint64_t events_sent; /* watch events sent to ZooKeeper clients */
     struct stats stats;
 

@@ -34,8 +34,9 @@
 #include "server/net/peer_conn.h"
 #include "server/replica.h"
 
-#define SWEEP_MS    1000u
-#define TRANSFER_MS 1000u /* on shutdown, a leader waits this long for its successor */
+#define READY_ALONE_MS 5000u /* time without a leader after which the start counts as complete */
+#define SWEEP_MS       1000u
+#define TRANSFER_MS    1000u /* on shutdown, a leader waits this long for its successor */
 
 struct daemon {
     const char *path; /* path of the configuration; NULL: none */
@@ -63,7 +64,7 @@ struct daemon {
     struct snapshots *snapshots;
     struct health_log health_log;
     bool must_start; /* consensus starts in the next turn */
-    bool is_serving;
+    bool is_ready;   /* systemd was told that the start is complete */
     uint64_t sweep_ms;
     uint64_t watchdog_ms; /* interval of systemd watchdog notifications; 0: none */
     uint64_t watchdog_due_ms;
@@ -305,10 +306,13 @@ static void start_consensus(struct daemon *daemon)
     snapshots_start(daemon->snapshots);
 }
 
+/* The start is complete when the replica serves, so that a rolling restart waits for that. A replica that finds no
+ * leader must not hold up the boot of its host. */
 static void notify_systemd(struct daemon *daemon, uint64_t now_ms)
 {
-    if (!daemon->is_serving && replica_is_serving(daemon->replica)) {
-        daemon->is_serving = true;
+    if (!daemon->is_ready && (replica_is_serving(daemon->replica) ||
+                              replica_is_alone_for(daemon->replica, READY_ALONE_MS))) {
+        daemon->is_ready = true;
         (void)sd_notify(0, "READY=1");
     }
     if (daemon->watchdog_ms != 0 && now_ms >= daemon->watchdog_due_ms) {
@@ -377,6 +381,10 @@ static void turn(uv_prepare_t *prepare)
     poll_log(daemon, now_ms);
     uint64_t peers_due_ms = peer_conns_turn(daemon->peers, now_ms);
     uint64_t replica_due_ms = replica_turn(daemon->replica, now_ms, clock_realtime_ns());
+    if (daemon->log_thread != NULL) {
+        uint64_t term = 0;
+        log_thread_commit(daemon->log_thread, replica_applied(daemon->replica, &term));
+    }
     daemon->hub.is_suspended = replica_is_notifying(daemon->replica);
     uint64_t store_due_ms = store_deadline_ms(daemon->data.store);
     uint64_t deadline = MIN(MIN(peers_due_ms, replica_due_ms), store_due_ms);

@@ -71,13 +71,14 @@ struct log_state {
     uint64_t vote;
     /* Index of the first entry in the log. If the log is empty, index of the next entry (1 in a new folder). */
     uint64_t first_index;
-    uint64_t last_index;  /* first_index - 1 if the log is empty */
-    uint64_t last_term;   /* equals before_term if the log is empty */
-    int64_t last_time_ns; /* time of the last entry, even a removed one; 0 after a reset */
-    uint64_t before_term; /* term of the entry first_index - 1; 0 if first_index is 1 */
-    uint64_t torn_bytes;  /* size of a torn last group that was dropped; only for logging */
-    bool gave_up;         /* damaged entries were removed, as options.give_up_damaged asks */
-    bool vote_is_lost;    /* the vote record is missing or damaged: term and vote are 0 */
+    uint64_t last_index;   /* first_index - 1 if the log is empty */
+    uint64_t last_term;    /* equals before_term if the log is empty */
+    int64_t last_time_ns;  /* time of the last entry, even a removed one; 0 after a reset */
+    uint64_t before_term;  /* term of the entry first_index - 1; 0 if first_index is 1 */
+    uint64_t commit_index; /* the entries up to this one were committed; later ones may be too */
+    uint64_t torn_bytes;   /* size of a torn last group that was dropped; only for logging */
+    bool gave_up;          /* damaged entries were removed, as options.give_up_damaged asks */
+    bool vote_is_lost;     /* the vote record is missing or damaged: term and vote are 0 */
     /* If entries were lost, this is the last index that was once durable. Otherwise it is 0. */
     uint64_t lost_index;
     uint64_t lost_term;    /* term of the entry lost_index */
@@ -110,6 +111,10 @@ enum err log_save_term(struct log *log, uint64_t term, uint64_t vote);
 /* Durably records that the log has lost the entry with this index and term. Call when another replica reports the loss.
  * Each later log_open reports `index` in state->lost_index, until the log has regained the lost entries. */
 enum err log_save_end(struct log *log, uint64_t index, uint64_t term);
+
+/* Records that the entries up to `index` are committed, for state->commit_index of the next log_open. Does not sync,
+ * and ignores a full disk. */
+enum err log_save_commit(struct log *log, uint64_t index);
 
 /* Syncs the file `end` if it has unsynced changes. */
 enum err log_sync_end(struct log *log);
@@ -203,6 +208,9 @@ enum err log_thread_submit(struct log_thread *thread, const struct log_save *sav
 /* Call from the loop. Makes the log thread run log_compact between two groups. If several requests are pending, the
  * highest index is used. */
 void log_thread_compact(struct log_thread *thread, uint64_t index);
+
+/* Call from the loop. Makes the log thread run log_save_commit when it next wakes up. */
+void log_thread_commit(struct log_thread *thread, uint64_t index);
 
 /* Call from the loop. *out gets the work that has become durable since the last poll. The references to the saved
  * entries are released. If several saves have finished, *out has the newest term and the last index. Returns false if

@@ -4,10 +4,13 @@
  * never written, so a log that has lost its last groups looks intact. Comparing the log with `end` reveals the loss.
  * The replica then votes only for candidates that have the lost entries (docs/consensus.md, "Damaged and old disks").
  *
- *     sector: magic number, index, term, members index, zeros, checksum (struct log_slot)
+ *     sector: magic number, index, term, members index, commit index, zeros, checksum (struct log_slot)
  *
  * The members index is the index of the last entry that might have changed the members. After a loss, a replica might
  * seem to be the only voter. The members index then tells whether the lost entries could have added other voters.
+ *
+ * The commit index lets a replica that is restarted without a majority rebuild the tree that it had. The store alone
+ * can be days older than that, because it is flushed only after many entries.
  *
  * The file is written after each group, but the log thread syncs it only about once a second, so that an append needs
  * no second sync. After a power failure the file may therefore lag behind the log, which is harmless.
@@ -35,13 +38,17 @@ static bool is_older(const struct log_position *a, const struct log_position *b)
 static enum err write_end(struct log *log, const struct log_position *end)
 {
     uint64_t members_index = MIN(log->members_index, end->index);
+    uint64_t commit_index = MIN(log->commit_index, end->index);
     uint8_t sector[LOG_SECTOR_BYTES];
 
-    log_slot_encode(sector, END_MAGIC, (struct log_slot){{end->index, end->term, members_index}});
+    log_slot_encode(sector, END_MAGIC,
+                    (struct log_slot){{end->index, end->term, members_index, commit_index}});
     enum err err = log_file_write(&log->end_file, sector, sizeof(sector), 0);
     if (err == ERR_OK) {
         log->end = *end;
         log->members_index = members_index;
+        log->commit_index = commit_index;
+        log->end_commit_index = commit_index;
         log->end_is_unsynced = true;
     }
     return err;
@@ -67,6 +74,7 @@ enum err log_end_open(struct log *log)
         if (err == ERR_OK && log_slot_decode(sector, END_MAGIC, &slot)) {
             log->end = (struct log_position){.index = slot.word[0], .term = slot.word[1]};
             log->members_index = slot.word[2];
+            log->commit_index = slot.word[3];
             log->end_is_unsynced = true; /* The record may be in the page cache only. */
         }
     }
@@ -87,6 +95,8 @@ void log_end_note_members(struct log *log, uint64_t index)
 enum err log_end_compare(struct log *log, struct log_state *state)
 {
     if (is_ahead(log)) {
+        log->commit_index =
+            0; /* An older copy of the log may have other entries at these indexes. */
         state->lost_index = log->end.index;
         state->lost_term = log->end.term;
         /* A lost entry might have changed the members in two cases. First, members_index is beyond the log's last
@@ -98,6 +108,8 @@ enum err log_end_compare(struct log *log, struct log_state *state)
         /* The file `end` does not cover the last entries, so assume that one of them changed the members. */
         log_end_note_members(log, log->last.index);
     }
+    log->end_commit_index = log->commit_index;
+    state->commit_index = log->commit_index;
     return log_end_note(log);
 }
 
@@ -108,6 +120,15 @@ enum err log_end_note(struct log *log)
 
     /* Ignore a full disk. The file `end` then lags behind the log, which is allowed: a power failure has the same
      * effect. */
+    return err == ERR_NO_SPACE ? ERR_OK : err;
+}
+
+enum err log_save_commit(struct log *log, uint64_t index)
+{
+    log->commit_index = MAX(log->commit_index, index);
+    bool is_due = log->end_commit_index < MIN(log->commit_index, log->end.index);
+    enum err err = is_due ? write_end(log, &log->end) : ERR_OK;
+
     return err == ERR_NO_SPACE ? ERR_OK : err;
 }
 

@@ -185,7 +185,7 @@ bool log_rest_is_torn(const struct log_rest *rest, uint64_t offset, uint64_t cha
 
 /* A slot is one sector: a magic number, these numbers, zeros and a checksum. */
 struct log_slot {
-    uint64_t word[3];
+    uint64_t word[4];
 };
 
 void log_slot_encode(uint8_t sector[static LOG_SECTOR_BYTES], uint64_t magic, struct log_slot slot);

@@ -95,7 +95,9 @@ struct log {
     /* upper bound on the index of any entry that changes the members, even a lost entry */
     uint64_t members_index;
     bool end_is_unsynced;
-    struct buffer group; /* the group that is being written */
+    uint64_t commit_index;     /* the entries up to this one are known to be committed */
+    uint64_t end_commit_index; /* commit_index as the file `end` has it */
+    struct buffer group;       /* the group that is being written */
     struct log_position last;
     uint32_t generation;
     /* Set if a full disk has delayed the write of a truncation group. `last` already reflects the truncation. */

@@ -81,7 +81,7 @@ void log_slot_encode(uint8_t sector[static LOG_SECTOR_BYTES], uint64_t magic, st
 {
     memset(sector, 0, LOG_SECTOR_BYTES);
     put_be64(sector, magic);
-    for (size_t i = 0; i < 3; i++) {
+    for (size_t i = 0; i < sizeof slot.word / sizeof slot.word[0]; i++) {
         put_be64(sector + 8 + 8 * i, slot.word[i]);
     }
     put_be64(sector + CHECKSUM_AT, XXH3_64bits(sector, CHECKSUM_AT));
@@ -90,7 +90,9 @@ void log_slot_encode(uint8_t sector[static LOG_SECTOR_BYTES], uint64_t magic, st
 bool log_slot_decode(const uint8_t sector[static LOG_SECTOR_BYTES], uint64_t magic,
                      struct log_slot *out)
 {
-    *out = (struct log_slot){{get_be64(sector + 8), get_be64(sector + 16), get_be64(sector + 24)}};
+    for (size_t i = 0; i < sizeof out->word / sizeof out->word[0]; i++) {
+        out->word[i] = get_be64(sector + 8 + 8 * i);
+    }
     return get_be64(sector) == magic &&
            get_be64(sector + CHECKSUM_AT) == XXH3_64bits(sector, CHECKSUM_AT);
 }

@@ -18,6 +18,7 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <sys/queue.h>
@@ -32,6 +33,9 @@
 #define RETRY_MS       200  /* interval between attempts while the disk is full */
 #define SPACE_CHECK_MS 1000 /* interval between checks of the free space while idle */
 #define END_SYNC_MS    1000 /* minimum interval between syncs of the file `end` */
+/* After a batch the thread looks this often whether the entries were committed, for at most SPACE_CHECK_MS. If the loop
+ * woke the thread for that, each write would cost one more switch of threads. */
+#define COMMIT_CHECK_MS 5
 
 struct job {
     STAILQ_ENTRY(job) link;
@@ -49,6 +53,8 @@ struct log_thread {
     pthread_t thread;
     struct buffer entries; /* log thread only: pointers to the entries of the batch */
     uint64_t end_synced_us;
+    uint64_t batch_us;             /* log thread only: when the last batch was done */
+    _Atomic uint64_t commit_index; /* argument of the last log_thread_commit */
 
     pthread_mutex_t lock; /* guards the following fields */
     /* signaled when a job is queued, or when compact_index or `stop` is set */
@@ -208,6 +214,15 @@ static void end_busy_time(struct log_thread *thread)
     thread->stats.sync_us_max = MAX(thread->stats.sync_us_max, us);
 }
 
+static void save_commit(struct log_thread *thread)
+{
+    enum err err = log_save_commit(thread->log, atomic_load(&thread->commit_index));
+
+    if (err != ERR_OK) {
+        give_up(thread, &no_save, "recording the commit index", err);
+    }
+}
+
 static void sync_end(struct log_thread *thread)
 {
     if (now_us() - thread->end_synced_us < END_SYNC_MS * 1000) {
@@ -318,7 +333,9 @@ static bool write_batch(struct log_thread *thread, const struct log_save *save)
 /* Sleeps until there is something to do, at most SPACE_CHECK_MS. The caller holds the lock. */
 static void wait_for_work(struct log_thread *thread)
 {
-    uint64_t until_us = now_us() + SPACE_CHECK_MS * 1000;
+    bool awaits_commit = thread->log->commit_index < thread->log->last.index &&
+                         now_us() - thread->batch_us < SPACE_CHECK_MS * 1000;
+    uint64_t until_us = now_us() + (awaits_commit ? COMMIT_CHECK_MS * 1000 : SPACE_CHECK_MS * 1000);
 
     while (STAILQ_EMPTY(&thread->waiting) && !thread->stop && thread->compact_index == 0 &&
            now_us() < until_us) {
@@ -362,7 +379,9 @@ static void *run(void *arg)
         CHECK(pthread_mutex_unlock(&thread->lock) == 0);
         if (has_batch) {
             continues = do_batch(thread, &batch);
+            thread->batch_us = now_us();
         }
+        save_commit(thread);
         compact(thread);
         sync_end(thread);
     }
@@ -436,6 +455,11 @@ void log_thread_compact(struct log_thread *thread, uint64_t index)
     thread->compact_index = MAX(thread->compact_index, index);
     CHECK(pthread_cond_signal(&thread->has_work) == 0);
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
+}
+
+void log_thread_commit(struct log_thread *thread, uint64_t index)
+{
+    atomic_store(&thread->commit_index, index);
 }
 
 bool log_thread_poll(struct log_thread *thread, struct log_saved *out)

@@ -172,12 +172,14 @@ static void resync(struct replica *replica, struct client *client, const Wire__R
 enum err promises_reclaim(struct replica *replica, struct client *client,
                           const Wire__Reclaim *reclaim)
 {
-    if (client->phase != CLIENT_ATTACHED || !native_of(client)->promises) {
+    /* A client without a session only learns what has changed. It gets no promises. */
+    bool grants = client->phase == CLIENT_ATTACHED;
+    if (client->phase == CLIENT_CONNECTED || (grants && !native_of(client)->promises)) {
         return ERR_MALFORMED;
     }
     native_of(client)->watcher.last_grant++;
     for (size_t i = 0; i < reclaim->n_nodes; i++) {
-        if (tree_scope_has(replica->tree, client->origin.key, reclaim->nodes[i]->ino)) {
+        if (grants && tree_scope_has(replica->tree, client->origin.key, reclaim->nodes[i]->ino)) {
             PLANT(RECLAIM_NO_PROMISE, (void)0,
                   answer_grant(replica, client, reclaim->nodes[i]->ino));
         }

@@ -63,12 +63,19 @@ static void send_welcome(struct replica *replica, struct client *client)
     native_send(replica, client, WIRE_TO_CLIENT(WELCOME, .welcome = welcome));
 }
 
+static bool may_welcome(const struct replica *replica, const struct native_client *native)
+{
+    return replica->serving || (replica->serves_stale && native->takes_stale &&
+                                replica->applied_index >= native->zxid_seen);
+}
+
 void native_serving(struct replica *replica)
 {
     struct client *client = NULL;
     LIST_FOREACH(client, &replica->clients->all, link)
     {
-        if (is_native(client) && native_of(client)->hello_waits) {
+        if (is_native(client) && native_of(client)->hello_waits &&
+            may_welcome(replica, native_of(client))) {
             send_welcome(replica, client);
         }
     }
@@ -95,8 +102,10 @@ static enum err take_hello(struct replica *replica, struct client *client,
         hello->name_bytes_max > NAME_BYTES_OLD ? hello->name_bytes_max : NAME_BYTES_OLD;
     take_name(&hello->host, client->name.host, sizeof client->name.host);
     take_name(&hello->program, client->name.program, sizeof client->name.program);
+    native->takes_stale = hello->takes_stale;
+    native->zxid_seen = hello->zxid_seen;
     native->hello_waits = true;
-    if (replica->serving) {
+    if (may_welcome(replica, native)) {
         send_welcome(replica, client);
     } else if (hello->health) {
         status_send_health(replica, client);

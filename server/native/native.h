@@ -14,7 +14,9 @@ struct node_attr;
 struct tree_change;
 
 struct native_client {
-    bool hello_waits;   /* the ClientHello is waiting until this replica starts to serve */
+    bool hello_waits; /* the ClientHello is waiting until this replica starts to serve */
+    bool takes_stale; /* from the ClientHello, as is zxid_seen */
+    uint64_t zxid_seen;
     bool is_leaderless; /* the last message about the leader told the client that there is none */
     bool promises;      /* the client caches answers, so it is sent events */
     bool knows_faces;   /* false for an older mount, which derives a node's type from its content */
@@ -55,7 +57,7 @@ void confined_send(struct replica *replica, struct client *client, const Wire__T
 /* Sends a message with all overlong names shortened. Modifies the names in the message's lists in place. */
 void short_names_send(struct replica *replica, struct client *client,
                       const Wire__ToClient *message);
-/* Call when this replica starts to serve. Welcomes the clients that were waiting. */
+/* Call when this replica starts to serve, also with a stale state. Welcomes the clients that were waiting for that. */
 void native_serving(struct replica *replica);
 /* Call when a leader is found or lost. Reports the new state to each client that does not know it yet. So clients need
  * not poll during an election. */

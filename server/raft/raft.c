@@ -369,6 +369,10 @@ static enum err step_event(struct raft *raft, const struct raft_event *event)
         return ERR_OK;
     case RAFT_EV_CHANGE:
         return raft_change(raft, event->members);
+    case RAFT_EV_WAS_COMMITTED:
+        raft->log.commit_index =
+            MAX(raft->log.commit_index, MIN(event->index, raft->log.durable_index));
+        return ERR_OK;
     case RAFT_EV_COMPACTED:
         CHECK_OP(event->index, <=, raft->log.applied_index + 1);
         raft->log.disk_first = event->index;

@@ -149,6 +149,7 @@ enum raft_event_type {
     RAFT_EV_CHANGE,         /* begin a change to `members`, which must not be joint */
     RAFT_EV_COMPACTED,      /* the log on disk now begins at `index` */
     RAFT_EV_SNAPSHOT_ENDED, /* `peer` installed a snapshot at `index`; index is 0 after a failure */
+    RAFT_EV_WAS_COMMITTED,  /* the entries up to `index` were committed before this start */
 };
 
 struct raft_event {

@@ -387,7 +387,7 @@ TEST_F(resuming_a_session_that_is_gone_reports_the_loss)
     assert_int_equal(bench.states[CLIENT_READY], 0);
 }
 
-TEST_F(reads_go_on_without_a_leader_and_grant_nothing)
+TEST_F(reads_go_on_without_a_leader_and_may_be_cached)
 {
     bench_attach(1);
     first->leader = 0;
@@ -396,7 +396,7 @@ TEST_F(reads_go_on_without_a_leader_and_grant_nothing)
     struct bench_call *read = bench_read(0);
     struct bench_call *write = bench_write(0);
     expect_end(read, ERR_OK);
-    assert_int_equal(read->grant, 0);
+    assert_int_equal(read->grant, 1);
     assert_int_equal(write->done, 0);
     assert_int_equal(first->opens, 1);
     /* The client reports READY again, because its old session can still read without a leader. */
@@ -409,6 +409,34 @@ TEST_F(reads_go_on_without_a_leader_and_grant_nothing)
     assert_int_equal(first->opens, 2);
     assert_int_equal(bench.states[CLIENT_READY], 3);
     assert_int_equal(status().stale_since_ms, 0);
+}
+
+TEST_F(a_new_mount_reads_without_a_leader_and_gets_its_session_later)
+{
+    first->leader = 0;
+    first->mark = 5;
+    bench.timers.alone_ms = 30;
+    bench_start(1);
+    wait_ready(1);
+    assert_false(status().is_attached);
+    assert_true(status().stale_since_ms > 0);
+    expect_end(bench_read(0), ERR_OK);
+    struct bench_call *write = bench_write(0);
+
+    first->leader = 3;
+    expect_end(write, ERR_OK);
+    assert_true(status().is_attached);
+    assert_int_equal(bench.states[CLIENT_READY], 2);
+    assert_int_equal(first->open_mark, 5);
+}
+
+TEST_F(a_new_mount_first_looks_for_a_replica_with_a_leader)
+{
+    first->leader = 0;
+    bench.timers.alone_ms = BENCH_LIMIT_MS;
+    bench_attach(2);
+    assert_true(status().is_attached);
+    assert_int_equal(second->opens, 1);
 }
 
 TEST_F(the_client_moves_to_a_replica_that_knows_a_leader)

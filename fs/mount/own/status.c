@@ -25,7 +25,7 @@ static const char *state_of(const struct mount *mount, const struct client_statu
     if (status->leader == 0) {
         return "no leader";
     }
-    return mount->events_missing ? "catching up" : "ok";
+    return mount->events_missing || !status->is_attached ? "catching up" : "ok";
 }
 
 uint64_t status_unpublished(const struct mount *mount)
