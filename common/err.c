@@ -22,6 +22,13 @@ static const struct row rows[] = {
 #undef ERR_ROW
 };
 
+const uint8_t err_numbers[] = {
+#define ERR_NUMBER(name, number, errno_value, text) number,
+    ERR_TABLE(ERR_NUMBER)
+#undef ERR_NUMBER
+};
+const size_t err_count = sizeof(err_numbers);
+
 static const struct row unknown = {ERR_INTERNAL, EIO, "UNKNOWN", "UNKNOWN"};
 
 static const struct row *find(int number)

@@ -7,6 +7,9 @@
  */
 #pragma once
 
+#include <stddef.h>
+#include <stdint.h>
+
 /* X(name, number, errno, text) */
 #define ERR_TABLE(X)                                                                               \
     X(OK, 0, 0, "success")                                                                         \
@@ -111,6 +114,10 @@ const char *err_text(enum err err);
 
 /* The error for a number from the wire; ERR_INTERNAL if it is not in the table. */
 enum err err_from_number(int number);
+
+/* The numbers of all errors, in the order of the table. */
+extern const uint8_t err_numbers[];
+extern const size_t err_count;
 
 /* Converts the errno of a system call, such as ENOSPC or ENOMEM. Returns ERR_IO if no other error fits. */
 enum err err_from_errno(int errno_value);

@@ -27,6 +27,7 @@
 
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message)
 {
+    known_errors_replace(&native_of(client)->errors, message);
     if (client->origin.is_bound) {
         confined_send(replica, client, message);
     } else {
@@ -97,6 +98,7 @@ static enum err take_hello(struct replica *replica, struct client *client,
     if (hello->version < PROTOCOL_VERSION) {
         return ERR_PROTOCOL_VERSION;
     }
+    native->errors = known_errors_of(hello);
     native->knows_faces = hello->faces;
     native->name_bytes_max =
         hello->name_bytes_max > NAME_BYTES_OLD ? hello->name_bytes_max : NAME_BYTES_OLD;

@@ -8,6 +8,7 @@
 #pragma once
 
 #include "server/clients/client.h"
+#include "server/native/known_errors.h"
 #include "server/native/watch.h"
 
 struct node_attr;
@@ -27,6 +28,7 @@ struct native_client {
     uint64_t marked_zxid;    /* newest log entry that the client has seen (restored.c), or 0 */
     uint64_t mark;           /* the mark of log entry marked_zxid */
     struct watcher watcher;  /* the client's promises */
+    struct known_errors errors;
     size_t feed_count;
     LIST_HEAD(, feed) feeds;
     LIST_HEAD(, native_wait) waits;
@@ -48,7 +50,8 @@ static inline struct native_client *native_of(const struct client *client)
 /* Handles one message of the client. On an error the caller must close the connection. */
 enum err native_message(struct replica *replica, struct client *client,
                         const Wire__ToReplica *message);
-/* Sends a message through the output filters: confined_send if the client's key is bound, then short_names_send. */
+/* Sends a message through the output filters: known_errors_replace, confined_send if the client's key is bound, then
+ * short_names_send. */
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message);
 void native_send_event(struct replica *replica, struct client *client, Wire__Event *event);
 /* Filters a message for a client whose key is bound to a directory. Sends only the parts that the client is allowed to

@@ -415,7 +415,8 @@ void conn_hand_in(struct client_conn *conn, const Wire__ToReplica *message)
 struct client_conn *conn_greet(struct client_conn *conn)
 {
     Wire__ClientHello *hello =
-        WIRE(ClientHello, client_hello, .version = 1, .program = wire_text("test"));
+        WIRE(ClientHello, client_hello, .version = 1, .program = wire_text("test"),
+             .errors = wire_bytes(err_numbers, err_count));
 
     conn_hand_in(conn, TO_REPLICA(HELLO, hello, hello));
     assert_true(conn->welcomed);

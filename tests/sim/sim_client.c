@@ -68,8 +68,9 @@ static void say_hello(struct sim_client *client)
     client->conn = sim_serve_accept(client, node);
     client->hello_us = sim->now_us;
     client->ping = 0;
-    sim_serve_post(client->conn,
-                   TO_REPLICA(HELLO, hello, WIRE(ClientHello, client_hello, .version = 1)));
+    sim_serve_post(client->conn, TO_REPLICA(HELLO, hello,
+                                            WIRE(ClientHello, client_hello, .version = 1,
+                                                 .errors = wire_bytes(err_numbers, err_count))));
 }
 
 /* Opens a new session or attaches to the client's existing session. After an unanswered attempt, sometimes reuses the
