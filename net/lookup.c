@@ -4,50 +4,94 @@
  * thread pool is not used, because it runs only two such calls at once. Two slow names would block all other lookups.
  *
  * Invariants:
- *   1. Each lookup has its own thread, so a slow name delays no other name.
- *   2. At most one lookup runs for each host and port. Later connection attempts wait for the same answer.
- *   3. Addresses that arrive between two attempts are kept for the next attempt. After the addresses have been used,
- *      the name is resolved again.
- *   4. The loop thread frees a lookup that has ended. If a running lookup is abandoned, the lookup's own thread frees
- *      it.
+ *   1. Each lookup has its own thread, so a slow name delays no other name. At most one runs for each host and port.
+ *   2. A connection attempt waits for an answer only if the name has never had one. Otherwise it takes a known address,
+ *      and the answer serves later attempts. So a client or replica does not depend on the name server, and a mount
+ *      does not depend on an /etc/hosts that it serves itself.
+ *   3. Attempts take the addresses in turn. An answer that only has another order changes nothing.
+ *   4. The address that worked last is kept whatever the name server says.
+ *   5. The loop thread frees a lookup that is not running. If a running lookup is abandoned, its own thread frees it.
  */
 #include "net/lookup.h"
 
 #include <errno.h>
+#include <netdb.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
-#include "common/clock.h"
-#include "common/limits.h"
 
 struct lookup {
     LIST_ENTRY(lookup) link;
-    uint16_t port;
-    pthread_mutex_t mutex; /* guards the fields from here to `addresses` */
+    uint64_t number;
+    pthread_mutex_t mutex; /* guards the fields below, except the host and port, which never change */
     LIST_HEAD(, lookup_waiter) waiters;
-    bool has_ended;
-    bool is_used;
+    bool is_running;
     bool is_dropped;
-    uint64_t ended_ms;
-    int status; /* 0 or an error of libuv */
-    struct addrinfo *addresses;
-    char host[];
+    int status; /* result of the last lookup: 0 or an error of libuv */
+    struct lookup_record record;
+    struct lookup_record *kept; /* gets a copy of `record`; may be NULL */
 };
-
-#define UNUSED_ANSWER_MS 30000u /* how long unused addresses are kept for the next attempt */
 
 static void lookup_free(struct lookup *lookup)
 {
-    if (lookup->addresses != NULL) {
-        freeaddrinfo(lookup->addresses);
-    }
     (void)pthread_mutex_destroy(&lookup->mutex);
     free(lookup);
+}
+
+/* ---- addresses ---- */
+
+/* Returns the index of the address, or `count` if the list does not have it. */
+static uint16_t index_of(const union lookup_address *list, uint16_t count,
+                         const union lookup_address *address)
+{
+    uint16_t i = 0;
+
+    while (i < count && memcmp(&list[i].v6, &address->v6, sizeof(address->v6)) != 0) {
+        i++;
+    }
+    return i;
+}
+
+static void take_answer(struct lookup_record *record, const struct addrinfo *answer)
+{
+    union lookup_address list[LOOKUP_ADDRESSES_MAX];
+    uint16_t count = 0;
+    bool has_new = false;
+
+    memset(list, 0, sizeof(list));
+    for (; answer != NULL && count < LOOKUP_ADDRESSES_MAX; answer = answer->ai_next, count++) {
+        memcpy(&list[count], answer->ai_addr, MIN(answer->ai_addrlen, sizeof(list[count])));
+        has_new |= index_of(record->address, record->count, &list[count]) == record->count;
+    }
+    if (has_new || count != record->count) {
+        memcpy(record->address, list, sizeof(list));
+        record->count = count;
+        record->next = 0;
+    }
+}
+
+static union lookup_address take_next(struct lookup_record *record)
+{
+    bool is_worked_extra =
+        record->worked.any.sa_family != AF_UNSPEC &&
+        index_of(record->address, record->count, &record->worked) == record->count;
+    uint16_t at = record->next < record->count + (is_worked_extra ? 1 : 0) ? record->next : 0;
+
+    record->next = (uint16_t)(at + 1);
+    return at < record->count ? record->address[at] : record->worked;
+}
+
+static void keep(const struct lookup *lookup)
+{
+    if (lookup->kept != NULL && !lookup->is_dropped) {
+        *lookup->kept = lookup->record;
+    }
 }
 
 /* ---- the thread of a lookup ---- */
@@ -58,8 +102,8 @@ static int resolve(const struct lookup *lookup, struct addrinfo **out_addresses)
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
     char port[8];
 
-    (void)snprintf(port, sizeof(port), "%u", (unsigned)lookup->port);
-    switch (getaddrinfo(lookup->host, port, &hints, out_addresses)) {
+    (void)snprintf(port, sizeof(port), "%u", (unsigned)lookup->record.port);
+    switch (getaddrinfo(lookup->record.host, port, &hints, out_addresses)) {
     case 0:
         return 0;
     case EAI_NONAME:
@@ -81,14 +125,17 @@ static void *run(void *arg)
 {
     struct lookup *lookup = arg;
     struct lookup_waiter *waiter = NULL;
-    struct addrinfo *addresses = NULL;
-    int status = resolve(lookup, &addresses);
+    struct addrinfo *answer = NULL;
+    int status = resolve(lookup, &answer);
 
     (void)pthread_mutex_lock(&lookup->mutex);
-    lookup->has_ended = true;
-    lookup->ended_ms = clock_boottime_ms();
+    lookup->is_running = false;
     lookup->status = status;
-    lookup->addresses = status == 0 ? addresses : NULL;
+    if (status == 0) {
+        take_answer(&lookup->record, answer);
+        freeaddrinfo(answer);
+        keep(lookup);
+    }
     bool is_dropped = lookup->is_dropped;
     LIST_FOREACH(waiter, &lookup->waiters, link)
     {
@@ -121,102 +168,109 @@ static bool start_thread(struct lookup *lookup)
 
 /* ---- the loop thread ---- */
 
-/* Returns NULL if there is no memory or the thread cannot be started. */
-static struct lookup *lookup_new(const char *host, uint16_t port)
+static bool is_about(const struct lookup_record *record, const char *host, uint16_t port)
 {
-    size_t host_bytes = strlen(host) + 1;
-    struct lookup *lookup = calloc(1, sizeof(*lookup) + host_bytes);
-
-    if (lookup == NULL) {
-        return NULL;
-    }
-    memcpy(lookup->host, host, host_bytes);
-    lookup->port = port;
-    (void)pthread_mutex_init(&lookup->mutex, NULL);
-    if (!start_thread(lookup)) {
-        lookup_free(lookup);
-        return NULL;
-    }
-    return lookup;
+    return record->port == port && strncmp(record->host, host, sizeof(record->host)) == 0;
 }
 
-/* True if a new connection attempt cannot use the lookup. That is the case if the lookup has failed, or if its answer
- * was already used or is too old. */
-static bool is_stale(struct lookup *lookup)
+/* Connects a new lookup to its kept record, or to a free one. */
+static void find_kept(struct lookup *lookup, struct lookup_record *kept)
 {
-    (void)pthread_mutex_lock(&lookup->mutex);
-    bool result = lookup->has_ended && (lookup->status != 0 || lookup->is_used ||
-                                        clock_boottime_ms() - lookup->ended_ms > UNUSED_ANSWER_MS);
-    (void)pthread_mutex_unlock(&lookup->mutex);
-    return result;
-}
-
-/* Frees the stale lookups that have no waiter. Returns the number of remaining lookups. */
-static size_t free_stale(struct lookup_list *lookups)
-{
-    struct lookup *next = NULL;
-    size_t count = 0;
-
-    for (struct lookup *lookup = LIST_FIRST(lookups); lookup != NULL; lookup = next) {
-        next = LIST_NEXT(lookup, link);
-        if (is_stale(lookup) && LIST_EMPTY(&lookup->waiters)) {
-            LIST_REMOVE(lookup, link);
-            lookup_free(lookup);
-        } else {
-            count++;
+    for (size_t i = 0; kept != NULL && lookup->kept == NULL && i < LOOKUPS_MAX; i++) {
+        if (kept[i].host[0] == '\0') {
+            kept[i] = lookup->record;
+        }
+        if (is_about(&kept[i], lookup->record.host, lookup->record.port)) {
+            lookup->kept = &kept[i];
+            lookup->record = kept[i];
         }
     }
-    return count;
 }
 
-static struct lookup *find(const struct lookup_list *lookups, const char *host, uint16_t port)
+/* Frees the oldest idle lookup if the list is full. Returns false if it stays full. */
+static bool make_room(struct lookup_list *lookups)
 {
     struct lookup *lookup = NULL;
+    struct lookup *idle = NULL;
+    size_t count = 0;
 
-    LIST_FOREACH(lookup, lookups, link)
+    LIST_FOREACH(lookup, &lookups->all, link)
     {
-        if (lookup->port == port && strcmp(lookup->host, host) == 0 && !is_stale(lookup)) {
-            return lookup;
+        (void)pthread_mutex_lock(&lookup->mutex);
+        idle = !lookup->is_running && LIST_EMPTY(&lookup->waiters) ? lookup : idle;
+        (void)pthread_mutex_unlock(&lookup->mutex);
+        count++;
+    }
+    if (count >= LOOKUPS_MAX && idle != NULL) {
+        LIST_REMOVE(idle, link);
+        lookup_free(idle);
+    }
+    return count < LOOKUPS_MAX || idle != NULL;
+}
+
+/* Finds or creates the lookup of a name. Returns 0 or an error of libuv. */
+static int find(struct lookup_list *lookups, const char *host, uint16_t port, struct lookup **out)
+{
+    LIST_FOREACH(*out, &lookups->all, link)
+    {
+        if (is_about(&(*out)->record, host, port)) {
+            return 0;
         }
     }
-    return NULL;
+    if (strlen(host) >= LOOKUP_HOST_BYTES) {
+        return UV_EAI_NONAME;
+    }
+    if (!make_room(lookups)) {
+        return UV_EAI_AGAIN;
+    }
+    struct lookup *lookup = calloc(1, sizeof(*lookup));
+    if (lookup == NULL) {
+        return UV_EAI_MEMORY;
+    }
+    (void)pthread_mutex_init(&lookup->mutex, NULL);
+    lookup->number = ++lookups->last_number;
+    memcpy(lookup->record.host, host, strlen(host));
+    lookup->record.port = port;
+    find_kept(lookup, lookups->kept);
+    LIST_INSERT_HEAD(&lookups->all, lookup, link);
+    *out = lookup;
+    return 0;
 }
 
 int lookup_join(struct lookup_list *lookups, const char *host, uint16_t port,
                 struct lookup_waiter *waiter)
 {
-    size_t count = free_stale(lookups);
-    struct lookup *lookup = find(lookups, host, port);
+    struct lookup *lookup = NULL;
+    int status = find(lookups, host, port, &lookup);
 
-    if (lookup == NULL) {
-        if (count >= LOOKUPS_MAX) {
-            return UV_EAI_AGAIN;
-        }
-        lookup = lookup_new(host, port);
-        if (lookup == NULL) {
-            return UV_EAI_MEMORY;
-        }
-        LIST_INSERT_HEAD(lookups, lookup, link);
+    if (status != 0) {
+        return status;
     }
-    waiter->lookup = lookup;
     (void)pthread_mutex_lock(&lookup->mutex);
-    LIST_INSERT_HEAD(&lookup->waiters, waiter, link);
-    if (lookup->has_ended) {
-        (void)uv_async_send(&waiter->answered);
+    lookup->is_running = lookup->is_running || start_thread(lookup);
+    if (!lookup->is_running && lookup->record.count == 0) {
+        status = UV_EAI_MEMORY;
+    } else if (waiter != NULL) {
+        waiter->lookup = lookup;
+        waiter->number = lookup->number;
+        LIST_INSERT_HEAD(&lookup->waiters, waiter, link);
+        if (lookup->record.count > 0) {
+            (void)uv_async_send(&waiter->answered);
+        }
     }
     (void)pthread_mutex_unlock(&lookup->mutex);
-    return 0;
+    return status;
 }
 
-int lookup_take(struct lookup_waiter *waiter, const struct addrinfo **out_addresses)
+int lookup_take(struct lookup_waiter *waiter)
 {
     struct lookup *lookup = waiter->lookup;
 
     (void)pthread_mutex_lock(&lookup->mutex);
-    CHECK(lookup->has_ended);
-    lookup->is_used = true;
-    int status = lookup->status;
-    *out_addresses = lookup->addresses;
+    int status = lookup->record.count > 0 ? 0 : lookup->status;
+    if (status == 0) {
+        waiter->address = take_next(&lookup->record);
+    }
     (void)pthread_mutex_unlock(&lookup->mutex);
     return status;
 }
@@ -233,20 +287,38 @@ void lookup_leave(struct lookup_waiter *waiter)
     }
 }
 
+void lookup_note_worked(struct lookup_list *lookups, const struct lookup_waiter *waiter)
+{
+    struct lookup *lookup = LIST_FIRST(&lookups->all);
+
+    while (lookup != NULL && lookup->number != waiter->number) {
+        lookup = LIST_NEXT(lookup, link);
+    }
+    if (lookup != NULL) {
+        struct lookup_record *record = &lookup->record;
+        (void)pthread_mutex_lock(&lookup->mutex);
+        uint16_t at = index_of(record->address, record->count, &waiter->address);
+        record->worked = waiter->address;
+        record->next = at < record->count ? at : 0;
+        keep(lookup);
+        (void)pthread_mutex_unlock(&lookup->mutex);
+    }
+}
+
 void lookup_list_done(struct lookup_list *lookups)
 {
     struct lookup *next = NULL;
 
-    for (struct lookup *lookup = LIST_FIRST(lookups); lookup != NULL; lookup = next) {
+    for (struct lookup *lookup = LIST_FIRST(&lookups->all); lookup != NULL; lookup = next) {
         next = LIST_NEXT(lookup, link);
         (void)pthread_mutex_lock(&lookup->mutex);
         CHECK(LIST_EMPTY(&lookup->waiters));
         lookup->is_dropped = true;
-        bool has_ended = lookup->has_ended;
+        bool is_running = lookup->is_running;
         (void)pthread_mutex_unlock(&lookup->mutex);
-        if (has_ended) {
+        if (!is_running) {
             lookup_free(lookup);
         }
     }
-    LIST_INIT(lookups);
+    LIST_INIT(&lookups->all);
 }

@@ -97,15 +97,19 @@ struct stream *stream_accept(struct stream_hub *hub, int fd, const struct stream
 struct stream_target {
     const char *host; /* a name, an address, or the path of a unix socket */
     uint16_t port;
-    /* Selects one of the addresses of the host name. The name is resolved again for each attempt. */
-    size_t attempt;
     const struct tls_psk *key; /* NULL: not encrypted */
 };
 
 /* Starts connecting to the target. Copies `to` and everything that `to` points to. Returns NULL if there is no memory.
- * Every other failure is reported later through the `broken` callback. */
+ * Every other failure is reported later through the `broken` callback. Each call takes the next address of a host name. */
 struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *to,
                            const struct stream_events *events, void *arg);
+
+/* Call when a dialed stream has reached the right peer. The next stream_dial of its host name uses the same address. */
+void stream_note_worked(struct stream *stream);
+
+/* Resolves a host name ahead of time, so that a later stream_dial does not depend on the name server. */
+void stream_hub_resolve(struct stream_hub *hub, const char *host, uint16_t port);
 
 /* ---- TLS ---- */
 
@@ -159,6 +163,9 @@ void stream_close(struct stream *stream);
 
 /* After stream_dial: true if the other host has accepted the connection. */
 bool stream_is_reached(const struct stream *stream);
+
+/* After STREAM_INSECURE: true if the other side does not know the key, or has another secret for it. */
+bool stream_is_key_refused(const struct stream *stream);
 
 /* The descriptor; -1 while there is none. */
 int stream_fd(const struct stream *stream);

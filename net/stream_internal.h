@@ -32,7 +32,6 @@ struct stream {
     uv_connect_t connect;
     struct lookup_waiter resolve;
     uv_write_t write;
-    size_t attempt; /* copy of stream_target.attempt */
     TAILQ_ENTRY(stream) in_changed;
     TAILQ_ENTRY(stream) in_resumed;
     struct tls *tls; /* NULL unless TLS has begun */

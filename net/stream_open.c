@@ -3,7 +3,6 @@
  * Opens a stream: takes over a socket or dials, and starts TLS.
  */
 #include <arpa/inet.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -142,23 +141,6 @@ static int dial_address(struct stream *stream, const struct sockaddr *address)
     return uv_tcp_connect(&stream->connect, &stream->uv.tcp, address, on_connect);
 }
 
-/* Connects to one of the addresses of the host name. Each attempt uses the next address. */
-static int dial_one(struct stream *stream, const struct addrinfo *list)
-{
-    size_t count = 0;
-
-    for (const struct addrinfo *at = list; at != NULL; at = at->ai_next) {
-        count++;
-    }
-    if (count == 0) {
-        return UV_EAI_NONAME;
-    }
-    for (size_t skip = stream->attempt % count; skip > 0; skip--) {
-        list = list->ai_next;
-    }
-    return dial_address(stream, list->ai_addr);
-}
-
 static void on_resolve_closed(uv_handle_t *handle)
 {
     struct stream *stream = handle->data;
@@ -180,11 +162,10 @@ void stream_stop_resolving(struct stream *stream)
 static void on_resolved(uv_async_t *answered)
 {
     struct stream *stream = answered->data;
-    const struct addrinfo *list = NULL;
-    int status = lookup_take(&stream->resolve, &list);
+    int status = lookup_take(&stream->resolve);
 
     if (status == 0 && !stream_is_over(stream)) {
-        status = dial_one(stream, list);
+        status = dial_address(stream, &stream->resolve.address.any);
     }
     stream_stop_resolving(stream);
     if (status != 0) {
@@ -192,16 +173,17 @@ static void on_resolved(uv_async_t *answered)
     }
 }
 
+static bool parse_ip(const char *host, uint16_t port, union lookup_address *out)
+{
+    return uv_ip4_addr(host, port, &out->v4) == 0 || uv_ip6_addr(host, port, &out->v6) == 0;
+}
+
 static int dial_host(struct stream *stream, const char *host, uint16_t port)
 {
-    struct sockaddr_in v4;
-    struct sockaddr_in6 v6;
+    union lookup_address address;
 
-    if (uv_ip4_addr(host, port, &v4) == 0) {
-        return dial_address(stream, (const struct sockaddr *)&v4);
-    }
-    if (uv_ip6_addr(host, port, &v6) == 0) {
-        return dial_address(stream, (const struct sockaddr *)&v6);
+    if (parse_ip(host, port, &address)) {
+        return dial_address(stream, &address.any);
     }
     int status = uv_async_init(stream->hub->loop, &stream->resolve.answered, on_resolved);
     if (status != 0) {
@@ -226,7 +208,6 @@ struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *t
     }
     stream->tls = tls;
     stream->is_dialed = true;
-    stream->attempt = to->attempt;
     if (is_unix) {
         stream->connect.data = stream;
         /* libuv reports any error to on_connect. */
@@ -240,7 +221,26 @@ struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *t
     return stream;
 }
 
+void stream_note_worked(struct stream *stream)
+{
+    lookup_note_worked(&stream->hub->lookups, &stream->resolve);
+}
+
+void stream_hub_resolve(struct stream_hub *hub, const char *host, uint16_t port)
+{
+    union lookup_address address;
+
+    if (host[0] != '/' && !parse_ip(host, port, &address)) {
+        (void)lookup_join(&hub->lookups, host, port, NULL);
+    }
+}
+
 /* ---- queries ---- */
+
+bool stream_is_key_refused(const struct stream *stream)
+{
+    return stream->tls != NULL && tls_is_key_refused(stream->tls);
+}
 
 int stream_fd(const struct stream *stream)
 {

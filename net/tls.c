@@ -24,6 +24,7 @@ struct tls {
     struct tls_psk psk;              /* after the handshake only the key's name is kept */
     enum tls_state state;
     bool is_unknown; /* the other side named an unknown key */
+    bool is_key_refused;
     const uint8_t *from;
     size_t from_len;
     struct buffer *to;
@@ -263,6 +264,7 @@ static const struct cause {
 static void fail(struct tls *tls, const char *text, bool with_name)
 {
     tls->state = TLS_FAILED;
+    tls->is_key_refused = with_name;
     if (with_name) {
         (void)snprintf(tls->reason, sizeof(tls->reason), "%s '%s'", text, tls->psk.name);
     } else {
@@ -328,10 +330,14 @@ static void handle_result(struct tls *tls, int result)
 
 static void run_handshake(struct tls *tls)
 {
+    size_t len_before = tls->to->len;
     int result = SSL_do_handshake(tls->ssl);
 
     if (result != 1) {
         handle_result(tls, result);
+        if (tls->is_key_refused && tls->server != NULL && tls->server->is_unsure) {
+            tls->to->len = len_before;
+        }
     } else if (tls->server == NULL && SSL_session_reused(tls->ssl) != 1) {
         fail(tls, "it does not know the key", true); /* the server did not use the pre-shared key */
     } else {
@@ -422,6 +428,11 @@ enum err tls_subject(const struct tls *tls, struct buffer *out)
     return certificate != NULL && is_established(tls)
                ? tls_append_name(X509_get_subject_name(certificate), out)
                : ERR_OK;
+}
+
+bool tls_is_key_refused(const struct tls *tls)
+{
+    return tls->is_key_refused;
 }
 
 const char *tls_reason(const struct tls *tls)

@@ -33,6 +33,9 @@ struct tls_server {
     /* Looks up a key by its name, which is untrusted input. If the key exists, copies it to *out and returns true. */
     bool (*find)(void *arg, const char *name, struct tls_psk *out);
     void *arg;
+    /* The owner's keys may be out of date. A failed handshake then sends no alert, because the client would conclude
+     * that its key was removed. */
+    bool is_unsure;
     /* If this is NULL, the server accepts only keys. The certificates must outlive the connections. */
     const struct tls_certificates *certificates;
 };
@@ -89,3 +92,6 @@ enum err tls_subject(const struct tls *tls, struct buffer *out);
 
 /* The reason for a failure, as a sentence for the local log. Valid as long as the struct. */
 const char *tls_reason(const struct tls *tls);
+
+/* True if the handshake has failed because the two sides do not have the same key. */
+bool tls_is_key_refused(const struct tls *tls);

@@ -187,6 +187,19 @@ static void note_left(struct client *client, const char *reason)
     client->reconnects++;
 }
 
+static bool has_worked(const struct client *client)
+{
+    return client->phase == (client->options.session ? PHASE_OPENED : PHASE_WELCOMED);
+}
+
+/* Call when the link has reached the phase of has_worked. */
+static void note_worked(struct client *client)
+{
+    client->good_ms = uv_now(client->loop) + client->timers.good_ms;
+    client_server(client)->is_preferred = true;
+    stream_note_worked(client->link->stream);
+}
+
 void attach_leave(struct client *client, const char *reason, enum leave how)
 {
     struct server *server = client_server(client);
@@ -204,13 +217,16 @@ void attach_leave(struct client *client, const char *reason, enum leave how)
     }
     server->is_refusing = how == LEAVE_REFUSED;
     server_note(server, reason);
+    server->is_tried = true;
+    if (has_worked(client)) {
+        servers_begin_round(&client->servers);
+    }
     link_drop(client);
     probe_close(client);
     client->failures++;
     client->retry_ms = uv_now(client->loop) + backoff_ms(client);
     if (how != LEAVE_FOR_SAME) {
-        CHECK(client->servers.count > 0);
-        client->server = (client->server + 1) % client->servers.count;
+        client->server = servers_next(&client->servers, client->server);
     }
     notify_detached(client);
 }
@@ -238,7 +254,7 @@ void attach_expired(struct client *client)
 
 static void attach_try(struct client *client, uint64_t now_ms)
 {
-    client->link = link_open(client, client->server, client->failures / client->servers.count);
+    client->link = link_open(client, client->server);
     if (client->link == NULL) {
         client->retry_ms = now_ms + client->timers.backoff_max_ms;
         return;
@@ -340,6 +356,8 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
     }
     phase_set(client, PHASE_WELCOMED);
     client_server(client)->health[0] = '\0';
+    client->key_refused_ms = 0;
+    client->status.is_key_refused = false;
     client->replica = welcome->replica;
     client->status.replica_zxid = welcome->applied_zxid;
     client->status.file_bytes_max = welcome->file_bytes_max;
@@ -354,7 +372,7 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
     client->has_watches = welcome->watches;
     client->ping_last_ms = 0; /* ping at once */
     if (!client->options.session) {
-        client->good_ms = uv_now(client->loop) + client->timers.good_ms;
+        note_worked(client);
         client_notify_state(client, CLIENT_READY);
     }
     if (client->phase == PHASE_WELCOMED) {
@@ -406,10 +424,11 @@ static void session_attached(struct client *client, const Wire__Opened *opened)
         memcpy(client->password, opened->password.data, PASSWORD_BYTES);
     }
     client->zxid_seen = MAX(client->zxid_seen, opened->zxid);
+    client->status.replica_zxid = opened->zxid;
     note_mark(client, opened->zxid, opened->mark);
     client->lease_until_ms = client->open_boot_ms + (uint64_t)client->timeout_ms * 3 / 4;
     phase_set(client, PHASE_OPENED);
-    client->good_ms = uv_now(client->loop) + client->timers.good_ms;
+    note_worked(client);
     if (client->leader != 0) {
         client->stale_since_ms = 0;
     }

@@ -234,6 +234,7 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
         client_free(client);
         return err;
     }
+    client->hub.lookups.kept = options->kept_addresses;
     if (options->promises) {
         servers_spread(&client->servers);
     }

@@ -23,6 +23,7 @@
 #include "common/limits.h"
 #include "common/wire.h"
 #include "fs/client/request.h"
+#include "net/lookup.h"
 #include "net/tls.h"
 
 struct client;
@@ -62,6 +63,9 @@ struct client_options {
     const struct client_key *resume;
     /* The newest zxid that an earlier client has seen. This client never reads a state older than that zxid. */
     uint64_t zxid_seen;
+    /* NULL, or LOOKUPS_MAX records in which the client keeps the addresses of host names for a later client. They start
+     * zeroed, and must outlive the client. */
+    struct lookup_record *kept_addresses;
     /* Each callback may be NULL. `event` delivers the changes in commit order, and its argument is valid only during
      * the callback. `state` is called when the client's state changes or the client moves to another replica. After a
      * reconnect, a mount must call client_reclaim for the nodes that it has cached. */
@@ -167,6 +171,7 @@ struct client_status {
      * is known. */
     uint64_t stale_since_ms;
     const char *server; /* the address in use, "" if none; valid until the next turn */
+    bool is_key_refused; /* the replicas keep refusing the key, so it was removed or replaced */
     bool trusted;
     bool read_only;   /* the key may only read */
     bool no_root;     /* the key may not act as root: requests must set Request.identity */

@@ -9,9 +9,11 @@
 #include <sys/utsname.h>
 
 #include "common/check.h"
+#include "common/logging.h"
 #include "fs/client/client_internal.h"
 
 #define LINK_FULL_BYTES (4u * MIB) /* calls wait while more than this many bytes are unsent */
+#define KEY_REFUSED_MS  2000u /* a key counts as removed if replicas refuse it for this long */
 
 /* Called when the stream is connected. If a key is used, client and server have already authenticated each other. */
 static void on_connected(void *arg)
@@ -33,6 +35,23 @@ static void on_connected(void *arg)
     link_send(link, TO_REPLICA(HELLO, hello, hello));
 }
 
+/* One refusal proves nothing, because that replica might not have applied a new key yet. */
+static void key_refused(struct client *client)
+{
+    uint64_t now_ms = uv_now(client->loop);
+
+    if (client->key_refused_ms == 0) {
+        client->key_refused_ms = now_ms;
+    }
+    if (!client->status.is_key_refused && now_ms - client->key_refused_ms >= KEY_REFUSED_MS) {
+        client->status.is_key_refused = true;
+        log_error("client", "key_refused",
+                  "key=%s action=\"the key was removed or replaced; give this host a new one with "
+                  "'quorumctl key add', and reload\"",
+                  client->key.name);
+    }
+}
+
 static void on_broken(void *arg, enum stream_break what, const char *reason)
 {
     struct link *link = arg;
@@ -44,6 +63,9 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
     } else {
         CHECK(link == client->link);
         client_server(client)->health[0] = '\0';
+        if (what == STREAM_INSECURE && stream_is_key_refused(link->stream)) {
+            key_refused(client);
+        }
         /* STREAM_INSECURE means that client and server do not have the same key. */
         attach_leave(client, reason, what == STREAM_INSECURE ? LEAVE_REFUSED : LEAVE_FOR_NEXT);
     }
@@ -78,7 +100,7 @@ static void on_closed(void *arg)
     client_handle_closed(client);
 }
 
-struct link *link_open(struct client *client, size_t server, size_t attempt)
+struct link *link_open(struct client *client, size_t server)
 {
     static const struct stream_events events = {.is_urgent = true,
                                                 .is_asking = true,
@@ -88,7 +110,6 @@ struct link *link_open(struct client *client, size_t server, size_t attempt)
                                                 .closed = on_closed};
     const struct stream_target target = {.host = client->servers.list[server].host,
                                          .port = client->servers.list[server].port,
-                                         .attempt = attempt,
                                          .key = client->options.key};
     struct link *link = calloc(1, sizeof *link);
 

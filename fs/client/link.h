@@ -19,9 +19,8 @@ struct link {
     struct client *client;
 };
 
-/* Starts connecting to the server with this index. `attempt` selects among the IP addresses of a host name. Returns
- * NULL if memory runs out. */
-struct link *link_open(struct client *client, size_t server, size_t attempt);
+/* Starts connecting to the server with this index. Returns NULL if memory runs out. */
+struct link *link_open(struct client *client, size_t server);
 
 /* These two functions queue a frame for the next stream_hub_flush. If memory runs out, the link fails during that
  * flush. */

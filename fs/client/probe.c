@@ -28,6 +28,9 @@ static void on_members(void *arg, enum err err, const Wire__Answer *answer)
         const ProtobufCBinaryData *clients = &answer->members[i]->clients;
         servers_learn(&client->servers, (const char *)clients->data, clients->len);
     }
+    for (size_t i = 0; err == ERR_OK && i < client->servers.count; i++) {
+        stream_hub_resolve(&client->hub, client->servers.list[i].host, client->servers.list[i].port);
+    }
 }
 
 void probe_learn_servers(struct client *client)
@@ -112,6 +115,6 @@ void probe_tick(struct client *client, uint64_t now_ms)
     if (client->probe_server == client->server) {
         client->probe_server = (client->probe_server + 1) % client->servers.count;
     }
-    client->probe = link_open(client, client->probe_server, client->failures);
+    client->probe = link_open(client, client->probe_server);
     client->probe_next_ms = now_ms + client->timers.connect_ms;
 }

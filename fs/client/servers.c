@@ -65,9 +65,11 @@ enum err servers_parse(const char *text, struct servers *out, struct buffer *err
         enum err err = add(out, text, len, error);
         if (err != ERR_OK) {
             servers_done(out);
-        }
-        if (err != ERR_OK || text[len] == '\0') {
             return err;
+        }
+        out->list[out->count - 1].is_preferred = true;
+        if (text[len] == '\0') {
+            return ERR_OK;
         }
         text += len + 1;
     }
@@ -130,6 +132,39 @@ void servers_spread(struct servers *servers)
     for (size_t left = servers->count - here; left > 1; left--) {
         swap(&servers->list[here + left - 1], &servers->list[here + jitter_below(left)]);
     }
+}
+
+void servers_begin_round(struct servers *servers)
+{
+    for (size_t i = 0; i < servers->count; i++) {
+        servers->list[i].is_tried = false;
+    }
+}
+
+/* Finds the first untried server of one kind after `from`. `from` itself comes last. */
+static bool find_untried(const struct servers *servers, size_t from, bool is_preferred, size_t *out)
+{
+    for (size_t step = 1; step <= servers->count; step++) {
+        size_t i = (from + step) % servers->count;
+        if (servers->list[i].is_preferred == is_preferred && !servers->list[i].is_tried) {
+            *out = i;
+            return true;
+        }
+    }
+    return false;
+}
+
+size_t servers_next(struct servers *servers, size_t current)
+{
+    size_t next = (current + 1) % servers->count;
+
+    if (!find_untried(servers, current, true /* is_preferred */, &next)) {
+        servers_begin_round(servers);
+        if (find_untried(servers, servers->last_other, false /* is_preferred */, &next)) {
+            servers->last_other = next;
+        }
+    }
+    return next;
 }
 
 void servers_learn(struct servers *servers, const char *address, size_t len)

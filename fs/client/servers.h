@@ -22,6 +22,8 @@ struct server {
     char *address;                /* as it was given: HOST, HOST:PORT or unix:/PATH; owned */
     char host[SERVER_HOST_BYTES]; /* a DNS name, an IP address or the path of a socket */
     uint16_t port;
+    bool is_preferred; /* the user has named the server, or it has worked */
+    bool is_tried;     /* an attempt has failed in this round */
     bool is_refusing;                 /* the server refused this client at the last attempt */
     char reason[SERVER_REASON_BYTES]; /* why the last attempt failed; "" if unknown */
     /* the server's own explanation of why it is not serving, or "" */
@@ -31,6 +33,7 @@ struct server {
 struct servers {
     struct server list[SERVERS_MAX];
     size_t count;
+    size_t last_other; /* the server that ended the last round */
 };
 
 /* Parses "unix:/path,host:port,...". Fails with ERR_MEMORY, or with ERR_INVALID and a message in `error`. */
@@ -40,6 +43,11 @@ void servers_done(struct servers *servers);
 /* Moves the servers on this host to the front and keeps their order. Shuffles the remaining servers, so that clients
  * with the same list do not all choose the same replica. */
 void servers_spread(struct servers *servers);
+
+/* Returns the server to try after `current`. A round has all preferred servers, and then one of the others. A host
+ * behind a proxy or firewall cannot reach the addresses that it has learned, and each of them costs a timeout. */
+size_t servers_next(struct servers *servers, size_t current);
+void servers_begin_round(struct servers *servers);
 
 /* Records why the server cannot be used. `reason` is a phrase for a message. */
 void server_note(struct server *server, const char *reason);

@@ -107,13 +107,13 @@ static void fail(struct client_watch *watch, enum err err)
 }
 
 /* Fails all watches. A `failed` callback is allowed to end any watch, so the loop starts over after each callback. */
-static void fail_unsupported(struct client *client)
+static void fail_all(struct client *client, enum err err)
 {
     for (struct client_watch *watch = client->watches; watch != NULL;) {
         if (watch->failed) {
             watch = watch->next;
         } else {
-            fail(watch, ERR_UNSUPPORTED);
+            fail(watch, err);
             watch = client->watches;
         }
     }
@@ -121,11 +121,14 @@ static void fail_unsupported(struct client *client)
 
 void watches_send(struct client *client)
 {
+    if (client->status.is_key_refused && client->has_ensemble) {
+        fail_all(client, ERR_KEY_REMOVED);
+    }
     if (client->phase < PHASE_WELCOMED || client->closing) {
         return;
     }
     if (!client->has_watches) {
-        fail_unsupported(client);
+        fail_all(client, ERR_UNSUPPORTED);
     }
     for (struct client_watch *watch = client->watches; watch != NULL; watch = watch->next) {
         if (watch->failed) {

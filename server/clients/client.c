@@ -48,6 +48,11 @@ bool client_origin_of_key(struct replica *replica, const char *name, struct clie
     return true;
 }
 
+bool client_keys_are_current(const struct replica *replica)
+{
+    return replica->serving && replica->leader != 0;
+}
+
 uint64_t client_secret_of_key(struct replica *replica, const char *name,
                               uint8_t secret[KEY_SECRET_BYTES])
 {

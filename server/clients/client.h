@@ -95,6 +95,9 @@ void clients_free(struct replica *replica);
  * there is no such key. */
 bool client_origin_of_key(struct replica *replica, const char *name, struct client_origin *out);
 
+/* False if this replica may lack recent changes of the keys. */
+bool client_keys_are_current(const struct replica *replica);
+
 /* Looks up the key `name` and copies its secret, which clients use to authenticate. Returns the key's id, or 0 if there
  * is no such key. */
 uint64_t client_secret_of_key(struct replica *replica, const char *name,

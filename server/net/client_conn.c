@@ -415,6 +415,7 @@ static bool find_key(void *arg, const char *name, struct tls_psk *out)
     uint64_t key = client_secret_of_key(conn->conns->replica, name, out->secret);
 
     (void)snprintf(out->name, sizeof(out->name), "%s", name);
+    conn->tls.is_unsure = !client_keys_are_current(conn->conns->replica);
     conn->key = key != 0 ? key : conn->key;
     return key != 0;
 }

@@ -64,7 +64,6 @@ struct dialed {
     uint64_t next_ms;
     uint64_t pause_ms;
     bool is_refused;   /* the peer refused us, and we logged that; cleared when the peer dials us */
-    size_t attempt;    /* counts the attempts, and selects which address of the host to try */
     char trouble[160]; /* why the last attempt failed */
 };
 
@@ -125,7 +124,6 @@ static void note_trouble(const struct peer_conn *conn, const char *reason)
 static void dial_later(struct dialed *dialed)
 {
     dialed->conn = NULL;
-    dialed->attempt += dialed->is_up ? 0 : 1;
     dialed->is_up = false;
     dialed->next_ms = clock_monotonic_ms() + dialed->pause_ms;
     dialed->pause_ms = dialed->pause_ms * 2 < DIAL_MS_MAX && !dialed->is_refused
@@ -292,6 +290,7 @@ static void authenticated(struct peer_conn *conn)
         return;
     }
     dialed->is_up = true;
+    stream_note_worked(dialed->conn->stream);
     dialed->pause_ms = dialed->is_refused ? DIAL_MS_MAX : DIAL_MS_MIN;
     logging_write(level_of(dialed), "net", "peer_connected", "peer=%" PRIu64 " address=%s",
                   conn->id, conn->address);
@@ -574,7 +573,7 @@ void peer_conns_accept(void *arg, int fd)
 static struct peer_conn *dial(struct peer_conns *conns, const struct dialed *to)
 {
     const struct stream_target target = {
-        .host = to->host, .port = to->port, .attempt = to->attempt};
+        .host = to->host, .port = to->port};
     struct peer_conn *conn = calloc(1, sizeof(*conn));
 
     if (conn == NULL || (conn->stream = stream_dial(conns->hub, &target, &events, conn)) == NULL) {

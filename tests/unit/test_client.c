@@ -439,6 +439,25 @@ TEST_F(a_new_mount_first_looks_for_a_replica_with_a_leader)
     assert_int_equal(second->opens, 1);
 }
 
+TEST_F(a_server_that_worked_is_tried_before_each_learned_one)
+{
+    static struct servers servers;
+    struct buffer error = {0};
+    char order[8] = "";
+    size_t at = 0;
+
+    assert_int_equal(servers_parse("a", &servers, &error), ERR_OK);
+    servers_learn(&servers, "b", 1);
+    servers_learn(&servers, "c", 1);
+    for (size_t i = 0; i < 6; i++) {
+        at = servers_next(&servers, at);
+        servers.list[at].is_tried = true;
+        order[i] = servers.list[at].host[0];
+    }
+    assert_string_equal(order, "abacab");
+    servers_done(&servers);
+}
+
 TEST_F(the_client_moves_to_a_replica_that_knows_a_leader)
 {
     bench_attach(3);

@@ -2,11 +2,12 @@
  *
  * Tests of streams that dial host names while the name server is slow. This file replaces getaddrinfo:
  * names that begin with "slow" wait until the test lets them go, names that end with "gone" are
- * unknown, and all others have the address 127.0.0.1.
+ * unknown, and all others have the addresses in `hosts`, in another order each time.
  */
 #include <netdb.h>
 #include <semaphore.h>
 #include <stdatomic.h>
+#include <sys/stat.h>
 
 #include "common/limits.h"
 
@@ -19,13 +20,16 @@ struct attempt {
 };
 
 struct answer {
-    struct addrinfo info;
-    struct sockaddr_in address;
+    struct addrinfo info[3];
+    struct sockaddr_in address[3];
 };
 
 static int listener;
 static uint16_t port;
+static nlink_t threads; /* before the test */
 static sem_t may_answer;
+/* The addresses of an answer: a digit N stands for 127.0.0.N. Only 1 listens. "" means that all names are unknown. */
+static const char *_Atomic hosts;
 static atomic_uint calls;   /* calls of getaddrinfo */
 static atomic_uint waiting; /* calls that wait for `may_answer` */
 static atomic_uint answers; /* results that are not freed yet */
@@ -34,10 +38,12 @@ static atomic_uint answers; /* results that are not freed yet */
 int getaddrinfo(const char *host, const char *service, UNUSED const struct addrinfo *hints,
                 struct addrinfo **out)
 {
-    struct answer *answer = strstr(host, "gone") == NULL ? calloc(1, sizeof(*answer)) : NULL;
+    const char *digits = hosts;
+    size_t count = strstr(host, "gone") == NULL ? strlen(digits) : 0;
+    struct answer *answer = count > 0 ? calloc(1, sizeof(*answer)) : NULL;
 
     answers += answer != NULL ? 1 : 0;
-    calls++;
+    unsigned call = calls++;
     if (strncmp(host, "slow", 4) == 0) {
         waiting++;
         (void)sem_wait(&may_answer);
@@ -46,9 +52,15 @@ int getaddrinfo(const char *host, const char *service, UNUSED const struct addri
     if (answer == NULL) {
         return EAI_NONAME;
     }
-    answer->address = loopback((uint16_t)strtoul(service, NULL, 10));
-    answer->info.ai_addr = (struct sockaddr *)&answer->address;
-    *out = &answer->info;
+    for (size_t i = 0; i < count; i++) {
+        uint32_t number = (uint32_t)(digits[(call + i) % count] - '0');
+        answer->address[i] = loopback((uint16_t)strtoul(service, NULL, 10));
+        answer->address[i].sin_addr.s_addr = htonl(INADDR_LOOPBACK - 1 + number);
+        answer->info[i] = (struct addrinfo){.ai_addr = (struct sockaddr *)&answer->address[i],
+                                            .ai_addrlen = sizeof(answer->address[i]),
+                                            .ai_next = i + 1 < count ? &answer->info[i + 1] : NULL};
+    }
+    *out = answer->info;
     return 0;
 }
 
@@ -64,6 +76,7 @@ static void on_connected(void *arg)
     struct attempt *attempt = arg;
 
     attempt->is_connected = true;
+    stream_note_worked(attempt->stream);
     stream_close(attempt->stream);
 }
 
@@ -121,11 +134,21 @@ static void answer_all(void)
     TURN_UNTIL(waiting == 0);
 }
 
+static nlink_t count_threads(void)
+{
+    struct stat tasks;
+
+    assert_int_equal(stat("/proc/self/task", &tasks), 0);
+    return tasks.st_nlink;
+}
+
 static int setup(UNUSED void **state)
 {
+    threads = count_threads();
     calls = 0;
+    hosts = "1";
     listener = reserve_port(&port);
-    assert_int_equal(listen(listener, 8), 0);
+    assert_int_equal(listen(listener, 64), 0);
     assert_int_equal(sem_init(&may_answer, 0, 0), 0);
     streams_init();
     return 0;
@@ -137,7 +160,7 @@ static int teardown(UNUSED void **state)
     stream_hub_done(&hub);
     assert_false(uv_loop_alive(&loop));
     answer_all();
-    TURN_UNTIL(answers == 0);
+    TURN_UNTIL(answers == 0 && count_threads() <= threads);
     assert_int_equal(uv_loop_close(&loop), 0);
     (void)close(listener);
     return 0;
@@ -166,15 +189,53 @@ TEST_F(later_attempts_wait_for_the_running_lookup)
     assert_int_equal(calls, 1);
 }
 
-TEST_F(an_answer_between_two_attempts_is_used_once)
+TEST_F(a_known_address_is_used_while_the_name_server_is_silent)
 {
     dial_and_give_up("slow", 1);
     answer_all();
-    assert_true(dial_to_the_end("quick").is_connected);
+    TURN_UNTIL(dial_to_the_end("slow").is_connected && waiting == 1);
     assert_true(dial_to_the_end("slow").is_connected);
-    assert_int_equal(calls, 2);
-    dial_and_give_up("slow", 1);
-    assert_int_equal(calls, 3);
+}
+
+TEST_F(the_address_that_worked_outlives_missing_and_wrong_answers)
+{
+    assert_true(dial_to_the_end("name").is_connected);
+    hosts = "";
+    for (int i = 0; i < 3; i++) {
+        assert_true(dial_to_the_end("name").is_connected);
+    }
+    hosts = "2";
+    TURN_UNTIL(!dial_to_the_end("name").is_connected);
+    assert_true(dial_to_the_end("name").is_connected);
+}
+
+TEST_F(all_addresses_are_tried_whatever_their_order_and_the_one_that_works_stays_first)
+{
+    hosts = "231";
+    assert_false(dial_to_the_end("name").is_connected);
+    assert_false(dial_to_the_end("name").is_connected);
+    for (int i = 0; i < 4; i++) {
+        assert_true(dial_to_the_end("name").is_connected);
+    }
+}
+
+TEST_F(a_name_that_has_moved_is_followed)
+{
+    hosts = "2";
+    assert_false(dial_to_the_end("name").is_connected);
+    hosts = "1";
+    TURN_UNTIL(dial_to_the_end("name").is_connected);
+}
+
+TEST_F(kept_addresses_serve_the_next_process)
+{
+    static struct lookup_record kept[LOOKUPS_MAX];
+
+    hub.lookups.kept = kept;
+    assert_true(dial_to_the_end("name").is_connected);
+    lookup_list_done(&hub.lookups);
+    hosts = "";
+    assert_true(dial_to_the_end("name").is_connected);
 }
 
 TEST_F(an_unknown_name_is_resolved_again_by_each_attempt)

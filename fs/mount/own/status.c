@@ -16,6 +16,9 @@
 
 static const char *state_of(const struct mount *mount, const struct client_status *status)
 {
+    if (status->is_key_refused) {
+        return "key refused";
+    }
     if (status->state == CLIENT_LOST) {
         return "session lost";
     }
