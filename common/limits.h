@@ -168,7 +168,7 @@
 
 /* Maximum number of host names that one event loop resolves at once. Each lookup has its own thread. The limit is twice
  * the maximum length of a client's server list. */
-#define LOOKUPS_MAX 64u
+#define LOOKUPS_MAX          64u
 #define LOOKUP_HOST_BYTES    256u /* the longest DNS name, with its NUL */
 #define LOOKUP_ADDRESSES_MAX 32u  /* addresses of one name: IPv4 and IPv6 for each member */
 

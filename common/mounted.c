@@ -80,6 +80,23 @@ bool mounted_find(const char *path, struct mounted *out)
     return out->line != NULL;
 }
 
+bool mounted_find_device(unsigned minor, struct mounted *out)
+{
+    FILE *file = fopen("/proc/thread-self/mountinfo", "re");
+    size_t size = 0;
+    bool is_found = false;
+
+    *out = (struct mounted){0};
+    if (file == NULL) {
+        return false;
+    }
+    while (!is_found && getline(&out->line, &size, file) > 0) {
+        is_found = parse(out) && out->is_ours && out->minor == minor;
+    }
+    (void)fclose(file);
+    return is_found;
+}
+
 void mounted_done(struct mounted *mounted)
 {
     free(mounted->line);

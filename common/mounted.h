@@ -21,4 +21,6 @@ struct mounted {
 /* Finds the mount that holds `path`. The path must be absolute, without symbolic links or "..". Returns false if the
  * mount cannot be determined. Call mounted_done on *out in any case. */
 bool mounted_find(const char *path, struct mounted *out);
+/* Like mounted_find, for the first quorumfs mount with this minor device number in the calling thread's namespace. */
+bool mounted_find_device(unsigned minor, struct mounted *out);
 void mounted_done(struct mounted *mounted);

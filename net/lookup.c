@@ -29,7 +29,8 @@
 struct lookup {
     LIST_ENTRY(lookup) link;
     uint64_t number;
-    pthread_mutex_t mutex; /* guards the fields below, except the host and port, which never change */
+    pthread_mutex_t
+        mutex; /* guards the fields below, except the host and port, which never change */
     LIST_HEAD(, lookup_waiter) waiters;
     bool is_running;
     bool is_dropped;
@@ -229,7 +230,7 @@ static int find(struct lookup_list *lookups, const char *host, uint16_t port, st
     }
     (void)pthread_mutex_init(&lookup->mutex, NULL);
     lookup->number = ++lookups->last_number;
-    memcpy(lookup->record.host, host, strlen(host));
+    memcpy(lookup->record.host, host, strlen(host) + 1);
     lookup->record.port = port;
     find_kept(lookup, lookups->kept);
     LIST_INSERT_HEAD(&lookups->all, lookup, link);

@@ -177,13 +177,18 @@ static void make_shared(void)
     }
 }
 
+void tls_prepare(void)
+{
+    (void)pthread_once(&shared.once, make_shared);
+}
+
 /* ---- new and free ---- */
 
 static struct tls *tls_new(const struct tls_server *server)
 {
     struct tls *tls = calloc(1, sizeof(*tls));
 
-    (void)pthread_once(&shared.once, make_shared);
+    tls_prepare();
     if (tls == NULL || shared.client == NULL || shared.server == NULL) {
         free(tls);
         return NULL;

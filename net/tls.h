@@ -40,6 +40,9 @@ struct tls_server {
     const struct tls_certificates *certificates;
 };
 
+/* Lets OpenSSL read its files now. Otherwise it reads them for the first connection. */
+void tls_prepare(void);
+
 struct tls_certificates;
 
 /* Reads three PEM files. `certificate` holds the server's certificate, followed by its intermediates. `key` holds the

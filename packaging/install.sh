@@ -34,6 +34,7 @@ files()
         for unit in packaging/systemd/*; do
             echo "$unit lib/systemd/system/${unit##*/}"
         done
+        echo "packaging/quorumfs-generator lib/systemd/system-generators/quorumfs-generator"
     fi
 }
 

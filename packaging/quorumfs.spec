@@ -81,11 +81,13 @@ systemd-sysusers quorumfs-server.conf
 
 %files
 %license LICENSE
-%doc CHANGELOG.md docs/filesystem.md docs/history.md docs/rollout.md docs/zookeeper.md
+%doc CHANGELOG.md docs/filesystem.md docs/history.md docs/hosts.md docs/rollout.md docs/zookeeper.md
 %{_bindir}/quorumctl
 %{_bindir}/quorumfs
 %{_sbindir}/mount.*quorumfs
 %{_unitdir}/quorumfs@.service
+%{_unitdir}/quorumfs-watch@.service
+%{_prefix}/lib/systemd/system-generators/quorumfs-generator
 %{_mandir}/man1/quorumctl.1*
 %{_mandir}/man8/quorumfs.8*
 %{_datadir}/bash-completion/completions/quorumctl.bash

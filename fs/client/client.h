@@ -145,6 +145,9 @@ struct client_promise {
 enum err client_reclaim(struct client *client, const struct client_promise *promises, size_t count,
                         void (*done)(void *arg, enum err err), void *arg);
 
+/* False if client_reclaim would fail with ERR_CLOSED. */
+bool client_may_reclaim(const struct client *client);
+
 struct client_status {
     enum client_state state;
     uint64_t session;
@@ -170,7 +173,7 @@ struct client_status {
     /* The time (CLOCK_BOOTTIME) since which reads might return stale data. 0 while the client is connected and a leader
      * is known. */
     uint64_t stale_since_ms;
-    const char *server; /* the address in use, "" if none; valid until the next turn */
+    const char *server;  /* the address in use, "" if none; valid until the next turn */
     bool is_key_refused; /* the replicas keep refusing the key, so it was removed or replaced */
     bool trusted;
     bool read_only;   /* the key may only read */

@@ -123,7 +123,7 @@ struct client {
     uint8_t ensemble[ENSEMBLE_ID_BYTES];
     bool has_ensemble;
     bool other_ensemble_logged; /* a replica of another ensemble was met and logged */
-    uint64_t key_refused_ms; /* first refusal of the key since the last Welcome, or 0 */
+    uint64_t key_refused_ms;    /* first refusal of the key since the last Welcome, or 0 */
     uint64_t reconnects;
     uint64_t stale_since_ms;
     uint32_t replica_level; /* feature level from Welcome; initially FEATURE_LEVEL_MAX */

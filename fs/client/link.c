@@ -13,7 +13,7 @@
 #include "fs/client/client_internal.h"
 
 #define LINK_FULL_BYTES (4u * MIB) /* calls wait while more than this many bytes are unsent */
-#define KEY_REFUSED_MS  2000u /* a key counts as removed if replicas refuse it for this long */
+#define KEY_REFUSED_MS  2000u      /* a key counts as removed if replicas refuse it for this long */
 
 /* Called when the stream is connected. If a key is used, client and server have already authenticated each other. */
 static void on_connected(void *arg)

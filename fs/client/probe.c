@@ -29,7 +29,8 @@ static void on_members(void *arg, enum err err, const Wire__Answer *answer)
         servers_learn(&client->servers, (const char *)clients->data, clients->len);
     }
     for (size_t i = 0; err == ERR_OK && i < client->servers.count; i++) {
-        stream_hub_resolve(&client->hub, client->servers.list[i].host, client->servers.list[i].port);
+        stream_hub_resolve(&client->hub, client->servers.list[i].host,
+                           client->servers.list[i].port);
     }
 }
 

@@ -58,7 +58,7 @@ static void send_forgets(struct client *client)
 /* ---- reclaims ---- */
 
 /* A replica that is behind this client must not get a Reclaim, because it would report newer nodes as removed. */
-static bool may_reclaim(const struct client *client)
+bool client_may_reclaim(const struct client *client)
 {
     return client->phase == PHASE_OPENED ||
            (client->phase >= PHASE_WELCOMED && client->replica_level >= FEATURE_ALONE &&
@@ -70,7 +70,7 @@ enum err client_reclaim(struct client *client, const struct client_promise *prom
 {
     struct reclaim *reclaim = &client->reclaim;
 
-    if (!may_reclaim(client) || client->closing) {
+    if (!client_may_reclaim(client) || client->closing) {
         return ERR_CLOSED;
     }
     if (!client->options.promises) {

@@ -22,8 +22,8 @@ struct server {
     char *address;                /* as it was given: HOST, HOST:PORT or unix:/PATH; owned */
     char host[SERVER_HOST_BYTES]; /* a DNS name, an IP address or the path of a socket */
     uint16_t port;
-    bool is_preferred; /* the user has named the server, or it has worked */
-    bool is_tried;     /* an attempt has failed in this round */
+    bool is_preferred;                /* the user has named the server, or it has worked */
+    bool is_tried;                    /* an attempt has failed in this round */
     bool is_refusing;                 /* the server refused this client at the last attempt */
     char reason[SERVER_REASON_BYTES]; /* why the last attempt failed; "" if unknown */
     /* the server's own explanation of why it is not serving, or "" */

@@ -30,8 +30,13 @@
 #include "fs/mount/replay/replayer.h"
 
 /* This environment variable holds the failure count and the descriptors of the shared memory and the device. */
-#define VARIABLE     "QUORUMFS_HOLDER"
-#define FAILURES_MAX 10u /* consecutive kills after which the holder gives up */
+#define VARIABLE       "QUORUMFS_HOLDER"
+#define TRIAL_VARIABLE "QUORUMFS_TRIAL"
+/* A trial gets this last argument. So a release that knows no trials passes by printing its version. */
+#define TRIAL_ARGUMENT "--version"
+#define TRIAL_S_MAX    30u          /* a trial that hangs is killed */
+#define DELETED        " (deleted)" /* the kernel adds this to the path of a replaced program */
+#define FAILURES_MAX   10u          /* consecutive kills after which the holder gives up */
 /* After this many kills the holder drops the FUSE connection, because a resent request might be causing the crashes. */
 #define ADOPTIONS_MAX 5u
 #define RESTART_CODE  33     /* exit code that asks for a restart */
@@ -41,12 +46,14 @@
 #define STUCK_MS      1000 /* interval between checks for a stuck process */
 
 static struct {
+    int argc;
     char **argv;
     char program[PATH_MAX];
     int folder;         /* working directory, for relative paths on the command line */
     bool has_restarted; /* this program was started by the exec of a holder process */
-    unsigned failures;  /* consecutive failures before this start */
-    int ends[2];        /* socket pair over which the ready message and the FUSE device are sent */
+    bool is_trial;
+    unsigned failures; /* consecutive failures before this start */
+    int ends[2];       /* socket pair: first the ready message with the FUSE device, then trials */
     int memory;
     int device;
 } holder = {.folder = -1, .memory = -1, .device = -1};
@@ -58,11 +65,17 @@ static void keep_over_exec(int fd, bool keep)
     }
 }
 
-void holder_prepare(char **argv)
+int holder_prepare(int argc, char **argv)
 {
     ssize_t len = readlink("/proc/self/exe", holder.program, sizeof holder.program - 1);
     char *state = getenv(VARIABLE);
     holder.program[len > 0 ? len : 0] = '\0';
+    char *deleted = strstr(holder.program, DELETED);
+    if (deleted != NULL) {
+        *deleted = '\0';
+    }
+    holder.is_trial = getenv(TRIAL_VARIABLE) != NULL;
+    holder.argc = holder.is_trial ? argc - 1 : argc;
     holder.argv = argv;
     holder.folder = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
     holder.has_restarted = state != NULL;
@@ -74,6 +87,12 @@ void holder_prepare(char **argv)
     keep_over_exec(holder.memory, false);
     keep_over_exec(holder.device, false);
     (void)unsetenv(VARIABLE);
+    return holder.argc;
+}
+
+bool holder_is_trial(void)
+{
+    return holder.is_trial;
 }
 
 int holder_memory(void)
@@ -122,11 +141,13 @@ pid_t holder_fork(void)
     pid_t pid = fork();
     (void)close(holder.ends[pid == 0 ? 0 : 1]);
     if (pid == 0) {
+        (void)prctl(PR_SET_NAME, "quorumfs");
         (void)signal(SIGHUP, SIG_IGN); /* Ignore SIGHUP until life.c installs its handler. */
         (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     } else {
         /* Rename the holder, so that `killall quorumfs` hits only the serving process. */
         (void)prctl(PR_SET_NAME, "quorumfs-holder");
+        (void)signal(SIGPIPE, SIG_IGN); /* The reader of the log may be gone. */
     }
     return pid;
 }
@@ -136,6 +157,20 @@ void holder_serving(int device)
     if (device < 0 || !replayer_send(holder.ends[1], device)) {
         (void)send(holder.ends[1], "", 1, MSG_NOSIGNAL);
     }
+}
+
+bool holder_trial_begin(void)
+{
+    return send(holder.ends[1], "", 1, MSG_NOSIGNAL) == 1;
+}
+
+enum holder_trial holder_trial_result(void)
+{
+    char has_passed = 0;
+    if (recv(holder.ends[1], &has_passed, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN) {
+        return HOLDER_TRIAL_RUNS;
+    }
+    return has_passed != 0 ? HOLDER_TRIAL_PASSED : HOLDER_TRIAL_FAILED;
 }
 
 void holder_restart(void)
@@ -151,12 +186,46 @@ void holder_restart(void)
 
 struct watch {
     pid_t pid;
+    pid_t trial; /* the running trial, or 0 */
     int signals;
     bool asked_to_end;
     bool is_ending; /* the serving process's main thread had exited at the last check */
     bool is_stuck;
     uint64_t served_ms; /* when serving began (CLOCK_MONOTONIC); 0 until then */
 };
+
+static _Noreturn void exec_trial(void)
+{
+    char **argv = calloc((size_t)holder.argc + 2, sizeof *argv);
+    const sigset_t set = ending_signals();
+    (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
+    (void)alarm(TRIAL_S_MAX);
+    if (argv != NULL && setenv(TRIAL_VARIABLE, "1", /* overwrite */ 1) == 0 &&
+        (holder.folder < 0 || fchdir(holder.folder) == 0)) {
+        memcpy(argv, holder.argv, (size_t)holder.argc * sizeof *argv);
+        argv[holder.argc] = (char[]){TRIAL_ARGUMENT};
+        (void)execv(holder.program, argv);
+    }
+    log_warn("trial", "failed", "program=%s reason=\"%s\"", holder.program, strerror(errno));
+    _exit(1);
+}
+
+static void end_trial(struct watch *watch, bool has_passed)
+{
+    const char byte = has_passed ? 1 : 0;
+    watch->trial = 0;
+    (void)send(holder.ends[0], &byte, 1, MSG_NOSIGNAL);
+}
+
+static void begin_trial(struct watch *watch)
+{
+    watch->trial = fork();
+    if (watch->trial == 0) {
+        exec_trial();
+    } else if (watch->trial < 0) {
+        end_trial(watch, false /* has_passed */);
+    }
+}
 
 /* Handles one signal. True if the serving process has ended; *out_status is then its status. */
 static bool on_signals(struct watch *watch, int *out_status)
@@ -173,6 +242,9 @@ static bool on_signals(struct watch *watch, int *out_status)
         while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
             has_ended = has_ended || pid == watch->pid;
             *out_status = pid == watch->pid ? status : *out_status;
+            if (pid == watch->trial) {
+                end_trial(watch, status == 0);
+            }
         }
         return has_ended;
     }
@@ -200,6 +272,24 @@ static bool is_stuck(struct watch *watch)
     return watch->is_stuck;
 }
 
+/* Handles one message of the serving process. Returns false at the end of the file. */
+static bool on_message(struct watch *watch)
+{
+    char byte = 0;
+    if (recv(holder.ends[0], &byte, 1, MSG_PEEK) != 1) {
+        return false;
+    }
+    int device = replayer_receive(holder.ends[0]);
+    if (watch->served_ms == 0) {
+        take_device(device);
+        watch->served_ms = clock_monotonic_ms();
+        (void)sd_notify(/* unset_environment */ 0, "READY=1");
+    } else {
+        begin_trial(watch);
+    }
+    return true;
+}
+
 /* Waits for the serving process to end and returns its status. */
 static int wait_for_end(struct watch *watch)
 {
@@ -214,14 +304,7 @@ static int wait_for_end(struct watch *watch)
         if (ready <= 0) {
             continue;
         }
-        if (fds[1].revents != 0) {
-            char byte = 0;
-            if (recv(holder.ends[0], &byte, 1, MSG_PEEK) ==
-                1) { /* A byte is the ready message. Zero bytes would mean end of file. */
-                take_device(replayer_receive(holder.ends[0]));
-                watch->served_ms = clock_monotonic_ms();
-                (void)sd_notify(/* unset_environment */ 0, "READY=1");
-            }
+        if (fds[1].revents != 0 && !on_message(watch)) {
             fds[1].fd = -1;
         }
         if (fds[0].revents != 0 && on_signals(watch, &status)) {
@@ -248,7 +331,7 @@ static bool pause_before(unsigned failures)
     return ms == 0 || sigtimedwait(&set, NULL, &time) < 0;
 }
 
-/* Execs the program. Returns only on failure. */
+/* Execs the installed program or, if that is missing, the running one. Returns only on failure. */
 static void restart(unsigned failures)
 {
     char text[48];
@@ -258,6 +341,7 @@ static void restart(unsigned failures)
     if (setenv(VARIABLE, text, /* overwrite */ 1) == 0 &&
         (holder.folder < 0 || fchdir(holder.folder) == 0)) {
         (void)execv(holder.program, holder.argv);
+        (void)execv("/proc/self/exe", holder.argv);
     }
     log_error("holder", "failed", "program=%s error=%s", holder.program, strerror(errno));
 }
@@ -288,6 +372,9 @@ int holder_wait(pid_t pid, const char *mountpoint)
     const sigset_t set = watched_signals();
     struct watch watch = {.pid = pid, .signals = signalfd(-1, &set, SFD_CLOEXEC)};
     int status = wait_for_end(&watch);
+    if (watch.trial != 0) {
+        (void)kill(watch.trial, SIGKILL);
+    }
     bool is_reloaded = WIFEXITED(status) && WEXITSTATUS(status) == RESTART_CODE;
     bool is_killed = WIFSIGNALED(status) || is_reloaded;
     int code = is_killed ? 1 : WEXITSTATUS(status);

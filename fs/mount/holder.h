@@ -10,8 +10,12 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* Call first in main: records how and where the program was started. `argv` must stay valid. */
-void holder_prepare(char **argv);
+/* Call first in main: records how and where the program was started. `argv` must stay valid. Returns the number of
+ * arguments that make up the mount's command line. */
+int holder_prepare(int argc, char **argv);
+
+/* True if a holder has started this program only for a trial (trial.h). */
+bool holder_is_trial(void);
 
 /* True if a holder process has restarted this program. In that case no parent is waiting for the result of the
  * start. */
@@ -28,6 +32,17 @@ int holder_device(void);
 /* Runs in the serving process. Tells the holder process that the mount is ready. `device` is the FUSE connection if the
  * next process can take it over, and -1 otherwise. */
 void holder_serving(int device);
+
+enum holder_trial {
+    HOLDER_TRIAL_RUNS,
+    HOLDER_TRIAL_PASSED,
+    HOLDER_TRIAL_FAILED,
+};
+
+/* These run in the serving process, and do not block. holder_trial_begin asks the holder for a trial of the installed
+ * program, and returns false if the holder is gone. Then call holder_trial_result until the trial has ended. */
+bool holder_trial_begin(void);
+enum holder_trial holder_trial_result(void);
 
 /* Runs in the serving process. Exits the process, and a new process then takes over just as after a kill. Returns only
  * if the holder process is gone. */

@@ -16,7 +16,6 @@
 #include <sys/resource.h>
 
 #include "common/check.h"
-#include "common/key_file.h"
 #include "common/logging.h"
 #include "common/version.h"
 #include "fs/mount/adopt.h"
@@ -29,6 +28,7 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/kernel/order.h"
+#include "fs/mount/kernel/turn_away.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/modules.h"
@@ -36,16 +36,19 @@
 #include "fs/mount/ops/dispatch.h"
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/own/own.h"
+#include "fs/mount/reload.h"
 #include "fs/mount/replay/replay.h"
 
+/* A start that has not reached the ensemble within this time fails, unless it is meant to go on. */
 #define START_DEADLINE_MS 10000u
 /* After a signal, the unmount is forced if it has not succeeded within this time. */
 #define DETACH_MS 3000u
 /* After a forced unmount the process waits this long for the kernel, and then exits anyway. */
-#define CUT_MS         1000u
-#define DRAIN_TICK_MS  20u
-#define RELOAD_TICK_MS 100u
-#define ROOT_TICK_MS   1000u
+#define CUT_MS            1000u
+#define DRAIN_TICK_MS     20u
+#define RELOAD_TICK_MS    100u
+#define ROOT_TICK_MS      1000u
+#define TURN_AWAY_TICK_MS 20u
 
 enum phase {
     LIFE_CONNECT,
@@ -62,14 +65,16 @@ struct life {
     struct mount_options *options;
     uv_loop_t loop;
     enum phase phase;
-    life_started_fn *started; /* set to NULL after it has been called */
+    struct life_start given; /* `started` is set to NULL after it has been called */
+    bool is_delayed;         /* the start has taken longer than START_DEADLINE_MS */
+    struct reload reload;
     int exit_code;
     uint64_t previous_session; /* session of the previous process if that was killed, else 0 */
     uint64_t restores;         /* number of ensemble restores that the mount has handled */
     bool is_adopting;          /* adopt_nodes is running */
     uv_timer_t timer;          /* shared by three phases: start, reload and shutdown */
     uint64_t drain_until_ms;
-    uv_timer_t root_timer; /* timer for look_for_root */
+    uv_timer_t root_timer; /* on_turn_away before the mount is served, and then look_for_root */
     bool looks_for_root;   /* a lookup of the root is in flight */
     uv_signal_t signals[3];
     struct buffer error;
@@ -153,15 +158,10 @@ static void on_ended(void *arg)
 
 /* ---- restart ---- */
 
-/* Hands over to a new mount process as soon as that would lose no state. */
 static void on_reload_tick(uv_timer_t *timer)
 {
-    const struct life *life = timer->data;
-    const struct mount *mount = &life->mount;
-    if (device_descriptor(mount->device) >= 0 && device_is_idle(mount->device) &&
-        mount->publishes->first == NULL && mount->streams == NULL && !lease_is_needed(mount) &&
-        !version_is_any_old(mount)) {
-        holder_restart();
+    struct life *life = timer->data;
+    if (!reload_tick(&life->reload, &life->mount)) {
         log_warn("life", "no_holder", "%s", "action=\"mount again to load the new program\"");
         CHECK(uv_timer_stop(timer) == 0);
     }
@@ -171,6 +171,11 @@ static void on_reload_tick(uv_timer_t *timer)
  * notice the loss before it exits. */
 static void reload(struct life *life)
 {
+    reload_hurry(&life->reload);
+    if (life->phase == LIFE_CONNECT && holder_device() >= 0 &&
+        mount_status(&life->mount).is_key_refused) {
+        holder_restart(); /* The next process reads the key file again. */
+    }
     if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
         if (version_is_any_old(&life->mount)) {
             log_warn("life", "reload_waits", "%s",
@@ -216,9 +221,9 @@ static void look_for_root(uv_timer_t *timer)
 /* Reports the result of the start, once. An empty text means success; any other text says why there is no mount. */
 static void report_start(struct life *life, const char *text)
 {
-    if (life->started != NULL) {
-        life->started(text);
-        life->started = NULL;
+    if (life->given.started != NULL) {
+        life->given.started(text);
+        life->given.started = NULL;
     }
 }
 
@@ -228,6 +233,7 @@ static void fail_start(struct life *life)
     report_start(life, life->error.len > 0 ? (const char *)life->error.data : "out of memory");
     life->exit_code = 1;
     if (life->mount.client != NULL) {
+        CHECK(uv_timer_stop(&life->root_timer) == 0);
         begin_close(life);
     }
 }
@@ -302,6 +308,7 @@ static void follow_session(struct life *life)
         mount->feature_level = 0; /* The restored data may have a lower feature level. */
         changes_restored(mount);
     }
+    reload_hurry(&life->reload);
     changes_attached(mount);
     lease_attached(mount);
     lock_attached(mount);
@@ -316,6 +323,9 @@ static void on_adopted(void *arg, enum err err)
         return;
     }
     life->is_adopting = false;
+    if (err == ERR_CLOSED) {
+        holder_restart(); /* The replica is gone. Start over, and keep the FUSE connection. */
+    }
     if (err == ERR_OK) {
         err = mount_now(life);
     }
@@ -343,8 +353,9 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
     if (err == ERR_OK && (answer->attr == NULL || inode_face(answer->attr) != FACE_DIR)) {
         err = ERR_NOT_DIR;
     }
-    if (err != ERR_OK && !mount_status(mount).is_attached) {
-        /* The replica's state may be out of date, so ask again after the attach. */
+    if (!mount_status(mount).is_attached &&
+        (err != ERR_OK || (holder_device() >= 0 && !client_may_reclaim(mount->client)))) {
+        /* The replica's state may be out of date, or the replica is too old. Ask again after the attach. */
         life->phase = LIFE_CONNECT;
         return;
     }
@@ -363,6 +374,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
     inode_add_lookup(root, inode_nodeid(mount, root->ino, FACE_DIR));
     ops_refresh_statfs(mount);
     (void)ops_has_level(mount, FEATURE_LEVEL_MAX);
+    CHECK(uv_timer_stop(&life->root_timer) == 0);
     life->is_adopting = holder_device() >= 0;
     if ((life->is_adopting ? adopt_nodes(mount, on_adopted, life) : mount_now(life)) != ERR_OK) {
         fail_start(life);
@@ -387,7 +399,7 @@ static void find_root(struct life *life)
 {
     apply_key_limits(life);
     const char *path = life->options->subtree;
-    struct call_options options = {.timeout_ms = START_DEADLINE_MS, .done = on_root, .arg = life};
+    struct call_options options = {.done = on_root, .arg = life};
     enum err err = ERR_OK;
     life->phase = LIFE_ROOT;
     if (client_call(life->mount.client, REQUEST_LOOKUP(AT_PATH(path, strlen(path))), &options,
@@ -410,7 +422,13 @@ static void on_state(void *arg, enum client_state state)
     }
     struct client_status status = mount_status(mount);
     mount->handover->head->session = status.session;
-    if (life->phase == LIFE_CONNECT) {
+    if (life->phase <= LIFE_ROOT && status.is_attached &&
+        mount->handover->head->zxid_seen > status.replica_zxid) {
+        /* The kernel's state cannot be taken over, so let the holder mount again. */
+        mount->handover->head->zxid_seen = 0;
+        (void)buffer_printf(&life->error, "%s", "the ensemble was restored from an older copy");
+        fail_start(life);
+    } else if (life->phase == LIFE_CONNECT) {
         mount->events_missing = !status.is_attached;
         find_root(life);
     } else if (life->phase < LIFE_CLOSING && !life->is_adopting) {
@@ -428,13 +446,37 @@ static void on_event(void *arg, const Wire__Event *event)
     changes_event(&life->mount, event);
 }
 
+/* A takeover never gives up, because that would end the mount. */
 static void on_start_deadline(uv_timer_t *timer)
 {
     struct life *life = timer->data;
-    (void)buffer_printf(&life->error,
-                        "the ensemble cannot be reached within %u s: ", START_DEADLINE_MS / 1000u);
+    uint64_t retry_ms = holder_device() >= 0 ? UINT64_MAX : life->options->retry_ms;
+    uint64_t waited_ms = life->is_delayed ? retry_ms : START_DEADLINE_MS;
+    (void)buffer_printf(&life->error, "the ensemble cannot be reached within %llu s: ",
+                        (unsigned long long)(waited_ms / 1000u));
     client_explain(life->mount.client, &life->error);
-    fail_start(life);
+    if (waited_ms >= retry_ms || life->error.len == 0) {
+        fail_start(life);
+        return;
+    }
+    life->is_delayed = true;
+    log_warn("life", "start_waits", "reason=\"%s\"", (const char *)life->error.data);
+    if (life->options->background) {
+        life->given.delayed((const char *)life->error.data);
+    }
+    buffer_clear(&life->error);
+    if (retry_ms != UINT64_MAX) {
+        CHECK(uv_timer_start(timer, on_start_deadline, retry_ms - waited_ms, 0) == 0);
+    }
+}
+
+static void on_turn_away(uv_timer_t *timer)
+{
+    struct life *life = timer->data;
+    if (!turn_away(holder_device(), life->mount.handover)) {
+        (void)buffer_printf(&life->error, "%s", "unmounted before the ensemble was reached");
+        fail_start(life);
+    }
 }
 
 /* ---- signals ---- */
@@ -493,31 +535,49 @@ static void raise_descriptor_limit(void)
     }
 }
 
-static enum err start(struct life *life, int replay_fd)
+/* Takes what the previous process has left. */
+static enum err inherit(struct life *life)
+{
+    struct handover *handover = life->mount.handover = handover_open(holder_memory());
+    if (handover == NULL) {
+        return ERR_MEMORY;
+    }
+    const struct handover_head old = *handover->head;
+    life->previous_session = old.session;
+    if (holder_device() < 0) {
+        handover_clear(handover);
+        handover->head->remounted = old.remounted;
+        handover->head->zxid_seen = old.zxid_seen;
+    }
+    if (old.remounted != REMOUNTED_NOT) {
+        life->options->read_only = old.remounted == REMOUNTED_READ_ONLY;
+    }
+    if (life->given.key->name[0] != '\0') {
+        handover->access->key = *life->given.key;
+    }
+    if (life->options->key_file != NULL && handover->access->key.name[0] == '\0') {
+        (void)buffer_printf(&life->error, "cannot read the key file '%s'", life->options->key_file);
+        return ERR_CONFIG;
+    }
+    return ERR_OK;
+}
+
+static enum err start(struct life *life)
 {
     struct mount *mount = &life->mount;
     CHECK(uv_loop_init(&life->loop) == 0);
     mount->options = life->options;
     mount->loop = &life->loop;
-    mount->handover = handover_open(holder_memory());
-    if (mount->handover == NULL) {
-        return ERR_MEMORY;
+    enum err err = inherit(life);
+    if (err != ERR_OK) {
+        return err;
     }
-    life->previous_session = mount->handover->head->session;
-    enum remounted remounted = mount->handover->head->remounted;
-    if (holder_device() < 0) {
-        handover_clear(mount->handover);
-        mount->handover->head->remounted = remounted;
-    }
-    if (remounted != REMOUNTED_NOT) {
-        life->options->read_only = remounted == REMOUNTED_READ_ONLY;
-    }
-    const char *key_file = life->options->key_file;
-    struct tls_psk key;
+    struct handover_access *access = mount->handover->access;
     struct client_options options = {.servers = life->options->servers,
                                      .program = "quorumfs",
                                      .host = life->options->name,
-                                     .key = key_file != NULL ? &key : NULL,
+                                     .key = life->options->key_file != NULL ? &access->key : NULL,
+                                     .kept_addresses = access->addresses,
                                      .session = true,
                                      .promises = true,
                                      .zxid_seen = mount->handover->head->zxid_seen,
@@ -525,13 +585,9 @@ static enum err start(struct life *life, int replay_fd)
                                      .event = on_event,
                                      .state = on_state,
                                      .arg = life};
-    enum err err =
-        key_file != NULL ? key_file_read(key_file, key.name, key.secret, &life->error) : ERR_OK;
-    if (err == ERR_OK) {
-        err = modules_new(mount);
-    }
-    if (err == ERR_OK && replay_fd >= 0) {
-        err = replay_open(mount, replay_fd);
+    err = modules_new(mount);
+    if (err == ERR_OK && life->given.replay_fd >= 0) {
+        err = replay_open(mount, life->given.replay_fd);
     }
     if (err == ERR_OK) {
         err = client_new(&life->loop, &options, &mount->client, &life->error);
@@ -545,16 +601,20 @@ static enum err start(struct life *life, int replay_fd)
     CHECK(uv_timer_init(&life->loop, &life->root_timer) == 0);
     life->root_timer.data = life;
     CHECK(uv_timer_start(&life->timer, on_start_deadline, START_DEADLINE_MS, 0) == 0);
+    if (holder_device() >= 0 && !life->options->hard) {
+        CHECK(uv_timer_start(&life->root_timer, on_turn_away, life->options->timeo_ms,
+                             TURN_AWAY_TICK_MS) == 0);
+    }
     return ERR_OK;
 }
 
-int life_run(struct mount_options *options, int replay_fd, life_started_fn *started)
+int life_run(struct mount_options *options, const struct life_start *given)
 {
     static struct life life;
     life.options = options;
-    life.started = started;
+    life.given = *given;
     raise_descriptor_limit();
-    if (start(&life, replay_fd) == ERR_OK) {
+    if (start(&life) == ERR_OK) {
         (void)uv_run(&life.loop, UV_RUN_DEFAULT);
         CHECK(uv_loop_close(&life.loop) == 0);
     } else {

@@ -4,12 +4,19 @@
  */
 #pragma once
 
-#include "fs/mount/base/mount_options.h"
+#include "fs/mount/base/mount.h"
 
-/* Reports the result of the start, once. An empty text means that the mount is being served; otherwise the text is one
- * sentence that says why there is no mount. */
-typedef void life_started_fn(const char *text);
+struct life_start {
+    int replay_fd; /* the result of replayer_start, or -1 */
+    /* The key from the key file. Its name is "" if the file cannot be read; the previous process's key is used then. */
+    const struct tls_psk *key;
+    /* Reports the result of the start, once. An empty text means that the mount is being served; otherwise the text is
+     * one sentence that says why there is no mount. */
+    void (*started)(const char *text);
+    /* Called before `started` if the option `bg` lets the caller go on without a mount. The text says why. */
+    void (*delayed)(const char *text);
+};
 
 /* Connects, mounts, and serves requests until the filesystem is unmounted or a signal arrives. The mount point in
- * `options` must be absolute. `replay_fd` is the result of replayer_start, or -1. Returns the exit code. */
-int life_run(struct mount_options *options, int replay_fd, life_started_fn *started);
+ * `options` must be absolute. Returns the exit code. */
+int life_run(struct mount_options *options, const struct life_start *given);

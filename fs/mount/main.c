@@ -11,74 +11,127 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
+#include <syslog.h>
+#include <systemd/sd-journal.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "common/key_file.h"
 #include "common/logging.h"
 #include "common/version.h"
 #include "fs/mount/base/mount_options.h"
 #include "fs/mount/holder.h"
+#include "fs/mount/kernel/aside.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/life.h"
 #include "fs/mount/remount.h"
 #include "fs/mount/replay/replayer.h"
+#include "fs/mount/trial.h"
 
-/* The first byte of a report to the parent. If the parent reads none, the child has crashed. */
-#define PARENT_NOTIFIED "="
+#define REPORT_BYTES 1024u /* for a report to the parent */
 
 static struct mount_options options;
+static struct tls_psk key;
 static struct buffer error;
 static int ready_fd = -1; /* pipe to the parent; -1 if no parent waits */
+
+/* The parent prints the text and exits with the code. If it reads nothing, the child has crashed. */
+static void tell_parent(char code, const char *text)
+{
+    (void)!write(ready_fd, &code, 1);
+    (void)!write(ready_fd, text, strlen(text));
+    (void)close(ready_fd);
+    ready_fd = -1;
+}
 
 /* Reports the result to the parent. An empty text means success; any other text says why there is no mount. */
 static void notify_parent(const char *text)
 {
     if (ready_fd >= 0) {
-        (void)!write(ready_fd, PARENT_NOTIFIED, 1);
-        (void)!write(ready_fd, text, strlen(text));
-        (void)close(ready_fd);
-        ready_fd = -1;
+        tell_parent(text[0] != '\0' ? 1 : 0, text);
     } else if (text[0] != '\0') {
         (void)fprintf(stderr, "quorumfs: %s\n", text);
     }
 }
 
-/* Redirects the standard descriptors of the daemon. Log lines go to the log file. Without a log file they go to
- * standard error. In the background, /dev/null replaces standard error unless it is a regular file. */
-static bool redirect_descriptors(void)
+static void release_parent(const char *reason)
+{
+    char text[REPORT_BYTES];
+    if (ready_fd >= 0) {
+        (void)snprintf(text, sizeof text, "trying again in the background: %s", reason);
+        tell_parent(0, text);
+    }
+}
+
+/* Makes `fd` the standard error, and closes it. Returns false if it is negative. */
+static bool log_to(int fd)
+{
+    if (fd >= 0) {
+        (void)dup2(fd, STDERR_FILENO);
+        (void)close(fd);
+    }
+    return fd >= 0;
+}
+
+/* A daemon logs to the journal, unless its standard error is a regular file. */
+static bool leave_terminal(void)
 {
     struct stat stat_buffer;
-    const char *log = options.log;
-    if (log != NULL) {
-        int log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
-        if (log_fd < 0) {
-            (void)buffer_printf(&error, "cannot open log file '%s': %s", log, strerror(errno));
-            notify_parent((const char *)error.data);
-            return false;
-        }
-        (void)dup2(log_fd, STDERR_FILENO);
-        (void)close(log_fd);
-    }
-    if (options.foreground) {
-        return true;
-    }
     int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     if (null_fd < 0) {
         return false;
     }
     (void)dup2(null_fd, STDIN_FILENO);
     (void)dup2(null_fd, STDOUT_FILENO);
-    if (fstat(STDERR_FILENO, &stat_buffer) != 0 || !S_ISREG(stat_buffer.st_mode)) {
+    if ((fstat(STDERR_FILENO, &stat_buffer) != 0 || !S_ISREG(stat_buffer.st_mode)) &&
+        !log_to(sd_journal_stream_fd("quorumfs", LOG_INFO, /* level_prefix */ 0))) {
         (void)dup2(null_fd, STDERR_FILENO);
     }
     (void)close(null_fd);
     return true;
 }
 
+/* Opens every file that the holder or the event loop would need, also through libc and OpenSSL. Later they might wait
+ * for their own mount. A failure leaves a message in `error`. */
+static void open_files(void)
+{
+    tzset(); /* gmtime_r reads /etc/localtime at its first call. */
+    if (options.key_file != NULL) {
+        tls_prepare();
+        (void)key_file_read(options.key_file, key.name, key.secret, &error);
+    }
+    if (options.log != NULL &&
+        !log_to(open(options.log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644)) &&
+        error.len == 0) {
+        (void)buffer_printf(&error, "cannot open log file '%s': %s", options.log, strerror(errno));
+    }
+}
+
+/* Returns false if the start must end. A restart goes on with the key and the log of the previous process. */
+static bool prepare_files(void)
+{
+    if (holder_device() >= 0) {
+        aside_run(options.mountpoint, open_files);
+    } else {
+        open_files();
+    }
+    if (error.len > 0 && !holder_has_restarted()) {
+        notify_parent((const char *)error.data);
+        return false;
+    }
+    if (error.len > 0) {
+        log_warn("main", "file_unusable", "reason=\"%s\" action=\"goes on as before\"",
+                 (const char *)error.data);
+    }
+    return options.foreground || leave_terminal();
+}
+
 /* Runs in the parent. Waits until the child is ready or has failed, and returns the exit code. */
 static int wait_for_child(int fd)
 {
-    char text[1024];
+    char text[REPORT_BYTES];
     size_t len = 0;
     ssize_t got = 0;
     while (len < sizeof text - 1 && (got = read(fd, text + len, sizeof text - 1 - len)) != 0) {
@@ -93,7 +146,7 @@ static int wait_for_child(int fd)
     } else if (len == 0) {
         (void)fprintf(stderr, "quorumfs: the mount process ended unexpectedly\n");
     }
-    return len == 1 ? 0 : 1;
+    return len > 0 ? text[0] : 1;
 }
 
 /* Returns -1 in the child, and the exit code in the parent. */
@@ -137,8 +190,12 @@ static bool enter_namespace(const char *path)
 static int serve(void)
 {
     bool map_root = geteuid() != 0 && options.default_permissions;
-    int replay_fd = options.inotify_off ? -1 : replayer_start(options.mountpoint, map_root);
-    return life_run(&options, replay_fd, notify_parent);
+    const struct life_start given = {
+        .replay_fd = options.inotify_off ? -1 : replayer_start(options.mountpoint, map_root),
+        .key = &key,
+        .started = notify_parent,
+        .delayed = release_parent};
+    return life_run(&options, &given);
 }
 
 /* Returns the absolute path of the mount point, or NULL if the mount point cannot be used. */
@@ -150,7 +207,7 @@ static char *find_mountpoint(void)
         if (absolute == NULL) {
             log_info("main", "unmounted", "mountpoint=%s", options.mountpoint);
         }
-    } else if (mountpoint_prepare(options.mountpoint, &absolute, &error) != ERR_OK) {
+    } else if (mountpoint_prepare(&options, &absolute, &error) != ERR_OK) {
         (void)fprintf(stderr, "quorumfs: %s\n", (const char *)error.data);
     }
     return absolute;
@@ -158,6 +215,10 @@ static char *find_mountpoint(void)
 
 static int start_and_run(void)
 {
+    if (holder_is_trial()) {
+        (void)prctl(PR_SET_NAME, "quorumfs-trial");
+        return trial_run(&options);
+    }
     if (!enter_namespace(options.mount_namespace)) {
         return 1;
     }
@@ -178,7 +239,7 @@ static int start_and_run(void)
             return code;
         }
     }
-    if (!redirect_descriptors() || chdir("/") != 0) {
+    if (!prepare_files() || chdir("/") != 0) {
         return 1;
     }
     pid_t pid = holder_fork();
@@ -194,7 +255,7 @@ static int start_and_run(void)
 int main(int argc, char **argv)
 {
     int code = 0;
-    holder_prepare(argv);
+    argc = holder_prepare(argc, argv);
     if (mount_options_parse(argc, argv, geteuid() == 0, &options, &error) != ERR_OK) {
         (void)fprintf(stderr, "quorumfs: %s. Try 'quorumfs --help'\n",
                       error.len > 0 ? (const char *)error.data : "out of memory");

@@ -572,8 +572,7 @@ void peer_conns_accept(void *arg, int fd)
 /* Opens a connection to the replica. Returns NULL if out of memory. */
 static struct peer_conn *dial(struct peer_conns *conns, const struct dialed *to)
 {
-    const struct stream_target target = {
-        .host = to->host, .port = to->port};
+    const struct stream_target target = {.host = to->host, .port = to->port};
     struct peer_conn *conn = calloc(1, sizeof(*conn));
 
     if (conn == NULL || (conn->stream = stream_dial(conns->hub, &target, &events, conn)) == NULL) {

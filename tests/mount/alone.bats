@@ -18,10 +18,10 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
     wait_for 10 has_recorded 1 "$(applied 1)"
     end_replicas
     start_replica 1
-    OPTIONS='-o timeo=1' mount_tree a
+    OPTIONS='-o timeo=3,retry=1' mount_tree a
     has "$A/conf" one
     has "$A/other" read
-    is_figure "$A" state "no leader"
+    wait_for 10 is_figure "$A" state "no leader"
     [ "$(figure "$A" stale_ms)" -gt 0 ]
     fails_with "Read-only file system" mkdir "$A/d"
     watch "$A" "$T/events" conf
@@ -36,4 +36,56 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
     wait_for 10 has "$A/conf" two
     wait_for 10 mkdir -p "$A/d"
     wait_for 10 is_figure "$A" state ok
+}
+
+@test "a program that crashes without a majority is replaced, and no replica shows the mount an older state" {
+    start_ensemble 3
+    OPTIONS='-o timeo=1' mount_tree a 1
+    wait_for 10 ctl 1 create /conf old
+    catches_up 3 1
+    wait_for 10 has_recorded 3 "$(applied 3)"
+    kill_replica 3
+    wait_for 20 ctl 1 set /conf new
+    wait_for 10 has "$A/conf" new
+    catches_up 1 2
+    wait_for 10 has_recorded 1 "$(applied 1)"
+    exec 7<"$A/conf"
+    end_replicas
+    start_replica 3
+    wait_for 10 contains "$T/3/log" event=serving_stale
+    kill -9 "${MOUNT_PIDS[a]}"
+    fails_with "timed out" cat "$A/conf"
+
+    kill_replica 3
+    start_replica 1
+    wait_for 30 has "$A/conf" new
+    [ "$(cat <&7)" = new ]
+    exec 7<&-
+}
+
+@test "with bg a start returns without replicas and mounts later, once; the bare mount point refuses writes" {
+    local starts=() i
+    write_configs 1
+    mkdir "$T/disk"
+    truncate -s 2M "$T/image"
+    mkfs.ext4 -q -O ^has_journal "$T/image"
+    mount_other disk -o loop "$T/image"
+    mkdir "$T/disk/q"
+    for i in 1 2; do
+        in_background "$QUORUMFS_BIN/quorumfs" -o "bg,protect,log=$T/a.log" "$(servers)" "$T/disk/q" 2>"$T/said$i"
+        starts+=($!)
+    done
+    MOUNTS=(disk/q "${MOUNTS[@]}")
+    wait_all "${starts[@]}"
+    mapfile -t starts < <(pgrep -f "log=$T/a.log")
+    OTHERS+=("${starts[@]}")
+    contains "$T/said1" "trying again in the background: the ensemble cannot be reached within 10 s"
+    fails_with "not permitted" flock "$T/disk/q/lock" true
+
+    start_replicas
+    wait_for 20 contains "$T/a.log" "something is already mounted"
+    flock "$T/disk/q/lock" true
+    prints lock ctl 1 ls /
+    umount "$T/disk/q"
+    fails_with "not permitted" touch "$T/disk/q/late"
 }

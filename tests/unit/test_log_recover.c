@@ -394,6 +394,19 @@ TEST_F(a_log_without_its_last_groups_remembers_its_former_end)
     }
 }
 
+TEST_F(a_log_remembers_its_commit_index_unless_it_has_lost_entries)
+{
+    append_groups(1, 4, 1);
+    assert_ok(log_save_commit(tested.log, 3));
+    append_groups(5, 5, 1);
+    restart();
+    assert_int_equal(tested.state.commit_index, 3);
+    save_disk();
+    restore_and_zero(offset_of(5), offset_of(6));
+    open_log();
+    assert_int_equal(tested.state.commit_index, 0);
+}
+
 TEST_F(a_log_knows_whether_its_lost_entries_changed_the_members)
 {
     append_groups(1, 2, 1);

@@ -110,6 +110,19 @@ TEST_F(a_key_is_shown_by_its_absolute_path_and_taken_from_a_source)
     assert_string_equal(options.key_file, wanted);
 }
 
+TEST_F(bg_and_hard_retry_without_end_unless_retry_says_otherwise)
+{
+    expect_accepted(true, "quorumfs a /m");
+    assert_int_equal(options.retry_ms, 0);
+    expect_accepted(true, "quorumfs a /m -o hard");
+    assert_int_equal(options.retry_ms, UINT64_MAX);
+    expect_accepted(true, "quorumfs a /m -o bg");
+    assert_int_equal(options.retry_ms, UINT64_MAX);
+    expect_accepted(true, "quorumfs a /m -o retry=2,bg");
+    assert_int_equal(options.retry_ms, 120000);
+    expect_refused(true, "quorumfs a /m -o retry=soon", "minutes");
+}
+
 TEST_F(options_of_fstab_are_accepted_and_kernel_ones_handed_on)
 {
     expect_accepted(true, "quorumfs a /m -o rw,_netdev,nofail,x-systemd.automount=1,nosuid,noexec,"

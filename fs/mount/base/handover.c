@@ -19,7 +19,8 @@ _Static_assert(sizeof(struct handover_head) <= HEAD_BYTES, "the head has a page 
 #define NODES_BYTES    (NODES_MAX * sizeof(struct handover_node))
 #define FILES_BYTES    (FILES_MAX * sizeof(struct handover_file))
 #define VERSIONS_BYTES (NODES_MAX * sizeof(struct handover_version))
-#define ALL_BYTES      (HEAD_BYTES + NODES_BYTES + FILES_BYTES + VERSIONS_BYTES)
+#define STATE_BYTES    (HEAD_BYTES + NODES_BYTES + FILES_BYTES + VERSIONS_BYTES)
+#define ALL_BYTES      (STATE_BYTES + sizeof(struct handover_access))
 
 int handover_create(void)
 {
@@ -29,7 +30,7 @@ int handover_create(void)
 void handover_clear(struct handover *handover)
 {
     /* Frees the pages; they read as zero afterwards. */
-    (void)madvise(handover->head, ALL_BYTES, MADV_REMOVE);
+    (void)madvise(handover->head, STATE_BYTES, MADV_REMOVE);
     handover->head->layout = HANDOVER_LAYOUT;
     handover->free_node = 0;
     handover->free_file = 0;
@@ -76,6 +77,7 @@ struct handover *handover_open(int fd)
     handover->nodes = (void *)((char *)memory + HEAD_BYTES);
     handover->files = (void *)((char *)memory + HEAD_BYTES + NODES_BYTES);
     handover->versions = (void *)((char *)memory + HEAD_BYTES + NODES_BYTES + FILES_BYTES);
+    handover->access = (void *)((char *)memory + STATE_BYTES);
     if (handover->head->layout == 3) {
         convert_layout_3(handover);
     }

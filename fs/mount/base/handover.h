@@ -14,6 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "fs/client/client.h"
+
 /* Raise this number after any change of the structs below that an older program would misread or fill wrongly. If a
  * program cannot convert the layout, it discards the state and mounts afresh. */
 #define HANDOVER_LAYOUT 4u
@@ -70,11 +72,18 @@ struct handover_head {
     uint32_t has_layers; /* at least one directory is an overlay layer (overlay.h) */
 };
 
+/* What a new process needs to reach the replicas if the key file or the name server fails it. */
+struct handover_access {
+    struct tls_psk key; /* the name is "" if there is none */
+    struct lookup_record addresses[LOOKUPS_MAX];
+};
+
 struct handover {
     struct handover_head *head;
     struct handover_node *nodes;
     struct handover_file *files;
     struct handover_version *versions;
+    struct handover_access *access;
     /* The heads of the two free lists: the index of the first free record + 1, or 0 if the list is empty. A free record
      * links to the next one in the same way, through nlookup[0] or handle_address. */
     uint64_t free_node;
@@ -89,7 +98,7 @@ int handover_create(void);
 struct handover *handover_open(int fd);
 void handover_close(struct handover *handover);
 
-/* Erases all state, for a new FUSE connection. */
+/* Erases all state except `access`, for a new FUSE connection. */
 void handover_clear(struct handover *handover);
 
 /* The _new functions return NULL if the table is full. */

@@ -44,6 +44,11 @@ const char mount_options_help[] =
     "  ro, rw                 read only; read and write (default)\n"
     "  timeo=S                give up after S seconds without a leader (default 10)\n"
     "  soft, hard             soft (default) gives up after timeo; hard waits forever\n"
+    "  retry=MINUTES          how long a start looks for the ensemble (default 10 s;\n"
+    "                         with bg or hard: without end)\n"
+    "  bg, fg                 bg returns after 10 s and mounts later (default fg)\n"
+    "  protect, noprotect     make the directory beneath the mount refuse writes\n"
+    "                         (default for mount points in /etc/fstab)\n"
     "  sync                   publish every write before it returns\n"
     "  read=cached|pinned     accepted, without effect\n"
     "  inotify=full|off       whether inotify reports changes by other hosts\n"
@@ -203,6 +208,17 @@ static enum err parse_umask(const char *value, struct mount_options *out, struct
     return ERR_OK;
 }
 
+static enum err parse_retry(const char *value, struct mount_options *out, struct buffer *error)
+{
+    uint64_t minutes = 0;
+    if (parse_u64(value, 0, UINT32_MAX, &minutes) != ERR_OK) {
+        return REFUSE(error, "retry must be a number of minutes, not '%s'", value);
+    }
+    out->retry_given = true;
+    out->retry_ms = minutes * 60000u;
+    return ERR_OK;
+}
+
 static enum err take_with_value(struct mount_options *out, const char *name, const char *value,
                                 struct buffer *error)
 {
@@ -236,6 +252,9 @@ static enum err take_with_value(struct mount_options *out, const char *name, con
                    ? ERR_OK
                    : REFUSE(error, "cache must be a number of bytes from 1M to 1024G, not '%s'",
                             value);
+    }
+    if (strcmp(name, "retry") == 0) {
+        return parse_retry(value, out, error);
     }
     if (strcmp(name, "timeo") == 0) {
         return parse_seconds(name, value, 1, TIMEO_S_MAX, &out->timeo_ms, error);
@@ -280,6 +299,10 @@ static enum err take_word(struct mount_options *out, const char *word, struct bu
         {"default_permissions", &out->default_permissions, true},
         {"hard", &out->hard, true},
         {"soft", &out->hard, false},
+        {"bg", &out->background, true},
+        {"fg", &out->background, false},
+        {"protect", &out->protect, true},
+        {"noprotect", &out->protect, false},
         {"nolock", &out->nolock, true},
         {"sync", &out->sync, true},
         {"async", &out->sync, false},
@@ -288,6 +311,7 @@ static enum err take_word(struct mount_options *out, const char *word, struct bu
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         if (strcmp(flags[i].word, word) == 0) {
             *flags[i].flag = flags[i].value;
+            out->protect_given = out->protect_given || flags[i].flag == &out->protect;
             return ERR_OK;
         }
     }
@@ -473,6 +497,9 @@ enum err mount_options_parse(int argc, char *const *argv, bool root, struct moun
     if (argc - optind != 2) {
         return REFUSE(error, "%s",
                       argc - optind < 2 ? "missing SERVERS or MOUNTPOINT" : "too many arguments");
+    }
+    if (!out->retry_given && (out->background || out->hard)) {
+        out->retry_ms = UINT64_MAX;
     }
     if (!out->remount) { /* A remount accepts any source name. */
         err = take_source(out, argv[optind], error);

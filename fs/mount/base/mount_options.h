@@ -34,6 +34,11 @@ struct mount_options {
     bool linearizable; /* each open and lookup is a read barrier */
     bool inotify_off;  /* changes made elsewhere are not replayed for watchers */
     bool nolock;       /* flock and fcntl answer ENOLCK */
+    bool background;   /* if the ensemble is away, let the caller go on, and mount later */
+    bool protect;      /* make the directory beneath the mount immutable (mountpoint.h) */
+    bool protect_given;
+    uint64_t retry_ms; /* how long a start looks for the ensemble; UINT64_MAX: without end */
+    bool retry_given;
     uint32_t timeo_ms;
     uint32_t session_timeout_ms; /* 0 for the ensemble's default */
     uint64_t cache_bytes;        /* memory for the contents of closed files */

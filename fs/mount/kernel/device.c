@@ -41,7 +41,6 @@
 #define FUSE_2_DIRECT_IO_ALLOW_MMAP (1u << 4) /* in flags2 */
 #define FUSE_2_HAS_RESEND           (1u << 7) /* in flags2 (Linux 6.9) */
 #define MINOR_WITH_EPOCH            44u       /* protocol version of Linux 6.16 */
-#define NOTIFY_RESEND               7
 #define NOTIFY_INC_EPOCH            8
 #define SETATTR_KILL_SUIDGID        (1u << 11) /* FATTR_KILL_SUIDGID */
 
@@ -404,7 +403,7 @@ static enum err start_polling(struct device *device, struct buffer *error)
 enum err device_resume(struct device *device)
 {
     /* ENODEV means that the filesystem was unmounted, which the poll will detect. */
-    if (!notify(device, NOTIFY_RESEND) && errno != ENODEV) {
+    if (!notify(device, DEVICE_NOTIFY_RESEND) && errno != ENODEV) {
         return ERR_IO;
     }
     device->ready = false;
@@ -423,16 +422,26 @@ bool device_is_idle(const struct device *device)
 }
 
 /* Takes over the inherited connection, or mounts a new one. */
-static bool connect_kernel(struct device *device)
+static bool connect_kernel(struct device *device, struct buffer *error)
 {
-    struct mount *mount = device->mount;
-    char path[32];
-    if (device->is_inherited) {
-        (void)snprintf(path, sizeof path, "/dev/fd/%d", device->users.descriptor);
-        return fuse_session_mount(device->session, path) == 0;
+    const char *mountpoint = device->mount->options->mountpoint;
+    char inherited[32];
+    int lock = -1;
+    bool is_connected = false;
+    (void)snprintf(inherited, sizeof inherited, "/dev/fd/%d", device->users.descriptor);
+    if (!device->is_inherited && !mountpoint_claim(mountpoint, &lock)) {
+        (void)buffer_printf(error, "something is already mounted on '%s'", mountpoint);
+    } else if (device->session == NULL ||
+               fuse_session_mount(device->session, device->is_inherited ? inherited : mountpoint) !=
+                   0) {
+        mountpoint_explain_failure(mountpoint, error);
+    } else {
+        is_connected = true;
     }
-    mountpoint_detach_dead(mount->options->mountpoint);
-    return fuse_session_mount(device->session, mount->options->mountpoint) == 0;
+    if (lock >= 0) {
+        (void)close(lock);
+    }
+    return is_connected;
 }
 
 static enum err open_session(struct device *device, struct buffer *error)
@@ -448,8 +457,7 @@ static enum err open_session(struct device *device, struct buffer *error)
     if (err != ERR_OK) {
         return err;
     }
-    if (device->session == NULL || !connect_kernel(device)) {
-        mountpoint_explain_failure(mount->options->mountpoint, error);
+    if (!connect_kernel(device, error)) {
         return ERR_IO;
     }
     err = start_polling(device, error);

@@ -10,6 +10,8 @@
 #include "common/buffer.h"
 #include "fs/mount/base/mount.h"
 
+#define DEVICE_NOTIFY_RESEND 7 /* FUSE_NOTIFY_RESEND, which <linux/fuse.h> of Debian 12 lacks */
+
 struct fuse_lowlevel_ops;
 struct fuse_session;
 struct latency;

@@ -10,17 +10,26 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <linux/capability.h>
+#include <linux/fs.h>
+#include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "common/logging.h"
 #include "common/mounted.h"
+
+#define LOCK_TRIES    300u
+#define LOCK_PAUSE_NS 10000000
 
 /* Finds the mount on exactly this absolute path. Returns false if there is none. Free *out with mounted_done. */
 static bool find_mount(const char *path, struct mounted *out)
@@ -90,6 +99,21 @@ void mountpoint_detach_dead(const char *path)
     free(absolute);
 }
 
+bool mountpoint_claim(const char *path, int *out_lock)
+{
+    mountpoint_detach_dead(path);
+    int fd = *out_lock = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    /* The wait has a limit, because any user can hold this lock. */
+    for (unsigned i = 0; i < LOCK_TRIES && flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EAGAIN;
+         i++) {
+        (void)nanosleep(&(struct timespec){.tv_nsec = LOCK_PAUSE_NS}, NULL);
+    }
+    char *absolute = mountpoint_find(path);
+    bool is_free = absolute == NULL;
+    free(absolute);
+    return is_free;
+}
+
 static bool is_empty(const char *path)
 {
     size_t count = 0;
@@ -104,8 +128,57 @@ static bool is_empty(const char *path)
     return count <= 2; /* "." and ".." */
 }
 
-enum err mountpoint_prepare(const char *path, char **out, struct buffer *error)
+static bool is_in_fstab(const char *absolute)
 {
+    FILE *fstab = setmntent("/etc/fstab", "re");
+    const struct mntent *line = NULL;
+    bool is_found = false;
+    while (fstab != NULL && !is_found && (line = getmntent(fstab)) != NULL) {
+        bool is_ours =
+            strcmp(line->mnt_type, "quorumfs") == 0 || strcmp(line->mnt_type, "fuse.quorumfs") == 0;
+        char *path = is_ours ? absolute_path(line->mnt_dir) : NULL;
+        is_found = path != NULL && strcmp(path, absolute) == 0;
+        free(path);
+    }
+    if (fstab != NULL) {
+        (void)endmntent(fstab);
+    }
+    return is_found;
+}
+
+static bool make_immutable(int fd)
+{
+    int flags = 0;
+    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0) {
+        return false;
+    }
+    const int wanted = flags | FS_IMMUTABLE_FL;
+    return flags == wanted || ioctl(fd, FS_IOC_SETFLAGS, &wanted) == 0;
+}
+
+/* Returns false if the mount point is not meant to be protected. */
+static bool protect(const struct mount_options *options, const char *absolute)
+{
+    if (options->protect_given ? !options->protect : geteuid() != 0 || !is_in_fstab(absolute)) {
+        return false;
+    }
+    int fd = open(absolute, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0 && !is_empty(absolute)) {
+        log_warn("main", "hides_files", "mountpoint=%s action=\"unmount, and move its files away\"",
+                 absolute);
+    } else if (fd < 0 || !make_immutable(fd)) {
+        log_warn("main", "unprotected", "mountpoint=%s reason=\"cannot make it immutable: %s\"",
+                 absolute, strerror(errno));
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return true;
+}
+
+enum err mountpoint_prepare(const struct mount_options *options, char **out, struct buffer *error)
+{
+    const char *path = options->mountpoint;
     struct stat stat_buffer;
     struct mounted mounted = {0};
     enum err err = ERR_INVALID;
@@ -117,7 +190,7 @@ enum err mountpoint_prepare(const char *path, char **out, struct buffer *error)
         (void)buffer_printf(error, "mount point '%s' is not a directory", path);
     } else if (find_mount(absolute, &mounted)) {
         (void)buffer_printf(error, "something is already mounted on '%s'", path);
-    } else if (!is_empty(absolute)) {
+    } else if (!protect(options, absolute) && !is_empty(absolute)) {
         (void)buffer_printf(error,
                             "mount point '%s' is not an empty directory: move its files away, "
                             "because a mount would hide them",

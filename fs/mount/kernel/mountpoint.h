@@ -8,11 +8,16 @@
 
 #include "common/buffer.h"
 #include "common/err.h"
+#include "fs/mount/base/mount_options.h"
 
-/* Checks that `path` is an empty directory and not yet a mount point. A dead quorumfs mount at `path` is detached
- * first. Stores the absolute path in *out, which the caller frees. On failure, returns ERR_INVALID and writes a message
- * to `error`. */
-enum err mountpoint_prepare(const char *path, char **out, struct buffer *error);
+/* Checks that the mount point is an empty directory and that nothing is mounted there. A dead quorumfs mount is
+ * detached first. Stores the absolute path in *out, which the caller frees. On failure, returns ERR_INVALID and writes a
+ * message to `error`.
+ *
+ * A mount point with the option `protect`, or in /etc/fstab, is made immutable for good. Services would otherwise write
+ * and lock there whenever the mount is missing. If it has files already, it is only warned about, because a host must
+ * not boot without its mount for that reason. */
+enum err mountpoint_prepare(const struct mount_options *options, char **out, struct buffer *error);
 
 /* Appends to `error` a sentence that explains why mounting on this path failed. It names the likely cause and the
  * remedy, both for a host and for a container. */
@@ -24,6 +29,10 @@ char *mountpoint_find(const char *path);
 
 /* Unmounts a dead mount of ours on this path, if there is one. */
 void mountpoint_detach_dead(const char *path);
+
+/* Call just before mounting. Unmounts a dead quorumfs on this path. Returns false if a working one is there, as after a
+ * second start with `bg`. In any case *out_lock is -1, or a descriptor that holds up other starts until it is closed. */
+bool mountpoint_claim(const char *path, int *out_lock);
 
 /* Unmounts. With `force`, a busy mount is unmounted too, and its open files become unusable. */
 void mountpoint_detach(const char *path, bool force);

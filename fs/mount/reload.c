@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides when the serving process asks for a trial, and when it exits.
+ */
+#include "fs/mount/reload.h"
+
+#include <sys/param.h>
+
+#include "common/logging.h"
+#include "fs/mount/files/publish.h"
+#include "fs/mount/files/version.h"
+#include "fs/mount/holder.h"
+#include "fs/mount/kernel/device.h"
+#include "fs/mount/locks/lease.h"
+
+#define PAUSE_MS_MIN 1000u /* between failed trials; doubles each time */
+#define PAUSE_MS_MAX 60000u
+#define PASSED_MS    2000u /* a busy mount has this long to find an idle moment after a trial */
+
+static bool would_lose_nothing(const struct mount *mount)
+{
+    return device_descriptor(mount->device) >= 0 && device_is_idle(mount->device) &&
+           mount->publishes->first == NULL && mount->streams == NULL && !lease_is_needed(mount) &&
+           !version_is_any_old(mount);
+}
+
+static void follow_trial(struct reload *reload, uint64_t now_ms)
+{
+    enum holder_trial result = holder_trial_result();
+    reload->is_on_trial = result == HOLDER_TRIAL_RUNS;
+    if (result == HOLDER_TRIAL_PASSED) {
+        reload->passed_until_ms = now_ms + PASSED_MS;
+    } else if (result == HOLDER_TRIAL_FAILED) {
+        reload->pause_ms = MIN(MAX(2 * reload->pause_ms, PAUSE_MS_MIN), PAUSE_MS_MAX);
+        reload->due_ms = now_ms + reload->pause_ms;
+        log_warn("life", "reload_postponed", "retry_ms=%llu action=\"the old program goes on\"",
+                 (unsigned long long)reload->pause_ms);
+    }
+}
+
+void reload_hurry(struct reload *reload)
+{
+    reload->due_ms = 0;
+    reload->pause_ms = 0;
+}
+
+bool reload_tick(struct reload *reload, const struct mount *mount)
+{
+    uint64_t now_ms = uv_now(mount->loop);
+    if (reload->is_on_trial) {
+        follow_trial(reload, now_ms);
+    }
+    if (reload->is_on_trial || now_ms < reload->due_ms || !would_lose_nothing(mount)) {
+        return true;
+    }
+    if (now_ms < reload->passed_until_ms) {
+        holder_restart();
+        return false;
+    }
+    reload->is_on_trial = holder_trial_begin();
+    return reload->is_on_trial;
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Replaces the serving process with the installed program, as soon as nothing would be lost and that program has passed
+ * its trial (trial.h). Event loop thread only.
+ */
+#pragma once
+
+#include "fs/mount/base/mount.h"
+
+/* Starts zeroed. */
+struct reload {
+    bool is_on_trial;         /* the holder is running a trial */
+    uint64_t due_ms;          /* earliest time of the next trial */
+    uint64_t pause_ms;        /* pause after the last failed trial */
+    uint64_t passed_until_ms; /* a passed trial counts until then */
+};
+
+/* Makes the next trial start without a pause. Call when it has a better chance than the last one. */
+void reload_hurry(struct reload *reload);
+
+/* Call regularly while a reload is wanted. Exits the process when the time has come. Returns false if a reload is
+ * impossible, because the holder is gone. */
+bool reload_tick(struct reload *reload, const struct mount *mount);

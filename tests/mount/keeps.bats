@@ -1,0 +1,112 @@
+# shellcheck shell=bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# A working mount outlives reloads and crashes on a bad day: without replicas, with a bad key or program, and with the
+# host's own files in the tree.
+
+load ../lib/mounts
+
+own_replicas
+
+# Prints the pid of the process that now serves $A. A trial would be the holder's second child.
+server() { cut -d ' ' -f 1 "/proc/${HOLDERS[a]}/task/${HOLDERS[a]}/children"; }
+
+logs() { [ "$(grep -c "$1" "$T/a.log")" -ge "${2:-1}" ]; }
+
+# Starts one replica with /conf, and makes the key $T/a.key.
+start()
+{
+    start_ensemble 1
+    ctl 1 create /conf text
+    wait_for 20 ctl 1 key ls # waits until the feature level supports keys
+    (umask 077 && ctl 1 key add a >"$T/a.key")
+    SERVER=127.0.0.1:${CLIENT_PORTS[1]}
+}
+
+@test "a reload waits for a usable key, program and ensemble, and a crash uses the old key and program" {
+    start
+    cp "$QUORUMFS_BIN/quorumfs" "$T/a.key" "$BATS_TEST_TMPDIR"
+    ln "$BATS_TEST_TMPDIR/quorumfs" "$BATS_TEST_TMPDIR/installed"
+    PROGRAM=$BATS_TEST_TMPDIR/installed mount_with a -o "key=$T/a.key" "$SERVER"
+    exec 7<"$A/conf"
+    : >"$T/a.key"
+    kill -HUP "${HOLDERS[a]}"
+    wait_for 10 logs "at=trial event=failed reason=\"$T/a.key"
+    rm "$BATS_TEST_TMPDIR/installed"
+    kill -HUP "${HOLDERS[a]}"
+    wait_for 10 logs "at=trial event=failed program="
+    [ "$(server)" = "${MOUNT_PIDS[a]}" ]
+
+    kill -9 "${MOUNT_PIDS[a]}"
+    wait_for 20 logs event=mounted 2
+    has "$A/conf" text
+
+    cp "$BATS_TEST_TMPDIR/a.key" "$T/a.key"
+    ln "$BATS_TEST_TMPDIR/quorumfs" "$BATS_TEST_TMPDIR/installed"
+    kill_replica 1
+    kill -HUP "${HOLDERS[a]}"
+    has_trial() { pgrep -x -P "${HOLDERS[a]}" quorumfs-trial; }
+    wait_for 10 has_trial
+    has "$A/conf" text
+    start_replica 1
+    wait_for 30 logs event=mounted 3
+    [ "$(cat <&7)" = text ]
+    exec 7<&-
+}
+
+@test "a mount and a watch say that their key was removed, and a reload gives the mount a new one" {
+    local watcher status=0
+    start
+    mount_with a -o "key=$T/a.key" "$SERVER"
+    has "$A/conf" text
+    in_background "$QUORUMFS_BIN/quorumctl" --mount "$A" watch /conf --exec ": >'$T/runs'" 2>"$T/said"
+    watcher=$!
+    wait_for 10 test -e "$T/runs"
+    ctl 1 key rm a
+    wait_for 30 has_ended "$watcher"
+    wait "$watcher" || status=$?
+    [ "$status" = 1 ]
+    contains "$T/said" "the key of this host was removed"
+    wait_for 30 is_figure "$A" state "key refused"
+    logs "level=error at=client event=key_refused key=a "
+    has "$A/conf" text
+
+    ctl 1 key add new >"$T/a.key"
+    kill -HUP "${HOLDERS[a]}"
+    wait_for 20 logs event=mounted 2
+    echo more >>"$A/conf"
+}
+
+@test "no process of a mount waits for files of /etc that are links into the mount" {
+    local name
+    start
+    mkdir "$T/etc"
+    # shellcheck disable=SC2016 # to be expanded by the inner shell
+    in_background unshare --mount bash -ec '
+        mount -t tmpfs tmpfs "$T/etc"
+        mkdir "$T/etc/files" "$T/etc/work" "$A"
+        mount -t overlay -o "lowerdir=/etc,upperdir=$T/etc/files,workdir=$T/etc/work" overlay /etc
+        rm -f /etc/hosts /etc/nsswitch.conf
+        echo "127.0.0.1 replica" >/etc/hosts
+        echo "hosts: files" >/etc/nsswitch.conf
+        exec "$@"' - "$QUORUMFS_BIN/quorumfs" -f -o "hard,key=$T/a.key" "replica:${CLIENT_PORTS[1]}" "$A" 2>"$T/a.log"
+    HOLDERS[a]=$!
+    inside() { timeout -s KILL 20 nsenter --mount --target "${HOLDERS[a]}" "$@"; }
+    wait_for 20 logs event=mounted
+    inside cp -L /etc/hosts /etc/nsswitch.conf /etc/ssl/openssl.cnf "$T/a.key" "$A"
+    inside touch "$A/localtime" "$A/resolv.conf"
+    inside mount --bind "$A" /etc/ssl
+    for name in hosts nsswitch.conf localtime resolv.conf; do
+        inside ln -sf "$A/$name" "/etc/$name"
+    done
+    ln -sf "$A/a.key" "$T/a.key"
+
+    kill -HUP "${HOLDERS[a]}"
+    wait_for 20 logs event=mounted 2
+    kill -9 "$(server)"
+    wait_for 20 logs event=mounted 3
+    kill_replica 1
+    start_replica 1
+    inside mkdir "$A/new"
+    inside umount /etc/ssl
+}
