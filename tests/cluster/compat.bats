@@ -7,6 +7,20 @@
 load ../lib/cluster
 load ../lib/zookeeper
 
+# Prints every state that the history of /past has kept, its pin and the host that has reported.
+dump_past()
+{
+    local zxid
+    for zxid in $(ctl 1 log --all --json /past | grep -oE '"zxid": ?[0-9]+' | grep -oE '[0-9]+' | sort -nu); do
+        (
+            cd "$T/a/past/.quorumfs/at/$zxid"
+            find . -printf "at $zxid %p|%M|%U:%G|%l\n" | LC_ALL=C sort
+            find . -type f | LC_ALL=C sort | xargs -r sha1sum
+        )
+    done
+    { ctl 1 rollout status --long /past || true; } | grep -oE 'web1,db\?|^ *web1' | LC_ALL=C sort -u
+}
+
 # start_on_level LEVEL [extended]: starts a replica on the old folder, and compares its tree with the listing.
 start_on_level()
 {
@@ -16,6 +30,7 @@ start_on_level()
     start_replicas
     mount_tree a 1
     python3 "$old/dump.py" "$T/a" "${@:2}" >"$T/found"
+    [ ! -d "$T/a/past" ] || dump_past >>"$T/found"
     xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
     wait_for 20 has_level 1 13
 }
@@ -61,6 +76,10 @@ serves_all()
         '704   2026-12-26 02:51:59  web1 0 quorumctl  gone  removed' \
         '712   2026-12-26 02:52:00  web1 0 quorumctl  app   changed, 2 bytes')
     gives '.paths[0].pin | .only == "web1" and .zxid == 707' ctl 1 --json rollout status /config
+}
+
+@test "a data folder of feature level 12 is served with every state that its history has kept" {
+    serves_all 12-past
 }
 
 @test "a check outside of a transaction is answered, as by earlier releases" {
